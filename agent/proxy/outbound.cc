@@ -190,7 +190,8 @@ void OutboundConnection::try_remote(const MeshEndpoint& endpoint, bool is_last) 
     return refuse({ReasonCode::NoIdentity, fmt::format("{} has no certificate (yet)", source_), {}});
   Preface preface{endpoint.instance_id, attempts_.port(), {}, {}};
   if (!client_->remote().is_unix()) preface.source_address = client_->remote().to_string();
-  dial_ = std::make_unique<RemoteDial>(worker_.loop(), worker_.pool(), std::move(target), preface, early_, *this);
+  dial_ = std::make_unique<RemoteDial>(worker_.loop(), worker_.pool(), std::move(target), preface, *this);
+  if (!client_ended_ && early_.size() < kEarlyBytesMax) client_->resume_reading();
 }
 
 void OutboundConnection::attempt_failed(EndReport report) {
@@ -225,10 +226,6 @@ std::string OutboundConnection::with_caller(std::string text) const {
 }
 
 // ---- the program's first bytes, while the status is awaited ----
-
-void OutboundConnection::on_dial_open() {
-  if (!client_ended_ && early_.size() < kEarlyBytesMax) client_->resume_reading();
-}
 
 void OutboundConnection::on_data(ByteView data) {
   net::set_on_close(client_->descriptor(), net::OnClose::Reset);  // as the relay will: bytes are taken that may never arrive

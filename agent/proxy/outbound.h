@@ -57,7 +57,7 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   void on_end() override;
   void on_failed(const Error& error) override;
 
-  void on_dial_open() override;
+  [[nodiscard]] ByteView early_bytes() const override { return early_; }
   void on_dial_done(std::unique_ptr<net::ByteStream> stream, ByteView rest) override;
   void on_dial_failed(DialFailure failure) override;
 

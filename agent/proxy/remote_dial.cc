@@ -7,14 +7,12 @@ namespace mesh::proxy {
 
 using model::ReasonCode;
 
-RemoteDial::RemoteDial(net::Loop& loop, net::HandshakePool& pool, HostTarget target, const Preface& preface, Bytes early,
-                       DialObserver& observer)
+RemoteDial::RemoteDial(net::Loop& loop, net::HandshakePool& pool, HostTarget target, const Preface& preface, DialObserver& observer)
     : loop_(loop),
       target_(std::move(target)),
-      early_(encode_preface(preface) + early),
+      preface_(encode_preface(preface)),
       observer_(&observer),
-      status_timer_(loop, [this] { fail({ReasonCode::HostTimeout, "no status in time", {}}); }),
-      has_early_(!early.empty()) {
+      status_timer_(loop, [this] { fail({ReasonCode::HostTimeout, "no status in time", {}}); }) {
   dial_ = std::make_unique<HostDial>(loop, pool, target_, [this](std::variant<SecuredHost, DialFailure> result) { secured(std::move(result)); });
 }
 
@@ -28,12 +26,12 @@ void RemoteDial::secured(std::variant<SecuredHost, DialFailure> result) {
   peer_ = std::move(host.peer);
   answer_time_ = host.connect_time;
   stream_->set_observer(this);
-  stream_->write(early_);
-  free_bytes(early_);
+  const ByteView pieces[] = {preface_, observer_->early_bytes()};
+  has_early_ = !pieces[1].empty();
+  stream_->write(pieces);
   asked_at_ = loop_.now();
   status_timer_.start_at(has_early_ ? target_.deadline : attempt_deadline(target_, asked_at_));
   stream_->resume_reading();
-  observer_->on_dial_open();
 }
 
 void RemoteDial::write_early(ByteView data) {
@@ -68,7 +66,7 @@ void RemoteDial::on_failed(const Error& error) { fail({ReasonCode::HostUnreachab
 
 void RemoteDial::fail(DialFailure failure) {
   DialObserver* const observer = observer_;
-  failure.maybe_delivered = has_early_ && stream_ != nullptr;
+  failure.maybe_delivered = has_early_;
   cancel();
   if (observer != nullptr) observer->on_dial_failed(std::move(failure));
 }

@@ -1,6 +1,6 @@
 // One attempt to reach an instance on another host: TLS to its agent, preface, status. The
-// program's first bytes may follow the preface before the status is known (write_early); who calls keeps them for the next
-// attempt, which only a status that refuses allows then.
+// program's first bytes may follow the preface before the status is known; who calls keeps them for the next attempt, which only
+// a status that refuses allows then.
 // Worker loop only. Destroying cancels; the observer may hand it to destroy_later() from its own call.
 #pragma once
 
@@ -19,8 +19,8 @@ namespace mesh::proxy {
 class DialObserver {
  public:
   virtual ~DialObserver() = default;
-  // The preface is sent: write_early() may be used.
-  virtual void on_dial_open() = 0;
+  // All that the program has sent so far. Asked once, when the preface is sent: they leave in one packet.
+  [[nodiscard]] virtual ByteView early_bytes() const = 0;
   // Connected. rest: what the called program has sent already, borrowed for the call.
   virtual void on_dial_done(std::unique_ptr<net::ByteStream> stream, ByteView rest) = 0;
   virtual void on_dial_failed(DialFailure failure) = 0;
@@ -28,12 +28,12 @@ class DialObserver {
 
 class RemoteDial final : net::StreamObserver {
  public:
-  // early: sent behind the preface.
-  RemoteDial(net::Loop& loop, net::HandshakePool& pool, HostTarget target, const Preface& preface, Bytes early, DialObserver& observer);
+  RemoteDial(net::Loop& loop, net::HandshakePool& pool, HostTarget target, const Preface& preface, DialObserver& observer);
   ~RemoteDial() override;
   RemoteDial(const RemoteDial&) = delete;
   RemoteDial& operator=(const RemoteDial&) = delete;
 
+  // What early_bytes() has just grown by.
   void write_early(ByteView data);
   [[nodiscard]] const net::TrustBundle& trust() const { return *target_.trust; }
   [[nodiscard]] const Peer& peer() const { return peer_; }  // once the dial is open
@@ -51,7 +51,7 @@ class RemoteDial final : net::StreamObserver {
 
   net::Loop& loop_;
   const HostTarget target_;
-  Bytes early_;  // the preface first
+  const Bytes preface_;
   DialObserver* observer_;  // null once it has been told the result
   std::unique_ptr<HostDial> dial_;
   std::unique_ptr<net::TlsStream> stream_;
@@ -60,7 +60,7 @@ class RemoteDial final : net::StreamObserver {
   net::Timer status_timer_;
   MonoTime asked_at_;
   Duration answer_time_{};
-  bool has_early_;  // bytes of the program follow the preface, and no status has refused them
+  bool has_early_ = false;  // bytes of the program follow the preface, and no status has refused them
 };
 
 }  // namespace mesh::proxy

@@ -163,6 +163,7 @@ void TlsHandshake::Operation::needs_bytes() {
 
 void TlsHandshake::Operation::succeed(Bytes out) {
   timer_.stop();
+  id_ = 0;  // the pool knows it no more: leaving would wake a thread for nothing
   auto stream = std::make_unique<TlsStream>(std::move(stream_), handshake_->session->take_session(),
                                             handshake_->session->take_rest(), std::move(out));
   handshake_.reset();

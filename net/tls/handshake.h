@@ -2,12 +2,13 @@
 // (TlsWorld::Outside) ECDHE-RSA, further curves and longer hashes, too, and an end that nothing announces is one.
 //
 // A handshake costs 0.6 ms of CPU (a tenth of that if a session of before is taken up again), so its arithmetic runs on the threads of a HandshakePool, in steps: the loop brings the
-// bytes that have arrived, a thread works on them and gives back bytes to send. No thread waits for a peer. When more
+// bytes that have arrived, a thread works on them and gives back bytes to send. No thread waits for a peer. What needs no arithmetic,
+// as taking up a session, the loop does itself while the pool has time (handshake_pool.h). When more
 // handshakes come than the threads can do, most of those that can be done in time are, and the others fail without having
 // cost anything: handshake_schedule.h has the rules.
 // Whoever asks for many delays itself: at a server the clients of one address (IPv6: a network of 64 bits) that want the same
 // server name, at a client whoever TlsClientOptions::party names.
-// Thread: a TlsHandshake belongs to the loop of its stream. `verify` runs on a pool thread, `select` there and on the loop: pure
+// Thread: a TlsHandshake belongs to the loop of its stream. `verify` and `select` run on any thread that uses the pool: pure
 // functions of their arguments and of immutable values.
 //
 // Glossary: our side = this process; SNI = the server name that the client asks for; pinned = trusted by the hash of the

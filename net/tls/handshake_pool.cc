@@ -56,8 +56,9 @@ HandshakePool::Core::Id HandshakePool::Core::begin(const HandshakeSchedule::Entr
     if (entered.refused) refused = take(state.handshakes, *entered.refused);
     state.handshakes.emplace(entered.id, std::move(handshake));
     return entered.id;
-  }, Wake::One);
+  }, Wake::Nobody);
   if (refused != nullptr) refused->on_answer(Answer::Overloaded, {});
+  stand_in();
   return id;
 }
 
@@ -67,7 +68,8 @@ void HandshakePool::Core::submit(Id id, Bytes in) {
     if (found == state.handshakes.end()) return;
     found->second->in = std::move(in);
     state.schedule.ready(id);
-  }, Wake::One);
+  }, Wake::Nobody);
+  stand_in();
 }
 
 void HandshakePool::Core::leave(Id id) {
@@ -84,49 +86,65 @@ void HandshakePool::Core::expire(Id id) {
   }, Wake::One);
 }
 
-// ---- threads ----
+// ---- steps ----
+
+void HandshakePool::Core::stand_in() {
+  const Work work = state_.change([this](State& state) {
+    const bool at_once = state.wanted() == 1 && state.running < threads_.size();
+    return at_once ? pick(state, mono_now()) : Work{};
+  }, Wake::Nobody);
+  carry_out(work, HandshakeEffort::Light);
+  if (state_.read([](const State& state) { return state.wanted() != 0; })) state_.change([](State&) {}, Wake::One);
+}
 
 void HandshakePool::Core::serve() {
   for (;;) {
-    const Work work = next_work();
-    for (const auto& handshake : work.gone) handshake->on_answer(Answer::Overloaded, {});
+    Work work;
+    state_.wait([&work](State& state, MonoTime now) -> std::optional<MonoTime> {
+      work = pick(state, now);
+      if (work.ended || work.run != nullptr || !work.gone.empty()) return std::nullopt;
+      return work.again;
+    });
     if (work.ended) return;
-    if (work.run != nullptr) run(work.id, *work.run);
+    carry_out(work, HandshakeEffort::Any);
   }
 }
 
-HandshakePool::Core::Work HandshakePool::Core::next_work() {
-  Work work;
-  state_.wait([&work](State& state, MonoTime now) -> std::optional<MonoTime> {
-    work.ended = state.ended;
-    if (work.ended) return std::nullopt;
-    const HandshakeSchedule::Pick pick = state.schedule.pick(now);
-    for (const Id id : pick.gone) work.gone.push_back(take(state.handshakes, id));
-    if (pick.run) {
-      work.id = *pick.run;
-      work.run = state.handshakes.at(*pick.run);
-    }
-    if (pick.run || !pick.gone.empty()) return std::nullopt;
-    return pick.again;
-  });
+HandshakePool::Core::Work HandshakePool::Core::pick(State& state, MonoTime now) {
+  if (state.ended) return {.ended = true};
+  const HandshakeSchedule::Pick picked = state.schedule.pick(now);
+  Work work{.again = picked.again};
+  for (const Id id : picked.gone) work.gone.push_back(take(state.handshakes, id));
+  if (picked.run) {
+    work.id = *picked.run;
+    work.run = state.handshakes.at(work.id);
+    ++state.running;
+  }
   return work;
 }
 
-void HandshakePool::Core::run(Id id, PooledHandshake& handshake) {
+void HandshakePool::Core::carry_out(const Work& work, HandshakeEffort effort) {
+  for (const auto& handshake : work.gone) handshake->on_answer(Answer::Overloaded, {});
+  if (work.run != nullptr) run(work.id, *work.run, effort);
+}
+
+void HandshakePool::Core::run(Id id, PooledHandshake& handshake, HandshakeEffort effort) {
   const MonoTime began = mono_now();
   if (handshake.session == nullptr)
     handshake.session = std::visit(
         [](auto& options) { return std::make_unique<HandshakeSession>(std::move(options)); }, handshake.options);
-  Bytes out;
-  const Step step = handshake.session->step(std::exchange(handshake.in, {}), out);
+  const Step step = handshake.session->step(std::exchange(handshake.in, {}), handshake.out, effort);
+  const bool for_thread = effort == HandshakeEffort::Light && step == Step::NeedsBytes && handshake.session->heavy_next();
   const MonoTime now = mono_now();
   // Before the answer, upon which the loop may come with the next step.
   state_.change([&](State& state) {
+    --state.running;
     state.schedule.ran(id, step, now - began, now);
+    if (for_thread) state.schedule.ready(id);
     if (step == Step::Done) ++(handshake.session->resumed() ? state.resumed_total : state.full_total);
     if (step != Step::NeedsBytes) state.handshakes.erase(id);
   }, Wake::Nobody);
-  handshake.on_answer(answer_of(step), std::move(out));
+  if (!for_thread) handshake.on_answer(answer_of(step), std::exchange(handshake.out, {}));
 }
 
 // ---- the public side ----

@@ -2,6 +2,10 @@
 //
 // A PooledHandshake is what loop and threads share of one handshake. While a step of it is wanted or under way (begin() or
 // submit() until the answer) it belongs to the pool; otherwise to the loop, which may read its session after Done or Failed.
+//
+// Waking a thread and being woken by it costs a loop more than a light step does (session.h). So where a thread would take a step
+// at once, who asks for it does the light part in the thread's stead. The schedule sees no difference; under overload no step
+// is taken at once, and loops do none.
 #pragma once
 
 #include <cstdint>
@@ -32,7 +36,8 @@ struct PooledHandshake {
 
   std::variant<TlsClientOptions, TlsServerOptions> options;  // until it begins
   Bytes in;                                                  // of the next step
-  OnAnswer on_answer;                                        // for each step; on a thread of the pool
+  OnAnswer on_answer;                                        // for each step; on any thread, also inside begin() and submit()
+  Bytes out{};                                               // of the step under way
   std::unique_ptr<HandshakeSession> session{};               // once it has begun
 };
 
@@ -64,8 +69,11 @@ class HandshakePool::Core {
  private:
   struct State {
     explicit State(const HandshakeScheduleOptions& options) : schedule(options) {}
+    [[nodiscard]] std::size_t wanted() const { return schedule.waiting() + schedule.steps_ready(); }  // steps
+
     HandshakeSchedule schedule;
     std::unordered_map<Id, std::shared_ptr<PooledHandshake>> handshakes;  // those that the schedule knows
+    std::size_t running = 0;  // steps
     std::uint64_t full_total = 0;
     std::uint64_t resumed_total = 0;
     bool ended = false;
@@ -74,14 +82,17 @@ class HandshakePool::Core {
     Id id = 0;
     std::shared_ptr<PooledHandshake> run{};
     std::vector<std::shared_ptr<PooledHandshake>> gone{};
+    MonoTime again = kNever;  // with neither: when to look again
     bool ended = false;
   };
 
   using Wake = Monitor<State>::Wake;
 
+  void stand_in();
   void serve();
-  Work next_work();
-  void run(Id id, PooledHandshake& handshake);
+  static Work pick(State& state, MonoTime now);
+  void carry_out(const Work& work, HandshakeEffort effort);
+  void run(Id id, PooledHandshake& handshake, HandshakeEffort effort);
 
   Monitor<State> state_;
   std::vector<Thread> threads_;

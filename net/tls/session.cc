@@ -79,7 +79,9 @@ class HandshakeSession::Machine {
   Machine(const Machine&) = delete;
   Machine& operator=(const Machine&) = delete;
 
-  Progress step(ByteView in, Bytes& out);
+  Progress step(ByteView in, Bytes& out, HandshakeEffort effort);
+  // mbedTLS numbers its states in the order of the messages; an abbreviated handshake (RFC 5077, figure 2) has none of these.
+  [[nodiscard]] bool heavy_next() const { return ssl_.state >= MBEDTLS_SSL_SERVER_CERTIFICATE && ssl_.state <= MBEDTLS_SSL_CERTIFICATE_VERIFY; }
 
   TlsSession session;
   bool resumed = false;
@@ -92,7 +94,7 @@ class HandshakeSession::Machine {
   void configure_server();
   void show(std::shared_ptr<const TlsIdentity> identity);
   void check(int code, const char* what);  // of the setup: keeps the first failure
-  Progress run();
+  Progress run(HandshakeEffort effort);
   Progress finish();
   Progress failed(int code);
   [[nodiscard]] bool check_alpn();
@@ -155,6 +157,7 @@ class HandshakeSession::Machine {
   std::array<unsigned char, kKeyBlockBytes> keys_{};
   bool has_keys_ = false;
   bool has_checked_alpn_ = false;
+  bool has_read_ticket_ = false;
 };
 
 // ---- setting up ----
@@ -243,18 +246,19 @@ void HandshakeSession::Machine::show(std::shared_ptr<const TlsIdentity> identity
 
 // ---- running ----
 
-HandshakeSession::Progress HandshakeSession::Machine::step(ByteView in, Bytes& out) {
+HandshakeSession::Progress HandshakeSession::Machine::step(ByteView in, Bytes& out, HandshakeEffort effort) {
   if (failure) return Progress::Failed;
   in_.erase(0, std::exchange(in_used_, 0));
   in_ += in;
   out_ = &out;
-  const Progress progress = run();
+  const Progress progress = run(effort);
   out_ = nullptr;
   return progress;
 }
 
-HandshakeSession::Progress HandshakeSession::Machine::run() {
+HandshakeSession::Progress HandshakeSession::Machine::run(HandshakeEffort effort) {
   while (ssl_.state != MBEDTLS_SSL_HANDSHAKE_OVER) {
+    if (effort == HandshakeEffort::Light && heavy_next()) return Progress::NeedsBytes;
     const int code = mbedtls_ssl_handshake_step(&ssl_);
     if (code == MBEDTLS_ERR_SSL_WANT_READ) return Progress::NeedsBytes;
     if (code != 0) return failed(code);
@@ -455,6 +459,7 @@ int HandshakeSession::Machine::on_write_ticket(void* self, const mbedtls_ssl_ses
 int HandshakeSession::Machine::on_read_ticket(void* self, mbedtls_ssl_session* into, unsigned char* ticket, std::size_t size) {
   auto& machine = *static_cast<Machine*>(self);
   if (machine.shown_ == nullptr) return MBEDTLS_ERR_SSL_INVALID_MAC;  // no server name before it
+  if (std::exchange(machine.has_read_ticket_, true)) return MBEDTLS_ERR_SSL_INVALID_MAC;  // a hello full of them would not be light
   auto proven = machine.revive(ByteView(reinterpret_cast<const char*>(ticket), size), *into);
   if (!proven) return MBEDTLS_ERR_SSL_INVALID_MAC;
   machine.resume(std::move(*proven));
@@ -530,7 +535,8 @@ HandshakeSession::HandshakeSession(TlsClientOptions options) : machine_(std::mak
 HandshakeSession::HandshakeSession(TlsServerOptions options) : machine_(std::make_unique<Machine>(std::move(options))) {}
 HandshakeSession::~HandshakeSession() = default;
 
-HandshakeSession::Progress HandshakeSession::step(ByteView in, Bytes& out) { return machine_->step(in, out); }
+HandshakeSession::Progress HandshakeSession::step(ByteView in, Bytes& out, HandshakeEffort effort) { return machine_->step(in, out, effort); }
+bool HandshakeSession::heavy_next() const { return machine_->heavy_next(); }
 TlsSession HandshakeSession::take_session() { return std::move(machine_->session); }
 Bytes HandshakeSession::take_rest() { return machine_->rest(); }
 bool HandshakeSession::resumed() const { return machine_->resumed; }

@@ -39,6 +39,11 @@ struct TlsSession {
   bool bare_end = false;  // an end without close_notify is one: others than our own often send none
 };
 
+enum class HandshakeEffort : std::uint8_t {
+  Light,  // hellos, tickets and Finished: some tens of microseconds, which is all of a session that is taken up again
+  Any,    // certificates, signatures and the key exchange, too
+};
+
 class HandshakeSession {
  public:
   using Progress = HandshakeSchedule::Step;
@@ -51,7 +56,9 @@ class HandshakeSession {
 
   // A client's first step takes no bytes. Appends to `out` what is to be sent, also (an alert) when it fails.
   // Not to be called again after Done or Failed.
-  Progress step(ByteView in, Bytes& out);
+  Progress step(ByteView in, Bytes& out, HandshakeEffort effort = HandshakeEffort::Any);
+  // What comes next is not light. A light step ends there as NeedsBytes; the next one goes on with the bytes that it has left.
+  [[nodiscard]] bool heavy_next() const;
 
   // After Done, once each.
   [[nodiscard]] TlsSession take_session();

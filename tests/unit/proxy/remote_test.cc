@@ -230,6 +230,21 @@ TEST_CASE("a handshake that gets no turn in time is OVERLOADED here: no other in
   EXPECT(two.a.conserved());
 }
 
+TEST_CASE("a caller that gives up during the handshake ends it, and no instance is blamed") {
+  TwoHosts two;
+  Program frozen(two.loop, "127.0.0.34:0");  // accepts and says nothing
+  MeshEndpoint stuck = two.b.endpoint("db-1");
+  stuck.mesh = frozen.where().address();
+  two.a.endpoints_of("db", {stuck});
+  two.a.publish();
+  CallingProgram caller(two.loop, two.a.mesh_address());
+  REQUIRE(two.until([&] { return !frozen.received().empty(); }));
+  caller.stream->reset();
+  REQUIRE(two.until([&] { return two.a.closed("outbound", "RESET_BY_SOURCE") == 1; }));
+  EXPECT_EQ(two.pool.sessions(), 0u);
+  EXPECT_EQ(two.a.metric("meshd_proxy_attempt_failures_total"), 0);
+}
+
 TEST_CASE("the next instance is tried when a host does not answer or a program refuses, and gets the first bytes too") {
   TwoHosts two;
   Program gone(two.loop, "127.0.0.33:0");

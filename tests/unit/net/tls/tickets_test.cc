@@ -3,6 +3,7 @@
 
 #include <mbedtls/ssl.h>
 
+#include "base/monitor.h"
 #include "net/tls/tls_objects.h"
 #include "tests/unit/net/tls/tls_fixture.h"
 
@@ -125,6 +126,49 @@ TEST_CASE("the second connection takes the session up, and both sides know each 
     attempt->b->write("answer");
     REQUIRE(wait_for(connections.loop, [&] { return attempt->at_a.received == "answer" && attempt->at_b.received == "question"; }));
   }
+}
+
+TEST_CASE("loops take a session up themselves, and leave signatures to the pool") {
+  Connections connections;
+  std::atomic<int> on_loop = 0, on_pool = 0;
+  connections.client.verify = connections.server.verify = [&](const CertificateInfo&) {
+    ++(connections.loop.on_thread() ? on_loop : on_pool);
+    return Status{};
+  };
+  (void)connections.connect();
+  EXPECT_EQ(on_loop, 0);
+  EXPECT_EQ(on_pool, 2);
+  // A thread that is still awake from the step before may take the next one first.
+  for (int tries = 0; tries < 100 && on_loop < 2; ++tries) {
+    on_loop = 0;
+    (void)connections.connect();
+  }
+  EXPECT_EQ(on_loop, 2);
+  EXPECT_EQ(connections.server_pool.full_total(), 1);
+}
+
+TEST_CASE("while all threads of its pool are busy a loop takes no session up") {
+  Connections connections;
+  (void)connections.connect();
+  HandshakePool busy({.threads = 1});
+  Monitor<bool> held(false);
+  TlsServerOptions slow = connections.server;
+  slow.verify = [&](const CertificateInfo&) {
+    held.change([](bool& is) { is = true; });
+    connections.loop.post([] {});  // it looks again
+    held.wait([](bool is, MonoTime) { return is ? std::optional(kNever) : std::nullopt; });
+    return Status{};
+  };
+  TlsClientOptions stranger = connections.client;
+  stranger.host = "10.0.0.3:8303";
+  TlsAttempt full(connections.loop, connections.client_pool, busy, stranger, slow);
+  EXPECT(wait_for(connections.loop, [&] { return held.read([](bool is) { return is; }); }));
+  TlsAttempt resumed(connections.loop, connections.client_pool, busy, connections.client, connections.server);
+  EXPECT(wait_for(connections.loop, [&] { return busy.waiting() == 1; }));
+  held.change([](bool& is) { is = false; });
+  REQUIRE((full.finish(connections.loop) && resumed.finish(connections.loop)));
+  EXPECT_EQ(busy.full_total(), 1);
+  EXPECT_EQ(busy.resumed_total(), 1);
 }
 
 TEST_CASE("a session is taken up only by the certificates, the host and the name that it was made with") {
