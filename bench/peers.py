@@ -13,7 +13,9 @@ NGINX = """daemon off; worker_processes 1; pid {folder}/nginx.pid; error_log {fo
 events {{ worker_connections 20000; }}
 http {{ access_log off; sendfile on; tcp_nodelay on; keepalive_requests 100000000; keepalive_timeout 600;
   client_body_temp_path {folder}/t1; proxy_temp_path {folder}/t2; fastcgi_temp_path {folder}/t3; uwsgi_temp_path {folder}/t4; scgi_temp_path {folder}/t5;
-  server {{ listen 0.0.0.0:{port} backlog=1024; root {folder}/page; }} }}
+  open_file_cache max=16;
+  server {{ listen 0.0.0.0:{port} backlog=1024; root {folder}/page;
+    location = /small {{ sendfile off; }} }} }}  # head and body in one packet
 """
 
 HAPROXY = """global

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """Many agents and three servers for a long time, while hosts come and go.
 
-    soak.py BUILD-FOLDER --agents N --minutes N --seed S [--loss PERCENT] [--pausing N]
+    soak.py BUILD-FOLDER --agents N --minutes N --seed S [--loss PERCENT] [--pausing N | --kills N]
 
 All run in one network namespace, each with an address of its own. Every few seconds one agent is killed, stopped in order or gets
 another service. Nobody who runs may be taken for failed, who is killed must be known soon, and memory must stay what it is.
 With --pausing some agents stand still most of the time instead, and accuse others when they wake: no healthy member may believe them.
+With --kills nothing happens for the given time; then so many agents are killed, one by one, and every other member must learn of each.
 """
 
 import argparse
@@ -26,6 +27,7 @@ from hosts import Network  # noqa: E402
 from mesh import MeshHost, Programs  # noqa: E402
 
 SERVERS = 3
+ALIVE = 1               # Status of a member
 SETTLE_SECONDS = 20.0   # from the last start until figures are taken, and for a host that came back to be well again
 KNOWN_SECONDS_MAX = 15.0  # from a kill until the catalog says so
 CHURN_SECONDS = 5.0
@@ -161,6 +163,20 @@ class Soak:
         expect(not wronged, f"taken for failed while they ran: {sorted(wronged)}")
         expect(failed, "nobody has noticed those that paused")
 
+    def kill_in_turn(self, count):
+        expect(count < len(self.agents), f"--kills needs more than {count} agents")
+        took = []
+        for victim in self.rng.sample(self.agents, count):
+            unaware = [member for member in [*self.servers, *self.agents] if member.runs and member is not victim]
+            began = time.monotonic()
+            victim.kill()
+            for member in unaware:
+                wait_until(f"{member.name} knows that {victim.name} has failed", lambda m=member, v=victim: v.name in m.declared_failed(), KNOWN_SECONDS_MAX)
+            took.append(time.monotonic() - began)
+            victim.launch()
+            wait_until(f"{victim.name} is alive for everybody", lambda v=victim, all_=unaware: all(m.members().get(v.name) == ALIVE for m in all_), 60, pause=0.5)
+        print(f"all members know of a kill after {statistics.median(took):.2f} s (median of {count}), {max(took):.2f} s (most)")
+
     def judge(self):
         now = time.monotonic()
         health = self.health()
@@ -186,13 +202,13 @@ class Soak:
                 "cpu": {(m.name, m.daemon.pid): m.daemon.cpu_seconds() for m in [*self.servers, *self.agents] if m.runs},
                 "servers": [server.daemon.memory_mib() for server in self.servers]}
 
-    def run(self, minutes):
+    def run(self, minutes, churn):
         time.sleep(SETTLE_SECONDS)
         begin = time.monotonic()
         end = begin + minutes * 60
         next_churn, next_sample = begin, begin
         while time.monotonic() < end:
-            if time.monotonic() >= next_churn:
+            if churn and time.monotonic() >= next_churn:
                 self.churn()
                 next_churn += CHURN_SECONDS
             if time.monotonic() >= next_sample:
@@ -237,6 +253,7 @@ def main():
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--loss", type=int, default=0)
     parser.add_argument("--pausing", type=int, default=0)
+    parser.add_argument("--kills", type=int, default=0)
     options = parser.parse_args()
     failed = 0
     with Network("soak", 1) as network:
@@ -249,8 +266,10 @@ def main():
             if options.pausing:
                 soak.pause_for(options.minutes, options.pausing)
             else:
-                soak.run(options.minutes)
+                soak.run(options.minutes, churn=not options.kills)
                 soak.report()
+            if options.kills:
+                soak.kill_in_turn(options.kills)
         except (Failed, OSError, subprocess.TimeoutExpired, ValueError) as failure:
             failed = 1
             print(f"FAIL  {failure}", flush=True)
