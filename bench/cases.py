@@ -66,11 +66,11 @@ def gigabits(result):
     return 8e-9 * result["bytes"] / result["seconds"]
 
 
-def two_hosts(network, programs, service, threads=0):
+def two_hosts(network, programs, service, threads=0, busy_poll_us=0):
     """A mesh of a server and an agent; the service runs beside the agent. threads: of each data plane; 0: as many as usual."""
     a, b = (MeshHost(host, programs) for host in network.hosts)
     for host in (a, b):
-        host.add_service_file("threads", f"limits: {{proxy_threads: {threads}}}\n")
+        host.add_service_file("threads", f"limits: {{proxy_threads: {threads}, busy_poll_us: {busy_poll_us}}}\n")
     a.be_first(default="allow")
     b.add_service_file("service", service)
     b.enter(a)

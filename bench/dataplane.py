@@ -30,6 +30,7 @@ def tcp(build):
     with Network("bench", 2) as network:
         a, b = two_hosts(network, Programs(build), SERVICE, threads=1)
         Nginx(b.host, 8080, {"small": 1024, "big": 64 << 20})
+        a.host.run(["sh", "-c", "echo 1 >/proc/sys/net/ipv4/tcp_tw_reuse"])  # else the direct client runs out of ports
         haproxy = HaproxyPair(a.host, b.host, 8080)
         stream, stunnel = NginxStreamPair(a.host, b.host, 8080), StunnelPair(a.host, b.host, 8080)
         plain = HaproxyPlain(b.host, 8080)
@@ -70,19 +71,27 @@ def system_calls(build, host, case, *connections):
 
 
 def workers(build):
-    """What a second worker thread adds to the cost of a request."""
-    with Network("one", 2) as one, Network("two", 2) as two:
+    """What a second worker thread adds to the cost of a request, and what polling takes from its time."""
+    with Network("one", 2) as one, Network("two", 2) as two, Network("poll", 2) as poll:
         cases = []
-        for threads, network in ((1, one), (2, two)):
-            a, b = two_hosts(network, Programs(build), SERVICE, threads)
+        for name, network, threads, busy_poll_us in (("one", one, 1, 0), ("two", two, 2, 0), ("one, busy_poll_us: 50", poll, 1, 50)):
+            a, b = two_hosts(network, Programs(build), SERVICE, threads, busy_poll_us)
             Nginx(b.host, 8080, {"small": 1024})
             wait_until("web.mesh answers", lambda at=a: at.curl("http://web.mesh/small", check=False)[0] == 0, 20)
-            cases.append((Case(str(threads), a.dig("web.mesh")[0], 80, (a.daemon, b.daemon)), loader(build, a.host)))
+            cases.append((Case(name, a.dig("web.mesh")[0], 80, (a.daemon, b.daemon)), loader(build, a.host), loader(build, b.host)))
         for _ in range(ROUNDS):
-            for case, load in cases:
+            for case, load, same_host in cases:
                 case.measure(load, "many", get("/small"), "--connections", 64, "--seconds", 4)
-        print_table("Proxied TCP, 64 connections", ["workers of each host", "rate", "CPU s per 100k requests", "failed"], [[
-            case.name, f"{case.median('many', rate):.0f}", f"{case.median('many', cpu_per_100k):.2f}", str(case.failures())] for case, _ in cases])
+                case.measure(load, "one", get("/small"), "--connections", 1, "--seconds", 2)
+                case.measure(same_host, "same", get("/small"), "--connections", 1, "--seconds", 2)
+        columns = ["workers of each host", "rate, 64 connections", "CPU s per 100k requests", "p50 / p99 us, 1 connection", "the same on one host", "failed"]
+        print_table("Proxied TCP", columns, [[
+            case.name, f"{case.median('many', rate):.0f}", f"{case.median('many', cpu_per_100k):.2f}", times(case, "one"), times(case, "same"),
+            str(case.failures())] for case, _, _ in cases])
+
+
+def times(case, kind):
+    return f"{case.median(kind, lambda r: r['p50']):.0f} / {case.median(kind, lambda r: r['p99']):.0f}"
 
 
 def print_ways(cases):
@@ -91,7 +100,7 @@ def print_ways(cases):
     direct = cases[0]
     print_table("Proxied TCP (HTTP/1.1 keep-alive rides on it; 1 KiB answers)", columns, [[
         case.name,
-        f"{case.median('one', lambda r: r['p50']):.0f} / {case.median('one', lambda r: r['p99']):.0f}",
+        times(case, "one"),
         f"{case.median('many', rate):.0f} ({case.median('many', rate) / direct.median('many', rate):.2f})",
         f"{case.median('many', cpu_per_100k):.2f}" if case.daemons else "-",
         f"{case.median('new', rate):.0f}" + (f" ({case.median('new', cpu_per_100k):.0f})" if case.daemons else ""),
@@ -110,8 +119,7 @@ def open_loops(load, haproxy, meshd):
 
 def print_open_loops(cases):
     print_table("Requests that come at a share of HAProxy's highest rate", ["way", *(f"p50 / p99 us at {share} %" for share in SHARES)],
-                [[case.name, *(f"{case.median(share, lambda r: r['p50']):.0f} / {case.median(share, lambda r: r['p99']):.0f}" for share in SHARES)]
-                 for case in cases])
+                [[case.name, *(times(case, share) for share in SHARES)] for case in cases])
 
 
 def connections(build):
@@ -151,9 +159,9 @@ def burst(build):
             for _ in range(ROUNDS):
                 case.measure(load, f"{count} at once", get("/small"), "--once", "--connections", count, "--seconds", 20)
                 time.sleep(2)  # what was given up may still be worked on
-        for times in (1, 2, 5, 10):
-            arrivals = int(times * capacity)
-            case.measure(load, f"{times} x {capacity:.0f}/s for {OVERLOAD_SECONDS} s", get("/small"), "--once", "--connections",
+        for factor in (1, 2, 5, 10):
+            arrivals = int(factor * capacity)
+            case.measure(load, f"{factor} x {capacity:.0f}/s for {OVERLOAD_SECONDS} s", get("/small"), "--once", "--connections",
                          arrivals * OVERLOAD_SECONDS, "--rate", arrivals, "--seconds", OVERLOAD_SECONDS + 10)
             time.sleep(2)
         rows = [load_row(case, kind) for kind in case.results]

@@ -44,6 +44,7 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
   MESH_TRY(bind, net::IpAddress::parse(options.config.bind).context("bind"));
   std::vector<net::Loop*> loops;
   for (std::size_t i = 0; i < worker_count(options.config.proxy_threads); ++i) loops.push_back(&workers_.emplace_back(fmt::format("proxy-{}", i)).loop());
+  for (net::Loop* worker : loops) worker->set_busy_poll(microseconds(options.config.busy_poll_us));
   MESH_TRY(proof, KernelCallerProof::open(loops));
   proof_ = std::move(proof);
   proxy::ProxyOptions proxy_options;

@@ -176,6 +176,8 @@ class Checker {
       find(at("limits", "kv_mib"), fmt::format("limits.kv_mib: {} is not a number from 1 to {}", *limits.kv_mib, kKvMibMax), "512");
     if (limits.proxy_threads && *limits.proxy_threads > kProxyThreadsMax)
       find(at("limits", "proxy_threads"), fmt::format("limits.proxy_threads: {} is more than {}", *limits.proxy_threads, kProxyThreadsMax), "0: one for each core");
+    if (limits.busy_poll_us && *limits.busy_poll_us > kBusyPollUsMax)
+      find(at("limits", "busy_poll_us"), fmt::format("limits.busy_poll_us: {} is more than {}", *limits.busy_poll_us, kBusyPollUsMax), "50; 0: threads sleep at once");
   }
 
   void log(const ConfigLog& log) {
@@ -391,6 +393,7 @@ Config effective(const ConfigFile& file) {
   take(config.http_max_conns_per_client, limits.http_max_conns_per_client);
   take(config.kv_mib, limits.kv_mib);
   take(config.proxy_threads, limits.proxy_threads);
+  take(config.busy_poll_us, limits.busy_poll_us);
   const ConfigLog log = file.log.value_or(ConfigLog{});
   take(config.log_level, log.level);
   take(config.log_format, log.format);

@@ -66,7 +66,8 @@ struct ConfigTraces {
 #define MESH_CONFIG_LIMITS_FIELDS(F)                                                                       \
   F(1, std::optional<std::int32_t>, http_max_conns_per_client, "HTTPMaxConnsPerClient", "default 0: as many as are still free") \
   F(2, std::optional<std::uint32_t>, kv_mib, "KVMiB", "what keys may take in each server's memory; default 512") \
-  F(3, std::optional<std::uint32_t>, proxy_threads, "ProxyThreads", "default: one for each core, 4 at most")
+  F(3, std::optional<std::uint32_t>, proxy_threads, "ProxyThreads", "default: one for each core, 4 at most") \
+  F(4, std::optional<std::uint32_t>, busy_poll_us, "BusyPollUs", "microseconds for which these threads stay awake after bytes came; default 0")
 struct ConfigLimits {
   MESH_MESSAGE(ConfigLimits, MESH_CONFIG_LIMITS_FIELDS)
 };
@@ -121,6 +122,7 @@ struct ConfigFile {
 
 inline constexpr std::int32_t kPortOff = -1;
 
+inline constexpr std::uint32_t kBusyPollUsMax = 10'000;
 inline constexpr Duration kSnapshotIntervalMin = minutes(1);
 inline constexpr Duration kTlsGraceMax = hours(30 * 24);
 inline constexpr std::uint32_t kSnapshotsKeptMax = 10'000;
@@ -157,6 +159,7 @@ struct Config {
   std::int32_t http_max_conns_per_client = 0;  // 0: as many as are still free
   std::uint32_t kv_mib = 512;
   std::uint32_t proxy_threads = 0;  // 0: one for each core, kProxyThreadsUsual at most
+  std::uint32_t busy_poll_us = 0;
   std::string log_level = "info";
   std::string log_format = "text";
   double log_requests = 0;

@@ -168,11 +168,18 @@ void Loop::before_wait() {
   ++turn_;
   run_deferred();
   const bool over = until_ != nullptr && (*until_)();
-  if (over || !deferred_.empty() || !slot_->rest())
+  if (polls() || over || !deferred_.empty() || !slot_->rest())
     uv_idle_start(&handles_->busy, [](uv_idle_t*) {});
   else
     uv_idle_stop(&handles_->busy);
   turn_began_ = {};  // with what the loop is about to wait for
+}
+
+bool Loop::polls() {
+  if (busy_poll_ == Duration{}) return false;
+  const MonoTime time = now();
+  if (turn_began_ != MonoTime{}) poll_until_ = time + busy_poll_;
+  return time < poll_until_;
 }
 
 void Loop::run_deferred() {

@@ -51,6 +51,10 @@ class Loop {
 
   [[nodiscard]] const std::string& name() const { return name_; }
 
+  // Before it runs. For so long after a stream has read, the loop looks again instead of sleeping, which spares what comes next
+  // the time of a wake-up and costs that much CPU. 0, the default: it sleeps at once.
+  void set_busy_poll(Duration time) { busy_poll_ = time; }
+
   // Serves until stop(). The calling thread becomes the loop's thread.
   void run();
   // Any thread. run() returns after the callback in progress; what was posted before is run first.
@@ -78,7 +82,9 @@ class Loop {
   // within one callback).
   [[nodiscard]] uv_loop_s* raw();
   [[nodiscard]] char* read_buffer();
-  static constexpr std::size_t kReadBufferBytes = 64 * 1024;
+  // What is read is written elsewhere. With the heads and tags of TLS it still fits into one offloaded packet, 64 KiB rounded down to whole
+  // segments, also of jumbo frames (7 x 8,948); a rest behind that would take the way through the kernel a second time.
+  static constexpr std::size_t kReadBufferBytes = 62'500;
 
   // Loop thread. Grows each time that the loop looks for what has happened.
   [[nodiscard]] std::uint64_t turn() const { return turn_; }
@@ -94,6 +100,7 @@ class Loop {
   void run_posted();
   void run_deferred();
   void before_wait();
+  [[nodiscard]] bool polls();
 
   std::string name_;
   std::unique_ptr<Handles> handles_;
@@ -104,6 +111,8 @@ class Loop {
   std::unique_ptr<char[]> read_buffer_;
   std::uint64_t turn_ = 1;
   MonoTime turn_began_{};  // none yet
+  Duration busy_poll_{};
+  MonoTime poll_until_{};
   std::atomic<bool> stopping_{false};
   std::atomic<const void*> thread_{nullptr};
 };

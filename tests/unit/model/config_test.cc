@@ -87,7 +87,7 @@ TEST_CASE("single values are checked where they stand") {
   Folder folder;
   folder.write("meshd.yaml",
                "node: bad_name!\nbind: 10.0.0\ndata_dir: here\nports: {http: 65536}\nlog: {level: loud}\n"
-               "dns: {recursors: [10.0.0.2, nonsense]}\nlimits: {http_max_conns_per_client: -1, kv_mib: 1000, proxy_threads: 65}\n"
+               "dns: {recursors: [10.0.0.2, nonsense]}\nlimits: {http_max_conns_per_client: -1, kv_mib: 1000, proxy_threads: 65, busy_poll_us: 10001}\n"
                "traces: {to: \"collector:4318\", ratio: 2}\n");
   const auto loaded = load_config(folder.sources());
   REQUIRE(!loaded.ok());
@@ -102,6 +102,7 @@ TEST_CASE("single values are checked where they stand") {
   EXPECT(has(text, ":7:37: limits.http_max_conns_per_client: -1"));
   EXPECT(has(text, ":7:49: limits.kv_mib: 1000"));
   EXPECT(has(text, ":7:70: limits.proxy_threads: 65"));
+  EXPECT(has(text, ":7:88: limits.busy_poll_us: 10001"));
   EXPECT(has(text, ":8:14: traces.to: \"collector:4318\" is not http://HOST:PORT"));
   EXPECT(has(text, ":8:39: traces.ratio: 2"));
 }

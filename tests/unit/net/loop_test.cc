@@ -55,6 +55,30 @@ TEST_CASE("deferred work runs after the callback in progress and before the loop
   EXPECT_EQ(order, std::vector<int>({1, 2, 3}));
 }
 
+TEST_CASE("a loop that polls stays awake after a stream has read, and not before or for longer") {
+  Loop loop("test");
+  StreamPair pair(loop);
+  const auto turns_while_silent = [&loop] {
+    const std::uint64_t before = loop.turn();
+    (void)loop.run_until([&] { return loop.turn() - before >= 100; }, milliseconds(20));
+    return loop.turn() - before;
+  };
+  const auto read = [&] {
+    pair.at_b.received.clear();
+    pair.a->write("x");
+    REQUIRE(wait_for(loop, [&] { return pair.at_b.received == "x"; }));
+  };
+  pair.b->resume_reading();
+  loop.set_busy_poll(hours(1));
+  EXPECT_LT(turns_while_silent(), 100);
+  read();
+  const std::uint64_t awake = loop.turn() + 1'000;
+  EXPECT(wait_for(loop, [&] { return loop.turn() >= awake; }));
+  loop.set_busy_poll(microseconds(1));
+  read();
+  EXPECT_LT(turns_while_silent(), 100);
+}
+
 TEST_CASE("run_until ends at once when a timer or deferred work was what it waited for") {
   Loop loop("test");
   const MonoTime start = loop.now();
