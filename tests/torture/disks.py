@@ -1,9 +1,10 @@
-"""Strikes at the disks of real servers: full, failing to sync, lying.
+"""Strikes at the disks of real servers: full, failing to sync, torn, lying.
 
 Each strike takes the torture run and a generator, checks what must hold meanwhile, and returns what it did. What must hold
 afterwards (every acknowledged write, equal states) is torture.py's business, as after any strike.
 """
 
+import glob
 import json
 import os
 import re
@@ -27,6 +28,7 @@ SLOW_WRITES = 21
 RELIEVED_SECONDS_MAX = 75.0    # what was fast before counts for a minute
 FIT_SECONDS_MAX = 80.0
 FLIPS = 4                      # in a round, one after the other
+SECTOR_BYTES = 512
 RESTART_SECONDS = 1.0          # RestartSec of the unit
 
 
@@ -220,6 +222,35 @@ def median_write(cluster):
         times.append(time.monotonic() - began)
     http.close()
     return sorted(times)[len(times) // 2]
+
+
+# --- a torn write ---
+
+def tear(server, rng):
+    """Leaves behind the log what a power cut leaves of a write: a later sector of it, without the first. False: the segment is full."""
+    with open(max(glob.glob(server.host.path("data", "raft", "segment-*.log"))), "r+b") as segment:
+        content = segment.read()
+        at = (len(content.rstrip(b"\0")) // SECTOR_BYTES + rng.randrange(1, 8)) * SECTOR_BYTES
+        if at + SECTOR_BYTES > len(content):
+            return False
+        segment.seek(at)
+        segment.write(rng.randbytes(SECTOR_BYTES))
+    return True
+
+
+def torn(torture, rng):
+    """The power goes, of one server or of all, while they write: each cuts what is torn, says so, and takes nothing for damage."""
+    cluster = torture.cluster
+    victims = rng.choice([cluster.servers, [cluster.leader()], [rng.choice(cluster.servers)]])
+    for victim in victims:
+        victim.kill()
+    with_tear = [victim for victim in victims if tear(victim, rng)]
+    for victim in victims:
+        cluster.start(victim)
+    for victim in with_tear:
+        wait_until(f"{victim.name} tells of a torn write", lambda of=victim: "a torn write was cut off" in of.daemon.log_text())
+        expect("damaged" not in victim.daemon.complaints(), f"{victim.name} takes a torn write for damage: {victim.daemon.complaints()}")
+    return f"{', '.join(v.name for v in victims)} killed; {len(with_tear)} found a torn write and cut it off"
 
 
 # --- flipped bits ---

@@ -20,7 +20,7 @@ def histories(torture, rng):
     done = []
     try:
         acts = [lambda victim: strikes.kill(cluster, [victim], rng), lambda victim: strikes.pause(victim, rng),
-                lambda victim: strikes.unplug(cluster, victim, rng)]
+                lambda victim: strikes.partition(cluster, victim, rng)]
         rng.shuffle(acts)
         for act in acts:
             done.append(act(cluster.leader() if rng.random() < 0.6 else rng.choice(cluster.servers)))

@@ -168,11 +168,13 @@ class Soak:
         took = []
         for victim in self.rng.sample(self.agents, count):
             unaware = [member for member in [*self.servers, *self.agents] if member.runs and member is not victim]
+            expect(not any(victim.name in member.declared_failed() for member in unaware), f"{victim.name} was taken for failed while it ran")
             began = time.monotonic()
             victim.kill()
             for member in unaware:
                 wait_until(f"{member.name} knows that {victim.name} has failed", lambda m=member, v=victim: v.name in m.declared_failed(), KNOWN_SECONDS_MAX)
             took.append(time.monotonic() - began)
+            expect(took[-1] < KNOWN_SECONDS_MAX, f"all knew of {victim.name} only after {took[-1]:.1f} s")
             victim.launch()
             wait_until(f"{victim.name} is alive for everybody", lambda v=victim, all_=unaware: all(m.members().get(v.name) == ALIVE for m in all_), 60, pause=0.5)
         print(f"all members know of a kill after {statistics.median(took):.2f} s (median of {count}), {max(took):.2f} s (most)")
@@ -255,6 +257,9 @@ def main():
     parser.add_argument("--pausing", type=int, default=0)
     parser.add_argument("--kills", type=int, default=0)
     options = parser.parse_args()
+    if options.pausing and options.kills:
+        parser.error("--pausing or --kills, not both")
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # nothing stays behind
     failed = 0
     with Network("soak", 1) as network:
         soak = Soak(network.hosts[0], Programs(options.build), options)

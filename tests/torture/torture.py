@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Real servers that are killed under load: three servers and an agent on hosts of their own, writers at the agent.
 
-    torture.py BUILD-FOLDER --what all|kill|flips|full|sync|slow|histories|failover|upgrades --rounds N --seed S [--previous BUILD-FOLDER]
+    torture.py BUILD-FOLDER --what all|kill|flips|full|sync|slow|histories|torn|replace|failover|upgrades --rounds N --seed S [--previous BUILD-FOLDER]
 
 A round: writers write; servers are struck (strikes.py, disks.py, histories.py, failover.py, upgrades.py; "all": by each kind in turn but upgrades and slow); the writers stop; then every acknowledged write must be there in every server's own view, nothing else, and the servers' states must be equal.
 """
@@ -11,6 +11,7 @@ import json
 import os
 import random
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -184,7 +185,7 @@ class Torture:
 
 
 STRIKES = {"kill": strikes.kills, "flips": disks.flips, "full": disks.full, "sync": disks.bad_sync, "slow": disks.slow, "histories": histories.histories,
-           "failover": failover.failovers, "upgrades": upgrades.upgrades}
+           "torn": disks.torn, "replace": strikes.replacement, "failover": failover.failovers, "upgrades": upgrades.upgrades}
 
 
 def prepare(cluster, kinds):
@@ -246,6 +247,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=20)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--previous", help="build folder of the release before; the cluster begins with it")
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # nothing stays behind
     sys.exit(run(parser.parse_args()))
 
 
