@@ -30,7 +30,7 @@ GROWTH_MAX = 1.10       # of a daemon's memory, from the first tenth of the time
 
 class Endurance:
     def __init__(self, network, programs, build, minutes):
-        self.load_program, self.seconds = os.path.join(build, "bench", "load"), 60 * minutes
+        self.build, self.seconds = build, 60 * minutes
         self.hosts = self.caller, self.near, self.far = [MeshHost(host, programs) for host in network.hosts]
         self.changes = self.rotations = 0
 
@@ -52,7 +52,7 @@ class Endurance:
 
     def what_it_carries(self):
         self.case = Case("meshd", self.caller.dig("web.mesh")[0], 8080, [host.daemon for host in self.hosts])
-        load = loader(self.load_program, self.caller.host)
+        load = loader(self.build, self.caller.host)
         self.case.measure(load, "kept", get("/small"), "--connections", 64, "--seconds", 5)
         self.case.measure(load, "new", get("/small"), "--connections", 8, "--seconds", 5, "--close")
         expect(self.case.failures() == 0, f"{self.case.failures()} requests failed before anything changed")
@@ -97,7 +97,7 @@ class Endurance:
             out.write(get("/small"))
         per_second = max(int(share * self.case.median(name, rate)), 1)
         words = [self.case.address, str(self.case.port), path, "--rate", str(per_second), "--seconds", str(int(self.seconds)), *options]
-        return self.caller.host.start([self.load_program, *words], f"{name}-load")
+        return self.caller.host.start([os.path.join(self.build, "bench", "load"), *words], f"{name}-load")
 
     def traffic_while_all_changes(self):
         loads = {"kept": self.start_load("kept", SHARE - SHARE_NEW, "--connections", "64"),
