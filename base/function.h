@@ -1,7 +1,7 @@
 // UniqueFunction<Sig>: a move-only callable, for completions that own what they need. Like std::function, but it
 // accepts move-only captures and does not copy. Calling an empty one is a CHECK failure. One thread at a time.
 //
-// A completion is called exactly once and never from inside the call that was given it (STYLE section 6).
+// A completion is called exactly once and never from inside the call that was given it.
 #pragma once
 
 #include <cstddef>

@@ -118,9 +118,10 @@ void write(LogSite& site, LogLevel level, std::string_view message, std::initial
   if (const Watcher watcher = watcher_now.load(std::memory_order_acquire); watcher != nullptr) watcher(line, fields);
   if (level < log_level.load(std::memory_order_relaxed)) return;  // it was for who watches
   lines_total.fetch_add(1, std::memory_order_relaxed);
-  const std::string text = format_now.load(std::memory_order_relaxed) == LogFormat::Text
-                               ? format_log_text(line, fields)
-                               : format_log_json(line, fields);
+  const LogFormat format = format_now.load(std::memory_order_relaxed);
+  const std::string text = format == LogFormat::Text       ? format_log_text(line, fields)
+                           : format == LogFormat::Terminal ? format_log_terminal(line, fields)
+                                                           : format_log_json(line, fields);
   if (LogSink* sink = sink_now.load(std::memory_order_acquire); sink != nullptr) {
     sink->write(level, text);
   } else {

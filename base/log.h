@@ -2,6 +2,7 @@
 //
 //   LOG_INFO("agent joined", {"node", name}, {"servers", n}, {"took", elapsed});
 //   text:  <6>agent joined node=host-a servers=3 took=1.250s
+//          on a terminal, where no journal adds the time: 2026-02-03T04:05:06.789Z [INFO] agent joined node=host-a ...
 //   json:  {"ts":"2026-02-03T04:05:06.789Z","level":"info","msg":"agent joined","node":"host-a","servers":3,"took":1.25}
 //
 // Message and keys are literals, so that lines can be found again; everything that varies is a field. Values are text,
@@ -36,7 +37,7 @@ inline constexpr std::uint32_t kLogBurst = 20;  // lines per place and second
 inline constexpr std::uint32_t kLogEventsBurst = 500;  // of LOG_EVENT
 
 enum class LogLevel : std::uint8_t { Debug, Info, Warn, Error };
-enum class LogFormat : std::uint8_t { Text, Json };
+enum class LogFormat : std::uint8_t { Text, Terminal, Json };
 
 [[nodiscard]] std::string_view log_level_name(LogLevel level);
 [[nodiscard]] Result<LogLevel> parse_log_level(std::string_view name);
@@ -139,6 +140,7 @@ struct LogLine {
 };
 // A line as a sink receives it; pure, for tests and sinks of one's own.
 [[nodiscard]] std::string format_log_text(const LogLine& line, std::initializer_list<LogField> fields);
+[[nodiscard]] std::string format_log_terminal(const LogLine& line, std::initializer_list<LogField> fields);
 [[nodiscard]] std::string format_log_json(const LogLine& line, std::initializer_list<LogField> fields);
 
 namespace log_detail {

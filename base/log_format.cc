@@ -9,6 +9,7 @@ namespace mesh {
 namespace {
 
 constexpr std::string_view kCut = "...";
+constexpr std::size_t kPriorityBytes = 3;  // "<6>", which is for the journal
 
 // sd-daemon(3): a line that starts with <N> has syslog priority N.
 char journal_priority(LogLevel level) {
@@ -107,6 +108,16 @@ bool append_bounded(std::string& line, Append append) {
   return false;
 }
 
+std::string_view upper_name(LogLevel level) {
+  switch (level) {
+    case LogLevel::Debug: return "DEBUG";
+    case LogLevel::Info: return "INFO";
+    case LogLevel::Warn: return "WARN";
+    case LogLevel::Error: return "ERROR";
+  }
+  return "UNKNOWN";
+}
+
 // RFC 3339 in UTC with milliseconds.
 void append_timestamp(std::string& out, WallTime time) {
   const auto millis = duration_cast<milliseconds>(time.time_since_epoch()).count();
@@ -133,6 +144,12 @@ std::string format_log_text(const LogLine& line, std::initializer_list<LogField>
   }
   if (line.suppressed > 0) fmt::format_to(std::back_inserter(out), " suppressed={}", line.suppressed);
   return out;
+}
+
+std::string format_log_terminal(const LogLine& line, std::initializer_list<LogField> fields) {
+  std::string time;
+  append_timestamp(time, line.time);
+  return fmt::format("{} [{}] {}", time, upper_name(line.level), format_log_text(line, fields).substr(kPriorityBytes));
 }
 
 std::string format_log_json(const LogLine& line, std::initializer_list<LogField> fields) {

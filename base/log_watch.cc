@@ -1,30 +1,14 @@
 #include "base/log_watch.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <mutex>
 #include <utility>
 
-#include "base/time_text.h"
-
 namespace mesh {
 namespace {
 
-constexpr std::size_t kPriorityBytes = 3;  // "<6>", which is for the journal
-
 std::mutex watches_mutex;      // of the list and of all that its watches hold
 LogWatch* first_watch = nullptr;
-
-std::string_view upper_name(LogLevel level) {
-  switch (level) {
-    case LogLevel::Debug: return "DEBUG";
-    case LogLevel::Info: return "INFO";
-    case LogLevel::Warn: return "WARN";
-    case LogLevel::Error: return "ERROR";
-  }
-  return "UNKNOWN";
-}
 
 }  // namespace
 
@@ -61,9 +45,7 @@ void LogWatch::add(const LogLine& line, std::initializer_list<LogField> fields) 
     ++seen_.lost;
     return;
   }
-  if (options_.format == LogFormat::Json) return seen_.lines.push_back(format_log_json(line, fields));
-  seen_.lines.push_back(fmt::format("{} [{}] {}", format_time(line.time), upper_name(line.level),
-                                    format_log_text(line, fields).substr(kPriorityBytes)));
+  seen_.lines.push_back(options_.format == LogFormat::Json ? format_log_json(line, fields) : format_log_terminal(line, fields));
 }
 
 LogWatch::Seen LogWatch::take() {

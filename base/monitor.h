@@ -24,7 +24,7 @@ class Monitor {
   Monitor(const Monitor&) = delete;
   Monitor& operator=(const Monitor&) = delete;
 
-  // Who of those that wait looks again. One: it is for any of them, whoever comes first. Nobody: the caller is about to wait itself.
+  // Who of those that wait looks again. One: it is for any of them, whoever comes first. Nobody: the caller looks itself, or wakes one later.
   enum class Wake : std::uint8_t { Nobody, One, All };
 
   // Calls fn(T&) under the lock, returns what it returns, and lets those who wait look again.
@@ -34,6 +34,8 @@ class Monitor {
     const std::lock_guard lock(mutex_);
     return fn(value_);
   }
+
+  void wake_one() { changed_.notify_one(); }
 
   template <class Fn>
   auto read(Fn&& fn) const {

@@ -20,7 +20,7 @@ const Program& meshctl() {
   static const Program program = {
       .name = "meshctl",
       .summary = "look at and steer the mesh through this host's agent",
-      .exit_status = "0 ok, 1 error, 2 usage, 3 not found, 4 denied, 5 agent or servers unreachable, 6 timeout",
+      .exit_status = "0 ok, 1 error, 2 usage or invalid input, 3 not found, 4 denied, 5 agent or servers unreachable, 6 timeout",
       .common = {{.name = "json", .help = "print JSON instead of a table"},
                  {.name = "address",
                   .value = "ADDRESS",

@@ -96,6 +96,7 @@ int validate(const cli::Parsed& parsed) {
                                           .flags = {},
                                           .may_be_pipe = true});
   if (!config.ok()) return fail(config.error());
+  for (const std::string& warning : model::config_warnings(*config)) print(stdout, fmt::format("warning: {}\n", warning));
   print(stdout, fmt::format("{} is valid; services: {}\n", parsed.arguments.front(), config->services.size()));
   return 0;
 }

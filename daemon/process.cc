@@ -62,7 +62,7 @@ Status set_log(const model::Config& config) {
   MESH_TRY(level, parse_log_level(config.log_level));
   MESH_TRY(format, parse_log_format(config.log_format));
   set_log_level(level);
-  set_log_format(format);
+  set_log_format(format == LogFormat::Text && isatty(STDERR_FILENO) == 1 ? LogFormat::Terminal : format);
   set_log_events_ppm(static_cast<std::uint32_t>(config.log_requests * 1e6));
   send_contained_faults_to_log();
   return {};

@@ -428,6 +428,15 @@ Result<Config> load_config(const ConfigSources& sources) {
   return effective(merged);
 }
 
+std::vector<std::string> config_warnings(const Config& config) {
+  std::vector<std::string> warnings;
+  for (const ServiceDefinition& service : config.services)
+    if (!is_mesh_name(service.name))
+      warnings.push_back(fmt::format("service \"{}\" will be in the catalog only, without a name in .{} or a certificate: {}", service.name, config.domain,
+                                     is_dns_label(service.name) ? "DNS has another use for that name" : "use letters, digits and hyphens, 63 at most"));
+  return warnings;
+}
+
 Result<std::vector<ServiceDefinition>> read_service_file(std::string_view text, std::string_view file) {
   std::vector<YamlFinding> findings;
   const Source source = make_source(std::string(file), parse_yaml(text, file, findings), findings);

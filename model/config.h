@@ -67,7 +67,7 @@ struct ConfigTraces {
   F(1, std::optional<std::int32_t>, http_max_conns_per_client, "HTTPMaxConnsPerClient", "default 0: as many as are still free") \
   F(2, std::optional<std::uint32_t>, kv_mib, "KVMiB", "what keys may take in each server's memory; default 512") \
   F(3, std::optional<std::uint32_t>, proxy_threads, "ProxyThreads", "default: one for each core, 4 at most") \
-  F(4, std::optional<std::uint32_t>, busy_poll_us, "BusyPollUs", "microseconds for which these threads stay awake after bytes came; default 0")
+  F(4, std::optional<std::uint32_t>, busy_poll_us, "BusyPollUs", "microseconds for which the proxy's threads stay awake after bytes came; default 0")
 struct ConfigLimits {
   MESH_MESSAGE(ConfigLimits, MESH_CONFIG_LIMITS_FIELDS)
 };
@@ -122,12 +122,12 @@ struct ConfigFile {
 
 inline constexpr std::int32_t kPortOff = -1;
 
-inline constexpr std::uint32_t kBusyPollUsMax = 10'000;
 inline constexpr Duration kSnapshotIntervalMin = minutes(1);
 inline constexpr Duration kTlsGraceMax = hours(30 * 24);
 inline constexpr std::uint32_t kSnapshotsKeptMax = 10'000;
 inline constexpr std::uint32_t kProxyThreadsUsual = 4;
 inline constexpr std::uint32_t kProxyThreadsMax = 64;
+inline constexpr std::uint32_t kBusyPollUsMax = 10'000;
 inline constexpr std::uint32_t kKvMibMax = 768;  // so that a saved state, 1 GiB at most, can come back
 
 struct Config {
@@ -202,6 +202,9 @@ inline constexpr std::size_t kConfigFilesMax = 1024;
 
 // Errors: NotFound, the main file; Invalid with all findings, a line each; Io.
 [[nodiscard]] Result<Config> load_config(const ConfigSources& sources);
+
+// What is valid and may not be meant, a sentence each.
+[[nodiscard]] std::vector<std::string> config_warnings(const Config& config);
 
 // The `services:` of one file of conf.d, checked as there. Invalid with all findings.
 [[nodiscard]] Result<std::vector<ServiceDefinition>> read_service_file(std::string_view text, std::string_view file);

@@ -168,17 +168,19 @@ void Loop::before_wait() {
   ++turn_;
   run_deferred();
   const bool over = until_ != nullptr && (*until_)();
-  if (polls() || over || !deferred_.empty() || !slot_->rest())
+  const bool polling = extend_polling();
+  if (polling || over || !deferred_.empty() || !slot_->rest())
     uv_idle_start(&handles_->busy, [](uv_idle_t*) {});
   else
     uv_idle_stop(&handles_->busy);
   turn_began_ = {};  // with what the loop is about to wait for
 }
 
-bool Loop::polls() {
+// Whether the loop stays awake.
+bool Loop::extend_polling() {
   if (busy_poll_ == Duration{}) return false;
   const MonoTime time = now();
-  if (turn_began_ != MonoTime{}) poll_until_ = time + busy_poll_;
+  if (turn_began_ != MonoTime{}) poll_until_ = time + busy_poll_;  // a stream that reads asks for turn_began()
   return time < poll_until_;
 }
 

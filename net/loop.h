@@ -51,7 +51,7 @@ class Loop {
 
   [[nodiscard]] const std::string& name() const { return name_; }
 
-  // Before it runs. For so long after a stream has read, the loop looks again instead of sleeping, which spares what comes next
+  // Not while it runs. For so long after a stream has read, the loop looks again instead of sleeping, which spares what comes next
   // the time of a wake-up and costs that much CPU. 0, the default: it sleeps at once.
   void set_busy_poll(Duration time) { busy_poll_ = time; }
 
@@ -100,7 +100,7 @@ class Loop {
   void run_posted();
   void run_deferred();
   void before_wait();
-  [[nodiscard]] bool polls();
+  [[nodiscard]] bool extend_polling();
 
   std::string name_;
   std::unique_ptr<Handles> handles_;

@@ -8,7 +8,7 @@
 // Thread: a channel and what it returns belong to the client's loop; a server, its handlers, replies and server streams
 // belong to the server's loop. To add a method, add its constant beside the handler that serves it; to add a transport,
 // implement RpcChannel and call RpcServer::dispatch with your own RpcReplySink and RpcStreamSink.
-// Completions: STYLE section 6. The deadline covers the whole of a unary call; a stream has none.
+// Completions: net/loop.h. The deadline covers the whole of a unary call; a stream has none.
 #pragma once
 
 #include <cstddef>

@@ -1,7 +1,7 @@
 // How an RPC client gets a connected ByteStream: an interface, because a connection in the product is TLS over TCP, and
 // one between a program and its local agent a unix socket.
 //
-// Thread: the loop of the dialer. Completions: STYLE section 6.
+// Thread: the loop of the dialer. Completions: net/loop.h.
 #pragma once
 
 #include <memory>

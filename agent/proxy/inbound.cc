@@ -13,7 +13,7 @@ using model::ReasonCode;
 
 namespace {
 
-// Runs on the handshake pool: holds the snapshot of the time of the accept.
+// Runs on any thread: holds the snapshot of the time of the accept.
 std::shared_ptr<const net::TlsIdentity> select_identity(const ProxySnapshot& snapshot, std::string_view server_name) {
   const auto service = service_of(server_name, {snapshot.trust_domain, snapshot.datacenter});
   if (!service.ok()) return nullptr;

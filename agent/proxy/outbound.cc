@@ -225,7 +225,7 @@ std::string OutboundConnection::with_caller(std::string text) const {
   return why.empty() ? text : fmt::format("{}; {}", text, why);
 }
 
-// ---- the program's first bytes, while the status is awaited ----
+// ---- the program's first bytes, from the dial until the status ----
 
 void OutboundConnection::on_data(ByteView data) {
   net::set_on_close(client_->descriptor(), net::OnClose::Reset);  // as the relay will: bytes are taken that may never arrive
@@ -260,7 +260,7 @@ void OutboundConnection::on_dial_done(std::unique_ptr<net::ByteStream> stream, B
   const Bytes early = std::exchange(early_, Bytes());
   RelayStart start{.for_source = rest, .source_ended = client_ended_};
   if (remote) start.destination_has = early.size();
-  else start.for_destination = early;  // read for another host, which refused; and what tells of the caller
+  else start.for_destination = early;  // read for another host, which refused or was not reached; and what tells of the caller
   relay(std::move(client_), std::move(stream), start, timeouts);
 }
 

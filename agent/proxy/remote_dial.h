@@ -19,7 +19,7 @@ namespace mesh::proxy {
 class DialObserver {
  public:
   virtual ~DialObserver() = default;
-  // All that the program has sent so far. Asked once, when the preface is sent: they leave in one packet.
+  // All that the program has sent so far. Asked once, when the preface is sent: they leave in one write.
   [[nodiscard]] virtual ByteView early_bytes() const = 0;
   // Connected. rest: what the called program has sent already, borrowed for the call.
   virtual void on_dial_done(std::unique_ptr<net::ByteStream> stream, ByteView rest) = 0;
@@ -33,7 +33,7 @@ class RemoteDial final : net::StreamObserver {
   RemoteDial(const RemoteDial&) = delete;
   RemoteDial& operator=(const RemoteDial&) = delete;
 
-  // What early_bytes() has just grown by.
+  // What the program has sent since. Ignored until the preface is sent: early_bytes() has it then.
   void write_early(ByteView data);
   [[nodiscard]] const net::TrustBundle& trust() const { return *target_.trust; }
   [[nodiscard]] const Peer& peer() const { return peer_; }  // once the dial is open

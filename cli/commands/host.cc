@@ -165,7 +165,7 @@ Command cluster_init_command() {
                   "Under the default action deny, traffic needs an intention and writing needs a token.",
        .flags = with_place({{.name = "default",
                              .value = "ACTION",
-                             .help = "what no intention decides (default: deny)",
+                             .help = "what holds where no intention decides, by default deny",
                              .choices = {"deny", "allow"}}}),
        .examples = {{"meshctl cluster init", "on the first server, as root"}},
        .run = cluster_init};

@@ -12,14 +12,15 @@ std::string key_path(std::string_view key) { return "/v1/kv/" + url_escape(key, 
 Status get(Invocation& run) {
   MESH_TRY(client, run.client());
   const std::string& key = run.argument(0);
+  const auto explained = [&key](const Error& failure) { return failure.code == Code::NotFound ? error(Code::NotFound, "there is no key '{}'", key) : failure; };
   if (run.json()) {
-    MESH_TRY(entries, client->get_json(key_path(key)));
-    run.print_json(entries);
+    const auto entries = client->get_json(key_path(key));
+    if (!entries.ok()) return explained(entries.error());
+    run.print_json(*entries);
     return {};
   }
   const auto answer = client->call(net::HttpMethod::Get, key_path(key) + "?raw");
-  if (!answer.ok() && answer.error().code == Code::NotFound) return error(Code::NotFound, "there is no key '{}'", key);
-  if (!answer.ok()) return answer.error();
+  if (!answer.ok()) return explained(answer.error());
   run.print(answer->body);
   run.print("\n");
   return {};

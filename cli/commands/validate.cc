@@ -9,10 +9,13 @@ Status validate(Invocation& run) {
   const std::string& path = run.argument(0);
   MESH_TRY(config, model::load_config({.file = path, .directory = run.flag("conf-dir"), .environment = {}, .flags = {}, .may_be_pipe = true}));
   const std::size_t services = config.services.size();
+  const std::vector<std::string> warnings = model::config_warnings(config);
   if (run.json()) {
     run.print_json(JsonValue(JsonMembers{{"Valid", JsonValue(true)},
-                                         {"Services", JsonValue(static_cast<std::int64_t>(services))}}));
+                                         {"Services", JsonValue(static_cast<std::int64_t>(services))},
+                                         {"Warnings", JsonValue(JsonList(warnings.begin(), warnings.end()))}}));
   } else {
+    for (const std::string& warning : warnings) run.print(fmt::format("warning: {}\n", warning));
     run.print(fmt::format("{} is valid; {} service{}\n", path, services, services == 1 ? "" : "s"));
   }
   return {};

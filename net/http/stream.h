@@ -10,8 +10,8 @@
 // is framed is dropped on reading and written anew, so it never passes. A Content-Length stays in the head: it is exact, or the
 // stream breaks.
 //
-// Thread: the loop of the connection. Each call of an observer may destroy the stream, the session, or both. Completions: STYLE
-// section 6. To add a version: implement both sessions; http1_server.cc is the one to read first.
+// Thread: the loop of the connection. Each call of an observer may destroy the stream, the session, or both. Completions:
+// net/loop.h. To add a version: implement both sessions; http1_server.cc is the one to read first.
 #pragma once
 
 #include <cstddef>

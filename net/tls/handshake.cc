@@ -163,7 +163,8 @@ void TlsHandshake::Operation::needs_bytes() {
 
 void TlsHandshake::Operation::succeed(Bytes out) {
   timer_.stop();
-  id_ = 0;  // the pool knows it no more: leaving would wake a thread for nothing
+  id_ = 0;           // the pool knows it no more: leaving would wake a thread for nothing
+  *self_ = nullptr;  // a pool that has ended during the last step says so, too
   auto stream = std::make_unique<TlsStream>(std::move(stream_), handshake_->session->take_session(),
                                             handshake_->session->take_rest(), std::move(out));
   handshake_.reset();

@@ -1,11 +1,11 @@
 // From a connected stream to a TlsStream: TLS 1.2, ECDHE-ECDSA-AES128-GCM-SHA256, P-256 and nothing else; with others than our own
 // (TlsWorld::Outside) ECDHE-RSA, further curves and longer hashes, too, and an end that nothing announces is one.
 //
-// A handshake costs 0.6 ms of CPU (a tenth of that if a session of before is taken up again), so its arithmetic runs on the threads of a HandshakePool, in steps: the loop brings the
-// bytes that have arrived, a thread works on them and gives back bytes to send. No thread waits for a peer. What needs no arithmetic,
-// as taking up a session, the loop does itself while the pool has time (handshake_pool.h). When more
-// handshakes come than the threads can do, most of those that can be done in time are, and the others fail without having
-// cost anything: handshake_schedule.h has the rules.
+// A handshake costs 0.6 ms of CPU, so its arithmetic runs on the threads of a HandshakePool, in steps: the loop brings the bytes
+// that have arrived, a thread works on them and gives back bytes to send. No thread waits for a peer. Taking up a session of before
+// costs a tenth, and the loop does it itself while the pool has time (handshake_pool.h). When more handshakes come than the threads
+// can do, most of those that can be done in time are, and the others fail without having cost anything: handshake_schedule.h has
+// the rules.
 // Whoever asks for many delays itself: at a server the clients of one address (IPv6: a network of 64 bits) that want the same
 // server name, at a client whoever TlsClientOptions::party names.
 // Thread: a TlsHandshake belongs to the loop of its stream. `verify` and `select` run on any thread that uses the pool: pure
@@ -59,7 +59,7 @@ struct HandshakePoolOptions {
 class HandshakePool {
  public:
   explicit HandshakePool(const HandshakePoolOptions& options = {});
-  // Waits for the steps in progress. Handshakes still open on some loop end with Cancelled.
+  // Waits for the steps on its threads. Handshakes still open on some loop end with Cancelled.
   ~HandshakePool();
   HandshakePool(const HandshakePool&) = delete;
   HandshakePool& operator=(const HandshakePool&) = delete;

@@ -90,11 +90,11 @@ void HandshakePool::Core::expire(Id id) {
 
 void HandshakePool::Core::stand_in() {
   const Work work = state_.change([this](State& state) {
-    const bool at_once = state.wanted() == 1 && state.running < threads_.size();
+    const bool at_once = state.steps_wanted() == 1 && state.steps_running < threads_.size();
     return at_once ? pick(state, mono_now()) : Work{};
   }, Wake::Nobody);
   carry_out(work, HandshakeEffort::Light);
-  if (state_.read([](const State& state) { return state.wanted() != 0; })) state_.change([](State&) {}, Wake::One);
+  if (state_.read([](const State& state) { return state.steps_wanted() != 0; })) state_.wake_one();
 }
 
 void HandshakePool::Core::serve() {
@@ -118,7 +118,7 @@ HandshakePool::Core::Work HandshakePool::Core::pick(State& state, MonoTime now) 
   if (picked.run) {
     work.id = *picked.run;
     work.run = state.handshakes.at(work.id);
-    ++state.running;
+    ++state.steps_running;
   }
   return work;
 }
@@ -134,17 +134,17 @@ void HandshakePool::Core::run(Id id, PooledHandshake& handshake, HandshakeEffort
     handshake.session = std::visit(
         [](auto& options) { return std::make_unique<HandshakeSession>(std::move(options)); }, handshake.options);
   const Step step = handshake.session->step(std::exchange(handshake.in, {}), handshake.out, effort);
-  const bool for_thread = effort == HandshakeEffort::Light && step == Step::NeedsBytes && handshake.session->heavy_next();
+  const bool rest_is_heavy = effort == HandshakeEffort::Light && step == Step::NeedsBytes && handshake.session->heavy_next();
   const MonoTime now = mono_now();
   // Before the answer, upon which the loop may come with the next step.
   state_.change([&](State& state) {
-    --state.running;
+    --state.steps_running;
     state.schedule.ran(id, step, now - began, now);
-    if (for_thread) state.schedule.ready(id);
+    if (rest_is_heavy) state.schedule.ready(id);
     if (step == Step::Done) ++(handshake.session->resumed() ? state.resumed_total : state.full_total);
     if (step != Step::NeedsBytes) state.handshakes.erase(id);
   }, Wake::Nobody);
-  if (!for_thread) handshake.on_answer(answer_of(step), std::exchange(handshake.out, {}));
+  if (!rest_is_heavy) handshake.on_answer(answer_of(step), std::exchange(handshake.out, {}));
 }
 
 // ---- the public side ----

@@ -4,8 +4,8 @@
 // submit() until the answer) it belongs to the pool; otherwise to the loop, which may read its session after Done or Failed.
 //
 // Waking a thread and being woken by it costs a loop more than a light step does (session.h). So where a thread would take a step
-// at once, who asks for it does the light part in the thread's stead. The schedule sees no difference; under overload no step
-// is taken at once, and loops do none.
+// at once, who asks for it does the light part in the thread's stead. The schedule's rules hold all the same, and the heavy rest is
+// a further step. Under overload no step is taken at once, and loops do none.
 #pragma once
 
 #include <cstdint>
@@ -69,11 +69,11 @@ class HandshakePool::Core {
  private:
   struct State {
     explicit State(const HandshakeScheduleOptions& options) : schedule(options) {}
-    [[nodiscard]] std::size_t wanted() const { return schedule.waiting() + schedule.steps_ready(); }  // steps
+    [[nodiscard]] std::size_t steps_wanted() const { return schedule.waiting() + schedule.steps_ready(); }
 
     HandshakeSchedule schedule;
     std::unordered_map<Id, std::shared_ptr<PooledHandshake>> handshakes;  // those that the schedule knows
-    std::size_t running = 0;  // steps
+    std::size_t steps_running = 0;
     std::uint64_t full_total = 0;
     std::uint64_t resumed_total = 0;
     bool ended = false;

@@ -459,7 +459,8 @@ int HandshakeSession::Machine::on_write_ticket(void* self, const mbedtls_ssl_ses
 int HandshakeSession::Machine::on_read_ticket(void* self, mbedtls_ssl_session* into, unsigned char* ticket, std::size_t size) {
   auto& machine = *static_cast<Machine*>(self);
   if (machine.shown_ == nullptr) return MBEDTLS_ERR_SSL_INVALID_MAC;  // no server name before it
-  if (std::exchange(machine.has_read_ticket_, true)) return MBEDTLS_ERR_SSL_INVALID_MAC;  // a hello full of them would not be light
+  // Only the first is opened: a hello that is full of tickets would hold up a loop.
+  if (std::exchange(machine.has_read_ticket_, true)) return MBEDTLS_ERR_SSL_INVALID_MAC;
   auto proven = machine.revive(ByteView(reinterpret_cast<const char*>(ticket), size), *into);
   if (!proven) return MBEDTLS_ERR_SSL_INVALID_MAC;
   machine.resume(std::move(*proven));

@@ -30,11 +30,17 @@ Fixture make_fixture() {
   return {*TlsIdentity::from_pem(leaf, key), *TrustBundle::from_pem({root.certificate_pem})};
 }
 
+// As the pool does it: the light part on the loop, the rest on a thread.
+HandshakeSession::Progress step(HandshakeSession& session, ByteView in, Bytes& out) {
+  const auto progress = session.step(in, out, HandshakeEffort::Light);
+  return progress == HandshakeSession::Progress::NeedsBytes && session.heavy_next() ? session.step({}, out) : progress;
+}
+
 void attack(HandshakeSession& session, ByteView input, std::size_t piece) {
   Bytes out;
-  auto progress = session.step({}, out);
+  auto progress = step(session, {}, out);
   while (progress == HandshakeSession::Progress::NeedsBytes && !input.empty()) {
-    progress = session.step(input.substr(0, piece), out);
+    progress = step(session, input.substr(0, piece), out);
     input.remove_prefix(std::min(piece, input.size()));
     CHECK(out.size() < kHandshakeBytesMax);
   }

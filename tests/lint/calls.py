@@ -1,6 +1,6 @@
 """Rule "calls": what our code does not call or name, and where.
 
-CORES is the list of protocol cores (STYLE section 5): no clock, no I/O, no thread, no log. Whoever adds a core adds its
+CORES is the list of protocol cores: no clock, no I/O, no thread, no log. Whoever adds a core adds its
 files here. CLOCKLESS code does blocking I/O through an interface that the simulator replaces, and must not see time.
 """
 import fnmatch
@@ -81,7 +81,7 @@ BANNED = [
      outside_base, "threads and locks stay in base/: Thread, Mailbox, Monitor"),
     (re.compile(r"\.detach\s*\(\s*\)"), anywhere, "detached threads: a Thread has an owner that joins it"),
     (re.compile(r"\w = (Bytes|std::string)\(\);"), in_product, "this keeps the memory: free_bytes(), or clear() if that is meant"),
-    (re.compile(r"\bco_(await|return|yield)\b"), anywhere, "coroutines: GCC 12 destroys temporaries twice (STYLE section 6)"),
+    (re.compile(r"\bco_(await|return|yield)\b"), anywhere, "coroutines: GCC 12 destroys temporaries twice"),
     (re.compile(r"\bstd::(cout|cerr|clog)\b"), in_product, "streams: log, or fmt::print in cli/"),
 ]
 _BANNED_INCLUDES = [

@@ -1,4 +1,4 @@
-"""Rule "headers": each header compiles where it stands alone (STYLE section 2).
+"""Rule "headers": each header compiles where it stands alone.
 
 What the precompiled header (base/pch/pch.h) brings is told by its names: who uses one includes it, or something that does. The
 rest is told by the compiler, which sees each header twice in a row behind nothing but the precompiled one; those that their

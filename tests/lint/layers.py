@@ -1,4 +1,4 @@
-"""Rule "layers": who may include whom (STYLE section 1), and which folder each third-party header stays in.
+"""Rule "layers": who may include whom, and which folder each third-party header stays in.
 
 To add a library: one line in WALLS. To add a folder: one line in MAY_INCLUDE.
 """
@@ -71,7 +71,7 @@ def _check_ours(tree, path, line, name):
         return Finding(path, line, "layers", f"{target}/ is included by nobody outside tests")
     if layer_of(path) in EVERYTHING or target in allowed_layers(path):
         return None
-    return Finding(path, line, "layers", f"{layer_of(path)} may not include {target} (STYLE section 1)")
+    return Finding(path, line, "layers", f"{layer_of(path)} may not include {target} (the layers: docs/architecture.md)")
 
 
 def _check_foreign(path, line, name):

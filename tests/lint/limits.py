@@ -1,4 +1,4 @@
-"""Rule "limits": a file has at most 800 lines, a function at most 70 (STYLE section 2).
+"""Rule "limits": a file has at most 800 lines, a function at most 70.
 
 ratchet.txt may grant an older excess: it may shrink, never grow, and an entry that is no longer needed is a finding.
 """

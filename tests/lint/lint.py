@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Holds the tree to STYLE: layers, limits, calls, texts, headers.
+"""Holds the tree to its rules: layers, limits, calls, texts, headers.
 
 usage: lint.py [--root DIR] [--cache DIR] [--sizes] [RULE...]
 

@@ -38,6 +38,10 @@ TEST_CASE("a text line has the journal's priority, the message and its fields") 
             "<6>agent joined node=host-a servers=3 port=8300 ok=true took=1.250s error=\"no disk\"");
 }
 
+TEST_CASE("a line for a terminal has time and level in place of the priority") {
+  EXPECT_EQ(format_log_terminal(line_of("agent joined"), {{"node", "host-a"}}), "2026-02-03T04:05:06.007Z [INFO] agent joined node=host-a");
+}
+
 TEST_CASE("a JSON line carries time, level and typed fields") {
   EXPECT_EQ(format_log_json(line_of("agent joined", 4), {{"node", std::string("host-a")},
                                                          {"n", std::uint64_t{18446744073709551615U}},

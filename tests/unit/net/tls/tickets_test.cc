@@ -4,7 +4,9 @@
 #include <mbedtls/ssl.h>
 
 #include "base/monitor.h"
+#include "net/tls/session.h"
 #include "net/tls/tls_objects.h"
+#include "tests/unit/net/tls/hello_bytes.h"
 #include "tests/unit/net/tls/tls_fixture.h"
 
 namespace mesh::net::tickets_test {
@@ -277,6 +279,24 @@ TEST_CASE("a ticket without its secret is worth nothing") {
   EXPECT_EQ(connections.server_pool.resumed_total(), 0);
   (void)connections.connect();  // and is not tried again
   connections.expect(2, 0);
+}
+
+TEST_CASE("of a hello that is full of tickets one is opened") {
+  constexpr std::size_t kSessionTicket = 35;  // RFC 5077, 3.2
+  Connections connections;
+  (void)connections.connect();
+  Bytes extensions = name_extension(kServerName);
+  connections.change_session([&](const mbedtls_ssl_session& session) {
+    for (int n = 0; n < 10; ++n) extensions += extension(kSessionTicket, ByteView(reinterpret_cast<const char*>(session.ticket), session.ticket_len));
+  });
+  int opened = 0;
+  connections.server.verify = [&opened](const CertificateInfo&) {
+    ++opened;
+    return Status{};
+  };
+  Bytes out;
+  (void)HandshakeSession(connections.server).step(hello_with(extensions), out, HandshakeEffort::Light);
+  EXPECT_EQ(opened, 1);
 }
 
 TEST_CASE("a damaged ticket costs a full handshake") {
