@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Half of the traffic that the machine carries, for a long time, while all that it depends on changes: instances come and go,
-intentions replace each other, the certificate authority is replaced. No request may fail, and memory must stay what it is.
+intentions replace each other, the certificate authority is replaced. No request may fail, but one on each connection that is
+older than the revocation of its authority, which ends it. Memory must stay what it is.
 
     endurance_test.py BUILD-FOLDER [--minutes N]
 """
@@ -22,6 +23,7 @@ from peers import Nginx  # noqa: E402
 SERVICE = "services: [{name: web, port: 8080}]\n"
 SHARE = 0.5             # of what the machine carries at most
 SHARE_NEW = 0.1         # of it with a new connection for each request
+CONNECTIONS = 64
 CHANGE_SECONDS = 5.0
 ROTATE_SECONDS = 240.0  # certificates of the old authority are replaced within a minute or two
 SAMPLE_SECONDS = 10.0
@@ -53,7 +55,7 @@ class Endurance:
     def what_it_carries(self):
         self.case = Case("meshd", self.caller.dig("web.mesh")[0], 8080, [host.daemon for host in self.hosts])
         load = loader(self.build, self.caller.host)
-        self.case.measure(load, "kept", get("/small"), "--connections", 64, "--seconds", 5)
+        self.case.measure(load, "kept", get("/small"), "--connections", CONNECTIONS, "--seconds", 5)
         self.case.measure(load, "new", get("/small"), "--connections", 8, "--seconds", 5, "--close")
         expect(self.case.failures() == 0, f"{self.case.failures()} requests failed before anything changed")
         return f"{self.case.median('kept', rate):.0f} requests a second, {self.case.median('new', rate):.0f} with a connection for each"
@@ -100,20 +102,25 @@ class Endurance:
         return self.caller.host.start([os.path.join(self.build, "bench", "load"), *words], f"{name}-load")
 
     def traffic_while_all_changes(self):
-        loads = {"kept": self.start_load("kept", SHARE - SHARE_NEW, "--connections", "64"),
-                 "new": self.start_load("new", SHARE_NEW, "--connections", "64", "--close")}
+        loads = {"kept": self.start_load("kept", SHARE - SHARE_NEW, "--connections", str(CONNECTIONS)),
+                 "new": self.start_load("new", SHARE_NEW, "--connections", str(CONNECTIONS), "--close")}
         memory = self.change_until_they_end(list(loads.values()))
-        told = []
+        told, faults = [], []
+        revoked = {"kept": CONNECTIONS * self.rotations, "new": 0}
         for name, load in loads.items():
             result = json.loads(load.process.stdout.read())
-            expect(result["failures"] == 0, f"{result['failures']} of {result['requests']} requests failed ({name} connections)")
+            if result["failures"] != revoked[name]:
+                faults.append(f"{result['failures']} requests failed on {name} connections, and {revoked[name]} of these were revoked")
             told.append(f"{result['requests']} requests on {name} connections, p50 {result['p50']:.0f} us, p99 {result['p99']:.0f} us")
         tenth = max(len(memory) // 10, 1)
         for number, host in enumerate(self.hosts):
             first, last = (statistics.median(sample[number] for sample in part) for part in (memory[:tenth], memory[-tenth:]))
-            expect(last <= GROWTH_MAX * first, f"{host.name} has grown from {first:.1f} to {last:.1f} MiB")
+            if last > GROWTH_MAX * first:
+                faults.append(f"{host.name} has grown")
             told.append(f"{host.name} {first:.1f} to {last:.1f} MiB")
-        return f"{', '.join(told)}; {self.changes} changes, {self.rotations} authorities replaced; none failed"
+        told = f"{', '.join(told)}; {self.changes} changes, {self.rotations} authorities replaced and revoked"
+        expect(not faults, f"{'; '.join(faults)}: {told}")  # an hour's figures are worth having all the same
+        return f"{told}, which ended {revoked['kept']} connections; no other request failed"
 
     def change_until_they_end(self, loads):
         """Returns the daemons' memory as time went by."""
