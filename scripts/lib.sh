@@ -123,7 +123,7 @@ release() {
   local folder=$1
   shift
   configure "$folder" gcc g++ -Dbuildtype=release -Doptimization=2 -Db_sanitize=none -Ddcheck=false -Dwerror=false -Dunit_tests=false \
-    -Dcpp_args=-Wno-maybe-uninitialized,-Wno-restrict,-Wno-stringop-overflow "$@"
+    -Dcpp_args="-Wno-maybe-uninitialized -Wno-array-bounds" "$@"
 }
 
 # build FOLDER [TARGET...]: quiet unless it fails; then the first errors. The whole log is FOLDER.build.log.
