@@ -432,8 +432,8 @@ std::vector<std::string> config_warnings(const Config& config) {
   std::vector<std::string> warnings;
   for (const ServiceDefinition& service : config.services)
     if (!is_mesh_name(service.name))
-      warnings.push_back(fmt::format("service \"{}\" will be in the catalog only, without a name in .{} or a certificate: {}", service.name, config.domain,
-                                     is_dns_label(service.name) ? "DNS has another use for that name" : "use letters, digits and hyphens, 63 at most"));
+      warnings.push_back(fmt::format("service \"{}\" will be in the catalog only, without a name in .{} or a certificate: use letters, digits "
+                                     "and hyphens, 63 at most", service.name, config.domain));
   return warnings;
 }
 

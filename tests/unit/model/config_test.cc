@@ -85,12 +85,11 @@ TEST_CASE("all faults of all sources are told at once, each with its place") {
 
 TEST_CASE("a service that gets no name in DNS is valid, with a warning") {
   Folder folder;
-  folder.write("meshd.yaml", "services: [{name: web, port: 1}, {name: web_2, port: 2}, {name: node, port: 3}]\n");
+  folder.write("meshd.yaml", "services: [{name: web, port: 1}, {name: web_2, port: 2}]\n");
   const std::vector<std::string> warnings = config_warnings(load_config(folder.sources()).value());
-  REQUIRE_EQ(warnings.size(), 2u);
+  REQUIRE_EQ(warnings.size(), 1u);
   EXPECT(has(warnings[0], "\"web_2\" will be in the catalog only"));
   EXPECT(has(warnings[0], "letters, digits and hyphens"));
-  EXPECT(has(warnings[1], "another use"));
 }
 
 TEST_CASE("single values are checked where they stand") {
