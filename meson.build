@@ -53,6 +53,7 @@ endif
 
 threads = dependency('threads')
 fmt = dependency('fmt')
+liburing = dependency('liburing', version: '>=2.2')
 libuv = dependency('libuv')
 nettle = dependency('nettle')
 nghttp2 = dependency('libnghttp2')

@@ -65,6 +65,7 @@ std::vector<std::string_view> keys_for_restart(const model::Config& before, cons
               {"limits.kv_mib", before.kv_mib == after.kv_mib},
               {"limits.proxy_threads", before.proxy_threads == after.proxy_threads},
               {"limits.busy_poll_us", before.busy_poll_us == after.busy_poll_us},
+              {"limits.io_uring", before.io_uring == after.io_uring},
               {"snapshots", before.snapshots == after.snapshots},
               {"autopilot", before.cleanup_dead_servers == after.cleanup_dead_servers &&
                                 before.server_stabilization_time == after.server_stabilization_time &&

@@ -394,6 +394,7 @@ Config effective(const ConfigFile& file) {
   take(config.kv_mib, limits.kv_mib);
   take(config.proxy_threads, limits.proxy_threads);
   take(config.busy_poll_us, limits.busy_poll_us);
+  take(config.io_uring, limits.io_uring);
   const ConfigLog log = file.log.value_or(ConfigLog{});
   take(config.log_level, log.level);
   take(config.log_format, log.format);

@@ -67,7 +67,8 @@ struct ConfigTraces {
   F(1, std::optional<std::int32_t>, http_max_conns_per_client, "HTTPMaxConnsPerClient", "default 0: as many as are still free") \
   F(2, std::optional<std::uint32_t>, kv_mib, "KVMiB", "what keys may take in each server's memory; default 512") \
   F(3, std::optional<std::uint32_t>, proxy_threads, "ProxyThreads", "default: one for each core, 4 at most") \
-  F(4, std::optional<std::uint32_t>, busy_poll_us, "BusyPollUs", "microseconds for which the proxy's threads stay awake after bytes came; default 0")
+  F(4, std::optional<std::uint32_t>, busy_poll_us, "BusyPollUs", "microseconds for which the proxy's threads stay awake after bytes came; default 0") \
+  F(5, std::optional<bool>, io_uring, "IOUring", "the proxy's threads send through it where the kernel lets them; default true")
 struct ConfigLimits {
   MESH_MESSAGE(ConfigLimits, MESH_CONFIG_LIMITS_FIELDS)
 };
@@ -160,6 +161,7 @@ struct Config {
   std::uint32_t kv_mib = 512;
   std::uint32_t proxy_threads = 0;  // 0: one for each core, kProxyThreadsUsual at most
   std::uint32_t busy_poll_us = 0;
+  bool io_uring = true;
   std::string log_level = "info";
   std::string log_format = "text";
   double log_requests = 0;

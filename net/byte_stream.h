@@ -45,7 +45,7 @@ class StreamObserver {
   virtual void on_end() = 0;
   // Queued output has fallen to the low mark after write() had said false. With a share also at other times, once nothing waits.
   virtual void on_writable() {}
-  // Some of the queued output is with the kernel: queued_bytes() is less. The one call that must not destroy the stream.
+  // Some of the output that had to wait for the peer is with the kernel: queued_bytes() is less. The one call that must not destroy the stream.
   virtual void on_sent() {}
   // After shutdown_write(): the last byte and the end are with the kernel.
   virtual void on_write_closed() {}
@@ -70,7 +70,7 @@ class ByteStream {
   virtual void pause_reading() = 0;
   [[nodiscard]] virtual bool reading() const = 0;
 
-  // Sends what the kernel takes at once and queues the rest. False: queued output is above the high mark; the writer
+  // Sends what the kernel takes in this turn of the loop and queues the rest. False: queued output is above the high mark; the writer
   // should wait for on_writable() (what was given is still sent). A failure arrives later by on_failed(). After
   // shutdown_write() or a failure the bytes are dropped.
   virtual bool write(std::span<const ByteView> pieces) = 0;

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/fd.h"
 #include "base/mailbox.h"
+#include "net/send_batch.h"
 #include "net/timer.h"
 
 namespace mesh::net {
@@ -94,7 +95,7 @@ Loop::Loop(std::string name)
   uv_check_init(&h.loop, &h.after_wait);
   uv_check_start(&h.after_wait, [](uv_check_t* c) {
     static_cast<Loop*>(c->loop->data)->run_posted();
-    static_cast<Loop*>(c->loop->data)->run_deferred();
+    static_cast<Loop*>(c->loop->data)->finish_turn();
   });
   uv_idle_init(&h.loop, &h.busy);
 }
@@ -124,11 +125,17 @@ Loop::~Loop() {
   CHECK(uv_loop_close(&h.loop) == 0, "loop {} does not close", name_);
 }
 
+Status Loop::batch_sends() {
+  MESH_TRY(batch, SendBatch::open());
+  send_batch_ = std::move(batch);
+  return {};
+}
+
 void Loop::run() {
   thread_.store(this_thread(), std::memory_order_relaxed);
   while (!stopping_.load(std::memory_order_acquire)) uv_run(&handles_->loop, UV_RUN_ONCE);
   run_posted();
-  run_deferred();
+  finish_turn();
   stopping_.store(false, std::memory_order_relaxed);
 }
 
@@ -166,7 +173,7 @@ void Loop::run_posted() {
 // A timer or deferred work of this turn may have been what run_until waits for: then the turn must not block.
 void Loop::before_wait() {
   ++turn_;
-  run_deferred();
+  finish_turn();
   const bool over = until_ != nullptr && (*until_)();
   const bool polling = extend_polling();
   if (polling || over || !deferred_.empty() || !slot_->rest())
@@ -182,6 +189,11 @@ bool Loop::extend_polling() {
   const MonoTime time = now();
   if (turn_began_ != MonoTime{}) poll_until_ = time + busy_poll_;  // a stream that reads asks for turn_began()
   return time < poll_until_;
+}
+
+void Loop::finish_turn() {
+  run_deferred();
+  if (send_batch_ != nullptr) send_batch_->flush();
 }
 
 void Loop::run_deferred() {

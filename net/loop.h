@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "base/function.h"
+#include "base/result.h"
 #include "base/time.h"
 
 extern "C" {
@@ -25,6 +26,7 @@ struct uv_loop_s;
 namespace mesh::net {
 
 class Mailslot;
+class SendBatch;
 
 // How other threads reach a loop that may be gone by then. Copies are cheap; any thread.
 class LoopRef {
@@ -54,6 +56,9 @@ class Loop {
   // Not while it runs. For so long after a stream has read, the loop looks again instead of sleeping, which spares what comes next
   // the time of a wake-up and costs that much CPU. 0, the default: it sleeps at once.
   void set_busy_poll(Duration time) { busy_poll_ = time; }
+  // Not while it runs. Small writes of its streams leave together, before the loop waits (send_batch.h). Error: the kernel does not
+  // offer that, and each leaves at once as before.
+  [[nodiscard]] Status batch_sends();
 
   // Serves until stop(). The calling thread becomes the loop's thread.
   void run();
@@ -82,6 +87,7 @@ class Loop {
   // within one callback).
   [[nodiscard]] uv_loop_s* raw();
   [[nodiscard]] char* read_buffer();
+  [[nodiscard]] SendBatch* send_batch() { return send_batch_.get(); }  // null: there is none
   // What is read is written elsewhere. With the heads and tags of TLS it still fits into one offloaded packet, 64 KiB rounded down to whole
   // segments, also of jumbo frames (7 x 8,948); a rest behind that would take the way through the kernel a second time.
   static constexpr std::size_t kReadBufferBytes = 62'500;
@@ -99,6 +105,7 @@ class Loop {
 
   void run_posted();
   void run_deferred();
+  void finish_turn();
   void before_wait();
   [[nodiscard]] bool extend_polling();
 
@@ -109,6 +116,7 @@ class Loop {
   std::vector<UniqueFunction<void()>> deferred_;
   UniqueFunction<bool()>* until_ = nullptr;  // inside run_until
   std::unique_ptr<char[]> read_buffer_;
+  std::unique_ptr<SendBatch> send_batch_;
   std::uint64_t turn_ = 1;
   MonoTime turn_began_{};  // none yet
   Duration busy_poll_{};

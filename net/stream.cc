@@ -34,6 +34,12 @@ uv_buf_t to_buffer(ByteView view) {
   return uv_buf_init(const_cast<char*>(view.data()), static_cast<unsigned>(view.size()));
 }
 
+std::size_t size_of(std::span<const ByteView> pieces) {
+  std::size_t size = 0;
+  for (const ByteView& piece : pieces) size += piece.size();
+  return size;
+}
+
 // Not uv_try_write(): its write() takes the longer way through the kernel's file layer.
 ssize_t send_pieces(int socket, std::span<iovec> pieces) {
   if (pieces.size() == 1) return send(socket, pieces[0].iov_base, pieces[0].iov_len, MSG_NOSIGNAL);
@@ -102,6 +108,7 @@ Result<std::unique_ptr<Stream>> Stream::adopt(Loop& loop, int descriptor, bool e
 }
 
 Stream::~Stream() {
+  flush_batch();
   count_sent(queued_bytes_);
   if (failing_later_) *failing_later_ = nullptr;
   if (block_ != nullptr) block_->close();
@@ -109,6 +116,7 @@ Stream::~Stream() {
 
 void Stream::reset() {
   if (block_ == nullptr) return;
+  flush_batch();
   set_on_close(descriptor(), OnClose::Reset);
   let_go();
 }
@@ -116,6 +124,7 @@ void Stream::reset() {
 // The block closes its descriptor; the copy keeps the connection.
 HandedStream Stream::hand_over() {
   HandedStream handed;
+  flush_batch();
   if (block_ == nullptr || failed_) return handed;
   handed.socket = UniqueFd(fcntl(descriptor(), F_DUPFD_CLOEXEC, 0));
   handed.state.unsent = unsent();
@@ -245,9 +254,34 @@ bool Stream::write_shared(SharedBytes data) {
   return queue_whole({}, std::move(data), sent);
 }
 
-// How many bytes the kernel took at once.
+// How many bytes need not be queued: the kernel has them, or the loop's batch. Whatever does not join the batch lets it leave
+// first, so that small writes never wait for the bulk of others.
 std::size_t Stream::try_write(std::span<const ByteView> pieces) {
-  if (queued_bytes_ != 0) return 0;
+  SendBatch* const batch = loop_.send_batch();
+  if (batch == nullptr) return send_now(pieces);
+  const std::size_t size = size_of(pieces);
+  const bool joins = queued_bytes() + size <= SendBatch::kSendBytesMax && (options_.share == nullptr || !options_.share->full());
+  if (!joins) {
+    batch->flush();
+    return send_now(pieces);
+  }
+  if (size == 0 || would_wait()) return 0;
+  if (batched_ == nullptr) batched_ = &batch->begin(*this);
+  batched_->append(pieces);
+  return size;
+}
+
+void Stream::flush_batch() {
+  if (batched_ != nullptr) loop_.send_batch()->flush();
+}
+
+void Stream::on_batch_sent(int result) {
+  const ByteView bytes = std::exchange(batched_, nullptr)->bytes();
+  (void)queue_rest(std::span(&bytes, 1), count_taken(result));
+}
+
+std::size_t Stream::send_now(std::span<const ByteView> pieces) {
+  if (would_wait()) return 0;
   std::array<iovec, kPiecesMax> buffers;
   unsigned count = 0;
   for (const ByteView& piece : pieces) {
@@ -257,19 +291,22 @@ std::size_t Stream::try_write(std::span<const ByteView> pieces) {
   }
   if (count == 0) return 0;
   const ssize_t sent = send_pieces(descriptor(), std::span(buffers.data(), count));
-  if (sent < 0) {
-    if (errno != EAGAIN && errno != ENOBUFS && errno != EINTR) write_failed(-errno);
+  return count_taken(sent < 0 ? -errno : sent);
+}
+
+// result: bytes, or -errno.
+std::size_t Stream::count_taken(std::ptrdiff_t result) {
+  if (result < 0) {
+    if (result != -EAGAIN && result != -ENOBUFS && result != -EINTR) write_failed(static_cast<int>(result));
     return 0;
   }
-  bytes_written_ += static_cast<std::uint64_t>(sent);
-  return static_cast<std::size_t>(sent);
+  bytes_written_ += static_cast<std::uint64_t>(result);
+  return static_cast<std::size_t>(result);
 }
 
 bool Stream::queue_rest(std::span<const ByteView> pieces, std::size_t sent) {
   if (failed_ || write_failure_) return true;
-  std::size_t waiting = 0;
-  for (const ByteView& piece : pieces) waiting += piece.size();
-  waiting -= sent;
+  const std::size_t waiting = size_of(pieces) - sent;
   if (waiting == 0) return !above_high_mark();
   auto& chunks = block_->chunks;
   const bool joins = chunks.size() > block_->chunks_submitted && !chunks.back().shared &&
@@ -364,6 +401,7 @@ void Stream::check_stall() {
 }
 
 void Stream::shutdown_write() {
+  flush_batch();
   if (shutdown_wanted_ || failed_) return;
   shutdown_wanted_ = true;
   if (queued_bytes_ == 0) start_shutdown();

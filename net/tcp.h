@@ -5,8 +5,9 @@
 // Thread: everything here belongs to the loop it was made with. To add another kind of socket, start in stream.cc
 // (Stream::adopt) and sockets.h.
 //
-// Cost per read: one read(2) into the loop's shared buffer, no copy, no allocation. Per write: one writev(2); only what
-// the kernel does not take is copied (or, for owned bytes, kept) until the socket is writable again.
+// Cost per read: one read(2) into the loop's shared buffer, no copy, no allocation. Per write: one send(2), or a
+// part in one call for many (send_batch.h); what the kernel does not take is copied (or, for owned bytes, kept) until the socket
+// is writable again.
 #pragma once
 
 #include <sys/types.h>
@@ -25,6 +26,7 @@
 #include "base/time.h"
 #include "net/address.h"
 #include "net/byte_stream.h"
+#include "net/send_batch.h"
 #include "net/shared_bytes.h"
 #include "net/socket_access.h"
 #include "net/stream_share.h"
@@ -59,7 +61,7 @@ class Stream final : public ByteStream {
   void shutdown_write() override;
   void reset() override;
 
-  [[nodiscard]] std::size_t queued_bytes() const override { return queued_bytes_; }
+  [[nodiscard]] std::size_t queued_bytes() const override { return queued_bytes_ + (batched_ == nullptr ? 0 : batched_->bytes().size()); }
   [[nodiscard]] bool above_high_mark() const override {
     return queued_bytes_ > options_.high_mark_bytes || (queued_bytes_ != 0 && options_.share != nullptr && options_.share->full());
   }
@@ -84,11 +86,17 @@ class Stream final : public ByteStream {
 
  private:
   struct Block;
+  friend class SendBatch;
   friend class StreamListener;
   friend class StreamConnect;
 
   Stream(Loop& loop, Block* block);
   std::size_t try_write(std::span<const ByteView> pieces);
+  std::size_t send_now(std::span<const ByteView> pieces);
+  std::size_t count_taken(std::ptrdiff_t result);
+  void on_batch_sent(int result);
+  void flush_batch();
+  [[nodiscard]] bool would_wait() const { return queued_bytes_ != 0 || failed_ || write_failure_; }
   bool queue_rest(std::span<const ByteView> pieces, std::size_t sent);
   bool queue_whole(Bytes owned, SharedBytes shared, std::size_t sent);
   bool queued_more(std::size_t bytes);
@@ -116,6 +124,7 @@ class Stream final : public ByteStream {
   StreamShare::Turn last_turn_;
   Endpoint local_;
   Endpoint remote_;
+  SendBatch::Send* batched_ = nullptr;  // never together with queued bytes
   std::size_t queued_bytes_ = 0;
   std::uint64_t bytes_read_ = 0;
   std::uint64_t bytes_written_ = 0;

@@ -403,12 +403,9 @@ void ServerCore::linger() {
   enter(State::Lingering);
   backlog.clear();
   stream->set_options({});  // who takes nothing more is let go in the usual time
-  if (peer_ended && stream->queued_bytes() == 0) {
-    // Not from inside a user's call.
-    return timer.start_after({});
-  }
-  stream->resume_reading();
   stream->shutdown_write();
+  if (peer_ended && stream->queued_bytes() == 0) return timer.start_after({});  // not from inside a user's call
+  stream->resume_reading();
 }
 
 void ServerCore::shut_down(MonoTime deadline) {

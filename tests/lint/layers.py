@@ -29,6 +29,7 @@ EVERYTHING = {"tests", "bench"}  # include anything of ours and of others; nobod
 WALLS = [
     (r"uv\.h|uv/.*", ["net/*"]),
     (r"(mbedtls|psa|nettle)/.*|(intel-)?ipsec-mb\.h|gmp\.h", ["net/*"]),
+    (r"liburing\.h", ["net/send_batch.cc"]),
     (r"llhttp\.h", ["net/*"]),
     (r"nghttp2/.*", ["net/*"]),
     (r"rocksdb/.*", ["storage/*"]),

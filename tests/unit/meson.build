@@ -38,7 +38,7 @@ unit_net = executable('unit_net',
   'net/address_test.cc', 'net/cgroup_tree_test.cc', 'net/conformance_http1_test.cc', 'net/conformance_http2_test.cc', 'net/ip_network_test.cc', 'net/http1_client_test.cc', 'net/http1_parser_test.cc', 'net/http1_server_test.cc',
   'net/http2_session_test.cc', 'net/http_stream_test.cc',
   'net/loop_test.cc', 'net/resolv_conf_test.cc', 'net/rpc_grpc_test.cc', 'net/rpc_http2_test.cc', 'net/rpc_redial_test.cc', 'net/rpc_test.cc', 'net/rpc_tls_test.cc',
-  'net/socket_owner_test.cc', 'net/stream_share_test.cc', 'net/stream_test.cc', 'net/tcp_limits_test.cc', 'net/udp_test.cc', 'net/url_test.cc',
+  'net/send_batch_test.cc', 'net/socket_owner_test.cc', 'net/stream_share_test.cc', 'net/stream_test.cc', 'net/tcp_limits_test.cc', 'net/udp_test.cc', 'net/url_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [net, unit_test_dep])
 test('unit_net', unit_net)
 

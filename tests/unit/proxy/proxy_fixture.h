@@ -145,6 +145,7 @@ struct Host {
     next.node_name = "host-" + std::to_string(number);
     ids.node = authority.agent(node_id);
     ids.trust = trust_in({authority.root_pem});
+    if (loop.send_batch() == nullptr) (void)loop.batch_sends();  // as in a daemon, where the kernel lets it
     net::Loop* loops[] = {&loop};
     const ProxyOptions options{*net::Endpoint::parse("127.0.0.1:0"), *net::Endpoint::parse(ip + ":0"), limits};
     proxy = std::make_unique<Proxy>(loops, options, pool, proof, registry);
