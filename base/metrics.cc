@@ -1,8 +1,8 @@
 #include "base/metrics.h"
 
 #include <algorithm>
+#include <atomic>
 #include <cmath>
-#include <deque>
 #include <iterator>
 #include <map>
 #include <mutex>
@@ -19,6 +19,7 @@ namespace {
 using LabelValues = std::vector<std::string>;
 
 constexpr std::string_view kOther = "other";
+constexpr std::string_view kTotal = "_total";
 
 using Kind = MetricKind;
 
@@ -42,7 +43,7 @@ bool is_metric_word(std::string_view word, bool colon_allowed) {
 
 void check_options(const MetricOptions& options, Kind kind) {
   CHECK(is_metric_word(options.name, true), "metric name \"{}\"", options.name);
-  CHECK(options.name.ends_with("_total") == (kind == Kind::Counter), "{}: counters, and they alone, end in _total",
+  CHECK(options.name.ends_with(kTotal) == (kind == Kind::Counter), "{}: counters, and they alone, end in _total",
         options.name);
   for (const std::string& label : options.labels)
     CHECK(is_metric_word(label, false) && label != "le", "{}: label \"{}\"", options.name, label);
@@ -76,13 +77,38 @@ void append_number(std::string& out, double value) {
   else fmt::format_to(std::back_inserter(out), "{}", value);
 }
 
-struct Series {
-  std::uint32_t first_cell = 0;
-  std::vector<std::uint64_t> baseline;  // what the cells held when a removed series' place was taken over; empty: zeros
-  std::atomic<double>* gauge = nullptr;
+std::uint64_t raw_of(Duration d) { return static_cast<std::uint64_t>(std::max<Duration::rep>(d.count(), 0)); }
+
+enum class Format : std::uint8_t { Prometheus, OpenMetrics };
+
+struct Exemplar {
+  std::string trace_id;  // empty: none
+  std::uint64_t raw = 0;
+  WallTime when;
 };
 
 }  // namespace
+
+// Shared by its family and its handles.
+struct Series {
+  void add(std::uint32_t offset, std::uint64_t n) const { cells->add(first_cell + offset, n); }
+  [[nodiscard]] std::uint64_t value(std::uint32_t offset) const {
+    return cells->sum(first_cell + offset) - (baseline.empty() ? 0 : baseline[offset]);
+  }
+  [[nodiscard]] std::uint32_t buckets() const { return static_cast<std::uint32_t>(scale->bounds.size()) + 1; }
+  [[nodiscard]] std::uint32_t bucket_of(std::uint64_t raw) const {
+    return static_cast<std::uint32_t>(std::lower_bound(scale->bounds.begin(), scale->bounds.end(), raw) - scale->bounds.begin());
+  }
+
+  Cells* cells = nullptr;
+  const HistogramScale* scale = nullptr;
+  std::uint32_t first_cell = 0;         // a histogram has one for each bucket, then the sum
+  bool unused = false;                  // at the last expire(), and since; guarded by the family's mutex
+  std::vector<std::uint64_t> baseline;  // what the cells held when a removed series' place was taken over; empty: zeros
+  std::atomic<double> gauge{0};
+  mutable std::mutex mutex;
+  std::vector<Exemplar> exemplars;  // by bucket, or none at all; guarded by mutex
+};
 
 class Family {
  public:
@@ -101,24 +127,22 @@ class Family {
   template <class Handle>
   [[nodiscard]] Handle with(std::initializer_list<std::string_view> values);
   bool remove(std::initializer_list<std::string_view> values);
+  void expire();
 
-  void write_to(std::string& out) const;
+  void write_to(std::string& out, Format format) const;
   void show(const std::function<void(const MetricSample&)>& see) const;
 
  private:
   [[nodiscard]] LabelValues key_of(std::initializer_list<std::string_view> values) const;
-  Series& find_or_make(std::initializer_list<std::string_view> values);
-  [[nodiscard]] Series make_series();
+  const std::shared_ptr<Series>& find_or_make(std::initializer_list<std::string_view> values);
+  [[nodiscard]] std::shared_ptr<Series> make_series();
   [[nodiscard]] std::uint32_t cells_per_series() const;
-  [[nodiscard]] std::uint64_t value_of(const Series& series, std::uint32_t offset) const;
-  void fill(Counter& handle, const Series& series) const;
-  void fill(Gauge& handle, const Series& series) const;
-  void fill(Histogram& handle, const Series& series) const;
 
   void append_name(std::string& out, std::string_view suffix, const LabelValues& values, std::string_view le) const;
   void read_series(const Series& series, MetricSample& sample) const;
   void write_series(std::string& out, const LabelValues& values, const Series& series) const;
-  void write_histogram(std::string& out, const LabelValues& values, const Series& series) const;
+  void write_histogram(std::string& out, const LabelValues& values, const Series& series, Format format) const;
+  void append_exemplar(std::string& out, const Series& series, std::uint32_t bucket) const;
 
   const Kind kind_;
   const MetricOptions options_;
@@ -128,16 +152,16 @@ class Family {
   std::function<double()> read_;
 
   mutable std::mutex mutex_;
-  std::map<LabelValues, Series> series_;     // guarded by mutex_
-  std::vector<Series> removed_;              // guarded by mutex_
-  std::deque<std::atomic<double>> gauges_;   // guarded by mutex_ (the list; the values are atomic)
+  std::map<LabelValues, std::shared_ptr<Series>> series_;  // guarded by mutex_
+  std::vector<std::uint32_t> free_cells_;                  // the first of each removed series; guarded by mutex_
 };
 
 template <class Handle>
 Handle Family::with(std::initializer_list<std::string_view> values) {
   const std::lock_guard lock(mutex_);
   Handle handle;
-  fill(handle, find_or_make(values));
+  handle.series_ = find_or_make(values);
+  handle.series_->unused = false;
   return handle;
 }
 
@@ -145,9 +169,21 @@ bool Family::remove(std::initializer_list<std::string_view> values) {
   const std::lock_guard lock(mutex_);
   const auto found = series_.find(key_of(values));
   if (found == series_.end()) return false;
-  removed_.push_back(std::move(found->second));
+  free_cells_.push_back(found->second->first_cell);
   series_.erase(found);
   return true;
+}
+
+// Only with() makes a first handle, and that waits for the lock.
+void Family::expire() {
+  if (!options_.expires) return;
+  const std::lock_guard lock(mutex_);
+  std::erase_if(series_, [this](const auto& entry) {
+    Series& series = *entry.second;
+    if (!std::exchange(series.unused, entry.second.use_count() == 1)) return false;
+    free_cells_.push_back(series.first_cell);
+    return true;
+  });
 }
 
 LabelValues Family::key_of(std::initializer_list<std::string_view> values) const {
@@ -157,7 +193,7 @@ LabelValues Family::key_of(std::initializer_list<std::string_view> values) const
   return key;
 }
 
-Series& Family::find_or_make(std::initializer_list<std::string_view> values) {
+const std::shared_ptr<Series>& Family::find_or_make(std::initializer_list<std::string_view> values) {
   LabelValues key = key_of(values);
   if (const auto found = series_.find(key); found != series_.end()) return found->second;
   if (series_.size() >= options_.series_max && !key.empty()) {
@@ -168,20 +204,17 @@ Series& Family::find_or_make(std::initializer_list<std::string_view> values) {
   return series_.emplace(std::move(key), make_series()).first->second;
 }
 
-Series Family::make_series() {
-  if (!removed_.empty()) {
-    Series series = std::move(removed_.back());
-    removed_.pop_back();
-    series.baseline.clear();
-    std::vector<std::uint64_t> baseline;
-    for (std::uint32_t i = 0; i < cells_per_series(); ++i) baseline.push_back(value_of(series, i));
-    series.baseline = std::move(baseline);
-    if (series.gauge != nullptr) series.gauge->store(0, std::memory_order_relaxed);
+std::shared_ptr<Series> Family::make_series() {
+  auto series = std::make_shared<Series>();
+  series->cells = cells_.get();
+  series->scale = &scale_;
+  if (free_cells_.empty()) {
+    series->first_cell = cells_->reserve(cells_per_series());
     return series;
   }
-  Series series;
-  if (kind_ == Kind::Gauge) series.gauge = &gauges_.emplace_back(0.0);
-  else series.first_cell = cells_->reserve(cells_per_series());
+  series->first_cell = free_cells_.back();
+  free_cells_.pop_back();
+  for (std::uint32_t i = 0; i < cells_per_series(); ++i) series->baseline.push_back(cells_->sum(series->first_cell + i));
   return series;
 }
 
@@ -194,36 +227,24 @@ std::uint32_t Family::cells_per_series() const {
   return 0;
 }
 
-std::uint64_t Family::value_of(const Series& series, std::uint32_t offset) const {
-  const std::uint64_t total = cells_->sum(series.first_cell + offset);
-  return series.baseline.empty() ? total : total - series.baseline[offset];
-}
-
-void Family::fill(Counter& handle, const Series& series) const {
-  handle.cells_ = cells_.get();
-  handle.cell_ = series.first_cell;
-}
-
-void Family::fill(Gauge& handle, const Series& series) const { handle.value_ = series.gauge; }
-
-void Family::fill(Histogram& handle, const Series& series) const {
-  handle.cells_ = cells_.get();
-  handle.scale_ = &scale_;
-  handle.first_cell_ = series.first_cell;
-}
-
-void Family::write_to(std::string& out) const {
+// OpenMetrics names a family of counters without "_total", and escapes quotes in its help.
+void Family::write_to(std::string& out, Format format) const {
   const std::lock_guard lock(mutex_);
-  fmt::format_to(std::back_inserter(out), "# HELP {} ", options_.name);
-  append_escaped(out, options_.help, false);
-  fmt::format_to(std::back_inserter(out), "\n# TYPE {} {}\n", options_.name, kind_name(kind_));
+  std::string_view name = options_.name;
+  if (format == Format::OpenMetrics && kind_ == Kind::Counter) name.remove_suffix(kTotal.size());
+  fmt::format_to(std::back_inserter(out), "# HELP {} ", name);
+  append_escaped(out, options_.help, format == Format::OpenMetrics);
+  fmt::format_to(std::back_inserter(out), "\n# TYPE {} {}\n", name, kind_name(kind_));
   if (read_) {
     append_name(out, "", {}, "");
     append_number(out, read_());
     out.push_back('\n');
     return;
   }
-  for (const auto& [values, series] : series_) write_series(out, values, series);
+  for (const auto& [values, series] : series_) {
+    if (kind_ == Kind::Histogram) write_histogram(out, values, *series, format);
+    else write_series(out, values, *series);
+  }
 }
 
 void Family::show(const std::function<void(const MetricSample&)>& see) const {
@@ -236,19 +257,18 @@ void Family::show(const std::function<void(const MetricSample&)>& see) const {
   for (const auto& [values, series] : series_) {
     sample.labels.clear();
     for (std::size_t i = 0; i < values.size(); ++i) sample.labels.emplace_back(options_.labels[i], values[i]);
-    read_series(series, sample);
+    read_series(*series, sample);
     see(sample);
   }
 }
 
 void Family::read_series(const Series& series, MetricSample& sample) const {
-  if (kind_ == Kind::Counter) sample.value = static_cast<double>(value_of(series, 0));
-  if (kind_ == Kind::Gauge) sample.value = series.gauge->load(std::memory_order_relaxed);
+  if (kind_ == Kind::Counter) sample.value = static_cast<double>(series.value(0));
+  if (kind_ == Kind::Gauge) sample.value = series.gauge.load(std::memory_order_relaxed);
   if (kind_ != Kind::Histogram) return;
-  const auto bounds = static_cast<std::uint32_t>(scale_.bounds.size());
   sample.count = 0;
-  for (std::uint32_t i = 0; i <= bounds; ++i) sample.count += value_of(series, i);
-  sample.value = static_cast<double>(value_of(series, bounds + 1)) / scale_.raw_per_unit;
+  for (std::uint32_t i = 0; i < series.buckets(); ++i) sample.count += series.value(i);
+  sample.value = static_cast<double>(series.value(series.buckets())) / scale_.raw_per_unit;
 }
 
 // "name_suffix{label="value",le="bound"} ".
@@ -270,36 +290,48 @@ void Family::append_name(std::string& out, std::string_view suffix, const LabelV
 }
 
 void Family::write_series(std::string& out, const LabelValues& values, const Series& series) const {
-  if (kind_ == Kind::Histogram) return write_histogram(out, values, series);
   append_name(out, "", values, "");
-  if (kind_ == Kind::Counter) fmt::format_to(std::back_inserter(out), "{}", value_of(series, 0));
-  else append_number(out, series.gauge->load(std::memory_order_relaxed));
+  if (kind_ == Kind::Counter) fmt::format_to(std::back_inserter(out), "{}", series.value(0));
+  else append_number(out, series.gauge.load(std::memory_order_relaxed));
   out.push_back('\n');
 }
 
-void Family::write_histogram(std::string& out, const LabelValues& values, const Series& series) const {
+void Family::write_histogram(std::string& out, const LabelValues& values, const Series& series, Format format) const {
   std::uint64_t count = 0;
-  const auto bounds = static_cast<std::uint32_t>(scale_.bounds.size());
-  for (std::uint32_t i = 0; i <= bounds; ++i) {
-    count += value_of(series, i);
+  for (std::uint32_t i = 0; i < series.buckets(); ++i) {
+    count += series.value(i);
     std::string le = "+Inf";
-    if (i < bounds) {
+    if (i < scale_.bounds.size()) {
       le.clear();
       append_number(le, static_cast<double>(scale_.bounds[i]) / scale_.raw_per_unit);
     }
     append_name(out, "_bucket", values, le);
-    fmt::format_to(std::back_inserter(out), "{}\n", count);
+    fmt::format_to(std::back_inserter(out), "{}", count);
+    if (format == Format::OpenMetrics) append_exemplar(out, series, i);
+    out.push_back('\n');
   }
   append_name(out, "_sum", values, "");
-  append_number(out, static_cast<double>(value_of(series, bounds + 1)) / scale_.raw_per_unit);
+  append_number(out, static_cast<double>(series.value(series.buckets())) / scale_.raw_per_unit);
   out.push_back('\n');
   append_name(out, "_count", values, "");
   fmt::format_to(std::back_inserter(out), "{}\n", count);
 }
 
+// " # {trace_id="ID"} value seconds-since-1970".
+void Family::append_exemplar(std::string& out, const Series& series, std::uint32_t bucket) const {
+  const std::lock_guard lock(series.mutex);
+  if (series.exemplars.empty() || series.exemplars[bucket].trace_id.empty()) return;
+  const Exemplar& exemplar = series.exemplars[bucket];
+  out += " # {trace_id=\"";
+  append_escaped(out, exemplar.trace_id, true);
+  fmt::format_to(std::back_inserter(out), "\"}} {} {:.3f}", static_cast<double>(exemplar.raw) / scale_.raw_per_unit,
+                 std::chrono::duration<double>(exemplar.when.time_since_epoch()).count());
+}
+
 }  // namespace metric_detail
 
 using metric_detail::Family;
+using metric_detail::Format;
 using metric_detail::Kind;
 
 HistogramScale HistogramScale::latency() {
@@ -317,27 +349,32 @@ HistogramScale HistogramScale::bytes() {
 }
 
 void Counter::add(std::uint64_t n) const {
-  if (cells_ != nullptr) cells_->add(cell_, n);
+  if (series_ != nullptr) series_->add(0, n);
 }
 
 void Gauge::set(double value) const {
-  if (value_ != nullptr) value_->store(value, std::memory_order_relaxed);
+  if (series_ != nullptr) series_->gauge.store(value, std::memory_order_relaxed);
 }
 
 void Gauge::add(double delta) const {
-  if (value_ != nullptr) value_->fetch_add(delta, std::memory_order_relaxed);
+  if (series_ != nullptr) series_->gauge.fetch_add(delta, std::memory_order_relaxed);
 }
 
 void Histogram::observe(std::uint64_t raw) const {
-  if (cells_ == nullptr) return;
-  const auto& bounds = scale_->bounds;
-  const auto bucket = static_cast<std::uint32_t>(std::lower_bound(bounds.begin(), bounds.end(), raw) - bounds.begin());
-  cells_->add(first_cell_ + bucket, 1);
-  cells_->add(first_cell_ + static_cast<std::uint32_t>(bounds.size()) + 1, raw);
+  if (series_ == nullptr) return;
+  series_->add(series_->bucket_of(raw), 1);
+  series_->add(series_->buckets(), raw);
 }
 
-void Histogram::observe(Duration d) const {
-  observe(static_cast<std::uint64_t>(std::max<Duration::rep>(d.count(), 0)));
+void Histogram::observe(Duration d) const { observe(metric_detail::raw_of(d)); }
+
+void Histogram::observe(Duration d, std::string trace_id, WallTime when) const {
+  if (series_ == nullptr) return;
+  const std::uint64_t raw = metric_detail::raw_of(d);
+  observe(raw);
+  const std::lock_guard lock(series_->mutex);
+  series_->exemplars.resize(series_->buckets());
+  series_->exemplars[series_->bucket_of(raw)] = {std::move(trace_id), raw, when};
 }
 
 template <class Handle>
@@ -371,6 +408,13 @@ struct MetricRegistry::State {
     family = std::make_unique<Family>(kind, std::move(options), std::move(scale), cells);
     family->count_overflow_in(overflows.with({name}));
     return *family;
+  }
+
+  [[nodiscard]] std::string text(Format format) const {
+    const std::lock_guard lock(mutex);
+    std::string out;
+    for (const auto& [name, family] : families) family->write_to(out, format);
+    return out;
   }
 };
 
@@ -410,12 +454,14 @@ void MetricRegistry::gauge_function(MetricOptions options, std::function<double(
   state_->find_or_make(Kind::Gauge, std::move(options), {}).read_from(std::move(read));
 }
 
-std::string MetricRegistry::prometheus_text() const {
+void MetricRegistry::expire() {
   const std::lock_guard lock(state_->mutex);
-  std::string out;
-  for (const auto& [name, family] : state_->families) family->write_to(out);
-  return out;
+  for (const auto& [name, family] : state_->families) family->expire();
 }
+
+std::string MetricRegistry::prometheus_text() const { return state_->text(Format::Prometheus); }
+
+std::string MetricRegistry::openmetrics_text() const { return state_->text(Format::OpenMetrics) + "# EOF\n"; }
 
 void MetricRegistry::each(const std::function<void(const MetricSample&)>& see) const {
   const std::lock_guard lock(state_->mutex);

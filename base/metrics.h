@@ -11,19 +11,18 @@
 // therefore not one instant over all metrics, but no counter ever goes backwards. Cells of an ended thread keep their counts
 // and pass to the next new thread. Sketch: 8 bytes per counter and thread that uses it, in blocks of 4 KiB.
 //
-// Threads: everything from any thread. Making metrics, with() and remove() lock; handles do not. Ownership: handles and
-// families are small copyable references; the registry outlives them. A default-made handle counts nowhere, for tests and
+// Threads: everything from any thread. Making metrics, with(), remove() and exemplars lock; counting does not. Ownership: handles
+// and families are small copyable references; the registry outlives their use. A default-made handle counts nowhere, for tests and
 // tools that have no registry.
 //
 // Labels are bounded: a family holds at most series_max series; values beyond it count in one series whose labels are all
 // "other", and meshd_metric_series_overflow_total{metric=NAME} tells how often. Label values are cut at kLabelValueBytesMax
-// and made valid UTF-8. No label value comes from an unauthenticated peer.
+// and made valid UTF-8. No label value comes from an unauthenticated peer. Series of names that come and go expire: see expire().
 //
 // To add a metric: name it by Prometheus' conventions (meshd_ prefix, base unit last, _total for counters); grammar errors
 // and one name with two meanings are CHECK failures.
 #pragma once
 
-#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -47,6 +46,7 @@ struct MetricOptions {
   std::string help;
   std::vector<std::string> labels = {};
   std::size_t series_max = kSeriesMaxDefault;
+  bool expires = false;  // see MetricRegistry::expire()
 };
 
 // Upper bounds (inclusive, ascending) of a histogram in raw integers, and how many raw units make an exported one.
@@ -59,8 +59,8 @@ struct HistogramScale {
 };
 
 namespace metric_detail {
-class Cells;
 class Family;
+struct Series;
 }  // namespace metric_detail
 
 // A number that only grows.
@@ -71,8 +71,7 @@ class Counter {
 
  private:
   friend class metric_detail::Family;
-  metric_detail::Cells* cells_ = nullptr;
-  std::uint32_t cell_ = 0;
+  std::shared_ptr<metric_detail::Series> series_;
 };
 
 // A number that is set. One atomic for all threads: for levels that change seldom, not for the hot path.
@@ -84,7 +83,7 @@ class Gauge {
 
  private:
   friend class metric_detail::Family;
-  std::atomic<double>* value_ = nullptr;
+  std::shared_ptr<metric_detail::Series> series_;
 };
 
 // How often values fell between bounds.
@@ -93,12 +92,12 @@ class Histogram {
   Histogram() = default;
   void observe(std::uint64_t raw) const;
   void observe(Duration d) const;  // REQUIRES a scale in nanoseconds; negative counts as 0
+  // The same, and this becomes the exemplar of its bucket: OpenMetrics then leads from there to the trace.
+  void observe(Duration d, std::string trace_id, WallTime when) const;
 
  private:
   friend class metric_detail::Family;
-  metric_detail::Cells* cells_ = nullptr;
-  const HistogramScale* scale_ = nullptr;
-  std::uint32_t first_cell_ = 0;  // a cell per bound, one above the last, then the sum
+  std::shared_ptr<metric_detail::Series> series_;
 };
 
 // The series of one name, told apart by label values.
@@ -152,9 +151,15 @@ class MetricRegistry {
   void counter_function(MetricOptions options, std::function<double()> read);
   void gauge_function(MetricOptions options, std::function<double()> read);
 
+  // To be called at intervals. Of families that expire, removes the series to which nobody has had a handle since the call before.
+  // One that is asked for again starts at zero, which Prometheus takes for a reset.
+  void expire();
+
   // Everything in the Prometheus text exposition format 0.0.4 (content type text/plain; version=0.0.4), sorted by name and
   // label values. Costs about a microsecond per series: on the API loop, never on a data loop.
   [[nodiscard]] std::string prometheus_text() const;
+  // The same in OpenMetrics 1.0 (application/openmetrics-text; version=1.0.0), with exemplars.
+  [[nodiscard]] std::string openmetrics_text() const;
   // The same series one by one, in the same order and at the same cost. `see` must not use this registry.
   void each(const std::function<void(const MetricSample&)>& see) const;
 

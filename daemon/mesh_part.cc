@@ -31,6 +31,15 @@ std::size_t worker_count(std::uint32_t configured) {
   return std::clamp<std::size_t>(cores < 1 ? 1 : static_cast<std::size_t>(cores), 1, model::kProxyThreadsUsual);
 }
 
+void tune_workers(std::span<net::Loop* const> loops, const model::Config& config) {
+  Status batching;
+  for (net::Loop* loop : loops) {
+    loop->set_busy_poll(microseconds(config.busy_poll_us));
+    if (config.io_uring && batching.ok()) batching = loop->batch_sends();
+  }
+  if (!batching.ok()) LOG_INFO("the proxy sends without io_uring, which takes more CPU under load", {"error", batching.error()});
+}
+
 }  // namespace
 
 MeshPart::MeshPart(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics)
@@ -44,7 +53,7 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
   MESH_TRY(bind, net::IpAddress::parse(options.config.bind).context("bind"));
   std::vector<net::Loop*> loops;
   for (std::size_t i = 0; i < worker_count(options.config.proxy_threads); ++i) loops.push_back(&workers_.emplace_back(fmt::format("proxy-{}", i)).loop());
-  for (net::Loop* worker : loops) worker->set_busy_poll(microseconds(options.config.busy_poll_us));
+  tune_workers(loops, options.config);
   MESH_TRY(proof, KernelCallerProof::open(loops));
   proof_ = std::move(proof);
   proxy::ProxyOptions proxy_options;
@@ -64,6 +73,7 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
   proxy_ = std::make_unique<proxy::Proxy>(loops, proxy_options, pool_, *proof_, metrics_);
   MESH_TRY_STATUS(proxy_->start().context("while opening the mesh port (ports.mesh, --mesh-port)"));
 
+  expire_series();
   proxy_->take_over(std::move(options.handed));
   steer(options);
   canaries_ = std::make_unique<agent::CanaryReports>(loop_, servers, [this] { return proxy_->take_canary_report(); });
@@ -126,6 +136,12 @@ void MeshPart::update(const agent::AgentViewPtr& view) {
   canaries_->update(view->catalog);
   rates_->update(view->catalog);
   publish();
+}
+
+void MeshPart::expire_series() {
+  metrics_.expire();
+  proxy_->forget_metric_handles();
+  expiry_timer_.start_after(proxy::kSeriesExpiry);
 }
 
 void MeshPart::refresh_token_keys() {
@@ -193,6 +209,7 @@ void MeshPart::hand_over(MonoTime deadline, UniqueFunction<void(std::vector<prox
 }
 
 void MeshPart::stop() {
+  expiry_timer_.stop();
   publish_timer_.stop();
   registered_.reset();
   burst_memory_.reset();

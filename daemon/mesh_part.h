@@ -97,6 +97,7 @@ class MeshPart {
 
   void drain_calls(MonoTime deadline, UniqueFunction<void()> on_drained);
   void publish();
+  void expire_series();
   void refresh_token_keys();
   void configure_traces(const model::Config& config);
   void steer(Options& options);
@@ -120,6 +121,7 @@ class MeshPart {
   std::unique_ptr<agent::TokenKeys> token_keys_;
   std::unique_ptr<agent::TraceExporter> traces_;
   agent::ProxyFeed feed_;
+  net::Timer expiry_timer_{loop_, [this] { expire_series(); }};
   net::Timer publish_timer_;  // until a grant is over, or changes have waited long enough
   MonoTime publish_at_{};    // not before
   agent::AgentViewPtr view_;

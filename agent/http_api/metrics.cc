@@ -16,17 +16,19 @@ namespace {
 constexpr Duration kLogLook = milliseconds(100);
 constexpr Duration kMetricsEvery = seconds(10);  // Consul's interval
 
-net::HttpResponse prometheus(const ApiParts& parts) {
+bool accepts(const Call& call, std::string_view word) { return call.headers().get("Accept").value_or("").find(word) != std::string_view::npos; }
+
+net::HttpResponse prometheus(const Call& call) {
+  const MetricRegistry* metrics = call.parts().metrics;
+  const bool open = metrics != nullptr && accepts(call, "application/openmetrics-text");
   net::HttpResponse response;
-  response.headers.add("Content-Type", "text/plain; version=0.0.4; charset=utf-8");
-  if (parts.metrics != nullptr) response.body = parts.metrics->prometheus_text();
+  response.headers.add("Content-Type", open ? "application/openmetrics-text; version=1.0.0; charset=utf-8" : "text/plain; version=0.0.4; charset=utf-8");
+  if (metrics != nullptr) response.body = open ? metrics->openmetrics_text() : metrics->prometheus_text();
   return response;
 }
 
 bool wants_prometheus(const Call& call) {
-  const std::string_view accept = call.headers().get("Accept").value_or("");
-  return call.target().query.get("format").value_or("") == "prometheus" || accept.find("openmetrics") != accept.npos ||
-         accept.find("version=0.0.4") != accept.npos;
+  return call.target().query.get("format").value_or("") == "prometheus" || accepts(call, "openmetrics") || accepts(call, "version=0.0.4");
 }
 
 // "2017-08-08 02:55:10 +0000 UTC", as Go prints a time and Telegraf reads it.
@@ -96,10 +98,10 @@ Result<LogLevel> level_asked(const Target& target) {
 
 }  // namespace
 
-void handlers::metrics(std::unique_ptr<Call> call) { call->reply(prometheus(call->parts())); }
+void handlers::metrics(std::unique_ptr<Call> call) { call->reply(prometheus(*call)); }
 
 void handlers::agent_metrics(std::unique_ptr<Call> call) {
-  if (wants_prometheus(*call)) return call->reply(prometheus(call->parts()));
+  if (wants_prometheus(*call)) return call->reply(prometheus(*call));
   call->reply(call->json([&call](JsonWriter& out) { write_metrics(out, call->parts().metrics); }));
 }
 

@@ -454,11 +454,13 @@ void HttpCalls::record(const HttpCall& call, const EndReport& report) {
   const MonoTime now = worker_.loop().now();
   const Duration took = call.took();
   const bool given_up = call.status() == 0 && report.reason == ReasonCode::ResetBySource;
-  seconds_.observe(took);
   count(by_status_, worker_.metrics().families().http_requests, given_up ? kGivenUpStatus : call.status());
   log(call, report, took);
-  if (const auto& tracing = worker_.snapshot()->tracing; call.trace && tracing)
-    call.trace->end({call, from_.source, service_of(call), from_.address, report, call.status(), wall_now(), took, now - call.now.began}, *tracing->spans);
+  const auto& tracing = worker_.snapshot()->tracing;
+  const bool traced = call.trace && tracing &&
+      call.trace->end({call, from_.source, service_of(call), from_.address, report, call.status(), wall_now(), took, now - call.now.began}, *tracing->spans);
+  if (traced) seconds_.observe(took, call.trace->trace_id(), wall_now());
+  else seconds_.observe(took);
   if (worker_.taps().any()) worker_.taps().show({from_.direction, from_.source, from_.destination, report, took}, call, call.status());
 }
 

@@ -77,10 +77,11 @@ bool HttpTrace::failed(const End& end) const {
   return end.status >= 500 || net::is_grpc_servers_fault(grpc_status) || (broke_off(end.report.reason) && end.status < 400);
 }
 
-void HttpTrace::end(const End& end, SpanBox& spans) const {
-  if (!is_sampled(told_.context.sampling) && !failed(end)) return;
+bool HttpTrace::end(const End& end, SpanBox& spans) const {
+  if (!is_sampled(told_.context.sampling) && !failed(end)) return false;
   if (direction_ == Direction::Outbound) record(SpanKind::Client, end, spans);
   if (direction_ == Direction::Inbound || !end.call.now.instance.empty()) record(SpanKind::Server, end, spans);
+  return true;
 }
 
 void HttpTrace::end_try(const End& end, SpanBox& spans, Rng& rng) {

@@ -44,7 +44,8 @@ class HttpTrace {
     Duration took;
     Duration last_try;   // its part of that
   };
-  void end(const End& end, SpanBox& spans) const;
+  // False: the request is not one of those that are recorded.
+  [[nodiscard]] bool end(const End& end, SpanBox& spans) const;
   // A program of this host was asked in vain, and the request goes on.
   void end_try(const End& end, SpanBox& spans, Rng& rng);
 

@@ -1,5 +1,6 @@
 // The data plane's metrics and what a connection needs of them. Labels hold authenticated names only: a connection whose
-// caller is not known (yet) counts with empty ones. For all ends of a direction: accepted = closed + open.
+// caller is not known (yet) counts with empty ones. For all ends of a direction: accepted = closed + open, until series
+// expire.
 #pragma once
 
 #include <atomic>
@@ -22,6 +23,7 @@ enum class Direction : std::uint8_t { Outbound, Inbound };
 
 inline constexpr std::size_t kPairSeriesMax = 2'000;     // per family, over all reasons
 inline constexpr std::size_t kPairHandlesMax = 4'096;    // remembered per worker; more: looked up anew
+inline constexpr Duration kSeriesExpiry = hours(1);      // a series that nothing uses goes after one to three of these
 
 struct ProxyMetrics {
   explicit ProxyMetrics(MetricRegistry& registry);
@@ -85,6 +87,8 @@ class WorkerMetrics {
   void set_up(Direction direction, Duration took) const;
   [[nodiscard]] PairHandles pair(Direction direction, const std::string& source, const std::string& destination);
   [[nodiscard]] std::shared_ptr<const TimeHandles> times(const std::string& source, const std::string& destination);
+  // So that series which no connection uses may expire.
+  void forget_handles();
   [[nodiscard]] const ProxyMetrics& families() const { return metrics_; }
 
  private:

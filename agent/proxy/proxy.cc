@@ -65,6 +65,13 @@ Result<std::uint16_t> Proxy::listen_ipv6() {
   return shared;
 }
 
+void Proxy::forget_metric_handles() const {
+  for (const auto& worker : workers_)
+    worker->loop().post([weak = std::weak_ptr(worker)] {
+      if (const auto alive = weak.lock()) alive->metrics().forget_handles();
+    });
+}
+
 void Proxy::publish(ProxySnapshotPtr snapshot) {
   CHECK(snapshot != nullptr);
   for (const auto& worker : workers_)

@@ -114,6 +114,9 @@ class Proxy {
   // The open connections that match, kConnectionsListedMax at most. done: on `where`; never, if the workers stop meanwhile.
   void list_connections(ConnectionQuery query, net::LoopRef where, UniqueFunction<void(model::LiveConnections)> done) const;
 
+  // Workers let go of the series that no connection uses, so that MetricRegistry::expire() may take them. Any thread.
+  void forget_metric_handles() const;
+
   // For who watches what this host carries. Any thread; may outlive the proxy.
   [[nodiscard]] std::shared_ptr<Taps> taps() const;
 

@@ -9,7 +9,9 @@ DOCS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "doc
 PAGE = os.path.join(DOCS, "metrics.md")
 HEAD = """# Metrics
 
-`GET /metrics` of a host's HTTP API, in the Prometheus text format. A server has all of these, an agent those of its parts. What each limit counts: [limits.md](limits.md).
+`GET /metrics` of a host's HTTP API, in the Prometheus text format, or in OpenMetrics for who accepts `application/openmetrics-text`, as Prometheus does. There the buckets of meshd_proxy_http_request_seconds have the last recorded trace as their exemplar. A server has all of these, an agent those of its parts. What each limit counts: [limits.md](limits.md).
+
+Series of the data plane with the name of a service expire: one that no connection has used for one to three hours is gone, and starts at 0 when it comes again.
 
 Not in the list because they come with what they count: with `recursors`, meshd_dns_forwards_total, meshd_dns_forwards_shared_total, meshd_dns_forward_loops_total, meshd_dns_forward_failures_total, meshd_dns_forward_seconds.
 

@@ -11,7 +11,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from harness import expect, wait_until  # noqa: E402
+from harness import PYTHON, expect, wait_until  # noqa: E402
 from mesh import MeshHost, run_steps  # noqa: E402
 from otlp import Collector  # noqa: E402
 
@@ -30,6 +30,16 @@ class Handler(http.server.BaseHTTPRequestHandler):
 http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
 """
 
+# Prometheus's own strict reader of OpenMetrics.
+EXEMPLARS = """
+import urllib.request
+from prometheus_client.openmetrics.parser import text_string_to_metric_families as read
+page = urllib.request.Request("http://127.0.0.1:8500/metrics", headers={"Accept": "application/openmetrics-text; version=1.0.0"})
+for family in read(urllib.request.urlopen(page).read().decode()):
+    for sample in family.samples:
+        if sample.exemplar: print(family.name, sample.labels["destination"], sample.exemplar.labels["trace_id"])
+"""
+
 TRACE, PARENT = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 
 
@@ -38,7 +48,7 @@ class TracedMesh:
         self.hosts = self.a, self.b = [MeshHost(host, programs) for host in network.hosts]
 
     def steps(self):
-        return [self.start, self.untouched, self.between_hosts, self.on_one_host, self.no_parent, self.failures, self.last_spans]
+        return [self.start, self.untouched, self.between_hosts, self.exemplars, self.on_one_host, self.no_parent, self.failures, self.last_spans]
 
     def start(self):
         self.a.add_service_file("near", "services: [{name: near, port: 8001, protocol: http}]\n")
@@ -100,6 +110,12 @@ class TracedMesh:
         expect(client.attributes["url.full"] == "http://api.mesh/a/b" and client.attributes["meshd.tries"] == "1", f"{client}")
         expect(server.attributes["url.path"] == "/a/b" and server.attributes["network.peer.address"] == self.a.host.address, f"{server}")
         return "CLIENT on the caller's host, SERVER below it on the other, and the program below that"
+
+    def exemplars(self):
+        for host in self.hosts:
+            found = host.host.run([PYTHON, "-c", EXEMPLARS])[1].splitlines()
+            expect(found == [f"meshd_proxy_http_request_seconds api {TRACE}"], f"{host.name}: {found}")
+        return "OpenMetrics of both hosts leads from the request's time to this trace, the only one recorded"
 
     def on_one_host(self):
         trace = TRACE[::-1]

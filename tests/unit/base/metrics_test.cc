@@ -75,6 +75,40 @@ TEST_CASE("a removed series makes room and its successor starts at zero") {
   EXPECT(text.find("old") == std::string::npos);
 }
 
+TEST_CASE("a series expires once nobody has had a handle to it from one expiry to the next") {
+  MetricRegistry registry;
+  const auto family = registry.counters({.name = "meshd_c_total", .help = "C.", .labels = {"s"}, .series_max = 3, .expires = true});
+  registry.counters({.name = "meshd_lasting_total", .help = "L.", .labels = {"s"}}).with({"idle"}).add();
+  const Counter held = family.with({"held"});
+  family.with({"idle"}).add(7);
+  family.with({"busy"}).add();
+  registry.expire();
+  EXPECT(has_line(registry.prometheus_text(), "meshd_c_total{s=\"idle\"} 7"));
+  family.with({"busy"}).add();
+  registry.expire();
+  held.add();
+  family.with({"new"}).add();
+  const std::string text = registry.prometheus_text();
+  EXPECT(text.find("meshd_c_total{s=\"idle\"}") == std::string::npos);
+  for (const char* line : {"meshd_c_total{s=\"held\"} 1", "meshd_c_total{s=\"busy\"} 2", "meshd_c_total{s=\"new\"} 1", "meshd_lasting_total{s=\"idle\"} 1"})
+    EXPECT(has_line(text, line));
+}
+
+TEST_CASE("OpenMetrics names counters without _total, has the last exemplar of each bucket, and an end") {
+  MetricRegistry registry;
+  registry.counter({.name = "meshd_c_total", .help = "A \"word\"."}).add();
+  const Histogram took = registry.histogram({.name = "meshd_h_seconds", .help = "H."}, HistogramScale::latency());
+  took.observe(microseconds(60), "first", WallTime(seconds(1)));
+  took.observe(microseconds(70), "last", WallTime(milliseconds(2'500)));
+  took.observe(seconds(11));
+  const std::string text = registry.openmetrics_text();
+  for (const char* line : {"# HELP meshd_c A \\\"word\\\".", "# TYPE meshd_c counter", "meshd_c_total 1", "meshd_h_seconds_bucket{le=\"5e-05\"} 0",
+                           "meshd_h_seconds_bucket{le=\"0.0001\"} 2 # {trace_id=\"last\"} 7e-05 2.500", "meshd_h_seconds_bucket{le=\"+Inf\"} 3"})
+    EXPECT(has_line(text, line));
+  EXPECT(text.ends_with("\n# EOF\n"));
+  EXPECT(registry.prometheus_text().find("trace_id") == std::string::npos);
+}
+
 TEST_CASE("label values are cut at a character and made valid UTF-8") {
   MetricRegistry registry;
   const auto family = registry.gauges({.name = "meshd_g", .help = "G.", .labels = {"v"}});
