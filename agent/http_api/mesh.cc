@@ -4,11 +4,20 @@
 #include "agent/http_api/bodies.h"
 #include "agent/http_api/call.h"
 #include "agent/http_api/routes.h"
+#include "base/clock.h"
 #include "base/time_text.h"
 #include "model/names.h"
 
 namespace mesh::agent {
 namespace {
+
+// None: servers tell this agent of each change.
+std::optional<model::Finding> staleness(const AgentView& view) {
+  if (view.connected) return std::nullopt;
+  const Duration age = std::chrono::floor<std::chrono::seconds>(mono_now() - view.fresh_at);
+  return model::Finding{model::FindingLevel::Warning, "catalog", "this host",
+                        fmt::format("no server is reached: instances and intentions are those of {} ago", format_duration(age)), "meshctl doctor"};
+}
 
 ClusterAnswer cluster_of(const AgentView& view, model::StatusResponse status) {
   ClusterAnswer out;
@@ -100,7 +109,11 @@ void handlers::mesh_explain(std::unique_ptr<Call> call) {
   }
   if (question.source.empty() || question.destination.empty()) return call->fail(error(Code::Invalid, "source and destination are needed"));
   if (question.method.empty() != question.path.empty()) return call->fail(error(Code::Invalid, "a request has a method and a path"));
-  explain(std::move(question), answer_with_message(std::move(call)));
+  auto stale = staleness(call->view());
+  explain(std::move(question), [stale = std::move(stale), answer = answer_with_message(std::move(call))](Result<model::Diagnosis> steps) mutable {
+    if (steps.ok() && stale) steps->findings.insert(steps->findings.begin(), std::move(*stale));
+    answer(std::move(steps));
+  });
 }
 
 void handlers::mesh_whoami(std::unique_ptr<Call> call) {
