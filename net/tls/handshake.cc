@@ -88,6 +88,7 @@ class TlsHandshake::Operation final : StreamObserver {
   MonoTime entered_at_{};
   Duration time_begun_ = Duration::max();
   std::string party_;
+  std::string origin_;  // of a client
   bool stepping_ = false;  // a step waits or is under way
   bool begun_ = false;
   std::size_t bytes_in_ = 0;
@@ -110,7 +111,7 @@ void TlsHandshake::Operation::enter(HandshakeSide side, Options options, Bytes i
   };
   handshake_ = std::make_shared<PooledHandshake>(
       PooledHandshake{.options = std::move(options), .in = std::move(in), .on_answer = std::move(on_answer)});
-  id_ = pool_->begin({.side = side, .deadline = timer_.deadline(), .time_begun = time_begun_, .party = std::move(party_)}, handshake_);
+  id_ = pool_->begin({.side = side, .deadline = timer_.deadline(), .time_begun = time_begun_, .party = std::move(party_), .origin = std::move(origin_)}, handshake_);
   if (id_ == 0) fail_later(error(Code::Cancelled, "TLS has been shut down"));
 }
 
@@ -120,6 +121,7 @@ void TlsHandshake::Operation::on_data(ByteView data) {
   if (bytes_in_ > kHandshakeBytesMax + Loop::kReadBufferBytes)
     return fail(error(Code::Corrupt, "more than {} bytes in one handshake", kHandshakeBytesMax));
   if (server_options_ != nullptr) {
+    if (!stream_->remote().is_unix()) origin_ = host_network(stream_->remote().address().ip);
     party_ = client_party(data);
     return enter(HandshakeSide::Server, std::move(*std::exchange(server_options_, nullptr)), Bytes(data));
   }
@@ -131,10 +133,9 @@ void TlsHandshake::Operation::on_data(ByteView data) {
 
 // By the certificate that would be shown: names that are not served, and other spellings, would make any number of parties.
 std::string TlsHandshake::Operation::client_party(ByteView data) const {
-  const std::string from = stream_->remote().is_unix() ? std::string() : host_network(stream_->remote().address().ip);
   const auto hello = read_client_hello(data);
   const auto shown = hello.ok() ? server_options_->select(hello->server_name) : nullptr;
-  return fmt::format("{} {}", from, static_cast<const void*>(shown.get()));
+  return fmt::format("{} {}", origin_, static_cast<const void*>(shown.get()));
 }
 
 void TlsHandshake::Operation::submit(Bytes in) {

@@ -22,10 +22,17 @@ HandshakeSchedule::Entered HandshakeSchedule::enter(const Entry& entry, MonoTime
     ++refused_total_;
   }
   const Parties::pointer party = &*parties_[side].try_emplace(entry.party).first;
+  if (!entry.origin.empty()) party->second.standing = standing_of(entry.origin);
   handshakes_.emplace(entered.id, Handshake{.entry = entry, .party = party, .entered = now});
   party->second.waiting.insert(entered.id);
   ++waiting_[side];
   return entered;
+}
+
+std::shared_ptr<HandshakeSchedule::Standing> HandshakeSchedule::standing_of(const std::string& origin) {
+  if (const auto known = standings_.find(origin); known != standings_.end()) return known->second;
+  if (standings_.size() >= kStandingsMax) standings_.clear();
+  return standings_[origin] = std::make_shared<Standing>();
 }
 
 HandshakeSchedule::Id HandshakeSchedule::first_to_refuse(HandshakeSide side) const {
@@ -74,8 +81,8 @@ HandshakeSchedule::Id HandshakeSchedule::next_ready() const {
 }
 
 std::optional<HandshakeSchedule::Id> HandshakeSchedule::pick_waiting(HandshakeSide side, Pick& pick, MonoTime now) {
-  while (waiting_[index(side)] != 0) {
-    const Id id = next_waiting(side, now);
+  while (const std::optional<Id> next = next_waiting(side, pick, now)) {
+    const Id id = *next;
     Handshake& handshake = handshakes_.at(id);
     if (const MonoTime at = std::max(make_room(handshake, pick, now), may_begin_at(side, now)); now < at) {
       pick.again = std::min(pick.again, at);
@@ -149,16 +156,22 @@ MonoTime HandshakeSchedule::may_begin_at(HandshakeSide side, MonoTime now) const
   return last_begin_[index(side)] + cost_ / (kHandshakeSparePace * static_cast<Duration::rep>(options_.threads));
 }
 
-HandshakeSchedule::Id HandshakeSchedule::next_waiting(HandshakeSide side, MonoTime now) const {
+// None: nobody waits but those that rest; pick.again is the end of that.
+std::optional<HandshakeSchedule::Id> HandshakeSchedule::next_waiting(HandshakeSide side, Pick& pick, MonoTime now) const {
   std::uint64_t served = ~std::uint64_t{0};
   Id oldest = 0, newest = 0;  // of the parties that were served then: one, or all that were not yet
   for (const auto& [name, party] : parties_[index(side)]) {
     if (party.waiting.empty() || party.served > served) continue;
+    if (party.standing != nullptr && now < party.standing->rests_until) {
+      pick.again = std::min(pick.again, party.standing->rests_until);
+      continue;
+    }
     const bool alone = party.served < served;
     served = party.served;
     oldest = alone ? *party.waiting.begin() : std::min(oldest, *party.waiting.begin());
     newest = alone ? *party.waiting.rbegin() : std::max(newest, *party.waiting.rbegin());
   }
+  if (oldest == 0) return std::nullopt;
   const bool long_wait = now - handshakes_.at(oldest).entered >= kHandshakeWaitLong;
   return long_wait ? newest : oldest;
 }
@@ -180,11 +193,19 @@ void HandshakeSchedule::ran(Id id, Step result, Duration took, MonoTime now) {
   Handshake& handshake = found->second;
   DCHECK(handshake.state == State::Running);
   handshake.spent += took;
+  if (const auto& standing = handshake.party->second.standing) standing->charge(result, took, now);
   if (result == Step::Done) measure(handshake, now);
   if (result != Step::NeedsBytes) return forget(found);
   handshake.state = State::AtPeer;
   handshake.at_peer_since = now;
   at_peer_[index(handshake.entry.side)].emplace(now, id);
+}
+
+// A step that was long since its thread was kept waiting costs no more than the credit.
+void HandshakeSchedule::Standing::charge(Step result, Duration took, MonoTime now) {
+  proven = proven || result == Step::Done;
+  const MonoTime paid = std::max(rests_until, now - kStrangerShare * kStrangerCredit);
+  rests_until = proven ? MonoTime::min() : paid + kStrangerShare * std::min(took, kStrangerCredit);
 }
 
 void HandshakeSchedule::measure(const Handshake& handshake, MonoTime now) {

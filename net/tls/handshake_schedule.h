@@ -21,12 +21,15 @@
 // - When sessions_max are under way and others wait, the one whose peer has been silent for longest is refused, if that is
 //   more than kHandshakePeerSlow; at once, if its party has more under way than any other and than the one that waits: silent
 //   peers do not lock out the others.
+// - A stranger, an origin that has not brought one handshake to its end, begins only as many as take one part in kStrangerShare of
+//   a thread's time, after a credit of kStrangerCredit: who has no certificate cannot take the CPU from the threads that carry bytes.
 #pragma once
 
 #include <array>
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -44,6 +47,9 @@ inline constexpr Duration kHandshakeWaitLong = milliseconds(500);
 inline constexpr Duration kHandshakePeerSlow = seconds(1);
 inline constexpr int kHandshakeSparePace = 4;
 inline constexpr Duration kHandshakeCostFirst = milliseconds(8);  // of a thread's time, until one has been measured
+inline constexpr int kStrangerShare = 50;
+inline constexpr Duration kStrangerCredit = milliseconds(20);
+inline constexpr std::size_t kStandingsMax = 4'096;  // origins of which it is known whether they are strangers; then all are forgotten
 
 struct HandshakeScheduleOptions {
   std::size_t threads = 2;
@@ -61,6 +67,7 @@ class HandshakeSchedule {
     MonoTime deadline = kNever;
     Duration time_begun = Duration::max();  // from its begin on; the deadline holds as well
     std::string party{};                    // for whom; those of one side are told apart by it
+    std::string origin{};                   // the host that asks, the same for all of a party; empty: no stranger
   };
   struct Entered {
     Id id = 0;
@@ -94,7 +101,13 @@ class HandshakeSchedule {
 
  private:
   enum class State : std::uint8_t { Waiting, Ready, Running, AtPeer };
+  struct Standing {
+    void charge(Step result, Duration took, MonoTime now);
+    bool proven = false;
+    MonoTime rests_until = MonoTime::min();  // none of its handshakes begins before
+  };
   struct Party {
+    std::shared_ptr<Standing> standing{};  // of its origin; null: it has none
     std::set<Id> waiting{};               // ids grow, so the first is the oldest
     std::map<std::uint64_t, Id> ready{};  // by number
     std::size_t begun = 0;
@@ -123,8 +136,9 @@ class HandshakeSchedule {
   [[nodiscard]] std::optional<Id> greediest_silent(const Handshake& next) const;
   [[nodiscard]] Id first_to_refuse(HandshakeSide side) const;
   [[nodiscard]] MonoTime may_begin_at(HandshakeSide side, MonoTime now) const;
-  [[nodiscard]] Id next_waiting(HandshakeSide side, MonoTime now) const;
+  [[nodiscard]] std::optional<Id> next_waiting(HandshakeSide side, Pick& pick, MonoTime now) const;
   [[nodiscard]] bool too_late(const Handshake& handshake, MonoTime now) const;
+  [[nodiscard]] std::shared_ptr<Standing> standing_of(const std::string& origin);
   void measure(const Handshake& handshake, MonoTime now);
   void drop(Id id, Pick& pick);
   void forget(Handshakes::iterator which);
@@ -134,6 +148,7 @@ class HandshakeSchedule {
   const HandshakeScheduleOptions options_;
   Handshakes handshakes_;
   std::array<Parties, 2> parties_;                // by side; those that have handshakes
+  std::unordered_map<std::string, std::shared_ptr<Standing>> standings_;  // by origin
   std::array<std::size_t, 2> waiting_{};          // by side
   std::size_t steps_ready_ = 0;
   std::array<std::set<std::pair<MonoTime, Id>>, 2> at_peer_;  // by side; those whose peer is to speak, since when

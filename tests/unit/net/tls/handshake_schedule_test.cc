@@ -223,6 +223,41 @@ TEST_CASE("silent peers of one party make room for another one at once") {
   EXPECT_EQ(f.schedule.refused_total(), 1u);
 }
 
+// Handshakes from an origin, each as another party, one after the other for ten seconds, each step of 1 ms; returns how many began.
+int begun_in_ten_seconds(Fixture& f, const std::string& origin, Step result) {
+  int begun = 0;
+  for (std::int64_t now = 0; now < 10'000; ++now, ++begun) {
+    const Id id = f.schedule.enter({.side = kServer, .party = std::to_string(now), .origin = origin}, at(now)).id;
+    if (f.pick(now) == 0) {
+      now = to_millis(f.last.again - at(0));
+      REQUIRE(f.pick(now) == id);
+    }
+    f.schedule.ran(id, result, milliseconds(1), at(now + 1));
+    f.schedule.leave(id);
+  }
+  return begun;
+}
+
+TEST_CASE("an origin that never ends a handshake gets a fiftieth of a thread, and delays nobody") {
+  for (const Step result : {Step::Failed, Step::NeedsBytes}) {
+    Fixture f;
+    const int begun = begun_in_ten_seconds(f, "stranger", result);
+    EXPECT(begun >= 220 && begun <= 222);
+    f.schedule.enter({.side = kServer, .party = "a", .origin = "stranger"}, at(10'002));
+    const Id other = f.schedule.enter({.side = kServer, .party = "b", .origin = "other"}, at(10'002)).id;
+    EXPECT_EQ(f.pick(10'002), other);
+    EXPECT_EQ(f.pick(10'002), 0u);
+  }
+}
+
+TEST_CASE("an origin that has ended one handshake is no stranger, however many fail afterwards") {
+  Fixture f;
+  const Id good = f.schedule.enter({.side = kServer, .origin = "host"}, at(0)).id;
+  REQUIRE(f.pick(0) == good);
+  f.schedule.ran(good, Step::Done, milliseconds(100), at(0));
+  EXPECT_EQ(begun_in_ten_seconds(f, "host", Step::Failed), 10'000);
+}
+
 TEST_CASE("time_begun counts from the begin on and ends no later than the deadline") {
   Fixture f;
   const auto enter = [&](std::int64_t time) {
