@@ -1,0 +1,60 @@
+// Routes: the input is pieces, each with a byte of length in front: a request's target, then configuration entries in the wire format.
+// What the servers would store compiles on an agent, and gives each request a way with a target and a normal path.
+#include <cstdint>
+
+#include "base/check.h"
+#include "model/route_chain.h"
+
+using namespace mesh;
+using namespace mesh::model;
+
+namespace {
+
+std::string_view next_piece(std::string_view& input) {
+  if (input.empty()) return {};
+  const std::string_view piece = input.substr(1, static_cast<std::uint8_t>(input[0]));
+  input.remove_prefix(1 + piece.size());
+  return piece;
+}
+
+void ask(const RouteChain& chain, std::string_view target) {
+  const std::size_t mark = std::min(target.find('?'), target.size());
+  const auto path = normal_path(target.substr(0, mark));
+  if (!path.ok()) return;
+  const std::string_view query = target.substr(std::min(mark + 1, target.size()));
+  for (const std::uint32_t draw : {0u, RouteChain::kDraws - 1}) {
+    std::vector<std::pair<std::string, std::string>> headers = {{"X", std::string(query)}};
+    const auto way = chain.way({"GET", *path, headers, query}, draw);
+    CHECK(!way->targets.empty() && (way->mirror == nullptr || !way->mirror->targets.empty()));
+    if (const auto sent = way->rewritten(*path); sent.ok()) CHECK(*normal_path(*sent) == *sent, "{}", *sent);
+    change(headers, way->request_headers);
+    for (const auto& [name, value] : headers) CHECK(is_header_name(name) && !is_framing_header(name), "{}", name);
+  }
+}
+
+void check_shares(const RouteChain::Rule& rule) {
+  std::uint32_t before = 0;
+  for (const RouteChain::Share& share : rule.shares) CHECK(share.draws_end >= std::exchange(before, share.draws_end), "shares overlap");
+  CHECK(before == RouteChain::kDraws, "draws from {} on have no way", before);
+}
+
+}  // namespace
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  std::string_view input(reinterpret_cast<const char*>(data), size);
+  const std::string_view target = next_piece(input);
+  Catalog catalog;
+  while (!input.empty()) {
+    const std::string_view row = next_piece(input);
+    const auto entry = decode<ConfigEntry>(row);
+    if (!entry.ok() || !config_entry_faults(*entry).empty()) return 0;
+    CHECK(catalog.change({kTableConfig, config_key(entry->kind, entry->name), Bytes(row)}, 1).ok());
+  }
+  if (!check_chains(catalog).ok()) return 0;
+  const auto chain = RouteChain::compile(catalog, "a");
+  CHECK(chain.ok(), "{}", chain.error().message);
+  if (*chain == nullptr) return 0;
+  for (const RouteChain::Rule& rule : (*chain)->rules()) check_shares(rule);
+  ask(**chain, target);
+  return 0;
+}
