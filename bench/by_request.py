@@ -4,6 +4,7 @@ nginx and nghttpx. Cases of mesh_bench.py."""
 import re
 
 from cases import ROUNDS, Case, cpu_per_100k, get, loader, rate, two_hosts
+from counts import print_counts
 from harness import expect, wait_until
 from hosts import Network
 from mesh import Programs
@@ -32,6 +33,7 @@ def http(build):
         direct = Case("direct", b.host.address, 8080)
         cases = [Case(name, "127.0.0.1", peer.port, peer.daemons) for name, peer in peers.items()] + [Case("meshd", a.dig("site.mesh")[0], 80, daemons)]
         http1(loader(build, a.host), [direct, *cases])
+        print_counts(loader(build, a.host), a.host, cases)
         twice = NghttpxPair(a.host, b.host, HTTP2_PORT, http2=True)
         http2(a.host, [Case("direct", b.host.address, HTTP2_PORT), Case("nghttpx 1.52", "127.0.0.1", twice.port, twice.daemons),
                        Case("meshd", a.dig("site2.mesh")[0], 80, daemons)])

@@ -32,18 +32,18 @@ class Case:
         return sum(result["failures"] for results in self.results.values() for result in results)
 
 
-def run_load(build, host, address, port, request, *options):
-    """bench/load on a host; what it measured."""
+def run_load(build, host, address, port, request, *options, through=()):
+    """bench/load on a host; what it measured. through: a command that execs it."""
     path = host.path("request")
     with open(path, "w", newline="") as out:
         out.write(request)
-    _, out, _ = host.run([os.path.join(build, "bench", "load"), address, str(port), path, *map(str, options)], timeout=300)
+    _, out, _ = host.run([*through, os.path.join(build, "bench", "load"), address, str(port), path, *map(str, options)], timeout=300)
     return json.loads(out)
 
 
-def loader(build, host):
+def loader(build, host, through=()):
     """The same from this host, for Case.measure()."""
-    return lambda case, request, *options: run_load(build, host, case.address, case.port, request, *options)
+    return lambda case, request, *options: run_load(build, host, case.address, case.port, request, *options, through=through)
 
 
 def get(path, host="web.mesh"):
@@ -66,11 +66,11 @@ def gigabits(result):
     return 8e-9 * result["bytes"] / result["seconds"]
 
 
-def two_hosts(network, programs, service, threads=0, busy_poll_us=0):
-    """A mesh of a server and an agent; the service runs beside the agent. threads: of each data plane; 0: as many as usual."""
-    a, b = (MeshHost(host, programs) for host in network.hosts)
+def two_hosts(network, programs, service, threads=0, limits=""):
+    """A mesh of a server and an agent; the service runs beside the agent. threads: of each data plane; 0: as many as usual. limits: other keys there."""
+    a, b = (MeshHost(host, programs) for host in network.hosts[:2])
     for host in (a, b):
-        host.add_service_file("threads", f"limits: {{proxy_threads: {threads}, busy_poll_us: {busy_poll_us}}}\n")
+        host.add_service_file("threads", f"limits: {{proxy_threads: {threads}, {limits}}}\n")
     a.be_first(default="allow")
     b.add_service_file("service", service)
     b.enter(a)

@@ -1,14 +1,14 @@
 """What proxied TCP costs: two hosts, mutual TLS between them, beside a direct connection and HAProxy. Cases of mesh_bench.py."""
 
+import contextlib
 import os
-import re
-import signal
 import subprocess
 import sys
 import time
 
 from cases import ROUNDS, Case, cpu_per_100k, get, gigabits, loader, rate, two_hosts
-from harness import Daemon, expect, wait_until
+from counts import print_counts
+from harness import expect, wait_until
 from hosts import Network
 from mesh import Programs
 from peers import HaproxyPair, HaproxyPlain, Nginx, NginxStreamPair, StunnelPair
@@ -54,28 +54,16 @@ def tcp(build):
         print_ways(between)
         print_ways(within)
         print_open_loops([between[1], between[-1]])
-        print_table("System calls of both proxies", ["way", "for a request, 64 connections", "for a new connection"],
-                    [[case.name, *(f"{system_calls(build, a.host, case, *options):.1f}" for options in ((64,), (8, "--close")))] for case in between[1:]])
-
-
-def system_calls(build, host, case, *connections):
-    """For each request. Apart from the other figures, since counting takes time."""
-    pids = ",".join(str(daemon.pid) for daemon in case.daemons)
-    perf = Daemon(["perf", "stat", "-x,", "-e", "raw_syscalls:sys_enter", "-p", pids, "-o", host.path("perf")], host.path("perf.log"))
-    time.sleep(0.5)
-    result = loader(build, host)(case, get("/small"), "--seconds", 1, "--connections", *connections)
-    perf.stop(signal.SIGINT)
-    with open(host.path("perf")) as told:
-        count = re.search(r"^(\d+),", told.read(), re.M)
-    return int(count[1]) / result["requests"] if count else float("nan")
+        print_counts(loader(build, a.host), a.host, between[1:])
 
 
 def workers(build):
-    """What a second worker thread adds to the cost of a request, and what polling takes from its time."""
-    with Network("one", 2) as one, Network("two", 2) as two, Network("poll", 2) as poll:
+    """What a second worker thread adds to the cost of a request, what io_uring saves of it, and what polling takes from its time."""
+    ways = {"one": (1, ""), "two": (2, ""), "one, io_uring: false": (1, "io_uring: false"), "one, busy_poll_us: 50": (1, "busy_poll_us: 50")}
+    with contextlib.ExitStack() as networks:
         cases = []
-        for name, network, threads, busy_poll_us in (("one", one, 1, 0), ("two", two, 2, 0), ("one, busy_poll_us: 50", poll, 1, 50)):
-            a, b = two_hosts(network, Programs(build), SERVICE, threads, busy_poll_us)
+        for number, (name, limits) in enumerate(ways.items()):
+            a, b = two_hosts(networks.enter_context(Network(f"w{number}", 2)), Programs(build), SERVICE, *limits)
             Nginx(b.host, 8080, {"small": 1024})
             wait_until("web.mesh answers", lambda at=a: at.curl("http://web.mesh/small", check=False)[0] == 0, 20)
             cases.append((Case(name, a.dig("web.mesh")[0], 80, (a.daemon, b.daemon)), loader(build, a.host), loader(build, b.host)))

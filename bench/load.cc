@@ -108,7 +108,8 @@ class Load {
     while (mono_now() < end && totals_.requests < options_.requests_max && !(options_.once && ended_ == clients.size())) {
       for (const std::size_t due = due_at(mono_now() - begin); opened < due; ++opened) open(clients[opened]);
       if (open_loop()) send_due(begin);
-      const timespec patience{0, open_loop() ? 1'000'000'000 / static_cast<long>(options_.rate) : opened < clients.size() ? 1'000'000 : 100'000'000};
+      const Duration wait = open_loop() ? begin + nth(due_) - mono_now() : milliseconds(opened < clients.size() ? 1 : 100);
+      const timespec patience{0, std::clamp<long>(wait.count(), 0, 100'000'000)};
       const int count = epoll_pwait2(epoll_, events.data(), static_cast<int>(events.size()), &patience, nullptr);
       for (int i = 0; i < count; ++i) happen(*static_cast<Client*>(events[static_cast<std::size_t>(i)].data.ptr));
     }
@@ -138,9 +139,11 @@ class Load {
 
   [[nodiscard]] bool open_loop() const { return options_.rate != 0 && !options_.once; }
 
+  // When that request of an open loop is due, from the begin.
+  [[nodiscard]] Duration nth(std::uint64_t n) const { return Duration(static_cast<std::int64_t>(1'000'000'000 * n / options_.rate)); }
+
   void send_due(MonoTime begin) {
-    const auto nth = [&](std::uint64_t n) { return begin + Duration(static_cast<std::int64_t>(1'000'000'000 * n / options_.rate)); };
-    for (const MonoTime now = mono_now(); nth(due_) <= now; ++due_) waiting_.push_back(nth(due_));
+    for (const MonoTime now = mono_now(); begin + nth(due_) <= now; ++due_) waiting_.push_back(begin + nth(due_));
     for (; !waiting_.empty() && !free_.empty(); waiting_.pop_front()) {
       Client& client = *free_.back();
       free_.pop_back();

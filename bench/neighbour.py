@@ -2,56 +2,111 @@
 
 import os
 import signal
+import sys
 import time
 
 from cases import ROUNDS, Case, get, loader, rate, two_hosts
-from harness import wait_until
+from harness import expect, run, wait_until
 from hosts import Network
 from mesh import Programs
 from peers import Nginx
 from table import print_table
 
-# A greedy service's programs get only the CPU that nobody else wants: what is measured is the mesh, not the kernel's scheduler.
-LEFT_OVER = ["chrt", "--idle", "0"]
+BUDGET = 50  # connections
+SERVICES = f"""services:
+  - {{name: web, port: 8080}}
+  - {{name: greedy, port: 8081}}
+  - {{name: bounded, port: 8082, limits: {{max_connections: {BUDGET}}}}}
+"""
+# What is measured is the mesh, not the kernel's scheduler: each host has a core, the modest service's programs never wait for it, and
+# a greedy one's get what nobody else wants.
+CORE_A, CORE_B = sorted(os.sched_getaffinity(0))[:2]
+FIRST, LEFT_OVER = ["chrt", "--fifo", "1"], ["chrt", "--idle", "0"]
+MODEST = {"2,000 requests a second": ["--connections", 64, "--rate", 2000], "requests, 4 in turn": ["--connections", 4],
+          "new connections, 2 in turn": ["--connections", 2, "--close"]}
+
+# Begins handshakes, 64 at a time, each of which costs the server a key exchange and a signature, and never ends one.
+HELLOS = """
+import selectors, socket, ssl, sys
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+context.maximum_version = ssl.TLSVersion.TLSv1_2
+context.set_alpn_protocols(["mesh-tcp/1"])
+out = ssl.MemoryBIO()
+try:
+    context.wrap_bio(ssl.MemoryBIO(), out, server_hostname=sys.argv[2]).do_handshake()
+except ssl.SSLWantReadError:
+    hello = out.read()
+waiting = selectors.DefaultSelector()
+while True:
+    while len(waiting.get_map()) < 64:
+        one = socket.create_connection((sys.argv[1], 8303))
+        one.sendall(hello)
+        waiting.register(one, selectors.EVENT_READ)
+    for key, _ in waiting.select():
+        waiting.unregister(key.fileobj)
+        key.fileobj.close()
+"""
+
+
+def on(core, policy):
+    return ["taskset", "--cpu-list", str(core), *policy]
+
+
+class Neighbours:
+    """Two hosts of a mesh and a stranger; load() and hellos() start a greedy program."""
+
+    def __init__(self, network, build):
+        self.build, self.outsider = build, network.hosts[2]
+        self.a, self.b = two_hosts(network, Programs(build), SERVICES, threads=1)
+        for host, core in ((self.a, CORE_A), (self.b, CORE_B)):
+            run(["taskset", "--all-tasks", "--cpu-list", "--pid", str(core), str(host.daemon.pid)])
+        for name, port in (("web", 8080), ("greedy", 8081), ("bounded", 8082)):
+            Nginx(self.b.host, port, {"small": 1024, "big": 64 << 20}, name, on(CORE_B, FIRST if name == "web" else LEFT_OVER))
+            wait_until(f"{name} answers", lambda at=f"http://{name}.mesh:{port}/small": self.a.curl(at, check=False)[0] == 0, 15)
+
+    def load(self, service, port, path, *words):
+        request = self.a.host.path("greedy-request")
+        with open(request, "w", newline="") as out:
+            out.write(get(path, f"{service}.mesh"))
+        words = [self.a.dig(f"{service}.mesh")[0], port, request, *words, "--seconds", 60]
+        return self.a.host.start([*on(CORE_A, LEFT_OVER), os.path.join(self.build, "bench", "load"), *map(str, words)], "greedy-load")
+
+    def hellos(self):
+        name = f"greedy.dc1.{self.a.http.json('/v1/connect/ca/roots')['TrustDomain']}"
+        return self.outsider.start([*on(CORE_A, LEFT_OVER), sys.executable, "-c", HELLOS, self.b.host.address, name], "hellos")
+
+
 GREEDY = {
-    "none": None,
-    "64 downloads": ["/big", "--connections", "64"],
-    "512 connections with requests": ["/small", "--connections", "512"],
-    "new connections, 128 at a time": ["/small", "--connections", "128", "--close"],
+    "none": lambda _: None,
+    f"{BUDGET} connections, its budget": lambda n: n.load("bounded", 8082, "/small", "--connections", BUDGET),
+    "ten times that, each refused one made anew at once": lambda n: n.load("bounded", 8082, "/small", "--connections", 10 * BUDGET),
+    "64 downloads": lambda n: n.load("greedy", 8081, "/big", "--connections", 64),
+    "512 connections with requests": lambda n: n.load("greedy", 8081, "/small", "--connections", 512),
+    "new connections, 128 at a time": lambda n: n.load("greedy", 8081, "/small", "--connections", 128, "--close"),
+    "a stranger's handshakes, 64 at a time": Neighbours.hellos,
 }
-MODEST = {"requests": ["--connections", "4"], "new connections": ["--connections", "2", "--close"]}
 
 
 def neighbour(build):
     """What a service notices of another one on the same hosts that asks for many times its part."""
-    with Network("bench", 2) as network:
-        a, b = two_hosts(network, Programs(build), "services: [{name: web, port: 8080}, {name: greedy, port: 8081}]\n")
-        Nginx(b.host, 8080, {"small": 1024})
-        Nginx(b.host, 8081, {"small": 1024, "big": 64 << 20}, "greedy", LEFT_OVER)
-        for port in (8080, 8081):
-            name = "web" if port == 8080 else "greedy"
-            wait_until(f"{name} answers", lambda at=f"http://{name}.mesh:{port}/small": a.curl(at, check=False)[0] == 0, 15)
-        load = loader(build, a.host)
+    with Network("bench", 3) as network:
+        neighbours = Neighbours(network, build)
+        a, b = neighbours.a, neighbours.b
+        load = loader(build, a.host, on(CORE_A, FIRST))
         case = Case("meshd", a.dig("web.mesh")[0], 8080, (a.daemon, b.daemon))
         for _ in range(ROUNDS):
-            for what, words in GREEDY.items():
-                other = words and start_greedy(a, build, words)
+            for what, start in GREEDY.items():
+                other = start(neighbours)
                 time.sleep(1)
                 for kind, options in MODEST.items():
-                    case.measure(load, (what, kind), get("/small"), *options, "--seconds", 4)
+                    case.measure(load, (what, kind), get("/small"), *options, "--seconds", 3)
                 if other:
+                    expect(other.process.poll() is None, f"{what}: ended early: {other.log_tail()}")
                     other.stop(signal.SIGKILL)
-        columns = [f"{kind}/s (to alone), p50 / p99 us" for kind in MODEST]
-        print_table("A service beside a greedy one", ["greedy one", *columns, "failed"], [[
+        print_table("A service beside a greedy one: its rate (to alone), p50 / p99 us", ["greedy one", *MODEST, "cores of both agents", "failed"], [[
             what, *(neighbour_cell(case, what, kind) for kind in MODEST),
+            f"{case.median((what, next(iter(MODEST))), lambda r: r['cpu'] / r['seconds']):.2f}",
             str(sum(result["failures"] for kind in MODEST for result in case.results[(what, kind)]))] for what in GREEDY])
-
-
-def start_greedy(a, build, words):
-    path = a.host.path("greedy-request")
-    with open(path, "w", newline="") as out:
-        out.write(get(words[0], "greedy.mesh"))
-    return a.host.start([*LEFT_OVER, os.path.join(build, "bench", "load"), a.dig("greedy.mesh")[0], "8081", path, *words[1:], "--seconds", "60"], "greedy-load")
 
 
 def neighbour_cell(case, what, kind):
