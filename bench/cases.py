@@ -28,6 +28,9 @@ class Case:
     def median(self, kind, value):
         return statistics.median(value(result) for result in self.results[kind])
 
+    def times(self, kind):
+        return f"{self.median(kind, lambda r: r['p50']):.0f} / {self.median(kind, lambda r: r['p99']):.0f}"
+
     def failures(self):
         return sum(result["failures"] for results in self.results.values() for result in results)
 

@@ -18,11 +18,11 @@ LOADS = {"request, 64 connections": ("--connections", 64), "new connection": ("-
 def malloc_probe():
     with open("/proc/self/maps") as maps:
         libc = re.search(r"/\S+/libc\.so\.6", maps.read())[0]
-    run(["perf", "probe", "--quiet", "--exec", libc, "--add", f"{MALLOC}=malloc"])
+    run(["perf", "probe", "--quiet", "--exec", libc, "--add", f"{MALLOC}=malloc"], check=False)  # no uprobes, or left by a run that was killed
     try:
         yield
     finally:
-        run(["perf", "probe", "--quiet", "--del", MALLOC])
+        run(["perf", "probe", "--quiet", "--del", MALLOC], check=False)
 
 
 def counted(load, host, case, event, options):

@@ -62,8 +62,8 @@ def workers(build):
     ways = {"one": (1, ""), "two": (2, ""), "one, io_uring: false": (1, "io_uring: false"), "one, busy_poll_us: 50": (1, "busy_poll_us: 50")}
     with contextlib.ExitStack() as networks:
         cases = []
-        for number, (name, limits) in enumerate(ways.items()):
-            a, b = two_hosts(networks.enter_context(Network(f"w{number}", 2)), Programs(build), SERVICE, *limits)
+        for number, (name, (threads, limits)) in enumerate(ways.items()):
+            a, b = two_hosts(networks.enter_context(Network(f"w{number}", 2)), Programs(build), SERVICE, threads, limits)
             Nginx(b.host, 8080, {"small": 1024})
             wait_until("web.mesh answers", lambda at=a: at.curl("http://web.mesh/small", check=False)[0] == 0, 20)
             cases.append((Case(name, a.dig("web.mesh")[0], 80, (a.daemon, b.daemon)), loader(build, a.host), loader(build, b.host)))
@@ -74,12 +74,8 @@ def workers(build):
                 case.measure(same_host, "same", get("/small"), "--connections", 1, "--seconds", 2)
         columns = ["workers of each host", "rate, 64 connections", "CPU s per 100k requests", "p50 / p99 us, 1 connection", "the same on one host", "failed"]
         print_table("Proxied TCP", columns, [[
-            case.name, f"{case.median('many', rate):.0f}", f"{case.median('many', cpu_per_100k):.2f}", times(case, "one"), times(case, "same"),
+            case.name, f"{case.median('many', rate):.0f}", f"{case.median('many', cpu_per_100k):.2f}", case.times("one"), case.times("same"),
             str(case.failures())] for case, _, _ in cases])
-
-
-def times(case, kind):
-    return f"{case.median(kind, lambda r: r['p50']):.0f} / {case.median(kind, lambda r: r['p99']):.0f}"
 
 
 def print_ways(cases):
@@ -88,7 +84,7 @@ def print_ways(cases):
     direct = cases[0]
     print_table("Proxied TCP (HTTP/1.1 keep-alive rides on it; 1 KiB answers)", columns, [[
         case.name,
-        times(case, "one"),
+        case.times("one"),
         f"{case.median('many', rate):.0f} ({case.median('many', rate) / direct.median('many', rate):.2f})",
         f"{case.median('many', cpu_per_100k):.2f}" if case.daemons else "-",
         f"{case.median('new', rate):.0f}" + (f" ({case.median('new', cpu_per_100k):.0f})" if case.daemons else ""),
@@ -107,7 +103,7 @@ def open_loops(load, haproxy, meshd):
 
 def print_open_loops(cases):
     print_table("Requests that come at a share of HAProxy's highest rate", ["way", *(f"p50 / p99 us at {share} %" for share in SHARES)],
-                [[case.name, *(times(case, share) for share in SHARES)] for case in cases])
+                [[case.name, *(case.times(share) for share in SHARES)] for case in cases])
 
 
 def connections(build):

@@ -13,14 +13,12 @@ from peers import Nginx
 from table import print_table
 
 BUDGET = 50  # connections
-SERVICES = f"""services:
-  - {{name: web, port: 8080}}
-  - {{name: greedy, port: 8081}}
-  - {{name: bounded, port: 8082, limits: {{max_connections: {BUDGET}}}}}
-"""
+PORTS = {"web": 8080, "greedy": 8081, "bounded": 8082}
+SERVICES = "services:\n" + "".join(
+    f"  - {{name: {name}, port: {port}, limits: {{max_connections: {BUDGET if name == 'bounded' else 0}}}}}\n" for name, port in PORTS.items())
 # What is measured is the mesh, not the kernel's scheduler: each host has a core, the modest service's programs never wait for it, and
 # a greedy one's get what nobody else wants.
-CORE_A, CORE_B = sorted(os.sched_getaffinity(0))[:2]
+CORE_A, CORE_B = min(os.sched_getaffinity(0)), max(os.sched_getaffinity(0))
 FIRST, LEFT_OVER = ["chrt", "--fifo", "1"], ["chrt", "--idle", "0"]
 MODEST = {"2,000 requests a second": ["--connections", 64, "--rate", 2000], "requests, 4 in turn": ["--connections", 4],
           "new connections, 2 in turn": ["--connections", 2, "--close"]}
@@ -60,15 +58,15 @@ class Neighbours:
         self.a, self.b = two_hosts(network, Programs(build), SERVICES, threads=1)
         for host, core in ((self.a, CORE_A), (self.b, CORE_B)):
             run(["taskset", "--all-tasks", "--cpu-list", "--pid", str(core), str(host.daemon.pid)])
-        for name, port in (("web", 8080), ("greedy", 8081), ("bounded", 8082)):
+        for name, port in PORTS.items():
             Nginx(self.b.host, port, {"small": 1024, "big": 64 << 20}, name, on(CORE_B, FIRST if name == "web" else LEFT_OVER))
             wait_until(f"{name} answers", lambda at=f"http://{name}.mesh:{port}/small": self.a.curl(at, check=False)[0] == 0, 15)
 
-    def load(self, service, port, path, *words):
+    def load(self, service, path, *words):
         request = self.a.host.path("greedy-request")
         with open(request, "w", newline="") as out:
             out.write(get(path, f"{service}.mesh"))
-        words = [self.a.dig(f"{service}.mesh")[0], port, request, *words, "--seconds", 60]
+        words = [self.a.dig(f"{service}.mesh")[0], PORTS[service], request, *words, "--seconds", 60]
         return self.a.host.start([*on(CORE_A, LEFT_OVER), os.path.join(self.build, "bench", "load"), *map(str, words)], "greedy-load")
 
     def hellos(self):
@@ -78,11 +76,11 @@ class Neighbours:
 
 GREEDY = {
     "none": lambda _: None,
-    f"{BUDGET} connections, its budget": lambda n: n.load("bounded", 8082, "/small", "--connections", BUDGET),
-    "ten times that, each refused one made anew at once": lambda n: n.load("bounded", 8082, "/small", "--connections", 10 * BUDGET),
-    "64 downloads": lambda n: n.load("greedy", 8081, "/big", "--connections", 64),
-    "512 connections with requests": lambda n: n.load("greedy", 8081, "/small", "--connections", 512),
-    "new connections, 128 at a time": lambda n: n.load("greedy", 8081, "/small", "--connections", 128, "--close"),
+    f"{BUDGET} connections, its budget": lambda n: n.load("bounded", "/small", "--connections", BUDGET),
+    "ten times that, each refused one made anew at once": lambda n: n.load("bounded", "/small", "--connections", 10 * BUDGET),
+    "64 downloads": lambda n: n.load("greedy", "/big", "--connections", 64),
+    "512 connections with requests": lambda n: n.load("greedy", "/small", "--connections", 512),
+    "new connections, 128 at a time": lambda n: n.load("greedy", "/small", "--connections", 128, "--close"),
     "a stranger's handshakes, 64 at a time": Neighbours.hellos,
 }
 
@@ -93,7 +91,7 @@ def neighbour(build):
         neighbours = Neighbours(network, build)
         a, b = neighbours.a, neighbours.b
         load = loader(build, a.host, on(CORE_A, FIRST))
-        case = Case("meshd", a.dig("web.mesh")[0], 8080, (a.daemon, b.daemon))
+        case = Case("meshd", a.dig("web.mesh")[0], PORTS["web"], (a.daemon, b.daemon))
         for _ in range(ROUNDS):
             for what, start in GREEDY.items():
                 other = start(neighbours)
@@ -111,5 +109,4 @@ def neighbour(build):
 
 def neighbour_cell(case, what, kind):
     here, alone = (what, kind), ("none", kind)
-    return (f"{case.median(here, rate):.0f} ({case.median(here, rate) / case.median(alone, rate):.2f}), "
-            f"{case.median(here, lambda r: r['p50']):.0f} / {case.median(here, lambda r: r['p99']):.0f}")
+    return f"{case.median(here, rate):.0f} ({case.median(here, rate) / case.median(alone, rate):.2f}), {case.times(here)}"

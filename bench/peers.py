@@ -15,6 +15,7 @@ http {{ access_log off; sendfile on; tcp_nodelay on; keepalive_requests 10000000
   client_body_temp_path {folder}/t1; proxy_temp_path {folder}/t2; fastcgi_temp_path {folder}/t3; uwsgi_temp_path {folder}/t4; scgi_temp_path {folder}/t5;
   open_file_cache max=16;
   server {{ listen 0.0.0.0:{port} backlog=1024; root {folder}/page;
+    location = /bench.Echo/Call {{ default_type application/grpc; add_trailer grpc-status 0; return 200 "{message}"; }}
     location = /small {{ sendfile off; }} }} }}  # head and body in one packet
 """
 
@@ -61,7 +62,7 @@ class Nginx:
                 out.truncate(size)
         conf = os.path.join(folder, "conf")
         with open(conf, "w") as out:
-            out.write(NGINX.format(folder=folder, port=port))
+            out.write(NGINX.format(folder=folder, port=port, message="m" * 1024))
         self.daemon = host.start([*through, shutil.which("nginx") or "/usr/sbin/nginx", "-e", f"{folder}/nginx.err", "-c", conf], name)
 
 
