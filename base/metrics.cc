@@ -89,8 +89,8 @@ struct Exemplar {
 
 }  // namespace
 
-// Shared by its family and its handles.
-struct Series {
+// Shared by its family and its handles. Not on the cache line of their count, which copies of handles write.
+struct alignas(64) Series {
   void add(std::uint32_t offset, std::uint64_t n) const { cells->add(first_cell + offset, n); }
   [[nodiscard]] std::uint64_t value(std::uint32_t offset) const {
     return cells->sum(first_cell + offset) - (baseline.empty() ? 0 : baseline[offset]);

@@ -83,6 +83,8 @@ class ByteStream {
   // RST (TCP) or close (unix), queued output dropped. No callback follows.
   virtual void reset() = 0;
 
+  // With what waits for the end of the turn (Loop::batch_sends). That part is offered to the kernel without on_sent(), and before an end,
+  // a close, a reset or a hand-over.
   [[nodiscard]] virtual std::size_t queued_bytes() const = 0;
   [[nodiscard]] virtual bool above_high_mark() const = 0;
   [[nodiscard]] virtual bool failed() const = 0;

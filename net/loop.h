@@ -57,7 +57,7 @@ class Loop {
   // the time of a wake-up and costs that much CPU. 0, the default: it sleeps at once.
   void set_busy_poll(Duration time) { busy_poll_ = time; }
   // Not while it runs. Small writes of its streams leave together, before the loop waits (send_batch.h). Error: the kernel does not
-  // offer that, and each leaves at once as before.
+  // offer that, and each leaves at once.
   [[nodiscard]] Status batch_sends();
 
   // Serves until stop(). The calling thread becomes the loop's thread.

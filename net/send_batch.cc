@@ -91,7 +91,7 @@ std::size_t SendBatch::send_together(Results& results) {
   }
   if (taken == count_) return taken;
   // The others are still in the ring, and the next call would send them again.
-  LOG_WARN("io_uring has refused sends; this thread makes them one by one from now on", {"error", std::strerror(code < 0 ? -code : ENOMEM)});
+  LOG_WARN("io_uring has refused sends; this thread makes them one by one from now on", {"offered", count_}, {"result", code});
   close_ring();
   return taken;
 }

@@ -4,7 +4,9 @@
 // No send waits in the kernel (MSG_DONTWAIT): flush() has all results when it returns, and nothing is ever in flight. A batch
 // of one is an ordinary send(2). Cost: one copy of each write; kSendsMax x kSendBytesMax of memory, resident as far as it was used.
 //
-// For stream.cc and loop.cc only. Belongs to one loop.
+// If the kernel ever refuses a batch, the ring is closed, and from then on its sends leave one by one.
+//
+// Inside of Stream and Loop. Belongs to one loop.
 #pragma once
 
 #include <array>
@@ -32,7 +34,7 @@ class SendBatch {
   class Send {
    public:
     [[nodiscard]] ByteView bytes() const { return {bytes_, size_}; }
-    void append(std::span<const ByteView> pieces);  // REQUIRES kSendBytesMax in all
+    void append(std::span<const ByteView> pieces);  // REQUIRES at most kSendBytesMax in all
 
    private:
     friend class SendBatch;

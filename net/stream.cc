@@ -265,7 +265,7 @@ std::size_t Stream::try_write(std::span<const ByteView> pieces) {
     batch->flush();
     return send_now(pieces);
   }
-  if (size == 0 || would_wait()) return 0;
+  if (size == 0 || !may_send()) return 0;
   if (batched_ == nullptr) batched_ = &batch->begin(*this);
   batched_->append(pieces);
   return size;
@@ -277,11 +277,11 @@ void Stream::flush_batch() {
 
 void Stream::on_batch_sent(int result) {
   const ByteView bytes = std::exchange(batched_, nullptr)->bytes();
-  (void)queue_rest(std::span(&bytes, 1), count_taken(result));
+  (void)queue_rest(std::span(&bytes, 1), on_send_result(result));
 }
 
 std::size_t Stream::send_now(std::span<const ByteView> pieces) {
-  if (would_wait()) return 0;
+  if (!may_send()) return 0;
   std::array<iovec, kPiecesMax> buffers;
   unsigned count = 0;
   for (const ByteView& piece : pieces) {
@@ -291,11 +291,11 @@ std::size_t Stream::send_now(std::span<const ByteView> pieces) {
   }
   if (count == 0) return 0;
   const ssize_t sent = send_pieces(descriptor(), std::span(buffers.data(), count));
-  return count_taken(sent < 0 ? -errno : sent);
+  return on_send_result(sent < 0 ? -errno : sent);
 }
 
 // result: bytes, or -errno.
-std::size_t Stream::count_taken(std::ptrdiff_t result) {
+std::size_t Stream::on_send_result(std::ptrdiff_t result) {
   if (result < 0) {
     if (result != -EAGAIN && result != -ENOBUFS && result != -EINTR) write_failed(static_cast<int>(result));
     return 0;

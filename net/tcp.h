@@ -93,10 +93,10 @@ class Stream final : public ByteStream {
   Stream(Loop& loop, Block* block);
   std::size_t try_write(std::span<const ByteView> pieces);
   std::size_t send_now(std::span<const ByteView> pieces);
-  std::size_t count_taken(std::ptrdiff_t result);
+  std::size_t on_send_result(std::ptrdiff_t result);
   void on_batch_sent(int result);
   void flush_batch();
-  [[nodiscard]] bool would_wait() const { return queued_bytes_ != 0 || failed_ || write_failure_; }
+  [[nodiscard]] bool may_send() const { return queued_bytes_ == 0 && !failed_ && !write_failure_; }
   bool queue_rest(std::span<const ByteView> pieces, std::size_t sent);
   bool queue_whole(Bytes owned, SharedBytes shared, std::size_t sent);
   bool queued_more(std::size_t bytes);
@@ -124,7 +124,7 @@ class Stream final : public ByteStream {
   StreamShare::Turn last_turn_;
   Endpoint local_;
   Endpoint remote_;
-  SendBatch::Send* batched_ = nullptr;  // never together with queued bytes
+  SendBatch::Send* batched_ = nullptr;  // null while queued_bytes_ is not 0
   std::size_t queued_bytes_ = 0;
   std::uint64_t bytes_read_ = 0;
   std::uint64_t bytes_written_ = 0;

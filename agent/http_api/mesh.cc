@@ -11,10 +11,10 @@
 namespace mesh::agent {
 namespace {
 
-// None: servers tell this agent of each change.
+// A warning with the catalog's age while no server is reached.
 std::optional<model::Finding> staleness(const AgentView& view) {
   if (view.connected) return std::nullopt;
-  const Duration age = std::chrono::floor<std::chrono::seconds>(mono_now() - view.fresh_at);
+  const Duration age = std::chrono::floor<std::chrono::seconds>(std::max(mono_now() - view.fresh_at, Duration{}));
   return model::Finding{model::FindingLevel::Warning, "catalog", "this host",
                         fmt::format("no server is reached: instances and intentions are those of {} ago", format_duration(age)), "meshctl doctor"};
 }

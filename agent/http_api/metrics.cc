@@ -13,6 +13,7 @@
 namespace mesh::agent {
 namespace {
 
+constexpr std::string_view kOpenMetrics = "application/openmetrics-text";
 constexpr Duration kLogLook = milliseconds(100);
 constexpr Duration kMetricsEvery = seconds(10);  // Consul's interval
 
@@ -20,7 +21,7 @@ bool accepts(const Call& call, std::string_view word) { return call.headers().ge
 
 net::HttpResponse prometheus(const Call& call) {
   const MetricRegistry* metrics = call.parts().metrics;
-  const bool open = metrics != nullptr && accepts(call, "application/openmetrics-text");
+  const bool open = metrics != nullptr && accepts(call, kOpenMetrics);
   net::HttpResponse response;
   response.headers.add("Content-Type", open ? "application/openmetrics-text; version=1.0.0; charset=utf-8" : "text/plain; version=0.0.4; charset=utf-8");
   if (metrics != nullptr) response.body = open ? metrics->openmetrics_text() : metrics->prometheus_text();
@@ -28,7 +29,7 @@ net::HttpResponse prometheus(const Call& call) {
 }
 
 bool wants_prometheus(const Call& call) {
-  return call.target().query.get("format").value_or("") == "prometheus" || accepts(call, "openmetrics") || accepts(call, "version=0.0.4");
+  return call.target().query.get("format").value_or("") == "prometheus" || accepts(call, kOpenMetrics) || accepts(call, "version=0.0.4");
 }
 
 // "2017-08-08 02:55:10 +0000 UTC", as Go prints a time and Telegraf reads it.

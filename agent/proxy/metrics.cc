@@ -15,13 +15,13 @@ std::string key_of(Direction direction, std::string_view source, std::string_vie
 }
 
 // Labels with names of services, which come and go.
-MetricOptions named(std::string name, std::string help, std::vector<std::string> labels, std::size_t series_max = kPairSeriesMax) {
+MetricOptions expiring(std::string name, std::string help, std::vector<std::string> labels, std::size_t series_max = kPairSeriesMax) {
   return {.name = std::move(name), .help = std::move(help), .labels = std::move(labels), .series_max = series_max, .expires = true};
 }
 
 MetricOptions pairs(std::string name, std::string help, std::vector<std::string> more = {}) {
   more.insert(more.begin(), {"direction", "source", "destination"});
-  return named(std::move(name), std::move(help), std::move(more));
+  return expiring(std::move(name), std::move(help), std::move(more));
 }
 
 // What the mesh adds is tens of microseconds, what a program takes may be seconds.
@@ -46,7 +46,7 @@ ProxyMetrics::ProxyMetrics(MetricRegistry& registry)
                             .help = "Connections accepted and not yet closed.",
                             .labels = {"direction"}})),
       closed(registry.counters(pairs("meshd_proxy_closed_total", "Connections ended or refused, by reason code.", {"reason"}))),
-      audited(registry.counters(named(
+      audited(registry.counters(expiring(
           "meshd_proxy_audited_total",
           "Connections let through by an audit that would be denied, by reason code.",
           {"source", "destination", "reason"}))),
@@ -58,11 +58,11 @@ ProxyMetrics::ProxyMetrics(MetricRegistry& registry)
                                             .labels = {"direction", "reason"}})),
       graced(registry.counter({.name = "meshd_proxy_grace_connections_total",
                                .help = "Inbound connections accepted with an expired certificate (tls.grace)."})),
-      attempt_failures(registry.counters(named(
+      attempt_failures(registry.counters(expiring(
           "meshd_proxy_attempt_failures_total",
           "Instances that were tried and did not connect, or failed with an HTTP request.",
           {"destination", "reason"}))),
-      ejections(registry.counters(named(
+      ejections(registry.counters(expiring(
           "meshd_proxy_ejections_total",
           "Times a worker has left out an instance for a while, by cause: it did not connect, failed with requests in a row, or did worse than the others.",
           {"destination", "cause"}))),
@@ -74,41 +74,41 @@ ProxyMetrics::ProxyMetrics(MetricRegistry& registry)
       http_failures(registry.counters(pairs("meshd_proxy_http_failures_total", "HTTP requests that this agent refused or broke off, by reason code.", {"reason"}))),
       http_seconds(registry.histograms(pairs("meshd_proxy_http_request_seconds", "Time from the head of an HTTP request to the end of its answer."),
                                        HistogramScale::latency())),
-      http_times(registry.histograms(named(
+      http_times(registry.histograms(expiring(
           "meshd_proxy_http_time_seconds",
           "Time from the last byte of an HTTP request to the head of its answer, of calls of this host's programs that went well at once: "
           "in the agents (mesh), in the program (application), the rest (network).",
           {"source", "destination", "part"}, 3 * kPairSeriesMax), tax_scale())),
       grpc_calls(registry.counters(pairs("meshd_proxy_grpc_calls_total", "gRPC calls that a program answered, by gRPC's status.", {"code"}))),
-      http_retries(registry.counters(named(
+      http_retries(registry.counters(expiring(
           "meshd_proxy_http_retries_total",
           "HTTP requests that would be made again because an instance failed with them, and whether the budget for that let them.",
           {"destination", "granted"}))),
-      http_hedged(registry.counters(named(
+      http_hedged(registry.counters(expiring(
           "meshd_proxy_http_hedged_total",
           "HTTP requests of which a second instance was asked since the first one took long, and which of them answered.",
           {"destination", "answered"}))),
-      http_rate_limited(registry.counters(named(
+      http_rate_limited(registry.counters(expiring(
           "meshd_proxy_http_rate_limited_total",
           "HTTP requests refused by a rate limit of an instance of this host, or of all instances together.",
           {"source", "destination"}))),
-      http_faults_injected(registry.counters(named(
+      http_faults_injected(registry.counters(expiring(
           "meshd_proxy_http_faults_injected_total",
           "HTTP requests that a route delayed, aborted or slowed down on purpose.",
           {"source", "destination", "kind"}))),
-      http_mirrored(registry.counters(named(
+      http_mirrored(registry.counters(expiring(
           "meshd_proxy_http_mirrored_total",
           "HTTP requests that a route has sent to this service, too, and whether it answered or was given up.",
           {"destination", "answered"}))),
-      http_authorized(registry.counters(named(
+      http_authorized(registry.counters(expiring(
           "meshd_proxy_http_authorized_total",
           "HTTP requests about which another program was asked (EnvoyExtensions of service-defaults), and what it said; failed: nothing that counts.",
           {"destination", "result"}))),
-      tokens_checked(registry.counters(named(
+      tokens_checked(registry.counters(expiring(
           "meshd_proxy_tokens_checked_total",
           "Signatures of tokens (JWT) that were checked, and what came of it; a good token is remembered. API keys are checked each time.",
           {"provider", "result"}))),
-      limited(registry.counters(named(
+      limited(registry.counters(expiring(
           "meshd_proxy_upstream_limited_total",
           "Connections and HTTP requests refused by a limit of the caller's service-defaults.",
           {"source", "destination", "limit"}))),

@@ -5,7 +5,7 @@
 // it, the other direction runs on, for as long as it likes); a reset is passed on as a reset; neither side has to speak first;
 // a reader that does not read stops its writer, after at most kRelayHighMarkBytes and one read have been taken for it.
 // If the agent dies both sides are reset: a stream that was cut never looks complete. Unix sockets have no reset.
-// No byte is copied when the other leg takes it at once.
+// It copies no byte: what is read is written to the other leg at once.
 //
 // A silent connection is left alone, for years if need be, as between two programs without a proxy; only the kernel ends it, when
 // a host does not answer its keepalive probes. Limits that a service sets are kept by visit(), which somebody calls now and

@@ -403,7 +403,7 @@ void ServerCore::linger() {
   enter(State::Lingering);
   backlog.clear();
   stream->set_options({});  // who takes nothing more is let go in the usual time
-  stream->shutdown_write();
+  stream->shutdown_write();  // first: batched bytes leave with it
   if (peer_ended && stream->queued_bytes() == 0) return timer.start_after({});  // not from inside a user's call
   stream->resume_reading();
 }

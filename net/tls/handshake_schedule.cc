@@ -201,11 +201,11 @@ void HandshakeSchedule::ran(Id id, Step result, Duration took, MonoTime now) {
   at_peer_[index(handshake.entry.side)].emplace(now, id);
 }
 
-// A step that was long since its thread was kept waiting costs no more than the credit.
+// A token bucket: each step rests its origin kUnprovenRestFactor times as long. Capped, since `took` includes time off the CPU.
 void HandshakeSchedule::Standing::charge(Step result, Duration took, MonoTime now) {
   proven = proven || result == Step::Done;
-  const MonoTime paid = std::max(rests_until, now - kStrangerShare * kStrangerCredit);
-  rests_until = proven ? MonoTime::min() : paid + kStrangerShare * std::min(took, kStrangerCredit);
+  const MonoTime paid = std::max(rests_until, now - kUnprovenRestFactor * kUnprovenCredit);
+  rests_until = proven ? MonoTime::min() : paid + kUnprovenRestFactor * std::min(took, kUnprovenCredit);
 }
 
 void HandshakeSchedule::measure(const Handshake& handshake, MonoTime now) {

@@ -21,8 +21,9 @@
 // - When sessions_max are under way and others wait, the one whose peer has been silent for longest is refused, if that is
 //   more than kHandshakePeerSlow; at once, if its party has more under way than any other and than the one that waits: silent
 //   peers do not lock out the others.
-// - A stranger, an origin that has not brought one handshake to its end, begins only as many as take one part in kStrangerShare of
-//   a thread's time, after a credit of kStrangerCredit: who has no certificate cannot take the CPU from the threads that carry bytes.
+// - An unproven origin, one that has not brought a handshake to its end, begins only as many as take one part in kUnprovenRestFactor
+//   of a thread's time, after a credit of kUnprovenCredit. So where a certificate is required, who has none cannot take the CPU from
+//   the threads that carry bytes.
 #pragma once
 
 #include <array>
@@ -47,9 +48,9 @@ inline constexpr Duration kHandshakeWaitLong = milliseconds(500);
 inline constexpr Duration kHandshakePeerSlow = seconds(1);
 inline constexpr int kHandshakeSparePace = 4;
 inline constexpr Duration kHandshakeCostFirst = milliseconds(8);  // of a thread's time, until one has been measured
-inline constexpr int kStrangerShare = 50;
-inline constexpr Duration kStrangerCredit = milliseconds(20);
-inline constexpr std::size_t kStandingsMax = 4'096;  // origins of which it is known whether they are strangers; then all are forgotten
+inline constexpr int kUnprovenRestFactor = 50;
+inline constexpr Duration kUnprovenCredit = milliseconds(20);
+inline constexpr std::size_t kStandingsMax = 4'096;  // origins of which it is known whether they are proven; then all are forgotten
 
 struct HandshakeScheduleOptions {
   std::size_t threads = 2;
@@ -67,7 +68,7 @@ class HandshakeSchedule {
     MonoTime deadline = kNever;
     Duration time_begun = Duration::max();  // from its begin on; the deadline holds as well
     std::string party{};                    // for whom; those of one side are told apart by it
-    std::string origin{};                   // the host that asks, the same for all of a party; empty: no stranger
+    std::string origin{};                   // the host that asks, the same for all of a party; empty: not limited
   };
   struct Entered {
     Id id = 0;

@@ -99,6 +99,14 @@ TEST_CASE("batched bytes are in front of an end, a close and a hand-over" * doct
   EXPECT_EQ(net.pairs.back().at_b.received, "last words");
 }
 
+TEST_CASE("batched bytes are in front of a reset" * doctest::skip(refused())) {
+  Batching net(1);
+  StreamPair& pair = net.pairs.front();
+  pair.a->write("last words");
+  check_reset(net.loop, pair);
+  EXPECT_EQ(pair.at_b.received, "last words");
+}
+
 TEST_CASE("a send of the batch that fails ends its own stream alone, after the call" * doctest::skip(refused())) {
   Batching net(2);
   StreamPair& broken = net.pairs.front();

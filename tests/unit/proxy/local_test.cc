@@ -20,6 +20,26 @@ std::shared_ptr<const ProcessRules> rules_of(std::vector<ProcessRule> rules, std
   return std::make_shared<const ProcessRules>(std::move(rules), std::move(guarded));
 }
 
+TEST_CASE("the series of a pair expire when its last connection has ended, not before") {
+  OneHost one;
+  const auto bytes_after_expiry = [&] {
+    for (int n = 0; n < 3; ++n) {
+      one.host.registry.expire();
+      one.host.proxy->forget_metric_handles();
+      net::settle(one.loop);
+    }
+    return one.host.metric("meshd_proxy_received_bytes_total");
+  };
+  one.program.greeting = "ready";
+  CallingProgram caller(one.loop, one.host.mesh_address());
+  REQUIRE(wait_for(one.loop, [&] { return caller.seen.received == "ready"; }));
+  EXPECT_EQ(bytes_after_expiry(), 5);
+  caller.stream->reset();
+  REQUIRE(wait_for(one.loop, [&] { return one.host.metric("meshd_proxy_closed_total") == 1; }));
+  EXPECT_EQ(bytes_after_expiry(), 0);
+  EXPECT_EQ(one.host.metric("meshd_proxy_closed_total"), 0);
+}
+
 TEST_CASE("a program reaches an instance of its own host") {
   OneHost one;
   one.program.greeting = "ready ";

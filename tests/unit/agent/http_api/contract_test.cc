@@ -86,7 +86,7 @@ const std::vector<Behaviour> kAgent = {
     {"a report by GET is no server error", "python3-consul 0.7.1 in Patroni", get("/v1/agent/check/pass/ttl"), 405, "", "Allow: PUT"},
     {"metrics as JSON, with a time as Go prints it", "Telegraf: inputs.consul_agent", get("/v1/agent/metrics"), 200, R"( +0000 UTC","Points":[],"Gauges":[{"Name":"meshd_)"},
     {"metrics for Prometheus", "Prometheus", get("/v1/agent/metrics?format=prometheus"), 200, "# TYPE meshd_http_requests_total counter", "Content-Type: text/plain; version=0.0.4; charset=utf-8"},
-    {"metrics for Prometheus, by Accept", "Prometheus since 2.5", get_as("/v1/agent/metrics", "application/openmetrics-text;version=1.0.0"), 200, "# TYPE"},
+    {"metrics for Prometheus, by Accept", "Prometheus since 2.5", get_as("/v1/agent/metrics", "application/openmetrics-text;version=1.0.0"), 200, "# EOF", "Content-Type: application/openmetrics-text; version=1.0.0; charset=utf-8"},
     {"the configuration is read again", "Ansible, consul reload", put("/v1/agent/reload")},
     {"to join who is a member", "consul join, Ansible", put("/v1/agent/join/10.0.0.1:8301")},
     {"to join others", "consul join", put("/v1/agent/join/10.9.9.9"), 501, "meshctl join"},

@@ -250,12 +250,14 @@ TEST_CASE("an origin that never ends a handshake gets a fiftieth of a thread, an
   }
 }
 
-TEST_CASE("an origin that has ended one handshake is no stranger, however many fail afterwards") {
+TEST_CASE("an origin that has ended one handshake is not limited, however many fail afterwards, until it is forgotten") {
   Fixture f;
   const Id good = f.schedule.enter({.side = kServer, .origin = "host"}, at(0)).id;
   REQUIRE(f.pick(0) == good);
   f.schedule.ran(good, Step::Done, milliseconds(100), at(0));
   EXPECT_EQ(begun_in_ten_seconds(f, "host", Step::Failed), 10'000);
+  for (std::size_t n = 0; n < kStandingsMax; ++n) f.schedule.leave(f.schedule.enter({.side = kServer, .origin = std::to_string(n)}, at(0)).id);
+  EXPECT_LT(begun_in_ten_seconds(f, "host", Step::Failed), 300);
 }
 
 TEST_CASE("time_begun counts from the begin on and ends no later than the deadline") {
