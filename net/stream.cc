@@ -418,7 +418,8 @@ void Stream::start_shutdown() {
 // The peer may have gone already. A reader learns that by itself; nobody reads after the end, so that is told here.
 void Stream::on_shut_down(int status) {
   if (failed_ || observer_ == nullptr) return;
-  if (status == 0) return observer_->on_write_closed();
+  // A socket that has ended both ways in order is not connected, either: the process that handed it over has ended its half already.
+  if (status == 0 || (status == UV_ENOTCONN && ended_ && pending_error() == 0)) return observer_->on_write_closed();
   if (!ended_) return;
   errno_ = -status;
   fail_now(socket_error("shutdown", -status));

@@ -6,6 +6,7 @@
 #include "base/file.h"
 #include "net/port_owner.h"
 #include "net/tcp.h"
+#include "net/tcp_limits.h"
 #include "net/timer.h"
 #include "tests/unit/net/net_fixture.h"
 
@@ -30,6 +31,35 @@ TEST_CASE("bytes travel both ways and a half-close is seen as the end") {
     EXPECT_EQ(pair.a->remote(), pair.b->local());
     EXPECT_EQ(pair.b->bytes_read_total(), 11u);
     EXPECT_EQ(pair.a->bytes_written_total(), 11u);
+  }
+}
+
+TEST_CASE("a stream that is handed over when it has ended both ways does not fail for that, but one that was reset does") {
+  struct Closing final : StreamObserver {
+    void on_data(ByteView) override {}
+    void on_end() override {}
+    void on_write_closed() override { outcome = "closed"; }
+    void on_failed(const Error&) override { outcome = "failed"; }
+    std::string outcome;
+  };
+  for (const bool reset : {false, true}) {
+    Loop loop("test");
+    StreamPair pair(loop);
+    pair.a->resume_reading();
+    pair.b->shutdown_write();
+    REQUIRE(wait_for(loop, [&] { return pair.at_a.ended; }));
+    if (reset) pair.b->reset();
+    else pair.a->shutdown_write();
+    pair.b->resume_reading();
+    REQUIRE(wait_for(loop, [&] { return reset ? is_broken(pair.a->descriptor()) : pair.at_b.ended; }));
+    HandedStream handed = pair.a->hand_over();
+    handed.state.write_ended = true;
+    Closing seen;
+    const auto next = take_over(loop, std::move(handed));
+    REQUIRE(next.ok());
+    (*next)->set_observer(&seen);
+    REQUIRE(wait_for(loop, [&] { return !seen.outcome.empty(); }));
+    EXPECT_EQ(seen.outcome, reset ? "failed" : "closed");
   }
 }
 
