@@ -65,7 +65,7 @@ class TlsHandshake::Operation final : StreamObserver {
   void on_end() override;
   void on_failed(const Error& failure) override;
   void on_timer();
-  [[nodiscard]] std::string client_party(ByteView data) const;
+  void read_hello(ByteView data);
   void submit(Bytes in);
   void stepped(Answer answer, Bytes out);
   void needs_bytes();
@@ -92,7 +92,7 @@ class TlsHandshake::Operation final : StreamObserver {
   bool stepping_ = false;  // a step waits or is under way
   bool begun_ = false;
   std::size_t bytes_in_ = 0;
-  Bytes early_;                   // came during the first step or the wait for it, for the second
+  Bytes early_;                   // the front of a hello; then what came during the first step or the wait for it, for the second
   std::optional<Error> refusal_;  // told to the peer by an alert; waiting for it to go
   std::shared_ptr<Operation*> self_ = std::make_shared<Operation*>(this);  // null inside once this is gone
 };
@@ -120,22 +120,22 @@ void TlsHandshake::Operation::on_data(ByteView data) {
   bytes_in_ += data.size();
   if (bytes_in_ > kHandshakeBytesMax + Loop::kReadBufferBytes)
     return fail(error(Code::Corrupt, "more than {} bytes in one handshake", kHandshakeBytesMax));
-  if (server_options_ != nullptr) {
-    if (!stream_->remote().is_unix()) origin_ = host_network(stream_->remote().address().ip);
-    party_ = client_party(data);
-    return enter(HandshakeSide::Server, std::move(*std::exchange(server_options_, nullptr)), Bytes(data));
-  }
+  if (server_options_ != nullptr) return read_hello(data);
   if (stepping_)
     early_.append(data);
   else
     submit(Bytes(data));
 }
 
-// By the certificate that would be shown: names that are not served, and other spellings, would make any number of parties.
-std::string TlsHandshake::Operation::client_party(ByteView data) const {
-  const auto hello = read_client_hello(data);
+// Only a whole hello enters: pieces would begin for nothing, and leave the dear part to steps that go before all others.
+void TlsHandshake::Operation::read_hello(ByteView data) {
+  const auto hello = read_client_hello(early_.append(data));
+  if (hello.ok() && hello->wanted != 0) return;
+  if (!stream_->remote().is_unix()) origin_ = host_network(stream_->remote().address().ip);
+  // By the certificate that would be shown: names that are not served, and other spellings, would make any number of parties.
   const auto shown = hello.ok() ? server_options_->select(hello->server_name) : nullptr;
-  return fmt::format("{} {}", origin_, static_cast<const void*>(shown.get()));
+  party_ = fmt::format("{} {}", origin_, static_cast<const void*>(shown.get()));
+  enter(HandshakeSide::Server, std::move(*std::exchange(server_options_, nullptr)), std::exchange(early_, {}));
 }
 
 void TlsHandshake::Operation::submit(Bytes in) {

@@ -201,11 +201,12 @@ void HandshakeSchedule::ran(Id id, Step result, Duration took, MonoTime now) {
   at_peer_[index(handshake.entry.side)].emplace(now, id);
 }
 
-// A token bucket: each step rests its origin kUnprovenRestFactor times as long. Capped, since `took` includes time off the CPU.
+// A token bucket: each step rests its origin kUnprovenRestFactor times as long. The debt is no more than the credit: `took`
+// includes time off the CPU, and an honest agent may share the address.
 void HandshakeSchedule::Standing::charge(Step result, Duration took, MonoTime now) {
   proven = proven || result == Step::Done;
-  const MonoTime paid = std::max(rests_until, now - kUnprovenRestFactor * kUnprovenCredit);
-  rests_until = proven ? MonoTime::min() : paid + kUnprovenRestFactor * std::min(took, kUnprovenCredit);
+  constexpr Duration kSpan = kUnprovenRestFactor * kUnprovenCredit;
+  rests_until = proven ? MonoTime::min() : std::min(std::max(rests_until, now - kSpan) + kUnprovenRestFactor * took, now + kSpan);
 }
 
 void HandshakeSchedule::measure(const Handshake& handshake, MonoTime now) {

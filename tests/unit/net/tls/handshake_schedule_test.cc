@@ -242,12 +242,24 @@ TEST_CASE("an origin that never ends a handshake gets a fiftieth of a thread, an
   for (const Step result : {Step::Failed, Step::NeedsBytes}) {
     Fixture f;
     const int begun = begun_in_ten_seconds(f, "stranger", result);
-    EXPECT(begun >= 220 && begun <= 222);
+    EXPECT_GE(begun, 220);
+    EXPECT_LE(begun, 222);
     f.schedule.enter({.side = kServer, .party = "a", .origin = "stranger"}, at(10'002));
     const Id other = f.schedule.enter({.side = kServer, .party = "b", .origin = "other"}, at(10'002)).id;
     EXPECT_EQ(f.pick(10'002), other);
     EXPECT_EQ(f.pick(10'002), 0u);
   }
+}
+
+TEST_CASE("later steps that were saved up rest their origin for a second at most") {
+  Fixture f;
+  std::vector<Id> ids;
+  for (int n = 0; n < 60; ++n) f.run(ids.emplace_back(f.schedule.enter({.side = kServer, .origin = "host"}, at(0)).id), 0, 0);
+  for (const Id id : ids) f.schedule.ready(id);
+  for (const Id id : ids) f.run(id, 0, 10);
+  f.schedule.enter({.side = kServer, .origin = "host"}, at(10));
+  EXPECT_EQ(f.pick(10), 0u);
+  EXPECT(f.last.again == at(1'010));
 }
 
 TEST_CASE("an origin that has ended one handshake is not limited, however many fail afterwards, until it is forgotten") {
