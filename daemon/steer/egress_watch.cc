@@ -28,7 +28,7 @@ std::vector<Departure> EgressWatch::fresh(const std::vector<EgressPolicy>& polic
   std::vector<Departure> out;
   std::map<std::string, std::uint64_t> seen;
   for (const Departure& one : guard_.departures(policies)) {
-    const std::string key = fmt::format("{} {} {}", one.target, one.address, one.protocol);
+    const std::string key = fmt::format("{} {} {} {}", one.target, enum_text(one.egress), one.address, one.protocol);  // each policy counts anew
     seen[key] = one.connections;
     const auto before = seen_.find(key);
     const bool more = before == seen_.end() || before->second < one.connections;

@@ -276,6 +276,9 @@ class Test:
         self.a.host.start(["python3", "-c", SERVICE, "elsewhere", "7005"], "elsewhere")
         call = self.client("billing", self.a.host.address, "7005")
         wait_until("elsewhere answers", lambda: "called by" in run(call)[1])
+        self.a.host.run([self.a.programs.meshctl, "egress", "count", unit("billing"), *steer])  # what was counted before is news when it is refused
+        expect("called by" in run(call)[1], "counting refuses")
+        wait_until("it is counted", lambda: 'outcome="counted"} 1' in self.a.http.call("GET", "/metrics")[2].decode())
         self.a.host.run([self.a.programs.meshctl, "egress", "mesh", unit("billing"), *steer])
         expect(run(call)[1].strip() == "Connection refused", "billing may leave the mesh")
         self.expect_each(self.through_the_mesh)
