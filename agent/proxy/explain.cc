@@ -47,7 +47,7 @@ class Explanation {
 
   model::Diagnosis take() {
     caller();
-    address();
+    if (!address()) return std::move(out_);
     const std::vector<model::RouteTarget> targets = routes();
     for (const model::RouteTarget& target : targets) instances(target);
     std::set<std::string> services;
@@ -92,14 +92,19 @@ class Explanation {
         fmt::format("name its user or unit: process: in the definition of {}", source_));
   }
 
-  void address() {
+  // False: the destination is no service's name, and nothing more can be said.
+  bool address() {
     std::map<std::string, std::string> at;  // by port name
     for (const auto& [address, route] : *snapshot_.routes) {
       if (route.service == destination_) at[route.port] = address.to_string();
     }
     for (const auto& [port, address] : at) add(FindingLevel::Ok, "address", address, port.empty() ? "leads to it" : fmt::format("leads to its port {}", port));
-    if (at.empty())
-      add(FindingLevel::Error, "address", destination_, "the mesh has no address for it (NO_ROUTE)", "register the service: 'meshctl services list' shows all");
+    if (!at.empty()) return true;
+    const std::size_t name_end = destination_.find_first_of(".:");
+    const bool dialled = name_end != std::string::npos && find_endpoints(snapshot_, destination_) == nullptr;
+    add(FindingLevel::Error, "address", destination_, "the mesh has no address for it (NO_ROUTE)",
+        dialled ? fmt::format("name the service, not what is dialled: {}", destination_.substr(0, name_end)) : "register the service: 'meshctl services list' shows all");
+    return !dialled;
   }
 
   // The request, as routes and permissions see it.

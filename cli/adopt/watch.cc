@@ -104,7 +104,7 @@ Result<Sight> watch_unit(WatchOptions options) {
   sight.watched = options.length;
   sight.groups_below = static_cast<std::uint32_t>(ids.size() - 1);
   if (sight.ports.empty() && sight.calls.empty())
-    return error(Code::NotFound, "{} neither listened on a TCP port nor dialled anything for {}: watch it at work, and longer, by --for 1m", unit,
+    return error(Code::NotFound, "{} neither listened on a TCP port nor dialled anything for {}: watch it at work, and longer, by --for 1m (the mesh carries no UDP)", unit,
                  format_duration(options.length));
   for (SeenPort& port : sight.ports) listen_to(port);
   return sight;

@@ -78,7 +78,7 @@ Result<Applied> adopt_all(Invocation& run, const std::string& name, const Propos
 }
 
 std::string text_of(const std::string& name, const Applied& applied) {
-  std::string out = fmt::format("{} is in the catalog, by {}\n", name, applied.path);
+  std::string out = fmt::format("{} is in the catalog, by {}; it is called once its checks have passed, within 10 s\n", name, applied.path);
   if (!applied.intentions.empty()) out += "Not allowed yet:\n";
   for (const NeededIntention& one : applied.intentions) out += fmt::format("  {}  # {}\n", one.command(), one.why);
   return out + fmt::format("To undo: rm {}; systemctl reload meshd (on a server: meshd-server)\n", applied.path);

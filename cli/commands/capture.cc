@@ -73,7 +73,7 @@ Status egress_status(Invocation& run) { return show_capture(run, "egress"); }
 
 std::vector<Command> capture_commands() {
   return {{.path = "capture on",
-           .summary = "Lead a program's connections to registered addresses through the mesh",
+           .summary = "Lead a program's TCP connections to registered addresses through the mesh",
            .details = "For programs that have the addresses of services written down: they stay as they are, and still see the address that\n"
                       "they dialled. Holds for connections made from now on, over restarts of everything. Needs root, and BPF or nftables.\n"
                       "Intentions hold as for every call of the program. The list is /etc/meshd/capture, which may be edited, too.",
@@ -102,7 +102,8 @@ std::vector<Command> egress_commands() {
            .summary = "Refuse a program's connections that leave the mesh",
            .details = "It may connect to mesh addresses, to registered addresses of services, to this host's loopback and DNS servers, and to the\n"
                       "networks of --except. All else gets \"Connection refused\" at once; the agent's log says who wanted where. Holds for\n"
-                      "connections made from now on, over restarts of everything. Needs root, and BPF in the kernel. Replaces what the target had.",
+                      "connections made from now on, over restarts of everything. Needs root, and BPF in the kernel. Replaces what the target had.\n"
+                      "Registered addresses are dialled directly, past mutual TLS and intentions, unless the program is captured, too.",
            .arguments = {target()},
            .flags = with_places({except}),
            .examples = {{"meshctl egress mesh legacy.service", "its next connection to a host that is no service is refused"},

@@ -56,6 +56,7 @@ TEST_CASE("a service of another host and one that nobody knows") {
             "error address cache: the mesh has no address for it (NO_ROUTE)\n"
             "error instances cache: there are none (NO_HEALTHY_INSTANCE)\n"
             "ok policy api -> cache: allowed by the default\n");
+  EXPECT(text(site(false), "api", "db.mesh").ends_with("error address db.mesh: the mesh has no address for it (NO_ROUTE)\n"));
 }
 
 TEST_CASE("an intention with permissions is told, and what it says of one request") {
