@@ -403,6 +403,15 @@ TEST_CASE("a handshake waits for room without cost until its deadline, and room 
   EXPECT_FALSE(first.has_value());  // destroyed, so silent
 }
 
+// What a client says first.
+Bytes hello_of(Loop& loop, HandshakePool& pool, const Peers& peers) {
+  StreamPair pair(loop);
+  const TlsHandshake client(pool, std::move(pair.a), client_options(peers.client, peers.authority.trust), [](auto) {});
+  pair.b->resume_reading();
+  REQUIRE(wait_for(loop, [&] { return !pair.at_b.received.empty(); }));
+  return pair.at_b.received;
+}
+
 TEST_CASE("a server that has no turn to give says so by an alert") {
   Loop loop("test");
   HandshakePool clients({.threads = 1});
@@ -414,7 +423,7 @@ TEST_CASE("a server that has no turn to give says so by an alert") {
   };
   StreamPair begun(loop);
   TlsHandshake silent(servers, std::move(begun.b), server_options(peers.server, peers.authority.trust), [](auto) {});
-  begun.a->write(Bytes("\x16\x03\x01\x00\x40", 5));  // the head of a client's first record
+  begun.a->write(hello_of(loop, clients, peers));
   REQUIRE(wait_for(loop, [&] { return servers.sessions() == 1; }));
   const auto oldest = attempt();
   REQUIRE(wait_for(loop, [&] { return servers.waiting() == 1; }));
@@ -437,7 +446,11 @@ TEST_CASE("a server that waits for its turn sees its client give up") {
   Peers peers;
   StreamPair begun(loop);
   TlsHandshake silent(servers, std::move(begun.b), server_options(peers.server, peers.authority.trust), [](auto) {});
-  begun.a->write(Bytes("\x16\x03\x01\x00\x40", 5));
+  const Bytes hello = hello_of(loop, clients, peers);
+  begun.a->write(hello.substr(0, 9));
+  settle(loop);
+  EXPECT_EQ(servers.sessions() + servers.waiting(), 0u);  // half a hello takes no turn
+  begun.a->write(hello.substr(9));
   REQUIRE(wait_for(loop, [&] { return servers.sessions() == 1; }));
   TlsAttempt attempt(loop, clients, servers, client_options(peers.client, peers.authority.trust),
                      server_options(peers.server, peers.authority.trust));
