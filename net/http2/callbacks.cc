@@ -16,6 +16,7 @@ constexpr std::size_t kHeaderCostBytes = 32;  // as SETTINGS_MAX_HEADER_LIST_SIZ
 constexpr std::size_t kHeadersUsual = 16;      // pseudo-headers, too
 constexpr std::size_t kReasonBytesMax = 128;  // of a GOAWAY, for errors
 constexpr double kBytesPerFrame = 2048;       // sent or received bytes that pay for one frame without
+constexpr double kFramesPerHead = 3;          // that we send: peers have a WINDOW_UPDATE, PING or RST_STREAM (NO_ERROR) for each exchange
 
 Http2Core& core_of(void* user) { return *static_cast<Http2Core*>(user); }
 ByteView view(const std::uint8_t* data, std::size_t size) { return {reinterpret_cast<const char*>(data), size}; }
@@ -211,6 +212,7 @@ int on_frame_send(nghttp2_session* session, const nghttp2_frame* frame, void* us
                          printable(view(frame->goaway.opaque_data, frame->goaway.opaque_data_len)));
     return 0;
   }
+  if (frame->hd.type == NGHTTP2_HEADERS) core.earn_frames(kFramesPerHead);
   const bool body = frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA;
   if (!body || (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) == 0) return 0;
   const Http2StatePtr state = core.find(frame->hd.stream_id);

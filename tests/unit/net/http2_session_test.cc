@@ -343,6 +343,20 @@ TEST_CASE("http2: frames that carry nothing end the session when there are too m
   EXPECT_EQ(flooded(frame(2, 0, 1, Bytes("\0\0\0\0\1", 5))), Code::Overloaded);  // PRIORITY
 }
 
+TEST_CASE("http2: a peer that has a few frames for each exchange is no flood, however many exchanges there are") {
+  RawPeer peer;
+  peer.server.on_each = [](StreamRecord& one) { one.stream->respond(kOk, true); };
+  const Bytes beside = frame(8, 0, 0, Bytes("\0\0\0\1", 4)) + frame(6, 0, 0, "12345678");
+  std::uint32_t id = 1;
+  for (int n = 0; n < 100; ++n) {
+    Bytes many;
+    for (int k = 0; k < 100; ++k, id += 2) many += frame(1, 5, id, get()) + beside;
+    peer.feed(many);
+  }
+  EXPECT_EQ(peer.server.requests.size(), 10'000u);
+  EXPECT_FALSE(peer.server.closed.has_value());
+}
+
 TEST_CASE("http2: an empty frame that ends its stream is no frame too many") {
   RawPeer peer;
   peer.server.on_each = [](StreamRecord& one) { one.stream->respond(kOk, true); };
