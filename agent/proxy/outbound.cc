@@ -53,7 +53,10 @@ void OutboundConnection::call(const std::string& caller) {
   upstream_ = find_upstream(*snapshot_, source_, destination_);
   if (auto why_not = place.ok() ? take_place() : std::nullopt) return refuse(std::move(*why_not));
   if (place.ok()) place = worker_.begin_setup(party_);
-  if (!place.ok()) return refuse({ReasonCode::Overloaded, place.error().message, {}});
+  if (!place.ok()) {
+    worker_.refusals().add(std::move(client_));
+    return refuse({ReasonCode::Overloaded, place.error().message, {}});
+  }
   pending_ = true;
   chain_ = find_chain(*snapshot_, destination_);
   deadline_ = worker_.loop().now() + worker_.limits().setup_time;

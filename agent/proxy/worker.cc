@@ -30,6 +30,7 @@ Worker::Worker(net::Loop& loop, const WorkerOptions& options, net::HandshakePool
       snapshot_(std::make_shared<const ProxySnapshot>()),
       rng_(options.seed),
       rounds_(loop),
+      refusals_(loop, std::min(kRefusalsWaitingMax, options.limits.connections_max / 16)),
       tokens_(metrics.tokens_checked),
       http_(*this),
       budgets_(budgets),

@@ -23,6 +23,7 @@
 #include "agent/proxy/mirrors.h"
 #include "agent/proxy/proxy.h"
 #include "agent/proxy/retry_budget.h"
+#include "agent/proxy/refusals.h"
 #include "agent/proxy/rounds.h"
 #include "agent/proxy/taps.h"
 #include "agent/proxy/tokens.h"
@@ -89,6 +90,7 @@ class Worker {
   [[nodiscard]] WorkerMetrics& metrics() { return metrics_; }
   [[nodiscard]] Rng& rng() { return rng_; }
   [[nodiscard]] Rounds& rounds() { return rounds_; }
+  [[nodiscard]] Refusals& refusals() { return refusals_; }
   [[nodiscard]] HttpPools& http() { return http_; }
   [[nodiscard]] Mirrors& mirrors() { return mirrors_; }
   // The instances behind this port as they are now; null: no instance has it. pool: what their list is found by, the service or what its
@@ -180,6 +182,7 @@ class Worker {
   ProxySnapshotPtr snapshot_;  // never null
   Rng rng_;
   Rounds rounds_;
+  Refusals refusals_;
   FlowTally flows_;
   TokenCache tokens_;
   HttpPools http_;

@@ -1,5 +1,10 @@
 #include "agent/proxy/budgets.h"
 
+#include <poll.h>
+
+#include <list>
+
+#include "agent/proxy/refusals.h"
 #include "agent/proxy/retry_budget.h"
 #include "tests/unit/proxy/proxy_fixture.h"
 
@@ -55,6 +60,27 @@ TEST_CASE("the number of connections to a service is what its definition says") 
   CallingProgram third(one.loop, one.host.mesh_address());
   EXPECT(third.is_reset(one.loop));
   EXPECT_EQ(one.host.closed("outbound", "OVERLOADED"), 1);
+}
+
+TEST_CASE("refusals leave one by one; the first, and those without room, at once; and all when the worker ends") {
+  net::Loop loop("test");
+  auto refusals = std::make_unique<Refusals>(loop, 3);
+  std::list<net::StreamPair> pairs;
+  while (pairs.size() < 5) pairs.emplace_back(loop).a->resume_reading();
+  for (net::StreamPair& pair : pairs) refusals->add(std::move(pair.b));
+  std::string told;  // without a turn of the loop
+  for (const net::StreamPair& pair : pairs) {
+    pollfd socket{.fd = pair.a->descriptor(), .events = 0, .revents = 0};
+    const bool at_once = &pair == &pairs.front() || &pair == &pairs.back();
+    told += poll(&socket, 1, at_once ? 10'000 : 0) == 1 ? 'r' : '-';
+  }
+  EXPECT_EQ(told, "r---r");
+  SUBCASE("in time") {}
+  SUBCASE("at the end") { refusals.reset(); }
+  for (net::StreamPair& pair : pairs) {
+    REQUIRE(net::wait_for(loop, [&] { return pair.at_a.failure.has_value(); }));
+    EXPECT(pair.a->reset_by_peer());
+  }
 }
 
 TEST_CASE("a caller whose connections are all being set up leaves room for others") {
