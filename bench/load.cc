@@ -5,7 +5,8 @@
 // The request file holds one request as it goes on the wire; the eight bytes "{number}" in it become a number that no other
 // request of the run has, or with --numbers one below M, in turn. --requests: it ends with so many good answers, after S seconds
 // at most. --rate: R requests a second are due, whatever becomes of them (an open loop); each goes over a free connection, and its time
-// counts from when it was due. --close: a new connection for each request. --once: each connection is made once, all in one moment
+// counts from when it was due; connections that are kept have had one answer before it all begins.
+// --close: a new connection for each request. --once: each connection is made once, all in one moment
 // or R a second, and the run ends when all have ended, after S seconds at most. Answers need a Content-Length and a
 // status of 2xx; everything else is a failure, after which the connection is made anew. Prints one JSON object: requests, failures,
 // seconds, bytes, and in microseconds the time of a request at 50, 90, 99 and 100 % and the longest time between two good answers.
@@ -57,7 +58,8 @@ struct Totals {
   std::uint64_t failures = 0;
   std::uint64_t bytes = 0;
   Duration gap{};  // the longest between two good answers
-  std::vector<std::uint32_t> micros;
+  Duration time{};
+  std::vector<std::uint32_t> micros{};
 };
 
 // How much of an answer is still to come, learnt from its head.
@@ -101,18 +103,16 @@ class Load {
 
   Totals run() {
     std::vector<Client> clients(options_.connections);
+    std::size_t opened = open_loop() && !options_.close ? warm_up(clients) : 0;
     const MonoTime begin = mono_now();
     const MonoTime end = begin + options_.time;
-    std::vector<epoll_event> events(256);
-    std::size_t opened = 0;
     while (mono_now() < end && totals_.requests < options_.requests_max && !(options_.once && ended_ == clients.size())) {
       for (const std::size_t due = due_at(mono_now() - begin); opened < due; ++opened) open(clients[opened]);
       if (open_loop()) send_due(begin);
       const Duration wait = open_loop() ? begin + nth(due_) - mono_now() : milliseconds(opened < clients.size() ? 1 : 100);
-      const timespec patience{0, std::clamp<long>(wait.count(), 0, 100'000'000)};
-      const int count = epoll_pwait2(epoll_, events.data(), static_cast<int>(events.size()), &patience, nullptr);
-      for (int i = 0; i < count; ++i) happen(*static_cast<Client*>(events[static_cast<std::size_t>(i)].data.ptr));
+      serve(wait);
     }
+    totals_.time = mono_now() - begin;
     for (const Client& client : clients) {
       if (client.fd >= 0) close(client.fd);
     }
@@ -125,10 +125,29 @@ class Load {
   struct Client {
     int fd = -1;
     bool connected = false;
+    bool cold = false;  // its next request is not one of an open loop
     std::string out;
     MonoTime since;
     Answer answer;
   };
+
+  void serve(Duration wait) {
+    const timespec patience{0, std::clamp<long>(wait.count(), 0, 100'000'000)};
+    epoll_event events[256];
+    const int count = epoll_pwait2(epoll_, events, std::size(events), &patience, nullptr);
+    for (int i = 0; i < count; ++i) happen(*static_cast<Client*>(events[i].data.ptr));
+  }
+
+  // Else their handshakes would be the tail of the times. Returns how many are open.
+  std::size_t warm_up(std::vector<Client>& clients) {
+    for (Client& client : clients) {
+      client.cold = true;
+      open(client);
+    }
+    for (const MonoTime end = mono_now() + options_.time; free_.size() < clients.size() && mono_now() < end;) serve(milliseconds(100));
+    totals_ = {.failures = totals_.failures};
+    return clients.size();
+  }
 
   // How many connections shall have been opened by then.
   [[nodiscard]] std::size_t due_at(Duration passed) const {
@@ -192,7 +211,7 @@ class Load {
   }
 
   void next(Client& client) {
-    if (open_loop()) return free_.push_back(&client);
+    if (open_loop() && !std::exchange(client.cold, false)) return free_.push_back(&client);
     if (!options_.close && !options_.once) client.since = mono_now();
     send_request(client);
   }
@@ -282,9 +301,8 @@ int main(int argc, char** argv) {
     fmt::print(stderr, "load: {}\n", options.error().message);
     return 2;
   }
-  const MonoTime began = mono_now();
   Totals totals = Load(std::move(*options)).run();
-  const double took = static_cast<double>((mono_now() - began).count()) / 1e9;
+  const double took = static_cast<double>(totals.time.count()) / 1e9;
   std::sort(totals.micros.begin(), totals.micros.end());
   fmt::print(R"({{"requests": {}, "failures": {}, "seconds": {:.3f}, "bytes": {}, "p50": {}, "p90": {}, "p99": {}, "max": {}, "gap": {}}})"
              "\n",

@@ -51,7 +51,7 @@ def on(core, policy):
 
 
 class Neighbours:
-    """Two hosts of a mesh and a stranger; load() and hellos() start a greedy program."""
+    """Two hosts of a mesh and a stranger; each method but the first starts programs and returns them."""
 
     def __init__(self, network, build):
         self.build, self.outsider = build, network.hosts[2]
@@ -67,15 +67,19 @@ class Neighbours:
         with open(request, "w", newline="") as out:
             out.write(get(path, f"{service}.mesh"))
         words = [self.a.dig(f"{service}.mesh")[0], PORTS[service], request, *words, "--seconds", 60]
-        return self.a.host.start([*on(CORE_A, LEFT_OVER), os.path.join(self.build, "bench", "load"), *map(str, words)], "greedy-load")
+        return [self.a.host.start([*on(CORE_A, LEFT_OVER), os.path.join(self.build, "bench", "load"), *map(str, words)], "greedy-load")]
+
+    def awake(self):
+        """Else a service would be slower alone than beside others: waking a core takes time."""
+        return [self.outsider.start([*on(core, LEFT_OVER), "sh", "-c", "while :; do :; done"], "awake") for core in (CORE_A, CORE_B)]
 
     def hellos(self):
         name = f"greedy.dc1.{self.a.http.json('/v1/connect/ca/roots')['TrustDomain']}"
-        return self.outsider.start([*on(CORE_A, LEFT_OVER), sys.executable, "-c", HELLOS, self.b.host.address, name], "hellos")
+        return [self.outsider.start([*on(CORE_A, LEFT_OVER), sys.executable, "-c", HELLOS, self.b.host.address, name], "hellos"), *self.awake()]
 
 
 GREEDY = {
-    "none": lambda _: None,
+    "none": Neighbours.awake,
     f"{BUDGET} connections, its budget": lambda n: n.load("bounded", "/small", "--connections", BUDGET),
     "ten times that, each refused one made anew at once": lambda n: n.load("bounded", "/small", "--connections", 10 * BUDGET),
     "64 downloads": lambda n: n.load("greedy", "/big", "--connections", 64),
@@ -94,11 +98,11 @@ def neighbour(build):
         case = Case("meshd", a.dig("web.mesh")[0], PORTS["web"], (a.daemon, b.daemon))
         for _ in range(ROUNDS):
             for what, start in GREEDY.items():
-                other = start(neighbours)
+                others = start(neighbours)
                 time.sleep(1)
                 for kind, options in MODEST.items():
                     case.measure(load, (what, kind), get("/small"), *options, "--seconds", 3)
-                if other:
+                for other in others:
                     expect(other.process.poll() is None, f"{what}: ended early: {other.log_tail()}")
                     other.stop(signal.SIGKILL)
         print_table("A service beside a greedy one: its rate (to alone), p50 / p99 us", ["greedy one", *MODEST, "cores of both agents", "failed"], [[
