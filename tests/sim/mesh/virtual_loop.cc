@@ -31,6 +31,8 @@ class Mailslot {
   sim::Process* process_;
 };
 
+class SendBatch {};  // there are no sockets
+
 struct Loop::Handles {
   sim::Process& process;
 };
