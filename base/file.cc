@@ -49,8 +49,10 @@ Result<Bytes> read_to_end(int fd, const std::string& path, ByteCount max) {
     MESH_TRY(n, read_some(fd, content.data() + had, kChunkBytes, path));
     content.resize(had + n);
     if (content.size() > max.value()) return too_large(path, max);
-    if (n == 0) return content;
+    if (n == 0) break;
   }
+  content.shrink_to_fit();  // keys and certificates are kept for good
+  return content;
 }
 
 std::string_view kind_of(mode_t mode) {

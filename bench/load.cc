@@ -103,7 +103,7 @@ class Load {
 
   Totals run() {
     std::vector<Client> clients(options_.connections);
-    std::size_t opened = open_loop() && !options_.close ? warm_up(clients) : 0;
+    std::size_t opened = open_loop() ? make_free(clients) : 0;
     const MonoTime begin = mono_now();
     const MonoTime end = begin + options_.time;
     while (mono_now() < end && totals_.requests < options_.requests_max && !(options_.once && ended_ == clients.size())) {
@@ -138,11 +138,11 @@ class Load {
     for (int i = 0; i < count; ++i) happen(*static_cast<Client*>(events[i].data.ptr));
   }
 
-  // Else their handshakes would be the tail of the times. Returns how many are open.
-  std::size_t warm_up(std::vector<Client>& clients) {
+  // Those that are kept get one answer first: else their handshakes would be the tail of the times. Returns how many there are.
+  std::size_t make_free(std::vector<Client>& clients) {
     for (Client& client : clients) {
-      client.cold = true;
-      open(client);
+      client.cold = !options_.close;
+      renew(client);
     }
     for (const MonoTime end = mono_now() + options_.time; free_.size() < clients.size() && mono_now() < end;) serve(milliseconds(100));
     totals_ = {.failures = totals_.failures};
@@ -166,10 +166,13 @@ class Load {
     for (; !waiting_.empty() && !free_.empty(); waiting_.pop_front()) {
       Client& client = *free_.back();
       free_.pop_back();
+      options_.close ? open(client) : send_request(client);
       client.since = waiting_.front();
-      send_request(client);
     }
   }
+
+  // A connection for one request is not made before that is due: servers close those that stay silent.
+  void renew(Client& client) { open_loop() && options_.close ? free_.push_back(&client) : open(client); }
 
   void open(Client& client) {
     client.fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -211,7 +214,7 @@ class Load {
   }
 
   void next(Client& client) {
-    if (open_loop() && !std::exchange(client.cold, false)) return free_.push_back(&client);
+    if (open_loop() && !options_.close && !std::exchange(client.cold, false)) return free_.push_back(&client);
     if (!options_.close && !options_.once) client.since = mono_now();
     send_request(client);
   }
@@ -245,7 +248,7 @@ class Load {
 
   void again(Client& client) {
     close(std::exchange(client.fd, -1));
-    if (!options_.once) return open(client);
+    if (!options_.once) return renew(client);
     ++ended_;
   }
 

@@ -155,12 +155,17 @@ void WatchHub::on_changes(const model::ChangeSet& changes, const model::Catalog&
   }
 }
 
+// Of a small change, what stands beside its bytes is more than they are.
+std::size_t WatchHub::memory_of(const Delta& delta) {
+  return sizeof delta + delta.hashes.capacity() * sizeof(model::TableHash) + sizeof(Bytes) + delta.bytes->capacity();
+}
+
 void WatchHub::keep(Delta delta) {
-  history_bytes_ += delta.bytes->size();
+  history_bytes_ += memory_of(delta);
   history_.push_back(std::move(delta));
   while (history_bytes_ > limits_.history_bytes) {
     Delta& oldest = history_.front();
-    history_bytes_ -= oldest.bytes->size();
+    history_bytes_ -= memory_of(oldest);
     history_from_ = oldest.index;
     history_from_hashes_ = std::move(oldest.hashes);
     history_.pop_front();

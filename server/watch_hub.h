@@ -83,6 +83,7 @@ class WatchHub {
     net::SharedBytes bytes;
   };
 
+  [[nodiscard]] static std::size_t memory_of(const Delta& delta);
   [[nodiscard]] net::SharedBytes heartbeat() const;
   void on_timer();
   void send_heartbeats();

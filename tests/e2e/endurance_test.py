@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Half of the traffic that the machine carries, for a long time, while all that it depends on changes: instances come and go,
 intentions replace each other, the certificate authority is replaced. No request may fail, but one on each connection that is
-older than the revocation of its authority, which ends it. Memory must stay what it is.
+older than the revocation of its authority, which ends it. The agents' memory and descriptors must stay what they are; the
+server's memory grows by what it keeps of each change, until the limits of docs/limits.md are reached.
 
     endurance_test.py BUILD-FOLDER [--minutes N]
 """
@@ -27,26 +28,32 @@ CONNECTIONS = 64
 CHANGE_SECONDS = 5.0
 ROTATE_SECONDS = 240.0  # certificates of the old authority are replaced within a minute or two
 SAMPLE_SECONDS = 10.0
-GROWTH_MAX = 1.10       # of a daemon's memory, from the first tenth of the time to the last
+GROWTH_MAX = 1.10       # of what a daemon holds, from the first tenth of the time to the last
+KEPT_PER_CHANGE = 3 / 1024  # MiB, by the server: unflushed rows, the log's tail, changes for agents that resume, answers
+
+
+def first_and_last(series):
+    """The medians of its first and its last tenth."""
+    tenth = max(len(series) // 10, 1)
+    return statistics.median(series[:tenth]), statistics.median(series[-tenth:])
 
 
 class Endurance:
     def __init__(self, network, programs, build, minutes):
         self.build, self.seconds = build, 60 * minutes
-        self.hosts = self.caller, self.near, self.far = [MeshHost(host, programs) for host in network.hosts]
+        self.hosts = self.server, self.caller, self.near, self.far = [MeshHost(host, programs) for host in network.hosts]
         self.changes = self.rotations = 0
 
     def steps(self):
-        return [self.three_servers, self.what_it_carries, self.traffic_while_all_changes]
+        return [self.three_agents, self.what_it_carries, self.traffic_while_all_changes]
 
-    def three_servers(self):
+    def three_agents(self):
         """Two of them run the service, the third one calls it."""
-        self.caller.be_first()
+        self.server.be_first()
+        self.caller.enter(self.server)
         for host in (self.near, self.far):
-            host.join(self.caller.ctl("token", "join", "--server").strip())
             host.add_service_file("web", SERVICE)
-            host.start_steer()
-            host.start_daemon("server")
+            host.enter(self.server)
             Nginx(host.host, 8080, {"small": 1024})
         self.intention("allow", f"node/{self.caller.name}", "web")
         wait_until("web answers", lambda: self.caller.curl("http://web.mesh:8080/small", check=False)[0] == 0, 20)
@@ -63,7 +70,7 @@ class Endurance:
     # ---- what changes ----
 
     def intention(self, *words):
-        self.caller.ctl("intentions", *words)
+        self.server.ctl("intentions", *words)
 
     def far_goes(self):
         self.far.remove_service_file("web")
@@ -84,11 +91,11 @@ class Endurance:
 
     def rotate(self):
         """A new authority, or the end of the one before, once nobody needs it any more."""
-        use = self.caller.ctl_json("ca", "status")
+        use = self.server.ctl_json("ca", "status")
         if len(use["Roots"]) == 1:
-            self.caller.ctl("ca", "rotate")
+            self.server.ctl("ca", "rotate")
         elif not use["Behind"]:
-            self.caller.ctl("ca", "revoke", next(root["ID"] for root in use["Roots"] if root["State"] == "retiring")[:12])
+            self.server.ctl("ca", "revoke", next(root["ID"] for root in use["Roots"] if root["State"] == "retiring")[:12])
             self.rotations += 1
 
     # ---- the load ----
@@ -104,7 +111,7 @@ class Endurance:
     def traffic_while_all_changes(self):
         loads = {"kept": self.start_load("kept", SHARE - SHARE_NEW, "--connections", str(CONNECTIONS)),
                  "new": self.start_load("new", SHARE_NEW, "--connections", str(CONNECTIONS), "--close")}
-        memory = self.change_until_they_end(list(loads.values()))
+        samples = self.change_until_they_end(list(loads.values()))
         told, faults = [], []
         revoked = {"kept": CONNECTIONS * self.rotations, "new": 0}
         for name, load in loads.items():
@@ -112,22 +119,22 @@ class Endurance:
             if result["failures"] != revoked[name]:
                 faults.append(f"{result['failures']} requests failed on {name} connections, and {revoked[name]} of these were revoked")
             told.append(f"{result['requests']} requests on {name} connections, p50 {result['p50']:.0f} us, p99 {result['p99']:.0f} us")
-        tenth = max(len(memory) // 10, 1)
-        for number, host in enumerate(self.hosts):
-            first, last = (statistics.median(sample[number] for sample in part) for part in (memory[:tenth], memory[-tenth:]))
-            if last > GROWTH_MAX * first:
+        for host in self.hosts:
+            memory, descriptors = (first_and_last(series) for series in zip(*samples[host]))
+            kept = KEPT_PER_CHANGE * self.changes if host is self.server else 0
+            if memory[1] > GROWTH_MAX * memory[0] + kept or descriptors[1] > GROWTH_MAX * descriptors[0]:
                 faults.append(f"{host.name} has grown")
-            told.append(f"{host.name} {first:.1f} to {last:.1f} MiB")
+            told.append("{} {:.2f} to {:.2f} MiB and {:.0f} to {:.0f} descriptors".format(host.name, *memory, *descriptors))
         told = f"{', '.join(told)}; {self.changes} changes, {self.rotations} authorities replaced and revoked"
         expect(not faults, f"{'; '.join(faults)}: {told}")  # an hour's figures are worth having all the same
         return f"{told}, which ended {revoked['kept']} connections; no other request failed"
 
     def change_until_they_end(self, loads):
-        """Returns the daemons' memory as time went by."""
+        """Returns for each host what its daemon held as time went by: memory, descriptors."""
         cycle = [self.far_goes, self.wider_intention, self.far_comes_back, self.narrower_intention]
         begin = time.monotonic()
         next_change, next_rotation, next_sample = begin, begin + 30, begin + 20
-        memory = []
+        samples = {host: [] for host in self.hosts}
         while all(load.process.poll() is None for load in loads):
             now = time.monotonic()
             expect(now < begin + self.seconds + 60, "the load does not end")
@@ -139,12 +146,13 @@ class Endurance:
                 self.rotate()
                 next_rotation += ROTATE_SECONDS
             if now >= next_sample:
-                memory.append([host.daemon.memory_mib() for host in self.hosts])
+                for host, taken in samples.items():
+                    taken.append((host.daemon.memory_mib("RssAnon"), len(os.listdir(f"/proc/{host.daemon.pid}/fd"))))
                 next_sample += SAMPLE_SECONDS
             time.sleep(0.2)
         for load in loads:
             load.process.wait(30)
-        return memory
+        return samples
 
 
 def main():
@@ -152,7 +160,7 @@ def main():
     parser.add_argument("build")
     parser.add_argument("--minutes", type=float, default=60)
     options = parser.parse_args()
-    run_steps("endurance", 3, lambda network, programs: Endurance(network, programs, options.build, options.minutes))
+    run_steps("endurance", 4, lambda network, programs: Endurance(network, programs, options.build, options.minutes))
 
 
 main()

@@ -168,10 +168,10 @@ class Daemon:
         self.process.stdout.close()
         return self.process.returncode
 
-    def memory_mib(self):
-        """Resident set size."""
+    def memory_mib(self, part="VmRSS"):
+        """Resident set size; "RssAnon": without the pages of files, which the kernel takes back as it likes."""
         with open(f"/proc/{self.pid}/status") as status:
-            return int(re.search(r"VmRSS:\s+(\d+)", status.read()).group(1)) / 1024
+            return int(re.search(rf"{part}:\s+(\d+)", status.read()).group(1)) / 1024
 
     def cpu_seconds(self):
         with open(f"/proc/{self.pid}/stat") as stat:

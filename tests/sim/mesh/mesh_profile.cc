@@ -22,7 +22,7 @@ Profile draw_cluster(Rng& rng) {
 server::WatchHub::Limits draw_limits(Rng& rng) {
   server::WatchHub::Limits out;
   if (rng.chance_ppm(kTwoThirds)) out.queue_deltas = rng.between(3, 60);
-  if (rng.chance_ppm(kTwoThirds)) out.history_bytes = rng.between(0, 20'000);
+  if (rng.chance_ppm(kTwoThirds)) out.history_bytes = rng.between(0, 50'000);
   if (rng.chance_ppm(kTwoThirds)) out.snapshot_piece_bytes = rng.between(100, 5'000);
   return out;
 }
