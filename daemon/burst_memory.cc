@@ -9,9 +9,13 @@
 
 namespace mesh::daemon {
 
-bool BurstEnd::is_over(std::size_t open) {
+bool BurstEnd::is_over(std::size_t open, std::size_t bytes) {
   most_ = std::max(most_, open);
-  if (most_ < kBurstConnections || open >= most_ / 2) return false;
+  least_bytes_ = std::min(least_bytes_, bytes);
+  const bool have_ended = most_ >= kBurstConnections && open < most_ / 2;
+  const bool has_grown = ++looks_ >= kGrowthLooks && open < 4 * kBurstConnections && bytes - least_bytes_ > least_bytes_ / 16;
+  if (!have_ended && !has_grown) return false;
+  *this = {};
   most_ = open;
   return true;
 }
@@ -24,8 +28,9 @@ BurstMemory::BurstMemory(net::Loop& loop, net::BlockingWorker& disk, UniqueFunct
 void BurstMemory::look() {
   timer_.start_after(kBurstLook);
   const std::size_t open = open_();
-  if (open == 0) idle_.set(resident_bytes());
-  if (end_.is_over(open)) disk_.run([] { return malloc_trim(0); }, [](int) {});
+  const Resident memory = resident();
+  if (open == 0) idle_.set(static_cast<double>(memory.bytes));
+  if (end_.is_over(open, memory.anonymous_bytes)) disk_.run([] { return malloc_trim(0); }, [](int) {});
 }
 
 }  // namespace mesh::daemon

@@ -1,11 +1,12 @@
-// Gives memory back to the system when many connections have ended. The C library keeps what was freed between what is still in use:
-// after 20,000 connections some 170 MB, for good.
+// Gives memory back to the system when many connections have ended, or shaken hands at once. The C library keeps what was freed between
+// what is still in use: after 20,000 connections some 170 MB, after 128 handshakes 8 MB, for good.
 //
 // Thread: the loop; the memory is given back on the disk thread. That takes a few milliseconds, during which workers may wait for
 // memory: so only once a burst is over, and at most every kBurstLook.
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 
 #include "base/function.h"
 #include "base/metrics.h"
@@ -18,15 +19,19 @@ namespace mesh::daemon {
 
 inline constexpr Duration kBurstLook = seconds(5);
 inline constexpr std::size_t kBurstConnections = 256;  // some 2 MB
+inline constexpr std::size_t kGrowthLooks = 6;         // between two times that growth alone gives memory back
 
-// Whether a burst is over, told by how many connections are open now and then.
+// Whether a burst is over, told by how many connections are open and how much memory is taken, now and then.
 class BurstEnd {
  public:
-  // True: less than half are left of the most since it was true last, and those were kBurstConnections or more.
-  [[nodiscard]] bool is_over(std::size_t open);
+  // True: less than half are left of the most since it was true last, and those were kBurstConnections or more. Or, with few enough
+  // connections for it to be quick: memory is a sixteenth more than the least since then.
+  [[nodiscard]] bool is_over(std::size_t open, std::size_t bytes);
 
  private:
   std::size_t most_ = 0;
+  std::size_t least_bytes_ = SIZE_MAX;
+  std::size_t looks_ = 0;
 };
 
 class BurstMemory {

@@ -44,13 +44,14 @@ double data_plane_seconds() {
 }  // namespace
 
 // Second number of /proc/self/statm, in pages.
-double resident_bytes() {
+Resident resident() {
   std::FILE* file = std::fopen("/proc/self/statm", "re");
-  if (file == nullptr) return 0;
-  unsigned long size = 0, resident = 0;
-  const int read = std::fscanf(file, "%lu %lu", &size, &resident);
+  if (file == nullptr) return {};
+  unsigned long size = 0, pages = 0, of_files = 0;
+  const int read = std::fscanf(file, "%lu %lu %lu", &size, &pages, &of_files);
   std::fclose(file);
-  return read == 2 ? static_cast<double>(resident) * static_cast<double>(sysconf(_SC_PAGESIZE)) : 0;
+  const auto page_bytes = static_cast<std::size_t>(sysconf(_SC_PAGESIZE));
+  return read == 3 ? Resident{pages * page_bytes, (pages - of_files) * page_bytes} : Resident{};
 }
 
 void register_process_metrics(MetricRegistry& metrics) {
@@ -62,7 +63,7 @@ void register_process_metrics(MetricRegistry& metrics) {
                            [] { return static_cast<double>(log_counts().dropped_total); });
   metrics.counter_function({"meshd_contained_faults_total", "Faults caused by peers that ended one connection or message"},
                            [] { return static_cast<double>(contained_faults_total()); });
-  metrics.gauge_function({"process_resident_memory_bytes", "Resident memory"}, resident_bytes);
+  metrics.gauge_function({"process_resident_memory_bytes", "Resident memory"}, [] { return static_cast<double>(resident().bytes); });
   metrics.counter_function({"meshd_proxy_cpu_seconds_total", "CPU time of the data plane's threads, TLS handshakes among them"}, data_plane_seconds);
   metrics.counter_function({"process_cpu_seconds_total", "User and system CPU time"}, cpu_seconds);
 }

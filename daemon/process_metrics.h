@@ -11,7 +11,12 @@ class HandshakePool;
 
 namespace mesh::daemon {
 
-[[nodiscard]] double resident_bytes();  // 0: the system does not tell
+// 0: the system does not tell.
+struct Resident {
+  std::size_t bytes = 0;
+  std::size_t anonymous_bytes = 0;  // without the pages of files
+};
+[[nodiscard]] Resident resident();
 
 // The registry may be read on any thread afterwards.
 void register_process_metrics(MetricRegistry& metrics);

@@ -28,7 +28,8 @@ CONNECTIONS = 64
 CHANGE_SECONDS = 5.0
 ROTATE_SECONDS = 240.0  # certificates of the old authority are replaced within a minute or two
 SAMPLE_SECONDS = 10.0
-GROWTH_MAX = 1.10       # of what a daemon holds, from the first tenth of the time to the last
+GROWTH_MAX = 1.0        # MiB of a daemon's memory, from the first tenth of the time to the last: a twentieth of an agent
+DESCRIPTORS_MORE = 16   # likewise: those of connections that come and go
 KEPT_PER_CHANGE = 3 / 1024  # MiB, by the server: unflushed rows, the log's tail, changes for agents that resume, answers
 
 
@@ -122,7 +123,7 @@ class Endurance:
         for host in self.hosts:
             memory, descriptors = (first_and_last(series) for series in zip(*samples[host]))
             kept = KEPT_PER_CHANGE * self.changes if host is self.server else 0
-            if memory[1] > GROWTH_MAX * memory[0] + kept or descriptors[1] > GROWTH_MAX * descriptors[0]:
+            if memory[1] > memory[0] + GROWTH_MAX + kept or descriptors[1] > descriptors[0] + DESCRIPTORS_MORE:
                 faults.append(f"{host.name} has grown")
             told.append("{} {:.2f} to {:.2f} MiB and {:.0f} to {:.0f} descriptors".format(host.name, *memory, *descriptors))
         told = f"{', '.join(told)}; {self.changes} changes, {self.rotations} authorities replaced and revoked"

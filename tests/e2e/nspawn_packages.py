@@ -12,7 +12,7 @@ from hosts import Load, failures_text
 WEB_PORT, PLAIN_PORT = 8080, 8099
 LOADS = {"short": "1", "long": "1000000"}  # calls on each connection
 # What a running Debian writes by itself; nothing in it may have our name.
-OTHERS = re.compile(r"/(run|tmp|var/tmp|var/log|var/cache|var/lib/(systemd|dpkg|apt|private|postgresql))(/.*)?|/etc/(passwd|group|g?shadow|subuid|subgid)-|/etc/\.pwd\.lock")
+OTHERS = re.compile(r"/(run|tmp|var/tmp|var/backups|var/log|var/cache|var/lib/(systemd|dpkg|apt|private|postgresql))(/.*)?|/etc/(passwd|group|g?shadow|subuid|subgid)-|/etc/\.pwd\.lock")
 
 
 class Packages:
