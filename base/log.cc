@@ -16,6 +16,7 @@ namespace {
 
 std::atomic<LogFormat> format_now{LogFormat::Text};
 std::atomic<LogSink*> sink_now{nullptr};
+std::atomic<LogSink*> event_sink_now{nullptr};
 std::atomic<std::uint64_t> lines_total{0};
 std::atomic<std::uint64_t> suppressed_total{0};
 std::atomic<std::uint32_t> events_ppm{0};
@@ -75,9 +76,12 @@ Result<LogFormat> parse_log_format(std::string_view name) {
 
 void set_log_level(LogLevel level) { set_level(log_level, level); }
 void set_log_events_ppm(std::uint32_t share) { events_ppm.store(share, std::memory_order_relaxed); }
-std::uint32_t log_events_ppm() { return events_ppm.load(std::memory_order_relaxed); }
+std::uint32_t log_events_ppm() {
+  return log_enabled(LogLevel::Info) || event_sink_now.load(std::memory_order_relaxed) != nullptr ? events_ppm.load(std::memory_order_relaxed) : 0;
+}
 void set_log_format(LogFormat format) { format_now.store(format, std::memory_order_relaxed); }
 LogSink* set_log_sink(LogSink* sink) { return sink_now.exchange(sink, std::memory_order_acq_rel); }
+void set_log_event_sink(LogSink* sink) { event_sink_now.store(sink, std::memory_order_release); }
 void send_contained_faults_to_log() { set_contain_sink(&log_contained); }
 
 LogCounts log_counts() {
@@ -100,7 +104,7 @@ namespace log_detail {
 
 constinit std::atomic<LogLevel> level_min{LogLevel::Info};
 
-void count_dropped() { dropped_total.fetch_add(1, std::memory_order_relaxed); }
+void count_dropped(std::uint64_t lines) { dropped_total.fetch_add(lines, std::memory_order_relaxed); }
 
 void set_watcher(Watcher watcher, LogLevel finest) {
   watcher_now.store(watcher, std::memory_order_release);
@@ -127,6 +131,12 @@ void write(LogSite& site, LogLevel level, std::string_view message, std::initial
   } else {
     write_stderr(text);
   }
+}
+
+void write_event(LogSite& site, std::string_view message, std::initializer_list<LogField> fields) {
+  if (LogSink* sink = event_sink_now.load(std::memory_order_acquire); sink != nullptr)
+    return sink->write(LogLevel::Info, format_log_json({.level = LogLevel::Info, .message = message, .time = wall_now(), .suppressed = 0}, fields));
+  if (log_enabled(LogLevel::Info)) write(site, LogLevel::Info, message, fields);
 }
 
 }  // namespace log_detail

@@ -59,6 +59,8 @@ void set_log_events_ppm(std::uint32_t share);  // any time
 // nullptr: stderr, unbuffered (the default). Returns the one before. A sink must outlive every thread that may log:
 // set before threads start, reset after they are joined.
 LogSink* set_log_sink(LogSink* sink);
+// Who gets the lines of LOG_EVENT instead: all of them, as JSON, whatever the level. nullptr (the default): they are lines as others. Likewise.
+void set_log_event_sink(LogSink* sink);
 
 // Reports failed CONTAIN checks as log lines.
 void send_contained_faults_to_log();
@@ -124,8 +126,9 @@ class LogSite {
 
 namespace log_detail {
 extern std::atomic<LogLevel> level_min;  // of the log and of whoever watches it
-void count_dropped();
+void count_dropped(std::uint64_t lines = 1);
 void write(LogSite& site, LogLevel level, std::string_view message, std::initializer_list<LogField> fields);
+void write_event(LogSite& site, std::string_view message, std::initializer_list<LogField> fields);
 }  // namespace log_detail
 
 [[nodiscard]] inline bool log_enabled(LogLevel level) {
@@ -152,15 +155,19 @@ void set_watcher(Watcher watcher, LogLevel finest);
 
 }  // namespace mesh
 
-#define MESH_LOG(burst, level, message, ...)                                                     \
+#define MESH_LOG(level, message, ...)                                                            \
   do {                                                                                           \
     if (::mesh::log_enabled(level)) {                                                            \
-      static constinit ::mesh::LogSite mesh_log_site(__FILE__, __LINE__, burst);                 \
+      static constinit ::mesh::LogSite mesh_log_site(__FILE__, __LINE__);                        \
       ::mesh::log_detail::write(mesh_log_site, level, message, {__VA_ARGS__});                   \
     }                                                                                            \
   } while (false)
-#define LOG_DEBUG(...) MESH_LOG(::mesh::kLogBurst, ::mesh::LogLevel::Debug, __VA_ARGS__)
-#define LOG_INFO(...) MESH_LOG(::mesh::kLogBurst, ::mesh::LogLevel::Info, __VA_ARGS__)
-#define LOG_WARN(...) MESH_LOG(::mesh::kLogBurst, ::mesh::LogLevel::Warn, __VA_ARGS__)
-#define LOG_ERROR(...) MESH_LOG(::mesh::kLogBurst, ::mesh::LogLevel::Error, __VA_ARGS__)
-#define LOG_EVENT(...) MESH_LOG(::mesh::kLogEventsBurst, ::mesh::LogLevel::Info, __VA_ARGS__)
+#define LOG_DEBUG(...) MESH_LOG(::mesh::LogLevel::Debug, __VA_ARGS__)
+#define LOG_INFO(...) MESH_LOG(::mesh::LogLevel::Info, __VA_ARGS__)
+#define LOG_WARN(...) MESH_LOG(::mesh::LogLevel::Warn, __VA_ARGS__)
+#define LOG_ERROR(...) MESH_LOG(::mesh::LogLevel::Error, __VA_ARGS__)
+#define LOG_EVENT(message, ...)                                                                  \
+  do {                                                                                           \
+    static constinit ::mesh::LogSite mesh_log_site(__FILE__, __LINE__, ::mesh::kLogEventsBurst); \
+    ::mesh::log_detail::write_event(mesh_log_site, message, {__VA_ARGS__});                      \
+  } while (false)

@@ -9,6 +9,7 @@
 #include "base/version.h"
 #include "daemon/agent_part.h"
 #include "daemon/process.h"
+#include "daemon/request_log.h"
 #include "daemon/seed.h"
 #include "daemon/server_part.h"
 #include "net/address.h"
@@ -104,6 +105,7 @@ Status run_dev(const model::Config& config) {
   MESH_TRY_STATUS(check_loopback(config));
   MESH_TRY_STATUS(set_log(config));
   const LogWriter log_writer;  // outlives the threads that log
+  const auto request_log = request_log_of(config);
   Dev dev(config);
   MESH_TRY_STATUS(dev.start());
   return dev.run();

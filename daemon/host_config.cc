@@ -56,6 +56,7 @@ std::vector<std::string_view> keys_for_restart(const model::Config& before, cons
               {"server.lease_reads", before.lease_reads == after.lease_reads},
               {"tls.nettle", before.tls_nettle == after.tls_nettle},
               {"tls.grace", before.tls_grace == after.tls_grace},
+              {"log.requests_to", before.log_requests_to == after.log_requests_to},
               {"join", before.join == after.join},
               {"dns.recursors", before.recursors == after.recursors},
               {"dns.service_ttl", before.service_ttl == after.service_ttl},

@@ -43,6 +43,7 @@ Status NodeProcess::prepare() {
     return error(Code::Conflict, "another daemon runs on this data directory ({}): stop it, or choose another data_dir", lock.error().message);
   if (!lock.ok()) return std::move(lock).error();
   lock_.emplace(std::move(lock).value());
+  request_log_ = request_log_of(config_);
   MESH_TRY(identity, files.read());
   identity_ = std::move(identity);
   if (!model::same_name(config_.node, identity_->record.name)) {

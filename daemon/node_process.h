@@ -12,6 +12,7 @@
 #include "daemon/node.h"
 #include "daemon/parcel.h"
 #include "daemon/process.h"
+#include "daemon/request_log.h"
 #include "net/tls/handshake.h"
 
 namespace mesh::daemon {
@@ -61,6 +62,7 @@ class NodeProcess {
   void hand_over();
   void give(Parcel parcel);
 
+  std::unique_ptr<RequestLog> request_log_;  // first: it outlives the threads that log
   ConfigReader read_config_;
   model::Config as_read_;  // at the start
   model::Config config_;

@@ -187,6 +187,10 @@ class Checker {
       find(at("log", "format"), fmt::format("log.format: \"{}\" is no format", *log.format), "text or json");
     if (log.requests && !(*log.requests >= 0 && *log.requests <= 1))
       find(at("log", "requests"), fmt::format("log.requests: {} is no share of requests", *log.requests), "0.01: one in a hundred; 1: all");
+    constexpr std::size_t kSocketBytesMax = 5 + 107;  // unix: and what the kernel takes
+    const std::string to = log.requests_to.value_or("");
+    if (!to.empty() && !to.starts_with('/') && !(to.starts_with("unix:/") && to.size() <= kSocketBytesMax))
+      find(at("log", "requests_to"), fmt::format("log.requests_to: \"{}\" is no absolute path of a file or socket", to), "/var/log/meshd/requests.log, or unix:/run/collector.sock");
   }
 
   void traces(const ConfigTraces& wanted) {
@@ -399,6 +403,7 @@ Config effective(const ConfigFile& file) {
   take(config.log_level, log.level);
   take(config.log_format, log.format);
   take(config.log_requests, log.requests);
+  take(config.log_requests_to, log.requests_to);
   const ConfigTraces traces = file.traces.value_or(ConfigTraces{});
   take(config.traces.to, traces.to);
   take(config.traces.ratio, traces.ratio);

@@ -51,7 +51,8 @@ struct ConfigDns {
 #define MESH_CONFIG_LOG_FIELDS(F)                                                                          \
   F(1, std::optional<std::string>, level, "Level", "debug, info, warn, error; default info")               \
   F(2, std::optional<std::string>, format, "Format", "text, json; default text")           \
-  F(3, std::optional<double>, requests, "Requests", "share of HTTP requests that get a line, 0 to 1; default 0")
+  F(3, std::optional<double>, requests, "Requests", "share of HTTP requests that get a line, 0 to 1; default 0") \
+  F(4, std::optional<std::string>, requests_to, "RequestsTo", "a file for these lines, or unix: and a socket; default: the log itself")
 struct ConfigLog {
   MESH_MESSAGE(ConfigLog, MESH_CONFIG_LOG_FIELDS)
 };
@@ -165,6 +166,7 @@ struct Config {
   std::string log_level = "info";
   std::string log_format = "text";
   double log_requests = 0;
+  std::string log_requests_to;  // empty: the log itself
   struct Traces {
     std::string to;  // empty: none
     double ratio = 0.01;
