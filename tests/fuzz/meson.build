@@ -34,6 +34,9 @@ fuzz_targets = {
   'yaml': [model],
 }
 
+# libFuzzer reads every counter after each input: those of code that a target cannot reach go. mold 1.10 keeps them.
+reachable_only = ['-fuse-ld=bfd', '-Wl,--gc-sections', '-Wl,-z,start-stop-gc']
+
 if not get_option('fuzz')
   replay = static_library('replay', 'replay_main.cc', include_directories: root, implicit_include_directories: false, dependencies: base)
 endif
@@ -41,7 +44,7 @@ endif
 foreach name, dependencies : fuzz_targets
   if get_option('fuzz')
     executable(name + '_fuzz', name + '_fuzz.cc', include_directories: root, implicit_include_directories: false,
-      link_args: '-fsanitize=fuzzer', dependencies: dependencies)
+      link_args: ['-fsanitize=fuzzer'] + reachable_only, dependencies: dependencies)
   else
     over_corpus = executable(name + '_fuzz', name + '_fuzz.cc', include_directories: root, implicit_include_directories: false,
       link_with: replay, dependencies: [base] + dependencies)
