@@ -75,7 +75,7 @@ std::shared_ptr<const model::ServiceHttp> http_of(const std::vector<model::Insta
     if (view.instance->http != model::ServiceHttp{} && (last == nullptr || view.instance->modify_index > last->modify_index)) last = view.instance;
   if (last == nullptr) return nullptr;
   auto http = std::make_shared<model::ServiceHttp>(last->http);
-  if (http->retries != 0 && http->retry_on.empty()) http->retry_on = model::default_retry_on();
+  if ((http->retries != 0 || http->allow_overrides) && http->retry_on.empty()) http->retry_on = model::default_retry_on();
   return http;
 }
 
@@ -179,6 +179,7 @@ LocalInstance instance_of(const model::ServiceInstance& row, const ProxyFeedInpu
   const model::ConfigEntry* defaults = input.catalog.config_entry(model::ConfigKind::ServiceDefaults, row.name);
   instance.has_request_limits = defaults != nullptr && defaults->rate_limits != model::RateLimits{};
   instance.has_authorizer = defaults != nullptr && ext_authz_of(*defaults) != nullptr;
+  instance.is_told_caller = row.http.client_cert_header;
   std::vector<net::IpAddress> ips = addresses_of(row.address, input.names.get());
   if (ips.empty()) return instance;
   for (const model::ServicePort& port : row.ports) {
@@ -218,10 +219,12 @@ std::optional<ServiceBind> bind_of(const model::ServiceInstance& owner, const mo
   if (!at.ok()) return std::nullopt;
   proxy::Ingress ingress;
   for (const auto& [name, service] : declared.sni) ingress.names.emplace(model::fold_name(name), model::fold_name(service));
-  for (const std::string& text : declared.allow) {
-    const auto network = net::IpNetwork::parse(text);
-    if (!network.ok()) return std::nullopt;
-    ingress.allow.push_back(*network);
+  for (const auto& [texts, networks] : {std::pair(&declared.allow, &ingress.allow), std::pair(&declared.trusted_proxies, &ingress.trusted_proxies)}) {
+    for (const std::string& text : *texts) {
+      const auto network = net::IpNetwork::parse(text);
+      if (!network.ok()) return std::nullopt;
+      networks->push_back(*network);
+    }
   }
   ingress.ends_tls = declared.tls != model::IngressTls{};
   if (const TlsFileContent* files = content_of(files_of(declared.tls), input)) ingress.certificate = files->identity;

@@ -33,6 +33,7 @@ for _ in range(int(sys.argv[3])):
     held.append(socket.create_connection((sys.argv[1], int(sys.argv[2])), 10))
     held[-1].sendall(sys.argv[4].encode())
     assert held[-1].recv(4096).startswith(b"HTTP/1.1 200")
+    time.sleep(0.002)
 print("open", flush=True)
 time.sleep(60)
 """
@@ -78,7 +79,7 @@ def idle_clients(host, cases):
         expect(holder.process.stdout.readline() == b"open\n", f"{case.name}: {holder.log_tail()}")
         rows.append([case.name, f"{1024 * (sum(daemon.memory_mib() for daemon in case.daemons) - before) / IDLE_CLIENTS:.1f}"])
         holder.stop(signal.SIGKILL)
-    print_table(f"{IDLE_CLIENTS} clients that have had one answer and stay", ["way", "KiB for each"], rows)
+    print_table(f"{IDLE_CLIENTS} clients that come one by one, have one answer and stay", ["way", "KiB for each"], rows)
 
 
 def beside_slow_streams(load, host, cases):

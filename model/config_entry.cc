@@ -8,6 +8,7 @@
 #include "base/ascii.h"
 #include "base/filter.h"
 #include "base/time_text.h"
+#include "model/authorize.h"
 #include "model/faults.h"
 #include "model/http_match.h"
 
@@ -88,6 +89,12 @@ void timeout_faults(std::string_view field, Duration time, Faults& faults) {
   faults.add("{} {} is out of bounds; from {} to {}", field, format_duration(time), format_duration(kHttpTimeoutMin), format_duration(kHttpTimeoutMax));
 }
 
+// A name or address, with its port or without.
+bool is_authority(std::string_view host) {
+  const auto in_host = [](char c) { return is_letter(c) || is_digit(c) || std::string_view("-._:[]").find(c) != std::string_view::npos; };
+  return host.size() <= kDnsNameMax && std::all_of(host.begin(), host.end(), in_host);
+}
+
 void header_faults(std::string_view field, const HeaderChanges& changes, Faults& faults) {
   const auto name = [&](const std::string& header) {
     if (!is_header_name(header)) faults.add("{}: '{}' is no name of a header", field, header.substr(0, 64));
@@ -95,10 +102,14 @@ void header_faults(std::string_view field, const HeaderChanges& changes, Faults&
   };
   faults.at_most(field, changes.add.size() + changes.set.size() + changes.remove.size(), kHeaderChangesMax);
   for (const std::string& header : changes.remove) name(header);
+  const auto is_host = [](const std::string& header) { return same_name(header, "host"); };
+  if (std::any_of(changes.remove.begin(), changes.remove.end(), is_host) || std::any_of(changes.add.begin(), changes.add.end(), [&](const auto& one) { return is_host(one.first); }))
+    faults.add("{}: a request has one Host; Set gives it another one", field);
   for (const MapOf<std::string>* values : {&changes.set, &changes.add}) {
     for (const auto& [header, value] : *values) {
       name(header);
       if (const std::string fault = text_fault(value, kServiceMetaValueMax); !fault.empty()) faults.add("{}: the value of {} {}", field, header, fault);
+      if (is_host(header) && (value.empty() || !is_authority(value))) faults.add("{}: the Host {} is no name or address", field, value.substr(0, 64));
       if (value.find('%') != value.rfind('%')) faults.add("{}: {} holds a variable of Envoy, which is not known here", field, header);
     }
   }
@@ -150,8 +161,7 @@ void redirect_faults(const std::string& at, const RequestRedirect& to, const Htt
   constexpr std::uint32_t kStatuses[] = {0, 301, 302, 303, 307, 308};
   if (std::find(std::begin(kStatuses), std::end(kStatuses), to.status_code) == std::end(kStatuses)) faults.add("{}.StatusCode {} is none of 301, 302, 303, 307 and 308", at, to.status_code);
   if (!to.scheme.empty() && to.scheme != "http" && to.scheme != "https") faults.add("{}.Scheme {} is neither http nor https", at, to.scheme.substr(0, 64));
-  const auto in_host = [](char c) { return is_letter(c) || is_digit(c) || std::string_view("-._:[]").find(c) != std::string_view::npos; };
-  if (to.host.size() > kDnsNameMax || !std::all_of(to.host.begin(), to.host.end(), in_host)) faults.add("{}.Host {} is no name or address", at, to.host.substr(0, 64));
+  if (!is_authority(to.host)) faults.add("{}.Host {} is no name or address", at, to.host.substr(0, 64));
   if (!to.path.empty()) path_faults(at + ".Path", to.path, faults);
   rewrite_faults(at + ".PrefixRewrite", to.prefix_rewrite, match, faults);
   if (!to.path.empty() && !to.prefix_rewrite.empty()) faults.add("{} has either a Path or a PrefixRewrite", at);
@@ -176,13 +186,23 @@ void own_answer_faults(const std::string& at, const RouteDestination& to, Faults
   if (rest != to) faults.add("{}: beside a RequestRedirect or DirectResponse only ResponseHeaders have an effect", at);
 }
 
+void source_faults(const std::string& at, const ListOf<std::string>& sources, Faults& faults) {
+  faults.at_most(at, sources.size(), kRouteSourcesMax);
+  for (const std::string_view source : sources) {
+    if (source == kAnyService) faults.add("{}: {} is no caller; without Sources a route is for everybody", at, source);
+    else faults.name(at, is_node_source(source) ? source.substr(kNodeSourcePrefix.size()) : source);
+  }
+}
+
 void route_faults(std::string_view at, const ServiceRoute& route, Faults& faults) {
   const RouteDestination& to = route.destination;
   const HttpMatch& match = route.match.http;
   if (const Status fault = check_http_match(match); !fault.ok()) faults.add("{}.Match.HTTP: {}", at, fault.error().message);
+  source_faults(fmt::format("{}.Match.Sources", at), route.match.sources, faults);
   const std::string destination = fmt::format("{}.Destination", at);
   service_faults(destination, to.service, to.service_subset, faults);
   timeout_faults(destination + ".RequestTimeout", to.request_timeout, faults);
+  timeout_faults(destination + ".IdleTimeout", to.idle_timeout, faults);
   header_faults(destination + ".RequestHeaders", to.request_headers, faults);
   header_faults(destination + ".ResponseHeaders", to.response_headers, faults);
   if (to.num_retries > kHttpRetriesMax) faults.add("{}.NumRetries {} is over {}", destination, to.num_retries, kHttpRetriesMax);

@@ -104,7 +104,7 @@ struct DirectResponse {
   MESH_MESSAGE(DirectResponse, MESH_DIRECT_RESPONSE_FIELDS)
 };
 
-// Empty names: the service that was asked for, and its default subset. What Consul does not have is from 11 on.
+// Empty names: the service that was asked for, and its default subset. Consul does not have 11 to 16.
 #define MESH_ROUTE_DESTINATION_FIELDS(F)                                                                     \
   F(1, std::string, service, "Service", "", kOmitEmpty)                                                      \
   F(2, std::string, service_subset, "ServiceSubset", "past its splitter", kOmitEmpty)                        \
@@ -120,13 +120,16 @@ struct DirectResponse {
   F(12, RequestMirror, request_mirror, "RequestMirror", "", kOmitEmpty)                                      \
   F(13, RequestRedirect, request_redirect, "RequestRedirect", "", kOmitEmpty)                                \
   F(14, DirectResponse, direct_response, "DirectResponse", "", kOmitEmpty)                                   \
-  F(15, Hedge, hedge, "Hedge", "as http.hedge of a service; none: as that says", kOmitEmpty)
+  F(15, Hedge, hedge, "Hedge", "as http.hedge of a service; none: as that says", kOmitEmpty)         \
+  F(16, Priority, priority, "Priority", "under the caller's limit of requests: low, normal, high", kOmitEmpty) \
+  F(17, Duration, idle_timeout, "IdleTimeout", "as http.idle_timeout of a service; 0: as that says", kOmitEmpty)
 struct RouteDestination {
   MESH_MESSAGE(RouteDestination, MESH_ROUTE_DESTINATION_FIELDS)
 };
 
 #define MESH_ROUTE_MATCH_FIELDS(F)                                                                           \
-  F(1, HttpMatch, http, "HTTP", "", kOmitEmpty)
+  F(1, HttpMatch, http, "HTTP", "", kOmitEmpty)                                                              \
+  F(2, ListOf<std::string>, sources, "Sources", "who calls: services, or node/NAME; none: anybody. Not Consul's", kOmitEmpty)
 struct RouteMatch {
   MESH_MESSAGE(RouteMatch, MESH_ROUTE_MATCH_FIELDS)
 };
@@ -304,6 +307,7 @@ inline constexpr std::size_t kConfigEntriesMax = 4096;
 inline constexpr std::size_t kConfigEntryBytesMax = 256 * 1024;  // every agent has them all
 inline constexpr std::size_t kConfigBytesMax = 8 * 1024 * 1024;  // of all together
 inline constexpr std::size_t kRoutesMax = 256;      // of a router
+inline constexpr std::size_t kRouteSourcesMax = 64;
 inline constexpr std::size_t kSplitsMax = 64;       // of a splitter
 inline constexpr std::size_t kSubsetsMax = 64;      // of a resolver
 inline constexpr std::size_t kFailoverTargetsMax = 16;

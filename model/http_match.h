@@ -26,6 +26,7 @@ struct HttpFacts {
   std::span<const std::pair<std::string, std::string>> headers;
   std::string_view query = {};  // without the '?'
   TokenFacts* tokens = nullptr;  // null: nobody can look at them here
+  std::string_view source = {};  // for routes: the caller's proven name
 };
 
 // The one form of a path (RFC 3986 sections 5.2.4 and 6.2.2): dot segments are resolved, several slashes are one, what may stand in a

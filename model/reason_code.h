@@ -47,6 +47,7 @@ namespace mesh::model {
   E(46, NoAuthorizer, "NO_AUTHORIZER")                                                                       \
   E(50, Overloaded, "OVERLOADED")                                                                            \
   E(51, RateLimited, "RATE_LIMITED")                                                                         \
+  E(52, MessageTooLarge, "MESSAGE_TOO_LARGE")                                                                \
   E(55, UpstreamLimit, "UPSTREAM_LIMIT")                                                                     \
   E(60, Internal, "INTERNAL")                                                                                \
   E(70, FaultInjected, "FAULT_INJECTED")

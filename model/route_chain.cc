@@ -146,6 +146,7 @@ std::shared_ptr<const ServiceHttp> http_of(const Walk& walk, const std::string& 
   const bool told = to.retry_on_connect_failure || !to.retry_on.empty() || !to.retry_on_status_codes.empty();
   http.retries = to.num_retries != 0 || !told ? to.num_retries : 1;
   http.hedge = to.hedge;
+  http.idle_timeout = to.idle_timeout;
   if (http == ServiceHttp{}) return nullptr;
   if (auto statuses = retry_statuses(to); told && statuses.ok()) http.retry_on = std::move(*statuses);
   else if (http.retries != 0) http.retry_on = default_retry_on();
@@ -179,6 +180,7 @@ std::vector<RouteChain::Share> shares_of(const Walk& walk, const std::string& se
     way.by_path = walk.entry(ConfigKind::ServiceRouter, service) != nullptr;
     way.acts = acts_of(route);
     way.mirror = mirror;
+    way.priority = to.priority;
     way.canaries = std::move(part.canaries);
     way.sticky_by = walk.sticky_by(way.targets.front().service);
     const auto end = static_cast<std::uint32_t>(std::llround(percent / 100 * RouteChain::kDraws));
@@ -237,7 +239,7 @@ Result<std::shared_ptr<const RouteChain>> RouteChain::compile(const Catalog& cat
     // The last one is the service itself, for every request that is left.
     const auto route = i == count ? std::make_shared<const ServiceRoute>() : std::shared_ptr<const ServiceRoute>(router, &router->routes[i]);
     Rule rule{std::nullopt, route, {}};
-    if (route->match != RouteMatch{}) {
+    if (route->match.http != HttpMatch{}) {
       // It was compiled when it was written. What another version of the library refuses is left out.
       auto matcher = HttpMatcher::compile(route->match.http);
       if (!matcher.ok()) continue;
@@ -257,8 +259,15 @@ Result<std::shared_ptr<const RouteChain>> RouteChain::compile(const Catalog& cat
   return std::shared_ptr<const RouteChain>(std::move(chain));
 }
 
+bool RouteChain::Rule::is_for(std::string_view source) const {
+  const ListOf<std::string>& sources = route->match.sources;
+  return sources.empty() || std::any_of(sources.begin(), sources.end(), [source](const std::string& one) { return same_name(one, source); });
+}
+
 const RouteChain::Rule& RouteChain::rule_for(const HttpFacts& request) const {
-  return *std::find_if(rules_.begin(), rules_.end(), [&](const Rule& rule) { return !rule.matcher || rule.matcher->matches(request, IntentionAction::Allow); });
+  return *std::find_if(rules_.begin(), rules_.end(), [&](const Rule& rule) {
+    return rule.is_for(request.source) && (!rule.matcher || rule.matcher->matches(request, IntentionAction::Allow));
+  });
 }
 
 std::shared_ptr<const RouteWay> RouteChain::way(const HttpFacts& request, std::uint32_t draw) const {

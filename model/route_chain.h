@@ -56,6 +56,7 @@ struct RouteWay {
   std::shared_ptr<const RouteWay> mirror{};        // by which a share of the requests goes as well; null: none does
   std::vector<HashPolicy> sticky_by{};            // of its first target: what decides which instance it is; empty: load does
   std::vector<CanaryPart> canaries{};             // whose figures its requests belong to; mostly empty
+  Priority priority = Priority::Normal;
 
   // REQUIRES a normal path (http_match.h) that the route has matched. Normal, too. Error Invalid: it would leave prefix_rewrite.
   [[nodiscard]] Result<std::string> rewritten(std::string_view path) const;
@@ -72,9 +73,11 @@ class RouteChain {
     std::shared_ptr<const RouteWay> way;
   };
   struct Rule {
-    std::optional<HttpMatcher> matcher;  // none: every request
+    std::optional<HttpMatcher> matcher;  // none: every request of the route's sources
     std::shared_ptr<const ServiceRoute> route;  // as it was written; an empty one: the last
     std::vector<Share> shares;
+
+    [[nodiscard]] bool is_for(std::string_view source) const;
   };
 
   // Null: no entry says anything of the service. Errors Invalid, in words for people: it leads in a circle, or to a subset that does not exist.

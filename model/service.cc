@@ -28,6 +28,7 @@ MESH_MESSAGE_TABLE(ServiceLimits, MESH_SERVICE_LIMITS_FIELDS)
 MESH_MESSAGE_TABLE(IngressTls, MESH_INGRESS_TLS_FIELDS)
 MESH_MESSAGE_TABLE(ServiceTls, MESH_SERVICE_TLS_FIELDS)
 MESH_MESSAGE_TABLE(Hedge, MESH_HEDGE_FIELDS)
+MESH_ENUM_TABLE(Priority, MESH_PRIORITY_VALUES)
 MESH_MESSAGE_TABLE(ServiceHttp, MESH_SERVICE_HTTP_FIELDS)
 MESH_MESSAGE_TABLE(Ingress, MESH_INGRESS_FIELDS)
 MESH_MESSAGE_TABLE(ServiceDefinition, MESH_SERVICE_DEFINITION_FIELDS)
@@ -184,9 +185,11 @@ void ingress_faults(const ServiceDefinition& definition, Faults& faults) {
     server_name_faults(field, ingress, faults);
     if (ingress.tls != IngressTls{} && (!is_file(ingress.tls.certificate) || !is_file(ingress.tls.key)))
       faults.add("{}.tls needs certificate and key, both the absolute path of a file", field);
-    faults.at_most(field + ".allow", ingress.allow.size(), kIngressNetworksMax);
-    for (const std::string& network : ingress.allow)
-      if (!is_network(network)) faults.add("{}.allow \"{}\" is no network; write it as 10.9.0.0/16, fd00::/8 or one address", field, shown(network));
+    for (const auto& [key, networks] : {std::pair(field + ".allow", &ingress.allow), std::pair(field + ".trusted_proxies", &ingress.trusted_proxies)}) {
+      faults.at_most(key, networks->size(), kIngressNetworksMax);
+      for (const std::string& network : *networks)
+        if (!is_network(network)) faults.add("{} \"{}\" is no network; write it as 10.9.0.0/16, fd00::/8 or one address", key, shown(network));
+    }
   }
 }
 
@@ -245,7 +248,7 @@ void http_faults(const ServiceDefinition& definition, Faults& faults) {
   const auto speaks_http = [](const ServicePort& port) { return port.protocol != Protocol::Tcp; };
   if (definition.protocol == Protocol::Tcp && std::none_of(definition.ports.begin(), definition.ports.end(), speaks_http))
     faults.add("http is given, and no port speaks it; write protocol: http, http2 or grpc");
-  for (const auto& [name, value] : {std::pair("timeout", http.timeout), std::pair("try_timeout", http.try_timeout)})
+  for (const auto& [name, value] : {std::pair("timeout", http.timeout), std::pair("try_timeout", http.try_timeout), std::pair("idle_timeout", http.idle_timeout)})
     if (value != Duration{} && (value < kHttpTimeoutMin || value > kHttpTimeoutMax))
       faults.add("http.{} {} is out of bounds; from {} to {}", name, format_duration(value), format_duration(kHttpTimeoutMin), format_duration(kHttpTimeoutMax));
   if (http.timeout != Duration{} && http.try_timeout > http.timeout)

@@ -120,7 +120,8 @@ struct ServiceTls {
   F(3, std::string, port_name, "PortName", "port of that service; default: its main one", kOmitEmpty)        \
   F(4, MapOf<std::string>, sni, "SNI", "the service by server name, or *.DOMAIN, that a TLS client asks for", kOmitEmpty) \
   F(5, ListOf<std::string>, allow, "Allow", "networks of clients; empty: all", kOmitEmpty)                   \
-  F(6, IngressTls, tls, "TLS", "ends here; without: passed on as it is", kOmitEmpty)
+  F(6, IngressTls, tls, "TLS", "ends here; without: passed on as it is", kOmitEmpty)                         \
+  F(7, ListOf<std::string>, trusted_proxies, "TrustedProxies", "networks of clients whose Forwarded and X-Forwarded-* are believed", kOmitEmpty)
 struct Ingress {
   MESH_MESSAGE(Ingress, MESH_INGRESS_FIELDS)
 };
@@ -135,13 +136,21 @@ struct Hedge {
 // Empty: it can be used.
 [[nodiscard]] std::string hedge_fault(const Hedge& hedge);
 
+// Which requests are refused first when their caller has as many under way as it may (agent/proxy/breaker.h).
+#define MESH_PRIORITY_VALUES(E) E(0, Normal, "normal") E(1, Low, "low") E(2, High, "high")
+MESH_ENUM(Priority, std::uint8_t, MESH_PRIORITY_VALUES)
+
 // What becomes of an HTTP request to the service that takes long, or with which an instance fails; see docs/configuration.md.
 #define MESH_SERVICE_HTTP_FIELDS(F)                                                                          \
   F(1, Duration, timeout, "Timeout", "from the head of a request to the end of its answer; 0: none", kOmitEmpty) \
   F(2, Duration, try_timeout, "TryTimeout", "from the end of a request to the head of an instance's answer; 0: none", kOmitEmpty) \
   F(3, std::uint32_t, retries, "Retries", "that a request may have, after instances that failed with it", kOmitEmpty) \
   F(4, ListOf<std::uint32_t>, retry_on, "RetryOn", "statuses that are a failure, of HTTP, or of gRPC (1 to 16); default 502, 503, 504 and 14", kOmitEmpty) \
-  F(5, Hedge, hedge, "Hedge", "", kOmitEmpty)
+  F(5, Hedge, hedge, "Hedge", "", kOmitEmpty)                                                                \
+  F(6, Duration, idle_timeout, "IdleTimeout", "without a byte of the request or its answer; 0: none", kOmitEmpty) \
+  F(7, std::uint32_t, max_message_bytes, "MaxMessageBytes", "of gRPC, in either direction; 0: no limit", kOmitEmpty) \
+  F(8, bool, allow_overrides, "AllowOverrides", "callers may say timeout, retries and priority of a request in its headers", kOmitEmpty) \
+  F(9, bool, client_cert_header, "ClientCertHeader", "its program is told who calls, in X-Forwarded-Client-Cert", kOmitEmpty)
 struct ServiceHttp {
   MESH_MESSAGE(ServiceHttp, MESH_SERVICE_HTTP_FIELDS)
 };

@@ -50,10 +50,16 @@ Result<IpAddress> IpAddress::parse(std::string_view text) {
   return v6(bytes);
 }
 
+// That of IPv4 is written for each HTTP request, and inet_ntop goes through sprintf.
 std::string IpAddress::to_string() const {
   char buffer[INET6_ADDRSTRLEN] = {};
-  inet_ntop(v6_ ? AF_INET6 : AF_INET, bytes_.data(), buffer, sizeof buffer);
-  return buffer;
+  if (v6_) return inet_ntop(AF_INET6, bytes_.data(), buffer, sizeof buffer);
+  char* end = buffer;
+  for (std::size_t n = 0; n < 4; ++n) {
+    end = std::to_chars(end, end + 3, bytes_[n]).ptr;
+    *end++ = '.';
+  }
+  return {buffer, end - 1};
 }
 
 bool IpAddress::is_loopback() const {
@@ -104,7 +110,7 @@ Result<Address> Address::parse(std::string_view text) {
 }
 
 std::string Address::to_string() const {
-  return ip.is_v6() ? fmt::format("[{}]:{}", ip.to_string(), port) : fmt::format("{}:{}", ip.to_string(), port);
+  return ip.is_v6() ? fmt::format("[{}]:{}", ip.to_string(), port) : ip.to_string().append(":").append(std::to_string(port));
 }
 
 Result<Endpoint> Endpoint::parse(std::string_view text) {

@@ -5,6 +5,7 @@
 // One for each pair of services, over all workers. Any thread, without a lock, but for one at each answer where the limit adapts itself.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <cstdint>
@@ -16,11 +17,18 @@
 #include "agent/proxy/adaptive_limit.h"
 #include "base/monitor.h"
 #include "base/time.h"
+#include "model/service.h"
 
 namespace mesh::proxy {
 
 // AdaptiveRequests: places of Requests, by the limit that adapts itself.
 enum class BreakerKind : std::uint8_t { Connections, Requests, PendingRequests, AdaptiveRequests };
+
+// Load shedding: of a limit of requests those of low priority get half, and those of high priority a quarter more; rounded up.
+[[nodiscard]] inline std::uint32_t limit_for(model::Priority priority, std::uint32_t max) {
+  const std::uint64_t quarters = priority == model::Priority::Low ? 2 : priority == model::Priority::High ? 5 : 4;
+  return static_cast<std::uint32_t>(std::min<std::uint64_t>((max * quarters + 3) / 4, UINT32_MAX));
+}
 
 class Breaker {
  public:

@@ -17,6 +17,8 @@ MESH_MESSAGE_TABLE(AllowedRequest, MESH_ALLOWED_REQUEST_FIELDS)
 namespace {
 
 constexpr Duration kRefusingTimeMax = seconds(2);
+constexpr Duration kRestAfter = milliseconds(500);  // without a request; up to twice as long
+constexpr Duration kRestlessFor = seconds(4);       // who has had none and cannot rest: a stream, or HTTP/2
 
 std::string_view side_name(Direction direction) { return direction == Direction::Outbound ? "source" : "destination"; }
 
@@ -30,6 +32,26 @@ bool decided_by_rules(ReasonCode reason) {
 }
 
 }  // namespace
+
+class Connection::Resting final : net::StreamObserver {
+ public:
+  Resting(Connection& owner, std::unique_ptr<net::ByteStream> stream, const HttpCalls& before)
+      : client(std::move(stream)), port(before.port()), kept(before.kept()), owner_(owner) {
+    client->set_observer(this);
+    client->resume_reading();
+  }
+
+  std::unique_ptr<net::ByteStream> client;
+  const std::string port;
+  const HttpCalls::Kept kept;
+
+ private:
+  void on_data(ByteView data) override { owner_.wake(data); }
+  void on_end() override { owner_.finish({}); }
+  void on_failed(const Error&) override { owner_.finish({}); }
+
+  Connection& owner_;
+};
 
 Connection::Connection(Worker& worker, Direction direction)
     : worker_(worker), direction_(direction), accepted_at_(worker.loop().now()) {}
@@ -134,10 +156,12 @@ void Connection::refuse_http(EndReport report, std::unique_ptr<net::ByteStream> 
 
 void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteStream> client, Bytes early, std::optional<EndReport> refusal) {
   client->set_options({.write_stall_max = kRelayStallMax, .share = worker_.share_of(party_)});
+  if (direction_ == Direction::Outbound) worker_.rounds().join(*this, worker_.loop().now() + kRestAfter);
   http_ = std::make_unique<HttpCalls>(
-      worker_, HttpCalls::From{direction_, source_, destination_, port, client->remote(), std::move(refusal), party_.caller}, std::move(client), std::move(early),
+      worker_, HttpCalls::From{direction_, source_, destination_, port, client->remote(), std::move(refusal), party_.caller, outsider_}, std::move(client), std::move(early),
       [this](EndReport report) { finish(std::move(report)); }, [this](HttpCalls::Switched switched) {
         worker_.loop().destroy_later(std::move(http_));
+        worker_.rounds().leave(*this);
         destination_ = std::move(switched.service);
         instance_ = std::move(switched.instance);
         request_ = std::make_unique<const AllowedRequest>(std::move(switched.request));
@@ -145,10 +169,42 @@ void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteSt
         use_ = std::move(switched.use);
         upstream_place_ = std::move(switched.place);
         start_relay(std::move(switched.client.stream), std::move(switched.server.stream),
-                    {.for_source = switched.server.early, .for_destination = switched.client.early, .source_ended = switched.client.ended},
+                    {.for_source = switched.server.early, .for_destination = switched.client.early, .source_ended = switched.client.ended, .websocket = switched.websocket},
                     switched.timeouts);
+        worker_.tell_if_ending(*this);
       });
   worker_.tell_if_ending(*this);
+}
+
+Duration Connection::visit(MonoTime now) {
+  if (relay_) return relay_->visit(now);
+  if (http_) return rest_if_silent();
+  end_rest();
+  return {};
+}
+
+Duration Connection::rest_if_silent() {
+  const auto requests = static_cast<std::uint32_t>(http_->totals().requests);
+  if (std::exchange(requests_seen_, requests) != requests) return kRestAfter;
+  if (!http_->silent()) return kRestlessFor;
+  resting_ = std::make_unique<Resting>(*this, std::move(http_->release()->stream), *http_);
+  worker_.loop().destroy_later(std::move(http_));
+  worker_.metrics().families().http_rests.add();
+  return net::Http1ServerOptions().idle_time_max;
+}
+
+void Connection::wake(ByteView first) {
+  Resting& before = *resting_;
+  worker_.loop().destroy_later(std::move(resting_));  // it is calling
+  worker_.rounds().leave(*this);
+  before.client->pause_reading();
+  start_http(before.port, std::move(before.client), Bytes(first));
+  http_->go_on_from(before.kept);
+}
+
+void Connection::end_rest() {
+  resting_->client->shutdown_write();
+  finish({});
 }
 
 model::Decision Connection::authorize_now() const {
@@ -168,25 +224,30 @@ model::Decision Connection::authorize_now() const {
 // ---- from process to process ----
 
 void Connection::hold(MonoTime deadline) {
-  if (http_ && !finished_) http_->hold(deadline);
+  if (relay_ || finished_) return;
+  worker_.rounds().leave(*this);
+  if (resting_) resting_->client->pause_reading();
+  if (http_) http_->hold(deadline);
 }
 
 void Connection::drain(MonoTime deadline) {
-  if (http_ && !finished_) http_->shut_down(deadline);
+  if (relay_) relay_->go_away();
+  if (resting_) end_rest();
+  if (http_) http_->shut_down(deadline);
 }
 
-bool Connection::settled() const { return http_ ? http_->releasable() : relay_ != nullptr; }
+bool Connection::settled() const { return http_ ? http_->releasable() : relay_ || resting_; }
 
 std::optional<HandedConnection> Connection::hand_over() {
   if (finished_) return std::nullopt;
   HandedConnection handed;
-  if (http_) {
-    auto client = http_->release();
+  if (http_ || resting_) {
+    auto client = http_ ? http_->release() : net::HttpConnection{std::move(resting_->client), {}};
     if (!client) return std::nullopt;
     net::HandedStream socket = client->stream->hand_over();
     if (!socket.socket) return std::nullopt;
     handed.source = std::move(socket.socket);
-    handed.state.http = HttpState{std::move(socket.state), std::move(client->early), http_->port()};
+    handed.state.http = HttpState{std::move(socket.state), std::move(client->early), http_ ? http_->port() : resting_->port, outsider_ ? *outsider_ : Outsider()};
   } else {
     auto sockets = relay_ ? relay_->hand_over(handed.state.relay) : std::nullopt;
     if (!sockets) return std::nullopt;
@@ -220,6 +281,7 @@ void Connection::take_state(const ConnectionState& before) {
 
 void Connection::go_on(const ConnectionState& before, std::unique_ptr<net::ByteStream> client) {
   take_state(before);
+  if (before.from_elsewhere && direction_ == Direction::Outbound) outsider_ = std::make_shared<const Outsider>(before.http->outsider);
   start_http(before.http->port, std::move(client), before.http->early);
 }
 
@@ -242,11 +304,12 @@ model::LiveConnection Connection::live() const {
     out.audited = decision.audited();
   }
   out.age = worker_.loop().now() - accepted_at_;
-  if (http_) {
-    out.from = http_->client().to_string();
-    out.requests = http_->total();
-    out.sent = http_->bytes_to_destination();
-    out.received = http_->bytes_to_source();
+  if (http_ || resting_) {
+    const HttpCalls::Totals& totals = http_ ? http_->totals() : resting_->kept.totals;
+    if (http_ || resting_->client) out.from = (http_ ? http_->client() : resting_->client->remote()).to_string();
+    out.requests = totals.requests;
+    out.sent = totals.sent;
+    out.received = totals.received;
   }
   if (relay_ == nullptr) return out;
   out.from = relay_->source_address().to_string();
@@ -269,6 +332,10 @@ void Connection::finish(EndReport report) {
   if (http_) {
     http_->stop(report);
     worker_.loop().destroy_later(std::move(http_));  // it may be calling
+  }
+  if (resting_) {
+    resting_->client.reset();
+    worker_.loop().destroy_later(std::move(resting_));
   }
   release();
   log_end(report);

@@ -1,6 +1,8 @@
 // What outbound and inbound connections share: registration at their worker from the first moment, the re-check of policy,
 // the relay, and one end with a reason that is counted and logged.
 //
+// A client of HTTP/1.1 that is silent between two requests rests: nothing is kept of HTTP until its next byte.
+//
 // Life: accepted -> deciding -> relaying -> finished. finish() may be called from inside any callback of a part (stream,
 // timer, dial): it lets go of all parts, and the worker destroys the object after the callback. Worker loop only.
 #pragma once
@@ -30,6 +32,7 @@ class HttpCalls;
 class Worker;
 struct ConnectionState;
 struct HandedConnection;
+struct Outsider;
 struct OwnAnswer;
 
 // What was allowed: asked again when policy changes, in another process, too.
@@ -68,7 +71,7 @@ class Connection : private Rounds::Visited {
   void cut(EndReport report);
   // So that another process can go on with it: no further request begins here. What is not settled by the deadline ends.
   void hold(MonoTime deadline);
-  // The agent ends: HTTP clients hear of it and go when their requests are answered; programs' own protocols end as they like.
+  // The agent ends: HTTP clients hear of it and go when their requests are answered, those of WebSocket at once; programs' own protocols end as they like.
   void drain(MonoTime deadline);
   // Nothing is under way that would be lost by hand_over().
   [[nodiscard]] bool settled() const;
@@ -113,9 +116,14 @@ class Connection : private Rounds::Visited {
   std::string destination_;  // service called; empty: not known yet
   Party party_;              // what it counts for, once admitted
   BreakerPlace upstream_place_;  // as a connection, or as the request that ended its HTTP
+  std::shared_ptr<const Outsider> outsider_;  // null: it has come by no ingress
 
  private:
-  Duration visit(MonoTime now) override { return relay_->visit(now); }
+  class Resting;
+  Duration visit(MonoTime now) override;
+  Duration rest_if_silent();
+  void wake(ByteView first);
+  void end_rest();
   void start_relay(std::unique_ptr<net::ByteStream> source, std::unique_ptr<net::ByteStream> destination, const RelayStart& start, const model::Timeouts& timeouts);
   [[nodiscard]] model::Decision authorize_now() const;
   void make_relay(std::unique_ptr<net::ByteStream> source, std::unique_ptr<net::ByteStream> destination, Duration idle, Duration half_close);
@@ -135,8 +143,10 @@ class Connection : private Rounds::Visited {
   std::unique_ptr<const AllowedRequest> request_;  // after which the two speak another protocol than HTTP; null: they never spoke it
   bool audited_ = false;  // it is told that it would be denied
   bool finished_ = false;
+  std::uint32_t requests_seen_ = 0;  // at the last visit
   std::unique_ptr<Relay> relay_;
   std::unique_ptr<HttpCalls> http_;
+  std::unique_ptr<Resting> resting_;  // instead
   InstanceUse use_;     // with request_
 };
 

@@ -108,7 +108,7 @@ class Explanation {
   }
 
   // The request, as routes and permissions see it.
-  [[nodiscard]] model::HttpFacts request() const { return {question_.method, path_, headers_, query_}; }
+  [[nodiscard]] model::HttpFacts request() const { return {question_.method, path_, headers_, query_, nullptr, source_}; }
 
   // To whom it goes, by all that is written of the service; each target once.
   std::vector<model::RouteTarget> routes() {
@@ -123,7 +123,7 @@ class Explanation {
     }
     const auto* one = question_.method.empty() ? nullptr : &chain->rule_for(request());
     for (const model::RouteChain::Rule& rule : chain->rules())
-      if (one == nullptr || one == &rule) rule_targets(rule, out);
+      if (one == nullptr ? rule.is_for(source_) : one == &rule) rule_targets(rule, out);
     if (one != nullptr) change_request(*one->shares.front().way);
     return out;
   }
@@ -149,6 +149,7 @@ class Explanation {
     }
     const model::RouteWay& way = *rule.shares.front().way;
     if (!way.prefix_rewrite.empty()) what += fmt::format("; {} becomes {}", way.prefix, way.prefix_rewrite);
+    if (way.priority != model::Priority::Normal) what += fmt::format("; with {} priority", enum_text(way.priority));
     add(FindingLevel::Ok, "routes", fmt::format("{} {}", destination_, paths_of(rule)), std::move(what));
     for (const model::RouteChain::Share& share : rule.shares) canary(*share.way);
     if (way.http) requests(*way.http);
@@ -181,7 +182,10 @@ class Explanation {
       add(FindingLevel::Warning, "fault", fmt::format("{} {}", destination_, paths_of(rule)), "on purpose: " + what, fmt::format("once that is known: take Fault out of service-router {}", destination_));
   }
 
-  static std::string paths_of(const model::RouteChain::Rule& rule) { return rule.matcher ? describe(rule.route->match.http) : "/*"; }
+  static std::string paths_of(const model::RouteChain::Rule& rule) {
+    const model::RouteMatch& match = rule.route->match;
+    return fmt::format("{}{}{}", rule.matcher ? describe(match.http) : "/*", match.sources.empty() ? "" : " from ", fmt::join(match.sources, ", "));
+  }
 
   static std::string one_of(const std::vector<model::RouteTarget>& targets) {
     std::vector<std::string> names;
@@ -230,13 +234,15 @@ class Explanation {
   void requests(const model::ServiceHttp& http) {
     std::string what;
     if (http.retries != 0) what = fmt::format("made again up to {} times, after a broken connection or the status {}", http.retries, fmt::join(http.retry_on, ", "));
-    for (const auto& [time, text] : {std::pair(http.try_timeout, "for an instance to begin its answer"), std::pair(http.timeout, "in all")})
+    for (const auto& [time, text] : {std::pair(http.try_timeout, "for an instance to begin its answer"), std::pair(http.idle_timeout, "without a byte"), std::pair(http.timeout, "in all")})
       if (time != Duration{}) what += fmt::format("{}{} {}", what.empty() ? "" : "; ", format_duration(time), text);
     if (const model::Hedge& hedge = http.hedge; hedge != model::Hedge{})
       what += fmt::format("{}a second instance is asked, too, after {}{}{}", what.empty() ? "" : "; ", hedge.after == Duration{} ? "" : format_duration(hedge.after),
                           hedge.after == Duration{} || hedge.percentile == 0 ? "" : " and ",
                           hedge.percentile == 0 ? "" : fmt::format("the time in which {} in 100 are answered", hedge.percentile));
-    add(FindingLevel::Ok, "requests", destination_, std::move(what));
+    if (http.max_message_bytes != 0) what += fmt::format("{}messages of gRPC up to {} bytes", what.empty() ? "" : "; ", http.max_message_bytes);
+    if (http.allow_overrides) what += fmt::format("{}headers may say timeout, retries and priority", what.empty() ? "" : "; ");
+    if (!what.empty()) add(FindingLevel::Ok, "requests", destination_, std::move(what));
   }
 
   void port_instances(const std::string& name, const std::string& port, const std::vector<MeshEndpoint>& all) {

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "agent/proxy/connection.h"
+#include "agent/proxy/forwarded.h"
 #include "agent/proxy/peer.h"
 #include "agent/proxy/relay.h"
 #include "base/fd.h"
@@ -18,7 +19,8 @@ namespace mesh::proxy {
 #define MESH_HTTP_STATE_FIELDS(F)                                                     \
   F(1, net::HandedState, client, "Client", "")                                        \
   F(2, std::string, early, "Early", "read of the next request already", kBytes)       \
-  F(3, std::string, port, "Port", "of the service called, by name")
+  F(3, std::string, port, "Port", "of the service called, by name")                   \
+  F(4, Outsider, outsider, "Outsider", "of an ingress")
 struct HttpState {
   MESH_MESSAGE(HttpState, MESH_HTTP_STATE_FIELDS)
 };

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "agent/proxy/authorization.h"
+#include "agent/proxy/forwarded.h"
 #include "agent/proxy/host_dial.h"
 #include "agent/proxy/http_calls.h"
 #include "agent/proxy/http_hedge.h"
@@ -15,7 +16,7 @@
 #include "net/http/grpc_web.h"
 #include "net/http/headers.h"
 #include "net/http/websocket.h"
-#include "net/http2/times_header.h"
+#include "net/http2/time_headers.h"
 #include "net/rpc_grpc.h"
 
 namespace mesh::proxy {
@@ -38,6 +39,7 @@ int status_of(ReasonCode reason) {
     case ReasonCode::NoRoute: return 404;
     case ReasonCode::ConnectTimeout:
     case ReasonCode::AnswerTimeout:
+    case ReasonCode::IdleTimeout:
     case ReasonCode::HostTimeout: return 504;
     case ReasonCode::ResetByDestination:
     case ReasonCode::ProtocolError: return 502;
@@ -66,6 +68,16 @@ std::optional<int> grpc_status_in(const net::HttpHeaders& headers) {
   return status.ok() ? std::optional(*status) : std::nullopt;
 }
 
+void add_grpc_status(net::HttpHeaders& headers, int status, std::string_view text) {
+  headers.add("grpc-status", std::to_string(status));
+  headers.add("grpc-message", net::encode_grpc_message(text, kGrpcMessageBytesMax));
+}
+
+std::string text_of(const EndReport& report) {
+  const std::string text = fmt::format("{}: {}", enum_text(report.reason), report.text);
+  return report.rule.empty() ? text : fmt::format("{} (rule {})", text, report.rule);
+}
+
 // Policy is the same everywhere, so is a caller without a certificate; a program that broke off may have done what it was asked to; who
 // asks for too much is not to take from the other instances, too.
 bool may_go_elsewhere(ReasonCode refused) {
@@ -80,7 +92,7 @@ bool is_failure(int status, int grpc) { return (status >= 500 && status != 501 &
 }  // namespace
 
 bool was_reached(ReasonCode reason) {
-  return reason == ReasonCode::FailureAnswered || reason == ReasonCode::AnswerTimeout || reason == ReasonCode::ResetByDestination ||
+  return reason == ReasonCode::FailureAnswered || reason == ReasonCode::AnswerTimeout || reason == ReasonCode::IdleTimeout || reason == ReasonCode::ResetByDestination ||
          reason == ReasonCode::ProtocolError;
 }
 
@@ -118,7 +130,10 @@ void HttpCall::speak_grpc() {
 
 void HttpCall::start(std::shared_ptr<const model::ServiceHttp> declared) {
   declared_ = std::move(declared);
-  if (declared_ && declared_->timeout != Duration{}) deadline_ = arrived_at_ + declared_->timeout;
+  if (terms.timeout != Duration{}) deadline_ = arrived_at_ + terms.timeout;
+  if (declared_ && head.upgrade.empty()) idle_time_ = declared_->idle_timeout;
+  if (declared_ && declared_->max_message_bytes != 0 && is_grpc(head.headers)) request_messages_.emplace(declared_->max_message_bytes);
+  moved();
   wake_at(delay == Duration{} ? kNever : arrived_at_ + delay);
   if (delay == Duration{}) attempt();
 }
@@ -191,7 +206,7 @@ void HttpCall::failed_here(const EndReport& why) {
 }
 
 bool HttpCall::take_retry() {
-  if (declared_ == nullptr || retries_ == declared_->retries || !calls_.grant_retry()) return false;
+  if (retries_ == terms.retries || !calls_.grant_retry()) return false;
   ++retries_;
   return retry_taken_ = true;
 }
@@ -207,7 +222,7 @@ void HttpCall::start_over() {
 }
 
 bool HttpCall::declares_failure(std::uint32_t status) const {
-  if (declared_ == nullptr || declared_->retries == 0) return false;
+  if (declared_ == nullptr || terms.retries == 0) return false;
   return std::find(declared_->retry_on.begin(), declared_->retry_on.end(), status) != declared_->retry_on.end();
 }
 
@@ -218,28 +233,44 @@ void HttpCall::await_answer() {
   if (declared_ && declared_->hedge != model::Hedge{} && HttpHedge::allows(*this)) hedge_ = std::make_unique<HttpHedge>(calls_, *this, declared_->hedge);
 }
 
+// The deadline is kept where the request has entered the mesh: a second clock would race with that one.
 void HttpCall::wake_at(MonoTime step) {
   step_at_ = step;
-  const MonoTime next = std::min(step_at_, deadline_);
+  const MonoTime next = std::min({step_at_, idle_at_, calls_.from_.direction == Direction::Outbound ? deadline_ : kNever});
   if (next == kNever && !timer_) return;
   if (!timer_) timer_.emplace(calls_.worker_.loop(), [this] { time_passed(); });
   timer_->start_at(next);
 }
 
 void HttpCall::time_passed() {
-  const bool over = deadline_ <= step_at_;
+  const MonoTime due = std::min({step_at_, idle_at_, deadline_});
+  if (calls_.worker_.loop().now() < due) return wake_at(step_at_);  // bytes have moved meanwhile
   wake_at(kNever);
   if (hedge_) hedge_->time_passed();
   hedge_.reset();
-  if (!over && server_ == nullptr) return attempt();
-  const std::string time = format_duration(over ? declared_->timeout : declared_->try_timeout);
-  if (!over && server_->waits())
-    return try_elsewhere({now.instance.empty() ? ReasonCode::HostTimeout : ReasonCode::ConnectTimeout, "no connection within " + time, {}, now.endpoint});
-  const EndReport report{ReasonCode::AnswerTimeout, "no answer within " + time, {}, now.endpoint};
-  if (!over) return failed_here(report);
-  if (status_ != 0) return cut(report);
-  if (instance_has_all()) calls_.failed(*this, report);
-  refuse(report);
+  if (due == deadline_) return out_of_time({ReasonCode::AnswerTimeout, "no answer within " + format_duration(terms.timeout), {}, now.endpoint});
+  if (due == idle_at_) return out_of_time({ReasonCode::IdleTimeout, "no byte for " + format_duration(idle_time_), {}, now.endpoint});
+  if (server_ == nullptr) return attempt();
+  try_timed_out();
+}
+
+void HttpCall::try_timed_out() {
+  const std::string limit = format_duration(declared_->try_timeout);
+  if (!server_->waits()) return failed_here({ReasonCode::AnswerTimeout, "no answer within " + limit, {}, now.endpoint});
+  try_elsewhere({now.instance.empty() ? ReasonCode::HostTimeout : ReasonCode::ConnectTimeout, "no connection within " + limit, {}, now.endpoint});
+}
+
+void HttpCall::out_of_time(EndReport report) {
+  if (status_ == 0 && instance_has_all()) {
+    if (report.reason == ReasonCode::AnswerTimeout && terms.timeout_is_callers) calls_.given_up(*this);
+    else calls_.failed(*this, report);
+  }
+  break_off(std::move(report), Code::Timeout);
+}
+
+// No byte costs a look at the timer: that finds the new time when it fires.
+void HttpCall::moved() {
+  if (idle_time_ != Duration{}) idle_at_ = calls_.worker_.loop().turn_began() + idle_time_;
 }
 
 // ---- the request ----
@@ -249,7 +280,9 @@ void HttpCall::request_data(ByteView data) {
     wake_at(kNever);
     attempt();
   }
+  moved();
   if (authorization && authorization->waits()) return void(authorization->held.body.append(data));
+  if (!finished_ && request_messages_ && request_messages_->take(data)) return too_large(*request_messages_);
   calls_.sent(data.size());
   sent += data.size();
   if (mirror) mirror->data(data);
@@ -274,6 +307,7 @@ void HttpCall::request_ended(net::HttpHeaders trailers) {
   if (authorization && authorization->waits()) return void(authorization->held.trailers = std::move(trailers));
   request_ended_ = true;
   drop_payload_headers(*calls_.worker_.snapshot()->tokens, trailers);
+  drop_forwarding({}, trailers);
   if (authorization) authorization->clean(trailers);
   if (mirror) mirror->end(trailers);
   if (ends_ && status_ != kSwitchingStatus) return;
@@ -302,6 +336,7 @@ void HttpCall::ServerSide::on_connection() {
 // ---- the answer ----
 
 void HttpCall::answered(net::HttpResponse answer, bool ends) {
+  moved();
   if (answer.status == kSwitchingStatus) return switch_protocol(std::move(answer));
   if (answer.status < 200 && ++informed_ > kInformationalMax) return refuse({ReasonCode::ProtocolError, "informational answers without end", {}, now.endpoint});
   if (answer.status < 200) return client_->answer(std::move(answer), false);
@@ -333,6 +368,7 @@ void HttpCall::answered(net::HttpResponse answer, bool ends) {
   status_ = answer.status;
   free_bytes(replay_);
   answer_ended_ = ends;
+  if (calls_.from_.direction == Direction::Outbound && is_grpc(answer.headers)) answer_messages_.emplace(declared_ ? declared_->max_message_bytes : 0);
   if (grpc_only) calls_.count_grpc(*this, *grpc_only);
   calls_.pass_on(*this, answer.headers);
   if (way) change(answer.headers.fields(), way->response_headers);
@@ -349,18 +385,59 @@ void HttpCall::switch_protocol(net::HttpResponse answer) {
   timer_.reset();
   const bool apart = client_->has_own_connection() && server_->has_own_connection();
   client_->answer(std::move(answer), false);
-  if (!apart) return calls_.answered(*this);
+  if (!apart) return stay_for_upgrade();
   auto server = server_->take_connection();
   auto client = client_->take_connection();
   if (!server || !client) return cut({ReasonCode::ResetBySource, "the client is gone", {}});
   calls_.switched(*this, std::move(*client), std::move(*server));
 }
 
-void HttpCall::ServerSide::on_data(ByteView data) {
-  call.calls_.received(data.size());
-  call.received += data.size();
-  if (call.client_->send(data)) call.server_->consume(data.size());
-  else call.owed_to_server_ += data.size();
+// With the limits of a connection, not of a request.
+void HttpCall::stay_for_upgrade() {
+  calls_.answered(*this);
+  if (net::is_websocket(head)) going_away_ = std::make_unique<GoingAway>();
+  if (calls_.ending_) go_away();
+  if (const LocalInstance* instance = calls_.instance_here(*this)) idle_time_ = instance->timeouts.idle;
+  deadline_ = kNever;
+  moved();
+  wake_at(kNever);
+}
+
+void HttpCall::go_away() {
+  if (going_away_ && !finished_) client_->send(going_away_->leave());
+}
+
+void HttpCall::answer_data(ByteView data) {
+  moved();
+  calls_.received(data.size());
+  received += data.size();
+  if (const auto before = answer_messages_ ? answer_messages_->take(data) : std::nullopt) {
+    client_->send(data.substr(0, *before));
+    return too_large(*answer_messages_);
+  }
+  const GoingAway::Passing passing = going_away_ ? going_away_->pass(data) : GoingAway::Passing{data};
+  const bool room = client_->send(passing.data);
+  if (!passing.close.empty()) client_->send(passing.close);
+  if (room) server_->consume(data.size());
+  else owed_to_server_ += data.size();
+}
+
+void HttpCall::too_large(const MessageLimit& limit) {
+  const std::string text = fmt::format("a message of {} bytes; the service allows {} (http.max_message_bytes)", limit.found_bytes(), declared_->max_message_bytes);
+  break_off({ReasonCode::MessageTooLarge, text, {}, now.endpoint}, Code::Overloaded);
+}
+
+// So that the client learns why, where that can still be said: by an answer, or by the trailers of gRPC between two messages.
+void HttpCall::break_off(EndReport report, Code for_grpc) {
+  const int grpc = net::grpc_status_of(for_grpc);
+  report.answer = std::make_shared<const OwnAnswer>(OwnAnswer{.grpc_status = grpc});
+  if (status_ == 0) return refuse(report);
+  if (answer_ended_ || !answer_messages_ || !answer_messages_->between_messages()) return cut(std::move(report));
+  net::HttpHeaders trailers;
+  add_grpc_status(trailers, grpc, text_of(report));
+  calls_.count_grpc(*this, grpc);
+  client_->end(std::move(trailers));
+  finish(std::move(report));
 }
 
 void HttpCall::ServerSide::on_end(net::HttpHeaders trailers) {
@@ -392,17 +469,16 @@ void HttpCall::server_reset(net::HttpReset reset) {
 void HttpCall::refuse(const EndReport& report) {
   const bool has_body = report.answer && report.answer->body;
   if (has_body && report.reason == ReasonCode::Connected) return answer_by_route(report);
-  std::string text = fmt::format("{}: {}", enum_text(report.reason), report.text);
-  if (!report.rule.empty()) text += fmt::format(" (rule {})", report.rule);
-  const bool by_grpc = report.answer && report.answer->grpc_status != 0 && net::is_grpc_content_type(head.headers.get("content-type").value_or(""));
+  const std::string text = text_of(report);
+  const bool by_grpc = report.answer && report.answer->grpc_status != 0 && is_grpc(head.headers);
   net::HttpResponse answer;
   answer.status = by_grpc ? 200 : report.answer && report.answer->status != 0 ? report.answer->status : status_of(report.reason);
   if (report.answer) answer.headers = report.answer->headers;
   answer.headers.add(std::string(kReasonHeader), std::string(enum_text(report.reason)));
   if (!has_body || by_grpc) answer.headers.set("content-type", by_grpc ? "application/grpc" : "text/plain; charset=utf-8");
   if (by_grpc) {
-    answer.headers.add("grpc-status", std::to_string(report.answer->grpc_status));
-    answer.headers.add("grpc-message", net::encode_grpc_message(text, kGrpcMessageBytesMax));
+    add_grpc_status(answer.headers, report.answer->grpc_status, text);
+    calls_.count_grpc(*this, report.answer->grpc_status);
   }
   answer_with(std::move(answer), by_grpc ? std::string() : has_body ? *report.answer->body : text + '\n');
   finish(report);

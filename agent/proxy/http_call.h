@@ -21,6 +21,9 @@
 #include "agent/proxy/attempts.h"
 #include "agent/proxy/breaker.h"
 #include "agent/proxy/connection.h"
+#include "agent/proxy/going_away.h"
+#include "agent/proxy/message_limit.h"
+#include "agent/proxy/request_terms.h"
 #include "agent/proxy/sticky.h"
 #include "net/http/stream.h"
 #include "net/timer.h"
@@ -63,16 +66,19 @@ class HttpCall {
   void go_by(std::shared_ptr<const model::RouteWay> chosen, Sticky to_instance);
   // Before start(): a client of gRPC-Web, for a program that speaks gRPC.
   void speak_grpc();
-  // Asks the first instance. declared: by the service; null: nothing, or not here.
+  // Asks the first instance, by `terms`. declared: by the service; null: nothing, or not here.
   void start(std::shared_ptr<const model::ServiceHttp> declared);
   // Another program has been asked whether it may.
   void go_on(Way found);
   // Ends it on both sides.
   void cut(EndReport report);
+  // Of a WebSocket: its client is asked to close it. Any other request goes on.
+  void go_away();
   // Lets go of both sides and says nothing any more.
   void drop();
   [[nodiscard]] int status() const { return status_; }  // of the answer; 0: none yet
   [[nodiscard]] MonoTime arrived_at() const { return arrived_at_; }
+  [[nodiscard]] MonoTime deadline() const { return deadline_; }  // kNever: none
   // Until now; once another protocol is spoken, until that was accepted.
   [[nodiscard]] Duration took() const;
   // With its last byte.
@@ -106,6 +112,8 @@ class HttpCall {
   std::uint32_t bytes_per_second = 0;  // of the answer's body: likewise; 0: as fast as they come
   std::string fault{};    // on purpose, for people; empty: none
   std::shared_ptr<MirrorFeed> mirror{};  // null: none
+  RequestTerms terms{};
+  std::uint32_t slot = 0;  // among the calls of its connection
   std::uint32_t tries = 0;
   Attempt now;
   bool audited = false;
@@ -139,7 +147,7 @@ class HttpCall {
   struct ServerSide final : net::HttpStreamObserver {
     explicit ServerSide(HttpCall& owner) : call(owner) {}
     void on_answer(net::HttpResponse answer, bool ends) override { call.answered(std::move(answer), ends); }
-    void on_data(ByteView data) override;
+    void on_data(ByteView data) override { call.answer_data(data); }
     void on_end(net::HttpHeaders trailers) override;
     void on_writable() override;
     void on_connection() override;
@@ -160,11 +168,18 @@ class HttpCall {
   void await_answer();
   void wake_at(MonoTime step);
   void time_passed();
+  void try_timed_out();
+  void out_of_time(EndReport report);
+  void moved();
   void request_data(ByteView data);
   void keep_for_replay(ByteView data);
   void request_ended(net::HttpHeaders trailers);
   void answered(net::HttpResponse answer, bool ends);
   void switch_protocol(net::HttpResponse answer);
+  void stay_for_upgrade();
+  void answer_data(ByteView data);
+  void too_large(const MessageLimit& limit);
+  void break_off(EndReport report, Code for_grpc);
   void server_reset(net::HttpReset reset);
   void refuse(const EndReport& report);
   void answer_by_route(const EndReport& report);
@@ -187,6 +202,11 @@ class HttpCall {
   std::shared_ptr<const model::ServiceHttp> declared_;
   MonoTime deadline_ = kNever;       // of everything
   MonoTime step_at_ = kNever;        // the instance's, to begin its answer; without server_: of the next try
+  Duration idle_time_{};             // without a byte in either direction; 0: no limit
+  MonoTime idle_at_ = kNever;
+  std::optional<MessageLimit> request_messages_;  // of gRPC, with a limit
+  std::optional<MessageLimit> answer_messages_;   // of gRPC
+  std::unique_ptr<GoingAway> going_away_;  // of a WebSocket
   std::optional<net::Timer> timer_;  // made when there is something to wait for
   std::uint32_t retries_ = 0;
   std::uint32_t informed_ = 0;       // answers before the answer

@@ -6,6 +6,7 @@
 
 #include "agent/proxy/authorization.h"
 #include "agent/proxy/caller_header.h"
+#include "agent/proxy/forwarded.h"
 #include "agent/proxy/http_trace.h"
 #include "agent/proxy/mesh_tax.h"
 #include "agent/proxy/mirrors.h"
@@ -18,7 +19,8 @@
 #include "model/http_match.h"
 #include "net/http/grpc_web.h"
 #include "net/http/headers.h"
-#include "net/http2/times_header.h"
+#include "net/http/websocket.h"
+#include "net/http2/time_headers.h"
 #include "net/rpc_grpc.h"
 
 namespace mesh::proxy {
@@ -32,10 +34,17 @@ constexpr std::string_view kInstanceHeader = "x-meshd-instance";
 constexpr std::string_view kPortHeader = "x-meshd-port";
 constexpr std::string_view kSourceHeader = "x-meshd-source";
 
-net::HttpRequest without_ours(net::HttpRequest head, bool may_be_mirror) {
-  for (const std::string_view name : {kInstanceHeader, kPortHeader, kSourceHeader, kReasonHeader}) head.headers.remove(name);
-  if (!may_be_mirror) head.headers.remove(kMirrorHeader);
-  return head;
+constexpr std::string_view kNotPassedOn[] = {kInstanceHeader, kPortHeader, kSourceHeader, kReasonHeader, kRetriesHeader, kPriorityHeader, net::kTimeoutHeader};
+constexpr std::size_t kHeadersAddedUsual = 4;
+
+bool stays_here(std::string_view header, bool may_be_mirror) {
+  if (!header.starts_with('x') && !header.starts_with('X')) return false;
+  const auto is_it = [header](std::string_view name) { return net::equals_ignore_case(header, name); };
+  return std::any_of(std::begin(kNotPassedOn), std::end(kNotPassedOn), is_it) || (!may_be_mirror && is_it(kMirrorHeader));
+}
+
+EndReport misdirected(const Outsider& client) {
+  return {ReasonCode::NoRoute, fmt::format("this connection is for {}; make another one", client.only_host), {}, {}, std::make_shared<const OwnAnswer>(OwnAnswer{.status = 421})};
 }
 
 constexpr Duration kRestMax = seconds(60);  // after a Retry-After
@@ -73,32 +82,58 @@ HttpCall& HttpCalls::add(std::unique_ptr<net::HttpStream> client, net::HttpReque
   HttpCall& call = *made;
   auto path = model::normal_path(call.head.path());
   call.path = path.ok() ? std::move(*path) : path.error().message;
-  calls_.emplace(&call, std::move(made));
+  call.slot = static_cast<std::uint32_t>(calls_.size());
+  calls_.push_back(std::move(made));
   return call;
+}
+
+std::vector<HttpCall*> HttpCalls::running() const {
+  std::vector<HttpCall*> all;
+  for (const auto& call : calls_) all.push_back(call.get());
+  return all;
+}
+
+void HttpCalls::go_away() {
+  ending_ = true;
+  for (HttpCall* call : running()) call->go_away();
+}
+
+void HttpCalls::hold(MonoTime deadline) {
+  go_away();
+  session_->hold(deadline);
+}
+
+void HttpCalls::shut_down(MonoTime deadline) {
+  go_away();
+  session_->shut_down(deadline);
 }
 
 void HttpCalls::ask_once(std::unique_ptr<net::HttpStream> client, net::HttpRequest head, bool ends, std::shared_ptr<const model::RouteWay> way, Duration timeout) {
   HttpCall& call = add(std::move(client), std::move(head), ends);
   call.way = std::move(way);
-  call.start(std::make_shared<const model::ServiceHttp>(model::ServiceHttp{.timeout = timeout}));
+  call.terms.timeout = timeout;
+  call.start(nullptr);
 }
 
 void HttpCalls::on_request(std::unique_ptr<net::HttpStream> stream, net::HttpRequest head, bool ends) {
-  ++total_;
+  ++totals_.requests;
   if (from_.direction == Direction::Outbound) {
     if (auto last = net::count_forward(head)) return stream->answer(std::move(*last), true);
     if (head.headers.get("host").value_or("").empty()) head.headers.set("host", from_.destination);  // HTTP/1.0; programs want one
   }
   if (names_http(head.upgrade)) head.upgrade.clear();
+  if (from_.outsider) forward(*from_.outsider, from_.address.address().ip, head.headers);
   HttpCall& call = add(std::move(stream), std::move(head), ends);
+  if (from_.outsider && is_misdirected(*from_.outsider, call.head.headers.get("host").value_or(""))) call.refusal = misdirected(*from_.outsider);
   if (const auto& tracing = worker_.snapshot()->tracing) call.trace = HttpTrace::begin(from_.direction, call.head.headers, *tracing, worker_.rng());
   route(call);
   const auto service = asked_service(call);
   if (service && call.head.upgrade.empty() && speaks_grpc(*service, from_.port) && net::is_grpc_web(call.head)) call.speak_grpc();
   if (call.way && call.way->acts) act(from_, call, worker_);
-  take_place(call);
   auto declared = declared_for(call, service.get());
-  if (declared && (declared->retries != 0 || declared->hedge != model::Hedge{}) && !call.refusal) worker_.retries(from_.destination).request();
+  call.terms = terms_of(call.head, declared.get(), call.way ? call.way->priority : model::Priority::Normal);
+  take_place(call);
+  if (declared && (call.terms.retries != 0 || declared->hedge != model::Hedge{}) && !call.refusal) worker_.retries(from_.destination).request();
   call.start(std::move(declared));
 }
 
@@ -125,9 +160,11 @@ void HttpCalls::take_place(HttpCall& call) {
   std::optional<std::uint32_t> max = now->limits->max_concurrent_requests;
   const bool adapts = now->limits->adaptive && breaker_->allowed() < max.value_or(std::numeric_limits<std::uint32_t>::max());
   if (adapts) max = breaker_->allowed();
+  if (max) max = limit_for(call.terms.priority, *max);
   auto place = worker_.take_place(breaker_, adapts ? BreakerKind::AdaptiveRequests : BreakerKind::Requests, max, from_.source, from_.destination);
   if (place.ok()) call.place = std::move(*place);
   else call.refusal = EndReport{ReasonCode::UpstreamLimit, place.error().message, {}};
+  if (!place.ok() && call.terms.priority != model::Priority::Normal) call.refusal->text += fmt::format(" with {} priority", enum_text(call.terms.priority));
 }
 
 void HttpCalls::learn(Duration took, MonoTime now) {
@@ -139,7 +176,7 @@ void HttpCalls::learn(Duration took, MonoTime now) {
 void HttpCalls::route(HttpCall& call) {
   const auto chain = from_.direction == Direction::Outbound ? find_chain(*worker_.snapshot(), from_.destination) : nullptr;
   if (chain == nullptr) return;
-  const model::HttpFacts facts{call.head.method_text, call.path, call.head.headers.fields(), call.head.query()};
+  const model::HttpFacts facts{call.head.method_text, call.path, call.head.headers.fields(), call.head.query(), nullptr, from_.source};
   const auto stick = [&](const std::vector<model::HashPolicy>& policies) {
     if (policies.empty()) return Sticky();
     // Local programs have one address on every host.
@@ -172,6 +209,7 @@ std::shared_ptr<const model::ServiceHttp> HttpCalls::declared_for(const HttpCall
   if (routed->timeout != Duration{}) both->timeout = routed->timeout;
   if (routed->retries != 0) both->retries = routed->retries;
   if (routed->retries != 0) both->retry_on = routed->retry_on;
+  if (routed->idle_timeout != Duration{}) both->idle_timeout = routed->idle_timeout;
   if (routed->hedge != model::Hedge{}) both->hedge = routed->hedge;
   return both;
 }
@@ -194,8 +232,8 @@ HttpCalls::Way HttpCalls::ask_agent(HttpCall& call, const MeshEndpoint& endpoint
   const ProxySnapshot& now = *worker_.snapshot();
   if (identity_for(now, from_.source) == nullptr || now.identities->trust == nullptr)
     return EndReport{ReasonCode::NoIdentity, fmt::format("{} has no certificate (yet)", from_.source), {}};
-  call.now.endpoint = fmt::format("{} at {}", endpoint.instance_id, endpoint.mesh.to_string());
-  net::HttpRequest head = without_ours(call.head, is_mirror());
+  call.now.endpoint = endpoint.mesh.to_string().insert(0, endpoint.instance_id + " at ");
+  net::HttpRequest head = head_to_pass(call, is_mirror());
   head.headers.add(std::string(kInstanceHeader), endpoint.instance_id);
   head.headers.add(std::string(kPortHeader), call.instances.port());
   if (!from_.address.is_unix()) head.headers.add(std::string(kSourceHeader), from_.address.to_string());
@@ -218,7 +256,7 @@ HttpCalls::Way HttpCalls::ask_program(HttpCall& call, const std::string& id, con
   const LocalInstance* const instance = instance_here(call);
   if (instance != nullptr) worker_.flows().count(from_.source, service_of(call), call, refused.has_value());
   if (refused) return std::move(*refused);
-  if (instance != nullptr && instance->has_authorizer && (!call.authorization || call.authorization->service() != instance->service)) return ask_authorizer(call, port, client);
+  if (instance != nullptr && instance->has_authorizer && (!call.authorization || call.authorization->service() != instance->service)) return ask_authorizer(call, *instance, port, client);
   return pass(call, instance, port, client);
 }
 
@@ -237,17 +275,28 @@ HttpCalls::Way HttpCalls::pass(HttpCall& call, const LocalInstance* instance, co
   if (instance->has_request_limits && !call.repeats())
     if (auto report = over_rate(call, *instance)) return std::move(*report);
   call.now.endpoint = call.now.instance;
-  net::HttpRequest head = head_for_program(call);
+  net::HttpRequest head = head_for_program(call, *instance);
   if (call.authorization && call.authorization->service() == instance->service) call.authorization->change(head.headers);
   if (call.trace) call.trace->tell(SpanKind::Server, head.headers);
   const Bytes greeting = caller_header(instance->proxy_protocol, client, *where, from_.source);
   return request(worker_.http().program(*instance, port.empty() ? instance->main_port : port, greeting), std::move(head), call);
 }
 
-net::HttpRequest HttpCalls::head_for_program(const HttpCall& call) const {
-  net::HttpRequest head = without_ours(call.head, is_mirror() || from_.direction == Direction::Inbound);
+net::HttpRequest HttpCalls::head_to_pass(const HttpCall& call, bool may_be_mirror) const {
+  const net::HttpRequest& came = call.head;
+  net::HttpRequest head{came.method, came.method_text, came.target, came.version_minor, {}, {}, came.upgrade};
+  head.headers.fields().reserve(came.headers.fields().size() + kHeadersAddedUsual);
+  for (const net::HttpHeaders::Field& field : came.headers.fields())
+    if (!stays_here(field.first, may_be_mirror)) head.headers.fields().push_back(field);
+  if (call.deadline() != kNever && came.upgrade.empty()) tell_time_left(head.headers, call.deadline() - worker_.loop().now());
+  return head;
+}
+
+net::HttpRequest HttpCalls::head_for_program(const HttpCall& call, const LocalInstance& instance) const {
+  net::HttpRequest head = head_to_pass(call, is_mirror() || from_.direction == Direction::Inbound);
   drop_payload_headers(*worker_.snapshot()->tokens, head.headers);
   if (call.by_token) call.by_token->change(head);
+  if (instance.is_told_caller) tell_caller({worker_.snapshot()->trust_domain, worker_.snapshot()->datacenter}, from_.source, instance.service, head.headers);
   return head;
 }
 
@@ -266,16 +315,16 @@ HttpCalls::Way HttpCalls::request(net::HttpClientPool& pool, net::HttpRequest he
 
 // ---- another program that decides ----
 
-HttpCalls::Way HttpCalls::ask_authorizer(HttpCall& call, const std::string& port, const net::Endpoint& client) {
+HttpCalls::Way HttpCalls::ask_authorizer(HttpCall& call, const LocalInstance& instance, const std::string& port, const net::Endpoint& client) {
   if (call.now.beside) return EndReport{ReasonCode::NoAuthorizer, "a second try does not wait for it", {}};
   const auto& all = *worker_.snapshot()->authorizers;
   const auto found = all.find(service_of(call));
-  if (found == all.end()) return pass(call, instance_here(call), port, client);
+  if (found == all.end()) return pass(call, &instance, port, client);
   // Who decides and the program read the same path.
   if (call.path.starts_with('/')) call.head.target.replace(0, call.head.path().size(), call.path);
   else if (call.head.target != "*" && !call.granted && !call.audited)
     return EndReport{ReasonCode::DeniedByAuthorizer, fmt::format("it decides by path: {}", call.path), {}};
-  Authorization::About about{service_of(call), from_.source, head_for_program(call), call.trace.get()};
+  Authorization::About about{service_of(call), from_.source, head_for_program(call, instance), call.trace.get()};
   if (call.authorization) worker_.loop().destroy_later(std::move(call.authorization));  // another service's, which may be calling
   call.authorization = std::make_unique<Authorization>(worker_, found->second, std::move(about), [this, &call, port, client] { authorized(call, port, client); });
   return std::monostate();
@@ -341,19 +390,16 @@ void HttpCalls::stop(const EndReport& why) {
   on_end_ = nullptr;
   on_switched_ = nullptr;
   session_.reset();
-  for (auto& [call, owner] : std::exchange(calls_, {})) {
+  for (auto& call : std::exchange(calls_, {})) {
     record(*call, why);
     call->drop();
-    worker_.loop().destroy_later(std::move(owner));
+    worker_.loop().destroy_later(std::move(call));
   }
 }
 
 void HttpCalls::recheck() {
-  std::vector<HttpCall*> running;
-  for (const auto& [call, owner] : calls_)
-    if (!call->now.instance.empty()) running.push_back(call);
-  for (HttpCall* call : running)  // without keys nobody can tell; it is looked at again when they come
-    if (const auto report = refusal(*call); report && report->reason != ReasonCode::NoTokenKeys) call->cut({ReasonCode::NoLongerAllowed, "policy changed", report->rule});
+  for (HttpCall* call : running())  // without keys nobody can tell; it is looked at again when they come
+    if (const auto report = call->now.instance.empty() ? std::nullopt : refusal(*call); report && report->reason != ReasonCode::NoTokenKeys) call->cut({ReasonCode::NoLongerAllowed, "policy changed", report->rule});
 }
 
 // ---- what became of it ----
@@ -432,6 +478,7 @@ void HttpCalls::switched(HttpCall& call, net::HttpConnection client, net::HttpCo
   answered(call);
   record(call, {});
   Switched out{std::move(client), std::move(server), service_of(call), call.now.instance, {call.head.method_text, call.path, {}, std::string(call.head.query())}, {}, {}, std::move(call.instances.chosen().use), std::move(call.place)};
+  out.websocket = net::is_websocket(call.head);
   if (from_.direction == Direction::Outbound && out.instance.empty())
     out.peer = worker_.http().peer({from_.source, out.service, call.instances.endpoint().mesh, net::HttpPoolOptions::Version::Http1});
   for (const auto& [name, value] : call.head.headers.fields()) out.request.headers.insert(out.request.headers.end(), {name, value});
@@ -442,12 +489,12 @@ void HttpCalls::switched(HttpCall& call, net::HttpConnection client, net::HttpCo
 
 void HttpCalls::sent(std::size_t bytes) {
   bytes_.sent_bytes.add(bytes);
-  sent_ += bytes;
+  totals_.sent += bytes;
 }
 
 void HttpCalls::received(std::size_t bytes) {
   bytes_.received_bytes.add(bytes);
-  received_ += bytes;
+  totals_.received += bytes;
 }
 
 void HttpCalls::record(const HttpCall& call, const EndReport& report) {
@@ -482,7 +529,7 @@ void HttpCalls::log(const HttpCall& call, const EndReport& report, Duration took
   const std::uint32_t share = log_events_ppm();
   if (share == 0 || (call.status() < 500 && report.reason == ReasonCode::Connected && call.fault.empty() && !worker_.rng().chance_ppm(share))) return;
   LOG_EVENT("request", {"side", direction_name(from_.direction)}, {"source", from_.source}, {"destination", from_.destination}, {"client", from_.address.to_string()},
-            {"method", call.head.method_text}, {"path", call.path}, {"status", call.status()}, {"took", took}, {"sent", call.sent}, {"received", call.received},
+            {"method", call.head.method_text}, {"path", call.path}, {"status", call.status()}, {"took", took}, {"time_left", call.terms.timeout}, {"sent", call.sent}, {"received", call.received},
             {"route", call.way ? std::string_view(call.way->told) : std::string_view()}, {"endpoint", call.now.endpoint}, {"tries", call.tries},
             {"reason", enum_text(report.reason)}, {"rule", report.rule}, {"fault", call.fault}, {"authorizer", call.authorization ? call.authorization->told() : std::string()}, {"trace", call.trace ? call.trace->trace_id() : trace_id_in(call.head.headers)},
             {"span", call.trace ? call.trace->span_id() : std::string()});
@@ -499,16 +546,18 @@ void HttpCalls::try_ended(HttpCall& call, const EndReport& why) {
 
 void HttpCalls::finished(HttpCall& call, const EndReport& report) {
   record(call, report);
-  if (call.way && !call.way->canaries.empty()) worker_.canaries().count(call, report.reason, call.status(), call.took());
+  const bool callers_own = report.reason == ReasonCode::MessageTooLarge || (report.reason == ReasonCode::AnswerTimeout && call.terms.timeout_is_callers && worker_.loop().now() >= call.deadline());
+  if (call.way && !call.way->canaries.empty() && !callers_own) worker_.canaries().count(call, report.reason, call.status(), call.took());
   if (report.reason != ReasonCode::Connected && report.reason != ReasonCode::ResetBySource) {
     worker_.metrics().families().http_failures.with({direction_name(from_.direction), from_.source, service_of(call), enum_text(report.reason)}).add();
     LOG_DEBUG("request not answered", {"source", from_.source}, {"destination", from_.destination}, {"method", call.head.method_text}, {"path", call.path},
               {"reason", enum_text(report.reason)}, {"text", report.text}, {"rule", report.rule}, {"endpoint", report.endpoint});
   }
-  const auto found = calls_.find(&call);
-  CHECK(found != calls_.end());
-  worker_.loop().destroy_later(std::move(found->second));
-  calls_.erase(found);
+  CHECK(call.slot < calls_.size() && calls_[call.slot].get() == &call);
+  calls_.back()->slot = call.slot;
+  std::swap(calls_[call.slot], calls_.back());
+  worker_.loop().destroy_later(std::move(calls_.back()));
+  calls_.pop_back();
   if (session_ != nullptr || !on_end_) return;
   OnEnd done = std::move(on_end_);
   done(report);

@@ -10,7 +10,7 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <unordered_map>
+#include <tuple>
 #include <vector>
 
 #include "agent/proxy/connection.h"
@@ -34,6 +34,7 @@ class HttpCalls final : net::HttpServerObserver {
     net::Endpoint address{};  // of the client
     std::optional<EndReport> refusal{};  // of every request
     std::string caller{};                // whose limits these are (Party::caller); empty: the source's
+    std::shared_ptr<const Outsider> outsider{};  // null: the client has come by no ingress
   };
   using OnEnd = UniqueFunction<void(EndReport)>;
   // A request after which another protocol is spoken, and the connections on which it is.
@@ -47,6 +48,17 @@ class HttpCalls final : net::HttpServerObserver {
     std::optional<Peer> peer;  // the other agent
     InstanceUse use;
     BreakerPlace place;
+    bool websocket = false;
+  };
+  struct Totals {
+    std::uint64_t requests = 0;
+    std::uint64_t sent = 0;      // bytes of bodies, to the destination
+    std::uint64_t received = 0;
+  };
+  // What outlasts a client's silence.
+  struct Kept {
+    Totals totals;
+    std::shared_ptr<Breaker> breaker;  // it lives while somebody has it, and so does what it has learnt
   };
   using OnSwitched = UniqueFunction<void(Switched)>;
 
@@ -64,15 +76,15 @@ class HttpCalls final : net::HttpServerObserver {
   void recheck();
   // Lets go of the client and of every request. Nobody is called any more. why: for their spans.
   void stop(const EndReport& why);
-  // As net::HttpServerSession has them.
-  void hold(MonoTime deadline) { session_->hold(deadline); }
+  // As net::HttpServerSession has them. Clients of WebSockets that are streams of this connection are asked to close them.
+  void hold(MonoTime deadline);
   [[nodiscard]] bool releasable() const { return session_->releasable(); }
   [[nodiscard]] std::optional<net::HttpConnection> release() { return session_->release(); }
-  void shut_down(MonoTime deadline) { session_->shut_down(deadline); }
-  [[nodiscard]] std::uint64_t total() const { return total_; }
-  // Of bodies.
-  [[nodiscard]] std::uint64_t bytes_to_destination() const { return sent_; }
-  [[nodiscard]] std::uint64_t bytes_to_source() const { return received_; }
+  void shut_down(MonoTime deadline);
+  [[nodiscard]] bool silent() const { return calls_.empty() && session_->silent(); }
+  [[nodiscard]] const Totals& totals() const { return totals_; }
+  [[nodiscard]] Kept kept() const { return {totals_, breaker_}; }
+  void go_on_from(const Kept& before) { std::tie(totals_, breaker_) = std::tie(before.totals, before.breaker); }
   [[nodiscard]] const std::string& port() const { return from_.port; }
   [[nodiscard]] const net::Endpoint& client() const { return from_.address; }
 
@@ -84,6 +96,8 @@ class HttpCalls final : net::HttpServerObserver {
   HttpCall& add(std::unique_ptr<net::HttpStream> client, net::HttpRequest head, bool ends);
   void on_request(std::unique_ptr<net::HttpStream> stream, net::HttpRequest head, bool ends) override;
   void on_closed(const Status& why) override;
+  [[nodiscard]] std::vector<HttpCall*> running() const;
+  void go_away();
 
   // For HttpCall.
   [[nodiscard]] Way open(HttpCall& call);
@@ -124,9 +138,11 @@ class HttpCalls final : net::HttpServerObserver {
   [[nodiscard]] Way ask_program(HttpCall& call, const std::string& instance, const std::string& port, const net::Endpoint& client);
   // Null: the service has no such instance on this host (any more).
   [[nodiscard]] const LocalInstance* instance_here(const HttpCall& call) const;
+  // Without what agents say to each other, with the time that is left.
+  [[nodiscard]] net::HttpRequest head_to_pass(const HttpCall& call, bool may_be_mirror) const;
   // As the program gets it.
-  [[nodiscard]] net::HttpRequest head_for_program(const HttpCall& call) const;
-  [[nodiscard]] Way ask_authorizer(HttpCall& call, const std::string& port, const net::Endpoint& client);
+  [[nodiscard]] net::HttpRequest head_for_program(const HttpCall& call, const LocalInstance& instance) const;
+  [[nodiscard]] Way ask_authorizer(HttpCall& call, const LocalInstance& instance, const std::string& port, const net::Endpoint& client);
   void authorized(HttpCall& call, const std::string& port, const net::Endpoint& client);
   [[nodiscard]] Way pass(HttpCall& call, const LocalInstance* instance, const std::string& port, const net::Endpoint& client);
   [[nodiscard]] Way request(net::HttpClientPool& pool, net::HttpRequest head, HttpCall& call);
@@ -155,10 +171,9 @@ class HttpCalls final : net::HttpServerObserver {
   std::shared_ptr<const TimeHandles> times_;  // made with the first that is counted
   ByCode by_status_;
   ByCode by_grpc_status_;
-  std::unordered_map<HttpCall*, std::unique_ptr<HttpCall>> calls_;
-  std::uint64_t total_ = 0;
-  std::uint64_t sent_ = 0;
-  std::uint64_t received_ = 0;
+  std::vector<std::unique_ptr<HttpCall>> calls_;  // each at its HttpCall::slot
+  Totals totals_;
+  bool ending_ = false;  // held, or shut down
   std::shared_ptr<const UpstreamTable> upstreams_;  // from which upstream_ is
   std::shared_ptr<const model::UpstreamSettings> upstream_;
   std::shared_ptr<Breaker> breaker_;  // with limits of upstream_

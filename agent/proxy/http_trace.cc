@@ -7,6 +7,7 @@
 
 #include "agent/proxy/authorization.h"
 #include "agent/proxy/http_call.h"
+#include "net/http/grpc_web.h"
 #include "net/rpc_grpc.h"
 
 namespace mesh::proxy {
@@ -109,7 +110,7 @@ void HttpTrace::record(SpanKind kind, const End& end, SpanBox& spans) const {
   if (!spans.has_room()) return;
   const net::HttpRequest& request = end.call.head;
   const std::string_view path = request.path();
-  const bool grpc = net::is_grpc_content_type(request.headers.get("content-type").value_or("")) && path.starts_with('/');
+  const bool grpc = is_grpc(request.headers) && path.starts_with('/');
   const bool known = request.method != net::HttpMethod::Other;
   SpanHead head = head_of(kind, end);
   head.name = grpc ? path.substr(1) : known ? std::string_view(request.method_text) : std::string_view("HTTP");
@@ -151,6 +152,7 @@ void HttpTrace::add_mesh(SpanWriter& span, SpanKind kind, const End& end) {
   span.add("meshd.instance", !call.now.instance.empty() || !call.instances.has_chosen() ? call.now.instance : call.instances.endpoint().instance_id);
   span.add("meshd.reason", enum_text(end.report.reason));
   span.add("meshd.rule", end.report.rule);
+  if (call.terms.timeout != Duration{}) span.add("meshd.time_left_ms", std::int64_t{to_millis(call.terms.timeout)});
   if (kind == SpanKind::Server) {
     if (call.authorization) span.add("meshd.authorizer", call.authorization->told());
     return;

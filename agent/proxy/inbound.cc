@@ -119,6 +119,7 @@ void InboundConnection::call(const Preface& preface) {
     return refuse({ReasonCode::InstanceUnknown, "no such instance of the service on this node", {}});
   const net::Endpoint* where = find_dial(*instance, preface.port);
   if (where == nullptr) return refuse({ReasonCode::PortUnknown, "the instance has no such port", {}});
+  if (const auto why = why_not_opaque(*instance, preface.port); !why.empty()) return refuse({ReasonCode::PortUnknown, std::string(why), {}});
   timeouts_ = instance->timeouts;
   if (instance->proxy_protocol != model::ProxyProtocol::None)
     early_.insert(0, caller_header(instance->proxy_protocol, caller_address(preface), *where, source_));

@@ -13,9 +13,15 @@ using model::ReasonCode;
 
 namespace {
 
-bool may_call(const Ingress& ingress, const net::IpAddress& client) {
-  const auto holds = [&](const net::IpNetwork& network) { return network.holds(client); };
-  return ingress.allow.empty() || std::any_of(ingress.allow.begin(), ingress.allow.end(), holds);
+bool is_in(const std::vector<net::IpNetwork>& networks, const net::IpAddress& client) {
+  return std::any_of(networks.begin(), networks.end(), [&](const net::IpNetwork& network) { return network.holds(client); });
+}
+
+// The protocol is agreed on before the server name is looked at.
+bool leads_to_http_alone(const ProxySnapshot& snapshot, const ServiceBind& bind) {
+  const auto& names = bind.ingress->names;
+  const auto speaks_it = [&](const std::string& service) { return leads_to_http(snapshot, {service, bind.to.port}); };
+  return (bind.to.service.empty() || speaks_it(bind.to.service)) && std::all_of(names.begin(), names.end(), [&](const auto& one) { return speaks_it(one.second); });
 }
 
 ReasonCode reason_of(const Error& handshake) {
@@ -59,7 +65,7 @@ IngressGreeting::~IngressGreeting() {
 std::optional<IngressGreeting::Outcome> IngressGreeting::begin() {
   const Ingress& ingress = *bind_.ingress;
   const net::IpAddress& from = client_->remote().address().ip;
-  if (!may_call(ingress, from))
+  if (!ingress.allow.empty() && !is_in(ingress.allow, from))
     return EndReport{ReasonCode::CallerNotAllowed, fmt::format("{} is in none of the networks that ingress {} allows", from.to_string(), bind_.at.to_string()), {}};
   if (ingress.ends_tls && ingress.certificate == nullptr)
     return EndReport{ReasonCode::NoIdentity, fmt::format("certificate or key of ingress {} cannot be read: see the agent's log", bind_.at.to_string()), {}};
@@ -78,6 +84,7 @@ void IngressGreeting::end_tls() {
   net::TlsServerOptions options;
   options.clients = net::TlsWorld::Outside;
   options.select = [bind = bind_](std::string_view name) { return service_for(bind, name) == nullptr ? nullptr : bind.ingress->certificate; };
+  if (leads_to_http_alone(*worker_.snapshot(), bind_)) options.alpn = {"h2", "http/1.1", "http/1.0"};
   options.deadline = worker_.loop().now() + worker_.limits().preface_time;
   handshake_ = std::make_unique<net::TlsHandshake>(worker_.outside_pool(), std::move(client_), std::move(options),
                                                    [this](Result<std::unique_ptr<net::TlsStream>> result) { secured(std::move(result)); });
@@ -85,7 +92,9 @@ void IngressGreeting::end_tls() {
 
 void IngressGreeting::secured(Result<std::unique_ptr<net::TlsStream>> result) {
   if (!result.ok()) return finish(EndReport{reason_of(result.error()), result.error().message, {}});
-  finish(Guest{*service_for(bind_, (*result)->server_name()), std::move(*result)});
+  const std::string name = (*result)->server_name();
+  const bool may_be_shared = (*result)->alpn() == "h2" && !bind_.ingress->names.empty();
+  finish(Guest{*service_for(bind_, name), std::move(*result), {}, {.tls = true, .only_host = may_be_shared ? name : std::string()}});
 }
 
 // ---- TLS that is passed on ----
@@ -137,6 +146,7 @@ void IngressGreeting::refuse(EndReport report, std::optional<net::Alert> alert) 
 }
 
 void IngressGreeting::finish(Outcome result) {
+  if (Guest* guest = std::get_if<Guest>(&result)) guest->outsider.is_proxy = is_in(bind_.ingress->trusted_proxies, guest->client->remote().address().ip);
   OnDone done = std::move(on_done_);
   done(std::move(result));
 }

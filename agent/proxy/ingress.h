@@ -14,6 +14,7 @@
 #include <variant>
 
 #include "agent/proxy/connection.h"
+#include "agent/proxy/forwarded.h"
 #include "net/tcp.h"
 #include "net/timer.h"
 #include "net/tls/alert.h"
@@ -27,6 +28,7 @@ class IngressGreeting final : net::StreamObserver {
     std::string service;
     std::unique_ptr<net::ByteStream> client{};  // does not read
     Bytes early{};                              // what it sent already, for the service
+    Outsider outsider{};
   };
   using Outcome = std::variant<Guest, EndReport>;
   using OnDone = UniqueFunction<void(Outcome)>;

@@ -58,6 +58,8 @@ ProxyMetrics::ProxyMetrics(MetricRegistry& registry)
                                             .labels = {"direction", "reason"}})),
       graced(registry.counter({.name = "meshd_proxy_grace_connections_total",
                                .help = "Inbound connections accepted with an expired certificate (tls.grace)."})),
+      http_rests(registry.counter({.name = "meshd_proxy_http_rests_total",
+                                   .help = "Times a client of HTTP/1.1 was silent between two requests, and its memory for HTTP was let go."})),
       attempt_failures(registry.counters(expiring(
           "meshd_proxy_attempt_failures_total",
           "Instances that were tried and did not connect, or failed with an HTTP request.",

@@ -36,6 +36,7 @@ struct ProxyMetrics {
   CounterFamily received_bytes;      // direction, source, destination: towards the source
   CounterFamily handshake_failures;  // direction, reason
   Counter graced;                    // callers whose certificate has expired
+  Counter http_rests;
   CounterFamily attempt_failures;    // destination, reason
   CounterFamily ejections;           // destination, cause
   HistogramFamily setup_seconds;     // direction: from accept to relay

@@ -88,6 +88,7 @@ void OutboundConnection::greeted(IngressGreeting::Outcome outcome) {
   client_->set_observer(this);
   greeting_.reset();
   early_ = std::move(guest.early);
+  outsider_ = std::make_shared<const Outsider>(std::move(guest.outsider));
   destination_ = std::move(guest.service);
   http_port_ = leads_to_http(*snapshot_, {destination_, port_});
   call(fmt::format("{} for {}", source_, net::host_network(client_->remote().address().ip)));
@@ -167,6 +168,7 @@ void OutboundConnection::try_local(const MeshEndpoint& endpoint) {
     return attempt_failed({ReasonCode::InstanceUnknown, "the instance is gone", {}});
   const net::Endpoint* where = find_dial(*instance, attempts_.port());
   if (where == nullptr) return attempt_failed({ReasonCode::PortUnknown, "the instance has no such port", {}});
+  if (const auto why = why_not_opaque(*instance, attempts_.port()); !why.empty()) return attempt_failed({ReasonCode::PortUnknown, std::string(why), {}});
   const model::Decision decision = decide(instance->id);
   if (!decision.allowed) return refuse({decision.reason, "policy of this host", decision.rule});
   connect_ = std::make_unique<ProgramDial>(

@@ -39,7 +39,8 @@ void Relay::start(const RelayStart& start) {
   source_.count(start.destination_has + start.for_destination.size());
   destination_.count(start.for_source.size());
   if (!start.for_destination.empty()) destination_.stream->write(start.for_destination);
-  if (!start.for_source.empty()) source_.stream->write(start.for_source);
+  if (start.websocket) going_away_ = std::make_unique<GoingAway>();
+  if (!start.for_source.empty()) write(source_, start.for_source);
   source_.ended = start.source_ended;
   if (source_.ended) destination_.stream->shutdown_write();
   read_on();
@@ -53,6 +54,7 @@ void Relay::go_on(const RelayState& before) {
   destination_.bytes = before.received;
   source_.ended = before.source_ended;
   destination_.ended = before.destination_ended;
+  if (before.frames) going_away_ = std::make_unique<GoingAway>(*before.frames);
   read_on();
 }
 
@@ -63,6 +65,7 @@ std::optional<std::pair<UniqueFd, UniqueFd>> Relay::hand_over(RelayState& state)
   net::HandedStream destination = destination_.stream->hand_over();
   state = {std::move(source.state), std::move(destination.state), source_.bytes, destination_.bytes,
            source_.ended, destination_.ended, idle_time_, half_close_time_};
+  if (going_away_) state.frames = going_away_->place();
   return std::pair(std::move(source.socket), std::move(destination.socket));
 }
 
@@ -70,6 +73,19 @@ void Relay::read_on() {
   source_.read_on();
   destination_.read_on();
   watch_ended_leg();
+}
+
+// False: it has enough for now.
+bool Relay::write(Leg& to, ByteView data) {
+  if (going_away_ == nullptr || &to != &source_) return to.stream->write(data);
+  const GoingAway::Passing passing = going_away_->pass(data);
+  const ByteView pieces[] = {passing.data, passing.close};
+  return passing.data.empty() || to.stream->write(pieces);
+}
+
+void Relay::go_away() {
+  if (going_away_ == nullptr || !on_end_ || destination_.ended) return;
+  if (const ByteView close = going_away_->leave(); !close.empty()) source_.stream->write(close);
 }
 
 void Relay::reset() {
@@ -99,7 +115,7 @@ void Relay::Leg::read_on() {
 
 void Relay::Leg::on_data(ByteView data) {
   count(data.size());
-  if (!other->stream->write(data)) stream->pause_reading();
+  if (!relay->write(*other, data)) stream->pause_reading();
 }
 
 void Relay::Leg::count(std::size_t read) {

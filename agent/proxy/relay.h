@@ -20,6 +20,7 @@
 #include <memory>
 #include <optional>
 
+#include "agent/proxy/going_away.h"
 #include "base/bytes.h"
 #include "base/fd.h"
 #include "base/function.h"
@@ -52,6 +53,7 @@ struct RelayStart {
   ByteView for_destination{};
   bool source_ended = false;  // the source's end was seen already
   std::size_t destination_has = 0;  // bytes of the source that it was sent already
+  bool websocket = false;           // is what both speak
 };
 
 // A relay on its way to another process.
@@ -63,7 +65,8 @@ struct RelayStart {
   F(5, bool, source_ended, "SourceEnded", "no more comes from the source")     \
   F(6, bool, destination_ended, "DestinationEnded", "nor from the destination") \
   F(7, Duration, idle, "Idle", "as RelayOptions::idle_time")                     \
-  F(8, Duration, half_close, "HalfClose", "as RelayOptions::half_close_time")
+  F(8, Duration, half_close, "HalfClose", "as RelayOptions::half_close_time")   \
+  F(9, std::optional<FramePlace>, frames, "Frames", "of the destination; none: it is no WebSocket")
 struct RelayState {
   MESH_MESSAGE(RelayState, MESH_RELAY_STATE_FIELDS)
 };
@@ -85,6 +88,8 @@ class Relay {
   void go_on(const RelayState& before);
   // Both sockets, the source's first; none: a leg has failed, and on_end is about to be called. Otherwise it never is.
   [[nodiscard]] std::optional<std::pair<UniqueFd, UniqueFd>> hand_over(RelayState& state);
+  // Of a WebSocket: its client is asked to close it (going_away.h). Any other connection goes on.
+  void go_away();
   // Resets both legs; on_end is not called.
   void reset();
   // Ends the connection (on_end) if it has been silent for too long. Returns the time until the next visit, so that a limit is
@@ -131,6 +136,7 @@ class Relay {
   [[nodiscard]] Progress progress() const;
   [[nodiscard]] std::optional<model::ReasonCode> silent_for(Duration time) const;
   void read_on();
+  bool write(Leg& to, ByteView data);
   void check_end();
   void watch_ended_leg();
   void look_at_ended_leg();
@@ -145,6 +151,7 @@ class Relay {
   Progress seen_{.ended = -1};  // at the last visit; before it nothing
   MonoTime silent_since_{};  // the first visit that saw it so
   std::unique_ptr<net::Timer> ended_leg_timer_;  // while one direction has ended
+  std::unique_ptr<GoingAway> going_away_;        // of a WebSocket
   OnEnd on_end_;
 };
 

@@ -24,21 +24,23 @@ void Rounds::leave(Visited& who) {
   entries_.pop_back();
 }
 
+// It begins where the round before had to stop: else those in front could take every visit for good.
 void Rounds::go() {
   const MonoTime now = loop_.now();
-  MonoTime next = kNever;
   std::size_t visits = 0;
-  for (std::size_t place = 0; place < entries_.size();) {
-    Visited* const who = entries_[place].who;
-    if (entries_[place].due <= now && visits < kRoundVisitsMax) {
+  for (std::size_t looks = entries_.size(); looks > 0 && visits < kRoundVisitsMax && !entries_.empty(); --looks) {
+    if (next_ >= entries_.size()) next_ = 0;
+    Visited* const who = entries_[next_].who;
+    if (entries_[next_].due <= now) {
       ++visits;
       const Duration pause = who->visit(now);
-      if (who->place_ != place) continue;  // it has left: another one is here
-      entries_[place].due = now + pause;
+      if (who->place_ != next_) continue;  // it has left: another one is here
+      entries_[next_].due = now + pause;
     }
-    next = std::min(next, entries_[place].due);
-    ++place;
+    ++next_;
   }
+  MonoTime next = kNever;
+  for (const Entry& entry : entries_) next = std::min(next, entry.due);
   timer_.start_at(next == kNever ? kNever : std::max(next, now + kRoundPause));
 }
 

@@ -48,6 +48,7 @@ class Rounds {
 
   net::Loop& loop_;
   std::vector<Entry> entries_;
+  std::size_t next_ = 0;  // to be looked at
   net::Timer timer_;
 };
 

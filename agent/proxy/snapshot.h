@@ -105,6 +105,7 @@ struct LocalInstance {
   std::map<std::string, model::Protocol, std::less<>> protocols{};  // by name of the port; none: opaque
   bool has_request_limits = false;  // in ProxySnapshot::request_limits or cluster_limits
   bool has_authorizer = false;      // in ProxySnapshot::authorizers
+  bool is_told_caller = false;      // in a header of each request (forwarded.h)
 
   friend bool operator==(const LocalInstance&, const LocalInstance&) = default;
 };
@@ -116,6 +117,7 @@ struct Ingress {
   std::vector<net::IpNetwork> allow;                       // of clients; empty: all
   bool ends_tls = false;                                   // here; else TLS is passed on as it is
   std::shared_ptr<const net::TlsIdentity> certificate;     // for that; null: it cannot be read
+  std::vector<net::IpNetwork> trusted_proxies{};           // clients that may say whose requests they pass on
 };
 
 // An explicit listener of a local service: for one of its upstreams, or for clients from outside.
@@ -192,6 +194,8 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 [[nodiscard]] const LocalInstance* find_instance(const ProxySnapshot& snapshot, std::string_view id);
 // What the program behind this port (empty name: the main one) speaks.
 [[nodiscard]] model::Protocol protocol_of(const LocalInstance& instance, std::string_view port);
+// Why bytes may not pass to that port as they are; empty: they may.
+[[nodiscard]] std::string_view why_not_opaque(const LocalInstance& instance, std::string_view port);
 // Where the instance's port is dialled (empty name: the main one); null: it has none.
 [[nodiscard]] const net::Endpoint* find_dial(const LocalInstance& instance, std::string_view port);
 

@@ -138,6 +138,8 @@ class GrpcWebStream final : public HttpStream, HttpStreamObserver {
 
 }  // namespace
 
+bool is_grpc(const HttpHeaders& headers) { return is_grpc_content_type(type_of(headers)); }
+
 bool is_grpc_web(const HttpRequest& head) {
   const std::string_view type = type_of(head.headers);
   return behind(kWeb, type) || behind(kText, type);

@@ -8,6 +8,7 @@
 
 namespace mesh::net {
 
+[[nodiscard]] bool is_grpc(const HttpHeaders& headers);
 [[nodiscard]] bool is_grpc_web(const HttpRequest& head);
 
 // The client's stream, as one of gRPC: its head is changed, the rest when it passes. What is not gRPC in the answer stays as it is. A body

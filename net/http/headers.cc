@@ -115,7 +115,7 @@ std::optional<std::uint64_t> content_length_of(const HttpHeaders& headers) {
 
 std::vector<Http2Header> http2_fields(HttpHeaders& headers) {
   std::vector<Http2Header> out;
-  out.reserve(headers.fields().size() + 4);
+  if (!headers.fields().empty()) out.reserve(headers.fields().size() + 4);
   for (auto& [name, value] : headers.fields()) {
     to_lower(name);
     out.push_back({name, value});

@@ -455,6 +455,7 @@ class Session final : public HttpServerSession {
   [[nodiscard]] bool releasable() const override {
     return core_->state == ServerCore::State::Waiting && core_->parser.untouched() && !core_->peer_ended && !core_->taking;
   }
+  [[nodiscard]] bool silent() const override { return releasable() && core_->backlog.empty() && core_->stream->queued_bytes() == 0; }
   [[nodiscard]] std::size_t streams() const override { return core_->handle != nullptr ? 1 : 0; }
 
  private:

@@ -39,7 +39,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
     if (head.status < 200) stream_->inform(fields);
     else stream_->respond(fields, ends);
   }
-  bool send(ByteView data) override { return data.empty() || stream_->send(Bytes(data)); }
+  bool send(ByteView data) override { return data.empty() || stream_->send_copy(data); }
   void end(HttpHeaders trailers) override { stream_->end(http2_fields(trailers)); }
   void consume(std::size_t bytes) override { stream_->consume(bytes); }
 

@@ -33,6 +33,7 @@ class AnySession final : public HttpServerSession, StreamObserver {
     return HttpConnection{std::move(stream_), std::move(early_), false};
   }
   [[nodiscard]] bool releasable() const override { return session_ ? session_->releasable() : stream_ != nullptr; }
+  [[nodiscard]] bool silent() const override { return session_ ? session_->silent() : stream_ != nullptr && early_.empty(); }
   [[nodiscard]] std::size_t streams() const override { return session_ ? session_->streams() : 0; }
 
  private:

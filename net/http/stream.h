@@ -107,10 +107,12 @@ class HttpServerSession {
   // So that the connection can go on elsewhere, without the client noticing: no new requests, what comes waits. Where the version
   // of HTTP does not allow it: shut_down().
   virtual void hold(MonoTime deadline) = 0;
-  // After hold(), once no request is under way: the connection, to be handed over at once, and what was read of it already. Nobody is
-  // called any more. Nothing: not yet, or never.
+  // While no request is under way, which hold() leads to: the connection, for another observer or process at once, and what was read of it
+  // already. Nobody is called any more. Nothing: not now, or never.
   [[nodiscard]] virtual std::optional<HttpConnection> release() { return std::nullopt; }
   [[nodiscard]] virtual bool releasable() const { return false; }
+  // Releasable, and no byte waits in either direction.
+  [[nodiscard]] virtual bool silent() const { return false; }
   [[nodiscard]] virtual std::size_t streams() const = 0;
 };
 

@@ -14,12 +14,12 @@ constexpr std::string_view kAcceptSuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11
 }  // namespace
 
 void add_websocket_key(HttpRequest& request) {
-  if (equals_ignore_case(request.upgrade, kWebSocket)) request.headers.set(kKeyHeader, base64_encode(random_bytes(kKeyBytes)));
+  if (is_websocket(request)) request.headers.set(kKeyHeader, base64_encode(random_bytes(kKeyBytes)));
 }
 
 std::string websocket_accept(const HttpRequest& request) {
   const auto key = request.headers.get(kKeyHeader);
-  return key && equals_ignore_case(request.upgrade, kWebSocket) ? base64_encode(sha1(std::string(*key).append(kAcceptSuffix))) : std::string();
+  return key && is_websocket(request) ? base64_encode(sha1(std::string(*key).append(kAcceptSuffix))) : std::string();
 }
 
 }  // namespace mesh::net

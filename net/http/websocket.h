@@ -9,7 +9,7 @@
 
 namespace mesh::net {
 
-inline constexpr std::string_view kWebSocket = "websocket";
+[[nodiscard]] inline bool is_websocket(const HttpRequest& request) { return equals_ignore_case(request.upgrade, "websocket"); }
 
 // A key for a request that asks for WebSocket; any other stays as it is.
 void add_websocket_key(HttpRequest& request);

@@ -1,6 +1,7 @@
 // HTTP messages as values: headers, request, response. Any thread; the message owns its bytes.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -8,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/ascii.h"
 #include "base/bytes.h"
 
 namespace mesh::net {
@@ -38,7 +40,9 @@ class HttpHeaders {
   std::vector<Field> fields_;
 };
 
-[[nodiscard]] bool equals_ignore_case(std::string_view a, std::string_view b);
+[[nodiscard]] inline bool equals_ignore_case(std::string_view a, std::string_view b) {
+  return a.size() == b.size() && std::equal(a.begin(), a.end(), b.begin(), [](char x, char y) { return x == y || to_lower(x) == to_lower(y); });
+}
 // Without the spaces and tabs around it (OWS, RFC 9110 section 5.6.3).
 [[nodiscard]] std::string_view trim_spaces(std::string_view text);
 // Takes the first member off a comma-separated list. It may be empty.

@@ -21,10 +21,10 @@ constexpr std::uint64_t kChunkFramingBytes = 16 * 1024;
 constexpr std::uint64_t kChunkFramingPerByte = 16;
 constexpr std::size_t kFirstLineReserveBytes = 128;
 
-bool is_control(char c) {
+constexpr auto is_control = [](char c) {  // as a function it is called for each byte
   const auto byte = static_cast<unsigned char>(c);
   return (byte < 0x20 && c != '\t') || byte == 0x7f;
-}
+};
 
 }  // namespace
 

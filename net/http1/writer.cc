@@ -13,9 +13,23 @@ namespace mesh::net {
 namespace {
 
 constexpr std::array<std::string_view, 4> kOurs = {"Content-Length", "Transfer-Encoding", "Connection", "Keep-Alive"};
-constexpr std::size_t kHeadReserveBytes = 256;
-constexpr std::string_view kTokenBytes = "!#$%&'*+-.^_`|~";  // besides letters and digits
-constexpr std::string_view kHostBytes = "-._~%!$&'()*+,;=:[]";  // likewise
+constexpr std::size_t kHeadReserveBytes = 512;
+
+using ByteSet = std::array<bool, 256>;
+constexpr ByteSet letters_digits_and(std::string_view marks) {
+  ByteSet set{};
+  for (std::size_t byte = 0; byte < set.size(); ++byte) {
+    const auto c = static_cast<char>(byte);
+    set[byte] = is_letter(c) || is_digit(c) || marks.find(c) != marks.npos;
+  }
+  return set;
+}
+constexpr ByteSet kTokenBytes = letters_digits_and("!#$%&'*+-.^_`|~");
+constexpr ByteSet kHostBytes = letters_digits_and("-._~%!$&'()*+,;=:[]");
+
+bool consists_of(std::string_view text, const ByteSet& set) {
+  return std::all_of(text.begin(), text.end(), [&set](char c) { return set[static_cast<unsigned char>(c)]; });
+}
 
 void append(std::string& out, std::initializer_list<std::string_view> parts) {
   for (const std::string_view part : parts) out.append(part);
@@ -79,18 +93,9 @@ bool valid_request_target(std::string_view target) {
   return !target.empty() && std::all_of(target.begin(), target.end(), [](char c) { return c > 0x20 && c < 0x7f; });
 }
 
-bool valid_host(std::string_view host) {
-  return std::all_of(host.begin(), host.end(), [](char c) {
-    return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || kHostBytes.find(c) != kHostBytes.npos;
-  });
-}
+bool valid_host(std::string_view host) { return consists_of(host, kHostBytes); }
 
-bool valid_header_name(std::string_view name) {
-  return !name.empty() && std::all_of(name.begin(), name.end(), [](char c) {
-    return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-           kTokenBytes.find(c) != kTokenBytes.npos;
-  });
-}
+bool valid_header_name(std::string_view name) { return !name.empty() && consists_of(name, kTokenBytes); }
 
 bool valid_header_value(std::string_view value) {
   return std::none_of(value.begin(), value.end(), [](char c) {

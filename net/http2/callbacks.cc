@@ -13,7 +13,7 @@ namespace mesh::net {
 namespace {
 
 constexpr std::size_t kHeaderCostBytes = 32;  // as SETTINGS_MAX_HEADER_LIST_SIZE counts
-constexpr std::size_t kHeadersUsual = 16;      // pseudo-headers, too
+constexpr std::size_t kHeadersUsual = 15;      // pseudo-headers, too; from 1 KiB on malloc tidies up first
 constexpr std::size_t kReasonBytesMax = 128;  // of a GOAWAY, for errors
 constexpr double kBytesPerFrame = 2048;       // sent or received bytes that pay for one frame without
 constexpr double kFramesPerHead = 3;          // that we send: peers have a WINDOW_UPDATE, PING or RST_STREAM (NO_ERROR) for each exchange
@@ -181,7 +181,7 @@ ssize_t read_body(nghttp2_session* session, std::int32_t id, std::uint8_t*, std:
   *flags |= NGHTTP2_DATA_FLAG_NO_END_STREAM;
   std::vector<Http2Header> trailers;
   for (const auto& [name, value] : state->trailers) trailers.push_back({name, value});
-  const auto values = to_nv(trailers);
+  const NameValues values(trailers);
   nghttp2_submit_trailer(session, id, values.data(), values.size());
   return static_cast<ssize_t>(bytes);
 }

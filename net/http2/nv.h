@@ -3,25 +3,31 @@
 
 #include <nghttp2/nghttp2.h>
 
+#include <array>
 #include <vector>
 
 #include "net/http2/session.h"
-#include "net/http2/times_header.h"
+#include "net/http2/time_headers.h"
 
 namespace mesh::net {
 
-// Borrows the texts; nghttp2 copies them.
-[[nodiscard]] inline std::vector<nghttp2_nv> to_nv(Http2HeaderList list) {
-  std::vector<nghttp2_nv> values;
-  values.reserve(list.size());
-  const auto bytes = [](std::string_view text) {
-    return reinterpret_cast<std::uint8_t*>(const_cast<char*>(text.data()));
-  };
-  for (const auto& [name, value] : list)
-    values.push_back(nghttp2_nv{bytes(name), bytes(value), name.size(), value.size(),
-                                static_cast<std::uint8_t>(name == kTimesHeader ? NGHTTP2_NV_FLAG_NO_INDEX : NGHTTP2_NV_FLAG_NONE)});
-  return values;
-}
+// Headers as nghttp2 takes them. Borrows the texts; nghttp2 copies them.
+class NameValues {
+ public:
+  explicit NameValues(Http2HeaderList list) : many_(list.size() > few_.size() ? list.size() : 0), size_(list.size()) {
+    const auto bytes = [](std::string_view text) { return reinterpret_cast<std::uint8_t*>(const_cast<char*>(text.data())); };
+    nghttp2_nv* next = many_.empty() ? few_.data() : many_.data();
+    for (const auto& [name, value] : list)
+      *next++ = {bytes(name), bytes(value), name.size(), value.size(), static_cast<std::uint8_t>(is_time_header(name) ? NGHTTP2_NV_FLAG_NO_INDEX : NGHTTP2_NV_FLAG_NONE)};
+  }
+  [[nodiscard]] const nghttp2_nv* data() const { return many_.empty() ? few_.data() : many_.data(); }
+  [[nodiscard]] std::size_t size() const { return size_; }
+
+ private:
+  std::array<nghttp2_nv, 24> few_;
+  std::vector<nghttp2_nv> many_;
+  std::size_t size_;
+};
 
 // Takes the body from the stream's queue.
 [[nodiscard]] nghttp2_data_provider body_provider();

@@ -50,10 +50,19 @@ void SendQueue::push(SharedBytes bytes) {
   chunks_.push_back(std::move(bytes));
 }
 
+void SendQueue::push(ByteView bytes) {
+  if (!chunks_.empty() || small_.size() + bytes.size() > kCopyBytesMax) return push(share(Bytes(bytes)));
+  bytes_ += bytes.size();
+  small_.append(bytes);
+}
+
 void SendQueue::move_to(WriteBatch& batch, std::size_t bytes) {
   CHECK(bytes <= bytes_);
   bytes_ -= bytes;
-  while (bytes != 0) {
+  const std::size_t of_small = std::min(bytes, small_.size());
+  batch.copy(ByteView(small_).substr(0, of_small));
+  small_.erase(0, of_small);
+  for (bytes -= of_small; bytes != 0;) {
     const SharedBytes& first = chunks_.front();
     const ByteView part = ByteView(*first).substr(taken_, bytes);
     batch.keep(first, part);
@@ -66,6 +75,7 @@ void SendQueue::move_to(WriteBatch& batch, std::size_t bytes) {
 }
 
 void SendQueue::clear() {
+  small_.clear();
   chunks_.clear();
   taken_ = bytes_ = 0;
 }

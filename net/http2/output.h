@@ -2,7 +2,7 @@
 #pragma once
 
 #include <cstddef>
-#include <deque>
+#include <list>
 #include <vector>
 
 #include "base/bytes.h"
@@ -36,13 +36,15 @@ class WriteBatch {
 class SendQueue {
  public:
   void push(SharedBytes bytes);
+  void push(ByteView bytes);  // copies
   // The first `bytes` go to the batch. REQUIRES as many are queued.
   void move_to(WriteBatch& batch, std::size_t bytes);
   void clear();
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
 
  private:
-  std::deque<SharedBytes> chunks_;
+  Bytes small_;  // before the chunks: most bodies are no more
+  std::list<SharedBytes> chunks_;
   std::size_t taken_ = 0;  // of the first chunk
   std::size_t bytes_ = 0;
 };

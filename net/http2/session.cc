@@ -349,7 +349,7 @@ void Http2Stream::inform(Http2HeaderList head) {
   Http2Core* core = state_->core;
   if (core == nullptr || state_->resetting) return;
   CHECK(core->role == Http2Session::Role::Server && !state_->head_sent, "an informational head behind the response's");
-  const auto values = to_nv(head);
+  const NameValues values(head);
   nghttp2_submit_headers(core->nghttp2, NGHTTP2_FLAG_NONE, state_->id, nullptr, values.data(), values.size(), nullptr);
   core->schedule_flush();
 }
@@ -360,7 +360,7 @@ void Http2Stream::respond(Http2HeaderList head, bool end) {
   CHECK(core->role == Http2Session::Role::Server && !state_->head_sent, "an HTTP/2 response with two heads");
   state_->head_sent = true;
   state_->ending = end;
-  const auto values = to_nv(head);
+  const NameValues values(head);
   const auto provider = body_provider();
   const int result = nghttp2_submit_response(core->nghttp2, state_->id, values.data(), values.size(), end ? nullptr : &provider);
   if (result != 0) core->submit_reset(*state_, Http2Error::Internal);
@@ -368,11 +368,19 @@ void Http2Stream::respond(Http2HeaderList head, bool end) {
 }
 
 bool Http2Stream::send(SharedBytes bytes) {
+  const std::size_t size = bytes->size();
+  return queue(std::move(bytes), size);
+}
+
+bool Http2Stream::send_copy(ByteView bytes) { return queue(bytes, bytes.size()); }
+
+template <class Piece>
+bool Http2Stream::queue(Piece piece, std::size_t bytes) {
   Http2Core* core = state_->core;
   if (core == nullptr || state_->resetting) return true;
   CHECK(state_->head_sent && !state_->ending, "an HTTP/2 body outside its half");
-  core->queued_bytes += bytes->size();
-  state_->queue.push(std::move(bytes));
+  core->queued_bytes += bytes;
+  state_->queue.push(std::move(piece));
   if (core->queued_bytes > core->options.queue_bytes_max) {
     state_->failure = error(Code::Overloaded, "{} bytes wait for one HTTP/2 connection, the limit is {}",
                             core->queued_bytes, core->options.queue_bytes_max);
@@ -418,7 +426,7 @@ Http2Session::~Http2Session() { core_->abandon(); }
 
 std::unique_ptr<Http2Stream> Http2Session::request(Http2HeaderList head, Http2StreamObserver& observer, bool end) {
   CHECK(core_->role == Role::Client && accepting());
-  const auto values = to_nv(head);
+  const NameValues values(head);
   const auto provider = body_provider();
   const std::int32_t id = nghttp2_submit_request(core_->nghttp2, nullptr, values.data(), values.size(),
                                                  end ? nullptr : &provider, nullptr);

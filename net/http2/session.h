@@ -106,6 +106,7 @@ class Http2Stream {
   // False: the queue is above the high mark, wait for on_writable() (the bytes are still sent). REQUIRES a head, no end.
   bool send(SharedBytes bytes);
   bool send(Bytes bytes) { return send(share(std::move(bytes))); }
+  bool send_copy(ByteView bytes);
   // Ends our half behind what is queued.
   void end();
   void end(Http2HeaderList trailers);
@@ -117,6 +118,9 @@ class Http2Stream {
   [[nodiscard]] std::size_t queued_bytes() const;
 
  private:
+  template <class Piece>
+  bool queue(Piece piece, std::size_t bytes);
+
   std::shared_ptr<Http2StreamState> state_;
 };
 

@@ -110,7 +110,7 @@ struct TlsServerOptions {
   std::function<std::shared_ptr<const TlsIdentity>(std::string_view server_name)> select{};
   std::shared_ptr<const TrustBundle> trust{};  // for client certificates; REQUIRED of those of the mesh
   ClientCertificate client_certificate = ClientCertificate::Required;
-  std::vector<std::string> alpn{};  // in order of preference; if any, the client must offer one of them
+  std::vector<std::string> alpn{};  // in order of preference; if any, the client must offer one of them, or from outside none at all
   TlsVerify verify{};               // none: the chain suffices
   MonoTime deadline = kNever;       // kNever: kHandshakeTimeMax from now
   Grace grace{};                    // for the client's leaf

@@ -277,6 +277,7 @@ bool HandshakeSession::Machine::check_alpn() {
     session.alpn = chosen;
     return true;
   }
+  if (!is_client_ && outside()) return true;  // it has offered none: mbedTLS refuses others
   refusal_ = no_common_protocol();
   send_alert(Alert::NoApplicationProtocol);
   return false;

@@ -6,8 +6,10 @@ h2load, WebSockets of python3-websockets and of npm's ws, also by HTTP/2, gRPC b
 """
 
 import base64
+import json
 import os
 import re
+import signal
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
@@ -24,7 +26,14 @@ BY = {"python": PYTHON_CALLS, "node": NODE_CALLS, "http2": {"websocket": [*NODE_
 SERVERS = {"grpc-python": (7001, "grpc"), "grpc-node": (7002, "grpc"), "websocket-python": (7003, "http"), "websocket-node": (7004, "http"),
            "websocket-http2": (7005, "http2")}
 UPLOADS = "client_max_body_size 0; dav_methods PUT DELETE; create_full_put_path on;"
+WHO = 'location = /who { return 200 "$http_x_forwarded_for $http_x_forwarded_proto $http_x_forwarded_client_cert"; }'
 BYTES = 3_000_000
+EDGE = """log: {{requests: 1, requests_to: "{log}"}}
+services:
+  - name: edge
+    ingress:
+      - {{bind: "0.0.0.0:8443", sni: {{shop.example.com: web, api.example.com: grpc-python}}, tls: {{certificate: "{crt}", key: "{key}"}}}}
+"""
 
 
 class Calls(Program):
@@ -44,18 +53,24 @@ class HttpClients:
         self.hosts = self.a, self.b = [MeshHost(host, programs) for host in network.hosts]
 
     def steps(self):
-        return [self.two_hosts, self.start_servers, self.curl, self.nghttp, self.h2load, self.websockets, self.grpc, self.grpc_web]
+        return [self.two_hosts, self.start_servers, self.curl, self.nghttp, self.h2load, self.websockets, self.grpc, self.grpc_web, self.from_outside,
+                self.request_log, self.going_away]
 
     def two_hosts(self):
         need_node_modules()
         services = [f"  - {{name: {name}, port: {port}, protocol: {protocol}}}\n" for name, (port, protocol) in {"web": (8080, "http"), **SERVERS}.items()]
+        services[0] = services[0].replace("}", ", http: {client_cert_header: true}}")
+        self.files = {name: self.a.host.path(f"edge.{name}") for name in ("log", "crt", "key")}
+        self.a.host.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2", "-subj", "/CN=test",
+                         "-addext", "subjectAltName=DNS:*.example.com", "-out", self.files["crt"], "-keyout", self.files["key"]])
+        self.a.add_service_file("edge", EDGE.format(**self.files))
         self.a.be_first(default="allow")
         self.b.add_service_file("http", "services:\n" + "".join(services))
         self.b.enter(self.a)
         return f"{self.b.name} has the servers"
 
     def start_servers(self):
-        servers = [Nginx(self.b, "a page", more=UPLOADS), *(Calls(self.b, name) for name in SERVERS)]
+        servers = [Nginx(self.b, "a page", more=UPLOADS + WHO), *(Calls(self.b, name) for name in SERVERS)]
         for server in servers:
             server.start()
         for host in self.hosts:
@@ -123,6 +138,42 @@ class HttpClients:
             answer = b"".join(base64.b64decode(told[at:at + 4]) for at in range(0, len(told), 4))
             expect(answer.startswith(b"\0\0\0\0\5hello\x80") and b"grpc-status: 0\r\n" in answer, f"{server} to {host.name}: {told}")
         return f"curl calls {', '.join(servers)}"
+
+    def from_outside(self):
+        """By TLS that ends at an ingress."""
+        def curl(name, path, *options):
+            return self.b.curl(f"https://{name}:8443{path}", "--cacert", self.files["crt"], "--resolve", f"{name}:8443:{self.a.host.address}",
+                               "-w", " by %{http_version}: %{http_code}", *options, check=False)[1]
+        for option, version in (("--http2", "2"), ("--http1.1", "1.1"), ("--no-alpn", "1.1")):
+            told = curl("shop.example.com", "/who", option, "-H", "X-Forwarded-For: 1.1.1.1", "-H", "X-Forwarded-Client-Cert: URI=admin")
+            expect(re.fullmatch(rf"{self.b.host.address} https By=\S+/svc/web;Subject=\"CN=edge\";URI=\S+/svc/edge by {version}: 200", told), f"{option}: {told}")
+        other = curl("shop.example.com", "/who", "-H", "Host: api.example.com")
+        expect(other.endswith("by 2: 421"), other)
+        call = ("import grpc, sys; roots = grpc.ssl_channel_credentials(open(sys.argv[2], 'rb').read());"
+                "channel = grpc.secure_channel(sys.argv[1], roots, [('grpc.ssl_target_name_override', 'api.example.com')]);"
+                "print(channel.unary_unary('/test.Calls/Echo')(b'hello', timeout=20).decode())")
+        expect(self.b.host.run([PYTHON, "-c", call, f"{self.a.host.address}:8443", self.files["crt"]])[1] == "hello\n", "gRPC from outside")
+        return f"curl by both versions, and gRPC; the program is told: {told}"
+
+    def request_log(self):
+        def lines():
+            with open(self.files["log"]) as log:
+                return [json.loads(line) for line in log if line.endswith("\n")]
+        call = wait_until("the last call in the file", lambda: [line for line in lines() if (line["source"], line["path"]) == ("edge", "/test.Calls/Echo")])[0]
+        expect(0 < call["time_left"] < 21 and len(lines()) > 4000, f"{len(lines())} lines, {call}")
+        expect("request side=" not in self.a.daemon.log_text(), "they are in the log, too")
+        return f"{len(lines())} lines"
+
+    def going_away(self):
+        """The agent of their servers stops."""
+        servers = [name for name in SERVERS if name.startswith("websocket")]
+        clients = [self.a.host.start([*PYTHON_CALLS["websocket"], "stay", f"ws://{name}.mesh:{SERVERS[name][0]}"], f"stay-{name}") for name in servers]
+        for client in clients:
+            expect(client.process.stdout.readline() == b"open\n", client.log_tail())
+        expect(self.b.daemon.stop(signal.SIGTERM, 40) == 0, self.b.daemon.log_tail())
+        codes = [client.process.stdout.read() for client in clients]
+        expect(set(codes) == {b"1001\n"}, f"{codes}")
+        return f"clients of {', '.join(servers)} are told 1001"
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 """WebSockets by python3-websockets, for http_clients_test.py; node/websocket.js does the same by npm's ws.
 
-    websocket_calls.py serve PORT | call URL
+    websocket_calls.py serve PORT | call URL | stay URL
 """
 
 import asyncio
@@ -34,4 +34,12 @@ async def call(url):
     print("ok")
 
 
-asyncio.run({"serve": serve, "call": call}[sys.argv[1]](sys.argv[2]))
+async def stay(url):
+    """Until somebody closes it; prints with which code."""
+    async with websockets.connect(url, subprotocols=["echo"]) as socket:
+        print("open", flush=True)
+        await socket.wait_closed()
+        print(socket.close_code)
+
+
+asyncio.run({"serve": serve, "call": call, "stay": stay}[sys.argv[1]](sys.argv[2]))

@@ -34,6 +34,7 @@ struct Call {
   std::vector<Try> tries{};
   std::uint32_t retries = 0;
   proxy::BreakerPlace place{};
+  bool low = false;
   bool over = false;
   [[nodiscard]] bool waits() const {
     return std::any_of(tries.begin(), tries.end(), [](const Try& one) { return !one.over; });
@@ -88,12 +89,14 @@ class Run {
   }
 
   void begin() {
-    ++calls_;
     const auto call = std::make_shared<Call>();
+    call->low = plan_.low > 0 && rng_.chance_ppm(static_cast<std::uint32_t>(plan_.low * 1e6));
+    calls_ += !call->low;
     call->began = queue_.now();
     if (plan_.clients != 0) call->sticky = xxh3_64({}, rng_.below(plan_.clients));
     const std::uint32_t max = plan_.adaptive ? breaker_->allowed() : plan_.requests_max.value_or(std::numeric_limits<std::uint32_t>::max());
-    if (!breaker_->take(proxy::BreakerKind::Requests, max)) return void(++refused_);
+    const auto priority = call->low && plan_.low_is_known ? model::Priority::Low : model::Priority::Normal;
+    if (!breaker_->take(proxy::BreakerKind::Requests, proxy::limit_for(priority, max))) return void(refused_ += !call->low);
     call->place = proxy::BreakerPlace(breaker_, proxy::BreakerKind::Requests);
     budget_.request();
     ask(call);
@@ -153,8 +156,8 @@ class Run {
     if (!attempt.counts()) return;
     Call& call = *attempt.call;
     Try& own = attempt.own();
-    times_.push_back(queue_.now() - call.began);
-    if (plan_.hedge_percentile != 0) times_usual_.add(times_.back(), plan_.hedge_percentile);
+    if (!call.low) times_.push_back(queue_.now() - call.began);
+    if (plan_.hedge_percentile != 0) times_usual_.add(queue_.now() - call.began, plan_.hedge_percentile);
     (void)candidates_.answered(own.chosen.use, queue_.now() - own.asked, queue_.now());
     learn(own);
     own.over = true;

@@ -36,6 +36,8 @@ struct CallPlan {
   std::uint64_t clients = 0;          // each sticks to an instance, whatever its load; 0: nobody does
   std::optional<std::uint32_t> requests_max{};  // MaxConcurrentRequests
   bool adaptive = false;                        // Adaptive
+  double low = 0;                               // this share of requests has low priority, and is not in the figures
+  bool low_is_known = true;                     // to the caller's agent
   std::uint32_t hedge_percentile = 0;           // Hedge; 0: none
   MonoTime stops_at = kNever;         // all instances stand still
   Duration stops_for{};

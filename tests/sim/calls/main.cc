@@ -103,6 +103,19 @@ void too_many() {
   row("", "none", plan);
 }
 
+// The same, and half of the requests can wait: what becomes of the others.
+void priorities() {
+  CallPlan plan;
+  plan.instances.assign(5, {.takes = milliseconds(40)});
+  plan.rate = 1500;
+  plan.requests_max = 200;
+  plan.low = 0.5;
+  plan.low_is_known = false;
+  row("half as many again, and every second one matters: these", "MaxConcurrentRequests 200", plan);
+  plan.low_is_known = true;
+  row("", "the same, the others with Priority low", plan);
+}
+
 void panic() {
   CallPlan plan;
   for (std::size_t n = 1; n < plan.instances.size(); ++n) plan.instances[n].healthy = false;
@@ -160,6 +173,7 @@ int main() {
   overload();
   stalls();
   too_many();
+  priorities();
   panic();
   shared_rates();
 }

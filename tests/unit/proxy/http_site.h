@@ -31,9 +31,10 @@ struct HttpSite {
     two.b.publish();
     connect();
   }
-  void connect(int version = 1) {
+  void connect(int version = 1) { connect(version, two.a.mesh_address()); }
+  void connect(int version, const net::Endpoint& to) {
     std::optional<std::unique_ptr<net::Stream>> stream;
-    net::StreamConnect attempt(two.loop, two.a.mesh_address(), {.deadline = two.loop.now() + net::kTestPatience}, [&](auto result) {
+    net::StreamConnect attempt(two.loop, to, {.deadline = two.loop.now() + net::kTestPatience}, [&](auto result) {
       REQUIRE(result.ok());
       stream = std::move(*result);
     });
@@ -75,6 +76,11 @@ struct HttpSite {
     table["db"] = std::move(made);
     two.a.next.endpoints = std::make_shared<const EndpointTable>(std::move(table));
     two.a.publish();
+  }
+  // Until one more client has come to rest.
+  void await_rest() {
+    const double before = two.a.metric("meshd_proxy_http_rests_total");
+    REQUIRE(two.until([&] { return two.a.metric("meshd_proxy_http_rests_total") > before; }));
   }
   [[nodiscard]] double retries(std::string_view granted) const {
     return two.a.metric("meshd_proxy_http_retries_total", {"destination=\"db\"", fmt::format("granted=\"{}\"", granted)});

@@ -431,9 +431,32 @@ TEST_CASE("a program that does not know WebSocket, or accepts it with a wrong ke
   }
 }
 
+TEST_CASE("a silent client rests, is listed as before, and is served, let go or drained as if it had not") {
+  Site site;
+  EXPECT_EQ(site.get("/1"), "200 GET /1 ");
+  site.await_rest();
+  EXPECT_EQ(site.answer(net::http_request("POST", "/2"), std::string(100'000, 'x')).size(), 100'012u);
+  site.await_rest();
+  auto first = std::move(site.caller);
+  site.connect();
+  site.await_rest();
+  site.caller.reset();
+  REQUIRE(site.two.until([&] { return site.two.a.closed("outbound", "CONNECTED") == 1; }));
+  std::optional<model::LiveConnections> found;
+  site.two.a.proxy->list_connections({}, site.two.loop.ref(), [&](model::LiveConnections all) { found = std::move(all); });
+  REQUIRE(site.two.until([&] { return found.has_value(); }));
+  EXPECT((found->connections.at(0).requests == 2 && found->connections.at(0).sent == 100'000));
+  bool drained = false;
+  site.two.a.proxy->drain(site.two.loop.now() + hours(1), site.two.loop.ref(), [&] { drained = true; });
+  REQUIRE(site.two.until([&] { return drained && site.client.closed; }));
+  EXPECT(site.two.a.conserved());
+}
+
 TEST_CASE("a connection between two requests goes on in the next process") {
   Site site;
   EXPECT_EQ(site.get("/1"), "200 GET /1 ");
+  SUBCASE("at once") {}
+  SUBCASE("from its rest") { site.await_rest(); }
   std::optional<std::vector<HandedConnection>> handed;
   site.two.a.proxy->hand_over(site.two.loop.now() + seconds(1), site.two.loop.ref(), [&](std::vector<HandedConnection> all) { handed = std::move(all); });
   REQUIRE(site.two.until([&] { return handed.has_value(); }));

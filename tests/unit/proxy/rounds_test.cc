@@ -36,18 +36,19 @@ TEST_CASE("each is visited when it is due, also when others leave during a round
   rounds.leave(later);
 }
 
-TEST_CASE("a round has a bound, and who is left out comes next") {
+TEST_CASE("a round has a bound, and who is left out comes next, also when the others are due again") {
   net::Loop loop("test");
   Rounds rounds(loop);
   std::vector<std::unique_ptr<Guest>> guests;
   for (std::size_t n = 0; n < kRoundVisitsMax + 10; ++n) {
     guests.push_back(std::make_unique<Guest>());
+    guests.back()->pause = {};
     rounds.join(*guests.back(), loop.now());
   }
   REQUIRE(net::wait_for(loop, [&] { return guests.front()->visits == 1; }));
   EXPECT_EQ(guests.back()->visits, 0);
   REQUIRE(net::wait_for(loop, [&] { return guests.back()->visits == 1; }));
-  EXPECT_EQ(guests.front()->visits, 1);
+  EXPECT_EQ(guests[kRoundVisitsMax - 1]->visits, 1);
 }
 
 }  // namespace mesh::proxy::rounds_test

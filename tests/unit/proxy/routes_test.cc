@@ -73,6 +73,24 @@ TEST_CASE("a route leads to another service, under its policy, with another path
   EXPECT(site.get("/").starts_with("200 "));
 }
 
+TEST_CASE("a route may be for some callers, and give their requests another Host") {
+  TwoServices site;
+  model::ConfigEntry router = entry(model::ConfigKind::ServiceRouter, "db");
+  router.routes.resize(2);
+  router.routes[0].match.sources = {"shop", "node/web"};
+  router.routes[0].destination.direct_response.status = 418;
+  router.routes[1].match.sources = {"shop", "Web"};
+  router.routes[1].destination.service = "api";
+  router.routes[1].destination.request_headers.set["Host"] = "api.example.com:81";
+  EXPECT(config_entry_faults(router).empty());
+  configure(site.two.a, {router});
+  EXPECT_EQ(site.get("/"), "200 GET / ");
+  EXPECT_EQ(site.api.requests.at(0)->request.headers.get("host").value_or(""), "api.example.com:81");
+  router.routes[1].match.sources = {"*", "node/"};
+  router.routes[1].destination.request_headers = {.remove = {"HOST"}, .set = {{"host", "a/b"}}};
+  EXPECT_EQ(config_entry_faults(router).size(), 4u);
+}
+
 TEST_CASE("a page calls gRPC services behind its own address by gRPC-Web; pages of other places only if a route answers for them") {
   TwoServices site;
   const net::Endpoint where = site.other.where();

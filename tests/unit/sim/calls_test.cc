@@ -107,6 +107,18 @@ TEST_CASE("a rate that instances share is kept to within a tenth, a few seconds 
   EXPECT_LT(none.after, 40);  // its equal part, and what the others are asked for
 }
 
+TEST_CASE("under overload requests that matter are answered, once the others are known to have low priority") {
+  CallPlan plan;
+  plan.instances.assign(5, {.takes = milliseconds(40)});
+  plan.rate = 1500;
+  plan.lasts = seconds(10);
+  plan.requests_max = 200;
+  plan.low = 0.5;
+  EXPECT_GT(run_calls(plan).answered, 99.9);
+  plan.low_is_known = false;
+  EXPECT_LT(run_calls(plan).answered, 75);
+}
+
 TEST_CASE("the same seed gives the same figures") {
   const CallPlan plan = with({.fails = 0.3});
   const CallFigures one = run_calls(plan);

@@ -1,0 +1,74 @@
+#include "agent/proxy/forwarded.h"
+
+#include <algorithm>
+
+#include "model/names.h"
+
+namespace mesh::proxy {
+
+MESH_MESSAGE_TABLE(Outsider, MESH_OUTSIDER_FIELDS)
+
+namespace {
+
+constexpr std::string_view kClientCertHeader = "x-forwarded-client-cert";
+
+// CGI and its heirs make one variable of X-Real-IP and X_Real_IP.
+std::string as_programs_read(std::string_view name) {
+  std::string out = model::fold_name(name);
+  std::replace(out.begin(), out.end(), '_', '-');
+  return out;
+}
+
+bool may_not_say(const Outsider& client, std::string_view header) {
+  if (!header.starts_with('x') && !header.starts_with('X')) return !client.is_proxy && net::equals_ignore_case(header, "forwarded");
+  const std::string name = as_programs_read(header);
+  if (name.starts_with("x-meshd-") || name == kClientCertHeader) return true;
+  const bool of_addresses = name.starts_with("x-forwarded-") || name == "x-real-ip";
+  return of_addresses && (!client.is_proxy || header.find('_') != header.npos);
+}
+
+// In one field: many programs read the first alone.
+void append_member(net::HttpHeaders& headers, std::string_view name, std::string_view member) {
+  std::string list;
+  for (const auto& [field, value] : headers.fields())
+    if (net::equals_ignore_case(field, name) && !value.empty()) list.append(value).append(", ");
+  headers.set(name, list.append(member));
+}
+
+}  // namespace
+
+void drop_forwarding(const Outsider& client, net::HttpHeaders& headers) {
+  std::erase_if(headers.fields(), [&](const auto& field) { return may_not_say(client, field.first); });
+}
+
+void forward(const Outsider& client, const net::IpAddress& address, net::HttpHeaders& headers) {
+  drop_forwarding(client, headers);
+  const std::string ip = address.to_string();
+  const std::string host(headers.get("host").value_or(""));  // no quote is valid in it
+  const std::string scheme = client.tls ? "https" : "http";
+  append_member(headers, "x-forwarded-for", ip);
+  append_member(headers, "forwarded", fmt::format("for={};proto={};host=\"{}\"", address.is_v6() ? fmt::format("\"[{}]\"", ip) : ip, scheme, host));
+  if (!headers.get("x-forwarded-proto")) headers.add("x-forwarded-proto", scheme);
+  if (!headers.get("x-forwarded-host")) headers.add("x-forwarded-host", host);
+}
+
+bool is_misdirected(const Outsider& client, std::string_view host) {
+  const auto name_of = [](std::string_view text) { return text.ends_with('.') ? text.substr(0, text.size() - 1) : text; };
+  return !client.only_host.empty() && !net::equals_ignore_case(name_of(client.only_host), name_of(without_port(host)));
+}
+
+void tell_caller(const model::ClusterName& cluster, const std::string& source, const std::string& service, net::HttpHeaders& headers) {
+  std::erase_if(headers.fields(), [](const auto& field) { return field.first.size() == kClientCertHeader.size() && as_programs_read(field.first) == kClientCertHeader; });
+  const auto uri = [&](const std::string& name) { return model::SpiffeId{model::SpiffeId::Kind::Service, cluster.trust_domain, cluster.datacenter, name}.uri(); };
+  std::string told = model::is_mesh_name(service) ? fmt::format("By={};", uri(service)) : std::string();
+  told += fmt::format("Subject=\"CN={}\"", source);
+  if (model::is_mesh_name(source)) told += ";URI=" + uri(source);
+  headers.add(std::string(kClientCertHeader), std::move(told));
+}
+
+std::string_view without_port(std::string_view host) {
+  const std::size_t address_ends = host.rfind(']');
+  return host.substr(0, host.find(':', address_ends == host.npos ? 0 : address_ends));
+}
+
+}  // namespace mesh::proxy

@@ -1,0 +1,38 @@
+// Headers by which a program learns who asks: Forwarded (RFC 7239) and the X-Forwarded-* that came before it, of clients from outside the
+// mesh; X-Forwarded-Client-Cert, in Envoy's form, of callers inside. Programs believe them, so nobody may bring his own. Pure; any thread.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "base/message.h"
+#include "model/spiffe.h"
+#include "net/address.h"
+#include "net/http1/message.h"
+
+namespace mesh::proxy {
+
+// A client of an ingress.
+#define MESH_OUTSIDER_FIELDS(F)                                                                          \
+  F(1, bool, tls, "TLS", "it has ended at the ingress")                                                  \
+  F(2, bool, is_proxy, "IsProxy", "what it says of its own clients is believed")                         \
+  F(3, std::string, only_host, "OnlyHost", "the server name that has chosen the service; empty: none has")
+struct Outsider {
+  MESH_MESSAGE(Outsider, MESH_OUTSIDER_FIELDS)
+};
+
+// Takes out what only the mesh may say (x-meshd-*, a client's certificate) and, unless it is a proxy, what the client says of addresses.
+void drop_forwarding(const Outsider& client, net::HttpHeaders& headers);
+// That, then adds what the ingress has seen.
+void forward(const Outsider& client, const net::IpAddress& address, net::HttpHeaders& headers);
+
+// Browsers use one connection by HTTP/2 for all names of its certificate, until they get 421 (RFC 9110 section 15.5.20).
+[[nodiscard]] bool is_misdirected(const Outsider& client, std::string_view host);
+
+// For the program of `service`, in place of what the request has. source: a proven name; only a service has a URI.
+void tell_caller(const model::ClusterName& cluster, const std::string& source, const std::string& service, net::HttpHeaders& headers);
+
+// Of a Host.
+[[nodiscard]] std::string_view without_port(std::string_view host);
+
+}  // namespace mesh::proxy
