@@ -152,7 +152,7 @@ class Explanation {
     if (way.priority != model::Priority::Normal) what += fmt::format("; with {} priority", enum_text(way.priority));
     add(FindingLevel::Ok, "routes", fmt::format("{} {}", destination_, paths_of(rule)), std::move(what));
     for (const model::RouteChain::Share& share : rule.shares) canary(*share.way);
-    if (way.http) requests(*way.http);
+    if (way.http) requests("by this route, before what the service says", *way.http);
     if (way.acts) fault(way.acts->fault, rule);
     if (way.mirror) add(FindingLevel::Ok, "mirror", fmt::format("{} {}", destination_, paths_of(rule)), fmt::format("{} go to {} as well", how_many(way.acts->request_mirror.percentage), one_of(way.mirror->targets)));
   }
@@ -202,7 +202,7 @@ class Explanation {
                  target.subset.empty() ? "start one where its definition stands" : fmt::format("see the filter of the subset: meshctl config show service-resolver {}", target.service));
     for (const auto& [port, all] : known->ports)
       if (!port.empty() || known->ports.size() == 1) port_instances(name, port, all);  // "": the main ones once more
-    if (known->http) requests(*known->http);
+    if (known->http) requests(target.service, *known->http);
     rate_limits(target.service, !known->http_ports.empty());
     authorizer(target.service);
   }
@@ -231,7 +231,7 @@ class Explanation {
       add(FindingLevel::Error, "authorizer", service, fmt::format("{} may not call {}", service, target.service.name), fmt::format("meshctl intentions allow {} {}", service, target.service.name));
   }
 
-  void requests(const model::ServiceHttp& http) {
+  void requests(const std::string& whose, const model::ServiceHttp& http) {
     std::string what;
     if (http.retries != 0) what = fmt::format("made again up to {} times, after a broken connection or the status {}", http.retries, fmt::join(http.retry_on, ", "));
     for (const auto& [time, text] : {std::pair(http.try_timeout, "for an instance to begin its answer"), std::pair(http.idle_timeout, "without a byte"), std::pair(http.timeout, "in all")})
@@ -242,7 +242,7 @@ class Explanation {
                           hedge.percentile == 0 ? "" : fmt::format("the time in which {} in 100 are answered", hedge.percentile));
     if (http.max_message_bytes != 0) what += fmt::format("{}messages of gRPC up to {} bytes", what.empty() ? "" : "; ", http.max_message_bytes);
     if (http.allow_overrides) what += fmt::format("{}headers may say timeout, retries and priority", what.empty() ? "" : "; ");
-    if (!what.empty()) add(FindingLevel::Ok, "requests", destination_, std::move(what));
+    if (!what.empty()) add(FindingLevel::Ok, "requests", whose, std::move(what));
   }
 
   void port_instances(const std::string& name, const std::string& port, const std::vector<MeshEndpoint>& all) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/ascii.h"
 #include "model/names.h"
 
 namespace mesh::proxy {
@@ -12,10 +13,10 @@ namespace {
 
 constexpr std::string_view kClientCertHeader = "x-forwarded-client-cert";
 
-// CGI and its heirs make one variable of X-Real-IP and X_Real_IP.
+// CGI and its heirs make one variable of X-Real-IP, X_Real_IP and X.Real.IP.
 std::string as_programs_read(std::string_view name) {
   std::string out = model::fold_name(name);
-  std::replace(out.begin(), out.end(), '_', '-');
+  std::replace_if(out.begin(), out.end(), [](char c) { return !is_letter(c) && !is_digit(c); }, '-');
   return out;
 }
 
@@ -23,8 +24,8 @@ bool may_not_say(const Outsider& client, std::string_view header) {
   if (!header.starts_with('x') && !header.starts_with('X')) return !client.is_proxy && net::equals_ignore_case(header, "forwarded");
   const std::string name = as_programs_read(header);
   if (name.starts_with("x-meshd-") || name == kClientCertHeader) return true;
-  const bool of_addresses = name.starts_with("x-forwarded-") || name == "x-real-ip";
-  return of_addresses && (!client.is_proxy || header.find('_') != header.npos);
+  const bool of_addresses = name.starts_with("x-forwarded") || name == "x-real-ip";
+  return of_addresses && (!client.is_proxy || !net::equals_ignore_case(header, name));
 }
 
 // In one field: many programs read the first alone.

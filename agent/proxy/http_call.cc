@@ -43,6 +43,7 @@ int status_of(ReasonCode reason) {
     case ReasonCode::HostTimeout: return 504;
     case ReasonCode::ResetByDestination:
     case ReasonCode::ProtocolError: return 502;
+    case ReasonCode::MessageTooLarge: return 413;
     case ReasonCode::RateLimited: return 429;
     default: return 503;
   }
@@ -132,7 +133,7 @@ void HttpCall::start(std::shared_ptr<const model::ServiceHttp> declared) {
   declared_ = std::move(declared);
   if (terms.timeout != Duration{}) deadline_ = arrived_at_ + terms.timeout;
   if (declared_ && head.upgrade.empty()) idle_time_ = declared_->idle_timeout;
-  if (declared_ && declared_->max_message_bytes != 0 && is_grpc(head.headers)) request_messages_.emplace(declared_->max_message_bytes);
+  if (declared_ && declared_->max_message_bytes != 0 && (to_grpc || is_grpc(head.headers))) request_messages_.emplace(declared_->max_message_bytes);
   moved();
   wake_at(delay == Duration{} ? kNever : arrived_at_ + delay);
   if (delay == Duration{}) attempt();
@@ -243,6 +244,7 @@ void HttpCall::wake_at(MonoTime step) {
 }
 
 void HttpCall::time_passed() {
+  if (owed_to_server_ != 0) moved();  // the program is held back for a client that reads slowly, maybe from megabytes in its kernel
   const MonoTime due = std::min({step_at_, idle_at_, deadline_});
   if (calls_.worker_.loop().now() < due) return wake_at(step_at_);  // bytes have moved meanwhile
   wake_at(kNever);
@@ -319,6 +321,7 @@ void HttpCall::request_ended(net::HttpHeaders trailers) {
 }
 
 void HttpCall::ClientSide::on_writable() {
+  call.moved();
   if (call.server_) call.server_->consume(std::exchange(call.owed_to_server_, 0));
 }
 
@@ -447,6 +450,7 @@ void HttpCall::ServerSide::on_end(net::HttpHeaders trailers) {
 }
 
 void HttpCall::ServerSide::on_writable() {
+  call.moved();
   call.client_->consume(std::exchange(call.owed_to_client_, 0));
 }
 

@@ -116,6 +116,7 @@ class HttpCall {
   std::uint32_t slot = 0;  // among the calls of its connection
   std::uint32_t tries = 0;
   Attempt now;
+  bool to_grpc = false;   // its body is messages, whatever it says of its type: not every program looks at that
   bool audited = false;
   std::string admitted_to{};                // the service that has let it in here; empty: none that looks at tokens
   bool granted = false;                     // let through by a grant

@@ -128,7 +128,8 @@ void HttpCalls::on_request(std::unique_ptr<net::HttpStream> stream, net::HttpReq
   if (const auto& tracing = worker_.snapshot()->tracing) call.trace = HttpTrace::begin(from_.direction, call.head.headers, *tracing, worker_.rng());
   route(call);
   const auto service = asked_service(call);
-  if (service && call.head.upgrade.empty() && speaks_grpc(*service, from_.port) && net::is_grpc_web(call.head)) call.speak_grpc();
+  call.to_grpc = service && call.head.upgrade.empty() && speaks_grpc(*service, from_.port);
+  if (call.to_grpc && net::is_grpc_web(call.head)) call.speak_grpc();
   if (call.way && call.way->acts) act(from_, call, worker_);
   auto declared = declared_for(call, service.get());
   call.terms = terms_of(call.head, declared.get(), call.way ? call.way->priority : model::Priority::Normal);

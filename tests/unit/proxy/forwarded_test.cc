@@ -9,7 +9,7 @@ namespace mesh::proxy::forwarded_test {
 net::HttpRequest forged() {
   return net::http_request("GET", "/", {{"X-Forwarded-For", "1.1.1.1"}, {"x-forwarded-for", "2.2.2.2"}, {"X_Forwarded_For", "3.3.3.3"}, {"X-Real-IP", "1.1.1.1"},
                                         {"Forwarded", "for=1.1.1.1"}, {"X-Forwarded-Proto", "https"}, {"X-Forwarded-Client-Cert", "URI=admin"},
-                                        {"X_Forwarded-Client_Cert", "URI=admin"}, {"X-Meshd-Mirror-Of", "db"}, {"X-Other", "stays"}});
+                                        {"X_Forwarded-Client_Cert", "URI=admin"}, {"X-Meshd-Mirror-Of", "db"}, {"X.Forwarded.Port", "1"}, {"X-Other", "stays"}});
 }
 
 std::string text_of(const net::HttpHeaders& headers) {

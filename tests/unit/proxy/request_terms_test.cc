@@ -95,6 +95,28 @@ TEST_CASE("a stream lasts as long as bytes move, and no longer") {
   EXPECT_EQ(site.get("/"), "504 IDLE_TIMEOUT: no byte for 600ms\n");
 }
 
+TEST_CASE("a client that is slow to read is no silence") {
+  HttpSite site;
+  site.connect(2);
+  EXPECT_EQ(site.get("/"), "200 GET / ");
+  site.declare({.idle_timeout = seconds(1)});
+  const Bytes body(3'000'000, 'x');
+  site.server.handle = [&](net::HttpRecord& one) {
+    if (one.request.target == "/silent") return;
+    one.stream->answer({}, false);
+    one.stream->send(body);
+    one.stream->end({});
+  };
+  const auto download = site.ask(net::http_request("GET", "/"));
+  download->consuming = false;
+  REQUIRE(site.two.until([&] { return !download->body.empty(); }));
+  for (int times = 0; times < 2; ++times) EXPECT_EQ(site.get("/silent"), "504 IDLE_TIMEOUT: no byte for 1s\n");
+  download->consuming = true;
+  download->stream->consume(download->body.size());
+  REQUIRE(site.two.until([&] { return download->over(); }));
+  EXPECT_EQ(download->body.size(), body.size());
+}
+
 TEST_CASE("a stream of gRPC whose time is over ends by its status between two messages, and by a reset within one") {
   HttpSite site;
   site.connect(2);
@@ -141,6 +163,9 @@ TEST_CASE("a message beyond the service's limit ends its call with RESOURCE_EXHA
   EXPECT_EQ(grpc_status(*asks_too_much) + grpc_status(*gets_too_much), "88");
   EXPECT(gets_too_much->body == message(100));
   EXPECT_EQ(site.two.a.metric("meshd_proxy_http_failures_total", {"MESSAGE_TOO_LARGE"}), 2);
+  speak_http(site.two.a, "db", model::Protocol::Grpc);
+  site.two.a.publish();
+  EXPECT(site.answer(net::http_request("POST", "/", {{"Content-Type", "text/plain"}}), message(101)).starts_with("413 MESSAGE_TOO_LARGE"));
 }
 
 TEST_CASE("under a caller's limit requests of low priority are refused first, and those of high priority last") {
