@@ -11,11 +11,10 @@ namespace mesh::daemon {
 
 bool BurstEnd::is_over(std::size_t open, std::size_t bytes) {
   most_ = std::max(most_, open);
-  least_bytes_ = std::min(least_bytes_, bytes);
   const bool have_ended = most_ >= kBurstConnections && open < most_ / 2;
-  const bool has_grown = ++looks_ >= kGrowthLooks && open < 4 * kBurstConnections && bytes - least_bytes_ > least_bytes_ / 16;
-  if (!have_ended && !has_grown) return false;
-  *this = {};
+  const bool is_time = ++looks_ >= kSmallLooks && bytes < kSmallBytes;
+  if (!have_ended && !is_time) return false;
+  looks_ = 0;
   most_ = open;
   return true;
 }

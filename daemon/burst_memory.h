@@ -6,7 +6,6 @@
 #pragma once
 
 #include <cstddef>
-#include <cstdint>
 
 #include "base/function.h"
 #include "base/metrics.h"
@@ -19,18 +18,18 @@ namespace mesh::daemon {
 
 inline constexpr Duration kBurstLook = seconds(5);
 inline constexpr std::size_t kBurstConnections = 256;  // some 2 MB
-inline constexpr std::size_t kGrowthLooks = 6;         // between two times that growth alone gives memory back
+inline constexpr std::size_t kSmallBytes = std::size_t{32} << 20;
+inline constexpr std::size_t kSmallLooks = 12;
 
 // Whether a burst is over, told by how many connections are open and how much memory is taken, now and then.
 class BurstEnd {
  public:
-  // True: less than half are left of the most since it was true last, and those were kBurstConnections or more. Or, with few enough
-  // connections for it to be quick: memory is a sixteenth more than the least since then.
+  // True: less than half are left of the most since it was true last, and those were kBurstConnections or more. Or that was kSmallLooks
+  // ago, and the process has less than kSmallBytes: there a burst that no look has seen matters, and giving back is quick.
   [[nodiscard]] bool is_over(std::size_t open, std::size_t bytes);
 
  private:
   std::size_t most_ = 0;
-  std::size_t least_bytes_ = SIZE_MAX;
   std::size_t looks_ = 0;
 };
 
