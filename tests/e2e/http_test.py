@@ -297,9 +297,9 @@ envoy_extensions:
             host.add_service_file("api", "services: [{name: api, port: 8001, protocol: http, http: {retries: 1}}]\n")
             host.reload()
         wait_until("retries hold", lambda: "made again up to 1 times" in self.a.ctl("explain", f"node/{self.a.name}", "api", check=False), 10)
-        answers = [self.ask("only-" + host.name) for host in self.hosts for _ in range(10)]
+        answers = [self.ask("only-" + host.name) for host in self.hosts for _ in range(5)]  # each may need a retry: a budget begins with 10
         expect(all(" GET /only-" in answer for answer in answers), f"{answers}")
-        return "with http: {retries: 1} none of 20 requests failed that one of the two instances answers with 503"
+        return "with http: {retries: 1} none of 10 requests failed that one of the two instances answers with 503"
 
     def who_calls_whom(self):
         load = Load(self.a.host, "load-top", ("http", self.url, "--rate", "100"))
