@@ -25,14 +25,16 @@ if host_machine.cpu_family() == 'x86_64'
   net_args += '-DMESH_HAVE_IPSEC_MB'
 endif
 
-# P-256 for mbedTLS by nettle (net/p256.h): calls between two objects of mbedTLS's archives come to us.
+# P-256 and SHA-256 for mbedTLS by nettle (net/p256.h): calls between two objects of mbedTLS's archives come to us.
 net_link_args = []
 if get_option('p256') == 'nettle'
   net_args += '-DMESH_HAVE_NETTLE_P256'
-  net_link_args += ['-Wl,--wrap=mbedtls_ecp_mul_restartable', '-Wl,--wrap=mbedtls_ecdsa_read_signature']
+  foreach function : ['ecp_mul_restartable', 'ecdsa_read_signature', 'sha256_update_ret', 'sha256_finish_ret']
+    net_link_args += '-Wl,--wrap=mbedtls_' + function
+  endforeach
 endif
 
-crypto_sources = files('crypto.cc', 'gcm.cc', 'gcm_ipsec_mb.cc', 'gcm_nettle.cc', 'mbedtls.cc', 'p256.cc', 'signature.cc',
+crypto_sources = files('crypto.cc', 'gcm.cc', 'gcm_ipsec_mb.cc', 'gcm_nettle.cc', 'mbedtls.cc', 'p256.cc', 'sha256.cc', 'signature.cc',
   'tls/alert.cc', 'tls/certificate.cc', 'tls/client_hello.cc', 'tls/handshake.cc', 'tls/handshake_pool.cc', 'tls/handshake_schedule.cc', 'tls/identity.cc', 'tls/record.cc', 'tls/session.cc',
   'tls/signer.cc', 'tls/given_authority.cc', 'tls/tickets.cc', 'tls/tls_objects.cc', 'tls/tls_stream.cc')
 

@@ -7,11 +7,15 @@
 #include <mbedtls/ecdsa.h>
 #include <nettle/ecc-curve.h>
 #include <nettle/ecdsa.h>
+#include <nettle/sha2.h>
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <cstdlib>
 #include <cstring>
+#include <span>
+#include <vector>
 
 #include "base/check.h"
 
@@ -148,6 +152,36 @@ class Signature {
   }
 };
 
+// ---- signatures of before ----
+
+// The same certificates come again and again, and the same key, hash and signature can only be good again. Each thread remembers some that
+// were, by a digest of the three. Those of handshakes, which come once, push others out: that costs these one more check.
+class GoodSignatures {
+  static constexpr std::size_t kGoodSignaturesMax = 256;
+
+ public:
+  using Name = std::array<std::uint8_t, SHA256_DIGEST_SIZE>;
+
+  // REQUIRES a key on the curve.
+  static Name name_of(const mbedtls_ecp_point& key, std::span<const std::uint8_t> hash, std::span<const std::uint8_t> signature) {
+    std::uint8_t front[2 * kCoordinateBytes + sizeof(std::size_t)];
+    const std::size_t hash_size = hash.size();  // says where the signature begins
+    CHECK(mbedtls_mpi_write_binary(&key.X, front, kCoordinateBytes) == 0 && mbedtls_mpi_write_binary(&key.Y, front + kCoordinateBytes, kCoordinateBytes) == 0);
+    std::memcpy(front + 2 * kCoordinateBytes, &hash_size, sizeof hash_size);
+    sha256_ctx all;
+    sha256_init(&all);
+    for (const auto part : {std::span<const std::uint8_t>(front), hash, signature}) sha256_update(&all, part.size(), part.data());
+    Name name;
+    sha256_digest(&all, name.size(), name.data());
+    return name;
+  }
+  [[nodiscard]] bool has(const Name& name) const { return names_[name[0]] == name; }
+  void add(const Name& name) { names_[name[0]] = name; }
+
+ private:
+  std::vector<Name> names_{kGoodSignaturesMax};  // by their first byte
+};
+
 bool is_ours(const mbedtls_ecp_group& group) {
   return group.id == MBEDTLS_ECP_DP_SECP256R1 && nettle_chosen.load(std::memory_order_relaxed);
 }
@@ -185,13 +219,15 @@ int __wrap_mbedtls_ecp_mul_restartable(mbedtls_ecp_group* group, mbedtls_ecp_poi
 int __wrap_mbedtls_ecdsa_read_signature(mbedtls_ecdsa_context* key, const unsigned char* hash, std::size_t hash_size,
                                         const unsigned char* signature, std::size_t signature_size) {
   using namespace mesh::net;
-  if (is_ours(key->grp)) {
-    Point by;
-    Signature read;
-    if (by.set(key->Q) && read.read(signature, signature_size))
-      return ecdsa_verify(&by.raw, hash_size, hash, &read.raw) == 1 ? 0 : MBEDTLS_ERR_ECP_VERIFY_FAILED;
-  }
-  return __real_mbedtls_ecdsa_read_signature(key, hash, hash_size, signature, signature_size);
+  Point by;
+  Signature read;
+  if (!is_ours(key->grp) || !by.set(key->Q) || !read.read(signature, signature_size))
+    return __real_mbedtls_ecdsa_read_signature(key, hash, hash_size, signature, signature_size);
+  thread_local GoodSignatures good;
+  const auto name = GoodSignatures::name_of(key->Q, {hash, hash_size}, {signature, signature_size});
+  if (!good.has(name) && ecdsa_verify(&by.raw, hash_size, hash, &read.raw) != 1) return MBEDTLS_ERR_ECP_VERIFY_FAILED;
+  good.add(name);
+  return 0;
 }
 
 }  // extern "C"

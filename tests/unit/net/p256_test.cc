@@ -2,7 +2,9 @@
 #include "net/p256.h"
 
 #include <mbedtls/ecdsa.h>
+#include <mbedtls/sha256.h>
 
+#include <array>
 #include <string>
 #include <vector>
 
@@ -300,6 +302,49 @@ TEST_CASE("both codes say the same of random signatures, whole and damaged") {
     signature[rng.below(signature.size())] ^= static_cast<char>(1 << rng.below(8));
     CAPTURE(to_hex(signature));
     REQUIRE_EQ(verify(P256Code::Nettle, key, hash, signature), verify(P256Code::Mbedtls, key, hash, signature));
+  }
+}
+
+TEST_CASE("a signature that was good is so again, and for no other key or hash") {
+  Rng rng(258);
+  Key key(random_hex(rng, 31));
+  Key other(random_hex(rng, 31));
+  Key mirrored;  // the same X
+  REQUIRE(mbedtls_ecp_copy(&mirrored.raw.Q, &key.raw.Q) == 0);
+  REQUIRE(mbedtls_mpi_sub_mpi(&mirrored.raw.Q.Y, &key.raw.grp.P, &key.raw.Q.Y) == 0);
+  const Bytes hash = sha256("a certificate");
+  for (const P256Code code : codes_here()) {
+    const Bytes signature = sign(code, key, hash);
+    for (int round = 0; round < 2; ++round) {
+      EXPECT_EQ(verify(code, key, hash, signature), 0);
+      EXPECT_NE(verify(code, other, hash, signature), 0);
+      EXPECT_NE(verify(code, mirrored, hash, signature), 0);
+      EXPECT_NE(verify(code, key, sha256("another one"), signature), 0);
+      EXPECT_NE(verify(code, key, hash, sign(code, other, hash)), 0);
+    }
+  }
+}
+
+TEST_CASE("SHA-256 and SHA-224 of a message are mbedTLS's own however it is cut, whichever code takes each piece") {
+  Rng rng(259);
+  const std::vector<P256Code> codes = codes_here();
+  for (std::size_t size = 0; size < 600; ++size) {
+    const Bytes message = from_hex(random_hex(rng, size));
+    const int is224 = size % 7 == 0 ? 1 : 0;
+    mbedtls_sha256_context context;
+    mbedtls_sha256_init(&context);
+    REQUIRE(mbedtls_sha256_starts_ret(&context, is224) == 0);
+    for (ByteView rest = message; !rest.empty();) {
+      const Chosen chosen(codes[rng.below(codes.size())]);
+      const ByteView piece = rest.substr(0, rng.below(200));
+      REQUIRE(mbedtls_sha256_update_ret(&context, mbedtls_bytes(piece), piece.size()) == 0);
+      rest.remove_prefix(piece.size());
+    }
+    std::array<unsigned char, kSha256Bytes> in_pieces{}, at_once{};
+    REQUIRE(mbedtls_sha256_finish_ret(&context, in_pieces.data()) == 0);
+    REQUIRE(mbedtls_sha256_ret(mbedtls_bytes(message), message.size(), at_once.data(), is224) == 0);  // not wrapped
+    CAPTURE(size);
+    REQUIRE(in_pieces == at_once);
   }
 }
 
