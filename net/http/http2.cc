@@ -18,6 +18,9 @@ Http2Options http2_options_for_passing_on() {
 
 namespace {
 
+// Of a client's session: each of its streams holds it once it has moved kHttpBulkBytes, so its owners are their count. Streams may outlive the session.
+using BulkMark = std::shared_ptr<const char>;
+
 class Stream final : public HttpStream, public Http2StreamObserver {
  public:
   // Server.
@@ -26,8 +29,8 @@ class Stream final : public HttpStream, public Http2StreamObserver {
     stream_->set_observer(this);
   }
   // Client.
-  Stream(Http2Session& session, HttpRequest& head, bool ends, HttpStreamObserver& observer)
-      : observer_(&observer), may_repeat_(is_idempotent(head.method)), upgrade_(upgrade_in(session, head)),
+  Stream(Http2Session& session, HttpRequest& head, bool ends, HttpStreamObserver& observer, const BulkMark& bulk)
+      : observer_(&observer), session_mark_(bulk), may_repeat_(is_idempotent(head.method)), upgrade_(upgrade_in(session, head)),
         stream_(session.request(http2_request_head(head), *this, ends && upgrade_ == nullptr)) {}
 
   void set_observer(HttpStreamObserver* observer) override { observer_ = observer; }
@@ -39,7 +42,10 @@ class Stream final : public HttpStream, public Http2StreamObserver {
     if (head.status < 200) stream_->inform(fields);
     else stream_->respond(fields, ends);
   }
-  bool send(ByteView data) override { return data.empty() || stream_->send_copy(data); }
+  bool send(ByteView data) override {
+    count_bytes(data);
+    return data.empty() || stream_->send_copy(data);
+  }
   void end(HttpHeaders trailers) override { stream_->end(http2_fields(trailers)); }
   void consume(std::size_t bytes) override { stream_->consume(bytes); }
 
@@ -92,7 +98,12 @@ class Stream final : public HttpStream, public Http2StreamObserver {
     if (HttpStreamObserver* const to = std::exchange(observer_, nullptr)) to->on_reset({std::move(why)});
   }
   [[nodiscard]] bool too_early() const { return upgrade_ && !upgrade_->open; }
+  void count_bytes(ByteView data) {
+    bytes_ += data.size();
+    if (bytes_ > kHttpBulkBytes && held_bulk_ == nullptr) held_bulk_ = session_mark_.lock();
+  }
   void on_data(ByteView data) override {
+    count_bytes(data);
     if (upgrade_ && upgrade_->refused) stream_->consume(data.size());
     else if (too_early()) break_off(error(Code::Corrupt, "the client speaks another protocol before that is accepted"));
     else if (observer_ != nullptr) observer_->on_data(data);
@@ -111,6 +122,9 @@ class Stream final : public HttpStream, public Http2StreamObserver {
   }
 
   HttpStreamObserver* observer_ = nullptr;
+  std::weak_ptr<const char> session_mark_;
+  BulkMark held_bulk_;
+  std::uint64_t bytes_ = 0;  // of both bodies
   HttpHeaders trailers_;
   bool may_repeat_ = false;  // no answer has begun, and asking twice does no harm
   std::unique_ptr<Upgrade> upgrade_;  // null: none
@@ -150,11 +164,12 @@ class ClientSession final : public HttpClientSession, Http2SessionObserver {
   ClientSession(std::unique_ptr<ByteStream> stream, const Http2Options& options, HttpClientObserver& observer)
       : observer_(observer), session_(std::move(stream), Http2Session::Role::Client, options, *this) {}
   std::unique_ptr<HttpStream> request(HttpRequest head, bool ends, HttpStreamObserver& observer) override {
-    return std::make_unique<Stream>(session_, head, ends, observer);
+    return std::make_unique<Stream>(session_, head, ends, observer, bulk_);
   }
   [[nodiscard]] bool free() const override { return session_.accepting() && session_.streams() < session_.streams_allowed(); }
   [[nodiscard]] bool knows_upgrades() const override { return session_.has_settings(); }
   [[nodiscard]] std::size_t streams() const override { return session_.streams(); }
+  [[nodiscard]] bool carries_bulk() const override { return bulk_.use_count() > 1; }
   void close(Error why) override { session_.close(std::move(why)); }
 
  private:
@@ -163,6 +178,7 @@ class ClientSession final : public HttpClientSession, Http2SessionObserver {
   void on_closed(const Status& why) override { observer_.on_closed(why); }
 
   HttpClientObserver& observer_;
+  const BulkMark bulk_ = std::make_shared<const char>();
   Http2Session session_;
 };
 

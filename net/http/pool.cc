@@ -9,6 +9,8 @@ namespace mesh::net {
 namespace {
 
 constexpr std::size_t kStreamsMax = 100;  // of a connection by HTTP/2, as RFC 9113 section 6.5.2 wants servers to allow
+constexpr std::size_t kSpillConnectionsMax = 4;    // with so many, no other is made to get out of the way of bulk
+constexpr Duration kSpillPause = minutes(1);       // nor for so long after one has failed or ended: the server may want no more
 constexpr std::size_t kEarlyBytesMax = 64 * 1024;  // taken of a body before there is a connection
 
 // A request that waits for a connection, and what it becomes.
@@ -85,6 +87,7 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   std::unique_ptr<HttpStream> ask(Kept& one, HttpRequest head, bool ends, HttpStreamObserver& observer);
   std::unique_ptr<HttpStream> request(HttpRequest head, bool ends, HttpStreamObserver& observer);
   void connect_more();
+  void connect_one();
   void connected(std::uint64_t id, Result<std::unique_ptr<ByteStream>> result);
   void freed(Kept& one);
   void closed(Kept& one);
@@ -101,12 +104,17 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   std::deque<std::shared_ptr<Waiting>> waiting;
   std::list<std::pair<std::uint64_t, std::shared_ptr<void>>> connecting;
   std::uint64_t next_id = 0;
+  MonoTime spill_at{};  // not before
 };
 
 HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade) const {
-  for (const auto& one : sessions)
-    if (!one->closing && one->session->free() && one->session->streams() < kStreamsMax && (!for_upgrade || one->session->knows_upgrades())) return one.get();
-  return nullptr;
+  Kept* with_bulk = nullptr;
+  for (const auto& one : sessions) {
+    if (one->closing || !one->session->free() || one->session->streams() >= kStreamsMax || (for_upgrade && !one->session->knows_upgrades())) continue;
+    if (!one->session->carries_bulk()) return one.get();
+    if (with_bulk == nullptr) with_bulk = one.get();
+  }
+  return with_bulk;
 }
 
 // For the server to say whether it takes any: another connection would have to wait for that, too.
@@ -117,6 +125,8 @@ bool HttpClientPool::Core::upgrade_waits() const {
 std::unique_ptr<HttpStream> HttpClientPool::Core::ask(Kept& one, HttpRequest head, bool ends, HttpStreamObserver& observer) {
   auto stream = one.session->request(std::move(head), ends, observer);
   if (!one.session->free()) sessions.splice(sessions.end(), sessions, one.place);
+  // This one does not wait for another connection; those after it have one.
+  if (one.session->carries_bulk() && connecting.empty() && loop.now() >= spill_at && sessions.size() < std::min(kSpillConnectionsMax, options.connections_max)) connect_one();
   return stream;
 }
 
@@ -133,11 +143,13 @@ void HttpClientPool::Core::connect_more() {
   std::erase_if(waiting, [](const auto& one) { return one->observer == nullptr; });
   if (upgrade_waits()) return;
   const std::size_t wanted = options.version == HttpPoolOptions::Version::Http2 ? std::min<std::size_t>(waiting.size(), 1) : waiting.size();
-  while (connecting.size() < wanted && connecting.size() + sessions.size() < options.connections_max) {
-    const std::uint64_t id = next_id++;
-    connecting.emplace_back(id, nullptr);
-    connecting.back().second = connect([this, id](Result<std::unique_ptr<ByteStream>> result) { connected(id, std::move(result)); });
-  }
+  while (connecting.size() < wanted && connecting.size() + sessions.size() < options.connections_max) connect_one();
+}
+
+void HttpClientPool::Core::connect_one() {
+  const std::uint64_t id = next_id++;
+  connecting.emplace_back(id, nullptr);
+  connecting.back().second = connect([this, id](Result<std::unique_ptr<ByteStream>> result) { connected(id, std::move(result)); });
 }
 
 void HttpClientPool::Core::connected(std::uint64_t id, Result<std::unique_ptr<ByteStream>> result) {
@@ -145,6 +157,7 @@ void HttpClientPool::Core::connected(std::uint64_t id, Result<std::unique_ptr<By
   const auto found = std::find_if(connecting.begin(), connecting.end(), [id](const auto& one) { return one.first == id; });
   loop.defer([gone = std::move(found->second)] {});  // it is calling
   connecting.erase(found);
+  if (!result.ok()) spill_at = loop.now() + kSpillPause;
   if (!result.ok()) return fail_waiting(result.error());
   sessions.push_front(std::make_unique<Kept>(*this, std::move(*result)));
   sessions.front()->place = sessions.begin();
@@ -194,6 +207,7 @@ void HttpClientPool::Core::freed(Kept& one) {
 void HttpClientPool::Core::closed(Kept& one) {
   const auto keep = shared_from_this();
   const bool unheard = !one.closing && !one.session->knows_upgrades() && upgrade_waits();
+  spill_at = loop.now() + kSpillPause;
   loop.destroy_later(std::move(*one.place));
   sessions.erase(one.place);
   if (unheard) return fail_waiting(error(Code::Unavailable, "the server closed the connection before it said what it can do"));

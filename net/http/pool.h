@@ -1,5 +1,5 @@
 // HttpClientPool: connections to one server, made when a request needs one and kept for the next. By HTTP/1.1 as many as there are
-// requests at a time, by HTTP/2 one that carries them all.
+// requests at a time, by HTTP/2 one that carries them all; another one when that is full, or carries bulk.
 //
 // A request may be made before there is a connection: its stream takes the first bytes and goes on when there is one. Streams may
 // outlive the pool.

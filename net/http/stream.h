@@ -125,6 +125,8 @@ class HttpClientObserver {
   virtual void on_closed(const Status& why) = 0;
 };
 
+inline constexpr std::size_t kHttpBulkBytes = 1024 * 1024;
+
 // A connection on which we ask. Destroying it closes it at once; nobody is called any more.
 class HttpClientSession {
  public:
@@ -139,6 +141,8 @@ class HttpClientSession {
   // The server has said whether it takes upgrades. One that comes before, or that it does not take, is a request like any other.
   [[nodiscard]] virtual bool knows_upgrades() const { return true; }
   [[nodiscard]] virtual std::size_t streams() const = 0;
+  // An open stream has moved over kHttpBulkBytes: what is asked now may have to wait behind a window of its bytes.
+  [[nodiscard]] virtual bool carries_bulk() const { return false; }
   // Streams are reset with this reason, then on_closed, both from the loop's next turn.
   virtual void close(Error why) = 0;
 };

@@ -565,6 +565,26 @@ TEST_CASE("more requests than one connection by HTTP/2 takes get another one") {
   EXPECT_EQ(pooled.dials, 2);
 }
 
+TEST_CASE("requests get out of the way of bulk, on four connections at most, and none waits for that") {
+  Pooled pooled(HttpPoolOptions::Version::Http2);
+  pooled.server.handle = [](HttpRecord&) {};
+  std::vector<std::unique_ptr<HttpRecord>> all;
+  const auto ask = [&](std::size_t bytes) {
+    HttpRecord& one = *all.emplace_back(std::make_unique<HttpRecord>());
+    one.stream = pooled.pool.request(http_request("POST", "/"), false, one);
+    EXPECT((all.size() == 1 || !one.stream->waits()));
+    REQUIRE(wait_for(pooled.loop, [&] { return pooled.server.requests.size() == all.size() && pooled.pool.connections() == static_cast<std::size_t>(pooled.dials); }));
+    one.stream->send(Bytes(bytes, 'x'));
+  };
+  ask(kHttpBulkBytes);
+  ask(kHttpBulkBytes + 1);
+  EXPECT_EQ(pooled.dials, 1);
+  for (int n = 0; n < 5; ++n) ask(1);
+  EXPECT_EQ(pooled.dials, 2);
+  for (int n = 0; n < 10; ++n) ask(kHttpBulkBytes + 1);
+  EXPECT_EQ(pooled.dials, 4);
+}
+
 TEST_CASE("a request may be given up in the moment in which it gets its connection, which serves the next one") {
   struct Fickle final : HttpStreamObserver {
     void on_connection() override { stream.reset(); }
