@@ -25,7 +25,8 @@ constexpr ByteSet letters_digits_and(std::string_view marks) {
   return set;
 }
 constexpr ByteSet kTokenBytes = letters_digits_and("!#$%&'*+-.^_`|~");
-constexpr ByteSet kHostBytes = letters_digits_and("-._~%!$&'()*+,;=:[]");
+constexpr ByteSet kHostBytes = letters_digits_and("-._~%!$&'()*+,;=");
+constexpr ByteSet kAddressBytes = letters_digits_and("-._~%:");  // between brackets
 
 bool consists_of(std::string_view text, const ByteSet& set) {
   return std::all_of(text.begin(), text.end(), [&set](char c) { return set[static_cast<unsigned char>(c)]; });
@@ -93,7 +94,14 @@ bool valid_request_target(std::string_view target) {
   return !target.empty() && std::all_of(target.begin(), target.end(), [](char c) { return c > 0x20 && c < 0x7f; });
 }
 
-bool valid_host(std::string_view host) { return consists_of(host, kHostBytes); }
+// RFC 3986 section 3.2.2. Of anything else routes and programs might take different parts for the name.
+bool valid_host(std::string_view host) {
+  const bool bracket = host.starts_with('[');
+  const std::size_t end = std::min(host.find(bracket ? ']' : ':'), host.size());
+  if (bracket ? end == host.size() || !consists_of(host.substr(1, end - 1), kAddressBytes) : !consists_of(host.substr(0, end), kHostBytes)) return false;
+  const std::string_view port = host.substr(bracket ? end + 1 : end);
+  return port.empty() || (port.front() == ':' && std::all_of(port.begin() + 1, port.end(), is_digit));
+}
 
 bool valid_header_name(std::string_view name) { return !name.empty() && consists_of(name, kTokenBytes); }
 

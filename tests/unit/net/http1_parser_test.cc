@@ -137,6 +137,8 @@ TEST_CASE("what could be read in two ways is refused with 400") {
   EXPECT_EQ(status_of("GET / HTTP/1.1\r\n\r\n"), 400);
   EXPECT_EQ(status_of("GET / HTTP/1.1\r\nHost: a\r\nhost: a\r\n\r\n"), 400);
   EXPECT_EQ(status_of("GET / HTTP/1.1\r\nHost: a b\r\n\r\n"), 400);
+  for (const std::string host : {"a:x].b", "a:]", "a:b", "a:1:2", "[::1", "[::1]x", "a[b]"}) EXPECT_EQ(status_of("GET / HTTP/1.1\r\nHost: " + host + "\r\n\r\n"), 400);
+  for (const std::string host : {"a:", "a.:80", "[::1]", "[fe80::1%25eth0]:80"}) EXPECT_NE(status_of("GET / HTTP/1.1\r\nHost: " + host + "\r\n\r\n"), 400);
   EXPECT_EQ(status_of("GET / HTTP/1.1\r\nHost: a/b\r\n\r\n"), 400);
   EXPECT_EQ(status_of("GET / HTTP/1.1\r\nHost: a@b\r\n\r\n"), 400);
   // Chunks.
