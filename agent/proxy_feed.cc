@@ -213,10 +213,8 @@ std::optional<ServiceBind> bind_of(const model::ServiceInstance& owner, const mo
                      access_of(upstream.socket, input.accounts)};
 }
 
-// Its texts were checked when it was declared.
-std::optional<ServiceBind> bind_of(const model::ServiceInstance& owner, const model::Ingress& declared, const ProxyFeedInput& input) {
-  const auto at = net::Endpoint::parse(declared.bind);
-  if (!at.ok()) return std::nullopt;
+// Without certificates. Its texts were checked when it was declared.
+std::optional<proxy::Ingress> ingress_of(const model::Ingress& declared) {
   proxy::Ingress ingress;
   for (const auto& [name, service] : declared.sni) ingress.names.emplace(model::fold_name(name), model::fold_name(service));
   for (const auto& [texts, networks] : {std::pair(&declared.allow, &ingress.allow), std::pair(&declared.trusted_proxies, &ingress.trusted_proxies)}) {
@@ -226,10 +224,41 @@ std::optional<ServiceBind> bind_of(const model::ServiceInstance& owner, const mo
       networks->push_back(*network);
     }
   }
-  ingress.ends_tls = declared.tls != model::IngressTls{};
-  if (const TlsFileContent* files = content_of(files_of(declared.tls), input)) ingress.certificate = files->identity;
+  return ingress;
+}
+
+std::shared_ptr<const net::TlsIdentity> identity_of(const model::IngressTls& tls, const ProxyFeedInput& input) {
+  const TlsFileContent* const files = content_of(files_of(tls), input);
+  return files == nullptr ? nullptr : files->identity;
+}
+
+std::optional<ServiceBind> bind_of(const model::ServiceInstance& owner, const model::Ingress& declared, const ProxyFeedInput& input) {
+  const auto at = net::Endpoint::parse(declared.bind);
+  auto ingress = ingress_of(declared);
+  if (!at.ok() || !ingress) return std::nullopt;
+  if (declared.tls != model::IngressTls{}) ingress->certificates = {{{}, identity_of(declared.tls, input)}};
   return ServiceBind{*at, model::fold_name(owner.name), Route{model::fold_name(declared.service), declared.port_name, model::Protocol::Tcp},
-                     std::make_shared<const proxy::Ingress>(std::move(ingress))};
+                     std::make_shared<const proxy::Ingress>(std::move(*ingress))};
+}
+
+// name: as model::GatewayPort has it. Null: the host names no files for it, or has none yet.
+std::shared_ptr<const net::TlsIdentity> gateway_identity(const std::string& gateway, const model::Ingress& declared, const std::string& name, const ProxyFeedInput& input) {
+  for (const auto& [known_as, files] : declared.certificates)
+    if (!name.empty() && model::same_name(known_as, name)) return identity_of(files, input);
+  if (declared.tls != model::IngressTls{}) return identity_of(declared.tls, input);
+  if (!name.empty() || input.identities == nullptr) return nullptr;
+  const auto own = input.identities->services.find(gateway);
+  return own == input.identities->services.end() ? nullptr : own->second;
+}
+
+std::optional<ServiceBind> bind_of(const std::string& gateway, const model::Ingress& declared, const model::GatewayPort& port, const ProxyFeedInput& input) {
+  const auto ip = net::IpAddress::parse(declared.gateway);
+  auto ingress = ingress_of(declared);
+  if (!ip.ok() || !ingress) return std::nullopt;
+  ingress->by_entry = true;
+  for (const auto& [host, name] : port.certificates) ingress->certificates.push_back({host, gateway_identity(gateway, declared, name, input)});
+  return ServiceBind{net::Endpoint(*ip, port.port), gateway, Route{port.leads_to, {}, port.chain ? model::Protocol::Http : model::Protocol::Tcp},
+                     std::make_shared<const proxy::Ingress>(std::move(*ingress))};
 }
 
 bool same_parts(const proxy::ProxySnapshot& a, const proxy::ProxySnapshot& b) {
@@ -296,12 +325,30 @@ void ProxyFeed::take_routes(const ProxyFeedInput& input, proxy::ProxySnapshot& n
   assign(next.routes, std::move(routes));
 }
 
+// Before take_local(), which moves the mark.
+bool ProxyFeed::take_gateways(const ProxyFeedInput& input) {
+  if (marks_.local == input.local.revision()) return false;
+  decltype(gateways_) now;
+  for (const auto& [id, service] : input.local.services())
+    for (const model::Ingress& one : service.instance.ingress)
+      if (!one.gateway.empty()) now[model::fold_name(service.instance.name)];
+  if (std::equal(now.begin(), now.end(), gateways_.begin(), gateways_.end(), [](const auto& a, const auto& b) { return a.first == b.first; })) return false;
+  gateways_ = std::move(now);
+  return true;
+}
+
 void ProxyFeed::take_chains(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
   const std::uint64_t index = input.catalog.config_index();
-  if (last_ != nullptr && marks_.config == index) return;
+  const bool other_gateways = take_gateways(input);
+  if (last_ != nullptr && marks_.config == index && !other_gateways) return;
   marks_.config = index;
-  marks_.local = Marks().local;  // protocols may be others
+  marks_.local = Marks().local;  // protocols and ports may be others
   proxy::ChainTable chains;
+  for (auto& [gateway, ports] : gateways_) {
+    ports = model::gateway_ports(input.catalog, gateway);
+    for (const model::GatewayPort& port : ports)
+      if (port.chain) chains.emplace(port.leads_to, port.chain);
+  }
   for (const model::ConfigEntry* entry : input.catalog.config_entries()) {
     const std::string service = model::fold_name(entry->name);
     if (chains.contains(service)) continue;
@@ -393,20 +440,28 @@ void ProxyFeed::take_removed(const ProxyFeedInput& input, proxy::ProxySnapshot& 
 
 void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
   if (last_ != nullptr && marks_.local == input.local.revision() && names_ == input.names && files_ == input.files &&
-      accounts_ == input.accounts)
+      accounts_ == input.accounts && (gateways_.empty() || identities_ == input.identities))
     return;
   marks_.local = input.local.revision();
   names_ = input.names;
   files_ = input.files;
   accounts_ = input.accounts;
+  identities_ = input.identities;
   proxy::LocalInstances instances;
   std::vector<ServiceBind> binds;
   for (const auto& [id, service] : input.local.services()) {
     instances.emplace(id, instance_of(service.instance, input));
     for (const model::Upstream& upstream : service.instance.upstreams)
       if (auto bind = bind_of(service.instance, upstream, input)) binds.push_back(std::move(*bind));
-    for (const model::Ingress& one : service.instance.ingress)
-      if (auto bind = bind_of(service.instance, one, input)) binds.push_back(std::move(*bind));
+    for (const model::Ingress& one : service.instance.ingress) {
+      if (one.gateway.empty()) {
+        if (auto bind = bind_of(service.instance, one, input)) binds.push_back(std::move(*bind));
+        continue;
+      }
+      const std::string gateway = model::fold_name(service.instance.name);
+      for (const model::GatewayPort& port : gateways_.at(gateway))
+        if (auto bind = bind_of(gateway, one, port, input)) binds.push_back(std::move(*bind));
+    }
   }
   assign(next.instances, std::move(instances));
   assign(next.binds, std::move(binds));

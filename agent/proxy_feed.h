@@ -20,6 +20,7 @@
 #include "agent/local_state.h"
 #include "agent/proxy/snapshot.h"
 #include "model/catalog.h"
+#include "model/gateway.h"
 
 namespace mesh::agent {
 
@@ -73,6 +74,7 @@ class ProxyFeed {
 
  private:
   void take_routes(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
+  [[nodiscard]] bool take_gateways(const ProxyFeedInput& input);  // whether they are others
   void take_chains(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
   void take_endpoints(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
   void take_rules(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
@@ -97,6 +99,8 @@ class ProxyFeed {
   std::shared_ptr<const NamedAddresses> names_;  // likewise
   std::shared_ptr<const OutsideTls> files_;      // likewise
   Accounts accounts_;                            // likewise
+  std::shared_ptr<const proxy::Identities> identities_;  // likewise
+  std::map<std::string, std::vector<model::GatewayPort>> gateways_;  // the local services that are, by folded name
   // Of what a service's endpoints are made.
   struct ServiceMark {
     std::uint64_t health = 0;

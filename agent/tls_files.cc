@@ -85,8 +85,10 @@ void TlsFiles::update(const LocalState& local, bool system_roots) {
   std::set<TlsFileNames> wanted;
   if (system_roots) wanted.insert({std::string(kSystemRoots), {}});
   for (const auto& [id, service] : local.services()) {
-    for (const model::Ingress& ingress : service.instance.ingress)
+    for (const model::Ingress& ingress : service.instance.ingress) {
       if (const auto names = files_of(ingress.tls)) wanted.insert(*names);
+      for (const auto& [name, files] : ingress.certificates) wanted.insert(*files_of(files));
+    }
     if (const auto names = files_of(service.instance.tls)) wanted.insert(*names);
   }
   if (wanted.empty() && wanted_.empty()) return;

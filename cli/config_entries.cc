@@ -2,49 +2,14 @@
 
 #include <algorithm>
 #include <map>
-#include <set>
 
 #include "base/check.h"
 #include "base/message_json.h"
-#include "base/message_yaml.h"
-#include "model/catalog.h"
 #include "model/names.h"
 #include "model/route_chain.h"
 
 namespace mesh::cli {
 namespace {
-
-class EntryReader {
- public:
-  explicit EntryReader(std::string_view file) : file_(file) {}
-
-  void document(const YamlNode& node) {
-    if (node.kind == YamlNode::Kind::Null) return;
-    if (node.kind != YamlNode::Kind::List) return entry(node);
-    for (const YamlNode& item : node.items) entry(item);
-  }
-  std::vector<YamlFinding>& findings() { return findings_; }
-  std::vector<model::ConfigEntry> take() { return std::move(entries_); }
-
- private:
-  void entry(const YamlNode& node) {
-    const auto kind = std::find_if(node.entries.begin(), node.entries.end(), [](const YamlNode::Entry& one) { return model::same_name(one.name, "kind"); });
-    if (kind == node.entries.end()) return add(node.mark, "an entry begins with its kind, such as kind: service-router");
-    if (const auto known = model::config_kind(kind->value.scalar); !known.ok()) return add(kind->value.mark, known.error().message);
-    const std::size_t found = findings_.size();
-    model::ConfigEntry made = from_yaml<model::ConfigEntry>(node, file_, findings_, {.allow_idle = true});
-    if (findings_.size() > found) return;  // what could not be read would be missed below
-    for (std::string& fault : model::config_entry_faults(made)) add(node.mark, std::move(fault));
-    if (!keys_.insert(model::config_key(made.kind, made.name)).second) add(node.mark, fmt::format("{} is given twice", model::config_name(made.kind, made.name)));
-    entries_.push_back(std::move(made));
-  }
-  void add(YamlMark mark, std::string message) { findings_.push_back({file_, mark, std::move(message), {}}); }
-
-  std::string file_;
-  std::vector<YamlFinding> findings_;
-  std::vector<model::ConfigEntry> entries_;
-  std::set<std::string> keys_;
-};
 
 void put(model::Catalog& catalog, const model::ConfigEntry& entry) {
   const Status changed = catalog.change({model::kTableConfig, model::config_key(entry.kind, entry.name), encode(entry)}, 1);
@@ -62,54 +27,53 @@ void flatten(const JsonValue& value, const std::string& path, std::map<std::stri
   out[path] = std::move(text);
 }
 
-std::map<std::string, std::string> fields_of(const model::ConfigEntry& entry) {
+std::map<std::string, std::string> fields_of(std::string_view json) {
   std::map<std::string, std::string> out;
-  if (const auto json = parse_json(to_json(entry)); json.ok()) flatten(*json, {}, out);
+  if (const auto value = parse_json(json); value.ok() && !value->members().empty()) flatten(*value, {}, out);
   for (const char* known : {"Kind", "Name", "CreateIndex", "ModifyIndex"}) out.erase(known);
   return out;
 }
 
 EntryChange change_of(const model::ConfigEntry* present, model::ConfigEntry wanted) {
-  const std::uint64_t index = present == nullptr ? 0 : present->modify_index;
-  wanted.modify_index = index;
-  const bool same = present != nullptr && *present == wanted;
-  EntryChange out{std::move(wanted), index, same ? "same" : present == nullptr ? "new" : "changed", {}};
-  const auto before = fields_of(present == nullptr ? model::ConfigEntry() : *present);
-  const auto after = fields_of(out.entry);
-  std::map<std::string, std::string> all = before;
-  all.insert(after.begin(), after.end());
-  for (const auto& [path, unused] : all) {
-    const auto old = before.find(path), now = after.find(path);
-    if (old != before.end() && now != after.end() && old->second == now->second) continue;
-    if (old != before.end()) out.lines.push_back(fmt::format("- {}: {}", path, old->second));
-    if (now != after.end()) out.lines.push_back(fmt::format("+ {}: {}", path, now->second));
-  }
-  return out;
+  const PolicyChange::Kind kind = present == nullptr ? PolicyChange::Kind::New : *present == wanted ? PolicyChange::Kind::Same : PolicyChange::Kind::Changed;
+  return {{kind, differences(present == nullptr ? "{}" : to_json(*present), to_json(wanted))}, std::move(wanted)};
 }
 
 }  // namespace
 
-Result<std::vector<model::ConfigEntry>> read_entries(std::string_view text, std::string_view file) {
-  EntryReader reader(file);
-  for (const YamlNode& document : parse_yaml_documents(text, file, reader.findings())) reader.document(document);
-  if (!reader.findings().empty()) return findings_error(reader.findings());
-  std::vector<model::ConfigEntry> entries = reader.take();
-  if (entries.empty()) return error(Code::Invalid, "{}: there is no entry in it", file);
-  return entries;
+std::vector<std::string> differences(std::string_view json_before, std::string_view json_after) {
+  const auto before = fields_of(json_before), after = fields_of(json_after);
+  std::map<std::string, std::string> all = before;
+  all.insert(after.begin(), after.end());
+  std::vector<std::string> out;
+  for (const auto& [path, unused] : all) {
+    const auto old = before.find(path), now = after.find(path);
+    if (old != before.end() && now != after.end() && old->second == now->second) continue;
+    if (old != before.end()) out.push_back(fmt::format("- {}: {}", path, old->second));
+    if (now != after.end()) out.push_back(fmt::format("+ {}: {}", path, now->second));
+  }
+  return out;
 }
 
-Result<std::vector<EntryChange>> plan_changes(const std::vector<model::ConfigEntry>& present, std::vector<model::ConfigEntry> wanted, const std::string& datacenter) {
-  model::Catalog now;
-  model::Cluster cluster;
-  cluster.datacenter = datacenter;
-  CHECK(now.change({model::kTableCluster, {}, encode(cluster)}, 1).ok());
-  for (const model::ConfigEntry& entry : present) put(now, entry);
-  model::Catalog end = now;
-  for (model::ConfigEntry& entry : wanted) {
-    if (const model::ConfigEntry* before = now.config_entry(entry.kind, entry.name)) keep_canary_status(*before, entry);
-    put(end, entry);
+model::Catalog catalog_of(const std::vector<model::ConfigEntry>& entries, const std::string& datacenter) {
+  model::Catalog catalog;
+  CHECK(catalog.change({model::kTableCluster, {}, encode(model::Cluster{.datacenter = datacenter})}, 1).ok());
+  for (const model::ConfigEntry& entry : entries) put(catalog, entry);
+  return catalog;
+}
+
+Result<model::Catalog> catalog_with(model::Catalog catalog, const std::vector<model::ConfigEntry>& wanted) {
+  for (const model::ConfigEntry& entry : wanted) {
+    if (const std::vector<std::string> faults = model::config_entry_faults(entry); !faults.empty())
+      return error(Code::Invalid, "{}, with what it has already: {}", model::config_name(entry.kind, entry.name), faults.front());
+    put(catalog, entry);
   }
-  MESH_TRY_STATUS(model::check_chains(end));
+  MESH_TRY_STATUS(model::check_chains(catalog));
+  return catalog;
+}
+
+Result<std::vector<EntryChange>> plan_changes(model::Catalog now, std::vector<model::ConfigEntry> wanted) {
+  if (const auto end = catalog_with(now, wanted); !end.ok()) return end.error();
   // Mostly that of the kinds: subsets come before who sends to them.
   std::stable_sort(wanted.begin(), wanted.end(), [](const model::ConfigEntry& a, const model::ConfigEntry& b) { return a.kind < b.kind; });
   std::vector<EntryChange> out;

@@ -1,4 +1,4 @@
-// Configuration entries in files, and what it would change to write them: for 'meshctl config apply'. Pure; any thread.
+// What it would change to write configuration entries: for 'meshctl apply' and 'routes'. Pure; any thread.
 #pragma once
 
 #include <cstdint>
@@ -7,23 +7,30 @@
 #include <vector>
 
 #include "base/result.h"
+#include "model/catalog.h"
 #include "model/config_entry.h"
 
 namespace mesh::cli {
 
-// Of a YAML or JSON text: one or several documents, each an entry or a list of entries, with names in snake_case or as Consul has them.
-// Error Invalid: all that is wrong with the entries by themselves, a line each with its place.
-[[nodiscard]] Result<std::vector<model::ConfigEntry>> read_entries(std::string_view text, std::string_view file);
-
-struct EntryChange {
-  model::ConfigEntry entry;
-  std::uint64_t before = 0;        // ModifyIndex of the present one; 0: there is none
-  std::string_view what;           // new, changed, same
+struct PolicyChange {
+  enum class Kind : std::uint8_t { New, Changed, Same } kind = Kind::New;
   std::vector<std::string> lines;  // what differs: "- Splits[0].Weight: 90", "+ Splits[0].Weight: 50"
+
+  [[nodiscard]] std::string_view word() const { return kind == Kind::New ? "new" : kind == Kind::Changed ? "changed" : "same"; }
+};
+struct EntryChange : PolicyChange {
+  model::ConfigEntry entry;
 };
 
-// datacenter: the mesh's own. What becomes of the present entries, in an order in which the servers take it: they refuse what leads nowhere at that moment.
-// Error Invalid: the result would lead nowhere or in a circle, or there is no such order.
-[[nodiscard]] Result<std::vector<EntryChange>> plan_changes(const std::vector<model::ConfigEntry>& present, std::vector<model::ConfigEntry> wanted, const std::string& datacenter);
+// Such lines, of two objects in JSON.
+[[nodiscard]] std::vector<std::string> differences(std::string_view json_before, std::string_view json_after);
+
+// As much of a catalog as routes need. datacenter: the mesh's own.
+[[nodiscard]] model::Catalog catalog_of(const std::vector<model::ConfigEntry>& entries, const std::string& datacenter);
+// Once these are written. Error Invalid: one of them has a fault, or it would lead nowhere or in a circle.
+[[nodiscard]] Result<model::Catalog> catalog_with(model::Catalog catalog, const std::vector<model::ConfigEntry>& wanted);
+
+// wanted: as whole_entries() gives them. In an order in which the servers take it: they refuse what leads nowhere at that moment. Error Invalid: as above, or there is no such order.
+[[nodiscard]] Result<std::vector<EntryChange>> plan_changes(model::Catalog now, std::vector<model::ConfigEntry> wanted);
 
 }  // namespace mesh::cli

@@ -3,9 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <set>
 
-#include "base/message_yaml.h"
+#include "base/message_json.h"
 #include "cli/output.h"
 #include "model/names.h"
 
@@ -14,44 +13,6 @@ namespace mesh::cli {
 namespace {
 
 bool same_pair(const model::Intention& a, const model::Intention& b) { return model::same_name(a.source, b.source) && model::same_name(a.destination, b.destination); }
-
-class Reader {
- public:
-  explicit Reader(std::string_view file) : file_(file) {}
-
-  void document(const YamlNode& node) {
-    if (node.kind == YamlNode::Kind::Null) return;
-    if (node.kind != YamlNode::Kind::List) return entry(node);
-    for (const YamlNode& item : node.items) entry(item);
-  }
-  std::vector<YamlFinding>& findings() { return findings_; }
-  std::vector<model::Intention> take() { return std::move(intentions_); }
-
- private:
-  void entry(const YamlNode& node) {
-    const std::size_t found = findings_.size();
-    const auto made = from_yaml<model::ServiceIntentions>(node, file_, findings_);
-    if (findings_.size() > found) return;
-    if (made.kind != model::kServiceIntentions || made.name.empty())
-      return add(node.mark, fmt::format("an entry has kind: {}, and the name of the service that is called",
-                                        model::kServiceIntentions));
-    for (const model::IntentionSource& source : made.sources) intention(node.mark, made, source);
-  }
-
-  void intention(YamlMark mark, const model::ServiceIntentions& entry, const model::IntentionSource& source) {
-    auto rule = model::intention_of(entry, source);
-    if (!rule.ok()) return add(mark, rule.error().message);
-    const std::string pair = fmt::format("{} -> {}", rule->source, rule->destination);
-    if (!pairs_.insert(model::fold_name(pair)).second) return add(mark, fmt::format("{} is given twice", pair));
-    intentions_.push_back(std::move(rule).value());
-  }
-  void add(YamlMark mark, std::string message) { findings_.push_back({file_, mark, std::move(message), {}}); }
-
-  std::string file_;
-  std::vector<YamlFinding> findings_;
-  std::vector<model::Intention> intentions_;
-  std::set<std::string> pairs_;
-};
 
 std::string yaml_of(const model::Permission& permission) {
   const model::HttpMatch& http = permission.http;
@@ -67,15 +28,6 @@ std::string yaml_of(const model::Permission& permission) {
 }
 
 }  // namespace
-
-Result<std::vector<model::Intention>> read_intentions(std::string_view text, std::string_view file) {
-  Reader reader(file);
-  for (const YamlNode& document : parse_yaml_documents(text, file, reader.findings())) reader.document(document);
-  if (!reader.findings().empty()) return findings_error(reader.findings());
-  std::vector<model::Intention> intentions = reader.take();
-  if (intentions.empty()) return error(Code::Invalid, "{}: there is no intention in it", file);
-  return intentions;
-}
 
 std::string yaml_of(const std::vector<model::Intention>& intentions) {
   std::string out;
@@ -124,8 +76,16 @@ model::Intention without_tokens(model::Intention intention) {
   return intention;
 }
 
-bool says_the_same(const model::Intention& a, const model::Intention& b) {
-  return same_pair(a, b) && a.audit == b.audit && a.permissions == b.permissions && a.jwt == b.jwt && a.description == b.description && (a.action == b.action || !a.permissions.empty());
+PolicyChange change_of(const model::Intention& wanted, const std::vector<model::Intention>& present) {
+  const auto what_it_says = [](const model::Intention& one) {
+    model::IntentionSource out{.permissions = one.permissions, .description = one.description, .jwt = one.jwt, .audit = one.audit};
+    if (one.permissions.empty()) out.action = one.action;
+    return to_json(out);
+  };
+  const auto before = std::find_if(present.begin(), present.end(), [&](const model::Intention& other) { return same_pair(wanted, other); });
+  std::vector<std::string> lines = differences(before == present.end() ? "{}" : what_it_says(*before), what_it_says(wanted));
+  std::erase_if(lines, [](const std::string& line) { return line.ends_with(" Action: null"); });  // beside permissions
+  return {before == present.end() ? PolicyChange::Kind::New : lines.empty() ? PolicyChange::Kind::Same : PolicyChange::Kind::Changed, std::move(lines)};
 }
 
 }  // namespace mesh::cli

@@ -1,19 +1,16 @@
-// Intentions in files, as Consul's service-intentions entries: for 'meshctl intentions suggest', 'test' and 'apply'. Pure; any thread.
+// Intentions in files, as Consul's service-intentions entries: for 'meshctl intentions suggest', 'test' and 'meshctl apply'. Pure; any thread.
 #pragma once
 
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "base/result.h"
+#include "cli/config_entries.h"
 #include "model/service_intentions.h"
 
 namespace mesh::cli {
 
-// Of a YAML or JSON text with one or several entries, as documents or in a list. Error Invalid: all that is wrong, a line each with its place.
-[[nodiscard]] Result<std::vector<model::Intention>> read_intentions(std::string_view text, std::string_view file);
-
-// What read_intentions() reads; of requests the paths and methods. REQUIRES that those of one destination stand together.
+// What read_policy_file() reads; of requests the paths and methods. REQUIRES that those of one destination stand together.
 [[nodiscard]] std::string yaml_of(const std::vector<model::Intention>& intentions);
 
 // How they are with these written over them; pairs that are in both come from `file`.
@@ -27,7 +24,6 @@ namespace mesh::cli {
 [[nodiscard]] model::Intention without_tokens(model::Intention intention);
 [[nodiscard]] bool asks_for_tokens(const model::Intention& intention);
 
-// They say the same of the same pair.
-[[nodiscard]] bool says_the_same(const model::Intention& a, const model::Intention& b);
+[[nodiscard]] PolicyChange change_of(const model::Intention& wanted, const std::vector<model::Intention>& present);
 
 }  // namespace mesh::cli

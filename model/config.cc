@@ -271,6 +271,9 @@ Source make_source(std::string name, YamlNode root, std::vector<YamlFinding>& fi
   Source source{std::move(name), std::move(root), {}};
   const std::size_t before = findings.size();
   source.file = from_yaml<ConfigFile>(source.root, source.name, findings);
+  for (YamlFinding& finding : std::span(findings).subspan(before))
+    for (const std::string_view key : {"route", "split", "subsets", "failover", "allow", "deny"})
+      if (finding.message.ends_with(fmt::format("].{}: unknown name", key))) finding.hint = "it holds for the whole mesh: write it to another file, for 'meshctl apply'";
   if (findings.size() == before) Checker(source, findings).run();
   return source;
 }

@@ -1,11 +1,12 @@
 #include "model/config_entry.h"
 
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <cmath>
 #include <map>
 #include <set>
 
-#include "base/ascii.h"
 #include "base/filter.h"
 #include "base/time_text.h"
 #include "model/authorize.h"
@@ -15,7 +16,6 @@
 namespace mesh::model {
 
 MESH_ENUM_TABLE(ConfigKind, MESH_CONFIG_KIND_VALUES)
-MESH_MESSAGE_TABLE(HeaderChanges, MESH_HEADER_CHANGES_FIELDS)
 MESH_MESSAGE_TABLE(FaultDelay, MESH_FAULT_DELAY_FIELDS)
 MESH_MESSAGE_TABLE(FaultAbort, MESH_FAULT_ABORT_FIELDS)
 MESH_MESSAGE_TABLE(FaultRate, MESH_FAULT_RATE_FIELDS)
@@ -73,6 +73,12 @@ void fields_of_other_kinds(const ConfigEntry& entry, Faults& faults) {
       {"ClockSkewSeconds", ConfigKind::JwtProvider, entry.clock_skew_seconds != 0},
       {"CacheConfig", ConfigKind::JwtProvider, entry.cache_config.has_value()},
       {"Consumers", ConfigKind::JwtProvider, !entry.consumers.empty()},
+      {"Listeners", entry.kind == ConfigKind::IngressGateway ? entry.kind : ConfigKind::ApiGateway, !entry.listeners.empty()},
+      {"TLS", ConfigKind::IngressGateway, entry.tls != GatewayTls{}},
+      {"Parents", entry.kind == ConfigKind::TcpRoute ? entry.kind : ConfigKind::HttpRoute, !entry.parents.empty()},
+      {"Hostnames", ConfigKind::HttpRoute, !entry.hostnames.empty()},
+      {"Rules", ConfigKind::HttpRoute, !entry.rules.empty()},
+      {"Services", ConfigKind::TcpRoute, !entry.services.empty()},
   };
   for (const auto& [name, kind, given] : fields)
     if (given && kind != entry.kind) faults.add("{} belongs to a {}, not to a {}", name, enum_text(kind), enum_text(entry.kind));
@@ -87,32 +93,6 @@ void service_faults(std::string_view field, const std::string& service, const st
 void timeout_faults(std::string_view field, Duration time, Faults& faults) {
   if (time == Duration{} || (time >= kHttpTimeoutMin && time <= kHttpTimeoutMax)) return;
   faults.add("{} {} is out of bounds; from {} to {}", field, format_duration(time), format_duration(kHttpTimeoutMin), format_duration(kHttpTimeoutMax));
-}
-
-// A name or address, with its port or without.
-bool is_authority(std::string_view host) {
-  const auto in_host = [](char c) { return is_letter(c) || is_digit(c) || std::string_view("-._:[]").find(c) != std::string_view::npos; };
-  return host.size() <= kDnsNameMax && std::all_of(host.begin(), host.end(), in_host);
-}
-
-void header_faults(std::string_view field, const HeaderChanges& changes, Faults& faults) {
-  const auto name = [&](const std::string& header) {
-    if (!is_header_name(header)) faults.add("{}: '{}' is no name of a header", field, header.substr(0, 64));
-    else if (is_framing_header(header)) faults.add("{}: {} is not for a route to change", field, header);
-  };
-  faults.at_most(field, changes.add.size() + changes.set.size() + changes.remove.size(), kHeaderChangesMax);
-  for (const std::string& header : changes.remove) name(header);
-  const auto is_host = [](const std::string& header) { return same_name(header, "host"); };
-  if (std::any_of(changes.remove.begin(), changes.remove.end(), is_host) || std::any_of(changes.add.begin(), changes.add.end(), [&](const auto& one) { return is_host(one.first); }))
-    faults.add("{}: a request has one Host; Set gives it another one", field);
-  for (const MapOf<std::string>* values : {&changes.set, &changes.add}) {
-    for (const auto& [header, value] : *values) {
-      name(header);
-      if (const std::string fault = text_fault(value, kServiceMetaValueMax); !fault.empty()) faults.add("{}: the value of {} {}", field, header, fault);
-      if (is_host(header) && (value.empty() || !is_authority(value))) faults.add("{}: the Host {} is no name or address", field, value.substr(0, 64));
-      if (value.find('%') != value.rfind('%')) faults.add("{}: {} holds a variable of Envoy, which is not known here", field, header);
-    }
-  }
 }
 
 void percentage_faults(std::string_view at, const std::optional<double>& percentage, Faults& faults) {
@@ -142,12 +122,6 @@ void mirror_faults(const std::string& at, const RequestMirror& mirror, Faults& f
   service_faults(at, mirror.service, mirror.service_subset, faults);
   if (mirror.service.empty() && mirror.service_subset.empty()) faults.add("{} needs a Service or ServiceSubset", at);
   percentage_faults(at, mirror.percentage, faults);
-}
-
-void path_faults(std::string_view at, const std::string& path, Faults& faults) {
-  const auto plain = [](char c) { return c > ' ' && c <= '~' && c != '?'; };
-  const auto normal = normal_path(path);
-  if (!normal.ok() || *normal != path || !std::all_of(path.begin(), path.end(), plain)) faults.add("{} {} is no path in its plain form", at, path.substr(0, 64));
 }
 
 void rewrite_faults(const std::string& at, const std::string& rewrite, const HttpMatch& match, Faults& faults) {
@@ -199,14 +173,13 @@ void route_faults(std::string_view at, const ServiceRoute& route, Faults& faults
   const HttpMatch& match = route.match.http;
   if (const Status fault = check_http_match(match); !fault.ok()) faults.add("{}.Match.HTTP: {}", at, fault.error().message);
   source_faults(fmt::format("{}.Match.Sources", at), route.match.sources, faults);
+  host_faults(fmt::format("{}.Match.Hosts", at), route.match.hosts, faults);
   const std::string destination = fmt::format("{}.Destination", at);
   service_faults(destination, to.service, to.service_subset, faults);
-  timeout_faults(destination + ".RequestTimeout", to.request_timeout, faults);
-  timeout_faults(destination + ".IdleTimeout", to.idle_timeout, faults);
+  time_faults(destination, to, faults);
   header_faults(destination + ".RequestHeaders", to.request_headers, faults);
   header_faults(destination + ".ResponseHeaders", to.response_headers, faults);
-  if (to.num_retries > kHttpRetriesMax) faults.add("{}.NumRetries {} is over {}", destination, to.num_retries, kHttpRetriesMax);
-  if (const auto statuses = retry_statuses(to); !statuses.ok()) faults.add("{}.{}", destination, statuses.error().message);
+  retry_faults(destination, to, faults);
   if (const std::string fault = hedge_fault(to.hedge); !fault.empty()) faults.add("{}.Hedge: {}", destination, fault);
   injection_faults(destination + ".Fault", to.fault, faults);
   mirror_faults(destination + ".RequestMirror", to.request_mirror, faults);
@@ -336,33 +309,49 @@ void rate_limit_faults(std::string_view at, const RateLimitLevel& limits, Faults
 
 }  // namespace
 
-bool is_header_name(std::string_view name) {
-  constexpr std::string_view kMarks = "!#$%&'*+-.^_`|~";  // RFC 9110 section 5.6.2
-  const auto good = [&](char c) { return is_letter(c) || is_digit(c) || kMarks.find(c) != kMarks.npos; };
-  return !name.empty() && std::all_of(name.begin(), name.end(), good);
+void path_faults(std::string_view at, const std::string& path, Faults& faults) {
+  const auto plain = [](char c) { return c > ' ' && c <= '~' && c != '?'; };
+  const auto normal = normal_path(path);
+  if (!normal.ok() || *normal != path || !std::all_of(path.begin(), path.end(), plain)) faults.add("{} {} is no path in its plain form", at, path.substr(0, 64));
 }
 
-bool is_framing_header(std::string_view name) {
-  const std::string folded = fold_name(name);
-  constexpr std::string_view kFraming[] = {"connection", "content-length", "keep-alive", "proxy-connection", "te", "trailer", "transfer-encoding", "upgrade"};
-  return folded.starts_with("x-meshd-") || std::find(std::begin(kFraming), std::end(kFraming), folded) != std::end(kFraming);
+void time_faults(const std::string& at, const RouteDestination& to, Faults& faults) {
+  timeout_faults(at + ".RequestTimeout", to.request_timeout, faults);
+  timeout_faults(at + ".IdleTimeout", to.idle_timeout, faults);
+}
+
+void retry_faults(const std::string& at, const RouteDestination& to, Faults& faults) {
+  if (to.num_retries > kHttpRetriesMax) faults.add("{}.NumRetries {} is over {}", at, to.num_retries, kHttpRetriesMax);
+  if (const auto statuses = retry_statuses(to); !statuses.ok()) faults.add("{}.{}", at, statuses.error().message);
+}
+
+void host_faults(std::string_view at, const ListOf<std::string>& hosts, Faults& faults) {
+  faults.at_most(at, hosts.size(), kRouteHostsMax);
+  for (const std::string& host : hosts)
+    if (!is_host_pattern(host)) faults.add("{}: {} is no name of a host; write it as shop.example.com or *.example.com, without a port", at, host.substr(0, 64));
 }
 
 Result<ConfigKind> config_kind(std::string_view text) {
   static constexpr std::pair<std::string_view, std::string_view> kOthers[] = {
       {"service-intentions", "who may call whom is written to /v1/connect/intentions, or by meshctl intentions"},
-      {"ingress-gateway", "clients from outside get in by `ingress:` in the definition of a service"},
-      {"api-gateway", "clients from outside get in by `ingress:` in the definition of a service"},
-      {"http-route", "requests are sent on by a service-router"},
+      {"inline-certificate", "every agent would have its key; the gateway's host names the files, in `certificates:` of its `ingress:`"},
+      {"file-system-certificate", "the gateway's host names the files, in `certificates:` of its `ingress:`"},
       {"terminating-gateway", "a service outside the mesh is registered with its `address:`"},
       {"proxy-defaults", "what a service speaks and how long its requests may last stands in its own definition"},
   };
   const auto kind = enum_from_text<ConfigKind>(text);
   if (kind && *kind != ConfigKind::None) return *kind;
-  std::string message = fmt::format("there are no entries of the kind '{}', only service-defaults, service-router, service-splitter, service-resolver and jwt-provider", text.substr(0, 64));
+  std::string message = fmt::format("there are no entries of the kind '{}', only {}", text.substr(0, 64), fmt::join(config_kinds(), ", "));
   for (const auto& [other, instead] : kOthers)
     if (other == text) message += fmt::format("; {}", instead);
   return Error(Code::Invalid, std::move(message));
+}
+
+std::vector<std::string> config_kinds() {
+  std::vector<std::string> out;
+  for (const EnumRow& row : enum_table(ConfigKind{}).rows)
+    if (row.value != 0) out.emplace_back(row.text);
+  return out;
 }
 
 std::string config_name(ConfigKind kind, std::string_view name) { return fmt::format("{}/{}", enum_text(kind), name); }
@@ -371,7 +360,7 @@ std::string config_key(ConfigKind kind, std::string_view name) { return static_c
 
 std::vector<std::string> config_entry_faults(const ConfigEntry& entry) {
   Faults faults;
-  if (entry.kind == ConfigKind::None) faults.add("Kind is missing: service-defaults, service-router, service-splitter, service-resolver or jwt-provider");
+  if (entry.kind == ConfigKind::None) faults.add("Kind is missing: one of {}", fmt::join(config_kinds(), ", "));
   faults.name("Name", entry.name);
   faults.meta("Meta", entry.meta);
   fields_of_other_kinds(entry, faults);
@@ -390,6 +379,7 @@ std::vector<std::string> config_entry_faults(const ConfigEntry& entry) {
   if (entry.kind == ConfigKind::ServiceSplitter) splitter_faults(entry, faults);
   if (entry.kind == ConfigKind::ServiceResolver) resolver_faults(entry, faults);
   if (entry.kind == ConfigKind::JwtProvider) jwt_provider_faults(entry, faults);
+  gateway_entry_faults(entry, faults);
   return faults.take();
 }
 

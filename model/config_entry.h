@@ -1,4 +1,4 @@
-// Configuration entries: where requests to a service go, the same on every host. JSON is Consul's. An entry is one of five kinds and
+// Configuration entries: where requests to a service go, the same on every host. JSON is Consul's. An entry is of one kind and
 // has the fields of that kind alone:
 //
 //   service-defaults   what a service speaks where its own definition does not say; how many requests it takes; how much it
@@ -8,6 +8,7 @@
 //   service-resolver   subsets of its instances; another service instead of it, always (redirect) or while it has no healthy instance
 //
 //   jwt-provider       no service: who signs the tokens that intentions may ask for, or who has an API key (model/jwt_provider.h)
+//   api-gateway, http-route, tcp-route, ingress-gateway   where clients from outside get in, and to whom (model/gateway_entry.h)
 //
 // The first four are applied in this order; connections that are no HTTP know the resolver only. model/route_chain.h reads them.
 // Plain values; any thread.
@@ -22,6 +23,8 @@
 #include "base/result.h"
 #include "model/canary.h"
 #include "model/ext_authz.h"
+#include "model/gateway_entry.h"
+#include "model/header_changes.h"
 #include "model/intention.h"
 #include "model/row.h"
 #include "model/service.h"
@@ -34,17 +37,12 @@ namespace mesh::model {
   E(2, ServiceResolver, "service-resolver")   \
   E(3, ServiceSplitter, "service-splitter")   \
   E(4, ServiceRouter, "service-router")       \
-  E(5, JwtProvider, "jwt-provider")
+  E(5, JwtProvider, "jwt-provider")           \
+  E(6, IngressGateway, "ingress-gateway")     \
+  E(7, ApiGateway, "api-gateway")             \
+  E(8, HttpRoute, "http-route")               \
+  E(9, TcpRoute, "tcp-route")
 MESH_ENUM(ConfigKind, std::uint8_t, MESH_CONFIG_KIND_VALUES)
-
-// What is done to the headers of a request or an answer, in this order.
-#define MESH_HEADER_CHANGES_FIELDS(F)                                                                        \
-  F(1, ListOf<std::string>, remove, "Remove", "names", kOmitEmpty)                                           \
-  F(2, MapOf<std::string>, set, "Set", "value by name, in place of what is there", kOmitEmpty)               \
-  F(3, MapOf<std::string>, add, "Add", "value by name, beside what is there", kOmitEmpty)
-struct HeaderChanges {
-  MESH_MESSAGE(HeaderChanges, MESH_HEADER_CHANGES_FIELDS)
-};
 
 // Failures on purpose, to see what callers make of them. A percentage is of the route's requests; none: all.
 #define MESH_FAULT_DELAY_FIELDS(F)                                                                           \
@@ -129,7 +127,8 @@ struct RouteDestination {
 
 #define MESH_ROUTE_MATCH_FIELDS(F)                                                                           \
   F(1, HttpMatch, http, "HTTP", "", kOmitEmpty)                                                              \
-  F(2, ListOf<std::string>, sources, "Sources", "who calls: services, or node/NAME; none: anybody. Not Consul's", kOmitEmpty)
+  F(2, ListOf<std::string>, sources, "Sources", "who calls: services, or node/NAME; none: anybody. Not Consul's", kOmitEmpty) \
+  F(3, ListOf<std::string>, hosts, "Hosts", "that the request asks for: names, or *.DOMAIN; none: any. Not Consul's", kOmitEmpty)
 struct RouteMatch {
   MESH_MESSAGE(RouteMatch, MESH_ROUTE_MATCH_FIELDS)
 };
@@ -152,7 +151,7 @@ struct ServiceSplit {
 };
 
 #define MESH_SERVICE_SUBSET_FIELDS(F)                                                                        \
-  F(1, std::string, filter, "Filter", "expression over an instance (base/filter.h); empty: all", kOmitEmpty) \
+  F(1, std::string, filter, "Filter", "expression over an instance (base/filter.h); empty: all", kOmitEmpty | kShorthand) \
   F(2, bool, only_passing, "OnlyPassing", "without those that warn", kOmitEmpty)
 struct ServiceSubset {
   MESH_MESSAGE(ServiceSubset, MESH_SERVICE_SUBSET_FIELDS)
@@ -298,6 +297,12 @@ struct UpstreamConfig {
   F(85, std::uint32_t, clock_skew_seconds, "ClockSkewSeconds", "for exp and nbf; 0: 30", kOmitEmpty)         \
   F(86, std::optional<JwtCache>, cache_config, "CacheConfig", "", kOmitEmpty)                                \
   F(87, ListOf<ApiConsumer>, consumers, "Consumers", "who calls with API keys, instead of JSONWebKeySet", kOmitEmpty) \
+  F(90, ListOf<GatewayListener>, listeners, "Listeners", "of an api-gateway or ingress-gateway", kOmitEmpty) \
+  F(91, GatewayTls, tls, "TLS", "of an ingress-gateway: of all its listeners", kOmitEmpty)                   \
+  F(92, ListOf<EntryReference>, parents, "Parents", "of an http-route or tcp-route: its api-gateways", kOmitEmpty) \
+  F(93, ListOf<std::string>, hostnames, "Hostnames", "of an http-route: names, or *.DOMAIN; none: those of its listeners", kOmitEmpty) \
+  F(94, ListOf<GatewayRule>, rules, "Rules", "of an http-route", kOmitEmpty)                                 \
+  F(95, ListOf<GatewayBackend>, services, "Services", "of a tcp-route: one", kOmitEmpty)                     \
   MESH_ROW_FIELDS(F)
 struct ConfigEntry {
   MESH_MESSAGE(ConfigEntry, MESH_CONFIG_ENTRY_FIELDS)
@@ -308,6 +313,7 @@ inline constexpr std::size_t kConfigEntryBytesMax = 256 * 1024;  // every agent 
 inline constexpr std::size_t kConfigBytesMax = 8 * 1024 * 1024;  // of all together
 inline constexpr std::size_t kRoutesMax = 256;      // of a router
 inline constexpr std::size_t kRouteSourcesMax = 64;
+inline constexpr std::size_t kRouteHostsMax = 16;
 inline constexpr std::size_t kSplitsMax = 64;       // of a splitter
 inline constexpr std::size_t kSubsetsMax = 64;      // of a resolver
 inline constexpr std::size_t kFailoverTargetsMax = 16;
@@ -318,10 +324,10 @@ inline constexpr std::size_t kRateLimitRoutesMax = 64;
 inline constexpr std::size_t kUpstreamsMax = 256;    // overrides of a service-defaults entry
 inline constexpr Duration kPassiveTimeMin = milliseconds(100);  // of a PassiveHealthCheck
 inline constexpr Duration kPassiveTimeMax = hours(1);
-inline constexpr std::size_t kHeaderChangesMax = 64;  // of a route or split, each way
 
 // The kind that people call so. Errors Invalid, of Consul's other kinds too: which there are, and what does here what was asked for.
 [[nodiscard]] Result<ConfigKind> config_kind(std::string_view text);
+[[nodiscard]] std::vector<std::string> config_kinds();
 
 // "service-router/web": for people, and in paths.
 [[nodiscard]] std::string config_name(ConfigKind kind, std::string_view name);
@@ -332,13 +338,14 @@ inline constexpr std::size_t kHeaderChangesMax = 64;  // of a route or split, ea
 // All that is wrong with the entry by itself, each fault as one sentence that names the field; empty: it can be stored, if what it
 // names is there (check_chains in model/route_chain.h).
 [[nodiscard]] std::vector<std::string> config_entry_faults(const ConfigEntry& entry);
+// Parts of that, for the entries of gateways. at: the field.
+void path_faults(std::string_view at, const std::string& path, Faults& faults);
+void time_faults(const std::string& at, const RouteDestination& to, Faults& faults);
+void retry_faults(const std::string& at, const RouteDestination& to, Faults& faults);
+void host_faults(std::string_view at, const ListOf<std::string>& hosts, Faults& faults);
 
 // What is spoken at a port of the instance: as its definition says, else, at the main one, as service-defaults do (null: there are none).
 [[nodiscard]] Protocol protocol_of(const ServiceInstance& instance, const ServicePort& port, const ConfigEntry* defaults);
-
-// Whether a header can have this name (RFC 9110 section 5.6.2), and whether it frames a message or is said between agents.
-[[nodiscard]] bool is_header_name(std::string_view name);
-[[nodiscard]] bool is_framing_header(std::string_view name);
 
 // The requests that the limit is for.
 [[nodiscard]] HttpMatch match_of(const RouteRateLimit& limit);

@@ -59,6 +59,35 @@ bool value_matches(const HeaderMatch& want, const std::optional<Regex>& regex, s
 
 }  // namespace
 
+std::string_view host_of(std::span<const std::pair<std::string, std::string>> headers) {
+  const auto found = std::find_if(headers.begin(), headers.end(), [](const auto& field) { return same_name(field.first, "host"); });
+  return found == headers.end() ? std::string_view() : found->second;
+}
+
+Result<std::pair<std::string, std::string>> parse_header(std::string_view text) {
+  const std::size_t colon = text.find(':');
+  if (colon == std::string_view::npos) return error(Code::Invalid, "header: \"{}\" is not NAME:VALUE", text);
+  return std::pair<std::string, std::string>(text.substr(0, colon), text.substr(std::min(text.find_first_not_of(' ', colon + 1), text.size())));
+}
+
+std::string_view without_port(std::string_view host) {
+  const std::size_t address_ends = host.rfind(']');
+  return host.substr(0, host.find(':', address_ends == host.npos ? 0 : address_ends));
+}
+
+bool is_host_pattern(std::string_view pattern) { return is_dns_name(pattern.substr(pattern.starts_with("*.") ? 2 : 0)); }
+
+bool host_matches(std::string_view pattern, std::string_view host) {
+  if (pattern.empty()) return true;
+  host = without_port(host);
+  if (host.ends_with('.')) host.remove_suffix(1);
+  if (pattern.front() != '*' && pattern.back() != '*') return same_name(pattern, host);
+  const std::size_t fixed = pattern.size() - 1;
+  const auto in_name = [](char c) { return is_letter(c) || is_digit(c) || c == '-' || c == '_' || c == '.'; };
+  if (host.size() <= fixed || !std::all_of(host.begin(), host.end(), in_name)) return false;
+  return pattern.front() == '*' ? same_name(pattern.substr(1), host.substr(host.size() - fixed)) : same_name(pattern.substr(0, fixed), host.substr(0, fixed));
+}
+
 std::string decode_form(std::string_view text) {
   std::string out;
   for (std::size_t at = 0; at < text.size(); ++at) {

@@ -29,6 +29,19 @@ struct HttpFacts {
   std::string_view source = {};  // for routes: the caller's proven name
 };
 
+// Empty: they name none.
+[[nodiscard]] std::string_view host_of(std::span<const std::pair<std::string, std::string>> headers);
+// "NAME:VALUE", as people give one. Error Invalid.
+[[nodiscard]] Result<std::pair<std::string, std::string>> parse_header(std::string_view text);
+
+// Of a Host.
+[[nodiscard]] std::string_view without_port(std::string_view host);
+
+// A name of DNS, or "*." and one.
+[[nodiscard]] bool is_host_pattern(std::string_view pattern);
+// Whatever case, port and last dot the host has. A '*' at either end of the pattern stands for one label or more; an empty pattern for any host.
+[[nodiscard]] bool host_matches(std::string_view pattern, std::string_view host);
+
 // The one form of a path (RFC 3986 sections 5.2.4 and 6.2.2): dot segments are resolved, several slashes are one, what may stand in a
 // path as it is is not encoded, other encodings have upper-case digits. Errors Invalid: it does not begin with a slash; a broken
 // encoding; and what programs understand in different ways: an encoded NUL, slash or backslash, a backslash, '#', a dot segment

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "model/gateway.h"
 #include "model/names.h"
 
 namespace mesh::model {
@@ -177,7 +178,7 @@ std::vector<RouteChain::Share> shares_of(const Walk& walk, const std::string& se
     way.prefix_rewrite = to.prefix_rewrite.empty() ? to.request_redirect.prefix_rewrite : to.prefix_rewrite;
     if (!way.prefix_rewrite.empty()) way.prefix = route->match.http.path_prefix + route->match.http.path_exact;
     way.http = http;
-    way.by_path = walk.entry(ConfigKind::ServiceRouter, service) != nullptr;
+    way.by_path = route->match.http != HttpMatch{} || walk.entry(ConfigKind::ServiceRouter, service) != nullptr;
     way.acts = acts_of(route);
     way.mirror = mirror;
     way.priority = to.priority;
@@ -199,6 +200,34 @@ Status check_authorizer(const Walk& walk, const ConfigEntry& entry) {
     if (const auto defaults = walk.entry(ConfigKind::ServiceDefaults, target.service); defaults != nullptr && ext_authz_of(*defaults) != nullptr)
       return error(Code::Invalid, "{} decides on requests to {}: no EnvoyExtensions can be on those to it", target.service, entry.name);
   return {};
+}
+
+// Those of an http-route, on a gateway's host.
+Result<std::size_t> http_route_shares(const Catalog& catalog, const Walk& walk, const ConfigEntry& entry) {
+  std::size_t shares = 0;
+  for (std::size_t i = 0; i < entry.rules.size() && shares <= kSharesOfAllMax; ++i) {
+    std::vector<Walk::Part> parts;
+    for (const GatewayBackend& backend : entry.rules[i].services) MESH_TRY_STATUS(walk.split(fold_name(backend.name), {}, parts).context("the http-route {}", entry.name));
+    shares += parts.size() * std::max<std::size_t>(entry.rules[i].matches.size(), 1);
+  }
+  return shares == 0 ? 0 : shares * sites_of(catalog, entry);
+}
+
+// An ingress-gateway has a copy of the chain of each service whose headers it changes.
+Result<std::size_t> ingress_gateway_shares(const Walk& walk, const ConfigEntry& entry) {
+  std::size_t shares = 0;
+  for (const GatewayListener& listener : entry.listeners) {
+    for (const IngressService& service : listener.services) {
+      if (shares > kSharesOfAllMax || (service.request_headers == HeaderChanges{} && service.response_headers == HeaderChanges{})) continue;
+      const auto router = walk.entry(ConfigKind::ServiceRouter, service.name);
+      for (std::size_t i = 0, count = router ? router->routes.size() : 0; i <= count; ++i) {
+        std::vector<Walk::Part> parts;
+        MESH_TRY_STATUS(walk.route(fold_name(service.name), i < count ? router->routes[i].destination : RouteDestination(), {}, parts));
+        shares += parts.size();
+      }
+    }
+  }
+  return shares;
 }
 
 }  // namespace
@@ -230,33 +259,44 @@ Result<std::shared_ptr<const RouteChain>> RouteChain::compile(const Catalog& cat
   const auto router = walk.entry(ConfigKind::ServiceRouter, service);
   if (router == nullptr && walk.entry(ConfigKind::ServiceSplitter, service) == nullptr && walk.entry(ConfigKind::ServiceResolver, service) == nullptr)
     return std::shared_ptr<const RouteChain>();
-  auto chain = std::make_shared<RouteChain>();
   MESH_TRY(opaque, walk.resolve(RouteTarget{service}));
-  chain->opaque_ = std::move(opaque);
-  chain->sticky_by_ = walk.sticky_by(service);
+  std::vector<Rule> rules;
   const std::size_t count = router == nullptr ? 0 : router->routes.size();
   for (std::size_t i = 0; i <= count; ++i) {
     // The last one is the service itself, for every request that is left.
-    const auto route = i == count ? std::make_shared<const ServiceRoute>() : std::shared_ptr<const ServiceRoute>(router, &router->routes[i]);
-    Rule rule{std::nullopt, route, {}};
-    if (route->match.http != HttpMatch{}) {
-      // It was compiled when it was written. What another version of the library refuses is left out.
-      auto matcher = HttpMatcher::compile(route->match.http);
-      if (!matcher.ok()) continue;
-      rule.matcher = std::move(*matcher);
-    }
-    std::shared_ptr<const RouteWay> mirror;
-    MESH_TRY(mirrored_to, walk.mirror(service, route->destination));
-    if (!mirrored_to.empty()) mirror = std::make_shared<const RouteWay>(RouteWay{std::move(mirrored_to), fmt::format("mirror of route {} of {}", i + 1, service)});
-    std::vector<Walk::Part> parts;
-    Walk::Part all;
-    if (i < count) all.told = fmt::format("route {} of {}", i + 1, service);
-    MESH_TRY_STATUS(walk.route(service, route->destination, std::move(all), parts));
-    const std::string to = route->destination.service.empty() ? service : fold_name(route->destination.service);
-    rule.shares = shares_of(walk, service, std::move(parts), route, http_of(walk, to, route->destination), mirror);
-    chain->rules_.push_back(std::move(rule));
+    auto rule = Rule::of(i == count ? std::make_shared<const ServiceRoute>() : std::shared_ptr<const ServiceRoute>(router, &router->routes[i]));
+    if (!rule) continue;
+    MESH_TRY(made, shares(catalog, service, rule->route, i == count ? std::string() : fmt::format("route {} of {}", i + 1, service)));
+    rule->shares = std::move(made);
+    rules.push_back(std::move(*rule));
   }
+  auto chain = std::make_shared<RouteChain>(std::move(rules), walk.sticky_by(service));
+  chain->opaque_ = std::move(opaque);
   return std::shared_ptr<const RouteChain>(std::move(chain));
+}
+
+std::shared_ptr<const RouteChain> RouteChain::straight_to(std::string_view service) {
+  const auto way = std::make_shared<const RouteWay>(RouteWay{{{fold_name(service)}}, {}});
+  auto chain = std::make_shared<RouteChain>(std::vector{Rule{nullptr, std::make_shared<const ServiceRoute>(), {{kDraws, way}}}});
+  chain->opaque_ = way->targets;
+  return chain;
+}
+
+Result<std::vector<RouteChain::Share>> RouteChain::shares(const Catalog& catalog, const std::string& service, const std::shared_ptr<const ServiceRoute>& route, const std::string& told) {
+  const Walk walk(catalog);
+  const RouteDestination& to = route->destination;
+  std::shared_ptr<const RouteWay> mirror;
+  MESH_TRY(mirrored_to, walk.mirror(service, to));
+  if (!mirrored_to.empty()) mirror = std::make_shared<const RouteWay>(RouteWay{std::move(mirrored_to), "mirror of " + told});
+  std::vector<Walk::Part> parts;
+  MESH_TRY_STATUS(walk.route(service, to, {.told = told}, parts));
+  return shares_of(walk, service, std::move(parts), route, http_of(walk, to.service.empty() ? service : fold_name(to.service), to), mirror);
+}
+
+std::optional<RouteChain::Rule> RouteChain::Rule::of(std::shared_ptr<const ServiceRoute> route) {
+  if (route->match.http == HttpMatch{}) return Rule{nullptr, std::move(route), {}};
+  auto matcher = HttpMatcher::compile(route->match.http);
+  return matcher.ok() ? std::optional(Rule{std::make_shared<const HttpMatcher>(std::move(*matcher)), std::move(route), {}}) : std::nullopt;
 }
 
 bool RouteChain::Rule::is_for(std::string_view source) const {
@@ -264,10 +304,22 @@ bool RouteChain::Rule::is_for(std::string_view source) const {
   return sources.empty() || std::any_of(sources.begin(), sources.end(), [source](const std::string& one) { return same_name(one, source); });
 }
 
+bool RouteChain::Rule::matches(const HttpFacts& request) const {
+  const ListOf<std::string>& hosts = route->match.hosts;
+  if (!is_for(request.source) || (matcher && !matcher->matches(request, IntentionAction::Allow))) return false;
+  return hosts.empty() || std::any_of(hosts.begin(), hosts.end(), [host = host_of(request.headers)](const std::string& one) { return host_matches(one, host); });
+}
+
+double RouteChain::Rule::percent(std::size_t share) const { return 100.0 * (shares[share].draws_end - (share == 0 ? 0 : shares[share - 1].draws_end)) / kDraws; }
+
+const RouteChain& RouteChain::site_for(const HttpFacts& request) const {
+  if (sites_.empty()) return *this;
+  const auto site = std::find_if(sites_.begin(), sites_.end(), [host = host_of(request.headers)](const Site& one) { return host_matches(one.host, host); });
+  return site == sites_.end() ? *this : *site->chain;
+}
+
 const RouteChain::Rule& RouteChain::rule_for(const HttpFacts& request) const {
-  return *std::find_if(rules_.begin(), rules_.end(), [&](const Rule& rule) {
-    return rule.is_for(request.source) && (!rule.matcher || rule.matcher->matches(request, IntentionAction::Allow));
-  });
+  return *std::find_if(rules_.begin(), rules_.end(), [&](const Rule& rule) { return rule.matches(request); });
 }
 
 std::shared_ptr<const RouteWay> RouteChain::way(const HttpFacts& request, std::uint32_t draw) const {
@@ -276,6 +328,7 @@ std::shared_ptr<const RouteWay> RouteChain::way(const HttpFacts& request, std::u
 }
 
 Status check_chains(const Catalog& catalog) {
+  MESH_TRY_STATUS(check_gateways(catalog));
   const Walk walk(catalog);
   std::vector<Walk::Part> parts;
   std::size_t shares = 0;
@@ -299,6 +352,8 @@ Status check_chains(const Catalog& catalog) {
       if (const auto mirror = walk.mirror(service, entry->routes[i].destination); !mirror.ok()) return Error(mirror.error()).context("the mirror of route {} of {}", i + 1, entry->name);
       shares += parts.size();
     }
+    MESH_TRY(of_gateways, entry->kind == ConfigKind::HttpRoute ? http_route_shares(catalog, walk, *entry) : ingress_gateway_shares(walk, *entry));
+    shares += of_gateways;
     if (shares > kSharesOfAllMax) return error(Code::Invalid, "all routes and splitters together make over {} shares", kSharesOfAllMax);
   }
   return {};

@@ -1,11 +1,11 @@
-// RouteChain: what the configuration entries (config_entry.h) make of a request, or of another connection, to one service. Consul calls
+// RouteChain: what the configuration entries (config_entry.h) make of a request, or of another connection, to one service, or to a port of a gateway (gateway.h). Consul calls
 // it a discovery chain. Compiled once from a version of the catalog, then immutable: any thread.
 //
 // Service -> router: the first route that matches -> splitter: by share -> resolver: redirect, default subset, failover. A route or
 // split that names a subset goes past the splitter. Splitters may send to services with splitters of their own; a router is looked at for the
 // service that was asked for alone.
 //
-// Glossary: target = the instances of a service, or of a subset of it; way = what becomes of a request.
+// Glossary: target = the instances of a service, or of a subset of it; way = what becomes of a request; site = a gateway's rules for one host.
 #pragma once
 
 #include <cstdint>
@@ -73,31 +73,52 @@ class RouteChain {
     std::shared_ptr<const RouteWay> way;
   };
   struct Rule {
-    std::optional<HttpMatcher> matcher;  // none: every request of the route's sources
+    std::shared_ptr<const HttpMatcher> matcher;  // null: every request of the route's sources
     std::shared_ptr<const ServiceRoute> route;  // as it was written; an empty one: the last
     std::vector<Share> shares;
 
+    // Without shares. None: this version of the library refuses its regular expression, which another one has taken.
+    [[nodiscard]] static std::optional<Rule> of(std::shared_ptr<const ServiceRoute> route);
     [[nodiscard]] bool is_for(std::string_view source) const;
+    [[nodiscard]] bool matches(const HttpFacts& request) const;
+    [[nodiscard]] double percent(std::size_t share) const;
   };
+  // Of a gateway (gateway.h): requests for this host go by rules of their own.
+  struct Site {
+    std::string host;  // as host_matches() takes it
+    std::shared_ptr<const RouteChain> chain;
+  };
+
+  // REQUIRES that the last rule matches every request.
+  explicit RouteChain(std::vector<Rule> rules, std::vector<HashPolicy> sticky_by = {}, std::vector<Site> sites = {})
+      : rules_(std::move(rules)), sticky_by_(std::move(sticky_by)), sites_(std::move(sites)) {}
 
   // Null: no entry says anything of the service. Errors Invalid, in words for people: it leads in a circle, or to a subset that does not exist.
   [[nodiscard]] static Result<std::shared_ptr<const RouteChain>> compile(const Catalog& catalog, std::string_view service);
+  // The chain of a service without entries.
+  [[nodiscard]] static std::shared_ptr<const RouteChain> straight_to(std::string_view service);
+  // What becomes of the requests to a service that a route has matched. told: the route, for people. Errors as above.
+  [[nodiscard]] static Result<std::vector<Share>> shares(const Catalog& catalog, const std::string& service, const std::shared_ptr<const ServiceRoute>& route, const std::string& told);
 
+  // That of the first site that the request is for, else this one.
+  [[nodiscard]] const RouteChain& site_for(const HttpFacts& request) const;
   // draw: a random number below kDraws. Never null.
   [[nodiscard]] std::shared_ptr<const RouteWay> way(const HttpFacts& request, std::uint32_t draw) const;
   // The first that matches.
   [[nodiscard]] const Rule& rule_for(const HttpFacts& request) const;
   // What decides on the draw, if the service is to treat a client alike; empty: chance does.
   [[nodiscard]] const std::vector<HashPolicy>& sticky_by() const { return sticky_by_; }
-  // Of connections that are no HTTP: at least one.
+  // Of connections that are no HTTP: at least one; none for a gateway.
   [[nodiscard]] const std::vector<RouteTarget>& targets() const { return opaque_; }
 
   [[nodiscard]] const std::vector<Rule>& rules() const { return rules_; }  // the last one matches every request
+  [[nodiscard]] const std::vector<Site>& sites() const { return sites_; }
 
  private:
   std::vector<Rule> rules_;
   std::vector<RouteTarget> opaque_;
   std::vector<HashPolicy> sticky_by_;
+  std::vector<Site> sites_;
 };
 
 // Whether every chain of the catalog can be compiled: for the state machine, before an entry is written or deleted. The same on every

@@ -10,6 +10,7 @@
 #include "base/ascii.h"
 #include "base/time_text.h"
 #include "model/faults.h"
+#include "model/http_match.h"
 #include "model/names.h"
 
 namespace mesh::model {
@@ -162,12 +163,33 @@ void server_name_faults(const std::string& field, const Ingress& ingress, Faults
   faults.at_most(field + ".sni", ingress.sni.size(), kIngressNamesMax);
   std::map<std::string, std::string_view> seen;
   for (const auto& [name, service] : ingress.sni) {
-    if (!is_dns_name(std::string_view(name).substr(name.starts_with("*.") ? 2 : 0)))
+    if (!is_host_pattern(name))
       faults.add("{}.sni \"{}\" is no server name; write it as shop.example.com or *.example.com", field, shown(name));
     else if (const auto [at, fresh] = seen.emplace(fold_name(name), name); !fresh)
       faults.add("{}.sni has {} twice, as {} too", field, name, at->second);
     faults.name(fmt::format("{}.sni.{}", field, shown(name)), service);
   }
+}
+
+void key_file_faults(const std::string& field, const IngressTls& tls, Faults& faults) {
+  if (!is_file(tls.certificate) || !is_file(tls.key)) faults.add("{} needs certificate and key, both the absolute path of a file", field);
+}
+
+void bind_faults(const std::string& field, const Ingress& ingress, Faults& faults) {
+  if (!is_socket_address(ingress.bind))
+    faults.add("{}.bind \"{}\" is no address to listen on; write it as 0.0.0.0:443, 10.0.0.11:443 or [::]:443", field, shown(ingress.bind));
+  if (ingress.service.empty() && ingress.sni.empty()) faults.add("{} leads nowhere; write service: NAME, or sni: {{SERVER_NAME: NAME}}", field);
+  if (!ingress.service.empty()) faults.name(field + ".service", ingress.service);
+  server_name_faults(field, ingress, faults);
+  if (!ingress.certificates.empty()) faults.add("{}.certificates are for the listeners of a gateway; beside bind write tls:", field);
+}
+
+void gateway_faults(const std::string& field, const Ingress& ingress, Faults& faults) {
+  if (!is_ip(ingress.gateway)) faults.add("{}.gateway \"{}\" is no IP address; write it as 0.0.0.0, 10.0.0.11 or \"::\", without a port", field, shown(ingress.gateway));
+  if (!ingress.bind.empty() || !ingress.service.empty() || !ingress.port_name.empty() || !ingress.sni.empty())
+    faults.add("{}: beside gateway there is no bind, service, port_name or sni; the gateway's entry says that", field);
+  faults.at_most(field + ".certificates", ingress.certificates.size(), kIngressCertificatesMax);
+  for (const auto& [name, files] : ingress.certificates) key_file_faults(fmt::format("{}.certificates.{}", field, shown(name)), files, faults);
 }
 
 void ingress_faults(const ServiceDefinition& definition, Faults& faults) {
@@ -176,15 +198,10 @@ void ingress_faults(const ServiceDefinition& definition, Faults& faults) {
   for (std::size_t i = 0; i < definition.ingress.size() && i < kServiceIngressMax; ++i) {
     const Ingress& ingress = definition.ingress[i];
     const std::string field = fmt::format("ingress[{}]", i);
-    if (!is_socket_address(ingress.bind))
-      faults.add("{}.bind \"{}\" is no address to listen on; write it as 0.0.0.0:443, 10.0.0.11:443 or [::]:443", field, shown(ingress.bind));
-    else if (const auto [at, fresh] = binds.emplace(ingress.bind, i); !fresh)
-      faults.add("{}.bind {} is that of ingress[{}] too; give each its own, or one of them all server names (sni)", field, ingress.bind, at->second);
-    if (ingress.service.empty() && ingress.sni.empty()) faults.add("{} leads nowhere; write service: NAME, or sni: {{SERVER_NAME: NAME}}", field);
-    if (!ingress.service.empty()) faults.name(field + ".service", ingress.service);
-    server_name_faults(field, ingress, faults);
-    if (ingress.tls != IngressTls{} && (!is_file(ingress.tls.certificate) || !is_file(ingress.tls.key)))
-      faults.add("{}.tls needs certificate and key, both the absolute path of a file", field);
+    ingress.gateway.empty() ? bind_faults(field, ingress, faults) : gateway_faults(field, ingress, faults);
+    if (const auto [at, fresh] = binds.emplace(ingress.gateway.empty() ? ingress.bind : ingress.gateway, i); !fresh && !at->first.empty())
+      faults.add("{}: {} is the address of ingress[{}] too; give each its own, or one of them all server names (sni)", field, shown(at->first), at->second);
+    if (ingress.tls != IngressTls{}) key_file_faults(field + ".tls", ingress.tls, faults);
     for (const auto& [key, networks] : {std::pair(field + ".allow", &ingress.allow), std::pair(field + ".trusted_proxies", &ingress.trusted_proxies)}) {
       faults.at_most(key, networks->size(), kIngressNetworksMax);
       for (const std::string& network : *networks)

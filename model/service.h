@@ -121,7 +121,9 @@ struct ServiceTls {
   F(4, MapOf<std::string>, sni, "SNI", "the service by server name, or *.DOMAIN, that a TLS client asks for", kOmitEmpty) \
   F(5, ListOf<std::string>, allow, "Allow", "networks of clients; empty: all", kOmitEmpty)                   \
   F(6, IngressTls, tls, "TLS", "ends here; without: passed on as it is", kOmitEmpty)                         \
-  F(7, ListOf<std::string>, trusted_proxies, "TrustedProxies", "networks of clients whose Forwarded and X-Forwarded-* are believed", kOmitEmpty)
+  F(7, ListOf<std::string>, trusted_proxies, "TrustedProxies", "networks of clients whose Forwarded and X-Forwarded-* are believed", kOmitEmpty) \
+  F(8, std::string, gateway, "Gateway", "instead of bind: the IP address at which the listeners of this service's api-gateway or ingress-gateway open", kOmitEmpty) \
+  F(9, MapOf<IngressTls>, certificates, "Certificates", "by the names that the listeners of an api-gateway give them", kOmitEmpty)
 struct Ingress {
   MESH_MESSAGE(Ingress, MESH_INGRESS_FIELDS)
 };
@@ -217,6 +219,7 @@ inline constexpr std::size_t kExposureExceptMax = 16;
 inline constexpr std::size_t kServiceIngressMax = 64;
 inline constexpr std::size_t kIngressNamesMax = 1024;       // server names of one ingress
 inline constexpr std::size_t kIngressNetworksMax = 64;
+inline constexpr std::size_t kIngressCertificatesMax = 64;
 inline constexpr std::uint32_t kHttpRetriesMax = 10;
 inline constexpr std::size_t kHttpRetryOnMax = 32;
 inline constexpr Duration kHttpTimeoutMin = milliseconds(1);

@@ -90,7 +90,9 @@ Status check_own_server(const Caller& caller, const model::ServerUpdateCommand& 
 }
 
 // What default allow leaves closed.
-bool makes_identity(model::CommandKind kind) {
+bool makes_identity(const model::Command& command) {
+  const model::CommandKind kind = command.kind;
+  if (kind == model::CommandKind::ConfigPut) return enables_tls(command.config_put->entry);  // its hosts get into a certificate
   return kind == model::CommandKind::JoinTokenDelete || kind == model::CommandKind::MemberRevoke ||
          kind == model::CommandKind::Restore;
 }
@@ -176,7 +178,7 @@ Status authorize(const Caller& caller, const model::Catalog& catalog, const mode
   }
   if (command.kind == model::CommandKind::ServerUpdate) return check_own_server(caller, *command.server_update);
   if (may_do_all(caller)) return {};
-  if (default_allow(catalog) && !makes_identity(command.kind)) return {};
+  if (default_allow(catalog) && !makes_identity(command)) return {};
   return check_agent_command(*caller.member, command);
 }
 

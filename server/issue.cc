@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "model/gateway.h"
 #include "net/crypto.h"
 #include "server/members.h"
 #include "server/server_status.h"
@@ -38,6 +39,7 @@ Result<model::Command> IdentityService::Issue::make_command(const net::CsrInfo& 
   const model::CaRoot& root = *active_root(state.catalog().roots());
   Ca::Order& order = order_.emplace();
   order.plan = plan_leaf(*state.catalog().cluster(), root, wanted_.subject, net::random_bytes(kSerialBytes), wall_now());
+  std::ranges::move(model::gateway_host_names(state.catalog(), wanted_.subject.service), std::back_inserter(order.plan.dns_names));
   model::Command command;
   if (wanted_.token_id.empty()) {
     model::LeafIssuedCommand body;

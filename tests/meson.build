@@ -61,6 +61,8 @@ test('e2e_http_clients', find_program('e2e/http_clients_test.py'), args: [meson.
   depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 120)
 test('e2e_gateway', find_program('e2e/gateway_test.py'), args: [meson.project_build_root()],
   depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
+test('e2e_gateway_entries', find_program('e2e/gateway_entries_test.py'), args: [meson.project_build_root()],
+  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 120)
 test('e2e_adopt', find_program('e2e/adopt_test.py'), args: [meson.project_build_root()],
   depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
 test('e2e_ca', find_program('e2e/ca_test.py'), args: [meson.project_build_root()],

@@ -6,6 +6,7 @@
 #include "agent/http_api/routes.h"
 #include "base/clock.h"
 #include "base/time_text.h"
+#include "model/http_match.h"
 #include "model/names.h"
 
 namespace mesh::agent {
@@ -103,9 +104,9 @@ void handlers::mesh_explain(std::unique_ptr<Call> call) {
   const auto text = [&](std::string_view name) { return std::string(call->target().query.get(name).value_or("")); };
   model::ExplainQuestion question{service_named(*call, "source"), service_named(*call, "destination"), text("method"), text("path")};
   for (const std::string_view header : call->target().query.all("header")) {
-    const std::size_t colon = std::min(header.find(':'), header.size());
-    if (colon == header.size()) return call->fail(error(Code::Invalid, "header: \"{}\" is not NAME:VALUE", header));
-    question.headers.emplace_back(header.substr(0, colon), header.substr(std::min(header.find_first_not_of(' ', colon + 1), header.size())));
+    auto field = model::parse_header(header);
+    if (!field.ok()) return call->fail(field.error());
+    question.headers.push_back(std::move(*field));
   }
   if (question.source.empty() || question.destination.empty()) return call->fail(error(Code::Invalid, "source and destination are needed"));
   if (question.method.empty() != question.path.empty()) return call->fail(error(Code::Invalid, "a request has a method and a path"));

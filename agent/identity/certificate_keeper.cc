@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/log.h"
+#include "model/gateway.h"
 #include "model/names.h"
 #include "net/blocking_worker.h"
 #include "net/crypto.h"
@@ -188,6 +189,7 @@ void CertificateKeeper::update(const AgentView& view) {
   connected_ = view.connected;
   if (view.connected) {
     take_placement(view);
+    take_gateway_hosts(view);
     take_roots(view);
     take_server_rows(view);
   }
@@ -228,6 +230,7 @@ void CertificateKeeper::add(const std::string& service) {
                {"most", kServiceIdentitiesMax}, {"first_without", service});
     return;
   }
+  config_index_.reset();  // it may be a gateway
   Entry& entry = entries_[service];
   entry.mark = next_mark_++;
   const IdentityFile file{.path = options_.files.service_path(service), .uri = uri_of(service), .with_key = true};
@@ -280,6 +283,22 @@ void CertificateKeeper::take_placement(const AgentView& view) {
     const std::string service = model::fold_name(instance->name);
     if (unplaced_.erase(service) > 0) plan_.want(service);
   }
+}
+
+void CertificateKeeper::take_gateway_hosts(const AgentView& view) {
+  if (std::exchange(config_index_, view.catalog.config_index()) == view.catalog.config_index()) return;
+  for (auto& [subject, entry] : entries_) {
+    entry.hosts = model::gateway_host_names(view.catalog, subject);
+    renew_for_hosts(subject, entry);
+  }
+}
+
+// Where they were asked for already, the server that signed knew others: then not at once.
+void CertificateKeeper::renew_for_hosts(const std::string& subject, const Entry& entry) {
+  if (entry.identity == nullptr || !entry.hosts) return;
+  std::vector<std::string> named = entry.identity->leaf().dns_names;
+  std::erase_if(named, [ours = trust_domain_of(options_.node.record)](const std::string& name) { return name.ends_with(ours); });
+  if (named != *entry.hosts) entry.hosts == entry.ordered_hosts ? plan_.renew_within(now(), subject, {}) : plan_.renew_now(now(), subject);
 }
 
 // From a server only: a catalog from the disk may be older than the roots there.
@@ -376,6 +395,8 @@ void CertificateKeeper::arm() {
 
 void CertificateKeeper::order(const std::string& subject) {
   requests_.add();
+  Entry& entry = entries_.find(subject)->second;
+  entry.ordered_hosts = entry.hosts;
   Order& order = *(orders_[subject] = std::make_unique<Order>(*this, subject));
   order.start();
 }
@@ -422,6 +443,7 @@ void CertificateKeeper::hold(const std::string& subject, std::shared_ptr<const n
   Entry& entry = entries_.find(subject)->second;
   entry.failure.clear();
   entry.identity = std::move(identity);
+  renew_for_hosts(subject, entry);
   hurry(subject, entry);
 }
 

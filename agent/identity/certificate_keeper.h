@@ -10,6 +10,8 @@
 // A service's key is new with every certificate, the node's is the one it joined with. While no server answers, everything
 // goes on from what is there, and from the disk after a restart. Services whose name is no mesh name get no certificate.
 //
+// The certificate of a gateway is renewed when its entry has other hosts (model/gateway.h).
+//
 // When another root signs, certificates of the one before are renewed early, at random within kRootChangePerNode for each node of the mesh:
 // servers have the same to do at a time, however many there are.
 //
@@ -25,6 +27,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -104,10 +107,14 @@ class CertificateKeeper {
     std::uint64_t mark = 0;  // of the job under way for it; answers with another mark are late
     std::shared_ptr<const net::TlsIdentity> identity{};
     std::string failure{};  // of the last request, if that failed
+    std::optional<std::vector<std::string>> hosts{};  // of its gateway, which its certificate is to name; none: not known yet
+    std::optional<std::vector<std::string>> ordered_hosts{};  // those, when the last one was asked for
   };
 
   void take_services(const AgentView& view);
   void take_placement(const AgentView& view);
+  void take_gateway_hosts(const AgentView& view);
+  void renew_for_hosts(const std::string& subject, const Entry& entry);
   void take_roots(const AgentView& view);
   void take_server_rows(const AgentView& view);
   void add(const std::string& service);
@@ -157,6 +164,7 @@ class CertificateKeeper {
   std::uint64_t local_revision_;  // of the services that were taken; the others likewise
   std::uint64_t roots_index_ = 0;
   std::uint64_t servers_index_ = 0;
+  std::optional<std::uint64_t> config_index_;
   bool too_many_told_ = false;
   bool own_server_next_ = true;  // see Options::own_server
   std::shared_ptr<char> alive_ = std::make_shared<char>();

@@ -25,6 +25,12 @@ void RenewalPlan::renew_within(TwoClocks now, std::string_view subject, Duration
   found->second.renew_at = std::min(*found->second.renew_at, now.wall + rng_.between(Duration{}, spread));
 }
 
+void RenewalPlan::renew_now(TwoClocks now, std::string_view subject) {
+  renew_within(now, subject, {});
+  const auto found = entries_.find(subject);
+  if (found != entries_.end() && found->second.backoff == kRenewalBackoffMin) found->second.retry_at = now.mono;
+}
+
 void RenewalPlan::on_failed(TwoClocks now, std::string_view subject) {
   const auto found = entries_.find(subject);
   if (found == entries_.end()) return;

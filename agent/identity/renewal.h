@@ -48,8 +48,10 @@ class RenewalPlan {
   // It has this certificate now: from the disk (renewed at once if it is time), or because it was asked for (not again
   // within kRenewalIntervalMin).
   void on_certificate(TwoClocks now, const std::string& subject, Validity validity);
-  // Its root was replaced: renewed at a random moment within `spread`, unless that is due before.
+  // Its root was replaced, or the like: renewed at a random moment within `spread`, unless that is due before.
   void renew_within(TwoClocks now, std::string_view subject, Duration spread);
+  // Its certificate is to say something else: renewed at once, however young it is, unless the last request has failed.
+  void renew_now(TwoClocks now, std::string_view subject);
   // REQUIRES it was asked for. What was dropped meanwhile is left aside, here and above.
   void on_failed(TwoClocks now, std::string_view subject);
 

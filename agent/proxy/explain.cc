@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/time_text.h"
+#include "model/route_text.h"
 
 namespace mesh::proxy {
 
@@ -118,7 +119,7 @@ class Explanation {
     std::vector<model::RouteTarget> out;
     if (question_.method.empty() && (known == nullptr || known->http_ports.empty())) {
       out = chain->targets();
-      if (out.size() > 1 || out.front() != model::RouteTarget{destination_}) add(FindingLevel::Ok, "routes", destination_, "goes to " + one_of(out));
+      if (out.size() > 1 || out.front() != model::RouteTarget{destination_}) add(FindingLevel::Ok, "routes", destination_, "goes to " + describe(out));
       return out;
     }
     const auto* one = question_.method.empty() ? nullptr : &chain->rule_for(request());
@@ -138,36 +139,22 @@ class Explanation {
   }
 
   void rule_targets(const model::RouteChain::Rule& rule, std::vector<model::RouteTarget>& out) {
-    if (answers_itself(rule.route->destination)) return add(FindingLevel::Ok, "routes", fmt::format("{} {}", destination_, paths_of(rule)), own_answer(rule.route->destination));
-    std::string what;
-    std::uint32_t from = 0;
+    add(FindingLevel::Ok, "routes", fmt::format("{} {}", destination_, describe_match(rule)), describe_ways(rule));
+    if (answers_itself(rule.route->destination)) return;
     for (const model::RouteChain::Share& share : rule.shares) {
-      const double percent = 100.0 * (share.draws_end - std::exchange(from, share.draws_end)) / model::RouteChain::kDraws;
-      what += fmt::format("{}{}to {}", what.empty() ? "" : "; ", rule.shares.size() > 1 ? fmt::format("{:.4g} % ", percent) : "", one_of(share.way->targets));
+      canary(*share.way);
       for (const model::RouteTarget& target : share.way->targets)
         if (std::find(out.begin(), out.end(), target) == out.end()) out.push_back(target);
     }
     const model::RouteWay& way = *rule.shares.front().way;
-    if (!way.prefix_rewrite.empty()) what += fmt::format("; {} becomes {}", way.prefix, way.prefix_rewrite);
-    if (way.priority != model::Priority::Normal) what += fmt::format("; with {} priority", enum_text(way.priority));
-    add(FindingLevel::Ok, "routes", fmt::format("{} {}", destination_, paths_of(rule)), std::move(what));
-    for (const model::RouteChain::Share& share : rule.shares) canary(*share.way);
     if (way.http) requests("by this route, before what the service says", *way.http);
     if (way.acts) fault(way.acts->fault, rule);
-    if (way.mirror) add(FindingLevel::Ok, "mirror", fmt::format("{} {}", destination_, paths_of(rule)), fmt::format("{} go to {} as well", how_many(way.acts->request_mirror.percentage), one_of(way.mirror->targets)));
+    if (way.mirror) add(FindingLevel::Ok, "mirror", fmt::format("{} {}", destination_, describe_match(rule)), fmt::format("{} go to {} as well", how_many(way.acts->request_mirror.percentage), describe(way.mirror->targets)));
   }
 
   void canary(const model::RouteWay& way) {
     for (const model::CanaryPart& part : way.canaries)
       if (part.is_canary) add(FindingLevel::Ok, "canary", way.targets.front().text(), fmt::format("its weight moves by itself, see meshctl config show service-splitter {}", part.splitter->name));
-  }
-
-  static std::string own_answer(const model::RouteDestination& to) {
-    const model::RequestRedirect& redirect = to.request_redirect;
-    if (redirect == model::RequestRedirect{}) return fmt::format("is answered with {} by the route: no instance is asked", to.direct_response.status);
-    const auto or_same = [](const std::string& given) { return given.empty() ? std::string_view("the same") : std::string_view(given); };
-    return fmt::format("is sent elsewhere by the route, no instance is asked: scheme {}, host {}, path {}", or_same(redirect.scheme), or_same(redirect.host),
-                       redirect.path.empty() && !redirect.prefix_rewrite.empty() ? fmt::format("from {}", redirect.prefix_rewrite) : std::string(or_same(redirect.path)));
   }
 
   static std::string how_many(const std::optional<double>& percentage) { return percentage ? fmt::format("{:.4g} % of the requests", *percentage) : std::string("all requests"); }
@@ -179,18 +166,7 @@ class Explanation {
       what += fmt::format("{}{} get their answer at {} bytes a second", what.empty() ? "" : "; ", how_many(fault.response_rate_limit->percentage), fault.response_rate_limit->bytes_per_second);
     if (fault.abort) what += fmt::format("{}{} fail (FAULT_INJECTED)", what.empty() ? "" : "; ", how_many(fault.abort->percentage));
     if (!what.empty())
-      add(FindingLevel::Warning, "fault", fmt::format("{} {}", destination_, paths_of(rule)), "on purpose: " + what, fmt::format("once that is known: take Fault out of service-router {}", destination_));
-  }
-
-  static std::string paths_of(const model::RouteChain::Rule& rule) {
-    const model::RouteMatch& match = rule.route->match;
-    return fmt::format("{}{}{}", rule.matcher ? describe(match.http) : "/*", match.sources.empty() ? "" : " from ", fmt::join(match.sources, ", "));
-  }
-
-  static std::string one_of(const std::vector<model::RouteTarget>& targets) {
-    std::vector<std::string> names;
-    for (const model::RouteTarget& target : targets) names.push_back(target.text());
-    return fmt::format("{}", fmt::join(names, ", without a healthy instance to "));
+      add(FindingLevel::Warning, "fault", fmt::format("{} {}", destination_, describe_match(rule)), "on purpose: " + what, fmt::format("once that is known: take Fault out of service-router {}", destination_));
   }
 
   void instances(const model::RouteTarget& target) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/ascii.h"
+#include "model/http_match.h"
 #include "model/names.h"
 
 namespace mesh::proxy {
@@ -55,7 +56,7 @@ void forward(const Outsider& client, const net::IpAddress& address, net::HttpHea
 
 bool is_misdirected(const Outsider& client, std::string_view host) {
   const auto name_of = [](std::string_view text) { return text.ends_with('.') ? text.substr(0, text.size() - 1) : text; };
-  return !client.only_host.empty() && !net::equals_ignore_case(name_of(client.only_host), name_of(without_port(host)));
+  return !client.only_host.empty() && !net::equals_ignore_case(name_of(client.only_host), name_of(model::without_port(host)));
 }
 
 void tell_caller(const model::ClusterName& cluster, const std::string& source, const std::string& service, net::HttpHeaders& headers) {
@@ -65,11 +66,6 @@ void tell_caller(const model::ClusterName& cluster, const std::string& source, c
   told += fmt::format("Subject=\"CN={}\"", source);
   if (model::is_mesh_name(source)) told += ";URI=" + uri(source);
   headers.add(std::string(kClientCertHeader), std::move(told));
-}
-
-std::string_view without_port(std::string_view host) {
-  const std::size_t address_ends = host.rfind(']');
-  return host.substr(0, host.find(':', address_ends == host.npos ? 0 : address_ends));
 }
 
 }  // namespace mesh::proxy

@@ -32,7 +32,4 @@ void forward(const Outsider& client, const net::IpAddress& address, net::HttpHea
 // For the program of `service`, in place of what the request has. source: a proven name; only a service has a URI.
 void tell_caller(const model::ClusterName& cluster, const std::string& source, const std::string& service, net::HttpHeaders& headers);
 
-// Of a Host.
-[[nodiscard]] std::string_view without_port(std::string_view host);
-
 }  // namespace mesh::proxy

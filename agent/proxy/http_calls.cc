@@ -175,9 +175,10 @@ void HttpCalls::learn(Duration took, MonoTime now) {
 // ---- which instance ----
 
 void HttpCalls::route(HttpCall& call) {
-  const auto chain = from_.direction == Direction::Outbound ? find_chain(*worker_.snapshot(), from_.destination) : nullptr;
-  if (chain == nullptr) return;
+  const auto found = from_.direction == Direction::Outbound ? find_chain(*worker_.snapshot(), from_.destination) : nullptr;
+  if (found == nullptr) return;
   const model::HttpFacts facts{call.head.method_text, call.path, call.head.headers.fields(), call.head.query(), nullptr, from_.source};
+  const model::RouteChain& chain = found->site_for(facts);
   const auto stick = [&](const std::vector<model::HashPolicy>& policies) {
     if (policies.empty()) return Sticky();
     // Local programs have one address on every host.
@@ -185,10 +186,10 @@ void HttpCalls::route(HttpCall& call) {
     const std::string client = local ? from_.source + worker_.snapshot()->node_id.text() : from_.address.address().ip.to_string();
     return sticky(policies, facts, client, worker_.rng());
   };
-  Sticky sticks = stick(chain->sticky_by());
+  Sticky sticks = stick(chain.sticky_by());
   const std::uint64_t draw = sticks.number ? (*sticks.number >> 32) % model::RouteChain::kDraws : worker_.rng().below(model::RouteChain::kDraws);
-  auto way = chain->way(facts, static_cast<std::uint32_t>(draw));
-  if (way->sticky_by != chain->sticky_by()) {  // another service's
+  auto way = chain.way(facts, static_cast<std::uint32_t>(draw));
+  if (way->sticky_by != chain.sticky_by()) {  // another service's
     Sticky there = stick(way->sticky_by);
     if (there.set_cookie.empty()) there.set_cookie = std::move(sticks.set_cookie);
     sticks = std::move(there);

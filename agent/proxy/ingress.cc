@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "agent/proxy/worker.h"
+#include "model/spiffe.h"
 #include "net/ip_network.h"
 #include "net/tls/client_hello.h"
 #include "net/tls/tls_stream.h"
@@ -20,8 +21,15 @@ bool is_in(const std::vector<net::IpNetwork>& networks, const net::IpAddress& cl
 // The protocol is agreed on before the server name is looked at.
 bool leads_to_http_alone(const ProxySnapshot& snapshot, const ServiceBind& bind) {
   const auto& names = bind.ingress->names;
-  const auto speaks_it = [&](const std::string& service) { return leads_to_http(snapshot, {service, bind.to.port}); };
+  const auto speaks_it = [&](const std::string& service) { return leads_to_http(snapshot, {service, bind.to.port, bind.to.protocol}); };
   return (bind.to.service.empty() || speaks_it(bind.to.service)) && std::all_of(names.begin(), names.end(), [&](const auto& one) { return speaks_it(one.second); });
+}
+
+// It may be the service's own in the mesh: an agent that was led here is not to believe that it has reached that.
+std::shared_ptr<const net::TlsIdentity> certificate_for(const Ingress& ingress, std::string_view server_name) {
+  if (model::parse_sni(server_name).ok()) return nullptr;
+  const auto found = std::ranges::find_if(ingress.certificates, [&](const IngressCertificate& one) { return model::host_matches(one.host, server_name); });
+  return found == ingress.certificates.end() ? nullptr : found->identity;
 }
 
 ReasonCode reason_of(const Error& handshake) {
@@ -52,7 +60,7 @@ IngressGreeting::IngressGreeting(Worker& worker, std::unique_ptr<net::Stream> cl
   client_->set_observer(this);
   at_once_ = begin();
   if (at_once_) timer_.start_after({});
-  else if (bind_.ingress->ends_tls) end_tls();
+  else if (!bind_.ingress->certificates.empty()) end_tls();
   else ask();
 }
 
@@ -67,9 +75,10 @@ std::optional<IngressGreeting::Outcome> IngressGreeting::begin() {
   const net::IpAddress& from = client_->remote().address().ip;
   if (!ingress.allow.empty() && !is_in(ingress.allow, from))
     return EndReport{ReasonCode::CallerNotAllowed, fmt::format("{} is in none of the networks that ingress {} allows", from.to_string(), bind_.at.to_string()), {}};
-  if (ingress.ends_tls && ingress.certificate == nullptr)
-    return EndReport{ReasonCode::NoIdentity, fmt::format("certificate or key of ingress {} cannot be read: see the agent's log", bind_.at.to_string()), {}};
-  if (!ingress.ends_tls && ingress.names.empty()) return Guest{bind_.to.service};
+  const bool ends_tls = !ingress.certificates.empty();
+  if (ends_tls && std::ranges::none_of(ingress.certificates, [](const IngressCertificate& one) { return one.identity != nullptr; }))
+    return EndReport{ReasonCode::NoIdentity, fmt::format("certificate or key of ingress {} cannot be read (see the agent's log), or the host names no files for that of a gateway (certificates:)", bind_.at.to_string()), {}};
+  if (!ends_tls && ingress.names.empty()) return Guest{bind_.to.service};
   std::string host = net::host_network(from);
   Places& pending = worker_.ingress_pending();
   if (!pending.take(host, worker_.limits().inbound_pending_max))
@@ -83,7 +92,7 @@ std::optional<IngressGreeting::Outcome> IngressGreeting::begin() {
 void IngressGreeting::end_tls() {
   net::TlsServerOptions options;
   options.clients = net::TlsWorld::Outside;
-  options.select = [bind = bind_](std::string_view name) { return service_for(bind, name) == nullptr ? nullptr : bind.ingress->certificate; };
+  options.select = [bind = bind_](std::string_view name) { return service_for(bind, name) == nullptr ? nullptr : certificate_for(*bind.ingress, name); };
   if (leads_to_http_alone(*worker_.snapshot(), bind_)) options.alpn = {"h2", "http/1.1", "http/1.0"};
   options.deadline = worker_.loop().now() + worker_.limits().preface_time;
   handshake_ = std::make_unique<net::TlsHandshake>(worker_.outside_pool(), std::move(client_), std::move(options),

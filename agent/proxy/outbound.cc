@@ -90,7 +90,7 @@ void OutboundConnection::greeted(IngressGreeting::Outcome outcome) {
   early_ = std::move(guest.early);
   outsider_ = std::make_shared<const Outsider>(std::move(guest.outsider));
   destination_ = std::move(guest.service);
-  http_port_ = leads_to_http(*snapshot_, {destination_, port_});
+  http_port_ = leads_to_http(*snapshot_, {destination_, port_, bind_->to.protocol});
   call(fmt::format("{} for {}", source_, net::host_network(client_->remote().address().ip)));
 }
 

@@ -2,7 +2,6 @@
 
 #include <cmath>
 
-#include "agent/proxy/forwarded.h"
 #include "agent/proxy/worker.h"
 #include "base/time_text.h"
 
@@ -44,7 +43,7 @@ void inject(const model::RouteFault& fault, const HttpCalls::From& from, HttpCal
 // The request's target is the new one already, if only a prefix changes. A port belongs to the scheme that was asked by.
 std::string location(const model::RequestRedirect& to, const net::HttpRequest& request) {
   const std::string_view asked = request.headers.get("host").value_or("");
-  const std::string_view host = !to.host.empty() ? std::string_view(to.host) : to.scheme.empty() ? std::string_view() : without_port(asked);
+  const std::string_view host = !to.host.empty() ? std::string_view(to.host) : to.scheme.empty() ? std::string_view() : model::without_port(asked);
   std::string out;
   if (!host.empty()) out = fmt::format("{}{}//{}", to.scheme, to.scheme.empty() ? "" : ":", host);
   if (to.path.empty()) return out + request.target;
@@ -57,7 +56,7 @@ EndReport own_answer(const model::RouteDestination& to, const HttpCall& call) {
   OwnAnswer answer{.status = static_cast<int>(to.direct_response.status), .body = to.direct_response.body};
   if (to.request_redirect != model::RequestRedirect{}) {
     if (!call.path.starts_with('/')) return {ReasonCode::NoRoute, call.path, {}};
-    if (!to.request_redirect.scheme.empty() && to.request_redirect.host.empty() && without_port(call.head.headers.get("host").value_or("")).empty())
+    if (!to.request_redirect.scheme.empty() && to.request_redirect.host.empty() && model::without_port(call.head.headers.get("host").value_or("")).empty())
       return {ReasonCode::NoRoute, "the request names no host, so there is none to be sent to", {}};
     answer.status = static_cast<int>(to.request_redirect.status_code == 0 ? kRedirectStatus : to.request_redirect.status_code);
     answer.headers.add("location", location(to.request_redirect, call.head));

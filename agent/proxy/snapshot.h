@@ -79,7 +79,7 @@ struct ServiceEndpoints {
 using EndpointTable = std::unordered_map<std::string, std::shared_ptr<const ServiceEndpoints>>;
 // What service-defaults of a local or other service say of the services that it calls; by its name. Most say nothing.
 using UpstreamTable = std::unordered_map<std::string, std::shared_ptr<const model::UpstreamConfig>>;
-using ChainTable = std::unordered_map<std::string, std::shared_ptr<const model::RouteChain>>;  // by service; most have none
+using ChainTable = std::unordered_map<std::string, std::shared_ptr<const model::RouteChain>>;  // by service, most have none; by GatewayPort::leads_to
 
 using RequestLimitTable = std::unordered_map<std::string, RequestLimits>;  // by service; most have none
 
@@ -111,13 +111,18 @@ struct LocalInstance {
 };
 using LocalInstances = std::map<std::string, LocalInstance, model::NameLess>;
 
+struct IngressCertificate {
+  std::string host;                                  // the server name that it is for, as model::host_matches() takes it
+  std::shared_ptr<const net::TlsIdentity> identity;  // null: it cannot be read, or is not there yet
+};
+
 // How clients from outside the mesh get in.
 struct Ingress {
   std::map<std::string, std::string, std::less<>> names;  // the service by the server name that is asked for, or *.DOMAIN; folded
   std::vector<net::IpNetwork> allow;                       // of clients; empty: all
-  bool ends_tls = false;                                   // here; else TLS is passed on as it is
-  std::shared_ptr<const net::TlsIdentity> certificate;     // for that; null: it cannot be read
+  std::vector<IngressCertificate> certificates;            // TLS ends here, with the first that fits; none: it is passed on as it is
   std::vector<net::IpNetwork> trusted_proxies{};           // clients that may say whose requests they pass on
+  bool by_entry = false;                                   // of a gateway: it yields to every address that the host itself has named
 };
 
 // An explicit listener of a local service: for one of its upstreams, or for clients from outside.

@@ -136,10 +136,23 @@ void Worker::forget_idle_services() {
 
 // ---- addresses that services declare ----
 
+// The kernel would not refuse it: our listeners share their ports.
+bool Worker::is_hosts_own(const net::Address& wanted) const {
+  const auto overlaps = [&](const net::Endpoint& at) {
+    return !at.is_unix() && at.address().port == wanted.port && (at.address().ip == wanted.ip || at.address().ip.is_any() || wanted.ip.is_any());
+  };
+  return overlaps(inbound_->local()) || std::ranges::any_of(*snapshot_->binds, [&](const ServiceBind& one) { return !(one.ingress && one.ingress->by_entry) && overlaps(one.at); });
+}
+
 // What an address leads to may change while it is open: nobody is refused for that.
 void Worker::update_binds() {
   std::map<net::Endpoint, Bind> wanted;
   for (const ServiceBind& bind : *snapshot_->binds) {
+    if (bind.ingress && bind.ingress->by_entry && is_hosts_own(bind.at.address())) {
+      if (options_.makes_binds)
+        LOG_WARN("a listener of a gateway stays closed: this host has its address for something else", {"gateway", bind.owner}, {"address", bind.at.to_string()}, {"try", "another port in its entry"});
+      continue;
+    }
     if (const auto first = wanted.find(bind.at); first != wanted.end()) {
       if (options_.makes_binds)
         LOG_WARN("two binds want one address; the first has it", {"address", bind.at.to_string()},

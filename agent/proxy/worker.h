@@ -150,6 +150,7 @@ class Worker {
   [[nodiscard]] bool full(Direction direction, const net::Endpoint& from);
   void stop_listening();
   void try_to_hand_over();
+  [[nodiscard]] bool is_hosts_own(const net::Address& wanted) const;
   void update_binds();
   void open_binds();
   void open_bind(Bind& bind);

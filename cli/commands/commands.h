@@ -31,7 +31,9 @@ namespace mesh::cli {
 [[nodiscard]] std::vector<Command> sessions_commands();
 [[nodiscard]] std::vector<Command> intentions_commands();
 [[nodiscard]] std::vector<Command> intention_file_commands();  // of the noun intentions
+[[nodiscard]] std::vector<Command> apply_commands();
 [[nodiscard]] std::vector<Command> config_commands();
+[[nodiscard]] std::vector<Command> routes_commands();
 [[nodiscard]] std::vector<Command> connections_commands();
 [[nodiscard]] std::vector<Command> top_commands();      // and tax
 [[nodiscard]] std::vector<Command> tap_commands();

@@ -158,7 +158,7 @@ std::vector<Command> doctor_commands() {
            .arguments = {{.name = "SOURCE", .help = "service that calls, or node/NAME"}, {.name = "DESTINATION", .help = "service called"},
                          {.name = "METHOD", .help = "of a request, such as GET", .optional = true},
                          {.name = "PATH", .help = "with METHOD; may have a query", .optional = true}},
-           .flags = {{.name = "header", .value = "NAME:VALUE", .help = "of the request; may be repeated", .repeated = true}},
+           .flags = {{.name = "header", .value = "NAME:VALUE", .help = "of the request; may be repeated (also -H)", .repeated = true, .letter = "H"}},
            .examples = {{"meshctl explain web db", "each step; the first error is where a connection ends"},
                         {"meshctl explain web api GET /v1/users", "of one request: its route, and permissions"}},
            .run = explain}};

@@ -1,8 +1,8 @@
-// Intentions by files: proposed from what was seen, tried on it, and written.
-#include "base/file.h"
+// Intentions by files: proposed from what was seen, and tried on it.
 #include "base/message_json.h"
 #include "base/time_text.h"
 #include "cli/commands/commands.h"
+#include "cli/commands/policy.h"
 #include "cli/intention_file.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
@@ -11,23 +11,6 @@
 
 namespace mesh::cli {
 namespace {
-
-constexpr ByteCount kIntentionsBytesMax{4 * 1024 * 1024};
-
-Result<std::vector<model::Intention>> intentions_in(const std::string& file) {
-  MESH_TRY(text, read_input_file(file == "-" ? "/dev/stdin" : file, kIntentionsBytesMax));
-  return read_intentions(text, file);
-}
-
-Result<std::vector<model::Intention>> present_intentions(Client& client) {
-  MESH_TRY(answer, client.get_json("/v1/connect/intentions"));
-  std::vector<model::Intention> out;
-  for (const JsonValue& one : answer.items()) {
-    MESH_TRY(intention, from_json<model::Intention>(one).context("while reading the agent's answer"));
-    out.push_back(std::move(intention));
-  }
-  return out;
-}
 
 // Rules are not made of a part of the record.
 Result<std::vector<model::Flow>> calls_of(Invocation& run) {
@@ -80,7 +63,9 @@ std::vector<std::string> tokens_gone(const std::vector<model::Intention>& presen
 
 // The exit status tells too: scripts ask by it.
 Status test(Invocation& run) {
-  MESH_TRY(file, intentions_in(run.argument(0)));
+  MESH_TRY(read, policy_file_at(run.argument(0)));
+  const std::vector<model::Intention>& file = read.intentions;
+  if (file.empty()) return error(Code::Invalid, "{}: there is no intention in it", run.argument(0));
   MESH_TRY(flows, calls_of(run));
   MESH_TRY(client, run.client());
   MESH_TRY(present, present_intentions(*client));
@@ -112,32 +97,6 @@ Status test(Invocation& run) {
   return {};
 }
 
-Status write_intention(Client& client, const model::Intention& one) {
-  const std::string path = fmt::format("/v1/connect/intentions/exact?source={}&destination={}", url_escape(one.source), url_escape(one.destination));
-  MESH_TRY(answer, client.call(net::HttpMethod::Put, path, to_json(one)).context("while writing {} -> {}", one.source, one.destination));
-  return {};
-}
-
-Status apply_intentions(Invocation& run) {
-  const std::string file = run.flag("file");
-  if (file.empty()) return error(Code::Invalid, "'intentions apply' needs --file FILE, or --file - for what comes by a pipe");
-  MESH_TRY(wanted, intentions_in(file));
-  MESH_TRY(client, run.client());
-  MESH_TRY(present, present_intentions(*client));
-  JsonList done;
-  Status written;
-  for (const model::Intention& one : to_write(std::move(wanted), present)) {
-    const bool same = std::any_of(present.begin(), present.end(), [&](const model::Intention& other) { return says_the_same(one, other); });
-    if (!same) written = write_intention(*client, one);
-    if (!written.ok()) break;
-    const std::string_view what = same ? "the same" : "written";
-    done.push_back(JsonValue(JsonMembers{{"SourceName", JsonValue(one.source)}, {"DestinationName", JsonValue(one.destination)}, {"Change", JsonValue(std::string(what))}}));
-    if (!run.json()) run.print(fmt::format("{} -> {}: {}\n", printable(one.source), printable(one.destination), what));
-  }
-  if (run.json()) run.print_json(JsonValue(std::move(done)));  // also of what was written before a failure
-  return written;
-}
-
 }  // namespace
 
 std::vector<Command> intention_file_commands() {
@@ -145,7 +104,7 @@ std::vector<Command> intention_file_commands() {
   return {{.path = "intentions suggest",
            .summary = "Intentions that allow what was seen in the mesh, and nothing else, as YAML",
            .details = "From 'meshctl flows': requests by method and path, connections as a whole. What was refused only is not proposed. Look it\n"
-                      "through, try it by 'intentions test', write it by 'intentions apply'.",
+                      "through, try it by 'intentions test', write it by 'meshctl apply'.",
            .flags = seen,
            .examples = {{"meshctl intentions suggest --since 7d > seen.yaml", "the rules for a week's traffic"}},
            .run = suggest},
@@ -157,19 +116,7 @@ std::vector<Command> intention_file_commands() {
            .arguments = {{.name = "FILE", .help = "as 'intentions suggest' writes it, - for standard input"}},
            .flags = seen,
            .examples = {{"meshctl intentions test seen.yaml --since 7d", "row by row"}},
-           .run = test},
-          {.path = "intentions apply",
-           .summary = "Write the intentions of a YAML or JSON file",
-           .details = "The file has one or several entries, as documents or in a list:\n"
-                      "  kind: service-intentions\n"
-                      "  name: api\n"
-                      "  sources:\n"
-                      "    - name: web\n"
-                      "      permissions: [{action: allow, http: {path_prefix: /v1/, methods: [GET]}}]\n"
-                      "Rules of pairs that are not in it stay.",
-           .flags = {{.name = "file", .value = "FILE", .help = "YAML or JSON, - for standard input (also -f)", .letter = "f"}},
-           .examples = {{"meshctl intentions apply -f seen.yaml", "says of each pair whether anything changed"}},
-           .run = apply_intentions}};
+           .run = test}};
 }
 
 }  // namespace mesh::cli

@@ -147,7 +147,7 @@ class HttpMesh:
         rules = self.a.host.path("rules.yaml")
         with open(rules, "w") as out:
             out.write(self.a.ctl("intentions", "suggest", "--service", "api"))
-        told += open(rules).read() + self.a.ctl("intentions", "test", rules) + self.a.ctl("intentions", "apply", "-f", rules)
+        told += open(rules).read() + self.a.ctl("intentions", "test", rules) + self.a.ctl("apply", "-f", rules)
         wait_until("what was never seen is refused", lambda: all("DENIED" in self.ask("never-seen") for _ in range(4)), 10)
         expect(all("GET /items/" in self.ask(f"items/{n}") for n in range(10, 14)), "what was seen is refused")
         self.a.ctl("intentions", "allow", f"node/{self.a.name}", "api")
@@ -163,7 +163,7 @@ name: okta
 issuer: https://issuer.test
 json_web_key_set: {remote: {uri: "http://127.0.0.1:8001/keys"}}
 """)
-        self.a.ctl("config", "apply", "-f", entries)
+        self.a.ctl("apply", "-f", entries)
         allow = ("intentions", "allow", f"node/{self.a.name}", "api")
         bearer = ("-H", "Authorization: Bearer " + TOKEN)
         self.a.ctl(*allow, "--jwt", "okta", "--claim", "realm.team=blue")
@@ -207,7 +207,7 @@ name: api
 envoy_extensions:
   - {name: builtin/ext-authz, arguments: {config: {http_service: {target: {service: {name: authz}}, path_prefix: /check}}}}
 """)
-        self.a.ctl("config", "apply", "-f", entries)
+        self.a.ctl("apply", "-f", entries)
         told = f"not node/{self.a.name} at /check/x"
         wait_until("both ask, and are told no", lambda: all(self.ask("x") == told for _ in range(4)), 20)
         allowed = ("-H", "Authorization: let me in")
@@ -234,7 +234,7 @@ envoy_extensions:
   name: api
   subsets: {{first: {{filter: Node.Node == {self.a.name}}}, second: {{filter: Node.Node == {self.b.name}}}}}
 """)
-        self.a.ctl("config", "apply", "-f", entries)
+        self.a.ctl("apply", "-f", entries)
         wait_until("the route holds", lambda: self.ask("second/x") == f"{self.b.name} GET /x 0\n", 10)
         answers = [self.ask("x") for _ in range(10)]
         expect(all(answer.startswith(self.a.name) for answer in answers), f"{answers}")
@@ -261,7 +261,7 @@ envoy_extensions:
     - {match: {http: {path_exact: /robots.txt}}, destination: {direct_response: {status: 200, body: nobody}}}
     - {match: {http: {path_prefix: /chaos}}, destination: {fault: {abort: {http_status: 500}}}}
 """)
-        self.a.ctl("config", "apply", "-f", entries)
+        self.a.ctl("apply", "-f", entries)
         wait_until("the routes hold", lambda: self.ask("robots.txt") == "nobody", 10)
         told = self.ask("old/a?b=c", "--include")
         expect(" 301 " in told.splitlines()[0] and "location: /new/a?b=c" in told.lower(), told)
@@ -281,7 +281,7 @@ envoy_extensions:
 - {{kind: service-defaults, name: api, rate_limits: {{cluster_level: {{routes: [{{path_prefix: /shared, requests_per_second: 40}}]}}}}}}
 - {{kind: service-resolver, name: api, default_subset: one, subsets: {{one: {{filter: Node.Node == {self.b.name}}}}}}}
 """)
-        self.a.ctl("config", "apply", "-f", entries)
+        self.a.ctl("apply", "-f", entries)
         wait_until("one instance has all requests", lambda: all(self.ask("x").startswith(self.b.name) for _ in range(4)), 10)
         status, out, err = self.a.host.run([sys.executable, "-c", ASK_ON])
         expect(status == 0, out + err)

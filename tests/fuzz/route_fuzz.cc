@@ -3,7 +3,7 @@
 #include <cstdint>
 
 #include "base/check.h"
-#include "model/route_chain.h"
+#include "model/gateway.h"
 
 using namespace mesh;
 using namespace mesh::model;
@@ -23,8 +23,9 @@ void ask(const RouteChain& chain, std::string_view target) {
   if (!path.ok()) return;
   const std::string_view query = target.substr(std::min(mark + 1, target.size()));
   for (const std::uint32_t draw : {0u, RouteChain::kDraws - 1}) {
-    std::vector<std::pair<std::string, std::string>> headers = {{"X", std::string(query)}};
-    const auto way = chain.way({"GET", *path, headers, query}, draw);
+    std::vector<std::pair<std::string, std::string>> headers = {{"X", std::string(query)}, {"Host", std::string(query)}};
+    const HttpFacts request{"GET", *path, headers, query};
+    const auto way = chain.site_for(request).way(request, draw);
     CHECK(!way->targets.empty() && (way->mirror == nullptr || !way->mirror->targets.empty()));
     if (const auto sent = way->rewritten(*path); sent.ok()) CHECK(*normal_path(*sent) == *sent, "{}", *sent);
     change(headers, way->request_headers);
@@ -32,10 +33,13 @@ void ask(const RouteChain& chain, std::string_view target) {
   }
 }
 
-void check_shares(const RouteChain::Rule& rule) {
-  std::uint32_t before = 0;
-  for (const RouteChain::Share& share : rule.shares) CHECK(share.draws_end >= std::exchange(before, share.draws_end), "shares overlap");
-  CHECK(before == RouteChain::kDraws, "draws from {} on have no way", before);
+void check_shares(const RouteChain& chain) {
+  for (const RouteChain::Site& site : chain.sites()) check_shares(*site.chain);
+  for (const RouteChain::Rule& rule : chain.rules()) {
+    std::uint32_t before = 0;
+    for (const RouteChain::Share& share : rule.shares) CHECK(share.draws_end >= std::exchange(before, share.draws_end), "shares overlap");
+    CHECK(before == RouteChain::kDraws, "draws from {} on have no way", before);
+  }
 }
 
 }  // namespace
@@ -53,8 +57,12 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (!check_chains(catalog).ok()) return 0;
   const auto chain = RouteChain::compile(catalog, "a");
   CHECK(chain.ok(), "{}", chain.error().message);
-  if (*chain == nullptr) return 0;
-  for (const RouteChain::Rule& rule : (*chain)->rules()) check_shares(rule);
-  ask(**chain, target);
+  std::vector<GatewayPort> ports = gateway_ports(catalog, "a");
+  ports.push_back({.chain = *chain});
+  for (const GatewayPort& port : ports) {
+    if (port.chain == nullptr) continue;
+    check_shares(*port.chain);
+    ask(*port.chain, target);
+  }
   return 0;
 }

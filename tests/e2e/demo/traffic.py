@@ -105,7 +105,7 @@ class TrafficSteps:
         entries = w.a.host.path("retries.yaml")
         with open(entries, "w") as out:
             out.write("{kind: service-router, name: web, routes: [{destination: {num_retries: 1, retry_on_status_codes: [500]}}]}\n")
-        w.a.ctl("config", "apply", "-f", entries)
+        w.a.ctl("apply", "-f", entries)
         w.programs["web on e"].break_page()
 
         def retries():
@@ -138,7 +138,7 @@ class TrafficSteps:
         def status():
             return json.loads(w.a.ctl("config", "show", "service-splitter", "web")).get("CanaryStatus", {})
         load = w.start_load(w.a, "load-canary", "http", "http://web.mesh/", "--per-connection", "1", "--rate", "80")
-        w.a.ctl("config", "apply", "-f", entries)
+        w.a.ctl("apply", "-f", entries)
         wait_until("half of the requests go to the new version", lambda: status().get("Weight") == 50, 30)
         w.programs["web on e"].break_page()
         began = time.monotonic()
@@ -150,7 +150,7 @@ class TrafficSteps:
         expect(set(alone) == {w.d.name}, f"after the rollback pages came from {alone}")
         expect(result["failed"] > 0, "no request has failed: why was it rolled back?")
         w.programs["web on e"].heal_page()
-        again = w.a.ctl("config", "apply", "-f", entries)
+        again = w.a.ctl("apply", "-f", entries)
         expect("service-splitter/web: same" in again, f"the same file would begin it again: {again}")
         for kind in ("service-splitter", "service-resolver"):
             w.a.ctl("config", "delete", kind, "web")

@@ -3,22 +3,26 @@
 #include <fmt/ranges.h>
 
 #include "base/message_json.h"
+#include "cli/policy_file.h"
 #include "tests/test.h"
 
 namespace mesh::cli::config_entries_test {
 
 std::vector<model::ConfigEntry> read(std::string_view text) {
-  const auto entries = read_entries(text, "f.yaml");
-  if (!entries.ok()) FAIL(entries.error().message);
-  return *entries;
+  const auto file = read_policy_file(text, "f.yaml");
+  if (!file.ok()) FAIL(file.error().message);
+  std::vector<model::ConfigEntry> out = whole_entries(*file, {});
+  for (model::ConfigEntry& entry : out) entry.create_index = 0;
+  return out;
 }
 
 std::string plan(std::string_view present, std::string_view wanted) {
-  const auto changes = plan_changes(present.empty() ? std::vector<model::ConfigEntry>() : read(present), read(wanted), "dc1");
+  const auto before = present.empty() ? std::vector<model::ConfigEntry>() : read(present);
+  const auto changes = plan_changes(catalog_of(before, "dc1"), whole_entries(*read_policy_file(wanted, "f.yaml"), before));
   if (!changes.ok()) return changes.error().message;
   std::string out;
   for (const EntryChange& change : *changes)
-    out += fmt::format("{} {}: {}\n", model::config_name(change.entry.kind, change.entry.name), change.what, fmt::join(change.lines, ", "));
+    out += fmt::format("{} {}: {}\n", model::config_name(change.entry.kind, change.entry.name), change.word(), fmt::join(change.lines, ", "));
   return out;
 }
 
@@ -64,21 +68,21 @@ routes:
 }
 
 TEST_CASE("all that is wrong in a file is told at once, with its place") {
-  const auto entries = read_entries(
+  const auto entries = read_policy_file(
       "kind: service-splitter\nname: web\nsplits:\n  - {wieght: 100}\n---\n"
-      "- {kind: service-splitter, name: api, splits: [{weight: 50}]}\n- {kind: ingress-gateway, name: in}\n- {name: web}\n"
+      "- {kind: service-splitter, name: api, splits: [{weight: 50}]}\n- {kind: terminating-gateway, name: in}\n- {name: web}\n"
       "- {kind: service-defaults, name: a}\n- {kind: service-defaults, name: A}\n",
       "f.yaml");
   REQUIRE(!entries.ok());
   const std::string& told = entries.error().message;
   for (const char* part : {"f.yaml:4:6: splits[0].wieght: unknown name (did you mean weight?)", "\nf.yaml:6:3: the weights of Splits are 50 in all, not 100",
-                           "\nf.yaml:7:10: there are no entries of the kind 'ingress-gateway'", "`ingress:`", "\nf.yaml:8:3: an entry begins with its kind",
+                           "\nf.yaml:7:10: there are no entries of the kind 'terminating-gateway'", "`address:`", "\nf.yaml:8:3: an entry begins with its kind",
                            "\nf.yaml:10:3: service-defaults/A is given twice"}) {
     CAPTURE(told);
     CAPTURE(part);
     EXPECT(told.find(part) != std::string::npos);
   }
-  EXPECT_EQ(outcome_of(read_entries("", "f.yaml")), Code::Invalid);
+  EXPECT_EQ(outcome_of(read_policy_file("", "f.yaml")), Code::Invalid);
 }
 
 TEST_CASE("entries are written in an order in which each finds what it names") {
@@ -88,6 +92,69 @@ TEST_CASE("entries are written in an order in which each finds what it names") {
   const std::string later = "[{kind: service-resolver, name: web, subsets: {v2: {}}}, {kind: service-splitter, name: web, splits: [{weight: 100, service: api}]}]";
   EXPECT(plan(both, later).starts_with("service-splitter/web changed: + Splits[0].Service: api, - Splits[0].ServiceSubset: v1\nservice-resolver/web changed"));
   EXPECT_EQ(plan(both, kResolver), "service-resolver/web same: \n");
+}
+
+TEST_CASE("the short form stands for entries and intentions") {
+  constexpr std::string_view kShort = R"(
+services:
+  - name: web
+    protocol: http
+    subsets: {v1: Service.Meta.version == 1, v2: {filter: Service.Meta.version == 2, only_passing: true}}
+    failover: [web-backup]
+    split: {v1.web: 95, v2.web: 4, old: 1}
+    canary: {service_subset: v2}
+    route:
+      - {prefix: /admin/, methods: [GET], hosts: ["*.example.com"], from: [shop], to: admin, rewrite: /, timeout: 5s, retries: 2, mirror: v2.web}
+      - {path: /x, headers: {x-debug: "*", x-team: blue}, to: v2.web}
+    allow: [shop]
+    deny: ["*"]
+)";
+  EXPECT(read(kShort) == read(R"(
+- kind: service-splitter
+  name: web
+  splits: [{weight: 1, service: old}, {weight: 95, service_subset: v1}, {weight: 4, service_subset: v2}]
+  canary: {service_subset: v2}
+- kind: service-router
+  name: web
+  routes:
+    - match: {http: {path_prefix: /admin/, methods: [GET]}, hosts: ["*.example.com"], sources: [shop]}
+      destination: {service: admin, prefix_rewrite: /, request_timeout: 5s, num_retries: 2, request_mirror: {service: web, service_subset: v2}}
+    - match: {http: {path_exact: /x, header: [{name: x-debug, present: true}, {name: x-team, exact: blue}]}}
+      destination: {service_subset: v2}
+- {kind: service-defaults, name: web, protocol: http}
+- kind: service-resolver
+  name: web
+  subsets: {v1: {filter: Service.Meta.version == 1}, v2: {filter: Service.Meta.version == 2, only_passing: true}}
+  failover: {"*": {targets: [{service: web-backup}]}}
+)"));
+  const auto intentions = read_policy_file(kShort, "f.yaml")->intentions;
+  REQUIRE_EQ(intentions.size(), 2);
+  EXPECT((intentions[0].source == "shop" && intentions[0].destination == "web" && intentions[0].action == model::IntentionAction::Allow));
+  EXPECT((intentions[1].source == "*" && intentions[1].action == model::IntentionAction::Deny));
+}
+
+TEST_CASE("what the short form cannot say of a service stays, and is checked together with it") {
+  constexpr std::string_view kPresent = "[{kind: service-defaults, name: web, rate_limits: {instance_level: {requests_per_second: 5}}},"
+                                        " {kind: service-resolver, name: web, default_subset: v1, subsets: {v1: {}}}]";
+  EXPECT_EQ(plan(kPresent, "services: [{name: web, protocol: grpc, failover: [other]}]"),
+            "service-defaults/web changed: + Protocol: grpc\nservice-resolver/web changed: + Failover.*.Targets[0].Service: other\n");
+  EXPECT_EQ(plan(kPresent, "services: [{name: web, subsets: {v2: {}}}]"), "service-resolver/web, with what it has already: DefaultSubset v1 is not in Subsets");
+  EXPECT(read_policy_file("services: [{name: web, port: 80}]", "f.yaml").error().message.starts_with("f.yaml:1:24: port: unknown name"));
+}
+
+TEST_CASE("an entry keeps its age, and a new one is the youngest") {
+  auto present = read(kResolver);
+  present[0].create_index = 7;
+  present[0].modify_index = 9;
+  const auto next = whole_entries(*read_policy_file(fmt::format("[{}, {}]", kSplitter, kResolver), "f.yaml"), present);
+  EXPECT((next[0].create_index > 7 && next[0].modify_index == 0));
+  EXPECT(next[1] == present[0]);
+}
+
+TEST_CASE("allow of the short form does not widen an intention with permissions") {
+  const PolicyFile file = *read_policy_file("services: [{name: web, allow: [Shop]}]", "f.yaml");
+  EXPECT(check_plain_allows(file, {{.source = "shop", .destination = "web"}, {.source = "other", .destination = "web", .permissions = {{}}}}).ok());
+  EXPECT_FALSE(check_plain_allows(file, {{.source = "shop", .destination = "web", .permissions = {{}}}}).ok());
 }
 
 TEST_CASE("what cannot be written is told before anything is") {

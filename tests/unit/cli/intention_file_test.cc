@@ -1,5 +1,6 @@
 #include "cli/intention_file.h"
 
+#include "cli/policy_file.h"
 #include "tests/test.h"
 
 namespace mesh::cli::intention_file_test {
@@ -21,6 +22,11 @@ sources:
     action: deny
 )";
 
+Result<std::vector<model::Intention>> read_intentions(std::string_view text, std::string_view file) {
+  MESH_TRY(read, read_policy_file(text, file));
+  return read.intentions;
+}
+
 TEST_CASE("a file of intentions comes back as it was") {
   const auto read = read_intentions(kFile, "a.yaml");
   REQUIRE(read.ok());
@@ -33,11 +39,11 @@ TEST_CASE("a file of intentions comes back as it was") {
 
 TEST_CASE("what is wrong with a file of intentions is told all at once, with its place") {
   const auto read = read_intentions("- kind: service-intentions\n  name: api\n  sources: [{name: web}, {name: a, action: allow}, {name: A, action: deny}]\n"
-                                    "- {kind: service-router, name: api}\n- {kind: service-intentions, name: db, sources: [{name: b, permissions: [{action: allow, http: {path_exact: x}}]}]}\n",
+                                    "- {kind: service-intentions}\n- {kind: service-intentions, name: db, sources: [{name: b, permissions: [{action: allow, http: {path_exact: x}}]}]}\n",
                                     "a.yaml");
   REQUIRE_FALSE(read.ok());
   const std::string& told = read.error().message;
-  for (const char* part : {"a.yaml:1", "web -> api: it needs an action, or permissions", "A -> api is given twice", "a.yaml:4", "kind: service-intentions", "b -> db"})
+  for (const char* part : {"a.yaml:1", "web -> api: it needs an action, or permissions", "A -> api is given twice", "a.yaml:4", "name of the service is missing", "b -> db"})
     EXPECT(told.find(part) != std::string::npos);
   CAPTURE(told);
   EXPECT_FALSE(read_intentions("", "a.yaml").ok());
@@ -52,8 +58,10 @@ TEST_CASE("the file's word counts for its pairs, the present one for others") {
   const auto all = laid_over(present, file);
   REQUIRE_EQ(all.size(), 3u);
   EXPECT_EQ(all[0].source, "WEB");
-  EXPECT(says_the_same(present[2], all[2]));
-  EXPECT_FALSE(says_the_same(present[0], all[0]));
+  EXPECT_EQ(change_of(all[2], present).word(), "same");
+  EXPECT_EQ(change_of(all[0], present).word(), "changed");
+  EXPECT_EQ(change_of(all[0], present).lines.front(), "+ Action: deny");
+  EXPECT_EQ(change_of(all[0], {}).word(), "new");
 }
 
 TEST_CASE("a token that is asked for counts, and what the file does not say stays") {
@@ -68,7 +76,7 @@ TEST_CASE("a token that is asked for counts, and what the file does not say stay
   present[1].jwt.reset();
   present[1].meta["team"] = "blue";
   present[1].description = "why";
-  EXPECT_FALSE(says_the_same(present[1], (*file)[1]));
+  EXPECT_EQ(change_of((*file)[1], present).word(), "changed");
   const auto next = to_write(*file, present);
   EXPECT_EQ(next[0].destination, "api");  // before the denial of all others
   EXPECT(next[0].meta == present[1].meta);

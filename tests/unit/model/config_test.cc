@@ -83,6 +83,15 @@ TEST_CASE("all faults of all sources are told at once, each with its place") {
   EXPECT(has(text, "flag --http-port"));
 }
 
+TEST_CASE("routes in a host's file are told where they belong, and a gateway has no bind of its own") {
+  Folder folder;
+  folder.write("meshd.yaml", "services: [{name: web, port: 80, route: [{to: api}]}]\n");
+  folder.write("conf.d/a.yaml", "services: [{name: edge, ingress: [{gateway: '0.0.0.0:80', service: web, certificates: {a: {key: /a}}}]}]\n");
+  const std::string told = load_config(folder.sources()).error().message;
+  CAPTURE(told);
+  for (const char* part : {"for 'meshctl apply'", "is no IP address", "beside gateway there is no bind", "certificates.a needs certificate and key"}) EXPECT(has(told, part));
+}
+
 TEST_CASE("a service that gets no name in DNS is valid, with a warning") {
   Folder folder;
   folder.write("meshd.yaml", "services: [{name: web, port: 1}, {name: web_2, port: 2}]\n");

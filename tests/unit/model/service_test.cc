@@ -196,7 +196,7 @@ TEST_CASE("an ingress has an address of its own, leads somewhere, and names serv
               fmt::format("ingress[0].allow \"{}\" is no network; write it as 10.9.0.0/16, fd00::/8 or one address", bad));
   }
   EXPECT_EQ(fault_of(R"({"Bind":"0.0.0.0:1","Service":"a"},{"Bind":"0.0.0.0:1","Service":"b"})"),
-            "ingress[1].bind 0.0.0.0:1 is that of ingress[0] too; give each its own, or one of them all server names (sni)");
+            "ingress[1]: 0.0.0.0:1 is the address of ingress[0] too; give each its own, or one of them all server names (sni)");
 }
 
 TEST_CASE("TLS with others needs a server name, or the paths of certificate and key") {

@@ -53,8 +53,7 @@ struct Tls : Edge {
     const Bytes key = net::make_key_pem();
     const auto request = net::read_csr(*net::make_csr(key));
     const Bytes leaf = *authority.signer->sign_leaf({request->public_key, {}, {"db.example.com"}, Bytes(1, '\x7f'), TestAuthority::validity()});
-    ingress.ends_tls = true;
-    ingress.certificate = *net::TlsIdentity::from_pem(leaf, key, net::TlsWorld::Outside);
+    ingress.certificates = {{"", *net::TlsIdentity::from_pem(leaf, key, net::TlsWorld::Outside)}};
     a.route_to("legacy");
     a.endpoints_of("legacy", {a.endpoint("legacy-1")});
     a.run_instance("legacy-1", "legacy", bind.at);
@@ -193,7 +192,7 @@ TEST_CASE("a program outside the mesh is not believed under another name or root
   EXPECT(tls.legacy_refused("PEER_UNTRUSTED"));
   tls.call_as({"db.example.com", nullptr});
   EXPECT(tls.legacy_refused("PEER_UNTRUSTED"));
-  tls.ingress.certificate = nullptr;
+  tls.ingress.certificates[0].identity = nullptr;
   tls.publish();
   EXPECT(tls.refused("\x16", "NO_IDENTITY"));
 }

@@ -78,6 +78,7 @@ TEST_CASE("what an agent may write, by default action and token") {
       {"a grant", model::make_command(model::GrantPutCommand{}), false, true, true},
       {"a configuration entry", model::make_command(model::ConfigPutCommand{}), false, true, true},
       {"deleting a configuration entry", model::make_command(model::ConfigDeleteCommand{}), false, true, true},
+      {"names for a certificate", model::make_command(model::ConfigPutCommand{.entry = {.kind = model::ConfigKind::IngressGateway, .listeners = {{.tls = {.enabled = true}}}}}), false, false, true},
       {"leaving", revocation(kNode), true, true, true},
       {"removing another member", revocation(kOther), false, false, true},
       {"deleting a join token", model::make_command(model::JoinTokenDeleteCommand{}), false, false, true},

@@ -145,4 +145,16 @@ TEST_CASE("a certificate that is expired or lives for a moment is not asked for 
   EXPECT(rig.due().empty());
 }
 
+TEST_CASE("a certificate that is to say something else is renewed however young it is, but not against a back-off") {
+  Rig rig;
+  rig.plan.want("web");
+  REQUIRE(rig.due() == Subjects{"web"});
+  rig.got("web");
+  rig.plan.renew_now(rig.now, "web");
+  REQUIRE(rig.due() == Subjects{"web"});
+  rig.plan.on_failed(rig.now, "web");
+  rig.plan.renew_now(rig.now, "web");
+  EXPECT(rig.due().empty());
+}
+
 }  // namespace mesh::agent::renewal_test

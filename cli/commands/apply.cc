@@ -1,0 +1,95 @@
+#include "cli/commands/commands.h"
+#include "cli/commands/policy.h"
+#include "cli/config_entries.h"
+#include "cli/intention_file.h"
+#include "cli/invocation.h"
+#include "cli/output.h"
+
+namespace mesh::cli {
+namespace {
+
+class Applying {
+ public:
+  Applying(Invocation& run, Client& client) : run_(run), client_(client) {}
+
+  // Intentions before all that may open a way, but after the providers that they name.
+  Status write(const PolicyFile& file) {
+    MESH_TRY(present, present_entries(client_));
+    MESH_TRY(changes, plan_changes(present.catalog, whole_entries(file, present.entries)));
+    MESH_TRY(intentions, file.intentions.empty() ? std::vector<model::Intention>() : present_intentions(client_));
+    MESH_TRY_STATUS(check_plain_allows(file, intentions));
+    const auto others = std::ranges::stable_partition(changes, [](const EntryChange& one) { return one.entry.kind == model::ConfigKind::JwtProvider; });
+    MESH_TRY_STATUS(write_entries({changes.begin(), others.begin()}));
+    for (const model::Intention& one : to_write(file.intentions, intentions)) {
+      const PolicyChange change = change_of(one, intentions);
+      if (is_written(change)) MESH_TRY_STATUS(write_intention(client_, one));
+      tell(pair_name(one), change);
+    }
+    return write_entries(others);
+  }
+
+  JsonList take_told() { return std::move(told_); }
+
+ private:
+  Status write_entries(std::span<const EntryChange> changes) {
+    for (const EntryChange& change : changes) {
+      if (is_written(change)) MESH_TRY_STATUS(write_entry(client_, change.entry));
+      tell(model::config_name(change.entry.kind, change.entry.name), change);
+    }
+    return {};
+  }
+
+  [[nodiscard]] bool is_written(const PolicyChange& change) const { return !run_.has("diff") && change.kind != PolicyChange::Kind::Same; }
+
+  void tell(const std::string& name, const PolicyChange& change) {
+    const std::string_view what = change.word();
+    const std::vector<std::string>& lines = change.lines;
+    told_.push_back(JsonValue(JsonMembers{{"Name", JsonValue(name)}, {"Change", JsonValue(std::string(what))}, {"Lines", JsonValue(JsonList(lines.begin(), lines.end()))}}));
+    if (run_.json()) return;
+    run_.print(fmt::format("{}: {}\n", printable(name), what));
+    for (const std::string& line : lines)
+      if (run_.has("diff")) run_.print(fmt::format("  {}\n", printable(line)));
+  }
+
+  Invocation& run_;
+  Client& client_;
+  JsonList told_;
+};
+
+Status apply_file(Invocation& run) {
+  if (!run.has("file")) return error(Code::Invalid, "'apply' needs --file FILE, or --file - for what comes by a pipe");
+  MESH_TRY(file, policy_file_at(run.flag("file")));
+  MESH_TRY(client, run.client());
+  Applying applying(run, *client);
+  Status written = applying.write(file);
+  if (run.json()) run.print_json(JsonValue(applying.take_told()));  // also of what was written before a failure
+  return written;
+}
+
+}  // namespace
+
+std::vector<Command> apply_commands() {
+  return {{.path = "apply",
+           .summary = "Write the routes, gateways and intentions of a YAML or JSON file, after all were found good",
+           .details = "The file has documents, with --- between them: in the short form,\n"
+                      "  services:\n"
+                      "    - name: web\n"
+                      "      route: [{prefix: /admin/, to: admin}]\n"
+                      "      allow: [shop]\n"
+                      "or Consul's configuration entries, as documents or in a list, with its names or in snake_case:\n"
+                      "  kind: service-splitter\n"
+                      "  name: web\n"
+                      "  splits: [{weight: 90, service_subset: v1}, {weight: 10, service_subset: v2}]\n"
+                      "  ---\n"
+                      "  kind: service-intentions\n"
+                      "  name: api\n"
+                      "  sources: [{name: web, permissions: [{action: allow, http: {path_prefix: /v1/, methods: [GET]}}]}]\n"
+                      "Intentions are written before routes, and entries in an order in which each finds what it names. Those that are not in the file stay.",
+           .flags = {{.name = "file", .value = "FILE", .help = "YAML or JSON, - for standard input (also -f)", .letter = "f"},
+                     {.name = "diff", .help = "only show what would change"}},
+           .examples = {{"meshctl apply -f web.yaml", "says of each entry and intention whether it is new, changed or the same"},
+                        {"meshctl apply -f web.yaml --diff", "field by field, and nothing is written"}},
+           .run = apply_file}};
+}
+
+}  // namespace mesh::cli

@@ -1,0 +1,73 @@
+#include "cli/commands/policy.h"
+
+#include "base/file.h"
+#include "base/message_json.h"
+#include "cli/config_entries.h"
+#include "cli/invocation.h"
+
+namespace mesh::cli {
+
+constexpr ByteCount kPolicyFileBytesMax{4 * 1024 * 1024};
+
+Result<PolicyFile> policy_file_at(const std::string& path) {
+  MESH_TRY(text, read_input_file(path == "-" ? "/dev/stdin" : path, kPolicyFileBytesMax));
+  return read_policy_file(text, path);
+}
+
+Result<JsonList> entries_of(Client& client, const std::vector<std::string>& kinds) {
+  JsonList out;
+  for (const std::string& kind : kinds) {
+    MESH_TRY(entries, client.get_json("/v1/config/" + url_escape(kind)));
+    out.insert(out.end(), entries.items().begin(), entries.items().end());
+  }
+  return out;
+}
+
+Result<model::ConfigEntry> read_back(const JsonValue& entry) {
+  MESH_TRY(read, from_json<model::ConfigEntry>(entry).context("while reading the agent's answer"));
+  for (const auto& [name, to] : {std::pair("CreateIndex", &read.create_index), std::pair("ModifyIndex", &read.modify_index)})
+    if (const JsonValue* index = entry.find(name)) *to = index->unsigned_integer().value_or(0);
+  if (const JsonValue* status = entry.find("CanaryStatus")) {
+    MESH_TRY(canary, from_json<model::CanaryStatus>(*status).context("while reading the agent's answer"));
+    read.canary_status = std::move(canary);
+  }
+  return read;
+}
+
+Result<PresentEntries> present_entries(Client& client) {
+  MESH_TRY(all, entries_of(client, model::config_kinds()));
+  PresentEntries out;
+  for (const JsonValue& entry : all) {
+    MESH_TRY(read, read_back(entry));
+    out.entries.push_back(std::move(read));
+  }
+  MESH_TRY(self, client.get_json("/v1/agent/self"));
+  const JsonValue* config = self.find("Config");
+  out.catalog = catalog_of(out.entries, config == nullptr ? std::string() : cell(*config, "Datacenter"));
+  return out;
+}
+
+Result<std::vector<model::Intention>> present_intentions(Client& client) {
+  MESH_TRY(answer, client.get_json("/v1/connect/intentions"));
+  std::vector<model::Intention> out;
+  for (const JsonValue& one : answer.items()) {
+    MESH_TRY(intention, from_json<model::Intention>(one).context("while reading the agent's answer"));
+    out.push_back(std::move(intention));
+  }
+  return out;
+}
+
+Status write_entry(Client& client, const model::ConfigEntry& entry) {
+  const std::string name = model::config_name(entry.kind, entry.name);
+  MESH_TRY(answer, client.call(net::HttpMethod::Put, fmt::format("/v1/config?cas={}", entry.modify_index), to_json(entry)).context("while writing {}", name));
+  if (answer.body.starts_with("true")) return {};
+  return error(Code::Conflict, "{} was changed by somebody else meanwhile: look at it with --diff again", name);
+}
+
+Status write_intention(Client& client, const model::Intention& one) {
+  const std::string path = fmt::format("/v1/connect/intentions/exact?source={}&destination={}", url_escape(one.source), url_escape(one.destination));
+  MESH_TRY(answer, client.call(net::HttpMethod::Put, path, to_json(one)).context("while writing {} -> {}", one.source, one.destination));
+  return {};
+}
+
+}  // namespace mesh::cli

@@ -1,0 +1,31 @@
+// Entries and intentions at the agent and in files, for the commands that share them. Errors: those of the agent, or of the file.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "cli/client.h"
+#include "cli/policy_file.h"
+#include "model/catalog.h"
+
+namespace mesh::cli {
+
+// "-": standard input.
+[[nodiscard]] Result<PolicyFile> policy_file_at(const std::string& path);
+
+[[nodiscard]] Result<JsonList> entries_of(Client& client, const std::vector<std::string>& kinds);
+// With its indexes and the status of its canary.
+[[nodiscard]] Result<model::ConfigEntry> read_back(const JsonValue& entry);
+
+struct PresentEntries {
+  std::vector<model::ConfigEntry> entries;
+  model::Catalog catalog;  // of these
+};
+[[nodiscard]] Result<PresentEntries> present_entries(Client& client);
+[[nodiscard]] Result<std::vector<model::Intention>> present_intentions(Client& client);
+
+// Conflict: the present one has another ModifyIndex.
+[[nodiscard]] Status write_entry(Client& client, const model::ConfigEntry& entry);
+[[nodiscard]] Status write_intention(Client& client, const model::Intention& one);
+
+}  // namespace mesh::cli

@@ -1,0 +1,129 @@
+// Where requests would go, by the data plane's own code and without traffic.
+#include <fmt/ranges.h>
+
+#include "cli/commands/commands.h"
+#include "cli/commands/policy.h"
+#include "cli/config_entries.h"
+#include "cli/invocation.h"
+#include "cli/output.h"
+#include "model/gateway.h"
+#include "model/route_text.h"
+
+namespace mesh::cli {
+namespace {
+
+using model::RouteChain;
+using Headers = std::vector<std::pair<std::string, std::string>>;
+
+Result<model::Catalog> catalog_to_try(Invocation& run) {
+  MESH_TRY(client, run.client());
+  MESH_TRY(present, present_entries(*client));
+  if (!run.has("file")) return present.catalog;
+  MESH_TRY(file, policy_file_at(run.flag("file")));
+  return catalog_with(present.catalog, whole_entries(file, present.entries));
+}
+
+// to: a service, or GATEWAY:PORT. Never null.
+Result<std::shared_ptr<const RouteChain>> chain_to(const model::Catalog& catalog, const std::string& to) {
+  const std::string name = to.substr(0, to.find(':'));
+  std::vector<std::string> known;
+  for (const model::GatewayPort& port : model::gateway_ports(catalog, name)) {
+    known.push_back(fmt::format("{}:{}", name, port.port));
+    if (known.back() != to) continue;
+    if (port.chain) return port.chain;
+    return error(Code::Invalid, "{} passes connections on to {}, whatever they carry: 'meshctl explain {} {}'", to, port.leads_to, name, port.leads_to);
+  }
+  if (!known.empty()) return error(Code::NotFound, "{} is a gateway: name it with its port, as {}", name, fmt::join(known, " or "));
+  if (name != to) return error(Code::NotFound, "there is no gateway {}; a service is named without a port", name);
+  MESH_TRY(chain, RouteChain::compile(catalog, name));
+  return chain ? chain : RouteChain::straight_to(name);
+}
+
+Status show_routes(Invocation& run) {
+  MESH_TRY(catalog, catalog_to_try(run));
+  MESH_TRY(chain, chain_to(catalog, run.argument(0)));
+  Table table({"HOST", "REQUESTS", "GO"});
+  JsonList list;
+  std::vector<RouteChain::Site> sites = chain->sites();
+  if (sites.empty() || !sites.back().host.empty()) sites.push_back({{}, chain});
+  for (const RouteChain::Site& site : sites) {
+    for (const RouteChain::Rule& rule : site.chain->rules()) {
+      const std::string host = site.host.empty() ? "*" : site.host;
+      table.add({host, describe_match(rule), describe_ways(rule)});
+      list.push_back(JsonValue(JsonMembers{{"Host", JsonValue(host)}, {"Match", JsonValue(describe_match(rule))}, {"Ways", JsonValue(describe_ways(rule))}}));
+    }
+  }
+  run.show(JsonValue(std::move(list)), table.text());
+  return {};
+}
+
+Result<Headers> headers_given(const Invocation& run) {
+  Headers out;
+  for (const std::string& header : run.flags("header")) {
+    MESH_TRY(field, model::parse_header(header));
+    out.push_back(std::move(field));
+  }
+  return out;
+}
+
+// A row for each share: who gets it, and as what.
+void show_shares(Invocation& run, const RouteChain::Rule& rule, const model::HttpFacts& request) {
+  Table table({"SHARE", "TO", "AS", "HEADERS", "BY"});
+  JsonList list;
+  for (std::size_t i = 0; i < rule.shares.size(); ++i) {
+    const model::RouteWay& way = *rule.shares[i].way;
+    const double percent = rule.percent(i);
+    const auto path = way.rewritten(request.path);
+    const std::string sent = path.ok() ? fmt::format("{} {}{}{}", request.method, *path, request.query.empty() ? "" : "?", request.query) : "404: " + path.error().message;
+    Headers headers(request.headers.begin(), request.headers.end());
+    change(headers, way.request_headers);
+    std::vector<std::string> lines;
+    for (const auto& [name, value] : headers) lines.push_back(fmt::format("{}: {}", name, value));
+    table.add({fmt::format("{:.4g} %", percent), describe(way.targets), sent, fmt::format("{}", fmt::join(lines, ", ")), way.told.empty() ? "no route" : way.told});
+    list.push_back(JsonValue(JsonMembers{{"Percent", JsonValue(percent)}, {"To", JsonValue(way.targets.front().text())}, {"Request", JsonValue(sent)},
+                                         {"Headers", JsonValue(JsonList(lines.begin(), lines.end()))}, {"By", JsonValue(way.told)}}));
+  }
+  run.show(JsonValue(JsonMembers{{"Shares", JsonValue(std::move(list))}}), table.text());
+}
+
+Status test_route(Invocation& run) {
+  const std::string to = run.flag("to");
+  if (to.empty()) return error(Code::Invalid, "'routes test' needs --to SERVICE, or --to GATEWAY:PORT");
+  const std::string_view target = run.argument(1);
+  const std::size_t mark = std::min(target.find('?'), target.size());
+  MESH_TRY(path, model::normal_path(target.substr(0, mark)));
+  MESH_TRY(headers, headers_given(run));
+  MESH_TRY(catalog, catalog_to_try(run));
+  MESH_TRY(chain, chain_to(catalog, to));
+  const std::string from = run.flag("from", to.find(':') == std::string::npos ? std::string() : to.substr(0, to.find(':')));
+  const model::HttpFacts request{run.argument(0), path, headers, target.substr(std::min(mark + 1, target.size())), nullptr, from};
+  const RouteChain::Rule& rule = chain->site_for(request).rule_for(request);
+  if (!answers_itself(rule.route->destination)) show_shares(run, rule, request);
+  else run.show(JsonValue(JsonMembers{{"Answer", JsonValue(describe_ways(rule))}}), fmt::format("it {}\n", printable(describe_ways(rule))));
+  return {};
+}
+
+}  // namespace
+
+std::vector<Command> routes_commands() {
+  const Flag file{.name = "file", .value = "FILE", .help = "as if 'meshctl apply' had written it (also -f)", .letter = "f"};
+  return {{.path = "routes show",
+           .summary = "Where requests to a service or gateway go, in the order in which routes are tried",
+           .arguments = {{.name = "DESTINATION", .help = "a service, or GATEWAY:PORT"}},
+           .flags = {file},
+           .examples = {{"meshctl routes show web", "router, splitter and resolver together"}},
+           .run = show_routes},
+          {.path = "routes test",
+           .summary = "Where one request would go, and as what; nothing is sent",
+           .details = "Whether it may, and whether there are healthy instances, 'meshctl explain' says; of a gateway, ask it with the service that is reached.",
+           .arguments = {{.name = "METHOD", .help = "such as GET"}, {.name = "PATH", .help = "may have a query"}},
+           .flags = {{.name = "to", .value = "NAME", .help = "the service that is asked, or GATEWAY:PORT"},
+                     {.name = "from", .value = "NAME", .help = "the service that asks, or node/NAME; default: the gateway, or a caller that no route names"},
+                     {.name = "header", .value = "NAME:VALUE", .help = "of the request; may be repeated (also -H)", .repeated = true, .letter = "H"},
+                     file},
+           .examples = {{"meshctl routes test GET /admin/users --from shop --to web", "by the routes that there are"},
+                        {"meshctl routes test GET / --to edge:8443 -H host:shop.example.com -f edge.yaml", "before they are written"}},
+           .run = test_route}};
+}
+
+}  // namespace mesh::cli

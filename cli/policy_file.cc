@@ -1,0 +1,120 @@
+#include "cli/policy_file.h"
+
+#include <algorithm>
+#include <set>
+
+#include "base/message_yaml.h"
+#include "cli/short_form.h"
+#include "model/names.h"
+#include "model/service_intentions.h"
+
+namespace mesh::cli {
+namespace {
+
+class PolicyReader {
+ public:
+  explicit PolicyReader(std::string_view file) : file_(file) {}
+
+  Result<PolicyFile> read(std::string_view text) {
+    for (const YamlNode& node : parse_yaml_documents(text, file_, findings_)) document(node);
+    if (!findings_.empty()) return findings_error(findings_);
+    if (given_.empty()) return error(Code::Invalid, "{}: there is no entry and no intention in it", file_);
+    return std::move(out_);
+  }
+
+ private:
+  void document(const YamlNode& node) {
+    const YamlNode* const services = node.entries.size() == 1 ? node.find("services") : nullptr;
+    if (services != nullptr && services->kind != YamlNode::Kind::List) return add(services->mark, "services is a list");
+    if (services != nullptr) std::ranges::for_each(services->items, [this](const YamlNode& item) { short_form(item); });
+    else if (node.kind == YamlNode::Kind::List) std::ranges::for_each(node.items, [this](const YamlNode& item) { entry(item); });
+    else if (node.kind != YamlNode::Kind::Null) entry(node);
+  }
+
+  void entry(const YamlNode& node) {
+    const auto kind = std::find_if(node.entries.begin(), node.entries.end(), [](const YamlNode::Entry& one) { return model::same_name(one.name, "kind"); });
+    if (kind == node.entries.end()) return add(node.mark, "an entry begins with its kind, such as `kind: service-router`; the short form is a document with `services:` alone");
+    if (kind->value.scalar == model::kServiceIntentions) {
+      if (const auto made = message<model::ServiceIntentions>(node)) take(node.mark, *made);
+    } else if (const auto known = model::config_kind(kind->value.scalar); !known.ok()) {
+      add(kind->value.mark, known.error().message);
+    } else if (auto made = message<model::ConfigEntry>(node)) {
+      take(node.mark, std::move(*made), out_.entries);
+    }
+  }
+
+  void short_form(const YamlNode& node) {
+    const auto service = message<ShortService>(node, {});
+    if (!service) return;
+    Expanded all = expand(*service);
+    for (model::ConfigEntry& one : all.entries) take(node.mark, std::move(one), out_.entries);
+    for (model::ConfigEntry& one : all.parts) take(node.mark, std::move(one), out_.parts);
+    take(node.mark, all.intentions);
+    for (const std::string& caller : service->allow) out_.plain_allows.insert(model::fold_name(pair_name({.source = caller, .destination = service->name})));
+  }
+
+  // None: what could not be read would be missed by the checks.
+  template <class M>
+  std::optional<M> message(const YamlNode& node, const FromYamlOptions& options = {.allow_idle = true}) {
+    const std::size_t found = findings_.size();
+    M made = from_yaml<M>(node, file_, findings_, options);
+    return findings_.size() == found ? std::optional(std::move(made)) : std::nullopt;
+  }
+
+  void take(YamlMark mark, model::ConfigEntry entry, std::vector<model::ConfigEntry>& to) {
+    for (std::string& fault : model::config_entry_faults(entry)) add(mark, std::move(fault));
+    if (is_first(mark, model::config_name(entry.kind, entry.name))) to.push_back(std::move(entry));
+  }
+
+  void take(YamlMark mark, const model::ServiceIntentions& entry) {
+    if (entry.name.empty()) return add(mark, "the name of the service is missing");
+    for (const model::IntentionSource& source : entry.sources) {
+      auto rule = model::intention_of(entry, source);
+      if (!rule.ok()) add(mark, rule.error().message);
+      else if (is_first(mark, pair_name(*rule))) out_.intentions.push_back(std::move(*rule));
+    }
+  }
+
+  bool is_first(YamlMark mark, const std::string& name) {
+    const bool first = given_.insert(model::fold_name(name)).second;
+    if (!first) add(mark, fmt::format("{} is given twice", name));
+    return first;
+  }
+
+  void add(YamlMark mark, std::string message) { findings_.push_back({file_, mark, std::move(message), {}}); }
+
+  std::string file_;
+  std::vector<YamlFinding> findings_;
+  std::set<std::string> given_;
+  PolicyFile out_;
+};
+
+}  // namespace
+
+Result<PolicyFile> read_policy_file(std::string_view text, std::string_view file) { return PolicyReader(file).read(text); }
+
+std::vector<model::ConfigEntry> whole_entries(const PolicyFile& file, const std::vector<model::ConfigEntry>& present) {
+  const auto present_one = [&](const model::ConfigEntry& entry) {
+    return std::ranges::find_if(present, [&](const model::ConfigEntry& one) { return one.kind == entry.kind && model::same_name(one.name, entry.name); });
+  };
+  std::vector<model::ConfigEntry> out = file.entries;
+  for (const model::ConfigEntry& part : file.parts) out.push_back(present_one(part) == present.end() ? part : with_part(*present_one(part), part));
+  std::uint64_t next_index = 0;
+  for (const model::ConfigEntry& one : present) next_index = std::max(next_index, one.create_index);
+  for (model::ConfigEntry& entry : out) {
+    const auto before = present_one(entry);
+    entry.create_index = before == present.end() ? ++next_index : before->create_index;
+    entry.modify_index = before == present.end() ? 0 : before->modify_index;
+    if (before != present.end()) keep_canary_status(*before, entry);
+  }
+  return out;
+}
+
+Status check_plain_allows(const PolicyFile& file, const std::vector<model::Intention>& present) {
+  for (const model::Intention& one : present)
+    if ((one.jwt || !one.permissions.empty()) && file.plain_allows.contains(model::fold_name(pair_name(one))))
+      return error(Code::Invalid, "{} has permissions or asks for a token, which allow: would end; leave it out there, or delete the intention first", pair_name(one));
+  return {};
+}
+
+}  // namespace mesh::cli
