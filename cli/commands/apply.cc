@@ -18,14 +18,14 @@ class Applying {
     MESH_TRY(changes, plan_changes(present.catalog, whole_entries(file, present.entries)));
     MESH_TRY(intentions, file.intentions.empty() ? std::vector<model::Intention>() : present_intentions(client_));
     MESH_TRY_STATUS(check_plain_allows(file, intentions));
-    const auto others = std::ranges::stable_partition(changes, [](const EntryChange& one) { return one.entry.kind == model::ConfigKind::JwtProvider; });
-    MESH_TRY_STATUS(write_entries({changes.begin(), others.begin()}));
+    const auto others = std::stable_partition(changes.begin(), changes.end(), [](const EntryChange& one) { return one.entry.kind == model::ConfigKind::JwtProvider; });
+    MESH_TRY_STATUS(write_entries({changes.begin(), others}));
     for (const model::Intention& one : to_write(file.intentions, intentions)) {
       const PolicyChange change = change_of(one, intentions);
       if (is_written(change)) MESH_TRY_STATUS(write_intention(client_, one));
       tell(pair_name(one), change);
     }
-    return write_entries(others);
+    return write_entries({others, changes.end()});
   }
 
   JsonList take_told() { return std::move(told_); }
