@@ -15,13 +15,16 @@ struct FedMessages {
   std::size_t messages = 0;
 };
 
-// print_head(parser) is asked after each head. `first` and then `step` bytes are given at a time; both at least 1.
+// One in eight is a single byte, which cuts everywhere at once and is by far the slowest.
+inline std::size_t piece_bytes(std::size_t choice) { return choice % 8 == 0 ? 1 : choice; }
+
+// print_head(parser) is asked after each head. `step` bytes are given at a time; at least 1.
 template <class Parser, class PrintHead>
-FedMessages feed_http1(Parser& parser, ByteView input, std::size_t first, std::size_t step, PrintHead print_head) {
+FedMessages feed_http1(Parser& parser, ByteView input, std::size_t step, PrintHead print_head) {
   FedMessages fed;
   std::size_t at = 0;
   std::size_t body = 0;
-  for (std::size_t end = std::min(first, input.size());; end = std::min(end + step, input.size())) {
+  for (std::size_t end = std::min(step, input.size());; end = std::min(end + step, input.size())) {
     for (bool more = true; more;) {
       const auto advance = parser.advance(input.substr(at, end - at));
       CHECK(advance.consumed <= end - at);

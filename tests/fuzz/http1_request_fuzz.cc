@@ -1,5 +1,5 @@
 // Requests: the same messages come out however the bytes are cut, and a head that was accepted, written anew, is read as
-// the same request. The first byte chooses the cut.
+// the same request. The first byte chooses the size of the pieces: often a single byte.
 #include <cstdint>
 
 #include "net/http1/writer.h"
@@ -33,10 +33,9 @@ std::string print_head(Http1RequestParser& parser) {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   if (size < 1) return 0;
   const std::string_view input(reinterpret_cast<const char*>(data) + 1, size - 1);
-  const std::size_t cut = data[0] + std::size_t{1};
-  Http1RequestParser whole, split, single;
-  const auto at_once = feed_http1(whole, input, input.size() + 1, 1, print_head);
-  CHECK(feed_http1(split, input, cut, cut, print_head).text == at_once.text);
-  CHECK(feed_http1(single, input, 1, 1, print_head).text == at_once.text);
+  const std::size_t cut = piece_bytes(data[0]);
+  Http1RequestParser whole, split;
+  const auto at_once = feed_http1(whole, input, input.size() + 1, print_head);
+  CHECK(feed_http1(split, input, cut, print_head).text == at_once.text);
   return 0;
 }

@@ -25,11 +25,10 @@ std::string print_head(Http1ResponseParser& parser) {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   if (size < 1) return 0;
   const std::string_view input(reinterpret_cast<const char*>(data) + 1, size - 1);
-  const std::size_t cut = data[0] / 2 + std::size_t{1};
-  Http1ResponseParser whole, split, single;
-  for (Http1ResponseParser* parser : {&whole, &split, &single}) parser->expect_no_body((data[0] & 1) != 0);
-  const auto at_once = feed_http1(whole, input, input.size() + 1, 1, print_head);
-  CHECK(feed_http1(split, input, cut, cut, print_head).text == at_once.text);
-  CHECK(feed_http1(single, input, 1, 1, print_head).text == at_once.text);
+  const std::size_t cut = piece_bytes(data[0] / 2);
+  Http1ResponseParser whole, split;
+  for (Http1ResponseParser* parser : {&whole, &split}) parser->expect_no_body((data[0] & 1) != 0);
+  const auto at_once = feed_http1(whole, input, input.size() + 1, print_head);
+  CHECK(feed_http1(split, input, cut, print_head).text == at_once.text);
   return 0;
 }
