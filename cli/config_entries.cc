@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 
 #include "base/check.h"
 #include "base/message_json.h"
@@ -34,9 +35,18 @@ std::map<std::string, std::string> fields_of(std::string_view json) {
   return out;
 }
 
+std::set<std::string> top_fields(std::string_view json) {
+  std::set<std::string> out;
+  for (const auto& [path, value] : fields_of(json)) out.insert(path.substr(0, path.find_first_of(".[")));
+  return out;
+}
+
 EntryChange change_of(const model::ConfigEntry* present, model::ConfigEntry wanted) {
   const PolicyChange::Kind kind = present == nullptr ? PolicyChange::Kind::New : *present == wanted ? PolicyChange::Kind::Same : PolicyChange::Kind::Changed;
-  return {{kind, differences(present == nullptr ? "{}" : to_json(*present), to_json(wanted))}, std::move(wanted)};
+  const std::string before = present == nullptr ? "{}" : to_json(*present), after = to_json(wanted);
+  std::set<std::string> gone = top_fields(before);
+  for (const std::string& field : top_fields(after)) gone.erase(field);
+  return {{kind, differences(before, after), {gone.begin(), gone.end()}}, std::move(wanted)};
 }
 
 }  // namespace

@@ -15,6 +15,7 @@ namespace mesh::cli {
 struct PolicyChange {
   enum class Kind : std::uint8_t { New, Changed, Same } kind = Kind::New;
   std::vector<std::string> lines;  // what differs: "- Splits[0].Weight: 90", "+ Splits[0].Weight: 50"
+  std::vector<std::string> fields_gone{};  // of an entry: it has them, and the new one does not
 
   [[nodiscard]] std::string_view word() const { return kind == Kind::New ? "new" : kind == Kind::Changed ? "changed" : "same"; }
 };

@@ -35,6 +35,10 @@ std::string printable(std::string_view text) {
     const auto byte = static_cast<unsigned char>(c);
     if (byte < 0x20 || byte == 0x7f) c = '?';
   }
+  // In UTF-8: the controls of C1, which terminals obey, and those that turn the direction of writing.
+  for (const auto& [first, last] : {std::pair<std::string_view, std::string_view>("\u0080", "\u009f"), {"\xe2\x80\xaa", "\xe2\x80\xae"}, {"\xe2\x81\xa6", "\xe2\x81\xa9"}})
+    for (std::size_t at = out.find(first.front()); at != out.npos; at = out.find(first.front(), at + 1))
+      if (const auto one = std::string_view(out).substr(at, first.size()); one >= first && one <= last) out.replace(at, first.size(), "?");
   return out;
 }
 

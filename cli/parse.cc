@@ -123,8 +123,9 @@ void describe_argument(CLI::App& app, Sinks& sinks, const Argument& argument) {
 
 Error unknown_word(const Program& program, const Command& command, const std::vector<std::string>& extras) {
   const std::string& word = extras.front();
+  const bool takes_file = std::any_of(command.flags.begin(), command.flags.end(), [](const Flag& flag) { return flag.name == "file"; });
   if (!word.starts_with('-'))
-    return error(Code::Invalid, "'{}' does not take the argument '{}'", command.path, word);
+    return error(Code::Invalid, "'{}' does not take the argument '{}'{}", command.path, word, takes_file ? "; a file is named by --file" : "");
   std::vector<std::string> known;
   for (const Flag& flag : flags_of(program, command)) known.push_back(fmt::format("--{}", flag.name));
   const std::vector<std::string_view> views(known.begin(), known.end());

@@ -84,7 +84,7 @@ Tax tax_between(std::string_view before, std::string_view after, std::string_vie
   if (process.open >= kConnectionsTold && process.idle > 0) tax.memory_per_connection = std::max(process.resident - process.idle, 0.0) / process.open;
   for (const auto& pair : pairs) {
     const bool wanted = service.empty() || std::get<1>(pair.first) == service || std::get<2>(pair.first) == service;
-    if (wanted && pair.second.weight() > 0) tax.pairs.push_back(row_of(pair, process.cpu / all));
+    if (wanted && !std::get<2>(pair.first).empty() && pair.second.weight() > 0) tax.pairs.push_back(row_of(pair, process.cpu / all));
   }
   std::stable_sort(tax.pairs.begin(), tax.pairs.end(), [](const PairTax& a, const PairTax& b) { return a.cpu > b.cpu; });
   return tax;

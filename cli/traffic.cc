@@ -23,7 +23,7 @@ constexpr auto kCameAbout = std::to_array<std::string_view>({"CONNECTED", "RESET
 constexpr auto kGrpcFailures = std::to_array<std::string_view>({"2", "4", "12", "13", "14", "15"});
 
 struct FlowSums {
-  double ended = 0, refused = 0, requests = 0, failed = 0, sent = 0, received = 0;
+  double ended = 0, refused = 0, requests = 0, turned_down = 0, failed = 0, sent = 0, received = 0;
   std::map<double, double> took;  // requests by the bound of their seconds; each holds those before it, too
 };
 using Pair = std::tuple<std::string, std::string, std::string>;  // direction, source, destination
@@ -38,7 +38,9 @@ void add(std::map<Pair, FlowSums>& pairs, const MetricSeries& series, double val
     if (!came_about) sums.refused += value;
   } else if (name == "http_requests_total") {
     sums.requests += value;
-    if (const double status = number_of(series.label("code")); status == 0 || status >= 500) sums.failed += value;
+    const double status = number_of(series.label("code"));
+    if (status == 0 || status >= 500) sums.failed += value;
+    if (status == 401 || status == 403 || status == 429) sums.turned_down += value;
   } else if (name == "grpc_calls_total") {
     if (std::find(kGrpcFailures.begin(), kGrpcFailures.end(), series.label("code")) != kGrpcFailures.end()) sums.failed += value;
   } else if (name == "http_request_seconds_bucket") {
@@ -64,7 +66,7 @@ Traffic traffic_between(std::string_view before, std::string_view after, Duratio
     PairTraffic& row = out.pairs.emplace_back();
     std::tie(row.direction, row.source, row.destination) = pair;
     row.connections = sums.ended / time;
-    row.refused = share(sums.refused, sums.ended);
+    row.refused = share(sums.refused + sums.turned_down, sums.turned_down == 0 ? sums.ended : sums.refused + sums.requests);
     row.requests = sums.requests / time;
     row.failed = share(sums.failed, sums.requests);
     row.median = quantile(sums.took, 0.5);

@@ -16,7 +16,7 @@ namespace mesh::cli {
   F(2, std::string, source, "Source", "who calls")                                                           \
   F(3, std::string, destination, "Destination", "the service")                                               \
   F(4, double, connections, "Connections", "that ended, a second")                                           \
-  F(5, double, refused, "Refused", "share of them that never came about")                                    \
+  F(5, double, refused, "Refused", "share of them that never came about; or of requests, with 401, 403, 429") \
   F(6, double, requests, "Requests", "of HTTP that ended, a second")                                         \
   F(7, double, failed, "Failed", "share of them without an answer, or with a status that is the called side's failure")               \
   F(8, double, median, "Median", "of their seconds")                                                         \

@@ -74,7 +74,7 @@ Status check_origin(const net::HttpRequest& request) {
 }
 
 Error write_denied() {
-  return error(Code::Denied, "Permission denied: writing needs a token (header X-Consul-Token), or root or group mesh "
+  return error(Code::Denied, "Permission denied: this needs a token (header X-Consul-Token), or root or group mesh "
                              "on the agent's unix socket");
 }
 

@@ -1,3 +1,5 @@
+#include <fmt/ranges.h>
+
 #include "cli/commands/commands.h"
 #include "cli/commands/policy.h"
 #include "cli/config_entries.h"
@@ -46,7 +48,8 @@ class Applying {
     const std::vector<std::string>& lines = change.lines;
     told_.push_back(JsonValue(JsonMembers{{"Name", JsonValue(name)}, {"Change", JsonValue(std::string(what))}, {"Lines", JsonValue(JsonList(lines.begin(), lines.end()))}}));
     if (run_.json()) return;
-    run_.print(fmt::format("{}: {}\n", printable(name), what));
+    const std::vector<std::string>& gone = change.fields_gone;
+    run_.print(fmt::format("{}: {}{}\n", printable(name), what, gone.empty() ? "" : fmt::format(", and without {} now", fmt::join(gone, ", "))));
     for (const std::string& line : lines)
       if (run_.has("diff")) run_.print(fmt::format("  {}\n", printable(line)));
   }
@@ -84,7 +87,8 @@ std::vector<Command> apply_commands() {
                       "  kind: service-intentions\n"
                       "  name: api\n"
                       "  sources: [{name: web, permissions: [{action: allow, http: {path_prefix: /v1/, methods: [GET]}}]}]\n"
-                      "Intentions are written before routes, and entries in an order in which each finds what it names. Those that are not in the file stay.",
+                      "Intentions are written before routes, and entries in an order in which each finds what it names. Those that are not in the file stay;\n"
+                      "one that is takes the place of the present one of its kind and name, as a whole.",
            .flags = {{.name = "file", .value = "FILE", .help = "YAML or JSON, - for standard input (also -f)", .letter = "f"},
                      {.name = "diff", .help = "only show what would change"}},
            .examples = {{"meshctl apply -f web.yaml", "says of each entry and intention whether it is new, changed or the same"},

@@ -120,7 +120,7 @@ Status doctor(Invocation& run) {
 Status explain(Invocation& run) {
   MESH_TRY(client, run.client());
   std::string query = fmt::format("source={}&destination={}", url_escape(run.argument(0)), url_escape(run.argument(1)));
-  if (run.argument_count() == 3) return error(Code::Invalid, "'{}' needs a path behind it, such as /", run.argument(2));
+  if (run.argument_count() == 3) return error(Code::Invalid, "a request is a method and a path, such as GET /; '{}' is only one of them", run.argument(2));
   if (run.argument_count() == 4) query += fmt::format("&method={}&path={}", url_escape(run.argument(2)), url_escape(run.argument(3)));
   for (const std::string& header : run.flags("header")) query += "&header=" + url_escape(header);
   MESH_TRY(answer, client->get_json("/v1/mesh/explain?" + query));

@@ -30,8 +30,10 @@ Status suggest(Invocation& run) {
   const auto [proposed, notes] = model::propose(flows, present);
   if (run.json()) {
     JsonList list;
-    for (const model::Intention& one : proposed)
-      if (auto json = parse_json(to_json(one)); json.ok()) list.push_back(std::move(*json));
+    for (const model::Intention& one : proposed) {
+      MESH_TRY(json, parse_json(to_json(one)));
+      list.push_back(std::move(json));
+    }
     run.print_json(JsonValue(std::move(list)));
     return {};
   }
@@ -92,7 +94,7 @@ Status test(Invocation& run) {
     if (run.json()) list.push_back(JsonValue(JsonMembers{{"Result", JsonValue(std::string("no token needed any more"))}, {"Pair", JsonValue(pair)}}));
     else run.print(fmt::format("{}: no token is needed any more\n", printable(pair)));
   }
-  run.show(JsonValue(std::move(list)), fmt::format("{}{} of {} rows: {} denied, {} newly allowed\n", changed == 0 ? "" : table.text(), changed, flows.size(), denied, changed - denied));
+  run.show(JsonValue(std::move(list)), fmt::format("{}{} rows tried: {} denied, {} newly allowed\n", changed == 0 ? "" : table.text(), flows.size(), denied, changed - denied));
   run.set_exit(denied == 0 ? Exit::Ok : Exit::Denied);
   return {};
 }

@@ -4,9 +4,11 @@
 #include "base/message_json.h"
 #include "base/time_text.h"
 #include "cli/commands/commands.h"
+#include "cli/commands/policy.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/grant.h"
+#include "model/names.h"
 
 namespace mesh::cli {
 namespace {
@@ -41,7 +43,7 @@ Status list_intentions(Invocation& run) {
     if (is_in_force(one, wall_now())) table.add({one.source, one.destination, "allow for " + time_left(one), "first", one.id});
   for (const JsonValue& one : intentions.items()) {
     const std::string action = one.find("Audit") != nullptr ? "audit" : one.find("Permissions") != nullptr ? "by request" : cell(one, "Action");
-    table.add({cell(one, "SourceName"), cell(one, "DestinationName"), action, cell(one, "Precedence"), cell(one, "ID")});
+    table.add({cell(one, "SourceName"), cell(one, "DestinationName"), action + (one.find("JWT") == nullptr ? "" : " with a token"), cell(one, "Precedence"), cell(one, "ID")});
   }
   run.print(table.text());
   return {};
@@ -98,6 +100,22 @@ Status add_tokens(JsonWriter& out, const Invocation& run) {
   return {};
 }
 
+// A pair has one rule. Who adds a path would lose the others, or the need for a token, without noticing; a plain denial loses nothing.
+Status check_replaces(const Invocation& run, Client& client, std::string_view body) {
+  MESH_TRY(json, parse_json(body));
+  MESH_TRY(wanted, from_json<model::Intention>(json));
+  if (run.has("replace") || (wanted.permissions.empty() && wanted.action == model::IntentionAction::Deny)) return {};
+  MESH_TRY(all, present_intentions(client));
+  const auto present = std::find_if(all.begin(), all.end(), [&](const model::Intention& one) {
+    return model::same_name(one.source, run.argument(0)) && model::same_name(one.destination, run.argument(1));
+  });
+  if (present == all.end()) return {};
+  const bool loses = (!present->permissions.empty() && present->permissions != wanted.permissions) || (present->jwt && present->jwt != wanted.jwt);
+  if (!loses) return {};
+  return error(Code::Conflict, "{0} -> {1} has a rule with permissions or a token, and this one would take its place: see 'meshctl intentions show {0} {1}'. Name all that "
+                               "is to hold, with --replace; permissions of several kinds are written by 'meshctl apply'", run.argument(0), run.argument(1));
+}
+
 Status set(Invocation& run, std::string_view action) {
   if (run.has("claim") && !run.has("jwt")) return error(Code::Invalid, "--claim needs --jwt PROVIDER: whose tokens have it");
   MESH_TRY(client, run.client());
@@ -115,8 +133,10 @@ Status set(Invocation& run, std::string_view action) {
   out.key("Description");
   out.string(run.flag("description"));
   out.end_object();
+  MESH_TRY_STATUS(check_replaces(run, *client, body));
   MESH_TRY(answer, client->call(net::HttpMethod::Put, "/v1/connect/intentions/exact?" + pair_query(run), std::move(body)));
-  run.show(JsonValue(true), fmt::format("{} -> {}: {}{}\n", run.argument(0), run.argument(1), action, requests ? " these requests, the default decides on others" : ""));
+  run.show(JsonValue(true), fmt::format("{} -> {}: {}{}{}\n", run.argument(0), run.argument(1), action, run.has("jwt") ? " with a token" : "",
+                                        requests ? " these requests, the default decides on others" : ""));
   return {};
 }
 
@@ -199,7 +219,8 @@ std::vector<Argument> pair_arguments() {
 }
 
 std::vector<Command> rule_commands() {
-  const std::vector<Flag> description = {{.name = "description", .value = "TEXT", .help = "for people"}};
+  const std::vector<Flag> description = {{.name = "description", .value = "TEXT", .help = "for people"},
+                                         {.name = "replace", .help = "also if the pair's rule has permissions or asks for a token, which then ends"}};
   std::vector<Flag> denying = description;
   denying.push_back({.name = "path", .value = "PREFIX", .help = "HTTP: only requests whose path begins so", .repeated = true});
   denying.push_back({.name = "method", .value = "METHOD", .help = "HTTP: only requests with this method", .repeated = true});
@@ -224,7 +245,7 @@ std::vector<Command> rule_commands() {
            .arguments = pair_arguments(),
            .flags = allowing,
            .examples = {{"meshctl intentions allow web db", "web may call db"},
-                        {"meshctl intentions allow web api --method GET --path /v1/public/", "these requests alone"},
+                        {"meshctl intentions allow web api --method GET --path /v1/public/ --path /docs/", "these requests alone"},
                         {"meshctl intentions allow web api --jwt okta --claim roles=admin", "requests with such a token"},
                         {"meshctl intentions allow web db --for 30m --why 'incident 42'", "for half an hour"}},
            .run = allow},

@@ -36,7 +36,7 @@ std::string text_of(const Traffic& traffic) {
 std::string both(double median, double p99) { return median == 0 && p99 == 0 ? "-" : fmt::format("{:.3g} / {:.3g} ms", 1000 * median, 1000 * p99); }
 
 std::string text_of(const Tax& tax) {
-  Table table({"SOURCE", "DESTINATION", "DIRECTION", "REQUESTS", "MESH P50 / P99", "APPLICATION", "NETWORK", "CPU OF 1000"});
+  Table table({"SOURCE", "DESTINATION", "DIRECTION", "REQUESTS", "MESH P50 / P99", "APPLICATION", "NETWORK", "CPU PER 1000 REQUESTS"});
   for (std::size_t i = 0; i < std::min(tax.pairs.size(), kRowsShown); ++i) {
     const PairTax& row = tax.pairs[i];
     table.add({row.source, row.destination, row.direction, fmt::format("{:.0f}", row.requests), both(row.mesh_median, row.mesh_p99),
@@ -83,12 +83,8 @@ Result<TwoReadings> read_twice(Invocation& run, std::string_view usual) {
 
 template <Message M>
 Status show_traffic(Invocation& run, const M& message) {
-  if (!run.json()) {
-    run.print(text_of(message));
-    return {};
-  }
   MESH_TRY(json, parse_json(to_json(message)));
-  run.print_json(json);
+  run.show(json, text_of(message));
   return {};
 }
 

@@ -133,7 +133,9 @@ class HttpMesh:
         told = self.a.curl(self.url + "public/../secret", "--path-as-is", "--include", check=False)[1]
         expect(" 403 " in told.splitlines()[0] and "x-meshd-reason: DENIED_BY_DEFAULT" in told and "/secret" in told, told)
         expect("DENIED" in self.ask("public/a", "--data", "x"), "a POST is allowed")
-        self.a.ctl("intentions", "allow", f"node/{self.a.name}", "api")
+        self.a.ctl("intentions", "allow", f"node/{self.a.name}", "api", "--path", "/other/", check=False)
+        expect("/public/" in self.a.ctl("intentions", "show", f"node/{self.a.name}", "api"), "a second rule has taken the first one's place unasked")
+        self.a.ctl("intentions", "allow", f"node/{self.a.name}", "api", "--replace")
         wait_until("everything is allowed again", lambda: all("secret" in self.ask("secret") and "DENIED" not in self.ask("secret") for _ in range(4)), 10)
         return "only GET below /public/ was allowed for a while: " + told.splitlines()[-1]
 
@@ -150,7 +152,7 @@ class HttpMesh:
         told += open(rules).read() + self.a.ctl("intentions", "test", rules) + self.a.ctl("apply", "-f", rules)
         wait_until("what was never seen is refused", lambda: all("DENIED" in self.ask("never-seen") for _ in range(4)), 10)
         expect(all("GET /items/" in self.ask(f"items/{n}") for n in range(10, 14)), "what was seen is refused")
-        self.a.ctl("intentions", "allow", f"node/{self.a.name}", "api")
+        self.a.ctl("intentions", "allow", f"node/{self.a.name}", "api", "--replace")
         wait_until("everything is allowed again", lambda: all("DENIED" not in self.ask("never-seen") for _ in range(4)), 10)
         return told
     def tokens(self):
@@ -164,7 +166,7 @@ issuer: https://issuer.test
 json_web_key_set: {remote: {uri: "http://127.0.0.1:8001/keys"}}
 """)
         self.a.ctl("apply", "-f", entries)
-        allow = ("intentions", "allow", f"node/{self.a.name}", "api")
+        allow = ("intentions", "allow", f"node/{self.a.name}", "api", "--replace")
         bearer = ("-H", "Authorization: Bearer " + TOKEN)
         self.a.ctl(*allow, "--jwt", "okta", "--claim", "realm.team=blue")
         wait_until("a token is needed on both hosts", lambda: all("TOKEN_REQUIRED" in self.ask("x") for _ in range(4)), 10)

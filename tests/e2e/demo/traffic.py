@@ -165,7 +165,7 @@ class TrafficSteps:
         w.a.ctl("intentions", "allow", caller, "web", "--method", "GET", "--path", "/public/")
         wait_until("it is denied", lambda: "DENIED" in w.a.curl("http://web.mesh/", check=False)[1], 5)
         why = next(line for line in w.a.ctl("explain", caller, "web", "GET", "/", check=False).splitlines() if "DENIED" in line)
-        w.a.ctl("intentions", "allow", caller, "web")
+        w.a.ctl("intentions", "allow", caller, "web", "--replace")
         wait_until("web.mesh answers", lambda: w.reaches_web(w.a))
         return f"only GET below /public/ is allowed; meshctl explain {caller} web GET / says: {' '.join(why.split())}"
 
