@@ -1,6 +1,9 @@
 // How a log line looks: text for journald and people, JSON for collectors.
+#include <fmt/compile.h>
+
+#include <algorithm>
+#include <chrono>
 #include <cmath>
-#include <ctime>
 
 #include "base/log.h"
 #include "base/utf8.h"
@@ -9,6 +12,7 @@ namespace mesh {
 namespace {
 
 constexpr std::string_view kCut = "...";
+constexpr std::size_t kUsualLineBytes = 512;
 constexpr std::size_t kPriorityBytes = 3;  // "<6>", which is for the journal
 
 // sd-daemon(3): a line that starts with <N> has syslog priority N.
@@ -22,11 +26,24 @@ char journal_priority(LogLevel level) {
   return '6';
 }
 
+constexpr auto is_plain = [](char c) { return c >= ' ' && c < 0x7f && c != '"' && c != '\\'; };
+
+// Each request may have a line: no format is read when it is written.
+template <class Number>
+void append_number(std::string& out, Number value) {
+  char text[32];
+  out.append(text, fmt::format_to(text, FMT_COMPILE("{}"), value));
+}
+
 // Appends text as the inside of a JSON string (RFC 8259 section 7), cut at kLogValueBytesMax bytes of input. Bytes that are
 // no UTF-8 become U+FFFD. The text format quotes with the same rules.
 void append_escaped(std::string& out, std::string_view text) {
   std::string_view rest = text.substr(0, kLogValueBytesMax);
   while (!rest.empty()) {
+    const auto plain = static_cast<std::size_t>(std::find_if_not(rest.begin(), rest.end(), is_plain) - rest.begin());
+    out.append(rest.substr(0, plain));
+    rest.remove_prefix(plain);
+    if (rest.empty()) break;
     const std::size_t length = utf8_length(rest);
     if (length == 0) {
       out += "\xef\xbf\xbd";
@@ -67,7 +84,7 @@ double to_seconds(Duration d) { return static_cast<double>(d.count()) / 1e9; }
 
 // JSON has no NaN and no infinity.
 void append_json_number(std::string& out, double value) {
-  if (std::isfinite(value)) fmt::format_to(std::back_inserter(out), "{}", value);
+  if (std::isfinite(value)) append_number(out, value);
   else out += "null";
 }
 
@@ -81,7 +98,7 @@ struct AppendTextValue {
   void operator()(Duration d) const { fmt::format_to(std::back_inserter(out), "{:.3f}s", to_seconds(d)); }
   template <class Number>
   void operator()(Number value) const {
-    fmt::format_to(std::back_inserter(out), "{}", value);
+    append_number(out, value);
   }
 };
 
@@ -93,7 +110,7 @@ struct AppendJsonValue {
   void operator()(Duration d) const { append_json_number(out, to_seconds(d)); }
   template <class Integer>
   void operator()(Integer value) const {
-    fmt::format_to(std::back_inserter(out), "{}", value);
+    append_number(out, value);
   }
 };
 
@@ -120,12 +137,12 @@ std::string_view upper_name(LogLevel level) {
 
 // RFC 3339 in UTC with milliseconds.
 void append_timestamp(std::string& out, WallTime time) {
-  const auto millis = duration_cast<milliseconds>(time.time_since_epoch()).count();
-  const std::time_t second = static_cast<std::time_t>(millis / 1000);
-  std::tm utc{};
-  gmtime_r(&second, &utc);
-  fmt::format_to(std::back_inserter(out), "{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{:03}Z", utc.tm_year + 1900,
-                 utc.tm_mon + 1, utc.tm_mday, utc.tm_hour, utc.tm_min, utc.tm_sec, millis % 1000);
+  const auto days = floor<std::chrono::days>(time.time_since_epoch());
+  const std::chrono::year_month_day date{std::chrono::sys_days(days)};
+  const std::chrono::hh_mm_ss clock(floor<milliseconds>(time.time_since_epoch() - days));
+  char text[64];
+  out.append(text, fmt::format_to(text, FMT_COMPILE("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{:03}Z"), int(date.year()), unsigned(date.month()), unsigned(date.day()),
+                                  clock.hours().count(), clock.minutes().count(), clock.seconds().count(), clock.subseconds().count()));
 }
 
 }  // namespace
@@ -153,9 +170,11 @@ std::string format_log_terminal(const LogLine& line, std::initializer_list<LogFi
 }
 
 std::string format_log_json(const LogLine& line, std::initializer_list<LogField> fields) {
-  std::string out = R"({"ts":")";
+  std::string out;
+  out.reserve(kUsualLineBytes);
+  out += R"({"ts":")";
   append_timestamp(out, line.time);
-  fmt::format_to(std::back_inserter(out), R"(","level":"{}","msg":)", log_level_name(line.level));
+  out.append(R"(","level":")").append(log_level_name(line.level)).append(R"(","msg":)");
   append_quoted(out, line.message);
   for (const LogField& field : fields) {
     const bool fits = append_bounded(out, [&] {

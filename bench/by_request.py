@@ -6,6 +6,7 @@ import os
 import re
 import signal
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 from cases import ROUNDS, Case, cpu_per_100k, get, loader, rate, two_hosts
 from counts import print_counts
@@ -44,9 +45,10 @@ def sites(network, build, more=""):
     a, b = two_hosts(network, Programs(build), SERVICE, threads=1)
     Nginx(b.host, 8080, {"small": 1024, "big": 64 << 20})
     Nginx(b.host, f"{HTTP2_PORT} http2", {"small": 1024}, "nginx-http2")
-    for host in (a, b) if more else ():
-        host.add_service_file("more", more)
-        host.reload()
+    for host, role in ((a, "server"), (b, "agent")) if more else ():
+        host.add_service_file("more", more.replace("REQUESTS", host.host.path("requests.log")))  # the log itself takes 500 lines a second
+        host.daemon.stop()
+        host.start_daemon(role)
     for name in ("site", "site2"):
         wait_until(f"{name} answers", lambda name=name: a.curl(f"http://{name}.mesh/small", check=False)[0] == 0, 20)
     return a, b
@@ -145,7 +147,7 @@ def http2(host, cases):
 def rules(build):
     """The same requests in a plain mesh, in one with many services, routes and intentions, and in one that logs and traces them."""
     ways = {"plain": "", f"{MANY} more services, as many routes, {10 * MANY} intentions": "",
-            "every request logged, 1 % traced": 'log: {requests: 1}\ntraces: {to: "http://127.0.0.1:4318", ratio: 0.01}\n'}
+            "every request logged, 1 % traced": 'log: {requests: 1, requests_to: REQUESTS}\ntraces: {to: "http://127.0.0.1:4318", ratio: 0.01}\n'}
     with contextlib.ExitStack() as networks:
         meshes = [sites(networks.enter_context(Network(f"r{number}", 2)), build, more) for number, more in enumerate(ways.values())]
         fill(meshes[1][0])
@@ -154,9 +156,10 @@ def rules(build):
             host.host.start([sys.executable, "-c", COLLECTOR, host.host.path("spans")], "collector")
         cases = [through(a, b, name=name) for name, (a, b) in zip(ways, meshes)]
         for _ in range(2 * ROUNDS):
-            for case, (a, _) in zip(cases, meshes):
-                case.measure(loader(build, a.host), "many", get("/small"), "--connections", 64, "--seconds", 3)
+            with ThreadPoolExecutor(len(cases)) as pool:  # at the same time, so that a shared machine's moods are the same for all
+                list(pool.map(lambda case, mesh: case.measure(loader(build, mesh[0].host), "many", get("/small"), "--connections", 64, "--seconds", 4), cases, meshes))
         costs = [case.median("many", cpu_per_100k) for case in cases]
+        expect(all(os.path.exists(host.host.path("requests.log")) for host in meshes[2]), "requests were not logged")
         print_table("HTTP/1.1, 64 connections", ["mesh", "CPU s per 100k (to plain)", "MiB of server and agent", "failed"], [[
             case.name, f"{cost:.2f} ({cost / costs[0]:.2f})", " / ".join(f"{daemon.memory_mib():.0f}" for daemon in case.daemons), str(case.failures())]
             for case, cost in zip(cases, costs)])
