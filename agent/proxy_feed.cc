@@ -129,7 +129,7 @@ std::shared_ptr<const ServiceEndpoints> endpoints_of(const std::string& service,
   made->service = service;
   made->http = std::move(http);
   made->in_panic = in_panic;
-  std::map<std::string, std::set<model::Protocol>> spoken;  // by name of the port
+  std::map<std::string, std::set<model::Protocol>> spoken, spoken_by_others;  // by name of the port
   double usable = 0;
   double here = 0;  // of these
   for (const model::InstanceView& view : instances) {
@@ -144,9 +144,11 @@ std::shared_ptr<const ServiceEndpoints> endpoints_of(const std::string& service,
     usable += endpoint->usable() ? 1 : 0;
     here += endpoint->local && endpoint->usable() ? 1 : 0;
     for (const model::ServicePort& port : view.instance->ports) made->ports[port.name].push_back(*endpoint);
-    spoken[{}].insert(protocol_of(*view.instance, view.instance->ports.front(), defaults));
-    for (const model::ServicePort& port : view.instance->ports) spoken[port.name].insert(protocol_of(*view.instance, port, defaults));
+    auto& by_port = endpoint->usable() ? spoken : spoken_by_others;
+    by_port[{}].insert(protocol_of(*view.instance, view.instance->ports.front(), defaults));
+    for (const model::ServicePort& port : view.instance->ports) by_port[port.name].insert(protocol_of(*view.instance, port, defaults));
   }
+  spoken.merge(spoken_by_others);  // an instance that gets no requests does not end the rules for those of the others
   for (const auto& [port, protocols] : spoken) {
     if (!protocols.contains(model::Protocol::Tcp)) made->http_ports.insert(port);
     if (protocols == std::set{model::Protocol::Grpc}) made->grpc_ports.insert(port);

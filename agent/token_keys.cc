@@ -251,6 +251,8 @@ void TokenKeys::rebuild() {
   for (const auto& [name, source] : sources_) {
     next->by_name.emplace(name, source.provider);
     if (source.declared->forwarding) next->payload_headers.push_back(source.declared->forwarding->header_name);
+    for (const model::JwtLocation& location : source.provider->locations)
+      if (location.header) next->token_headers.push_back(location.header->name);
   }
   providers_ = std::move(next);
 }

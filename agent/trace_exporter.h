@@ -70,7 +70,7 @@ class TraceExporter {
   net::Timer ending_;    // the deadline of finish()
   net::Http1Client http_;
   std::unique_ptr<Reach> reach_;
-  std::unique_ptr<net::HttpCall> call_;
+  std::unique_ptr<net::Http1Call> call_;
 };
 
 }  // namespace mesh::agent

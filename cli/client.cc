@@ -118,14 +118,14 @@ Result<net::HttpResponse> Client::fetch(std::string_view path, UniqueFunction<St
   return answer;
 }
 
-std::unique_ptr<net::HttpCall> Client::begin(net::HttpMethod method, std::string_view path, Duration timeout, Done done) {
+std::unique_ptr<net::Http1Call> Client::begin(net::HttpMethod method, std::string_view path, Duration timeout, Done done) {
   return start(method, path, {}, timeout, nullptr, [path = std::string(path), done = std::move(done)](Result<net::HttpResponse> answer) mutable {
     if (answer.ok() && answer->status / 100 != 2) answer = refusal(*answer, path);
     done(std::move(answer));
   });
 }
 
-std::unique_ptr<net::HttpCall> Client::start(net::HttpMethod method, std::string_view path, Bytes body, Duration timeout,
+std::unique_ptr<net::Http1Call> Client::start(net::HttpMethod method, std::string_view path, Bytes body, Duration timeout,
                                              UniqueFunction<void(ByteView)> on_body, Done done) {
   net::HttpRequest request{.method = method,
                            .method_text = std::string(net::method_name(method)),

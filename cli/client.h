@@ -16,7 +16,7 @@
 #include "net/http1/message.h"
 
 namespace mesh::net {
-class HttpCall;
+class Http1Call;
 class Loop;
 class Http1Client;
 }  // namespace mesh::net
@@ -56,7 +56,7 @@ class Client {
   // For commands that do several things at a time: the same as call(), while somebody runs loop(). `done` fires once, later;
   // destroying the result cancels.
   using Done = UniqueFunction<void(Result<net::HttpResponse>)>;
-  [[nodiscard]] std::unique_ptr<net::HttpCall> begin(net::HttpMethod method, std::string_view path, Duration timeout, Done done);
+  [[nodiscard]] std::unique_ptr<net::Http1Call> begin(net::HttpMethod method, std::string_view path, Duration timeout, Done done);
   [[nodiscard]] net::Loop& loop() { return *loop_; }
 
   // The process that listens on the agent's unix socket, by the kernel's word. Precondition: it is asked by TCP; Unavailable:
@@ -73,7 +73,7 @@ class Client {
   Client(net::Endpoint agent, const ClientOptions& options);
   [[nodiscard]] Result<net::HttpResponse> send(net::HttpMethod method, std::string_view path, Bytes body,
                                                UniqueFunction<void(ByteView)> on_body);
-  [[nodiscard]] std::unique_ptr<net::HttpCall> start(net::HttpMethod method, std::string_view path, Bytes body, Duration timeout,
+  [[nodiscard]] std::unique_ptr<net::Http1Call> start(net::HttpMethod method, std::string_view path, Bytes body, Duration timeout,
                                                      UniqueFunction<void(ByteView)> on_body, Done done);
 
   net::Endpoint agent_;

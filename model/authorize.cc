@@ -114,7 +114,14 @@ Decision IntentionRules::by_rule(const Rule& rule, const HttpFacts* request) con
   if (rule.jwt)
     if (auto fault = token_fault(*rule.jwt, request == nullptr ? nullptr : request->tokens)) return wanting(std::move(*fault));
   if (rule.permissions.empty()) return {true, ReasonCode::Connected, rule.id};
-  return request == nullptr ? Decision{false, ReasonCode::DeniedByIntention, rule.id, false, true} : by_permissions(rule, *request);
+  if (request == nullptr) return {false, ReasonCode::DeniedByIntention, rule.id, false, true};
+  Decision decision = by_permissions(rule, *request);
+  if (!decision.allowed || request->path.find(';') == std::string_view::npos) return decision;
+  // Some programs read the path with its parameters, some without: both must be allowed.
+  const std::string path = without_parameters(request->path);
+  HttpFacts plain = *request;
+  plain.path = path;
+  return by_permissions(rule, plain);
 }
 
 Decision IntentionRules::by_permissions(const Rule& rule, const HttpFacts& request) const {

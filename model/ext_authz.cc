@@ -62,12 +62,6 @@ void http_faults(const ConfigEntry& entry, const HttpAuthorizer& http, Faults& f
   match_faults("AuthorizationResponse.AllowedClientHeaders", http.authorization_response.allowed_client_headers, faults);
 }
 
-std::string folded(std::string_view name) {
-  std::string out = fold_name(name);
-  std::replace(out.begin(), out.end(), '_', '-');
-  return out;
-}
-
 }  // namespace
 
 void ext_authz_faults(const ConfigEntry& entry, Faults& faults) {
@@ -104,12 +98,12 @@ std::string describe(const AuthorizerTarget& target) { return target.uri.empty()
 
 bool names_header(const ListOf<HeaderNameMatch>& matches, std::string_view header) {
   if (matches.empty()) return false;
-  const std::string name = folded(header);
+  const std::string name = as_programs_read(header);
   return std::any_of(matches.begin(), matches.end(), [&name](const HeaderNameMatch& one) {
-    if (!one.exact.empty()) return name == folded(one.exact);
-    if (!one.prefix.empty()) return name.starts_with(folded(one.prefix));
-    if (!one.suffix.empty()) return name.ends_with(folded(one.suffix));
-    return name.find(folded(one.contains)) != std::string::npos;
+    if (!one.exact.empty()) return name == as_programs_read(one.exact);
+    if (!one.prefix.empty()) return name.starts_with(as_programs_read(one.prefix));
+    if (!one.suffix.empty()) return name.ends_with(as_programs_read(one.suffix));
+    return name.find(as_programs_read(one.contains)) != std::string::npos;
   });
 }
 

@@ -141,8 +141,8 @@ class Ports {
   [[nodiscard]] Result<std::shared_ptr<const RouteChain>> chain_of(const IngressService& service) {
     std::shared_ptr<const RouteChain>& own = chains_[fold_name(service.name)];
     if (own == nullptr) {
-      MESH_TRY(compiled, RouteChain::compile(catalog_, service.name));
-      own = compiled ? compiled : RouteChain::straight_to(service.name);
+      MESH_TRY(compiled, RouteChain::of(catalog_, service.name));
+      own = std::move(compiled);
     }
     const HeaderChangeList request = shared_with(gateway_, {{&service.request_headers, 1}}), response = shared_with(gateway_, {{&service.response_headers, 1}});
     if (request.empty() && response.empty()) return own;

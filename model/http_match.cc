@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/ascii.h"
+#include "model/header_changes.h"
 #include "model/names.h"
 
 namespace mesh::model {
@@ -21,10 +22,17 @@ Result<std::string> decode_what_may_stand(std::string_view path) {
   constexpr std::string_view kDigits = "0123456789ABCDEF";
   std::string out;
   out.reserve(path.size());
+  const auto append = [&](char c) {
+    const auto byte = static_cast<unsigned char>(c);
+    if (may_stand(c)) out += c;
+    else out.append({'%', kDigits[byte >> 4], kDigits[byte & 15]});
+  };
   for (std::size_t at = 0; at < path.size(); ++at) {
     if (path[at] == '\\' || path[at] == '#') return error(Code::Invalid, "'{}' in the path", path[at]);
+    if (path[at] == '\0') return error(Code::Invalid, "a NUL in the path");
     if (path[at] != '%') {
-      out += path[at];
+      if (path[at] == '/' || path[at] == ';') out += path[at];
+      else append(path[at]);
       continue;
     }
     const int high = at + 2 < path.size() ? hex_value(path[at + 1]) : -1;
@@ -32,12 +40,13 @@ Result<std::string> decode_what_may_stand(std::string_view path) {
     if (low < 0) return error(Code::Invalid, "a broken %-encoding in the path");
     const auto c = static_cast<char>(high * 16 + low);
     if (c == '\0' || c == '/' || c == '\\') return error(Code::Invalid, "an encoded slash, backslash or NUL in the path");
-    if (may_stand(c)) out += c;
-    else (out += '%').append({kDigits[static_cast<std::size_t>(high)], kDigits[static_cast<std::size_t>(low)]});
+    append(c);
     at += 2;
   }
   return out;
 }
+
+constexpr char as_read(char c) { return is_letter(c) || is_digit(c) ? to_lower(c) : '-'; }
 
 bool equal(std::string_view a, std::string_view b, bool ignore_case) {
   return ignore_case ? same_name(a, b) : a == b;
@@ -75,12 +84,20 @@ std::string_view without_port(std::string_view host) {
   return host.substr(0, host.find(':', address_ends == host.npos ? 0 : address_ends));
 }
 
+std::string_view host_name(std::string_view host) {
+  host = without_port(host);
+  return host.substr(0, host.size() - (host.ends_with('.') ? 1 : 0));
+}
+
+std::string_view target_path(std::string_view target) { return target.substr(0, target.find('?')); }
+
+std::string_view target_query(std::string_view target) { return target.substr(std::min(target_path(target).size() + 1, target.size())); }
+
 bool is_host_pattern(std::string_view pattern) { return is_dns_name(pattern.substr(pattern.starts_with("*.") ? 2 : 0)); }
 
 bool host_matches(std::string_view pattern, std::string_view host) {
   if (pattern.empty()) return true;
-  host = without_port(host);
-  if (host.ends_with('.')) host.remove_suffix(1);
+  host = host_name(host);
   if (pattern.front() != '*' && pattern.back() != '*') return same_name(pattern, host);
   const std::size_t fixed = pattern.size() - 1;
   const auto in_name = [](char c) { return is_letter(c) || is_digit(c) || c == '-' || c == '_' || c == '.'; };
@@ -122,6 +139,37 @@ Result<std::string> normal_path(std::string_view path) {
   return out;
 }
 
+std::optional<std::string> with_plain_slashes(std::string_view path) {
+  std::string plain;
+  for (std::size_t at = 0; at < path.size(); ++at) {
+    const bool slash = same_text(path.substr(at, 3), "%2f");
+    plain += slash ? '/' : path[at];
+    if (slash) at += 2;
+  }
+  const auto normal = normal_path(plain);
+  return normal.ok() && same_text(*normal, plain) ? std::optional(*normal) : std::nullopt;
+}
+
+std::string without_parameters(std::string_view path) {
+  std::string out;
+  bool kept = true;
+  for (const char c : path) {
+    if (c == '/' || c == ';') kept = c == '/';
+    if (kept) out += c;
+  }
+  return out;
+}
+
+std::string as_programs_read(std::string_view header) {
+  std::string out(header);
+  std::transform(out.begin(), out.end(), out.begin(), as_read);
+  return out;
+}
+
+bool same_to_programs(std::string_view a, std::string_view b) {
+  return std::equal(a.begin(), a.end(), b.begin(), b.end(), [](char x, char y) { return as_read(x) == as_read(y); });
+}
+
 Status check_http_match(const HttpMatch& match) {
   const auto given = [](auto... tests) { return (0 + ... + (tests ? 1 : 0)); };
   if (given(!match.path_exact.empty(), !match.path_prefix.empty(), !match.path_regex.empty()) > 1)
@@ -133,7 +181,10 @@ Status check_http_match(const HttpMatch& match) {
   }
   if (match.header.size() + match.query_param.size() > kHttpTestsMax)
     return error(Code::Invalid, "there are over {} tests of headers and parameters", kHttpTestsMax);
+  for (const std::string& method : match.methods)
+    if (std::any_of(method.begin(), method.end(), [](char c) { return is_letter(c) && !is_upper(c); })) return error(Code::Invalid, "the method '{}' is written in upper case", method);
   for (const HeaderMatch& header : match.header) {
+    if (!header.name.empty() && !is_header_name(header.name)) return error(Code::Invalid, "no header is called '{}'; :authority is Host", header.name);
     const int tests = given(header.present, !header.exact.empty(), !header.prefix.empty(), !header.suffix.empty(), !header.contains.empty(), !header.regex.empty());
     if (header.name.empty() || tests != 1) return error(Code::Invalid, "Header '{}' needs a Name and one of Present, Exact, Prefix, Suffix, Contains and Regex", header.name);
   }
@@ -180,11 +231,14 @@ Result<HttpMatcher> HttpMatcher::compile(const HttpMatch& match) {
 
 bool HttpMatcher::matches(const Header& header, const HttpFacts& request, IntentionAction action) {
   std::size_t all = 0, matching = 0;
-  for (const auto& [name, value] : request.headers) {
-    if (!same_name(name, header.match.name)) continue;
+  const auto test = [&](std::string_view value) {
+    const auto fits = [&](std::string_view text) { return value_matches(header.match, header.regex, text); };
     ++all;
-    matching += value_matches(header.match, header.regex, value) ? 1 : 0;
-  }
+    matching += fits(value) || (same_name(header.match.name, "host") && fits(fold_name(host_name(value)))) ? 1 : 0;
+  };
+  for (const auto& [name, value] : request.headers)
+    if (same_name(name, header.match.name)) test(value);
+  if (!request.upgrade.empty() && same_name(header.match.name, "upgrade")) test(request.upgrade);
   const bool allows = action != IntentionAction::Deny;
   const bool holds = matching != 0 && (matching == all || allows == header.match.invert);
   return holds != header.match.invert;
@@ -201,6 +255,15 @@ bool HttpMatcher::matches(const Parameter& parameter, std::string_view query) {
     return parameter.match.present || (parameter.regex ? parameter.regex->matches(value) : value == parameter.match.exact);
   }
   return false;
+}
+
+bool HttpMatcher::selects(const HttpFacts& request) const {
+  const auto has_parameters = [](std::string_view text) { return text.find(';') != text.npos; };
+  if (!has_parameters(request.path) || has_parameters(match_.path_exact) || has_parameters(match_.path_prefix) || has_parameters(match_.path_regex)) return matches(request, IntentionAction::Allow);
+  const std::string path = without_parameters(request.path);
+  HttpFacts plain = request;
+  plain.path = path;
+  return matches(plain, IntentionAction::Allow);
 }
 
 bool HttpMatcher::matches(const HttpFacts& request, IntentionAction action) const {

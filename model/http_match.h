@@ -27,6 +27,7 @@ struct HttpFacts {
   std::string_view query = {};  // without the '?'
   TokenFacts* tokens = nullptr;  // null: nobody can look at them here
   std::string_view source = {};  // for routes: the caller's proven name
+  std::string_view upgrade = {};  // what its header Upgrade said, which concerns one connection and so is not among the others
 };
 
 // Empty: they name none.
@@ -36,6 +37,11 @@ struct HttpFacts {
 
 // Of a Host.
 [[nodiscard]] std::string_view without_port(std::string_view host);
+[[nodiscard]] std::string_view host_name(std::string_view host);  // nor the last dot
+
+// Of a request's target.
+[[nodiscard]] std::string_view target_path(std::string_view target);
+[[nodiscard]] std::string_view target_query(std::string_view target);  // without the '?'
 
 // A name of DNS, or "*." and one.
 [[nodiscard]] bool is_host_pattern(std::string_view pattern);
@@ -43,10 +49,19 @@ struct HttpFacts {
 [[nodiscard]] bool host_matches(std::string_view pattern, std::string_view host);
 
 // The one form of a path (RFC 3986 sections 5.2.4 and 6.2.2): dot segments are resolved, several slashes are one, what may stand in a
-// path as it is is not encoded, other encodings have upper-case digits. Errors Invalid: it does not begin with a slash; a broken
+// path as it is is not encoded, all else is, with upper-case digits. Errors Invalid: it does not begin with a slash; a broken
 // encoding; and what programs understand in different ways: an encoded NUL, slash or backslash, a backslash, '#', a dot segment
 // with a parameter ("..;").
 [[nodiscard]] Result<std::string> normal_path(std::string_view path);
+
+// Of a path whose only fault is encoded slashes: as those programs read it that take them for slashes. Nothing: it has another one.
+[[nodiscard]] std::optional<std::string> with_plain_slashes(std::string_view path);
+// As servlet containers read a path: /a;jsessionid=1/b is /a/b (RFC 3986 section 3.3).
+[[nodiscard]] std::string without_parameters(std::string_view path);
+
+// CGI and its heirs make one variable of X-Real-IP, X_Real_IP and X.Real.IP (RFC 3875 section 4.1.18): x-real-ip.
+[[nodiscard]] std::string as_programs_read(std::string_view header);
+[[nodiscard]] bool same_to_programs(std::string_view a, std::string_view b);
 
 // A name or value of a query, as forms write it. What is no encoding stands for itself.
 [[nodiscard]] std::string decode_form(std::string_view text);
@@ -64,6 +79,9 @@ class HttpMatcher {
   // For an action that depends on it. A header that comes several times must match each time to be allowed, and once to be denied:
   // programs differ in which of them they read.
   [[nodiscard]] bool matches(const HttpFacts& request, IntentionAction action) const;
+
+  // As routes and limits have it: parameters of the path count only for a match that names some.
+  [[nodiscard]] bool selects(const HttpFacts& request) const;
 
  private:
   struct Header {

@@ -33,7 +33,7 @@ bool is_id(std::string_view segment) {
 }
 
 std::string_view templated(std::string_view segment) {
-  if (segment.size() > kSegmentBytesMax || segment == kRest || segment.starts_with('{')) return kAny;
+  if (segment.size() > kSegmentBytesMax || segment == kRest || segment.starts_with('{') || segment.find(';') != segment.npos) return kAny;
   return is_id(segment) ? kId : segment;
 }
 

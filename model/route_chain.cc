@@ -239,17 +239,28 @@ std::string RouteTarget::text() const {
 
 Result<std::string> RouteWay::rewritten(std::string_view path) const {
   if (prefix_rewrite.empty()) return std::string(path);
+  const std::string plain = without_parameters(path);
+  if (!same_name(path.substr(0, prefix.size()), prefix)) path = plain;  // it has matched so
   auto made = normal_path(prefix_rewrite + std::string(path.substr(prefix.size())));
   if (made.ok() && made->starts_with(prefix_rewrite)) return made;
   return error(Code::Invalid, "{} behind {} is no path", path.substr(prefix.size()), prefix_rewrite);
 }
 
 void change(std::vector<std::pair<std::string, std::string>>& headers, const HeaderChangeList& changes) {
-  const auto remove = [&](std::string_view name) { std::erase_if(headers, [&](const auto& field) { return same_name(field.first, name); }); };
+  const auto remove = [&](std::string_view name) { std::erase_if(headers, [&](const auto& field) { return same_to_programs(field.first, name); }); };
   for (const auto& one : changes) {
     for (const std::string& name : one->remove) remove(name);
     for (const auto& [name, value] : one->set) remove(name);
     for (const MapOf<std::string>* added : {&one->set, &one->add}) headers.insert(headers.end(), added->begin(), added->end());
+  }
+}
+
+RouteChain::RouteChain(std::vector<Rule> rules, std::vector<HashPolicy> sticky_by, std::vector<Site> sites)
+    : rules_(std::move(rules)), sticky_by_(std::move(sticky_by)), sites_(std::move(sites)) {
+  for (const Site& site : sites_) {
+    if (site.host.empty() || site.host.find('*') != std::string::npos) break;
+    by_name_.emplace(site.host, site.chain.get());
+    ++first_pattern_;
   }
 }
 
@@ -275,11 +286,12 @@ Result<std::shared_ptr<const RouteChain>> RouteChain::compile(const Catalog& cat
   return std::shared_ptr<const RouteChain>(std::move(chain));
 }
 
-std::shared_ptr<const RouteChain> RouteChain::straight_to(std::string_view service) {
+Result<std::shared_ptr<const RouteChain>> RouteChain::of(const Catalog& catalog, std::string_view service) {
+  if (auto compiled = compile(catalog, service); !compiled.ok() || *compiled) return compiled;
   const auto way = std::make_shared<const RouteWay>(RouteWay{{{fold_name(service)}}, {}});
   auto chain = std::make_shared<RouteChain>(std::vector{Rule{nullptr, std::make_shared<const ServiceRoute>(), {{kDraws, way}}}});
   chain->opaque_ = way->targets;
-  return chain;
+  return std::shared_ptr<const RouteChain>(std::move(chain));
 }
 
 Result<std::vector<RouteChain::Share>> RouteChain::shares(const Catalog& catalog, const std::string& service, const std::shared_ptr<const ServiceRoute>& route, const std::string& told) {
@@ -306,7 +318,7 @@ bool RouteChain::Rule::is_for(std::string_view source) const {
 
 bool RouteChain::Rule::matches(const HttpFacts& request) const {
   const ListOf<std::string>& hosts = route->match.hosts;
-  if (!is_for(request.source) || (matcher && !matcher->matches(request, IntentionAction::Allow))) return false;
+  if (!is_for(request.source) || (matcher && !matcher->selects(request))) return false;
   return hosts.empty() || std::any_of(hosts.begin(), hosts.end(), [host = host_of(request.headers)](const std::string& one) { return host_matches(one, host); });
 }
 
@@ -314,12 +326,27 @@ double RouteChain::Rule::percent(std::size_t share) const { return 100.0 * (shar
 
 const RouteChain& RouteChain::site_for(const HttpFacts& request) const {
   if (sites_.empty()) return *this;
-  const auto site = std::find_if(sites_.begin(), sites_.end(), [host = host_of(request.headers)](const Site& one) { return host_matches(one.host, host); });
+  const std::string_view host = host_of(request.headers);
+  if (const auto named = by_name_.find(host_name(host)); named != by_name_.end()) return *named->second;
+  const auto site = std::find_if(sites_.begin() + static_cast<std::ptrdiff_t>(first_pattern_), sites_.end(), [host](const Site& one) { return host_matches(one.host, host); });
   return site == sites_.end() ? *this : *site->chain;
 }
 
 const RouteChain::Rule& RouteChain::rule_for(const HttpFacts& request) const {
   return *std::find_if(rules_.begin(), rules_.end(), [&](const Rule& rule) { return rule.matches(request); });
+}
+
+bool RouteChain::has_one_way(HttpFacts request) const {
+  const auto by_path = [](const Rule& rule) {
+    const HttpMatch& match = rule.route->match.http;
+    return !match.path_exact.empty() || !match.path_regex.empty() || match.path_prefix.size() > 1;
+  };
+  const Rule& rule = rule_for(request);
+  if (!rule.route->destination.prefix_rewrite.empty()) return false;
+  if (std::none_of(rules_.begin(), rules_.end(), by_path)) return true;
+  const auto plain = with_plain_slashes(request.path);
+  if (plain) request.path = *plain;
+  return plain && &rule == &rule_for(request);
 }
 
 std::shared_ptr<const RouteWay> RouteChain::way(const HttpFacts& request, std::uint32_t draw) const {

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -20,6 +21,7 @@
 #include "model/catalog.h"
 #include "model/config_entry.h"
 #include "model/http_match.h"
+#include "model/names.h"
 #include "model/service.h"
 
 namespace mesh::model {
@@ -90,13 +92,12 @@ class RouteChain {
   };
 
   // REQUIRES that the last rule matches every request.
-  explicit RouteChain(std::vector<Rule> rules, std::vector<HashPolicy> sticky_by = {}, std::vector<Site> sites = {})
-      : rules_(std::move(rules)), sticky_by_(std::move(sticky_by)), sites_(std::move(sites)) {}
+  explicit RouteChain(std::vector<Rule> rules, std::vector<HashPolicy> sticky_by = {}, std::vector<Site> sites = {});
 
   // Null: no entry says anything of the service. Errors Invalid, in words for people: it leads in a circle, or to a subset that does not exist.
   [[nodiscard]] static Result<std::shared_ptr<const RouteChain>> compile(const Catalog& catalog, std::string_view service);
-  // The chain of a service without entries.
-  [[nodiscard]] static std::shared_ptr<const RouteChain> straight_to(std::string_view service);
+  // Never null: without entries it leads straight to the service.
+  [[nodiscard]] static Result<std::shared_ptr<const RouteChain>> of(const Catalog& catalog, std::string_view service);
   // What becomes of the requests to a service that a route has matched. told: the route, for people. Errors as above.
   [[nodiscard]] static Result<std::vector<Share>> shares(const Catalog& catalog, const std::string& service, const std::shared_ptr<const ServiceRoute>& route, const std::string& told);
 
@@ -106,6 +107,8 @@ class RouteChain {
   [[nodiscard]] std::shared_ptr<const RouteWay> way(const HttpFacts& request, std::uint32_t draw) const;
   // The first that matches.
   [[nodiscard]] const Rule& rule_for(const HttpFacts& request) const;
+  // Of a request whose path has no normal form, and is given as it came: however programs read it, it goes by one rule, and unchanged.
+  [[nodiscard]] bool has_one_way(HttpFacts request) const;
   // What decides on the draw, if the service is to treat a client alike; empty: chance does.
   [[nodiscard]] const std::vector<HashPolicy>& sticky_by() const { return sticky_by_; }
   // Of connections that are no HTTP: at least one; none for a gateway.
@@ -119,6 +122,8 @@ class RouteChain {
   std::vector<RouteTarget> opaque_;
   std::vector<HashPolicy> sticky_by_;
   std::vector<Site> sites_;
+  std::map<std::string, const RouteChain*, NameLess> by_name_;  // the sites before the first pattern
+  std::size_t first_pattern_ = 0;
 };
 
 // Whether every chain of the catalog can be compiled: for the state machine, before an entry is written or deleted. The same on every

@@ -17,6 +17,8 @@ namespace mesh::net {
 
 namespace {
 
+constexpr std::size_t kDeferredKeptMax = 1024;
+
 // One byte per thread; its address names the thread.
 const void* this_thread() {
   thread_local const char tag = 0;
@@ -204,6 +206,8 @@ void Loop::run_deferred() {
     fn();
     fn = nullptr;
   }
+  batch.clear();
+  if (deferred_.empty() && batch.capacity() <= kDeferredKeptMax) batch.swap(deferred_);  // its memory, for the next turn
 }
 
 uv_loop_s* Loop::raw() { return &handles_->loop; }

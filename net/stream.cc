@@ -359,8 +359,9 @@ void Stream::submit() {
   }
   block_->chunks_submitted = count;
   block_->bytes_submitted = bytes;
-  block_->write_request.data = block_;
-  const int code = uv_write(&block_->write_request, &block_->uv.stream, buffers.data(), count,
+  if (!block_->write_request) block_->write_request = std::make_unique<uv_write_t>();
+  block_->write_request->data = block_;
+  const int code = uv_write(block_->write_request.get(), &block_->uv.stream, buffers.data(), count,
                             [](uv_write_t* request, int status) {
                               if (Stream* owner = static_cast<Block*>(request->data)->owner; owner != nullptr)
                                 owner->on_submitted(status);
@@ -408,8 +409,10 @@ void Stream::shutdown_write() {
 }
 
 void Stream::start_shutdown() {
-  block_->shutdown_request.data = block_;
-  const int code = uv_shutdown(&block_->shutdown_request, &block_->uv.stream, [](uv_shutdown_t* request, int status) {
+  if (block_->shutdown_request) return;
+  block_->shutdown_request = std::make_unique<uv_shutdown_t>();
+  block_->shutdown_request->data = block_;
+  const int code = uv_shutdown(block_->shutdown_request.get(), &block_->uv.stream, [](uv_shutdown_t* request, int status) {
     if (Stream* owner = static_cast<Block*>(request->data)->owner; owner != nullptr) owner->on_shut_down(status);
   });
   if (code != 0 && ended_) fail_later(socket_error("shutdown", -code));

@@ -4,6 +4,7 @@
 #include <uv.h>
 
 #include <list>
+#include <memory>
 
 #include "net/tcp.h"
 
@@ -26,10 +27,10 @@ struct Stream::Block {
   } uv;
   Stream* owner = nullptr;  // null once the Stream is gone; the block then waits for libuv's close callback
   std::list<Chunk> chunks;  // not a deque, which takes 600 bytes while it is empty
-  uv_write_t write_request;
+  std::unique_ptr<uv_write_t> write_request;  // made when output first has to wait
   std::size_t chunks_submitted = 0;
   std::size_t bytes_submitted = 0;
-  uv_shutdown_t shutdown_request;
+  std::unique_ptr<uv_shutdown_t> shutdown_request;
 
   // A handle of the right kind, without a socket.
   static Block* make(Loop& loop, bool unix_socket);

@@ -54,7 +54,7 @@ class HttpRun final : public CheckRun {
   std::optional<Error> fault_;  // of the first URL, reported by the timer
   net::Timer fault_timer_;
   std::unique_ptr<Reach> reach_;
-  std::unique_ptr<net::HttpCall> call_;
+  std::unique_ptr<net::Http1Call> call_;
 };
 
 }  // namespace mesh::agent

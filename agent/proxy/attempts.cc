@@ -62,7 +62,7 @@ bool Attempts::is_last(std::size_t attempts_max) const {
 
 EndReport Attempts::nobody() const {
   const std::string_view why = target_ != nullptr && !target_->datacenter.empty() ? "other datacenters cannot be joined yet"
-                               : candidates_ == nullptr                           ? "no instance has this port"
+                               : candidates_ == nullptr                           ? "there is no instance, or none with this port"
                                                                                   : "no instance is healthy";
   return {model::ReasonCode::NoHealthyInstance, target_ == nullptr ? std::string(why) : fmt::format("{}: {}", target_->text(), why), {}};
 }

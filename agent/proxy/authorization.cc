@@ -60,6 +60,7 @@ net::HttpRequest question_of(const model::HttpAuthorizer& http, const Authorizat
   for (const model::HeaderValue& one : http.authorization_request.headers_to_add) out.headers.set(one.key, one.value);
   out.headers.set(kCallerHeader, about.caller);
   out.headers.set(kServiceHeader, about.service);
+  if (!request.upgrade.empty()) out.headers.set(kUpgradeHeader, request.upgrade);
   out.headers.add("content-length", "0");
   if (about.trace != nullptr) about.trace->tell(SpanKind::Server, out.headers);
   return out;
@@ -120,7 +121,7 @@ void Authorization::ask_service(const std::string& service, net::HttpRequest que
 void Authorization::on_answer(net::HttpResponse head, bool) {
   if (head.status < 200) return;
   if (const auto reason = head.headers.get(kReasonHeader)) fault_ = *reason;
-  else if (head.status >= 500 && head.status != 501 && head.status != 505) fault_ = fmt::format("it answers with status {}", head.status);
+  else if (is_server_failure(head.status)) fault_ = fmt::format("it answers with status {}", head.status);
   answer_ = std::move(head);
 }
 
@@ -177,16 +178,14 @@ std::optional<EndReport> Authorization::refusal() const {
   if (!fault_.empty()) {
     answer.status = static_cast<int>(by_->status_on_error == 0 ? kStatusOnError : by_->status_on_error);
     answer.grpc_status = net::grpc_status_of(Code::Unavailable);
-    return EndReport{ReasonCode::NoAuthorizer, fmt::format("{} decides on requests to {}, and does not answer: {}", describe(http().target), service_, fault_), {}, {},
-                     std::make_shared<const OwnAnswer>(std::move(answer))};
+    return answered_with(std::move(answer), ReasonCode::NoAuthorizer, fmt::format("{} decides on requests to {}, and does not answer: {}", describe(http().target), service_, fault_));
   }
   answer.status = answer_.status;
   answer.grpc_status = net::grpc_status_of(answer_.status == 401 ? Code::Unauthenticated : Code::Denied);
   answer.body = answer_.body;
   for (const auto& [name, value] : answer_.headers.fields())
     if (is_clients(http().authorization_response, name)) answer.headers.add(name, value);
-  return EndReport{ReasonCode::DeniedByAuthorizer, fmt::format("{} answers with status {}", describe(http().target), answer_.status), {}, {},
-                   std::make_shared<const OwnAnswer>(std::move(answer))};
+  return answered_with(std::move(answer), ReasonCode::DeniedByAuthorizer, fmt::format("{} answers with status {}", describe(http().target), answer_.status));
 }
 
 void Authorization::clean(net::HttpHeaders& headers) const {

@@ -30,18 +30,17 @@ bool is_refusal(ReasonCode end) {
 }
 
 // Who gives up after the answer has begun has got one; who does before has waited for too long.
-bool has_failed(const HttpCall& call, ReasonCode end, int status) {
-  const bool broken = end != ReasonCode::Connected && end != ReasonCode::ResetBySource;
-  return broken || status == 0 || status >= 500 || net::is_grpc_servers_fault(call.grpc_status) || call.instances.stands_in();
+bool has_failed(const HttpCall& call, ReasonCode end) {
+  return broke_off(end) || call.status() == 0 || call.status() >= 500 || net::is_grpc_servers_fault(call.grpc_status.value_or(0)) || call.instances.stands_in();
 }
 
 }  // namespace
 
-void CanaryTally::count(const HttpCall& call, ReasonCode end, int status, Duration took) {
+void CanaryTally::count(const HttpCall& call, ReasonCode end, Duration took) {
   const bool own_answer = end == ReasonCode::Connected && !call.instances.has_chosen();  // of its route
   if (end == ReasonCode::Connected) end = call.refused.value_or(end);
   if (own_answer || is_refusal(end)) return;
-  const bool failed = has_failed(call, end, status);
+  const bool failed = has_failed(call, end);
   using Counts = std::map<std::pair<std::string, std::uint64_t>, model::CanaryCounts>;
   const auto add = [&](Counts& counts) {
     for (const auto& [splitter, is_canary] : call.way->canaries) {

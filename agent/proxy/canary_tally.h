@@ -19,7 +19,7 @@ class HttpCall;
 class CanaryTally {
  public:
   // A request that has ended. REQUIRES that it went by a way.
-  void count(const HttpCall& call, model::ReasonCode end, int status, Duration took);
+  void count(const HttpCall& call, model::ReasonCode end, Duration took);
   [[nodiscard]] model::CanaryReport take();
 
  private:

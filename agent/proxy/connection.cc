@@ -20,8 +20,6 @@ constexpr Duration kRefusingTimeMax = seconds(2);
 constexpr Duration kRestAfter = milliseconds(500);  // without a request; up to twice as long
 constexpr Duration kRestlessFor = seconds(4);       // who has had none and cannot rest: a stream, or HTTP/2
 
-std::string_view side_name(Direction direction) { return direction == Direction::Outbound ? "source" : "destination"; }
-
 bool is_ordinary(ReasonCode end) {
   return end == ReasonCode::Connected || end == ReasonCode::ResetBySource || end == ReasonCode::ResetByDestination || end == ReasonCode::Draining;
 }
@@ -155,10 +153,9 @@ void Connection::refuse_http(EndReport report, std::unique_ptr<net::ByteStream> 
 }
 
 void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteStream> client, Bytes early, std::optional<EndReport> refusal) {
-  client->set_options({.write_stall_max = kRelayStallMax, .share = worker_.share_of(party_)});
   if (direction_ == Direction::Outbound) worker_.rounds().join(*this, worker_.loop().now() + kRestAfter);
   http_ = std::make_unique<HttpCalls>(
-      worker_, HttpCalls::From{direction_, source_, destination_, port, client->remote(), std::move(refusal), party_.caller, outsider_}, std::move(client), std::move(early),
+      worker_, HttpCalls::From{direction_, source_, destination_, port, client->remote(), std::move(refusal), party_.caller, outsider_}, std::move(client), std::move(early), worker_.share_of(party_),
       [this](EndReport report) { finish(std::move(report)); }, [this](HttpCalls::Switched switched) {
         worker_.loop().destroy_later(std::move(http_));
         worker_.rounds().leave(*this);
@@ -260,7 +257,7 @@ std::optional<HandedConnection> Connection::hand_over() {
 }
 
 void Connection::fill_state(ConnectionState& state) const {
-  state.side = direction_ == Direction::Outbound ? model::ConnectionSide::Source : model::ConnectionSide::Destination;
+  state.side = side_of(direction_);
   state.source = source_;
   state.destination = destination_;
   state.instance = instance_;
@@ -294,7 +291,7 @@ void Connection::go_on(const ConnectionState& before, std::unique_ptr<net::ByteS
 model::LiveConnection Connection::live() const {
   const ProxySnapshot& snapshot = *worker_.snapshot();
   model::LiveConnection out;
-  out.side = direction_ == Direction::Outbound ? model::ConnectionSide::Source : model::ConnectionSide::Destination;
+  out.side = side_of(direction_);
   out.source = source_;
   out.destination = destination_;
   if (peer_) out.peer = node_name(snapshot, peer_->node_id);
@@ -355,7 +352,7 @@ void Connection::show_end(const EndReport& report) const {
 void Connection::log_end(const EndReport& report) const {
   if (!is_ordinary(report.reason)) return log_refused(report);
   if (!log_enabled(LogLevel::Debug)) return;
-  LOG_DEBUG("connection ended", {"side", side_name(direction_)}, {"source", source_}, {"destination", destination_},
+  LOG_DEBUG("connection ended", {"side", enum_text(side_of(direction_))}, {"source", source_}, {"destination", destination_},
             {"reason", enum_text(report.reason)}, {"sent", relay_ ? relay_->bytes_to_destination() : 0},
             {"received", relay_ ? relay_->bytes_to_source() : 0}, {"took", worker_.loop().now() - accepted_at_});
 }
@@ -367,11 +364,11 @@ void Connection::log_refused(const EndReport& report) const {
   const std::string& endpoint = report.endpoint.empty() ? instance_ : report.endpoint;
   const Duration took = worker_.loop().now() - accepted_at_;
   if (relay_)
-    LOG_INFO("connection closed", {"side", side_name(direction_)}, {"source", source_}, {"destination", destination_},
+    LOG_INFO("connection closed", {"side", enum_text(side_of(direction_))}, {"source", source_}, {"destination", destination_},
              {"reason", enum_text(report.reason)}, {"rule", rule}, {"endpoint", endpoint}, {"text", report.text},
              {"sent", relay_->bytes_to_destination()}, {"received", relay_->bytes_to_source()}, {"took", took});
   else
-    LOG_INFO("connection refused", {"side", side_name(direction_)}, {"source", source_}, {"destination", destination_},
+    LOG_INFO("connection refused", {"side", enum_text(side_of(direction_))}, {"source", source_}, {"destination", destination_},
              {"reason", enum_text(report.reason)}, {"rule", rule}, {"endpoint", endpoint}, {"text", report.text},
              {"took", took});
 }

@@ -116,6 +116,7 @@ class Connection : private Rounds::Visited {
   std::string destination_;  // service called; empty: not known yet
   Party party_;              // what it counts for, once admitted
   BreakerPlace upstream_place_;  // as a connection, or as the request that ended its HTTP
+  InstanceUse use_;              // outbound, while bytes flow
   std::shared_ptr<const Outsider> outsider_;  // null: it has come by no ingress
 
  private:
@@ -147,7 +148,6 @@ class Connection : private Rounds::Visited {
   std::unique_ptr<Relay> relay_;
   std::unique_ptr<HttpCalls> http_;
   std::unique_ptr<Resting> resting_;  // instead
-  InstanceUse use_;     // with request_
 };
 
 }  // namespace mesh::proxy

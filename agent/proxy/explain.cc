@@ -19,36 +19,36 @@ namespace {
 
 constexpr std::size_t kInstancesTold = 20;  // of a port
 
+using Parts = std::vector<std::string>;
+std::string joined(const Parts& parts) { return fmt::format("{}", fmt::join(parts, "; ")); }
+
 // Which processes are the service, and which clients from outside call as it; empty: none.
 std::string processes_of(const ProxySnapshot& snapshot, const std::string& service) {
-  std::string who;
+  Parts who;
   for (const ServiceBind& bind : *snapshot.binds)
-    if (bind.ingress != nullptr && bind.owner == service)
-      who += fmt::format("{}whoever connects to {} from outside", who.empty() ? "" : "; ", bind.at.to_string());
-  for (const ProcessRule& rule : snapshot.processes->rules()) {
-    if (rule.service == service) who += (who.empty() ? "" : "; ") + describe(rule);
-  }
-  return who;
+    if (bind.ingress != nullptr && bind.owner == service) who.push_back(fmt::format("whoever connects to {} from outside", bind.at.to_string()));
+  for (const ProcessRule& rule : snapshot.processes->rules())
+    if (rule.service == service) who.push_back(describe(rule));
+  return joined(who);
 }
 
 class Explanation {
  public:
   Explanation(const ProxySnapshot& snapshot, const model::ExplainQuestion& question)
-      : snapshot_(snapshot), question_(question), source_(question.source), destination_(question.destination) {
+      : snapshot_(snapshot), question_(question), source_(question.source), destination_(question.destination), method_(question.method) {
     out_.node = snapshot.node_name;
     headers_ = question.headers;
     if (question.method.empty()) return;
-    const std::string_view target = question.path;
-    const std::size_t query = std::min(target.find('?'), target.size());
-    auto path = model::normal_path(target.substr(0, query));
+    auto path = model::normal_path(model::target_path(question.path));
     path_fault_ = path.ok() ? std::string() : path.error().message;
     path_ = path.ok() ? std::move(*path) : std::string();
-    query_ = query == target.size() ? target.substr(query) : target.substr(query + 1);
+    query_ = model::target_query(question.path);
   }
 
   model::Diagnosis take() {
     caller();
     if (!address()) return std::move(out_);
+    protocol();
     const std::vector<model::RouteTarget> targets = routes();
     for (const model::RouteTarget& target : targets) instances(target);
     std::set<std::string> services;
@@ -108,21 +108,38 @@ class Explanation {
     return !dialled;
   }
 
+  // A request to a service that speaks no HTTP is bytes of a connection.
+  void protocol() {
+    const auto known = find_endpoints(snapshot_, destination_);
+    if (method_.empty() || known == nullptr || known->ports.empty() || !known->http_ports.empty()) return;
+    add(FindingLevel::Warning, "protocol", destination_, "is tcp: no request is looked at, so routes and permissions by path do not hold; what follows is of a connection",
+        "protocol: http in the definition of each instance, or in service-defaults");
+    method_.clear();
+  }
+
   // The request, as routes and permissions see it.
-  [[nodiscard]] model::HttpFacts request() const { return {question_.method, path_, headers_, query_, nullptr, source_}; }
+  [[nodiscard]] model::HttpFacts request() const { return {method_, path_, headers_, query_, nullptr, source_}; }
 
   // To whom it goes, by all that is written of the service; each target once.
   std::vector<model::RouteTarget> routes() {
     const auto chain = find_chain(snapshot_, destination_);
+    if (chain == nullptr) first_choices_.insert(destination_);
     if (chain == nullptr) return {model::RouteTarget{destination_}};
     const auto known = find_endpoints(snapshot_, destination_);
     std::vector<model::RouteTarget> out;
-    if (question_.method.empty() && (known == nullptr || known->http_ports.empty())) {
+    if (method_.empty() && (known == nullptr || known->http_ports.empty())) {
       out = chain->targets();
+      first_choices_.insert(out.front().service);
       if (out.size() > 1 || out.front() != model::RouteTarget{destination_}) add(FindingLevel::Ok, "routes", destination_, "goes to " + describe(out));
       return out;
     }
-    const auto* one = question_.method.empty() ? nullptr : &chain->rule_for(request());
+    model::HttpFacts facts = request();
+    if (!path_fault_.empty()) facts.path = model::target_path(question_.path);
+    if (!method_.empty() && !path_fault_.empty() && !chain->has_one_way(facts)) {
+      add(FindingLevel::Error, "routes", destination_, fmt::format("{} is refused (NO_ROUTE): {}", question_.path, path_fault_));
+      return out;
+    }
+    const auto* one = method_.empty() ? nullptr : &chain->rule_for(facts);
     for (const model::RouteChain::Rule& rule : chain->rules())
       if (one == nullptr ? rule.is_for(source_) : one == &rule) rule_targets(rule, out);
     if (one != nullptr) change_request(*one->shares.front().way);
@@ -135,7 +152,7 @@ class Explanation {
     if (!way.by_path || !path_fault_.empty()) return;
     auto sent_on = way.rewritten(path_);
     if (sent_on.ok()) path_ = std::move(*sent_on);
-    else path_fault_ = std::move(sent_on).error().message;
+    else add(FindingLevel::Error, "routes", destination_, fmt::format("{} is refused (NO_ROUTE): {}", question_.path, sent_on.error().message));
   }
 
   void rule_targets(const model::RouteChain::Rule& rule, std::vector<model::RouteTarget>& out) {
@@ -143,6 +160,7 @@ class Explanation {
     if (answers_itself(rule.route->destination)) return;
     for (const model::RouteChain::Share& share : rule.shares) {
       canary(*share.way);
+      first_choices_.insert(share.way->targets.front().service);
       for (const model::RouteTarget& target : share.way->targets)
         if (std::find(out.begin(), out.end(), target) == out.end()) out.push_back(target);
     }
@@ -160,13 +178,13 @@ class Explanation {
   static std::string how_many(const std::optional<double>& percentage) { return percentage ? fmt::format("{:.4g} % of the requests", *percentage) : std::string("all requests"); }
 
   void fault(const model::RouteFault& fault, const model::RouteChain::Rule& rule) {
-    std::string what;
-    if (fault.delay) what = fmt::format("{} wait for {}", how_many(fault.delay->percentage), format_duration(fault.delay->fixed_delay));
+    Parts what;
+    if (fault.delay) what.push_back(fmt::format("{} wait for {}", how_many(fault.delay->percentage), format_duration(fault.delay->fixed_delay)));
     if (fault.response_rate_limit)
-      what += fmt::format("{}{} get their answer at {} bytes a second", what.empty() ? "" : "; ", how_many(fault.response_rate_limit->percentage), fault.response_rate_limit->bytes_per_second);
-    if (fault.abort) what += fmt::format("{}{} fail (FAULT_INJECTED)", what.empty() ? "" : "; ", how_many(fault.abort->percentage));
+      what.push_back(fmt::format("{} get their answer at {} bytes a second", how_many(fault.response_rate_limit->percentage), fault.response_rate_limit->bytes_per_second));
+    if (fault.abort) what.push_back(fmt::format("{} fail (FAULT_INJECTED)", how_many(fault.abort->percentage)));
     if (!what.empty())
-      add(FindingLevel::Warning, "fault", fmt::format("{} {}", destination_, describe_match(rule)), "on purpose: " + what, fmt::format("once that is known: take Fault out of service-router {}", destination_));
+      add(FindingLevel::Warning, "fault", fmt::format("{} {}", destination_, describe_match(rule)), "on purpose: " + joined(what), fmt::format("once that is known: take Fault out of service-router {}", destination_));
   }
 
   void instances(const model::RouteTarget& target) {
@@ -188,9 +206,9 @@ class Explanation {
       const auto limits = (*table)->find(service);
       if (limits == (*table)->end()) continue;
       if (!speaks_http) return add(FindingLevel::Warning, "requests", service, "its limits of requests do not hold: not every instance says that HTTP is spoken there", "protocol: http in its definition, or in service-defaults");
-      const auto* one = question_.method.empty() || !path_fault_.empty() ? nullptr : limits->second.find(path_);
+      const auto* one = method_.empty() || !path_fault_.empty() ? nullptr : limits->second.find(path_);
       for (const RequestLimits::Limit* limit : limits->second.all())
-        if (one == limit || question_.method.empty()) add(FindingLevel::Ok, "requests", service, fmt::format("{} {}; beyond that 429 (RATE_LIMITED)", who, describe(*limit)));
+        if (one == limit || method_.empty()) add(FindingLevel::Ok, "requests", service, fmt::format("{} {}; beyond that 429 (RATE_LIMITED)", who, describe(*limit)));
     }
   }
 
@@ -208,17 +226,17 @@ class Explanation {
   }
 
   void requests(const std::string& whose, const model::ServiceHttp& http) {
-    std::string what;
-    if (http.retries != 0) what = fmt::format("made again up to {} times, after a broken connection or the status {}", http.retries, fmt::join(http.retry_on, ", "));
+    Parts what;
+    if (http.retries != 0) what.push_back(fmt::format("made again up to {} times, after a broken connection or the status {}", http.retries, fmt::join(http.retry_on, ", ")));
     for (const auto& [time, text] : {std::pair(http.try_timeout, "for an instance to begin its answer"), std::pair(http.idle_timeout, "without a byte"), std::pair(http.timeout, "in all")})
-      if (time != Duration{}) what += fmt::format("{}{} {}", what.empty() ? "" : "; ", format_duration(time), text);
+      if (time != Duration{}) what.push_back(fmt::format("{} {}", format_duration(time), text));
     if (const model::Hedge& hedge = http.hedge; hedge != model::Hedge{})
-      what += fmt::format("{}a second instance is asked, too, after {}{}{}", what.empty() ? "" : "; ", hedge.after == Duration{} ? "" : format_duration(hedge.after),
+      what.push_back(fmt::format("a second instance is asked, too, after {}{}{}", hedge.after == Duration{} ? "" : format_duration(hedge.after),
                           hedge.after == Duration{} || hedge.percentile == 0 ? "" : " and ",
-                          hedge.percentile == 0 ? "" : fmt::format("the time in which {} in 100 are answered", hedge.percentile));
-    if (http.max_message_bytes != 0) what += fmt::format("{}messages of gRPC up to {} bytes", what.empty() ? "" : "; ", http.max_message_bytes);
-    if (http.allow_overrides) what += fmt::format("{}headers may say timeout, retries and priority", what.empty() ? "" : "; ");
-    if (!what.empty()) add(FindingLevel::Ok, "requests", whose, std::move(what));
+                          hedge.percentile == 0 ? "" : fmt::format("the time in which {} in 100 are answered", hedge.percentile)));
+    if (http.max_message_bytes != 0) what.push_back(fmt::format("messages of gRPC up to {} bytes", http.max_message_bytes));
+    if (http.allow_overrides) what.emplace_back("headers may say timeout, retries and priority");
+    if (!what.empty()) add(FindingLevel::Ok, "requests", whose, joined(what));
   }
 
   void port_instances(const std::string& name, const std::string& port, const std::vector<MeshEndpoint>& all) {
@@ -237,31 +255,35 @@ class Explanation {
   // Of the connection, or of the request that was asked about.
   void policy(const std::string& service) {
     std::string pair = fmt::format("{} -> {}", source_, service);
-    if (!path_fault_.empty()) return add(FindingLevel::Error, "policy", pair, fmt::format("{} is refused: {}", question_.path, path_fault_));
-    const bool by_request = !question_.method.empty();
-    if (by_request) pair += fmt::format(" {} {}", question_.method, path_);
+    const bool by_request = !method_.empty();
     const model::HttpFacts facts = request();
     const model::Decision decision = authorize(snapshot_, source_, service, by_request ? &facts : nullptr);
+    if (by_request && !path_fault_.empty() && (decision.by_request || snapshot_.authorizers->contains(service)))
+      return add(FindingLevel::Error, "policy", pair, fmt::format("{} is refused: {}", question_.path, path_fault_));
+    if (by_request) pair += fmt::format(" {} {}", method_, path_fault_.empty() ? path_ : question_.path);
     const auto known = find_endpoints(snapshot_, service);
     if (decision.by_request && !by_request && known != nullptr && !known->http_ports.empty())
       return add(FindingLevel::Ok, "policy", pair, fmt::format("intention {} decides on each request", decision.rule),
                  fmt::format("ask for one: 'meshctl explain {} {} GET /'", source_, service));
     if (decision.token)
       return add(FindingLevel::Warning, "policy", pair, fmt::format("intention {} lets in requests with a token: {}", decision.rule, decision.token->text),
-                 by_request ? "whether a token is good shows a request with it" : "only HTTP requests have tokens: this port speaks none");
+                 by_request ? "no token is checked here: send the request with one, and the answer says what is wrong with it" : "only HTTP requests have tokens: this port speaks none");
     const std::string by = decision.rule.empty() ? "the default" : (decision.granted ? "grant " : "intention ") + decision.rule;
     if (decision.audited())
       return add(FindingLevel::Warning, "policy", pair, fmt::format("let through by the audit of {}; it would be denied ({})", by, enum_text(decision.reason)),
                  fmt::format("if it is to stay, 'meshctl intentions allow {} {}' before the audit ends", source_, service));
     if (decision.allowed) return add(FindingLevel::Ok, "policy", pair, "allowed by " + by);
-    add(FindingLevel::Error, "policy", pair, fmt::format("denied by {} ({})", by, enum_text(decision.reason)),
-        fmt::format("meshctl intentions allow {} {}", source_, service));
+    const bool stands_by = !first_choices_.contains(service);
+    add(stands_by ? FindingLevel::Warning : FindingLevel::Error, "policy", pair, fmt::format("denied by {} ({}){}", by, enum_text(decision.reason), stands_by ? ", so it cannot stand in" : ""),
+        fmt::format(fmt::runtime(decision.by_request ? "see its permissions: meshctl intentions show {} {}" : "meshctl intentions allow {} {}"), source_, service));
   }
 
   const ProxySnapshot& snapshot_;
   const model::ExplainQuestion& question_;
   const std::string& source_;
   const std::string& destination_;
+  std::string method_;  // empty: a connection is explained
+  std::set<std::string> first_choices_;  // services that are more than a failover
   std::string path_;  // in its normal form, and as a route rewrites it
   std::string path_fault_;  // why it has none
   std::string_view query_;

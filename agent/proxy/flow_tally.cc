@@ -66,7 +66,7 @@ void FlowTally::count(std::string_view source, std::string_view destination, con
 void FlowTally::count(std::string_view source, std::string_view destination, const HttpCall& call, bool refused) {
   if (call.repeats()) return;
   set_key(source, destination, call.head.method == net::HttpMethod::Other ? model::kOtherMethod : call.head.method_text, verdict_of(refused, call.granted));
-  if (call.path.starts_with('/')) model::append_path_template(key_, call.path);
+  if (!call.path.empty()) model::append_path_template(key_, call.path);
   add(call.audited && !refused);
 }
 

@@ -14,16 +14,9 @@ namespace {
 
 constexpr std::string_view kClientCertHeader = "x-forwarded-client-cert";
 
-// CGI and its heirs make one variable of X-Real-IP, X_Real_IP and X.Real.IP.
-std::string as_programs_read(std::string_view name) {
-  std::string out = model::fold_name(name);
-  std::replace_if(out.begin(), out.end(), [](char c) { return !is_letter(c) && !is_digit(c); }, '-');
-  return out;
-}
-
 bool may_not_say(const Outsider& client, std::string_view header) {
   if (!header.starts_with('x') && !header.starts_with('X')) return !client.is_proxy && net::equals_ignore_case(header, "forwarded");
-  const std::string name = as_programs_read(header);
+  const std::string name = model::as_programs_read(header);
   if (name.starts_with("x-meshd-") || name == kClientCertHeader) return true;
   const bool of_addresses = name.starts_with("x-forwarded") || name == "x-real-ip";
   return of_addresses && (!client.is_proxy || !net::equals_ignore_case(header, name));
@@ -55,12 +48,11 @@ void forward(const Outsider& client, const net::IpAddress& address, net::HttpHea
 }
 
 bool is_misdirected(const Outsider& client, std::string_view host) {
-  const auto name_of = [](std::string_view text) { return text.ends_with('.') ? text.substr(0, text.size() - 1) : text; };
-  return !client.only_host.empty() && !net::equals_ignore_case(name_of(client.only_host), name_of(model::without_port(host)));
+  return !client.only_host.empty() && !same_text(model::host_name(client.only_host), model::host_name(host));
 }
 
 void tell_caller(const model::ClusterName& cluster, const std::string& source, const std::string& service, net::HttpHeaders& headers) {
-  std::erase_if(headers.fields(), [](const auto& field) { return field.first.size() == kClientCertHeader.size() && as_programs_read(field.first) == kClientCertHeader; });
+  std::erase_if(headers.fields(), [](const auto& field) { return model::same_to_programs(field.first, kClientCertHeader); });
   const auto uri = [&](const std::string& name) { return model::SpiffeId{model::SpiffeId::Kind::Service, cluster.trust_domain, cluster.datacenter, name}.uri(); };
   std::string told = model::is_mesh_name(service) ? fmt::format("By={};", uri(service)) : std::string();
   told += fmt::format("Subject=\"CN={}\"", source);

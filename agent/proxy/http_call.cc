@@ -83,12 +83,12 @@ std::string text_of(const EndReport& report) {
 // asks for too much is not to take from the other instances, too.
 bool may_go_elsewhere(ReasonCode refused) {
   const int status = status_of(refused);
-  return status != 401 && status != 403 && status != 429 && status != 502 && refused != ReasonCode::NoIdentity && refused != ReasonCode::UpstreamLimit;
+  return status != 401 && status != 403 && status != 429 && status != 502 && refused != ReasonCode::NoRoute && refused != ReasonCode::NoIdentity && refused != ReasonCode::UpstreamLimit;
 }
 
-// The instance is to blame, also where the service declares nothing; not for a method or version that it does not know. gRPC:
-// UNAVAILABLE; INTERNAL is what some programs say of a request that they cannot read.
-bool is_failure(int status, int grpc) { return (status >= 500 && status != 501 && status != 505) || grpc == 14; }
+// The instance is to blame, also where the service declares nothing. gRPC: UNAVAILABLE;
+// INTERNAL is what some programs say of a request that they cannot read.
+bool is_failure(int status, int grpc) { return is_server_failure(status) || grpc == 14; }
 
 }  // namespace
 
@@ -96,6 +96,12 @@ bool was_reached(ReasonCode reason) {
   return reason == ReasonCode::FailureAnswered || reason == ReasonCode::AnswerTimeout || reason == ReasonCode::IdleTimeout || reason == ReasonCode::ResetByDestination ||
          reason == ReasonCode::ProtocolError;
 }
+
+bool broke_off(ReasonCode reason) { return reason != ReasonCode::Connected && reason != ReasonCode::ResetBySource; }
+
+bool is_server_failure(int status) { return status >= 500 && status != 501 && status != 505; }
+
+EndReport answered_with(OwnAnswer answer, ReasonCode reason, std::string text) { return {reason, std::move(text), {}, {}, std::make_shared<const OwnAnswer>(std::move(answer))}; }
 
 EndReport HttpCall::Attempt::failure(net::HttpReset reset) const {
   const Code code = reset.why.code;
@@ -113,15 +119,24 @@ HttpCall::HttpCall(HttpCalls& calls, std::unique_ptr<net::HttpStream> client, ne
 
 HttpCall::~HttpCall() = default;
 
+std::string HttpCall::path_fault() const {
+  const auto normal = model::normal_path(head.path());
+  return normal.ok() ? std::string() : normal.error().message;
+}
+
 void HttpCall::go_by(std::shared_ptr<const model::RouteWay> chosen, Sticky to_instance) {
   way = std::move(chosen);
   sticky = std::move(to_instance);
   change(head.headers.fields(), way->request_headers);
-  if (!way->by_path || !path.starts_with('/')) return;
+  if (!way->by_path || path.empty()) return;
   auto sent_on = way->rewritten(path);
-  if (!sent_on.ok()) refusal = EndReport{ReasonCode::NoRoute, std::move(sent_on).error().message, {}};
+  if (!sent_on.ok()) turn_down({ReasonCode::NoRoute, std::move(sent_on).error().message, {}});
   else path = std::move(*sent_on);
-  head.target.replace(0, head.path().size(), path);  // what was matched is what is passed on
+  use_normal_path();
+}
+
+void HttpCall::use_normal_path() {
+  if (!path.empty()) head.target.replace(0, head.path().size(), path);
 }
 
 void HttpCall::speak_grpc() {
@@ -135,6 +150,7 @@ void HttpCall::start(std::shared_ptr<const model::ServiceHttp> declared) {
   if (declared_ && head.upgrade.empty()) idle_time_ = declared_->idle_timeout;
   if (declared_ && declared_->max_message_bytes != 0 && (to_grpc || is_grpc(head.headers))) request_messages_.emplace(declared_->max_message_bytes);
   moved();
+  const Duration delay = fault ? fault->delay : Duration{};
   wake_at(delay == Duration{} ? kNever : arrived_at_ + delay);
   if (delay == Duration{}) attempt();
 }
@@ -143,18 +159,21 @@ void HttpCall::start(std::shared_ptr<const model::ServiceHttp> declared) {
 
 void HttpCall::attempt() {
   ++tries;
-  now = {.began = calls_.worker_.loop().now()};
-  now.asked = now.began;
+  current = {.began = calls_.worker_.loop().now()};
+  current.asked = current.began;
   opened(calls_.open(*this));
 }
 
-void HttpCall::opened(Way found) {
+void HttpCall::opened(Opened found) {
   if (std::holds_alternative<std::monostate>(found)) {  // neither the time nor the second try of the instance before goes on beside it
     hedge_.reset();
     return wake_at(kNever);
   }
   if (auto* why_not = std::get_if<EndReport>(&found)) {
-    if (!instances.has_chosen() && instances.failed() != 0) return start_over();
+    if (!instances.has_chosen() && instances.failed() != 0) {
+      --tries;  // nobody was asked
+      return start_over();
+    }
     return may_go_elsewhere(why_not->reason) && instances.has_chosen() ? try_elsewhere(std::move(*why_not)) : refuse(*why_not);
   }
   server_ = std::move(std::get<std::unique_ptr<net::HttpStream>>(found));
@@ -163,9 +182,9 @@ void HttpCall::opened(Way found) {
   if (request_ended_ || ends_) await_answer();
 }
 
-void HttpCall::go_on(Way found) {
+void HttpCall::go_on(Opened found) {
   Authorization::Held held = std::exchange(authorization->held, {});
-  now.asked = calls_.worker_.loop().now();
+  current.asked = calls_.worker_.loop().now();
   opened(std::move(found));
   if (finished_ && client_) client_->consume(held.body.size());
   if (!finished_ && !held.body.empty()) request_data(held.body);
@@ -183,12 +202,12 @@ void HttpCall::try_elsewhere(EndReport why) {
   if (hedge_ && hedge_->take_over(why)) return;
   calls_.failed(*this, why);
   server_.reset();
-  now.waits.release();
+  current.waits.release();
   instances.exclude(was_reached(why.reason));
-  last_failure_ = std::move(why);
-  if (!replayable_) return refuse(last_failure_);
+  last_failure_ = std::make_unique<EndReport>(std::move(why));
+  if (!replayable_) return refuse(last_failure());
   if (!calls_.may_try_again(*this)) return start_over();
-  calls_.try_ended(*this, last_failure_);
+  calls_.try_ended(*this, last_failure());
   attempt();
 }
 
@@ -214,8 +233,8 @@ bool HttpCall::take_retry() {
 
 // Everybody who can be asked has been.
 void HttpCall::start_over() {
-  if (!retry_taken_ && !take_retry()) return refuse(last_failure_);
-  calls_.try_ended(*this, last_failure_);
+  if (!retry_taken_ && !take_retry()) return refuse(last_failure());
+  calls_.try_ended(*this, last_failure());
   retry_taken_ = false;
   instances.start_over();
   const Duration pause = std::min<Duration>(kPause * (1 << std::min(retries_ - 1, 6U)), kPauseMax);
@@ -229,7 +248,7 @@ bool HttpCall::declares_failure(std::uint32_t status) const {
 
 // The instance has the whole request.
 void HttpCall::await_answer() {
-  if (server_ && !server_->waits()) now.asked = calls_.worker_.loop().now();
+  if (server_ && !server_->waits()) current.asked = calls_.worker_.loop().now();
   if (declared_ && declared_->try_timeout != Duration{}) wake_at(calls_.worker_.loop().now() + declared_->try_timeout);
   if (declared_ && declared_->hedge != model::Hedge{} && HttpHedge::allows(*this)) hedge_ = std::make_unique<HttpHedge>(calls_, *this, declared_->hedge);
 }
@@ -239,7 +258,7 @@ void HttpCall::wake_at(MonoTime step) {
   step_at_ = step;
   const MonoTime next = std::min({step_at_, idle_at_, calls_.from_.direction == Direction::Outbound ? deadline_ : kNever});
   if (next == kNever && !timer_) return;
-  if (!timer_) timer_.emplace(calls_.worker_.loop(), [this] { time_passed(); });
+  if (!timer_) timer_ = std::make_unique<net::Timer>(calls_.worker_.loop(), [this] { time_passed(); });
   timer_->start_at(next);
 }
 
@@ -250,16 +269,16 @@ void HttpCall::time_passed() {
   wake_at(kNever);
   if (hedge_) hedge_->time_passed();
   hedge_.reset();
-  if (due == deadline_) return out_of_time({ReasonCode::AnswerTimeout, "no answer within " + format_duration(terms.timeout), {}, now.endpoint});
-  if (due == idle_at_) return out_of_time({ReasonCode::IdleTimeout, "no byte for " + format_duration(idle_time_), {}, now.endpoint});
+  if (due == deadline_) return out_of_time({ReasonCode::AnswerTimeout, "no answer within " + format_duration(terms.timeout), {}, current.endpoint});
+  if (due == idle_at_) return out_of_time({ReasonCode::IdleTimeout, "no byte for " + format_duration(idle_time_), {}, current.endpoint});
   if (server_ == nullptr) return attempt();
   try_timed_out();
 }
 
 void HttpCall::try_timed_out() {
   const std::string limit = format_duration(declared_->try_timeout);
-  if (!server_->waits()) return failed_here({ReasonCode::AnswerTimeout, "no answer within " + limit, {}, now.endpoint});
-  try_elsewhere({now.instance.empty() ? ReasonCode::HostTimeout : ReasonCode::ConnectTimeout, "no connection within " + limit, {}, now.endpoint});
+  if (!server_->waits()) return failed_here({ReasonCode::AnswerTimeout, "no answer within " + limit, {}, current.endpoint});
+  try_elsewhere({current.instance.empty() ? ReasonCode::HostTimeout : ReasonCode::ConnectTimeout, "no connection within " + limit, {}, current.endpoint});
 }
 
 void HttpCall::out_of_time(EndReport report) {
@@ -278,20 +297,24 @@ void HttpCall::moved() {
 // ---- the request ----
 
 void HttpCall::request_data(ByteView data) {
-  if (tries == 0 && replay_.size() + data.size() > kReplayBytesMax) {  // no more is kept: its delay is over
+  if (!finished_ && tries == 0 && replay_.size() + data.size() > kReplayBytesMax) {  // no more is kept: its delay is over
     wake_at(kNever);
     attempt();
   }
+  if (finished_) {  // what was read together with the piece that ended it
+    if (client_) client_->consume(data.size());
+    return;
+  }
   moved();
   if (authorization && authorization->waits()) return void(authorization->held.body.append(data));
-  if (!finished_ && request_messages_ && request_messages_->take(data)) return too_large(*request_messages_);
+  if (request_messages_ && request_messages_->take(data)) return too_large(*request_messages_);
   calls_.sent(data.size());
   sent += data.size();
   if (mirror) mirror->data(data);
   keep_for_replay(data);
-  if (server_ == nullptr) {  // refused already, or kept until the next try
+  if (server_ == nullptr) {  // kept until the next try
     client_->consume(data.size());
-    if (status_ == 0 && !replayable_) refuse(last_failure_);
+    if (status_ == 0 && !replayable_) refuse(last_failure());
     return;
   }
   if (server_->send(data)) client_->consume(data.size());
@@ -332,8 +355,8 @@ void HttpCall::ClientSide::on_reset(net::HttpReset reset) {
 }
 
 void HttpCall::ServerSide::on_connection() {
-  call.now.waits.release();
-  call.now.asked = call.calls_.worker_.loop().now();
+  call.current.waits.release();
+  call.current.asked = call.calls_.worker_.loop().now();
 }
 
 // ---- the answer ----
@@ -341,22 +364,22 @@ void HttpCall::ServerSide::on_connection() {
 void HttpCall::answered(net::HttpResponse answer, bool ends) {
   moved();
   if (answer.status == kSwitchingStatus) return switch_protocol(std::move(answer));
-  if (answer.status < 200 && ++informed_ > kInformationalMax) return refuse({ReasonCode::ProtocolError, "informational answers without end", {}, now.endpoint});
+  if (answer.status < 200 && ++informed_ > kInformationalMax) return refuse({ReasonCode::ProtocolError, "informational answers without end", {}, current.endpoint});
   if (answer.status < 200) return client_->answer(std::move(answer), false);
-  if (!now.instance.empty()) {  // no program speaks for an agent
+  if (!current.instance.empty()) {  // no program speaks for an agent
     answer.headers.remove(kReasonHeader);
     answer.headers.remove(net::kTimesHeader);
   }
   if (!answer.headers.get("date")) answer.headers.add("date", calls_.worker_.http().date());
   refused = refusal_in(answer);
-  if (refused && may_go_elsewhere(*refused)) return try_elsewhere({*refused, fmt::format("the agent of {} refuses", now.endpoint), {}, now.endpoint});
+  if (refused && may_go_elsewhere(*refused)) return try_elsewhere({*refused, fmt::format("the agent of {} refuses", current.endpoint), {}, current.endpoint});
   const auto grpc_only = ends ? grpc_status_in(answer.headers) : std::nullopt;
   const int grpc = grpc_only.value_or(0);
   const auto status = static_cast<std::uint32_t>(grpc != 0 ? grpc : answer.status);
   if (answer.status == 503) calls_.heed_retry_after(*this, answer.headers);
-  const bool broke_off = refused && status_of(*refused) == 502;
-  if (const bool declared = broke_off || (!refused && declares_failure(status)); declared || (!refused && is_failure(answer.status, grpc))) {
-    const EndReport report{broke_off ? *refused : ReasonCode::FailureAnswered, fmt::format("{} answers with status {}", now.endpoint, status), {}, now.endpoint};
+  const bool broke_there = refused && status_of(*refused) == 502;
+  if (const bool declared = broke_there || (!refused && declares_failure(status)); declared || (!refused && is_failure(answer.status, grpc))) {
+    const EndReport report{broke_there ? *refused : ReasonCode::FailureAnswered, fmt::format("{} answers with status {}", current.endpoint, status), {}, current.endpoint};
     if (hedge_ && hedge_->take_over(report)) return;
     if (declared && try_again(report, grpc != 0)) return;
     calls_.failed(*this, report);
@@ -381,9 +404,9 @@ void HttpCall::answered(net::HttpResponse answer, bool ends) {
 
 // Both connections are the programs' from here on. One that others share (HTTP/2) stays: then bodies carry the other protocol.
 void HttpCall::switch_protocol(net::HttpResponse answer) {
-  if (head.upgrade.empty()) return refuse({ReasonCode::ProtocolError, "another protocol was accepted that nobody asked for", {}, now.endpoint});
+  if (head.upgrade.empty()) return refuse({ReasonCode::ProtocolError, "another protocol was accepted that nobody asked for", {}, current.endpoint});
   if (const std::string accept = net::websocket_accept(head); !accept.empty() && answer.headers.get("sec-websocket-accept") != accept)
-    return refuse({ReasonCode::ProtocolError, "the program accepts WebSocket with a wrong Sec-WebSocket-Accept", {}, now.endpoint});
+    return refuse({ReasonCode::ProtocolError, "the program accepts WebSocket with a wrong Sec-WebSocket-Accept", {}, current.endpoint});
   status_ = answer.status;
   timer_.reset();
   const bool apart = client_->has_own_connection() && server_->has_own_connection();
@@ -427,7 +450,7 @@ void HttpCall::answer_data(ByteView data) {
 
 void HttpCall::too_large(const MessageLimit& limit) {
   const std::string text = fmt::format("a message of {} bytes; the service allows {} (http.max_message_bytes)", limit.found_bytes(), declared_->max_message_bytes);
-  break_off({ReasonCode::MessageTooLarge, text, {}, now.endpoint}, Code::Overloaded);
+  break_off({ReasonCode::MessageTooLarge, text, {}, current.endpoint}, Code::Overloaded);
 }
 
 // So that the client learns why, where that can still be said: by an answer, or by the trailers of gRPC between two messages.
@@ -455,14 +478,14 @@ void HttpCall::ServerSide::on_writable() {
 }
 
 void HttpCall::server_reset(net::HttpReset reset) {
-  if (status_ != 0) return cut({ReasonCode::ResetByDestination, std::move(reset.why.message), {}, now.endpoint});
+  if (status_ != 0) return cut({ReasonCode::ResetByDestination, std::move(reset.why.message), {}, current.endpoint});
   if (reset.again == net::HttpReset::Again::Here && replayable_ && !std::exchange(asked_again_, true)) {
     server_.reset();
     return attempt();
   }
   const bool reached = reset.again != net::HttpReset::Again::Elsewhere;
   const bool ours = reset.why.code == kOverloadedHere;
-  EndReport report = now.failure(std::move(reset));
+  EndReport report = current.failure(std::move(reset));
   if (reached) return failed_here(report);
   if (!ours) return try_elsewhere(std::move(report));
   if (!hedge_ || !hedge_->take_over()) refuse(report);
@@ -501,20 +524,22 @@ void HttpCall::answer_with(net::HttpResponse answer, std::string_view text) {
   status_ = answer.status;
   answer.headers.add("date", calls_.worker_.http().date());
   if (!text.empty()) answer.headers.add("content-length", std::to_string(text.size()));
-  const bool bodiless = text.empty() || head.method == net::HttpMethod::Head;
-  client_->answer(std::move(answer), bodiless);
-  if (!bodiless) {
-    client_->send(text);
-    client_->end({});
-  }
+  answer.body = text;
+  net::answer_whole(*client_, std::move(answer), head.method == net::HttpMethod::Head);
 }
 
 void HttpCall::drop() {
+  client_.reset();
+  let_go();
+}
+
+// Of all but the client.
+void HttpCall::let_go() {
   finished_ = true;
   if (authorization) authorization->stop();
   if (mirror) mirror->stop();
+  place.release();  // the client's next request may come before this is destroyed
   timer_.reset();
-  client_.reset();
   hedge_.reset();
   server_.reset();
 }
@@ -525,16 +550,11 @@ void HttpCall::cut(EndReport report) {
 }
 
 void HttpCall::finish(EndReport report) {
-  if (std::exchange(finished_, true)) return;
-  if (authorization) authorization->stop();
-  if (mirror) mirror->stop();
-  place.release();  // the client's next request may come before this is destroyed
-  timer_.reset();
-  hedge_.reset();
-  server_.reset();
+  if (finished_) return;
+  let_go();
   calls_.finished(*this, report);
 }
 
-Duration HttpCall::took() const { return (status_ == kSwitchingStatus ? now.answered : calls_.worker_.loop().now()) - arrived_at_; }
+Duration HttpCall::took() const { return (status_ == kSwitchingStatus ? current.answered : calls_.worker_.loop().now()) - arrived_at_; }
 
 }  // namespace mesh::proxy

@@ -2,12 +2,14 @@
 // reader that does not read stops its writer. Until the answer's head is there the request can go to another instance: its first
 // kReplayBytesMax are kept so long.
 //
-// Who cannot be reached costs a request nothing: the next instance is asked. An instance that has the request and fails with it (the
+// Who cannot be reached costs such a request nothing: the next instance is asked. An instance that has the request and fails with it (the
 // connection breaks, its time is over, a status that the service declares) costs it one of the service's `retries`, and so does a round
 // in which nobody could be reached. What may do harm when it is made twice is made once (RFC 9110 section 9.2.2).
 //
 // What becomes of a request that no instance answers, or that may not be made: an answer of ours, with the reason code in its header
 // x-meshd-reason and the text for people in its body (docs/reason-codes.md).
+//
+// One is made for each request, and from 1 KiB on malloc tidies up first: what few of them need stands behind a pointer.
 //
 // Worker loop only. Belongs to HttpCalls, which chooses the instance and destroys it.
 #pragma once
@@ -48,14 +50,20 @@ struct OwnAnswer {
   std::optional<std::string> body{};  // none: the reason and its text
 };
 
+[[nodiscard]] EndReport answered_with(OwnAnswer answer, model::ReasonCode reason, std::string text);
+
 // The instance had the request.
 [[nodiscard]] bool was_reached(model::ReasonCode reason);
+// By something else than the client's will.
+[[nodiscard]] bool broke_off(model::ReasonCode reason);
+// Not for a method or version that it does not know.
+[[nodiscard]] bool is_server_failure(int status);
 
 class HttpCall {
  public:
   // The stream by which an instance is asked, or why none is. Nothing yet: another program is asked first whether one may be, and go_on()
   // follows.
-  using Way = std::variant<std::monostate, std::unique_ptr<net::HttpStream>, EndReport>;
+  using Opened = std::variant<std::monostate, std::unique_ptr<net::HttpStream>, EndReport>;
 
   HttpCall(HttpCalls& calls, std::unique_ptr<net::HttpStream> client, net::HttpRequest head, bool ends);
   ~HttpCall();
@@ -69,7 +77,9 @@ class HttpCall {
   // Asks the first instance, by `terms`. declared: by the service; null: nothing, or not here.
   void start(std::shared_ptr<const model::ServiceHttp> declared);
   // Another program has been asked whether it may.
-  void go_on(Way found);
+  void go_on(Opened found);
+  // Before start(): no instance is asked.
+  void turn_down(EndReport report) { refusal = std::make_unique<EndReport>(std::move(report)); }
   // Ends it on both sides.
   void cut(EndReport report);
   // Of a WebSocket: its client is asked to close it. Any other request goes on.
@@ -84,7 +94,7 @@ class HttpCall {
   // With its last byte.
   [[nodiscard]] MonoTime received_at() const { return received_at_; }
   // One instance was asked once, with the whole request, and has done what it should.
-  [[nodiscard]] bool went_at_once() const { return tries == 1 && !asked_again_ && delay == Duration{} && (ends_ || request_ended_) && now.answered != MonoTime{}; }
+  [[nodiscard]] bool went_at_once() const { return tries == 1 && !asked_again_ && !fault && (ends_ || request_ended_) && current.answered != MonoTime{}; }
   // Of bodies.
   std::uint64_t sent = 0;
   std::uint64_t received = 0;
@@ -102,33 +112,46 @@ class HttpCall {
     // Why the instance did not answer, where its stream broke.
     [[nodiscard]] EndReport failure(net::HttpReset reset) const;
   };
+  // On purpose.
+  struct Fault {
+    Duration delay{};                    // before the first instance is asked
+    std::uint32_t bytes_per_second = 0;  // of the answer's body; 0: as fast as they come
+    std::string told{};                  // for people
+  };
   net::HttpRequest head;  // as it came
-  std::string path;       // of its target, in the form that policy looks at; without a slash: why it has none
+  std::string path;       // of its target, in the form that policy looks at; empty: it has none
   std::shared_ptr<const model::RouteWay> way;  // what routes make of it; null: they do not concern it
   Sticky sticky{};        // with way
   Attempts instances;     // outbound
-  std::optional<EndReport> refusal{};  // by its route
-  Duration delay{};       // before the first instance is asked: likewise
-  std::uint32_t bytes_per_second = 0;  // of the answer's body: likewise; 0: as fast as they come
-  std::string fault{};    // on purpose, for people; empty: none
+  std::unique_ptr<EndReport> refusal{};  // by its route
+  std::unique_ptr<Fault> fault{};        // likewise; null: none
   std::shared_ptr<MirrorFeed> mirror{};  // null: none
   RequestTerms terms{};
   std::uint32_t slot = 0;  // among the calls of its connection
   std::uint32_t tries = 0;
-  Attempt now;
+  Attempt current;
   bool to_grpc = false;   // its body is messages, whatever it says of its type: not every program looks at that
   bool audited = false;
+  bool granted = false;   // let through by a grant
   std::string admitted_to{};                // the service that has let it in here; empty: none that looks at tokens
-  bool granted = false;                     // let through by a grant
   std::unique_ptr<TokenUse> by_token;       // what the program gets of its tokens; null: nothing changes
   std::unique_ptr<Authorization> authorization;  // null: no other program is asked whether it may pass
   BreakerPlace place{};  // among the requests of its caller
   std::unique_ptr<HttpTrace> trace;  // null: spans are not recorded
   std::unique_ptr<net::HttpHeaders> answer_headers;  // while somebody watches (taps.h); null: nobody, or no answer
-  int grpc_status = 0;    // of its answer; 0: good, or none
+  std::optional<int> grpc_status{};  // of its answer
   std::optional<model::ReasonCode> refused{};  // by the other agent, whose answer is passed on
 
   [[nodiscard]] net::HttpStreamObserver& observer() { return server_side_; }
+  // For people: the path, or what came instead, without parameters, which may hold secrets; and why that is none.
+  [[nodiscard]] std::string shown_path() const { return model::without_parameters(path.empty() ? head.path() : path); }
+  [[nodiscard]] std::string path_fault() const;
+  // For routes and policy; they borrow from this.
+  [[nodiscard]] model::HttpFacts facts(std::string_view source) const { return {head.method_text, path.empty() ? head.path() : path, head.headers.fields(), head.query(), nullptr, source, head.upgrade}; }
+  // One without a normal form; "OPTIONS *" has none at all.
+  [[nodiscard]] bool has_odd_path() const { return path.empty() && head.target != "*"; }
+  // What was compared is what is passed on.
+  void use_normal_path();
   [[nodiscard]] bool ends() const { return ends_; }
   // The same instance is asked again, over another connection.
   [[nodiscard]] bool repeats() const { return asked_again_; }
@@ -157,13 +180,14 @@ class HttpCall {
   };
 
   void attempt();
-  void opened(Way found);
+  void opened(Opened found);
   void send_kept();
   void try_elsewhere(EndReport why);
   [[nodiscard]] bool try_again(const EndReport& why, bool undone = false);
   void failed_here(const EndReport& why);
   [[nodiscard]] bool take_retry();
   void start_over();
+  [[nodiscard]] EndReport last_failure() const { return last_failure_ ? *last_failure_ : instances.nobody(); }
   [[nodiscard]] bool declares_failure(std::uint32_t status) const;
   [[nodiscard]] bool instance_has_all() const { return server_ && !server_->waits() && (ends_ || request_ended_); }
   void await_answer();
@@ -185,6 +209,7 @@ class HttpCall {
   void refuse(const EndReport& report);
   void answer_by_route(const EndReport& report);
   void answer_with(net::HttpResponse answer, std::string_view text);
+  void let_go();
   void finish(EndReport report);
 
   HttpCalls& calls_;
@@ -208,14 +233,14 @@ class HttpCall {
   std::optional<MessageLimit> request_messages_;  // of gRPC, with a limit
   std::optional<MessageLimit> answer_messages_;   // of gRPC
   std::unique_ptr<GoingAway> going_away_;  // of a WebSocket
-  std::optional<net::Timer> timer_;  // made when there is something to wait for
+  std::unique_ptr<net::Timer> timer_;  // made when there is something to wait for
   std::uint32_t retries_ = 0;
   std::uint32_t informed_ = 0;       // answers before the answer
   bool retry_taken_ = false;         // and not used yet
   int status_ = 0;                   // of the answer; 0: none yet
   bool replayable_ = true;
   bool asked_again_ = false;         // the same instance, over another connection
-  EndReport last_failure_;           // of an instance that was tried
+  std::unique_ptr<EndReport> last_failure_;  // of an instance that was tried
   bool request_ended_ = false;
   bool answer_ended_ = false;
   bool finished_ = false;

@@ -44,8 +44,10 @@ bool stays_here(std::string_view header, bool may_be_mirror) {
 }
 
 EndReport misdirected(const Outsider& client) {
-  return {ReasonCode::NoRoute, fmt::format("this connection is for {}; make another one", client.only_host), {}, {}, std::make_shared<const OwnAnswer>(OwnAnswer{.status = 421})};
+  return answered_with({.status = 421}, ReasonCode::NoRoute, fmt::format("this connection is for {}; make another one", client.only_host));
 }
+
+EndReport odd_path(const HttpCall& call, std::string_view what) { return answered_with({.status = 400}, ReasonCode::NoRoute, fmt::format("{} by path: {}", what, call.path_fault())); }
 
 constexpr Duration kRestMax = seconds(60);  // after a Retry-After
 constexpr int kGivenUpStatus = 499;         // as nginx counts clients that did not wait for the answer
@@ -64,14 +66,17 @@ HttpCalls::HttpCalls(Worker& worker, From from, OnEnd on_end)
     : worker_(worker),
       from_(std::move(from)),
       on_end_(std::move(on_end)),
-      seconds_(worker.metrics().families().http_seconds.with({direction_name(from_.direction), from_.source, from_.destination})),
-      bytes_(worker.metrics().pair(from_.direction, from_.source, from_.destination)) {}
+      metrics_(worker.metrics().http(from_.direction, from_.source, from_.destination)) {}
 
-HttpCalls::HttpCalls(Worker& worker, From from, std::unique_ptr<net::ByteStream> client, Bytes early, OnEnd on_end, OnSwitched on_switched)
+HttpCalls::HttpCalls(Worker& worker, From from, std::unique_ptr<net::ByteStream> client, Bytes early, std::shared_ptr<net::StreamShare> share, OnEnd on_end, OnSwitched on_switched)
     : HttpCalls(worker, std::move(from), std::move(on_end)) {
   on_switched_ = std::move(on_switched);
+  client->set_options({.write_stall_max = kRelayStallMax, .share = share});
   net::HttpServerOptions options;
+  options.http2.share = std::move(share);
+  options.http2.idle_time_max = options.http1.idle_time_max;
   if (from_.direction == Direction::Outbound) options.http2.keepalive_interval = kNoPings;
+  else options.http2.headers_bytes_max = kAgentHeadersBytesMax;
   session_ = net::serve_http(std::move(client), options, *this, std::move(early));
 }
 
@@ -80,8 +85,7 @@ HttpCalls::~HttpCalls() = default;
 HttpCall& HttpCalls::add(std::unique_ptr<net::HttpStream> client, net::HttpRequest head, bool ends) {
   auto made = std::make_unique<HttpCall>(*this, std::move(client), std::move(head), ends);
   HttpCall& call = *made;
-  auto path = model::normal_path(call.head.path());
-  call.path = path.ok() ? std::move(*path) : path.error().message;
+  if (auto path = model::normal_path(call.head.path()); path.ok()) call.path = std::move(*path);
   call.slot = static_cast<std::uint32_t>(calls_.size());
   calls_.push_back(std::move(made));
   return call;
@@ -124,7 +128,7 @@ void HttpCalls::on_request(std::unique_ptr<net::HttpStream> stream, net::HttpReq
   if (names_http(head.upgrade)) head.upgrade.clear();
   if (from_.outsider) forward(*from_.outsider, from_.address.address().ip, head.headers);
   HttpCall& call = add(std::move(stream), std::move(head), ends);
-  if (from_.outsider && is_misdirected(*from_.outsider, call.head.headers.get("host").value_or(""))) call.refusal = misdirected(*from_.outsider);
+  if (from_.outsider && is_misdirected(*from_.outsider, call.head.headers.get("host").value_or(""))) call.turn_down(misdirected(*from_.outsider));
   if (const auto& tracing = worker_.snapshot()->tracing) call.trace = HttpTrace::begin(from_.direction, call.head.headers, *tracing, worker_.rng());
   route(call);
   const auto service = asked_service(call);
@@ -164,7 +168,7 @@ void HttpCalls::take_place(HttpCall& call) {
   if (max) max = limit_for(call.terms.priority, *max);
   auto place = worker_.take_place(breaker_, adapts ? BreakerKind::AdaptiveRequests : BreakerKind::Requests, max, from_.source, from_.destination);
   if (place.ok()) call.place = std::move(*place);
-  else call.refusal = EndReport{ReasonCode::UpstreamLimit, place.error().message, {}};
+  else call.turn_down({ReasonCode::UpstreamLimit, place.error().message, {}});
   if (!place.ok() && call.terms.priority != model::Priority::Normal) call.refusal->text += fmt::format(" with {} priority", enum_text(call.terms.priority));
 }
 
@@ -177,8 +181,9 @@ void HttpCalls::learn(Duration took, MonoTime now) {
 void HttpCalls::route(HttpCall& call) {
   const auto found = from_.direction == Direction::Outbound ? find_chain(*worker_.snapshot(), from_.destination) : nullptr;
   if (found == nullptr) return;
-  const model::HttpFacts facts{call.head.method_text, call.path, call.head.headers.fields(), call.head.query(), nullptr, from_.source};
+  const model::HttpFacts facts = call.facts(from_.source);
   const model::RouteChain& chain = found->site_for(facts);
+  if (call.has_odd_path() && !chain.has_one_way(facts)) return call.turn_down(odd_path(call, "routes"));
   const auto stick = [&](const std::vector<model::HashPolicy>& policies) {
     if (policies.empty()) return Sticky();
     // Local programs have one address on every host.
@@ -216,25 +221,25 @@ std::shared_ptr<const model::ServiceHttp> HttpCalls::declared_for(const HttpCall
   return both;
 }
 
-HttpCalls::Way HttpCalls::open(HttpCall& call) {
+HttpCalls::Opened HttpCalls::open(HttpCall& call) {
   if (from_.refusal) return *from_.refusal;
   if (call.refusal) return *call.refusal;
   return from_.direction == Direction::Outbound ? choose(call) : ask_named(call);
 }
 
-HttpCalls::Way HttpCalls::choose(HttpCall& call) {
+HttpCalls::Opened HttpCalls::choose(HttpCall& call) {
   const Asked asked{from_.destination, from_.port, call.way ? std::span(call.way->targets) : std::span<const model::RouteTarget>(), call.sticky.number, &from_.source, upstream()};
-  if (!call.instances.next(worker_, asked, call.now.began)) return call.instances.nobody();
+  if (!call.instances.next(worker_, asked, call.current.began)) return call.instances.nobody();
   const MeshEndpoint& endpoint = call.instances.endpoint();
-  call.now.endpoint = endpoint.instance_id;
+  call.current.endpoint = endpoint.instance_id;
   return endpoint.local ? ask_program(call, endpoint.instance_id, call.instances.port(), from_.address) : ask_agent(call, endpoint);
 }
 
-HttpCalls::Way HttpCalls::ask_agent(HttpCall& call, const MeshEndpoint& endpoint) {
+HttpCalls::Opened HttpCalls::ask_agent(HttpCall& call, const MeshEndpoint& endpoint) {
   const ProxySnapshot& now = *worker_.snapshot();
   if (identity_for(now, from_.source) == nullptr || now.identities->trust == nullptr)
     return EndReport{ReasonCode::NoIdentity, fmt::format("{} has no certificate (yet)", from_.source), {}};
-  call.now.endpoint = endpoint.mesh.to_string().insert(0, endpoint.instance_id + " at ");
+  call.current.endpoint = endpoint.mesh.to_string().insert(0, endpoint.instance_id + " at ");
   net::HttpRequest head = head_to_pass(call, is_mirror());
   head.headers.add(std::string(kInstanceHeader), endpoint.instance_id);
   head.headers.add(std::string(kPortHeader), call.instances.port());
@@ -244,7 +249,7 @@ HttpCalls::Way HttpCalls::ask_agent(HttpCall& call, const MeshEndpoint& endpoint
   return request(worker_.http().agent({from_.source, service_of(call), endpoint.mesh, version}), std::move(head), call);
 }
 
-HttpCalls::Way HttpCalls::ask_named(HttpCall& call) {
+HttpCalls::Opened HttpCalls::ask_named(HttpCall& call) {
   const std::string instance = value_of(call.head, kInstanceHeader);
   if (instance.empty()) return EndReport{ReasonCode::ProtocolError, "the other agent names no instance", {}};
   const auto told = net::Address::parse(value_of(call.head, kSourceHeader));
@@ -252,8 +257,8 @@ HttpCalls::Way HttpCalls::ask_named(HttpCall& call) {
   return ask_program(call, instance, value_of(call.head, kPortHeader), client);
 }
 
-HttpCalls::Way HttpCalls::ask_program(HttpCall& call, const std::string& id, const std::string& port, const net::Endpoint& client) {
-  call.now.instance = id;
+HttpCalls::Opened HttpCalls::ask_program(HttpCall& call, const std::string& id, const std::string& port, const net::Endpoint& client) {
+  call.current.instance = id;
   auto refused = refusal(call);
   const LocalInstance* const instance = instance_here(call);
   if (instance != nullptr) worker_.flows().count(from_.source, service_of(call), call, refused.has_value());
@@ -263,11 +268,11 @@ HttpCalls::Way HttpCalls::ask_program(HttpCall& call, const std::string& id, con
 }
 
 const LocalInstance* HttpCalls::instance_here(const HttpCall& call) const {
-  const LocalInstance* const found = find_instance(*worker_.snapshot(), call.now.instance);
+  const LocalInstance* const found = find_instance(*worker_.snapshot(), call.current.instance);
   return found != nullptr && found->service == service_of(call) ? found : nullptr;
 }
 
-HttpCalls::Way HttpCalls::pass(HttpCall& call, const LocalInstance* instance, const std::string& port, const net::Endpoint& client) {
+HttpCalls::Opened HttpCalls::pass(HttpCall& call, const LocalInstance* instance, const std::string& port, const net::Endpoint& client) {
   if (instance == nullptr)
     return EndReport{ReasonCode::InstanceUnknown, "no such instance of the service on this node", {}};
   const net::Endpoint* where = find_dial(*instance, port);
@@ -276,12 +281,12 @@ HttpCalls::Way HttpCalls::pass(HttpCall& call, const LocalInstance* instance, co
   if (where == nullptr) return EndReport{ReasonCode::PortUnknown, "the instance has no such port", {}};
   if (instance->has_request_limits && !call.repeats())
     if (auto report = over_rate(call, *instance)) return std::move(*report);
-  call.now.endpoint = call.now.instance;
+  call.current.endpoint = call.current.instance;
   net::HttpRequest head = head_for_program(call, *instance);
   if (call.authorization && call.authorization->service() == instance->service) call.authorization->change(head.headers);
   if (call.trace) call.trace->tell(SpanKind::Server, head.headers);
   const Bytes greeting = caller_header(instance->proxy_protocol, client, *where, from_.source);
-  return request(worker_.http().program(*instance, port.empty() ? instance->main_port : port, greeting), std::move(head), call);
+  return request(worker_.http().program(*instance, port.empty() ? instance->main_port : port, greeting, from_.source), std::move(head), call);
 }
 
 net::HttpRequest HttpCalls::head_to_pass(const HttpCall& call, bool may_be_mirror) const {
@@ -302,30 +307,29 @@ net::HttpRequest HttpCalls::head_for_program(const HttpCall& call, const LocalIn
   return head;
 }
 
-HttpCalls::Way HttpCalls::request(net::HttpClientPool& pool, net::HttpRequest head, HttpCall& call) {
+HttpCalls::Opened HttpCalls::request(net::HttpClientPool& pool, net::HttpRequest head, HttpCall& call) {
   const model::UpstreamSettings* const now = upstream();
   if (now != nullptr && now->limits && now->limits->max_pending_requests && !pool.ready()) {
     auto place = worker_.take_place(breaker_, BreakerKind::PendingRequests, now->limits->max_pending_requests, from_.source, from_.destination);
     if (!place.ok()) return EndReport{ReasonCode::UpstreamLimit, place.error().message, {}};
-    call.now.waits = std::move(*place);
+    call.current.waits = std::move(*place);
   }
-  if (call.bytes_per_second == 0) return pool.request(std::move(head), call.ends(), call.observer());
-  auto slow = std::make_unique<SlowAnswer>(worker_.loop(), call.bytes_per_second, call.observer());
+  if (!call.fault || call.fault->bytes_per_second == 0) return pool.request(std::move(head), call.ends(), call.observer());
+  auto slow = std::make_unique<SlowAnswer>(worker_.loop(), call.fault->bytes_per_second, call.observer());
   slow->answer_of(pool.request(std::move(head), call.ends(), *slow));
   return std::unique_ptr<net::HttpStream>(std::move(slow));
 }
 
 // ---- another program that decides ----
 
-HttpCalls::Way HttpCalls::ask_authorizer(HttpCall& call, const LocalInstance& instance, const std::string& port, const net::Endpoint& client) {
-  if (call.now.beside) return EndReport{ReasonCode::NoAuthorizer, "a second try does not wait for it", {}};
+HttpCalls::Opened HttpCalls::ask_authorizer(HttpCall& call, const LocalInstance& instance, const std::string& port, const net::Endpoint& client) {
+  if (call.current.beside) return EndReport{ReasonCode::NoAuthorizer, "a second try does not wait for it", {}};
   const auto& all = *worker_.snapshot()->authorizers;
   const auto found = all.find(service_of(call));
   if (found == all.end()) return pass(call, &instance, port, client);
-  // Who decides and the program read the same path.
-  if (call.path.starts_with('/')) call.head.target.replace(0, call.head.path().size(), call.path);
-  else if (call.head.target != "*" && !call.granted && !call.audited)
-    return EndReport{ReasonCode::DeniedByAuthorizer, fmt::format("it decides by path: {}", call.path), {}};
+  call.use_normal_path();  // who decides and the program read the same one
+  if (call.has_odd_path() && !call.granted && !call.audited)
+    return EndReport{ReasonCode::DeniedByAuthorizer, fmt::format("it decides by path: {}", call.path_fault()), {}};
   Authorization::About about{service_of(call), from_.source, head_for_program(call, instance), call.trace.get()};
   if (call.authorization) worker_.loop().destroy_later(std::move(call.authorization));  // another service's, which may be calling
   call.authorization = std::make_unique<Authorization>(worker_, found->second, std::move(about), [this, &call, port, client] { authorized(call, port, client); });
@@ -337,43 +341,49 @@ void HttpCalls::authorized(HttpCall& call, const std::string& port, const net::E
   auto refused = call.authorization->refusal();
   if (refused && call.audited) note_audit(call, refused->reason, {});
   if (call.audited || call.granted) refused.reset();
-  call.go_on(refused ? Way(std::move(*refused)) : pass(call, instance_here(call), port, client));
+  call.go_on(refused ? Opened(std::move(*refused)) : pass(call, instance_here(call), port, client));
 }
 
 // ---- policy ----
 
 std::optional<EndReport> HttpCalls::refusal(HttpCall& call) {
-  model::HttpFacts facts{call.head.method_text, call.path, call.head.headers.fields(), call.head.query()};
+  model::HttpFacts facts = call.facts(from_.source);
   RequestTokens tokens(worker_.snapshot()->tokens, worker_.tokens(), facts, {.has_begun = call.admitted_to == service_of(call)});
   facts.tokens = &tokens;
   const model::Decision decision = authorize(*worker_.snapshot(), from_.source, service_of(call), &facts);
   call.granted = decision.granted;
   if (!std::exchange(call.audited, decision.audited()) && call.audited) note_audit(call, decision.reason, decision.rule);
-  if (decision.allowed && decision.by_request && !call.path.starts_with('/'))
-    return EndReport{ReasonCode::DeniedByDefault, fmt::format("permissions by path: {}", call.path), decision.rule};
-  if (decision.allowed && decision.by_request) call.head.target = fmt::format("{}{}", call.path, std::string_view(call.head.target).substr(call.head.path().size()));
+  if (decision.allowed && decision.by_request && call.path.empty())
+    return EndReport{ReasonCode::DeniedByDefault, fmt::format("permissions by path: {}", call.path_fault()), decision.rule};
+  if (decision.allowed && decision.by_request) call.use_normal_path();
   if (decision.allowed && (tokens.were_asked_for() || !call.admitted_to.empty()) && call.admitted_to != service_of(call)) {
     call.admitted_to = service_of(call);
     call.by_token = tokens.take_use();
   }
   if (decision.allowed) return std::nullopt;
   if (decision.token) return EndReport{decision.reason, decision.token->text, decision.rule, {}, token_answer(*decision.token, {tokens.scheme(), service_of(call)})};
-  return EndReport{decision.reason, fmt::format("{} may not {} {} of {}", from_.source, call.head.method_text, call.path, service_of(call)), decision.rule};
+  return EndReport{decision.reason, fmt::format("{} may not {} {} of {}", from_.source, call.head.method_text, call.shown_path(), service_of(call)), decision.rule};
 }
 
 void HttpCalls::note_audit(const HttpCall& call, ReasonCode reason, const std::string& rule) {
   worker_.metrics().audited(from_.source, service_of(call), reason);
   LOG_INFO("request would be denied", {"source", from_.source}, {"destination", service_of(call)}, {"method", call.head.method_text},
-           {"path", call.path}, {"reason", enum_text(reason)}, {"rule", rule});
+           {"path", call.shown_path()}, {"reason", enum_text(reason)}, {"rule", rule});
 }
 
-std::optional<EndReport> HttpCalls::over_rate(const HttpCall& call, const LocalInstance& instance) {
+std::optional<EndReport> HttpCalls::over_rate(HttpCall& call, const LocalInstance& instance) {
   const ProxySnapshot& snapshot = *worker_.snapshot();
+  std::optional<std::string> plain;
+  if (has_limits_by_path(*snapshot.request_limits, instance.service) || has_limits_by_path(*snapshot.cluster_limits, instance.service)) {
+    call.use_normal_path();
+    if (call.has_odd_path() && !(plain = model::with_plain_slashes(call.head.path()))) return odd_path(call, "rate limits");
+  }
+  const std::string& path = plain ? *plain : call.path;
   const std::string& caller = call.by_token && !call.by_token->consumer.empty() ? call.by_token->consumer : from_.source;
   const MonoTime now = worker_.loop().now();
-  if (const auto* limit = find_limit(*snapshot.request_limits, instance.service, call.path))
+  if (const auto* limit = find_limit(*snapshot.request_limits, instance.service, path))
     if (const auto wait = worker_.request_rates().take(instance.id, *limit, caller, now)) return too_much({instance.service, caller, *wait}, instance.id + " takes", *limit);
-  const auto* limit = find_limit(*snapshot.cluster_limits, instance.service, call.path);
+  const auto* limit = find_limit(*snapshot.cluster_limits, instance.service, path);
   if (limit == nullptr) return std::nullopt;
   const auto service = find_endpoints(snapshot, instance.service);
   const auto wait = worker_.cluster_rates().take(instance.service, *limit, caller, service == nullptr ? 1 : service->here, now);
@@ -384,8 +394,7 @@ EndReport HttpCalls::too_much(const TooMuch& what, std::string_view who_takes, c
   worker_.metrics().families().http_rate_limited.with({from_.source, what.service}).add();
   OwnAnswer answer{.headers = {}, .grpc_status = net::grpc_status_of(Code::Overloaded)};
   answer.headers.add("retry-after", std::to_string(std::chrono::ceil<std::chrono::seconds>(what.wait).count()));
-  return {ReasonCode::RateLimited, fmt::format("{} {}; {} has had its part", who_takes, describe(limit), what.caller), {}, {},
-          std::make_shared<const OwnAnswer>(std::move(answer))};
+  return answered_with(std::move(answer), ReasonCode::RateLimited, fmt::format("{} {}; {} has had its part", who_takes, describe(limit), what.caller));
 }
 
 void HttpCalls::stop(const EndReport& why) {
@@ -401,7 +410,7 @@ void HttpCalls::stop(const EndReport& why) {
 
 void HttpCalls::recheck() {
   for (HttpCall* call : running())  // without keys nobody can tell; it is looked at again when they come
-    if (const auto report = call->now.instance.empty() ? std::nullopt : refusal(*call); report && report->reason != ReasonCode::NoTokenKeys) call->cut({ReasonCode::NoLongerAllowed, "policy changed", report->rule});
+    if (const auto report = call->current.instance.empty() ? std::nullopt : refusal(*call); report && report->reason != ReasonCode::NoTokenKeys) call->cut({ReasonCode::NoLongerAllowed, "policy changed", report->rule});
 }
 
 // ---- what became of it ----
@@ -422,43 +431,42 @@ void HttpCalls::failed(HttpCall& call, const EndReport& report) {
   const InstanceUse& use = call.instances.chosen().use;
   const MonoTime now = worker_.loop().now();
   const bool reached = was_reached(report.reason);
-  if (report.reason == ReasonCode::AnswerTimeout) learn(now - call.now.asked, now);
-  const bool ejected = reached ? candidates.failed_request(use, now - call.now.asked, now) : candidates.failed(use, now - call.now.began, now);
+  if (report.reason == ReasonCode::AnswerTimeout) learn(now - call.current.asked, now);
+  const bool ejected = reached ? candidates.failed_request(use, now - call.current.asked, now) : candidates.failed(use, now - call.current.began, now);
   leave_out(candidates, now);
   if (!ejected) return;
   worker_.metrics().ejected(from_.destination, reached ? "failures" : "unreachable");
-  LOG_INFO("an instance that does not answer is left out for a while", {"destination", from_.destination}, {"endpoint", call.now.endpoint},
+  LOG_INFO("an instance that does not answer is left out for a while", {"destination", from_.destination}, {"endpoint", call.current.endpoint},
            {"reason", enum_text(report.reason)}, {"text", report.text});
 }
 
 void HttpCalls::answered(HttpCall& call) {
-  const MonoTime now = call.now.answered = worker_.loop().now();
+  const MonoTime now = call.current.answered = worker_.loop().now();
   if (!call.instances.has_chosen()) return;
   Candidates& candidates = call.instances.candidates();
-  (void)candidates.answered(call.instances.chosen().use, now - call.now.asked, now);
-  learn(now - call.now.asked, now);
+  (void)candidates.answered(call.instances.chosen().use, now - call.current.asked, now);
+  learn(now - call.current.asked, now);
   leave_out(candidates, now);
 }
 
 void HttpCalls::pass_on(HttpCall& call, net::HttpHeaders& answer) {
   std::optional<TimeShares> there;
-  if (call.now.instance.empty()) {  // another agent answers
+  if (call.current.instance.empty()) {  // another agent answers
     there = parse_times(answer.get(net::kTimesHeader).value_or(""));
     answer.remove(net::kTimesHeader);
   }
   if (worker_.taps().any_for_headers()) call.answer_headers = std::make_unique<net::HttpHeaders>(answer);
-  if (!call.went_at_once() || is_mirror() || (!there && call.now.instance.empty())) return;
-  const TimeShares shares = split_time({call.received_at(), call.now.asked, worker_.loop().turn_began(), call.now.answered}, there);
+  if (!call.went_at_once() || is_mirror() || (!there && call.current.instance.empty())) return;
+  const TimeShares shares = split_time({call.received_at(), call.current.asked, worker_.loop().turn_began(), call.current.answered}, there);
   if (from_.direction == Direction::Inbound) return answer.add(std::string(net::kTimesHeader), times_text(shares));
-  if (times_ == nullptr) times_ = worker_.metrics().times(from_.source, from_.destination);
-  times_->observe(shares);
+  metrics_->observe(shares);
 }
 
 void HttpCalls::given_up(HttpCall& call) {
   if (!call.instances.has_chosen() || is_mirror()) return;
   const MonoTime now = worker_.loop().now();
-  Candidates::waited(call.instances.chosen().use, now - call.now.asked, now);
-  learn(now - call.now.asked, now);
+  Candidates::waited(call.instances.chosen().use, now - call.current.asked, now);
+  learn(now - call.current.asked, now);
 }
 
 void HttpCalls::leave_out(Candidates& candidates, MonoTime now) {
@@ -479,23 +487,24 @@ void HttpCalls::heed_retry_after(HttpCall& call, const net::HttpHeaders& headers
 void HttpCalls::switched(HttpCall& call, net::HttpConnection client, net::HttpConnection server) {
   answered(call);
   record(call, {});
-  Switched out{std::move(client), std::move(server), service_of(call), call.now.instance, {call.head.method_text, call.path, {}, std::string(call.head.query())}, {}, {}, std::move(call.instances.chosen().use), std::move(call.place)};
+  Switched out{std::move(client), std::move(server), service_of(call), call.current.instance, {call.head.method_text, call.path, {}, std::string(call.head.query())}, {}, {}, std::move(call.instances.chosen().use), std::move(call.place)};
   out.websocket = net::is_websocket(call.head);
   if (from_.direction == Direction::Outbound && out.instance.empty())
     out.peer = worker_.http().peer({from_.source, out.service, call.instances.endpoint().mesh, net::HttpPoolOptions::Version::Http1});
   for (const auto& [name, value] : call.head.headers.fields()) out.request.headers.insert(out.request.headers.end(), {name, value});
-  if (const LocalInstance* instance = find_instance(*worker_.snapshot(), call.now.instance)) out.timeouts = instance->timeouts;
+  out.request.headers.insert(out.request.headers.end(), {"upgrade", call.head.upgrade});
+  if (const LocalInstance* instance = find_instance(*worker_.snapshot(), call.current.instance)) out.timeouts = instance->timeouts;
   OnSwitched done = std::move(on_switched_);
   done(std::move(out));
 }
 
 void HttpCalls::sent(std::size_t bytes) {
-  bytes_.sent_bytes.add(bytes);
+  metrics_->bytes.sent_bytes.add(bytes);
   totals_.sent += bytes;
 }
 
 void HttpCalls::received(std::size_t bytes) {
-  bytes_.received_bytes.add(bytes);
+  metrics_->bytes.received_bytes.add(bytes);
   totals_.received += bytes;
 }
 
@@ -503,37 +512,29 @@ void HttpCalls::record(const HttpCall& call, const EndReport& report) {
   const MonoTime now = worker_.loop().now();
   const Duration took = call.took();
   const bool given_up = call.status() == 0 && report.reason == ReasonCode::ResetBySource;
-  count(by_status_, worker_.metrics().families().http_requests, given_up ? kGivenUpStatus : call.status());
+  metrics_->count_status(given_up ? kGivenUpStatus : call.status());
   log(call, report, took);
   const auto& tracing = worker_.snapshot()->tracing;
   const bool traced = call.trace && tracing &&
-      call.trace->end({call, from_.source, service_of(call), from_.address, report, call.status(), wall_now(), took, now - call.now.began}, *tracing->spans);
-  if (traced) seconds_.observe(took, call.trace->trace_id(), wall_now());
-  else seconds_.observe(took);
-  if (worker_.taps().any()) worker_.taps().show({from_.direction, from_.source, from_.destination, report, took}, call, call.status());
+      call.trace->end({call, from_.source, service_of(call), from_.address, report, call.status(), wall_now(), took, now - call.current.began}, *tracing->spans);
+  if (traced) metrics_->seconds.observe(took, call.trace->trace_id(), wall_now());
+  else metrics_->seconds.observe(took);
+  if (worker_.taps().any()) worker_.taps().show({from_.direction, from_.source, from_.destination, report, took}, call, worker_.snapshot()->tokens->token_headers);
 }
 
 void HttpCalls::count_grpc(HttpCall& call, int status) {
-  count(by_grpc_status_, worker_.metrics().families().grpc_calls, status);
+  metrics_->count_grpc(status);
   call.grpc_status = status;
-  if (call.trace) call.trace->grpc_status = status;
-}
-
-void HttpCalls::count(ByCode& known, const CounterFamily& family, int code) const {
-  auto found = std::find_if(known.begin(), known.end(), [code](const auto& one) { return one.first == code; });
-  if (found == known.end())
-    found = known.insert(found, {code, family.with({direction_name(from_.direction), from_.source, from_.destination, std::to_string(code)})});
-  found->second.add();
 }
 
 // Those that failed all have one, once requests have lines at all. Without the query, which may hold secrets.
 void HttpCalls::log(const HttpCall& call, const EndReport& report, Duration took) const {
   const std::uint32_t share = log_events_ppm();
-  if (share == 0 || (call.status() < 500 && report.reason == ReasonCode::Connected && call.fault.empty() && !worker_.rng().chance_ppm(share))) return;
-  LOG_EVENT("request", {"side", direction_name(from_.direction)}, {"source", from_.source}, {"destination", from_.destination}, {"client", from_.address.to_string()},
-            {"method", call.head.method_text}, {"path", call.path}, {"status", call.status()}, {"took", took}, {"time_left", call.terms.timeout}, {"sent", call.sent}, {"received", call.received},
-            {"route", call.way ? std::string_view(call.way->told) : std::string_view()}, {"endpoint", call.now.endpoint}, {"tries", call.tries},
-            {"reason", enum_text(report.reason)}, {"rule", report.rule}, {"fault", call.fault}, {"authorizer", call.authorization ? call.authorization->told() : std::string()}, {"trace", call.trace ? call.trace->trace_id() : trace_id_in(call.head.headers)},
+  if (share == 0 || (call.status() < 500 && report.reason == ReasonCode::Connected && !call.fault && !worker_.rng().chance_ppm(share))) return;
+  LOG_EVENT("request", {"side", enum_text(side_of(from_.direction))}, {"source", from_.source}, {"destination", from_.destination}, {"client", from_.address.to_string()},
+            {"method", call.head.method_text}, {"path", call.shown_path()}, {"status", call.status()}, {"took", took}, {"time_left", call.terms.timeout}, {"sent", call.sent}, {"received", call.received},
+            {"route", call.way ? std::string_view(call.way->told) : std::string_view()}, {"endpoint", call.current.endpoint}, {"tries", call.tries},
+            {"reason", enum_text(report.reason)}, {"rule", report.rule}, {"fault", call.fault ? std::string_view(call.fault->told) : std::string_view()}, {"authorizer", call.authorization ? call.authorization->told() : std::string()}, {"trace", call.trace ? call.trace->trace_id() : trace_id_in(call.head.headers)},
             {"span", call.trace ? call.trace->span_id() : std::string()});
 }
 
@@ -541,18 +542,18 @@ void HttpCalls::log(const HttpCall& call, const EndReport& report, Duration took
 void HttpCalls::try_ended(HttpCall& call, const EndReport& why) {
   const auto& tracing = worker_.snapshot()->tracing;
   const MonoTime now = worker_.loop().now();
-  if (call.trace && tracing && !call.now.instance.empty())
-    call.trace->end_try({call, from_.source, service_of(call), from_.address, why, 0, wall_now(), now - call.arrived_at(), now - call.now.began}, *tracing->spans, worker_.rng());
-  call.now.instance.clear();
+  if (call.trace && tracing && !call.current.instance.empty())
+    call.trace->end_try({call, from_.source, service_of(call), from_.address, why, 0, wall_now(), now - call.arrived_at(), now - call.current.began}, *tracing->spans, worker_.rng());
+  call.current.instance.clear();
 }
 
 void HttpCalls::finished(HttpCall& call, const EndReport& report) {
   record(call, report);
   const bool callers_own = report.reason == ReasonCode::MessageTooLarge || (report.reason == ReasonCode::AnswerTimeout && call.terms.timeout_is_callers && worker_.loop().now() >= call.deadline());
-  if (call.way && !call.way->canaries.empty() && !callers_own) worker_.canaries().count(call, report.reason, call.status(), call.took());
-  if (report.reason != ReasonCode::Connected && report.reason != ReasonCode::ResetBySource) {
+  if (call.way && !call.way->canaries.empty() && !callers_own) worker_.canaries().count(call, report.reason, call.took());
+  if (broke_off(report.reason)) {
     worker_.metrics().families().http_failures.with({direction_name(from_.direction), from_.source, service_of(call), enum_text(report.reason)}).add();
-    LOG_DEBUG("request not answered", {"source", from_.source}, {"destination", from_.destination}, {"method", call.head.method_text}, {"path", call.path},
+    LOG_DEBUG("request not answered", {"source", from_.source}, {"destination", from_.destination}, {"method", call.head.method_text}, {"path", call.shown_path()},
               {"reason", enum_text(report.reason)}, {"text", report.text}, {"rule", report.rule}, {"endpoint", report.endpoint});
   }
   CHECK(call.slot < calls_.size() && calls_[call.slot].get() == &call);

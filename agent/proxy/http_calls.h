@@ -62,8 +62,8 @@ class HttpCalls final : net::HttpServerObserver {
   };
   using OnSwitched = UniqueFunction<void(Switched)>;
 
-  // early: what was read from the client already.
-  HttpCalls(Worker& worker, From from, std::unique_ptr<net::ByteStream> client, Bytes early, OnEnd on_end, OnSwitched on_switched);
+  // early: what was read from the client already. share: of its party.
+  HttpCalls(Worker& worker, From from, std::unique_ptr<net::ByteStream> client, Bytes early, std::shared_ptr<net::StreamShare> share, OnEnd on_end, OnSwitched on_switched);
   // Of no client's connection: for ask_once(), after whose end on_end is called.
   HttpCalls(Worker& worker, From from, OnEnd on_end);
   ~HttpCalls();
@@ -91,7 +91,7 @@ class HttpCalls final : net::HttpServerObserver {
  private:
   friend class HttpCall;
   friend class HttpHedge;
-  using Way = HttpCall::Way;
+  using Opened = HttpCall::Opened;
 
   HttpCall& add(std::unique_ptr<net::HttpStream> client, net::HttpRequest head, bool ends);
   void on_request(std::unique_ptr<net::HttpStream> stream, net::HttpRequest head, bool ends) override;
@@ -100,7 +100,7 @@ class HttpCalls final : net::HttpServerObserver {
   void go_away();
 
   // For HttpCall.
-  [[nodiscard]] Way open(HttpCall& call);
+  [[nodiscard]] Opened open(HttpCall& call);
   [[nodiscard]] bool may_try_again(const HttpCall& call) const;
   [[nodiscard]] bool grant_retry();  // by the service's budget
   void sent(std::size_t bytes);
@@ -132,23 +132,23 @@ class HttpCalls final : net::HttpServerObserver {
   [[nodiscard]] static std::shared_ptr<const model::ServiceHttp> declared_for(const HttpCall& call, const ServiceEndpoints* service);
   // Of whom the instance is that is asked.
   [[nodiscard]] const std::string& service_of(const HttpCall& call) const { return call.instances.service(from_.destination); }
-  [[nodiscard]] Way choose(HttpCall& call);
-  [[nodiscard]] Way ask_agent(HttpCall& call, const MeshEndpoint& endpoint);
-  [[nodiscard]] Way ask_named(HttpCall& call);
-  [[nodiscard]] Way ask_program(HttpCall& call, const std::string& instance, const std::string& port, const net::Endpoint& client);
+  [[nodiscard]] Opened choose(HttpCall& call);
+  [[nodiscard]] Opened ask_agent(HttpCall& call, const MeshEndpoint& endpoint);
+  [[nodiscard]] Opened ask_named(HttpCall& call);
+  [[nodiscard]] Opened ask_program(HttpCall& call, const std::string& instance, const std::string& port, const net::Endpoint& client);
   // Null: the service has no such instance on this host (any more).
   [[nodiscard]] const LocalInstance* instance_here(const HttpCall& call) const;
   // Without what agents say to each other, with the time that is left.
   [[nodiscard]] net::HttpRequest head_to_pass(const HttpCall& call, bool may_be_mirror) const;
   // As the program gets it.
   [[nodiscard]] net::HttpRequest head_for_program(const HttpCall& call, const LocalInstance& instance) const;
-  [[nodiscard]] Way ask_authorizer(HttpCall& call, const LocalInstance& instance, const std::string& port, const net::Endpoint& client);
+  [[nodiscard]] Opened ask_authorizer(HttpCall& call, const LocalInstance& instance, const std::string& port, const net::Endpoint& client);
   void authorized(HttpCall& call, const std::string& port, const net::Endpoint& client);
-  [[nodiscard]] Way pass(HttpCall& call, const LocalInstance* instance, const std::string& port, const net::Endpoint& client);
-  [[nodiscard]] Way request(net::HttpClientPool& pool, net::HttpRequest head, HttpCall& call);
+  [[nodiscard]] Opened pass(HttpCall& call, const LocalInstance* instance, const std::string& port, const net::Endpoint& client);
+  [[nodiscard]] Opened request(net::HttpClientPool& pool, net::HttpRequest head, HttpCall& call);
   [[nodiscard]] std::optional<EndReport> refusal(HttpCall& call);
   void note_audit(const HttpCall& call, model::ReasonCode reason, const std::string& rule);
-  [[nodiscard]] std::optional<EndReport> over_rate(const HttpCall& call, const LocalInstance& instance);
+  [[nodiscard]] std::optional<EndReport> over_rate(HttpCall& call, const LocalInstance& instance);
   struct TooMuch {
     const std::string& service;
     const std::string& caller;
@@ -159,18 +159,12 @@ class HttpCalls final : net::HttpServerObserver {
   void record(const HttpCall& call, const EndReport& report);
   void log(const HttpCall& call, const EndReport& report, Duration took) const;
   void count_grpc(HttpCall& call, int status);
-  using ByCode = std::vector<std::pair<int, Counter>>;  // those that have come
-  void count(ByCode& known, const CounterFamily& family, int code) const;
 
   Worker& worker_;
   const From from_;
   OnEnd on_end_;
   OnSwitched on_switched_;
-  Histogram seconds_;
-  PairHandles bytes_;
-  std::shared_ptr<const TimeHandles> times_;  // made with the first that is counted
-  ByCode by_status_;
-  ByCode by_grpc_status_;
+  const std::shared_ptr<HttpHandles> metrics_;
   std::vector<std::unique_ptr<HttpCall>> calls_;  // each at its HttpCall::slot
   Totals totals_;
   bool ending_ = false;  // held, or shut down

@@ -24,15 +24,15 @@ void HttpHedge::ask() {
   const MonoTime now = calls_.worker_.loop().now();
   if (call_.status_ != 0 || call_.server_ == nullptr || call_.instances.candidates().usable() < 2) return;
   if (!calls_.worker_.retries(calls_.from_.destination).take(now)) return;
-  const std::string instance = call_.now.instance;
+  const std::string instance = call_.current.instance;
   calls_.try_ended(call_, {});  // the spans of both are to be seen
-  call_.now.instance = instance;
+  call_.current.instance = instance;
   instances_ = call_.instances.beside();
   change_places();
-  call_.now = {};
-  call_.now.began = call_.now.asked = now;
-  call_.now.beside = true;
-  HttpCalls::Way opened = calls_.open(call_);
+  call_.current = {};
+  call_.current.began = call_.current.asked = now;
+  call_.current.beside = true;
+  HttpCalls::Opened opened = calls_.open(call_);
   if (auto* stream = std::get_if<std::unique_ptr<net::HttpStream>>(&opened)) {
     ++call_.tries;
     call_.server_ = std::move(*stream);
@@ -46,7 +46,7 @@ void HttpHedge::ask() {
 void HttpHedge::change_places() {
   std::swap(server_, call_.server_);
   std::swap(instances_, call_.instances);
-  std::swap(now_, call_.now);
+  std::swap(now_, call_.current);
   if (server_) server_->set_observer(this);
   if (call_.server_) call_.server_->set_observer(&call_.observer());
   own_is_second_ = !own_is_second_;

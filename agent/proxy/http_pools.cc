@@ -34,9 +34,16 @@ HttpPools::HttpPools(Worker& worker) : worker_(worker), timer_(worker.loop(), [t
 
 HttpPools::~HttpPools() = default;
 
-net::HttpClientPool& HttpPools::program(const LocalInstance& instance, const std::string& port, const Bytes& greeting) {
+net::HttpClientPool& HttpPools::program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, const std::string& caller) {
+  net::HttpClientPool& shared = program_pool(instance, port, greeting, {});
+  if (!shared.full()) return shared;
+  net::HttpClientPool& own = program_pool(instance, port, greeting, caller);
+  return own.full() ? shared : own;
+}
+
+net::HttpClientPool& HttpPools::program_pool(const LocalInstance& instance, const std::string& port, const Bytes& greeting, std::string_view owner) {
   const auto& instances = worker_.snapshot()->instances;
-  const auto known = programs_.find(ProgramKey(instance.id, port, greeting));
+  const auto known = programs_.find(ProgramKey(instance.id, port, greeting, owner));
   if (known != programs_.end()) {
     Program& program = known->second;
     if (program.seen_in == instances || program.instance == instance) {
@@ -50,11 +57,12 @@ net::HttpClientPool& HttpPools::program(const LocalInstance& instance, const std
   if (protocol_of(instance, port) != model::Protocol::Http) options.version = net::HttpPoolOptions::Version::Http2;
   options.http2.idle_time_max = kAgentIdleTimeMax;
   options.http2.keepalive_interval = kNoPings;
+  if (!owner.empty()) options.connections_max = kCallersOwnConnectionsMax;
   auto pool = std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, instance, port, greeting](net::HttpClientPool::OnConnected done) {
     return dial_program(instance, port, greeting, std::move(done));
   });
   if (timer_.deadline() == kNever) timer_.start_after(kForgetEvery);
-  return *programs_.emplace(std::tuple(instance.id, port, greeting), Program{instance, instances, std::move(pool)}).first->second.pool;
+  return *programs_.emplace(std::tuple(instance.id, port, greeting, std::string(owner)), Program{instance, instances, std::move(pool)}).first->second.pool;
 }
 
 std::shared_ptr<void> HttpPools::dial_program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, net::HttpClientPool::OnConnected done) {

@@ -23,6 +23,8 @@ class Worker;
 inline constexpr std::string_view kMeshHttpAlpn = "h2";
 inline constexpr std::string_view kMeshUpgradeAlpn = "http/1.1";  // for a request after which another protocol is spoken
 inline constexpr Duration kAgentIdleTimeMax = seconds(60);
+inline constexpr std::size_t kAgentHeadersBytesMax = 96 * 1024;  // the longest head of a client, as HTTP/2 counts it, and what agents add
+inline constexpr std::size_t kCallersOwnConnectionsMax = 64;
 // Of programs by HTTP/2: servers of gRPC close a connection whose client asks often whether they are there.
 inline constexpr Duration kNoPings = hours(24 * 365);
 // Of an error of agent(): our own handshakes are what is short, no other instance would do better.
@@ -36,7 +38,8 @@ class HttpPools {
   HttpPools& operator=(const HttpPools&) = delete;
 
   // REQUIRES an instance of the worker's snapshot, and find_dial() of the port. greeting: what tells the program of its caller before the first byte (caller_header.h).
-  [[nodiscard]] net::HttpClientPool& program(const LocalInstance& instance, const std::string& port, const Bytes& greeting);
+  // All callers share its connections; while those are taken each has kCallersOwnConnectionsMax more, so that none shuts out the others.
+  [[nodiscard]] net::HttpClientPool& program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, const std::string& caller);
   struct AgentCall {
     std::string source;
     std::string service;
@@ -55,7 +58,7 @@ class HttpPools {
   [[nodiscard]] std::string date() { return std::string(date_.at(wall_now())); }  // for answers without one (RFC 9110 section 6.6.1)
 
  private:
-  using ProgramKey = std::tuple<std::string_view, std::string_view, ByteView>;  // instance, port, greeting
+  using ProgramKey = std::tuple<std::string_view, std::string_view, ByteView, std::string_view>;  // instance, port, greeting, whose own
   struct ProgramOrder {
     using is_transparent = void;
     bool operator()(const ProgramKey& a, const ProgramKey& b) const { return a < b; }
@@ -69,12 +72,13 @@ class HttpPools {
     std::unique_ptr<net::HttpClientPool> pool;
     std::vector<Peer> peers{};  // of its connections, the newest last
   };
+  [[nodiscard]] net::HttpClientPool& program_pool(const LocalInstance& instance, const std::string& port, const Bytes& greeting, std::string_view owner);
   [[nodiscard]] std::shared_ptr<void> dial_program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, net::HttpClientPool::OnConnected done);
   [[nodiscard]] std::shared_ptr<void> dial_agent(const AgentCall& call, net::HttpClientPool::OnConnected done);
   void forget_idle();
 
   Worker& worker_;
-  std::map<std::tuple<std::string, std::string, Bytes>, Program, ProgramOrder> programs_;  // as in ProgramKey
+  std::map<std::tuple<std::string, std::string, Bytes, std::string>, Program, ProgramOrder> programs_;  // as in ProgramKey
   std::vector<std::unique_ptr<net::HttpClientPool>> former_;  // to programs as they were reached before: until their requests end
   std::map<AgentCall, Agent> agents_;
   std::map<std::uint16_t, std::unique_ptr<net::HttpClientPool>> authorizers_;  // by port

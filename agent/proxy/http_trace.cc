@@ -12,8 +12,6 @@
 
 namespace mesh::proxy {
 
-using model::ReasonCode;
-
 namespace {
 
 std::uint64_t new_id(Rng& rng) {
@@ -30,9 +28,6 @@ std::string grpc_name(int status) {
   const auto at = static_cast<std::size_t>(status);
   return at < kGrpcNames.size() ? std::string(kGrpcNames[at]) : std::to_string(status);
 }
-
-// Broken off by something else than the client's will.
-bool broke_off(ReasonCode reason) { return reason != ReasonCode::Connected && reason != ReasonCode::ResetBySource; }
 
 // "HOST[:PORT]", as the client wrote it.
 void add_server(SpanWriter& span, std::string_view authority) {
@@ -74,14 +69,14 @@ void HttpTrace::tell(SpanKind asks, net::HttpHeaders& headers) const {
 
 // ---- spans ----
 
-bool HttpTrace::failed(const End& end) const {
-  return end.status >= 500 || net::is_grpc_servers_fault(grpc_status) || (broke_off(end.report.reason) && end.status < 400);
+bool HttpTrace::failed(const End& end) {
+  return end.status >= 500 || net::is_grpc_servers_fault(end.call.grpc_status.value_or(0)) || (broke_off(end.report.reason) && end.status < 400);
 }
 
 bool HttpTrace::end(const End& end, SpanBox& spans) const {
   if (!is_sampled(told_.context.sampling) && !failed(end)) return false;
   if (direction_ == Direction::Outbound) record(SpanKind::Client, end, spans);
-  if (direction_ == Direction::Inbound || !end.call.now.instance.empty()) record(SpanKind::Server, end, spans);
+  if (direction_ == Direction::Inbound || !end.call.current.instance.empty()) record(SpanKind::Server, end, spans);
   return true;
 }
 
@@ -101,7 +96,7 @@ SpanHead HttpTrace::head_of(SpanKind kind, const End& end) const {
   head.kind = kind;
   head.began = end.ended - (below_client ? end.last_try : end.took);
   head.ended = end.ended;
-  head.failed = failed(end) || (client && (end.status >= 400 || grpc_status > 0));
+  head.failed = failed(end) || (client && (end.status >= 400 || end.call.grpc_status > 0));
   return head;
 }
 
@@ -121,7 +116,7 @@ void HttpTrace::record(SpanKind kind, const End& end, SpanBox& spans) const {
   if (grpc) {
     span.add("rpc.system.name", "grpc");
     span.add("rpc.method", path.substr(1));
-    if (grpc_status >= 0) span.add("rpc.response.status_code", grpc_name(grpc_status));
+    if (end.call.grpc_status) span.add("rpc.response.status_code", grpc_name(*end.call.grpc_status));
   }
   if (head.failed) span.add("error.type", error_type(end));
   add_place(span, kind, end);
@@ -129,19 +124,19 @@ void HttpTrace::record(SpanKind kind, const End& end, SpanBox& spans) const {
   spans.put({kind == SpanKind::Client ? end.source : end.destination, span.take()});
 }
 
-std::string HttpTrace::error_type(const End& end) const {
+std::string HttpTrace::error_type(const End& end) {
   if (broke_off(end.report.reason)) return std::string(enum_text(end.report.reason));
-  return grpc_status > 0 ? grpc_name(grpc_status) : std::to_string(end.status);
+  return end.call.grpc_status > 0 ? grpc_name(*end.call.grpc_status) : std::to_string(end.status);
 }
 
-// Without the query, which may hold secrets.
+// Without query and parameters, which may hold secrets.
 void HttpTrace::add_place(SpanWriter& span, SpanKind kind, const End& end) {
   const net::HttpRequest& request = end.call.head;
   const std::string_view authority = request.headers.get("host").value_or(end.destination);
   add_server(span, authority);
-  if (kind == SpanKind::Client) return span.add("url.full", fmt::format("http://{}{}", authority, request.path()));
+  if (kind == SpanKind::Client) return span.add("url.full", fmt::format("http://{}{}", authority, model::without_parameters(request.path())));
   span.add("url.scheme", "http");
-  span.add("url.path", request.path());
+  span.add("url.path", model::without_parameters(request.path()));
   if (!end.client.is_unix()) span.add("network.peer.address", end.client.address().ip.to_string());
 }
 
@@ -149,7 +144,7 @@ void HttpTrace::add_mesh(SpanWriter& span, SpanKind kind, const End& end) {
   const HttpCall& call = end.call;
   span.add("meshd.source", end.source);
   span.add("meshd.destination", end.destination);
-  span.add("meshd.instance", !call.now.instance.empty() || !call.instances.has_chosen() ? call.now.instance : call.instances.endpoint().instance_id);
+  span.add("meshd.instance", !call.current.instance.empty() || !call.instances.has_chosen() ? call.current.instance : call.instances.endpoint().instance_id);
   span.add("meshd.reason", enum_text(end.report.reason));
   span.add("meshd.rule", end.report.rule);
   if (call.terms.timeout != Duration{}) span.add("meshd.time_left_ms", std::int64_t{to_millis(call.terms.timeout)});

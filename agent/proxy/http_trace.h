@@ -52,13 +52,11 @@ class HttpTrace {
   [[nodiscard]] std::string trace_id() const { return trace_id_text(told_.context); }
   [[nodiscard]] std::string span_id() const { return span_id_text(direction_ == Direction::Outbound ? client_ : server_); }
 
-  int grpc_status = -1;  // of the answer; -1: none
-
  private:
-  [[nodiscard]] bool failed(const End& end) const;
+  [[nodiscard]] static bool failed(const End& end);
   [[nodiscard]] SpanHead head_of(SpanKind kind, const End& end) const;
   void record(SpanKind kind, const End& end, SpanBox& spans) const;
-  [[nodiscard]] std::string error_type(const End& end) const;
+  [[nodiscard]] static std::string error_type(const End& end);
   static void add_place(SpanWriter& span, SpanKind kind, const End& end);
   static void add_mesh(SpanWriter& span, SpanKind kind, const End& end);
 

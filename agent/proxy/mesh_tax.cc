@@ -1,6 +1,6 @@
 #include "agent/proxy/mesh_tax.h"
 
-#include <fmt/format.h>
+#include <fmt/compile.h>
 
 #include <algorithm>
 #include <charconv>
@@ -31,7 +31,10 @@ TimeShares split_time(const RequestTimes& here, const std::optional<TimeShares>&
   return shares;
 }
 
-std::string times_text(const TimeShares& shares) { return fmt::format("{} {}", shares.mesh.count(), shares.application.count()); }
+std::string times_text(const TimeShares& shares) {
+  char text[48];
+  return {text, fmt::format_to(text, FMT_COMPILE("{} {}"), shares.mesh.count(), shares.application.count())};
+}
 
 std::optional<TimeShares> parse_times(std::string_view text) {
   const auto mesh = take_number(text);

@@ -1,5 +1,7 @@
 #include "agent/proxy/metrics.h"
 
+#include <algorithm>
+
 namespace mesh::proxy {
 
 namespace {
@@ -12,6 +14,14 @@ std::string key_of(Direction direction, std::string_view source, std::string_vie
   key += '\0';
   key.append(destination);
   return key;
+}
+
+template <class Handles, class Make>
+const Handles& remembered(std::unordered_map<std::string, Handles>& known, std::string key, Make make) {
+  if (known.size() >= kPairHandlesMax) known.clear();
+  const auto [at, fresh] = known.try_emplace(std::move(key));
+  if (fresh) at->second = make();
+  return at->second;
 }
 
 // Labels with names of services, which come and go.
@@ -37,6 +47,8 @@ HistogramScale tax_scale() {
 std::string_view direction_name(Direction direction) {
   return direction == Direction::Outbound ? "outbound" : "inbound";
 }
+
+model::ConnectionSide side_of(Direction direction) { return direction == Direction::Outbound ? model::ConnectionSide::Source : model::ConnectionSide::Destination; }
 
 ProxyMetrics::ProxyMetrics(MetricRegistry& registry)
     : accepted(registry.counters({.name = "meshd_proxy_accepted_total",
@@ -137,21 +149,13 @@ void WorkerMetrics::closed(Direction direction, const std::string& source, const
                            model::ReasonCode reason) {
   side(direction).open.add(-1);
   metrics_.open_now.fetch_sub(1, std::memory_order_relaxed);
-  std::string key = key_of(direction, source, destination);
-  key += static_cast<char>(reason);
-  if (closed_.size() >= kPairHandlesMax) closed_.clear();
-  const auto [at, fresh] = closed_.try_emplace(std::move(key));
-  if (fresh) at->second = metrics_.closed.with({direction_name(direction), source, destination, enum_text(reason)});
-  at->second.add();
+  remembered(closed_, key_of(direction, source, destination) + static_cast<char>(reason),
+             [&] { return metrics_.closed.with({direction_name(direction), source, destination, enum_text(reason)}); }).add();
 }
 
 void WorkerMetrics::audited(const std::string& source, const std::string& destination, model::ReasonCode reason) {
-  std::string key = key_of(Direction::Inbound, source, destination);
-  key += static_cast<char>(reason);
-  if (audited_.size() >= kPairHandlesMax) audited_.clear();
-  const auto [at, fresh] = audited_.try_emplace(std::move(key));
-  if (fresh) at->second = metrics_.audited.with({source, destination, enum_text(reason)});
-  at->second.add();
+  remembered(audited_, key_of(Direction::Inbound, source, destination) + static_cast<char>(reason),
+             [&] { return metrics_.audited.with({source, destination, enum_text(reason)}); }).add();
 }
 
 void WorkerMetrics::attempt_failed(const std::string& destination, model::ReasonCode reason) const {
@@ -168,34 +172,43 @@ void WorkerMetrics::set_up(Direction direction, Duration took) const { side(dire
 
 void WorkerMetrics::forget_handles() {
   pairs_.clear();
-  times_.clear();
+  http_.clear();
   closed_.clear();
   audited_.clear();
 }
 
-void TimeHandles::observe(const TimeShares& shares) const {
-  mesh.observe(shares.mesh);
-  application.observe(shares.application);
-  network.observe(shares.network);
-}
-
-std::shared_ptr<const TimeHandles> WorkerMetrics::times(const std::string& source, const std::string& destination) {
-  if (times_.size() >= kPairHandlesMax) times_.clear();
-  auto& found = times_[key_of(Direction::Outbound, source, destination)];
-  const auto part = [&](std::string_view name) { return metrics_.http_times.with({source, destination, name}); };
-  if (!found) found = std::make_shared<const TimeHandles>(TimeHandles{part("mesh"), part("application"), part("network")});
-  return found;
-}
-
 PairHandles WorkerMetrics::pair(Direction direction, const std::string& source, const std::string& destination) {
-  if (pairs_.size() >= kPairHandlesMax) pairs_.clear();
-  const auto [at, fresh] = pairs_.try_emplace(key_of(direction, source, destination));
-  if (fresh) {
+  return remembered(pairs_, key_of(direction, source, destination), [&] {
     const std::string_view name = direction_name(direction);
-    at->second = {metrics_.sent_bytes.with({name, source, destination}),
-                  metrics_.received_bytes.with({name, source, destination})};
-  }
-  return at->second;
+    return PairHandles{metrics_.sent_bytes.with({name, source, destination}), metrics_.received_bytes.with({name, source, destination})};
+  });
+}
+
+std::shared_ptr<HttpHandles> WorkerMetrics::http(Direction direction, const std::string& source, const std::string& destination) {
+  return remembered(http_, key_of(direction, source, destination),
+                    [&] { return std::make_shared<HttpHandles>(metrics_, direction, source, destination, pair(direction, source, destination)); });
+}
+
+HttpHandles::HttpHandles(const ProxyMetrics& metrics, Direction direction, std::string source, std::string destination, PairHandles pair)
+    : bytes(std::move(pair)),
+      seconds(metrics.http_seconds.with({direction_name(direction), source, destination})),
+      metrics_(metrics),
+      direction_(direction),
+      source_(std::move(source)),
+      destination_(std::move(destination)) {}
+
+void HttpHandles::count(ByCode& known, const CounterFamily& family, int code) const {
+  auto found = std::find_if(known.begin(), known.end(), [code](const auto& one) { return one.first == code; });
+  if (found == known.end()) found = known.insert(found, {code, family.with({direction_name(direction_), source_, destination_, std::to_string(code)})});
+  found->second.add();
+}
+
+void HttpHandles::observe(const TimeShares& shares) {
+  const auto part = [this](std::string_view name) { return metrics_.http_times.with({source_, destination_, name}); };
+  if (!times_) times_ = {part("mesh"), part("application"), part("network")};
+  times_->mesh.observe(shares.mesh);
+  times_->application.observe(shares.application);
+  if (shares.network != Duration{}) times_->network.observe(shares.network);
 }
 
 }  // namespace mesh::proxy

@@ -7,19 +7,24 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <unordered_map>
+#include <utility>
+#include <vector>
 
 #include "agent/proxy/mesh_tax.h"
 #include "base/metrics.h"
 #include "base/time.h"
+#include "model/connection.h"
 #include "model/reason_code.h"
 
 namespace mesh::proxy {
 
 enum class Direction : std::uint8_t { Outbound, Inbound };
 [[nodiscard]] std::string_view direction_name(Direction direction);
+[[nodiscard]] model::ConnectionSide side_of(Direction direction);  // as logs and meshctl say it
 
 inline constexpr std::size_t kPairSeriesMax = 2'000;     // per family, over all reasons
 inline constexpr std::size_t kPairHandlesMax = 4'096;    // remembered per worker; more: looked up anew
@@ -64,13 +69,34 @@ struct PairHandles {
   Counter received_bytes;
 };
 
-// Where the time of one pair's requests goes (mesh_tax.h).
-struct TimeHandles {
-  Histogram mesh;
-  Histogram application;
-  Histogram network;
+// Those of its HTTP requests; a series is made with the first that it counts.
+class HttpHandles {
+ public:
+  HttpHandles(const ProxyMetrics& metrics, Direction direction, std::string source, std::string destination, PairHandles pair);
 
-  void observe(const TimeShares& shares) const;
+  void count_status(int status) { count(by_status_, metrics_.http_requests, status); }
+  void count_grpc(int status) { count(by_grpc_status_, metrics_.grpc_calls, status); }
+  void observe(const TimeShares& shares);  // mesh_tax.h
+
+  const PairHandles bytes;
+  const Histogram seconds;
+
+ private:
+  using ByCode = std::vector<std::pair<int, Counter>>;
+  struct Times {
+    Histogram mesh;
+    Histogram application;
+    Histogram network;
+  };
+  void count(ByCode& known, const CounterFamily& family, int code) const;
+
+  const ProxyMetrics& metrics_;
+  const Direction direction_;
+  const std::string source_;
+  const std::string destination_;
+  ByCode by_status_;
+  ByCode by_grpc_status_;
+  std::optional<Times> times_;
 };
 
 // A worker's handles, so that a connection costs no lock but for its first of a kind. Worker loop only.
@@ -87,7 +113,7 @@ class WorkerMetrics {
   void handshake_failed(Direction direction, model::ReasonCode reason) const;
   void set_up(Direction direction, Duration took) const;
   [[nodiscard]] PairHandles pair(Direction direction, const std::string& source, const std::string& destination);
-  [[nodiscard]] std::shared_ptr<const TimeHandles> times(const std::string& source, const std::string& destination);
+  [[nodiscard]] std::shared_ptr<HttpHandles> http(Direction direction, const std::string& source, const std::string& destination);
   // So that series which no connection uses may expire.
   void forget_handles();
   [[nodiscard]] const ProxyMetrics& families() const { return metrics_; }
@@ -103,7 +129,7 @@ class WorkerMetrics {
   ProxyMetrics& metrics_;
   Side sides_[2];
   std::unordered_map<std::string, PairHandles> pairs_;
-  std::unordered_map<std::string, std::shared_ptr<const TimeHandles>> times_;
+  std::unordered_map<std::string, std::shared_ptr<HttpHandles>> http_;
   std::unordered_map<std::string, Counter> closed_;
   std::unordered_map<std::string, Counter> audited_;
 };

@@ -1,6 +1,7 @@
 // Mirrors: requests that a route sends to another service, too. The answer is thrown away, and who asked neither waits for it nor fails
-// with it: what the mirror does not take in time is given up, and counted. Policy, routes of the resolver and limits hold for such a
-// request as for any other of that caller; it is not made again, and not mirrored in turn. It outlives the client's connection.
+// with it: what the mirror does not take in time is given up, and counted. Policy, routes of the resolver and the rate limits of the
+// mirror hold for such a request as for any other of that caller; how many are under way is kMirrorsMax's affair. It is not made again, and not
+// mirrored in turn. It outlives the client's connection.
 //
 // Worker loop only.
 #pragma once

@@ -50,7 +50,8 @@ void OutboundConnection::call(const std::string& caller) {
     snapshot_.reset();
     return serve_http(port_, std::move(client_), std::move(early_));
   }
-  upstream_ = find_upstream(*snapshot_, source_, destination_);
+  tries_ = std::make_unique<Tries>();
+  tries_->upstream = find_upstream(*snapshot_, source_, destination_);
   if (auto why_not = place.ok() ? take_place() : std::nullopt) return refuse(std::move(*why_not));
   if (place.ok()) place = worker_.begin_setup(party_);
   if (!place.ok()) {
@@ -58,15 +59,15 @@ void OutboundConnection::call(const std::string& caller) {
     return refuse({ReasonCode::Overloaded, place.error().message, {}});
   }
   pending_ = true;
-  chain_ = find_chain(*snapshot_, destination_);
-  deadline_ = worker_.loop().now() + worker_.limits().setup_time;
+  tries_->chain = find_chain(*snapshot_, destination_);
+  tries_->deadline = worker_.loop().now() + worker_.limits().setup_time;
   next_attempt();
 }
 
 // Of those that the caller's service-defaults let it have open.
 std::optional<EndReport> OutboundConnection::take_place() {
-  if (upstream_ == nullptr || !upstream_->limits || !upstream_->limits->max_connections) return std::nullopt;
-  auto place = worker_.take_place(worker_.breaker(party_.caller, destination_), BreakerKind::Connections, upstream_->limits->max_connections, source_, destination_);
+  if (tries_->upstream == nullptr || !tries_->upstream->limits || !tries_->upstream->limits->max_connections) return std::nullopt;
+  auto place = worker_.take_place(worker_.breaker(party_.caller, destination_), BreakerKind::Connections, tries_->upstream->limits->max_connections, source_, destination_);
   if (!place.ok()) return EndReport{ReasonCode::UpstreamLimit, place.error().message, {}};
   upstream_place_ = std::move(*place);
   return std::nullopt;
@@ -149,16 +150,16 @@ const Route* OutboundConnection::find_mesh_route(net::Endpoint& dialled) const {
 void OutboundConnection::next_attempt() {
   const MonoTime now = worker_.loop().now();
   const std::size_t attempts_max = worker_.limits().attempts_max;
-  if (attempts_.failed() != 0 && (!attempts_.may_go_on(attempts_max) || now >= deadline_)) return refuse(std::move(last_failure_));
-  if (!attempts_.next(worker_, asked(), now)) return refuse(attempts_.failed() == 0 ? attempts_.nobody() : std::move(last_failure_));
-  destination_ = attempts_.service(party_.service);
-  attempt_began_ = now;
-  if (attempts_.endpoint().local) return try_local(attempts_.endpoint());
-  try_remote(attempts_.endpoint(), attempts_.is_last(attempts_max));
+  if (tries_->attempts.failed() != 0 && (!tries_->attempts.may_go_on(attempts_max) || now >= tries_->deadline)) return refuse(std::move(tries_->last_failure));
+  if (!tries_->attempts.next(worker_, asked(), now)) return refuse(tries_->attempts.failed() == 0 ? tries_->attempts.nobody() : std::move(tries_->last_failure));
+  destination_ = tries_->attempts.service(party_.service);
+  tries_->began = now;
+  if (tries_->attempts.endpoint().local) return try_local(tries_->attempts.endpoint());
+  try_remote(tries_->attempts.endpoint(), tries_->attempts.is_last(attempts_max));
 }
 
 Asked OutboundConnection::asked() const {
-  return {party_.service, port_, chain_ == nullptr ? std::span<const model::RouteTarget>() : std::span(chain_->targets()), std::nullopt, &source_, upstream_.get()};
+  return {party_.service, port_, tries_->chain == nullptr ? std::span<const model::RouteTarget>() : std::span(tries_->chain->targets()), std::nullopt, &source_, tries_->upstream.get()};
 }
 
 void OutboundConnection::try_local(const MeshEndpoint& endpoint) {
@@ -166,13 +167,13 @@ void OutboundConnection::try_local(const MeshEndpoint& endpoint) {
   const LocalInstance* instance = find_instance(now, endpoint.instance_id);
   if (instance == nullptr || instance->service != destination_)
     return attempt_failed({ReasonCode::InstanceUnknown, "the instance is gone", {}});
-  const net::Endpoint* where = find_dial(*instance, attempts_.port());
+  const net::Endpoint* where = find_dial(*instance, tries_->attempts.port());
   if (where == nullptr) return attempt_failed({ReasonCode::PortUnknown, "the instance has no such port", {}});
-  if (const auto why = why_not_opaque(*instance, attempts_.port()); !why.empty()) return attempt_failed({ReasonCode::PortUnknown, std::string(why), {}});
+  if (const auto why = why_not_opaque(*instance, tries_->attempts.port()); !why.empty()) return attempt_failed({ReasonCode::PortUnknown, std::string(why), {}});
   const model::Decision decision = decide(instance->id);
   if (!decision.allowed) return refuse({decision.reason, "policy of this host", decision.rule});
   connect_ = std::make_unique<ProgramDial>(
-      worker_, *instance, *where, deadline_,
+      worker_, *instance, *where, tries_->deadline,
       [this, header = instance->proxy_protocol](Result<std::unique_ptr<net::ByteStream>> result) { local_connected(std::move(result), header); });
 }
 
@@ -187,13 +188,13 @@ void OutboundConnection::try_remote(const MeshEndpoint& endpoint, bool is_last) 
   leave_local();
   HostTarget target = target_for(*worker_.snapshot(), source_, destination_, endpoint.mesh);
   target.alpn = kMeshTcpAlpn;
-  target.deadline = deadline_;
+  target.deadline = tries_->deadline;
   // The time of one attempt leaves room for others; the last one may use up what there is.
   target.attempt_time = is_last ? Duration::max() : worker_.limits().attempt_time;
   target.party = party_.name();
   if (target.identity == nullptr || target.trust == nullptr)
     return refuse({ReasonCode::NoIdentity, fmt::format("{} has no certificate (yet)", source_), {}});
-  Preface preface{endpoint.instance_id, attempts_.port(), {}, {}};
+  Preface preface{endpoint.instance_id, tries_->attempts.port(), {}, {}};
   if (!client_->remote().is_unix()) preface.source_address = client_->remote().to_string();
   dial_ = std::make_unique<RemoteDial>(worker_.loop(), worker_.pool(), std::move(target), preface, *this);
   if (!client_ended_ && early_.size() < kEarlyBytesMax) client_->resume_reading();
@@ -202,19 +203,19 @@ void OutboundConnection::try_remote(const MeshEndpoint& endpoint, bool is_last) 
 void OutboundConnection::attempt_failed(EndReport report) {
   worker_.metrics().attempt_failed(destination_, report.reason);
   const MonoTime now = worker_.loop().now();
-  if (attempts_.candidates().failed(attempts_.chosen().use, now - attempt_began_, now)) {
+  if (tries_->attempts.candidates().failed(tries_->attempts.chosen().use, now - tries_->began, now)) {
     worker_.metrics().ejected(destination_, "unreachable");
-    LOG_INFO("an instance that does not connect is left out for a while", {"destination", destination_}, {"endpoint", attempts_.endpoint().instance_id},
+    LOG_INFO("an instance that does not connect is left out for a while", {"destination", destination_}, {"endpoint", tries_->attempts.endpoint().instance_id},
              {"reason", enum_text(report.reason)}, {"text", report.text});
   }
-  last_failure_ = std::move(report);
-  attempts_.exclude();
+  tries_->last_failure = std::move(report);
+  tries_->attempts.exclude();
   next_attempt();
 }
 
 void OutboundConnection::attempt_succeeded(Duration took) {
-  if (attempts_.candidates().connected(attempts_.chosen().use, took, worker_.loop().now()))
-    LOG_INFO("an instance that was left out connects again", {"destination", destination_}, {"endpoint", attempts_.endpoint().instance_id});
+  if (tries_->attempts.candidates().connected(tries_->attempts.chosen().use, took, worker_.loop().now()))
+    LOG_INFO("an instance that was left out connects again", {"destination", destination_}, {"endpoint", tries_->attempts.endpoint().instance_id});
 }
 
 void OutboundConnection::refuse(EndReport report) {
@@ -247,7 +248,7 @@ void OutboundConnection::on_failed(const Error& error) { cut({ReasonCode::ResetB
 
 void OutboundConnection::on_dial_done(std::unique_ptr<net::ByteStream> stream, ByteView rest) {
   const bool remote = dial_ != nullptr;
-  attempt_succeeded(remote ? dial_->answer_time() : worker_.loop().now() - attempt_began_);
+  attempt_succeeded(remote ? dial_->answer_time() : worker_.loop().now() - tries_->began);
   client_->pause_reading();
   if (remote) {
     auto fault = take_peer(dial_->trust(), dial_->peer());
@@ -257,11 +258,10 @@ void OutboundConnection::on_dial_done(std::unique_ptr<net::ByteStream> stream, B
   if (client_->failed()) return cut({ReasonCode::ResetBySource, {}, {}});
   no_longer_pending();
   snapshot_.reset();
-  model::Timeouts timeouts = attempts_.endpoint().timeouts;
-  if (!attempts_.endpoint().local) timeouts.idle = timeouts.half_close = {};
-  attempts_.chosen().endpoint.reset();
-  chain_.reset();
-  upstream_.reset();
+  model::Timeouts timeouts = tries_->attempts.endpoint().timeouts;
+  if (!tries_->attempts.endpoint().local) timeouts.idle = timeouts.half_close = {};
+  use_ = std::move(tries_->attempts.chosen().use);
+  tries_.reset();
   const Bytes early = std::exchange(early_, Bytes());
   RelayStart start{.for_source = rest, .source_ended = client_ended_};
   if (remote) start.destination_has = early.size();
@@ -274,12 +274,12 @@ void OutboundConnection::on_dial_failed(DialFailure failure) {
   client_->pause_reading();
   if (failure.in_handshake) worker_.metrics().handshake_failed(Direction::Outbound, failure.reason);
   EndReport report{failure.reason, std::move(failure.text), std::move(failure.rule),
-                   fmt::format("{} at {}", attempts_.endpoint().instance_id, attempts_.endpoint().mesh.to_string())};
+                   fmt::format("{} at {}", tries_->attempts.endpoint().instance_id, tries_->attempts.endpoint().mesh.to_string())};
   // Other instances would say the same.
   constexpr ReasonCode kPolicy[] = {ReasonCode::DeniedByIntention, ReasonCode::DeniedByDefault, ReasonCode::TokenRequired, ReasonCode::DeniedByAuthorizer};
   const bool policy = std::find(std::begin(kPolicy), std::end(kPolicy), report.reason) != std::end(kPolicy);
   if (policy || failure.overloaded_here) return refuse(std::move(report));
-  if (failure.maybe_delivered) deadline_ = worker_.loop().now();  // it counts against the instance, and was the last attempt
+  if (failure.maybe_delivered) tries_->deadline = worker_.loop().now();  // it counts against the instance, and was the last attempt
   attempt_failed(std::move(report));
 }
 
@@ -297,8 +297,8 @@ void OutboundConnection::release() {
     dial_->cancel();
     worker_.loop().destroy_later(std::move(dial_));
   }
-  attempts_ = {};
-  chain_.reset();
+  tries_.reset();
+  use_ = {};
   snapshot_.reset();
 }
 

@@ -33,6 +33,15 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   [[nodiscard]] bool from_elsewhere() const override { return bind_ && bind_->ingress != nullptr; }
 
  private:
+  struct Tries {
+    std::shared_ptr<const model::RouteChain> chain;           // of the service; null: none
+    std::shared_ptr<const model::UpstreamSettings> upstream;  // what the caller says of the service; null: nothing
+    Attempts attempts;
+    MonoTime began{};  // the last one
+    MonoTime deadline{};
+    EndReport last_failure;
+  };
+
   void let_in();
   void greeted(IngressGreeting::Outcome outcome);
   void call(const std::string& caller);
@@ -72,12 +81,7 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   ProxySnapshotPtr snapshot_;
   std::string port_;
   bool http_port_ = false;
-  std::shared_ptr<const model::RouteChain> chain_;  // of the service; null: none
-  std::shared_ptr<const model::UpstreamSettings> upstream_;  // what the caller says of the service; null: nothing
-  Attempts attempts_;
-  MonoTime attempt_began_{};
-  MonoTime deadline_{};
-  EndReport last_failure_;
+  std::unique_ptr<Tries> tries_;  // null: none is made here, as for HTTP, or bytes flow
   Bytes early_;
   bool client_ended_ = false;
   bool pending_ = false;  // counts as being set up

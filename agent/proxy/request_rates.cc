@@ -83,9 +83,8 @@ RequestLimits::RequestLimits(const model::RateLimitLevel& declared) : declared_(
 }
 
 const RequestLimits::Limit* RequestLimits::find(std::string_view path) const {
-  const bool normal = path.starts_with('/');
   for (const auto& [matcher, limit] : routes_)
-    if (!normal || matcher.matches({{}, path, {}}, model::IntentionAction::Allow)) return &limit;
+    if (matcher.selects({{}, path, {}})) return &limit;
   return others_ ? &*others_ : nullptr;
 }
 

@@ -56,9 +56,9 @@ class RequestLimits {
   };
   explicit RequestLimits(const model::RateLimitLevel& declared);
 
-  // Null: there is none. path: as model::normal_path() gives it. One without a normal form, which programs may understand in different
-  // ways, counts with the first route.
+  // Null: there is none. path: as model::normal_path() gives it.
   [[nodiscard]] const Limit* find(std::string_view path) const;
+  [[nodiscard]] bool has_routes() const { return !routes_.empty(); }
   // Of requests with any path.
   [[nodiscard]] std::vector<const Limit*> all() const;
 

@@ -19,24 +19,26 @@ bool concerned(const std::optional<double>& percentage, Rng& rng) {
   return !percentage || rng.chance_ppm(static_cast<std::uint32_t>(std::llround(*percentage * kPpmOfPercent)));
 }
 
-void note_fault(const HttpCalls::From& from, HttpCall& call, Worker& worker, std::string_view kind, std::string what) {
+HttpCall::Fault& note_fault(const HttpCalls::From& from, HttpCall& call, Worker& worker, std::string_view kind, std::string what) {
   worker.metrics().families().http_faults_injected.with({from.source, from.destination, kind}).add();
-  call.fault += (call.fault.empty() ? "" : ", ") + std::move(what);
+  if (!call.fault) call.fault = std::make_unique<HttpCall::Fault>();
+  call.fault->told += (call.fault->told.empty() ? "" : ", ") + std::move(what);
+  return *call.fault;
 }
 
 void inject(const model::RouteFault& fault, const HttpCalls::From& from, HttpCall& call, Worker& worker) {
   if (fault.delay && concerned(fault.delay->percentage, worker.rng())) {
-    call.delay = fault.delay->fixed_delay;
-    note_fault(from, call, worker, "delay", "delay " + format_duration(call.delay));
+    const Duration delay = fault.delay->fixed_delay;
+    note_fault(from, call, worker, "delay", "delay " + format_duration(delay)).delay = delay;
   }
   if (fault.response_rate_limit && call.head.upgrade.empty() && concerned(fault.response_rate_limit->percentage, worker.rng())) {
-    call.bytes_per_second = fault.response_rate_limit->bytes_per_second;
-    note_fault(from, call, worker, "rate", fmt::format("{} B/s", call.bytes_per_second));
+    const std::uint32_t rate = fault.response_rate_limit->bytes_per_second;
+    note_fault(from, call, worker, "rate", fmt::format("{} B/s", rate)).bytes_per_second = rate;
   }
   if (!fault.abort || !concerned(fault.abort->percentage, worker.rng())) return;
   const auto or_else = [](std::uint32_t given, std::uint32_t otherwise) { return static_cast<int>(given == 0 ? otherwise : given); };
   const OwnAnswer answer{.status = or_else(fault.abort->http_status, kAbortStatus), .grpc_status = or_else(fault.abort->grpc_status, kAbortGrpcStatus)};
-  call.refusal = EndReport{ReasonCode::FaultInjected, call.way->told + " fails on purpose", {}, {}, std::make_shared<const OwnAnswer>(answer)};
+  call.turn_down(answered_with(answer, ReasonCode::FaultInjected, call.way->told + " fails on purpose"));
   note_fault(from, call, worker, "abort", fmt::format("abort {}", answer.status));
 }
 
@@ -55,7 +57,7 @@ EndReport own_answer(const model::RouteDestination& to, const HttpCall& call) {
   constexpr std::uint32_t kRedirectStatus = 302;
   OwnAnswer answer{.status = static_cast<int>(to.direct_response.status), .body = to.direct_response.body};
   if (to.request_redirect != model::RequestRedirect{}) {
-    if (!call.path.starts_with('/')) return {ReasonCode::NoRoute, call.path, {}};
+    if (call.path.empty()) return {ReasonCode::NoRoute, call.path_fault(), {}};
     if (!to.request_redirect.scheme.empty() && to.request_redirect.host.empty() && model::without_port(call.head.headers.get("host").value_or("")).empty())
       return {ReasonCode::NoRoute, "the request names no host, so there is none to be sent to", {}};
     answer.status = static_cast<int>(to.request_redirect.status_code == 0 ? kRedirectStatus : to.request_redirect.status_code);
@@ -63,14 +65,14 @@ EndReport own_answer(const model::RouteDestination& to, const HttpCall& call) {
   } else if (!to.direct_response.body.empty()) {
     answer.headers.add("content-type", "text/plain; charset=utf-8");
   }
-  return {ReasonCode::Connected, {}, {}, {}, std::make_shared<const OwnAnswer>(std::move(answer))};
+  return answered_with(std::move(answer), ReasonCode::Connected, {});
 }
 
 }  // namespace
 
 void act(const HttpCalls::From& from, HttpCall& call, Worker& worker) {
   const model::RouteDestination& to = *call.way->acts;
-  if (!call.refusal && answers_itself(to)) call.refusal = own_answer(to, call);
+  if (!call.refusal && answers_itself(to)) call.turn_down(own_answer(to, call));
   if (!call.refusal) inject(to.fault, from, call, worker);
   // What a mirrored program asks for is not mirrored to it again.
   const bool mirrored = call.way->mirror && !call.refusal && call.head.upgrade.empty() && call.way->mirror->targets.front().service != from.source;

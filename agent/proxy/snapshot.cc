@@ -64,6 +64,11 @@ std::shared_ptr<const model::RouteChain> find_chain(const ProxySnapshot& snapsho
   return found == snapshot.chains->end() ? nullptr : found->second;
 }
 
+bool has_limits_by_path(const RequestLimitTable& limits, const std::string& service) {
+  const auto found = limits.find(service);
+  return found != limits.end() && found->second.has_routes();
+}
+
 const RequestLimits::Limit* find_limit(const RequestLimitTable& limits, const std::string& service, std::string_view path) {
   const auto found = limits.find(service);
   return found == limits.end() ? nullptr : found->second.find(path);

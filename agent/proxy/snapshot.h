@@ -71,7 +71,7 @@ struct ServiceEndpoints {
   bool in_panic = false;  // so few are healthy that all are used
   double here = 1;        // part of the instances that this host has, one at least
   std::uint32_t connections_max = 0;  // that a host lets be open to it; 0: the proxy's own limit
-  std::set<std::string, std::less<>> http_ports{};  // by name: every instance says that HTTP is spoken there
+  std::set<std::string, std::less<>> http_ports{};  // by name: every instance in use says that HTTP is spoken there
   std::set<std::string, std::less<>> grpc_ports{};  // of these: every instance says gRPC
   std::shared_ptr<const model::ServiceHttp> http{};  // what is declared, retry_on filled in; null: nothing
 };
@@ -194,6 +194,7 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 [[nodiscard]] std::shared_ptr<const model::RouteChain> find_chain(const ProxySnapshot& snapshot, const std::string& service);
 // Null: none is for this path.
 [[nodiscard]] const RequestLimits::Limit* find_limit(const RequestLimitTable& limits, const std::string& service, std::string_view path);
+[[nodiscard]] bool has_limits_by_path(const RequestLimitTable& limits, const std::string& service);
 // Limits and ejection for calls from the source to the service. Null: nothing is said of them.
 [[nodiscard]] std::shared_ptr<const model::UpstreamSettings> find_upstream(const ProxySnapshot& snapshot, const std::string& source, std::string_view service);
 [[nodiscard]] const LocalInstance* find_instance(const ProxySnapshot& snapshot, std::string_view id);

@@ -11,6 +11,21 @@ namespace mesh::proxy {
 
 namespace {
 
+// The first value of `name` in a list of pairs, as a query ('&', with encoded names) and a Cookie header (';') have them. Empty: none.
+std::string_view value_in(std::string_view list, char separator, std::string_view name) {
+  for (std::size_t at = 0; at < list.size();) {
+    const std::string_view pair = list.substr(at, list.find(separator, at) - at);
+    at += pair.size() + 1;
+    const std::size_t equals = pair.find('=');
+    if (equals == pair.npos || equals + 1 == pair.size()) continue;
+    std::string_view found = pair.substr(0, equals);
+    while (found.starts_with(' ')) found.remove_prefix(1);
+    const bool encoded = separator == '&' && found.find_first_of("%+") != found.npos;
+    if (encoded ? model::decode_form(found) == name : found == name) return pair.substr(equals + 1);
+  }
+  return {};
+}
+
 std::string_view value_of(const model::HashPolicy& policy, const model::HttpFacts& request, std::string_view client) {
   if (policy.source_ip) return client;
   if (policy.field == "query_parameter") return value_in(request.query, '&', policy.field_value);
@@ -32,25 +47,6 @@ std::string cookie(const model::HashPolicy& policy, const std::string& value) {
 }
 
 }  // namespace
-
-std::string_view next_value(std::string_view list, char separator, std::string_view name, std::size_t& at) {
-  while (at < list.size()) {
-    const std::string_view pair = list.substr(at, list.find(separator, at) - at);
-    at += pair.size() + 1;
-    const std::size_t equals = pair.find('=');
-    if (equals == pair.npos || equals + 1 == pair.size()) continue;
-    std::string_view found = pair.substr(0, equals);
-    while (found.starts_with(' ')) found.remove_prefix(1);
-    const bool encoded = separator == '&' && found.find_first_of("%+") != found.npos;
-    if (encoded ? model::decode_form(found) == name : found == name) return pair.substr(equals + 1);
-  }
-  return {};
-}
-
-std::string_view value_in(std::string_view list, char separator, std::string_view name) {
-  std::size_t at = 0;
-  return next_value(list, separator, name, at);
-}
 
 Sticky sticky(const std::vector<model::HashPolicy>& policies, const model::HttpFacts& request, std::string_view client, Rng& rng) {
   Sticky out;

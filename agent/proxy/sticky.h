@@ -18,12 +18,6 @@ struct Sticky {
   std::string set_cookie{};             // for the answer, so that the next request has it; empty: none
 };
 
-// The value of `name` in a list of pairs, as a query ('&', with encoded names) and a Cookie header (';') have them, from `at` on, which goes
-// behind it. Empty: none.
-[[nodiscard]] std::string_view next_value(std::string_view list, char separator, std::string_view name, std::size_t& at);
-// The first.
-[[nodiscard]] std::string_view value_in(std::string_view list, char separator, std::string_view name);
-
 // client: its address, without a port.
 [[nodiscard]] Sticky sticky(const std::vector<model::HashPolicy>& policies, const model::HttpFacts& request, std::string_view client, Rng& rng);
 

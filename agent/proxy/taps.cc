@@ -38,22 +38,11 @@ std::string shown_value(std::string_view name, std::string_view value) {
   return end == value.npos ? std::string(value) : fmt::format("{}***", value.substr(0, end + 1));
 }
 
-// Those of its segments (RFC 3986 section 3.3): /a;jsessionid=1/b is shown as /a/b.
-std::string without_parameters(std::string_view path) {
-  std::string out;
-  bool shown = true;
-  for (const char c : path) {
-    if (c == '/' || c == ';') shown = c == '/';
-    if (shown) out += c;
-  }
-  return out;
-}
-
 model::Tapped begin(const Taps::Ended& ended, model::TapEvent event) {
   model::Tapped one;
   one.time = wall_now();
   one.event = event;
-  one.side = ended.direction == Direction::Outbound ? model::ConnectionSide::Source : model::ConnectionSide::Destination;
+  one.side = side_of(ended.direction);
   one.source = ended.source;
   one.destination = ended.destination;
   one.took = ended.took;
@@ -64,11 +53,12 @@ model::Tapped begin(const Taps::Ended& ended, model::TapEvent event) {
 
 }  // namespace
 
-std::vector<std::string> headers_without_credentials(const net::HttpHeaders& headers) {
+std::vector<std::string> headers_without_credentials(const net::HttpHeaders& headers, std::span<const std::string> token_headers) {
   std::vector<std::string> out;
   for (const auto& [name, value] : headers.fields()) {
     if (out.size() == kTapHeadersMax) break;
-    if (!name.starts_with("x-meshd-")) out.emplace_back(cut(fmt::format("{}: {}", name, shown_value(name, value))));
+    const bool token = std::any_of(token_headers.begin(), token_headers.end(), [&given = name](const std::string& one) { return model::same_to_programs(one, given); });
+    if (!name.starts_with("x-meshd-")) out.emplace_back(cut(fmt::format("{}: {}", name, token ? "***" : shown_value(name, value))));
   }
   return out;
 }
@@ -124,10 +114,9 @@ void Taps::put(const Queues& queues, const model::Tapped& one) {
   }
 }
 
-void Taps::show(const Ended& ended, const HttpCall& call, int status) const {
-  std::string_view path = call.path.starts_with('/') ? std::string_view(call.path) : call.head.path();
-  std::string plain;
-  if (path.find(';') != path.npos) path = plain = without_parameters(path);
+void Taps::show(const Ended& ended, const HttpCall& call, std::span<const std::string> token_headers) const {
+  const int status = call.status();
+  const std::string path = call.shown_path();
   const Queues queues = wanting({model::TapEvent::Request, ended.source, ended.destination, call.head.method_text, path, status});
   if (queues.empty()) return;
   model::Tapped one = begin(ended, model::TapEvent::Request);
@@ -135,11 +124,11 @@ void Taps::show(const Ended& ended, const HttpCall& call, int status) const {
   one.path = cut(path);
   one.status = status;
   one.tries = call.tries;
-  one.endpoint = call.now.endpoint;
+  one.endpoint = call.current.endpoint;
   one.sent = call.sent;
   one.received = call.received;
   if (std::any_of(queues.begin(), queues.end(), [](const auto& queue) { return queue->filter.headers; })) {
-    one.request_headers = headers_without_credentials(call.head.headers);
+    one.request_headers = headers_without_credentials(call.head.headers, token_headers);
     if (call.answer_headers) one.answer_headers = headers_without_credentials(*call.answer_headers);
   }
   put(queues, one);

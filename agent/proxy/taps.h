@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -65,7 +66,7 @@ class Taps : public std::enable_shared_from_this<Taps> {
     const EndReport& report;
     Duration took;
   };
-  void show(const Ended& ended, const HttpCall& call, int status) const;
+  void show(const Ended& ended, const HttpCall& call, std::span<const std::string> token_headers) const;
   // Of a connection without HTTP.
   void show(const Ended& ended, model::TapEvent event, std::uint64_t sent, std::uint64_t received) const;
 
@@ -82,6 +83,6 @@ class Taps : public std::enable_shared_from_this<Taps> {
 };
 
 // "NAME: VALUE" of each, with *** in place of what lets somebody in: credentials, cookies, keys, tokens, and what follows the path of an address.
-[[nodiscard]] std::vector<std::string> headers_without_credentials(const net::HttpHeaders& headers);
+[[nodiscard]] std::vector<std::string> headers_without_credentials(const net::HttpHeaders& headers, std::span<const std::string> token_headers = {});
 
 }  // namespace mesh::proxy

@@ -4,7 +4,6 @@
 #include <optional>
 
 #include "agent/proxy/http_call.h"
-#include "agent/proxy/sticky.h"
 #include "base/base64.h"
 #include "base/clock.h"
 #include "net/crypto.h"
@@ -49,10 +48,16 @@ Status check_signature(const TokenProvider& provider, const model::JsonWebToken&
   return error(Code::Unauthenticated, "no key of its issuer has its kid and is for {}", enum_text(token.algorithm));
 }
 
-// A name of a header as programs see it that get them as variables (RFC 3875 section 4.1.18).
-bool same_header(std::string_view a, std::string_view b) {
-  const auto folded = [](char c) { return c == '_' ? '-' : c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; };
-  return std::equal(a.begin(), a.end(), b.begin(), b.end(), [&](char x, char y) { return folded(x) == folded(y); });
+// Of a parameter or cookie. PHP reads a.b as a_b, and a[] as a list by that name; ASP.NET knows no case.
+bool names_it(std::string_view given, std::string_view name) {
+  const std::string decoded = model::decode_form(given);
+  const std::string_view read = net::trim_spaces(decoded);
+  return model::same_to_programs(read, name) || model::same_to_programs(read.substr(0, read.find('[')), name);
+}
+
+bool begins_with(std::string_view value, std::string_view prefix) {
+  const auto same = [](char wanted, char c) { return to_lower(wanted) == to_lower(c) || (wanted == ' ' && c == '\t'); };
+  return value.size() >= prefix.size() && std::equal(prefix.begin(), prefix.end(), value.begin(), same);
 }
 
 // The token of a provider in a request.
@@ -67,7 +72,11 @@ struct Found {
     if (!several) *this = {token, in_header};
   }
   void add_all(std::string_view list, char separator, std::string_view name) {
-    for (std::size_t at = 0; at < list.size() && !several;) add(next_value(list, separator, name, at));
+    for (std::size_t at = 0; at < list.size() && !several;) {
+      const std::string_view pair = list.substr(at, list.find(separator, at) - at);
+      at += pair.size() + 1;
+      if (const std::size_t equals = pair.find('='); equals != pair.npos && names_it(pair.substr(0, equals), name)) add(pair.substr(equals + 1));
+    }
   }
 };
 
@@ -80,7 +89,7 @@ void find_token(const model::JwtLocation& location, const model::HttpFacts& requ
       continue;
     }
     const std::string_view text = value, prefix = location.header->value_prefix;
-    if (same_header(name, location.header->name) && model::same_name(text.substr(0, prefix.size()), prefix))
+    if (model::same_to_programs(name, location.header->name) && begins_with(text, prefix))
       found.add(text.substr(prefix.size()), location.header->forward ? std::string_view() : name);
   }
 }
@@ -214,15 +223,15 @@ void TokenUse::change(net::HttpRequest& request) const {
     const std::size_t end = std::min(request.target.find('&', at), request.target.size());
     const std::string pair = request.target.substr(at, end - at);
     at = end + 1;
-    const std::string name = model::decode_form(pair.substr(0, pair.find('=')));
-    if (std::find(parameters.begin(), parameters.end(), name) == parameters.end()) kept += (kept.empty() ? "?" : "&") + pair;
+    const auto is_it = [&pair](const std::string& name) { return names_it(pair.substr(0, pair.find('=')), name); };
+    if (std::none_of(parameters.begin(), parameters.end(), is_it)) kept += (kept.empty() ? "?" : "&") + pair;
   }
   request.target.replace(query, request.target.npos, kept);
 }
 
 void drop_payload_headers(const TokenProviders& providers, net::HttpHeaders& headers) {
   for (const std::string& name : providers.payload_headers)
-    std::erase_if(headers.fields(), [&name](const auto& field) { return same_header(field.first, name); });
+    std::erase_if(headers.fields(), [&name](const auto& field) { return model::same_to_programs(field.first, name); });
 }
 
 std::shared_ptr<const OwnAnswer> token_answer(const model::TokenFault& fault, const TokenChallenge& asked) {

@@ -56,6 +56,7 @@ struct TokenProvider {
 struct TokenProviders {
   std::map<std::string, std::shared_ptr<const TokenProvider>, model::NameLess> by_name;
   std::vector<std::string> payload_headers;  // that say what a token says: nobody but this agent may send them to a program
+  std::vector<std::string> token_headers{};  // in which one may stand
 };
 
 // jwks: the key set as text; empty: not known yet. Error Invalid: it is none.
@@ -69,7 +70,7 @@ class TokenCache {
   // checked: by provider and result.
   explicit TokenCache(CounterFamily checked) : checked_(std::move(checked)) {}
 
-  // Errors as verify_token(). Borrowed until the next call.
+  // Errors as verify_token(). Borrowed until the next call for this provider, or with other providers.
   [[nodiscard]] Result<const VerifiedToken*> verify(const std::shared_ptr<const TokenProviders>& all, const TokenProvider& provider, std::string_view text);
 
  private:

@@ -1,5 +1,6 @@
 #include "agent/proxy/trace_context.h"
 
+#include <fmt/compile.h>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -105,6 +106,13 @@ std::string state_in(const net::HttpHeaders& headers) {
   return is_tracestate(all) ? all : std::string();
 }
 
+// No longer than a traceparent. Each request needs some: fmt::format() would read the format and let the text grow.
+template <class Format, class... Numbers>
+std::string text_of(const Format& format, Numbers... numbers) {
+  char text[kTraceparentBytes];
+  return {text, fmt::format_to(text, format, numbers...)};
+}
+
 std::string b3_trace_id(const TraceContext& context) { return context.trace_high == 0 ? span_id_text(context.trace_low) : trace_id_text(context); }
 
 void set_or_remove(net::HttpHeaders& headers, std::string_view name, std::string value) {
@@ -177,10 +185,12 @@ void write_trace(const TraceHead& head, net::HttpHeaders& headers) {
   const TraceContext& context = head.context;
   const bool sampled = is_sampled(context.sampling);
   const bool debug = context.sampling == Sampling::Debug;
+  const std::uint64_t flags = (sampled ? kFlagSampled : 0) | (context.random ? kFlagRandom : 0);
+  headers.set(kTraceparent, text_of(FMT_COMPILE("00-{:016x}{:016x}-{:016x}-{:02x}"), context.trace_high, context.trace_low, context.span, flags));
+  set_or_remove(headers, kTracestate, head.state);
+  if (!head.b3 && !head.b3_fields) return;
   const std::string span = span_id_text(context.span);
   const std::string parent = head.parent == 0 ? std::string() : span_id_text(head.parent);
-  headers.set(kTraceparent, fmt::format("00-{}-{}-{:02x}", trace_id_text(context), span, (sampled ? kFlagSampled : 0) | (context.random ? kFlagRandom : 0)));
-  set_or_remove(headers, kTracestate, head.state);
   if (head.b3)
     headers.set(kB3, fmt::format("{}-{}-{}{}{}", b3_trace_id(context), span, debug ? 'd' : sampled ? '1' : '0', parent.empty() ? "" : "-", parent));
   if (!head.b3_fields) return;
@@ -191,8 +201,8 @@ void write_trace(const TraceHead& head, net::HttpHeaders& headers) {
   set_or_remove(headers, kB3Sampled, debug ? "" : sampled ? "1" : "0");  // Debug implies it
 }
 
-std::string trace_id_text(const TraceContext& context) { return fmt::format("{:016x}{:016x}", context.trace_high, context.trace_low); }
+std::string trace_id_text(const TraceContext& context) { return text_of(FMT_COMPILE("{:016x}{:016x}"), context.trace_high, context.trace_low); }
 
-std::string span_id_text(std::uint64_t span) { return fmt::format("{:016x}", span); }
+std::string span_id_text(std::uint64_t span) { return text_of(FMT_COMPILE("{:016x}"), span); }
 
 }  // namespace mesh::proxy

@@ -151,7 +151,7 @@ class Keeper {
   Child& child_;
   bool lost_ = false;
   net::Timer renew_, watch_, doubt_, kill_;
-  std::unique_ptr<net::HttpCall> renewal_, look_;
+  std::unique_ptr<net::Http1Call> renewal_, look_;
 };
 
 // Runs it to its end. Who asks this process to end means the program; a terminal tells both.

@@ -35,8 +35,14 @@ Result<std::shared_ptr<const RouteChain>> chain_to(const model::Catalog& catalog
   }
   if (!known.empty()) return error(Code::NotFound, "{} is a gateway: name it with its port, as {}", name, fmt::join(known, " or "));
   if (name != to) return error(Code::NotFound, "there is no gateway {}; a service is named without a port", name);
-  MESH_TRY(chain, RouteChain::compile(catalog, name));
-  return chain ? chain : RouteChain::straight_to(name);
+  return RouteChain::of(catalog, name);
+}
+
+std::string canary_line(const model::Catalog& catalog, const std::string& service) {
+  const model::ConfigEntry* const splitter = catalog.config_entry(model::ConfigKind::ServiceSplitter, service);
+  if (splitter == nullptr || !splitter->canary_status || splitter->canary_status->history.empty()) return {};
+  const model::CanaryStatus& status = *splitter->canary_status;
+  return fmt::format("canary: {}, at {:.4g} %: {}\n", enum_text(status.state), status.weight, printable(status.history.back().reason));
 }
 
 Status show_routes(Invocation& run) {
@@ -53,7 +59,7 @@ Status show_routes(Invocation& run) {
       list.push_back(JsonValue(JsonMembers{{"Host", JsonValue(host)}, {"Match", JsonValue(describe_match(rule))}, {"Ways", JsonValue(describe_ways(rule))}}));
     }
   }
-  run.show(JsonValue(std::move(list)), table.text());
+  run.show(JsonValue(std::move(list)), table.text() + canary_line(catalog, run.argument(0)));
   return {};
 }
 
@@ -90,13 +96,12 @@ Status test_route(Invocation& run) {
   const std::string to = run.flag("to");
   if (to.empty()) return error(Code::Invalid, "'routes test' needs --to SERVICE, or --to GATEWAY:PORT");
   const std::string_view target = run.argument(1);
-  const std::size_t mark = std::min(target.find('?'), target.size());
-  MESH_TRY(path, model::normal_path(target.substr(0, mark)));
+  MESH_TRY(path, model::normal_path(model::target_path(target)));
   MESH_TRY(headers, headers_given(run));
   MESH_TRY(catalog, catalog_to_try(run));
   MESH_TRY(chain, chain_to(catalog, to));
   const std::string from = run.flag("from", to.find(':') == std::string::npos ? std::string() : to.substr(0, to.find(':')));
-  const model::HttpFacts request{run.argument(0), path, headers, target.substr(std::min(mark + 1, target.size())), nullptr, from};
+  const model::HttpFacts request{run.argument(0), path, headers, model::target_query(target), nullptr, from};
   const RouteChain::Rule& rule = chain->site_for(request).rule_for(request);
   if (!answers_itself(rule.route->destination)) show_shares(run, rule, request);
   else run.show(JsonValue(JsonMembers{{"Answer", JsonValue(describe_ways(rule))}}), fmt::format("it {}\n", printable(describe_ways(rule))));

@@ -43,8 +43,7 @@ bool is_one_of(std::string_view name, const auto& names) {
 }
 
 void to_lower(std::string& name) {
-  for (char& c : name)
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c + ('a' - 'A'));
+  for (char& c : name) c = mesh::to_lower(c);
 }
 
 }  // namespace

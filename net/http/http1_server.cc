@@ -456,7 +456,6 @@ class Session final : public HttpServerSession {
     return core_->state == ServerCore::State::Waiting && core_->parser.untouched() && !core_->peer_ended && !core_->taking;
   }
   [[nodiscard]] bool silent() const override { return releasable() && core_->backlog.empty() && core_->stream->queued_bytes() == 0; }
-  [[nodiscard]] std::size_t streams() const override { return core_->handle != nullptr ? 1 : 0; }
 
  private:
   std::shared_ptr<ServerCore> core_;

@@ -8,6 +8,15 @@ namespace mesh::net {
 
 void HttpStreamObserver::on_answer(HttpResponse, bool) {}
 
+void answer_whole(HttpStream& stream, HttpResponse answer, bool bodiless) {
+  const Bytes body = std::exchange(answer.body, {});
+  const bool ends = bodiless || body.empty();
+  stream.answer(std::move(answer), ends);
+  if (ends) return;
+  stream.send(body);
+  stream.end({});
+}
+
 Http2Options http2_options_for_passing_on() {
   Http2Options options;
   options.headers_bytes_max = 64 * 1024;
@@ -137,7 +146,6 @@ class ServerSession final : public HttpServerSession, Http2SessionObserver {
       : observer_(observer), session_(std::move(stream), Http2Session::Role::Server, options, *this, std::move(early)) {}
   void shut_down(MonoTime deadline) override { session_.shut_down(deadline); }
   void hold(MonoTime deadline) override { session_.shut_down(deadline); }
-  [[nodiscard]] std::size_t streams() const override { return session_.streams(); }
 
  private:
   void on_request(std::unique_ptr<Http2Stream> stream, Http2Headers head, bool ended) override {
@@ -147,11 +155,7 @@ class ServerSession final : public HttpServerSession, Http2SessionObserver {
     auto made = std::make_unique<Stream>(std::move(stream), upgrade);
     if (upgrade) add_websocket_key(*request);
     if (request.ok()) return observer_.on_request(std::move(made), std::move(*request), ended || upgrade);
-    HttpResponse refusal = text_response(request.error().code == Code::Unsupported ? 501 : 400, request.error().message);
-    made->answer({refusal.status, std::move(refusal.headers), {}}, bodiless);
-    if (bodiless) return;
-    made->send(refusal.body);
-    made->end({});
+    answer_whole(*made, text_response(request.error().code == Code::Unsupported ? 501 : 400, request.error().message), bodiless);
   }
   void on_closed(const Status& why) override { observer_.on_closed(why); }
 

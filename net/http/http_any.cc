@@ -12,7 +12,7 @@ constexpr std::string_view kHttp2Begins = "PRI ";  // no method of HTTP/1.1
 class AnySession final : public HttpServerSession, StreamObserver {
  public:
   AnySession(std::unique_ptr<ByteStream> stream, const HttpServerOptions& options, HttpServerObserver& observer, Bytes early)
-      : options_(options), observer_(observer), stream_(std::move(stream)), early_(std::move(early)), timer_(stream_->loop(), [this] { end({}); }) {
+      : options_(options), observer_(observer), stream_(std::move(stream)), early_(std::move(early)), timer_(stream_->loop(), [this] { end(); }) {
     stream_->set_observer(this);
     timer_.start_after(early_.empty() ? options_.http1.idle_time_max : options_.http1.head_time_max);
     stream_->resume_reading();
@@ -20,7 +20,7 @@ class AnySession final : public HttpServerSession, StreamObserver {
 
   void shut_down(MonoTime deadline) override {
     if (session_) return session_->shut_down(deadline);
-    end({});
+    end();
   }
   void hold(MonoTime deadline) override {
     if (session_) session_->hold(deadline);
@@ -34,7 +34,6 @@ class AnySession final : public HttpServerSession, StreamObserver {
   }
   [[nodiscard]] bool releasable() const override { return session_ ? session_->releasable() : stream_ != nullptr; }
   [[nodiscard]] bool silent() const override { return session_ ? session_->silent() : stream_ != nullptr && early_.empty(); }
-  [[nodiscard]] std::size_t streams() const override { return session_ ? session_->streams() : 0; }
 
  private:
   void on_data(ByteView data) override {
@@ -46,15 +45,15 @@ class AnySession final : public HttpServerSession, StreamObserver {
     session_ = http2 ? serve_http2(std::move(stream_), options_.http2, observer_, std::move(early_))
                      : serve_http1(std::move(stream_), options_.http1, observer_, std::move(early_));
   }
-  void on_end() override { end({}); }
-  void on_failed(const Error&) override { end({}); }
-  void end(const Status& why) {
+  void on_end() override { end(); }
+  void on_failed(const Error&) override { end(); }
+  void end() {
     if (!stream_) return;
     Loop& loop = stream_->loop();
     timer_.stop();
     stream_.reset();
-    loop.defer([alive = std::weak_ptr(alive_), this, why] {
-      if (!alive.expired()) observer_.on_closed(why);
+    loop.defer([alive = std::weak_ptr(alive_), this] {
+      if (!alive.expired()) observer_.on_closed({});
     });
   }
 

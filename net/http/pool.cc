@@ -18,6 +18,7 @@ struct Waiting {
   HttpRequest head{};
   bool ends = false;
   HttpStreamObserver* observer = nullptr;  // null: given up, or told that it failed
+  MonoTime until{};
   Bytes early{};
   bool ended = false;
   bool full = false;  // the user waits for on_writable
@@ -80,7 +81,7 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   };
 
   Core(Loop& on_loop, const HttpPoolOptions& with, Connect how)
-      : loop(on_loop), options(with), connect(std::move(how)), timer(loop, [this] { drop_idle(); }) {}
+      : loop(on_loop), options(with), connect(std::move(how)), timer(loop, [this] { drop_idle(); }), wait_timer(loop, [this] { waited_too_long(); }) {}
 
   [[nodiscard]] Kept* free_one(bool for_upgrade = false) const;
   [[nodiscard]] bool upgrade_waits() const;
@@ -93,6 +94,7 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   void closed(Kept& one);
   void serve_waiting();
   void fail_waiting(const Error& why);
+  void waited_too_long();
   void drop_idle();
   static void give_up(Waiting& one, const Error& why);
 
@@ -100,6 +102,7 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   const HttpPoolOptions options;
   Connect connect;
   Timer timer;
+  Timer wait_timer;
   Sessions sessions;  // the last that became free first, those that can take no request behind them
   std::deque<std::shared_ptr<Waiting>> waiting;
   std::list<std::pair<std::uint64_t, std::shared_ptr<void>>> connecting;
@@ -133,7 +136,8 @@ std::unique_ptr<HttpStream> HttpClientPool::Core::ask(Kept& one, HttpRequest hea
 std::unique_ptr<HttpStream> HttpClientPool::Core::request(HttpRequest head, bool ends, HttpStreamObserver& observer) {
   if (waiting.empty())
     if (Kept* one = free_one(!head.upgrade.empty())) return ask(*one, std::move(head), ends, observer);
-  auto made = std::make_shared<Waiting>(Waiting{.head = std::move(head), .ends = ends, .observer = &observer});
+  auto made = std::make_shared<Waiting>(Waiting{.head = std::move(head), .ends = ends, .observer = &observer, .until = loop.now() + options.wait_time_max});
+  if (wait_timer.deadline() == kNever) wait_timer.start_at(made->until);
   waiting.push_back(made);
   connect_more();
   return std::make_unique<WaitingStream>(std::move(made));
@@ -174,6 +178,16 @@ void HttpClientPool::Core::fail_waiting(const Error& why) {
     give_up(*one, why);
   }
   connect_more();
+}
+
+void HttpClientPool::Core::waited_too_long() {
+  const auto keep = shared_from_this();
+  while (!waiting.empty() && waiting.front()->until <= loop.now()) {
+    const auto one = std::move(waiting.front());
+    waiting.pop_front();
+    give_up(*one, error(Code::Overloaded, "none of {} connections has become free within {} ms", sessions.size(), to_millis(options.wait_time_max)));
+  }
+  if (!waiting.empty()) wait_timer.start_at(waiting.front()->until);
 }
 
 void HttpClientPool::Core::give_up(Waiting& one, const Error& why) {
@@ -255,6 +269,8 @@ void HttpClientPool::close(const Error& why) {
 }
 
 bool HttpClientPool::ready() const { return core_->waiting.empty() && core_->free_one() != nullptr; }
+
+bool HttpClientPool::full() const { return core_->sessions.size() + core_->connecting.size() >= core_->options.connections_max && !ready(); }
 
 bool HttpClientPool::empty() const { return core_->sessions.empty() && core_->connecting.empty() && core_->waiting.empty(); }
 

@@ -25,6 +25,7 @@ struct HttpPoolOptions {
   Duration idle_time_max = seconds(1);
   std::size_t idle_max = 256;
   std::size_t connections_max = 1024;  // more requests wait
+  Duration wait_time_max = seconds(10);  // then they are reset: Overloaded, Again::Elsewhere
 };
 
 class HttpClientPool {
@@ -43,6 +44,8 @@ class HttpClientPool {
 
   // Whether a request would go out at once.
   [[nodiscard]] bool ready() const;
+  // It would not, and no other connection is made.
+  [[nodiscard]] bool full() const;
   // Every connection that there is now; requests on them, and those that wait, are reset with this reason.
   void close(const Error& why);
   // No connection, none on its way, no request.

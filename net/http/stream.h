@@ -85,6 +85,9 @@ class HttpStream {
   [[nodiscard]] virtual std::optional<HttpConnection> take_connection() { return std::nullopt; }
 };
 
+// Head, body and end at once. bodiless: to a HEAD.
+void answer_whole(HttpStream& stream, HttpResponse answer, bool bodiless = false);
+
 class HttpServerObserver {
  public:
   virtual ~HttpServerObserver() = default;
@@ -113,7 +116,6 @@ class HttpServerSession {
   [[nodiscard]] virtual bool releasable() const { return false; }
   // Releasable, and no byte waits in either direction.
   [[nodiscard]] virtual bool silent() const { return false; }
-  [[nodiscard]] virtual std::size_t streams() const = 0;
 };
 
 class HttpClientObserver {
@@ -147,7 +149,7 @@ class HttpClientSession {
   virtual void close(Error why) = 0;
 };
 
-// Of one head, so that it passes by either version: HTTP/2 counts 32 bytes more for each, and sends 64 KiB at most.
+// Of one head, so that it passes by either version: HTTP/2 counts 32 bytes more for each.
 inline constexpr std::size_t kHttpHeadersBytesMax = 48 * 1024;
 inline constexpr std::size_t kHttpHeadersMax = 256;
 // For heads of that size, and so that slow readers of as many streams as there may be leave room for others.

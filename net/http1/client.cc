@@ -67,7 +67,7 @@ struct Http1Client::Pool {
 };
 
 // connect (or a kept connection) -> request sent -> head -> body -> finish.
-struct HttpCall::Operation final : StreamObserver, std::enable_shared_from_this<Operation> {
+struct Http1Call::Operation final : StreamObserver, std::enable_shared_from_this<Operation> {
   Operation(Loop& on_loop, Http1Client::Pool& from, HttpRequest what, HttpCallOptions how, OnDone done)
       : loop(on_loop),
         pool(from),
@@ -106,7 +106,7 @@ struct HttpCall::Operation final : StreamObserver, std::enable_shared_from_this<
   bool answered = false;   // some byte of the answer has arrived
 };
 
-void HttpCall::Operation::start() {
+void Http1Call::Operation::start() {
   deadline.start_at(options.deadline);
   if (options.host.empty())
     options.host = options.to.is_unix() ? "localhost" : options.to.to_string();
@@ -119,20 +119,20 @@ void HttpCall::Operation::start() {
   send_request();
 }
 
-void HttpCall::Operation::connect() {
+void Http1Call::Operation::connect() {
   reused = false;
   attempt = std::make_unique<StreamConnect>(
       loop, options.to, ConnectOptions{.deadline = options.deadline},
       [this](Result<std::unique_ptr<Stream>> result) { connected(std::move(result)); });
 }
 
-void HttpCall::Operation::connected(Result<std::unique_ptr<Stream>> result) {
+void Http1Call::Operation::connected(Result<std::unique_ptr<Stream>> result) {
   if (!result.ok()) return finish(std::move(result).error());
   stream = std::move(*result);
   send_request();
 }
 
-void HttpCall::Operation::send_request() {
+void Http1Call::Operation::send_request() {
   parser = std::make_unique<Http1ResponseParser>(
       Http1HeadLimits{.headers_bytes_max = options.headers_bytes_max});
   parser->expect_no_body(request.method == HttpMethod::Head);
@@ -146,7 +146,7 @@ void HttpCall::Operation::send_request() {
   stream->resume_reading();
 }
 
-void HttpCall::Operation::on_data(ByteView data) {
+void Http1Call::Operation::on_data(ByteView data) {
   answered = true;
   const auto keep = shared_from_this();
   while (on_done && step(data)) {
@@ -154,7 +154,7 @@ void HttpCall::Operation::on_data(ByteView data) {
 }
 
 // False: the input is used up or the call is finished.
-bool HttpCall::Operation::step(ByteView& input) {
+bool Http1Call::Operation::step(ByteView& input) {
   const auto advance = parser->advance(input);
   input.remove_prefix(advance.consumed);
   switch (advance.step) {
@@ -174,7 +174,7 @@ bool HttpCall::Operation::step(ByteView& input) {
   return false;
 }
 
-bool HttpCall::Operation::body_arrived() {
+bool Http1Call::Operation::body_arrived() {
   for (const ByteView piece : parser->pieces()) {
     if (options.on_body) {
       options.on_body(piece);
@@ -191,14 +191,14 @@ bool HttpCall::Operation::body_arrived() {
   return true;
 }
 
-void HttpCall::Operation::complete(ByteView rest) {
+void Http1Call::Operation::complete(ByteView rest) {
   // Bytes after the answer belong to no request: such a connection is not trusted again.
   if (options.keep_alive && parser->keep_alive() && rest.empty() && stream->queued_bytes() == 0 && !stream->failed())
     pool.keep(options.to, std::move(stream));
   finish(std::move(response));
 }
 
-void HttpCall::Operation::on_end() {
+void Http1Call::Operation::on_end() {
   const auto keep = shared_from_this();
   if (head_seen && parser->until_close()) {
     parser->finish();
@@ -207,25 +207,25 @@ void HttpCall::Operation::on_end() {
   broken(error(Code::Unavailable, "{} closed the connection before its answer was complete", options.to.to_string()));
 }
 
-void HttpCall::Operation::on_failed(const Error& failure) {
+void Http1Call::Operation::on_failed(const Error& failure) {
   const auto keep = shared_from_this();
   broken(Error(failure).context("while talking to {}", options.to.to_string()));
 }
 
-void HttpCall::Operation::broken(const Error& failure) {
+void Http1Call::Operation::broken(const Error& failure) {
   if (!reused || answered || !is_idempotent(request.method)) return finish(failure);
   stream.reset();
   connect();
 }
 
-void HttpCall::Operation::timed_out() {
+void Http1Call::Operation::timed_out() {
   const auto keep = shared_from_this();
   finish(error(Code::Timeout, "{} {} gave no answer in time", options.to.to_string(), request.target));
 }
 
-void HttpCall::Operation::finish(Result<HttpResponse> result) {
+void Http1Call::Operation::finish(Result<HttpResponse> result) {
   if (!on_done) return;
-  const auto keep = shared_from_this();  // the callback may destroy the HttpCall
+  const auto keep = shared_from_this();  // the callback may destroy the Http1Call
   deadline.stop();
   attempt.reset();
   stream.reset();
@@ -233,15 +233,15 @@ void HttpCall::Operation::finish(Result<HttpResponse> result) {
   fn(std::move(result));
 }
 
-void HttpCall::Operation::fail_later(Error failure) {
+void Http1Call::Operation::fail_later(Error failure) {
   loop.defer([weak = weak_from_this(), failure = std::move(failure)]() mutable {
     if (auto alive = weak.lock()) alive->finish(std::move(failure));
   });
 }
 
-HttpCall::HttpCall(std::shared_ptr<Operation> operation) : operation_(std::move(operation)) {}
+Http1Call::Http1Call(std::shared_ptr<Operation> operation) : operation_(std::move(operation)) {}
 
-HttpCall::~HttpCall() {
+Http1Call::~Http1Call() {
   operation_->on_done = nullptr;
   operation_->deadline.stop();
   operation_->attempt.reset();
@@ -252,12 +252,12 @@ Http1Client::Http1Client(Loop& loop) : loop_(loop), pool_(std::make_unique<Pool>
 
 Http1Client::~Http1Client() = default;
 
-std::unique_ptr<HttpCall> Http1Client::send(HttpRequest request, HttpCallOptions options, HttpCall::OnDone on_done) {
+std::unique_ptr<Http1Call> Http1Client::send(HttpRequest request, HttpCallOptions options, Http1Call::OnDone on_done) {
   CHECK(options.deadline != kNever, "an HTTP call needs a deadline");
-  auto operation = std::make_shared<HttpCall::Operation>(loop_, *pool_, std::move(request), std::move(options),
+  auto operation = std::make_shared<Http1Call::Operation>(loop_, *pool_, std::move(request), std::move(options),
                                                          std::move(on_done));
   operation->start();
-  return std::unique_ptr<HttpCall>(new HttpCall(std::move(operation)));
+  return std::unique_ptr<Http1Call>(new Http1Call(std::move(operation)));
 }
 
 std::size_t Http1Client::idle_connections() const { return pool_->kept.size(); }

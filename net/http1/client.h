@@ -30,17 +30,17 @@ struct HttpCallOptions {
 class Http1Client;
 
 // One request. Destroying it cancels and closes its connection.
-class HttpCall {
+class Http1Call {
  public:
   using OnDone = UniqueFunction<void(Result<HttpResponse>)>;
-  ~HttpCall();
-  HttpCall(const HttpCall&) = delete;
-  HttpCall& operator=(const HttpCall&) = delete;
+  ~Http1Call();
+  Http1Call(const Http1Call&) = delete;
+  Http1Call& operator=(const Http1Call&) = delete;
 
  private:
   friend class Http1Client;
   struct Operation;
-  explicit HttpCall(std::shared_ptr<Operation> operation);
+  explicit Http1Call(std::shared_ptr<Operation> operation);
   std::shared_ptr<Operation> operation_;
 };
 
@@ -58,12 +58,12 @@ class Http1Client {
   // on_done: the answer (any status), or Unavailable (not connected, closed early), Timeout, Overloaded (answer too
   // large), Corrupt (not HTTP). A kept connection that turns out closed before any byte of the answer is replaced once
   // for idempotent methods. Headers given as framing (Content-Length, Transfer-Encoding, Connection) are ours.
-  [[nodiscard]] std::unique_ptr<HttpCall> send(HttpRequest request, HttpCallOptions options, HttpCall::OnDone on_done);
+  [[nodiscard]] std::unique_ptr<Http1Call> send(HttpRequest request, HttpCallOptions options, Http1Call::OnDone on_done);
 
   [[nodiscard]] std::size_t idle_connections() const;
 
  private:
-  friend class HttpCall;
+  friend class Http1Call;
   struct Pool;
   Loop& loop_;
   std::unique_ptr<Pool> pool_;

@@ -143,7 +143,6 @@ void Http1Connection::process_backlog_later() {
 }
 
 void Http1Connection::head_arrived(bool more_input) {
-  ++server_.requests_;
   request_ = parser_.take_head();
   head_request_ = request_.method == HttpMethod::Head;
   http10_ = request_.version_minor == 0;

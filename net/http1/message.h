@@ -71,7 +71,7 @@ struct HttpRequest {
 
 struct HttpResponse {
   int status = 200;
-  HttpHeaders headers;  // framing headers (Content-Length, Transfer-Encoding, Connection) are ours: dropped if given
+  HttpHeaders headers;  // Transfer-Encoding and Connection are dropped if given; Content-Length, too, but by net/http/stream.h
   Bytes body;
 };
 

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <limits>
 
 #include "base/check.h"
 #include "net/http1/writer.h"
@@ -19,6 +20,7 @@ constexpr std::size_t kEmptyLinesMax = 1;  // before a message; RFC 9112 section
 // Chunk sizes and extensions may cost this much, and so many bytes per byte of body.
 constexpr std::uint64_t kChunkFramingBytes = 16 * 1024;
 constexpr std::uint64_t kChunkFramingPerByte = 16;
+constexpr std::uint64_t kLengthMax = std::numeric_limits<std::int64_t>::max();  // what HTTP/2 and most programs can count
 constexpr std::size_t kFirstLineReserveBytes = 128;
 
 constexpr auto is_control = [](char c) {  // as a function it is called for each byte
@@ -274,7 +276,7 @@ bool Http1Parser::accept_framing(int version_minor, Framing other) {
   const std::string_view text = *headers_.get("content-length");
   const char* end = text.data() + text.size();
   const auto [stop, error] = std::from_chars(text.data(), end, length_);
-  if (lengths > 1 || text.empty() || error != std::errc{} || stop != end)
+  if (lengths > 1 || text.empty() || error != std::errc{} || stop != end || length_ > kLengthMax)
     return refuse(400, "malformed Content-Length");
   framing_ = length_ == 0 ? Framing::None : Framing::Length;
   return true;

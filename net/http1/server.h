@@ -146,7 +146,6 @@ class Http1Server {
   void stop(MonoTime deadline, UniqueFunction<void()> on_stopped);
 
   [[nodiscard]] std::size_t connections() const { return connections_.size(); }
-  [[nodiscard]] std::uint64_t requests_total() const { return requests_; }
   [[nodiscard]] std::uint64_t refused_total() const { return refused_; }  // malformed or over a limit
   [[nodiscard]] std::size_t held_bytes() const;                           // see Http1Limits
   // Of clients that held too much: connections, requests.
@@ -173,7 +172,6 @@ class Http1Server {
   HttpDate date_;
   bool stopping_ = false;
   bool paused_ = false;
-  std::uint64_t requests_ = 0;
   std::uint64_t refused_ = 0;
   std::uint64_t refused_connections_ = 0;
   std::uint64_t refused_for_bytes_ = 0;

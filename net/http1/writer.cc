@@ -13,6 +13,7 @@ namespace mesh::net {
 namespace {
 
 constexpr std::array<std::string_view, 4> kOurs = {"Content-Length", "Transfer-Encoding", "Connection", "Keep-Alive"};
+constexpr std::size_t kHostBytesMax = 253 + 7;  // a name of DNS, its last dot and a port
 constexpr std::size_t kHeadReserveBytes = 512;
 
 using ByteSet = std::array<bool, 256>;
@@ -25,7 +26,7 @@ constexpr ByteSet letters_digits_and(std::string_view marks) {
   return set;
 }
 constexpr ByteSet kTokenBytes = letters_digits_and("!#$%&'*+-.^_`|~");
-constexpr ByteSet kHostBytes = letters_digits_and("-._~%!$&'()*+,;=");
+constexpr ByteSet kHostBytes = letters_digits_and("-._~%!$&'()*+");
 constexpr ByteSet kAddressBytes = letters_digits_and("-._~%:");  // between brackets
 
 bool consists_of(std::string_view text, const ByteSet& set) {
@@ -94,8 +95,9 @@ bool valid_request_target(std::string_view target) {
   return !target.empty() && std::all_of(target.begin(), target.end(), [](char c) { return c > 0x20 && c < 0x7f; });
 }
 
-// RFC 3986 section 3.2.2. Of anything else routes and programs might take different parts for the name.
+// RFC 3986 section 3.2.2, without what separates members of Forwarded. Of anything else routes and programs might take different parts for the name.
 bool valid_host(std::string_view host) {
+  if (host.size() > kHostBytesMax) return false;
   const bool bracket = host.starts_with('[');
   const std::size_t end = std::min(host.find(bracket ? ']' : ':'), host.size());
   if (bracket ? end == host.size() || !consists_of(host.substr(1, end - 1), kAddressBytes) : !consists_of(host.substr(0, end), kHostBytes)) return false;

@@ -14,6 +14,7 @@ namespace {
 
 constexpr std::size_t kHeaderCostBytes = 32;  // as SETTINGS_MAX_HEADER_LIST_SIZE counts
 constexpr std::size_t kHeadersUsual = 15;      // pseudo-headers, too; from 1 KiB on malloc tidies up first
+constexpr std::size_t kSentHeadBytesMax = 96 * 1024;
 constexpr std::size_t kReasonBytesMax = 128;  // of a GOAWAY, for errors
 constexpr double kBytesPerFrame = 2048;       // sent or received bytes that pay for one frame without
 constexpr double kFramesPerHead = 3;          // that we send: peers have a WINDOW_UPDATE, PING or RST_STREAM (NO_ERROR) for each exchange
@@ -190,14 +191,15 @@ int send_data(nghttp2_session*, nghttp2_frame* frame, const std::uint8_t* head, 
               void* user) {
   Http2Core& core = core_of(user);
   const Http2StatePtr state = core.find(frame->hd.stream_id);
-  if (state == nullptr) return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
+  if (state == nullptr || state->queue.bytes() < size) return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;  // given up while this frame waited
   if (!core.room()) return NGHTTP2_ERR_WOULDBLOCK;
   constexpr std::size_t kFrameHeadBytes = 9;
   core.batch.copy(view(head, kFrameHeadBytes));
   state->queue.move_to(core.batch, size);
   core.options.sent_bytes.add(kFrameHeadBytes + size);
   core.queued_bytes -= size;
-  core.earn_frames(static_cast<double>(size) / kBytesPerFrame);
+  // gRPC measures the way with a ping for each message. What a tiny window cuts into many frames earns no more (CVE-2019-9511).
+  core.earn_frames(static_cast<double>(size) / kBytesPerFrame + (state->queue.bytes() == 0 ? kFramesPerHead : 0));
   if (state->wants_writable && state->queue.bytes() <= core.options.stream_low_mark_bytes) {
     state->wants_writable = false;
     core.writable.push_back(state);
@@ -291,6 +293,7 @@ nghttp2_session* make_nghttp2(Http2Core& core) {
   const std::unique_ptr<nghttp2_option, Freed> option(raw);
   nghttp2_option_set_no_auto_window_update(raw, 1);
   nghttp2_option_set_no_closed_streams(raw, 1);
+  nghttp2_option_set_max_send_header_block_length(raw, kSentHeadBytesMax);
   nghttp2_option_set_stream_reset_rate_limit(raw, core.options.resets_burst, core.options.resets_per_second);
   const auto callbacks = make_callbacks();
   nghttp2_session* session = nullptr;

@@ -2,10 +2,10 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
+#include <unordered_map>
 #include <vector>
 
 #include "net/http2/output.h"
@@ -76,6 +76,10 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   [[nodiscard]] bool room();
 
   void flush();
+  void charge_share(std::size_t bytes);
+  void shed_waiting();
+  [[nodiscard]] bool still_delivers(MonoTime now) const;
+  [[nodiscard]] MonoTime settings_deadline() const;
   void tell_writable();
   void end_if_done();
   void on_timer();
@@ -89,11 +93,12 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   const Http2Options options;
   Http2SessionObserver* observer;      // null: over or abandoned
   nghttp2_session* nghttp2 = nullptr;  // lives as long as this: its callbacks may be on the stack
-  std::map<std::int32_t, Http2StatePtr> states;
+  std::unordered_map<std::int32_t, Http2StatePtr> states;
   Http2StatePtr heading;  // whose headers are arriving; nobody's come between
 
   WriteBatch batch;
   std::size_t queued_bytes = 0;  // of all streams
+  std::size_t charged_bytes = 0; // of these, to options.share
   std::size_t held_bytes = 0;    // of all streams
   std::size_t owed_bytes = 0;    // of the connection's window, not given back yet
   std::vector<std::weak_ptr<Http2StreamState>> writable;  // fell to the low mark in this flush
@@ -107,9 +112,9 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   MonoTime asked_at = kNever;        // the first request since anything was received
   MonoTime idle_since;
   MonoTime drain_deadline = kNever;
+  MonoTime notice_deadline = kNever; // the first GOAWAY is out, the second follows the ping, or this
   MonoTime linger_deadline = kNever; // our end is sent, the peer's is awaited
   bool draining = false;             // by us
-  bool drain_notice = false;         // the first GOAWAY is out, the second follows the ping
   bool going_away = false;           // the peer
   bool has_settings = false;         // of the peer
   std::optional<Error> failure;      // why nghttp2 is ending the session

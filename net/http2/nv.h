@@ -18,7 +18,7 @@ class NameValues {
     const auto bytes = [](std::string_view text) { return reinterpret_cast<std::uint8_t*>(const_cast<char*>(text.data())); };
     nghttp2_nv* next = many_.empty() ? few_.data() : many_.data();
     for (const auto& [name, value] : list)
-      *next++ = {bytes(name), bytes(value), name.size(), value.size(), static_cast<std::uint8_t>(is_time_header(name) ? NGHTTP2_NV_FLAG_NO_INDEX : NGHTTP2_NV_FLAG_NONE)};
+      *next++ = {bytes(name), bytes(value), name.size(), value.size(), static_cast<std::uint8_t>(is_ever_new(name) ? NGHTTP2_NV_FLAG_NO_INDEX : NGHTTP2_NV_FLAG_NONE)};
   }
   [[nodiscard]] const nghttp2_nv* data() const { return many_.empty() ? few_.data() : many_.data(); }
   [[nodiscard]] std::size_t size() const { return size_; }

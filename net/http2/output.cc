@@ -1,6 +1,6 @@
 #include "net/http2/output.h"
 
-#include <algorithm>
+#include <utility>
 
 #include "base/check.h"
 #include "net/byte_stream.h"
@@ -27,18 +27,17 @@ void WriteBatch::keep(SharedBytes owner, ByteView part) {
 
 void WriteBatch::write_to(ByteStream& stream) {
   if (bytes_ == 0) return;
-  std::vector<ByteView> views;
-  views.reserve(pieces_.size());
   ByteView copied = copied_;
   for (const Piece& piece : pieces_) {
     if (piece.owner != nullptr) {
-      views.push_back(piece.part);
+      views_.push_back(piece.part);
       continue;
     }
-    views.push_back(copied.substr(0, piece.copied));
+    views_.push_back(copied.substr(0, piece.copied));
     copied.remove_prefix(piece.copied);
   }
-  (void)stream.write(views);
+  (void)stream.write(views_);
+  views_.clear();
   copied_.clear();
   pieces_.clear();
   bytes_ = 0;
@@ -46,12 +45,18 @@ void WriteBatch::write_to(ByteStream& stream) {
 
 void SendQueue::push(SharedBytes bytes) {
   if (bytes->empty()) return;
+  seal();
   bytes_ += bytes->size();
   chunks_.push_back(std::move(bytes));
 }
 
+void SendQueue::seal() {
+  if (!small_.empty()) chunks_.push_back(share(std::exchange(small_, {})));
+}
+
 void SendQueue::push(ByteView bytes) {
-  if (!chunks_.empty() || small_.size() + bytes.size() > kCopyBytesMax) return push(share(Bytes(bytes)));
+  if (bytes.size() > kCopyBytesMax) return push(share(Bytes(bytes)));
+  if (small_.size() + bytes.size() > kCopyBytesMax) seal();
   bytes_ += bytes.size();
   small_.append(bytes);
 }
@@ -59,10 +64,7 @@ void SendQueue::push(ByteView bytes) {
 void SendQueue::move_to(WriteBatch& batch, std::size_t bytes) {
   CHECK(bytes <= bytes_);
   bytes_ -= bytes;
-  const std::size_t of_small = std::min(bytes, small_.size());
-  batch.copy(ByteView(small_).substr(0, of_small));
-  small_.erase(0, of_small);
-  for (bytes -= of_small; bytes != 0;) {
+  while (bytes != 0 && !chunks_.empty()) {
     const SharedBytes& first = chunks_.front();
     const ByteView part = ByteView(*first).substr(taken_, bytes);
     batch.keep(first, part);
@@ -72,6 +74,8 @@ void SendQueue::move_to(WriteBatch& batch, std::size_t bytes) {
     chunks_.pop_front();
     taken_ = 0;
   }
+  batch.copy(ByteView(small_).substr(0, bytes));
+  small_.erase(0, bytes);
 }
 
 void SendQueue::clear() {

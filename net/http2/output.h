@@ -29,6 +29,7 @@ class WriteBatch {
   };
   Bytes copied_;
   std::vector<Piece> pieces_;
+  std::vector<ByteView> views_;  // of write_to(), kept for its memory
   std::size_t bytes_ = 0;
 };
 
@@ -43,8 +44,10 @@ class SendQueue {
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
 
  private:
-  Bytes small_;  // before the chunks: most bodies are no more
+  void seal();
+
   std::list<SharedBytes> chunks_;
+  Bytes small_;  // behind the chunks: most bodies are no more, and tiny pieces do not get a chunk each
   std::size_t taken_ = 0;  // of the first chunk
   std::size_t bytes_ = 0;
 };

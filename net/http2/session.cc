@@ -1,12 +1,15 @@
 #include "net/http2/session.h"
 
+#include <linux/sockios.h>
 #include <nghttp2/nghttp2.h>
+#include <sys/ioctl.h>
 
 #include <algorithm>
 
 #include "net/http2/core.h"
 #include "net/http2/nv.h"
 #include "net/loop.h"
+#include "net/stream_share.h"
 
 namespace mesh::net {
 
@@ -17,6 +20,9 @@ constexpr Duration kLingerMax = seconds(2);             // for the peer's end af
 constexpr Duration kLate = milliseconds(500);           // a timer this late: the loop stood still, not the peer
 constexpr double kEmptyFramesBurst = 4096;              // frames that carry nothing
 constexpr double kEmptyFramesPerSecond = 2000;
+constexpr std::size_t kUnsentFramesMax = 4096;          // beside those of open streams: resets for a peer that does not read (CVE-2019-9514)
+constexpr std::size_t kFramesPerStream = 4;
+constexpr std::size_t kWaitingBytesWhenFull = 16 * 1024;  // of a stream, while options.share is full
 
 double seconds_of(Duration d) { return std::chrono::duration<double>(d).count(); }
 
@@ -74,8 +80,9 @@ void Http2Core::on_data(ByteView data) {
   const auto taken = nghttp2_session_mem_recv(nghttp2, reinterpret_cast<const std::uint8_t*>(data.data()), data.size());
   --depth;
   if (over) return;
-  if (taken >= 0) return schedule_flush();
-  if (taken == NGHTTP2_ERR_FLOODED || taken == NGHTTP2_ERR_TOO_MANY_SETTINGS)
+  const bool piles_up = nghttp2_session_get_outbound_queue_size(nghttp2) > kUnsentFramesMax + kFramesPerStream * states.size();
+  if (taken >= 0 && !piles_up) return schedule_flush();
+  if (piles_up || taken == NGHTTP2_ERR_FLOODED || taken == NGHTTP2_ERR_TOO_MANY_SETTINGS)
     return finish(error(Code::Overloaded, "{} floods the connection", stream->remote().to_string()));
   finish(error(Code::Corrupt, "{} does not speak HTTP/2: {}", stream->remote().to_string(),
                nghttp2_strerror(static_cast<int>(taken))));
@@ -102,6 +109,7 @@ void Http2Core::finish(Status why) {
   if (std::exchange(over, true)) return;
   const auto keep = shared_from_this();
   timer.stop();
+  charge_share(0);
   const Error reason = why.ok() ? error(Code::Unavailable, "the connection has ended") : why.error();
   for (auto& [id, state] : std::exchange(states, {})) {
     state->core = nullptr;
@@ -123,6 +131,7 @@ void Http2Core::abandon() {
   }
   if (std::exchange(over, true)) return;
   timer.stop();
+  charge_share(0);
   if (depth == 0) {
     nghttp2_session_terminate_session(nghttp2, NGHTTP2_NO_ERROR);
     nghttp2_session_send(nghttp2);
@@ -143,10 +152,10 @@ void Http2Core::shut_down(MonoTime deadline) {
   if (!std::exchange(draining, true)) {
     if (role == Http2Session::Role::Server) {
       // What the client has sent before it hears of this is still served: its requests are counted a round trip later.
-      drain_notice = true;
+      // That may take long, behind what a slow client has not read yet.
+      notice_deadline = loop.now() + options.keepalive_time_max;
       nghttp2_submit_shutdown_notice(nghttp2);
       nghttp2_submit_ping(nghttp2, NGHTTP2_FLAG_NONE, nullptr);
-      ping_deadline = std::min(ping_deadline, loop.now() + options.keepalive_time_max);
     } else {
       nghttp2_submit_goaway(nghttp2, NGHTTP2_FLAG_NONE, 0, NGHTTP2_NO_ERROR, nullptr, 0);
     }
@@ -156,9 +165,10 @@ void Http2Core::shut_down(MonoTime deadline) {
 }
 
 void Http2Core::drain_further() {
-  if (!std::exchange(drain_notice, false)) return;
+  if (std::exchange(notice_deadline, kNever) == kNever) return;
   nghttp2_submit_goaway(nghttp2, NGHTTP2_FLAG_NONE, nghttp2_session_get_last_proc_stream_id(nghttp2), NGHTTP2_NO_ERROR,
                         nullptr, 0);
+  schedule_flush();
 }
 
 // ---- streams ----
@@ -244,8 +254,28 @@ void Http2Core::flush() {
   if (over) return;
   batch.write_to(*stream);
   if (result != 0) return finish(error(Code::Internal, "HTTP/2 to {}: {}", stream->remote().to_string(), nghttp2_strerror(result)));
+  charge_share(queued_bytes);
+  if (charged_bytes != 0 && options.share->full()) shed_waiting();
   tell_writable();
   end_if_done();
+}
+
+void Http2Core::charge_share(std::size_t bytes) {
+  if (options.share == nullptr || bytes == charged_bytes) return;
+  options.share->sent(std::exchange(charged_bytes, bytes));
+  options.share->queued(bytes);
+}
+
+// Their sources cannot be stopped as those of connections are: each has been promised a window.
+void Http2Core::shed_waiting() {
+  for (const auto& [id, state] : states) {
+    if (state->queue.bytes() <= kWaitingBytesWhenFull) continue;
+    state->failure = error(Code::Overloaded, "{} does not read, and too much waits for this caller already", stream->remote().to_string());
+    submit_reset(*state, Http2Error::EnhanceYourCalm);
+    queued_bytes -= state->queue.bytes();
+    state->queue.clear();
+  }
+  charge_share(queued_bytes);
 }
 
 void Http2Core::tell_writable() {
@@ -281,14 +311,26 @@ void Http2Core::earn_frames(double count) { tokens = std::min(tokens + count, kE
 void Http2Core::on_timer() {
   const auto keep = shared_from_this();
   const MonoTime now = loop.now();
+  if (now >= linger_deadline && now < drain_deadline && still_delivers(now)) linger_deadline = now + kLingerMax;
   if (now >= linger_deadline) return finish(end_of_drain());
+  if (now >= settings_deadline()) return finish(error(Code::Timeout, "{} has begun with HTTP/2 and does not go on", stream->remote().to_string()));
+  if (now >= notice_deadline) drain_further();
   if (now >= drain_deadline) return finish(error(Code::Unavailable, "the connection was being closed and its time is over"));
   check_silence(now);
   if (over) return;
-  const bool idle = options.idle_time_max != Duration::zero() && states.empty() && !draining;
+  const bool idle = options.idle_time_max != Duration::zero() && states.empty() && !draining && linger_deadline == kNever;
   if (idle && now >= idle_since + options.idle_time_max) return shut_down(now + kLingerMax);
   arm_timer();
 }
+
+// What the kernel has not sent yet is lost, too, when the peer's next frame meets a closed socket.
+bool Http2Core::still_delivers(MonoTime now) const {
+  int unsent = 0;
+  ::ioctl(stream->descriptor(), SIOCOUTQ, &unsent);
+  return (stream->queued_bytes() != 0 || unsent > 0) && now < last_received + options.keepalive_interval;
+}
+
+MonoTime Http2Core::settings_deadline() const { return has_settings || role == Http2Session::Role::Client ? kNever : idle_since + options.settings_time_max; }
 
 // When so many times what a request may wait for a sign of life will have passed. Somebody waits for it, who can ask elsewhere.
 MonoTime Http2Core::silent_since_request(int times) const {
@@ -315,7 +357,8 @@ void Http2Core::check_silence(MonoTime now) {
 
 void Http2Core::arm_timer() {
   if (over) return;
-  MonoTime next = std::min(linger_deadline, drain_deadline);
+  MonoTime next = std::min({linger_deadline, drain_deadline, notice_deadline, settings_deadline()});
+  if (linger_deadline != kNever) return timer.start_at(next);
   next = std::min(next, ping_deadline != kNever ? std::min(ping_deadline, silent_since_request(2))
                                                 : std::min(last_received + options.keepalive_interval, silent_since_request(1)));
   if (options.idle_time_max != Duration::zero() && states.empty() && !draining)
@@ -471,9 +514,5 @@ void Http2Session::shut_down(MonoTime deadline) { core_->shut_down(deadline); }
 void Http2Session::close(Error why) { core_->close_later(std::move(why)); }
 std::size_t Http2Session::streams() const { return core_->states.size(); }
 std::size_t Http2Session::queued_bytes() const { return core_->queued_bytes; }
-const ByteStream& Http2Session::stream() const {
-  CHECK(core_->stream != nullptr);
-  return *core_->stream;
-}
 
 }  // namespace mesh::net

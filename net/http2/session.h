@@ -1,5 +1,5 @@
 // One HTTP/2 connection (RFC 9113) over a ByteStream, either end of it; nghttp2 stays behind this wall. RPC
-// (rpc_http2.h) is written on it, and the proxy's HTTP/2 legs can be.
+// (rpc_http2.h) is written on it, and so is net/http/stream.h.
 //
 // Glossary: session = the connection; stream = one request and its response; half = one direction of a stream; head =
 // the headers that begin a half, trailers = those that end it; window = what the peer may still send before we consume.
@@ -12,7 +12,7 @@
 // its high mark.
 //
 // What ends a session (on_closed with the reason): the peer breaks the protocol (Corrupt), floods us with frames that
-// carry nothing (Overloaded), says nothing within keepalive (Timeout), closes or resets (Unavailable), a limit of the
+// carry nothing or whose answers it does not read (Overloaded), says nothing within keepalive (Timeout), closes or resets (Unavailable), a limit of the
 // ByteStream. Frames that nghttp2 itself bounds: continuations, settings, acknowledgements that wait, resets.
 //
 // Cost: output of a turn of the loop leaves in one gathered write; received bodies are views of the read buffer. Per
@@ -157,6 +157,8 @@ struct Http2Options {
   Duration keepalive_time_max = seconds(3);                // and nothing after it: the peer is dead
   Duration request_silence_max = Duration::zero();         // client: nothing for so long after a request: a ping, and after as long again the peer is dead. Zero: as above
   Duration idle_time_max = Duration::zero();               // without a stream; then shut_down(). Zero: no limit
+  Duration settings_time_max = seconds(60);                // server: until the client's first SETTINGS
+  std::shared_ptr<StreamShare> share{};                    // counts what waits in streams; while it is full, those that wait with much are reset
   Counter received_bytes{};                                // of connections, framing included; default: not counted
   Counter sent_bytes{};
 };
@@ -192,8 +194,7 @@ class Http2Session {
   void close(Error why);
 
   [[nodiscard]] std::size_t streams() const;
-  [[nodiscard]] std::size_t queued_bytes() const;          // output of all streams
-  [[nodiscard]] const ByteStream& stream() const;  // REQUIRES before on_closed
+  [[nodiscard]] std::size_t queued_bytes() const;  // output of all streams
 
  private:
   std::shared_ptr<Http2Core> core_;

@@ -11,6 +11,8 @@ inline constexpr std::string_view kTimesHeader = "x-meshd-times";
 inline constexpr std::string_view kTimeoutHeader = "x-meshd-timeout";  // milliseconds
 inline constexpr std::string_view kGrpcTimeoutHeader = "grpc-timeout";
 
-[[nodiscard]] inline bool is_time_header(std::string_view name) { return name == kTimesHeader || name == kTimeoutHeader || name == kGrpcTimeoutHeader; }
+[[nodiscard]] inline bool is_ever_new(std::string_view name) {
+  return name == kTimesHeader || name == kTimeoutHeader || name == kGrpcTimeoutHeader || name == "traceparent" || name == "b3" || name == "x-request-id";
+}
 
 }  // namespace mesh::net

@@ -28,9 +28,14 @@ std::string decoded(std::string_view path) {
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const auto path = model::normal_path({reinterpret_cast<const char*>(data), size});
-  if (!path.ok()) return 0;
+  if (!path.ok()) {
+    const auto plain = model::with_plain_slashes({reinterpret_cast<const char*>(data), size});
+    CHECK(!plain || *model::normal_path(*plain) == *plain);
+    return 0;
+  }
+  CHECK(*model::normal_path(model::without_parameters(*path)) == model::without_parameters(*path), "{}", *path);
   const auto again = model::normal_path(*path);
-  CHECK(path->size() <= size && again.ok() && *again == *path, "{}", *path);
+  CHECK(path->size() <= 3 * size && again.ok() && *again == *path, "{}", *path);
   const std::string seen = decoded(*path) + (path->ends_with('/') ? "" : "/");
   CHECK(std::count(seen.begin(), seen.end() - 1, '/') == std::count(path->begin(), path->end(), '/') - path->ends_with('/'), "{}", *path);
   for (const std::string_view ambiguous : {"//", "/./", "/../", "\\"}) CHECK(seen.find(ambiguous) == seen.npos, "{}", *path);

@@ -18,10 +18,9 @@ std::string_view next_piece(std::string_view& input) {
 }
 
 void ask(const RouteChain& chain, std::string_view target) {
-  const std::size_t mark = std::min(target.find('?'), target.size());
-  const auto path = normal_path(target.substr(0, mark));
+  const auto path = normal_path(target_path(target));
   if (!path.ok()) return;
-  const std::string_view query = target.substr(std::min(mark + 1, target.size()));
+  const std::string_view query = target_query(target);
   for (const std::uint32_t draw : {0u, RouteChain::kDraws - 1}) {
     std::vector<std::pair<std::string, std::string>> headers = {{"X", std::string(query)}, {"Host", std::string(query)}};
     const HttpFacts request{"GET", *path, headers, query};

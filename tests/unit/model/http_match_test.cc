@@ -19,6 +19,7 @@ TEST_CASE("a path has one form, whatever disguises it") {
       {"/x%3adelete%20me", "/x:delete%20me"},
       {"/caf%c3%a9", "/caf%C3%A9"},
       {"/a;b=c", "/a;b=c"},
+      {"/a|b[%5d", "/a%7Cb%5B%5D"},
   };
   for (const auto& [path, normal] : cases) {
     CAPTURE(path);
@@ -105,6 +106,48 @@ TEST_CASE("the first permission that matches decides, and the default where none
     EXPECT_EQ(decide("GET", "/x"), "true r#2");
     EXPECT_EQ(decide("POST", "/x"), otherwise == IntentionAction::Allow ? "true r" : "false r");
   }
+}
+
+TEST_CASE("a path with parameters must be allowed with them and without") {
+  Intention rule;
+  rule.source = "web";
+  rule.destination = "db";
+  rule.permissions.resize(3, {IntentionAction::Allow, {}});
+  rule.permissions[0].action = IntentionAction::Deny;
+  rule.permissions[0].http.path_prefix = "/shop/admin/";
+  rule.permissions[1].http.path_prefix = "/shop/";
+  rule.permissions[2].http.path_regex = ".*\\.png";
+  const IntentionRules rules({&rule}, IntentionAction::Deny);
+  const std::pair<const char*, bool> cases[] = {{"/shop/a;jsessionid=1", true}, {"/shop/admin;/x", false}, {"/shop/admin;x/y", false}, {"/a.png", true}, {"/secret;.png", false}, {"/a.png;.php", false}};
+  for (const auto& one : cases) {
+    const HttpFacts facts{"GET", one.first, {}};
+    DOCTEST_CHECK_MESSAGE(rules.decide("web", "db", &facts).allowed == one.second, std::string(one.first));
+  }
+}
+
+TEST_CASE("a match that could never hold is refused; a host is one however it is written, and Upgrade is a header") {
+  HttpMatch match;
+  for (const char* path : {"/caf\xc3\xa9", "/my docs", "/c[d", "/q?debug=1"}) {
+    match.path_exact = path;
+    EXPECT_EQ(outcome_of(check_http_match(match)), Code::Invalid);
+  }
+  match = {};
+  match.methods = {"delete"};
+  EXPECT_EQ(outcome_of(check_http_match(match)), Code::Invalid);
+  match = {};
+  match.header.resize(1);
+  match.header[0].name = ":authority";
+  match.header[0].exact = "int.test";
+  EXPECT_EQ(outcome_of(check_http_match(match)), Code::Invalid);
+  match.header[0].name = "host";
+  for (const char* host : {"int.test", "INT.test", "int.test:80", "int.test."}) {
+    const std::pair<std::string, std::string> headers[] = {{"Host", host}};
+    EXPECT(matcher(match).matches({"GET", "/", headers}, IntentionAction::Deny));
+  }
+  match.header[0].name = "Upgrade";
+  match.header[0].exact = "websocket";
+  EXPECT(matcher(match).matches({.method = "GET", .path = "/", .headers = {}, .upgrade = "websocket"}, IntentionAction::Deny));
+  EXPECT_FALSE(matcher(match).matches({"GET", "/", {}}, IntentionAction::Deny));
 }
 
 }  // namespace mesh::model::http_match_test

@@ -131,7 +131,6 @@ TEST_CASE("http server: requests on one connection are answered one by one") {
   client.send("POST /c HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n");
   client.until("POST /c abc\n");
   EXPECT_EQ(f.server.connections(), 1u);
-  EXPECT_EQ(f.server.requests_total(), 3u);
 }
 
 TEST_CASE("http server: pipelined requests are answered in order, also behind a parked one") {

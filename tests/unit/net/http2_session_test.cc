@@ -2,6 +2,8 @@
 
 #include <functional>
 
+#include "net/http2/output.h"
+#include "net/stream_share.h"
 #include "tests/unit/net/http2_frames.h"
 #include "tests/unit/net/memory_stream.h"
 #include "tests/unit/net/net_fixture.h"
@@ -426,6 +428,102 @@ TEST_CASE("http2: a frame larger than announced, and a header block without end,
   for (int n = 0; n < 1000; ++n) block += frame(9, 0, 1, literal("x", Bytes(100, 'y')));
   endless.feed(block);
   EXPECT(endless.server.requests.empty());
+}
+
+TEST_CASE("http2: resets that a peer calls for and does not read end the session") {
+  RawPeer peer;
+  peer.stream->blocked = true;
+  std::uint32_t id = 1;
+  for (int n = 0; n < 20 && !peer.server.closed; ++n) {
+    Bytes many;
+    for (int k = 0; k < 1000; ++k, id += 2) many += frame(1, 5, id, get());
+    peer.feed(many);
+  }
+  REQUIRE(peer.server.closed.has_value());
+  EXPECT_EQ(peer.server.closed->error().code, Code::Overloaded);
+}
+
+TEST_CASE("http2: a ping and a window for each small message, as gRPC sends them, are no flood") {
+  RawPeer peer;
+  peer.feed(frame(1, 5, 1, get()));
+  Http2Stream& stream = *peer.server.requests.back()->stream;
+  stream.respond(kOk, false);
+  for (int n = 0; n < 10'000 && !peer.server.closed; ++n) {
+    stream.send_copy("x");
+    peer.feed(frame(8, 0, 0, http2_frames::number(1)) + frame(6, 0, 0, "12345678"));
+  }
+  EXPECT_FALSE(peer.server.closed.has_value());
+}
+
+TEST_CASE("http2: tiny and large pieces of a body leave in order") {
+  SendQueue queue;
+  Bytes all, output;
+  for (std::size_t n = 0; n < 9000; ++n) {
+    const Bytes piece(n % 4000 == 1 ? 5000 : 1, static_cast<char>('a' + n % 26));
+    queue.push(ByteView(piece));
+    all += piece;
+  }
+  WriteBatch batch;
+  while (queue.bytes() != 0) queue.move_to(batch, std::min<std::size_t>(queue.bytes(), 777));
+  Loop loop("test");
+  MemoryStream stream(loop, output);
+  batch.write_to(stream);
+  EXPECT(output == all);
+}
+
+TEST_CASE("http2: what waits for a client counts for its party; when that has too much, streams that wait with much are reset") {
+  const auto budget = std::make_shared<QueueBudget>(600'000);
+  Http2Options options;
+  options.share = std::make_shared<StreamShare>(budget);
+  RawPeer peer(options);
+  const auto answer = [&](std::uint32_t id, std::size_t bytes) -> StreamRecord& {
+    peer.feed(frame(1, 5, id, get()));
+    StreamRecord& one = *peer.server.requests.back();
+    one.stream->respond(kOk, false);
+    one.stream->send_copy(Bytes(bytes, 'x'));
+    settle(peer.loop);
+    return one;
+  };
+  const StreamRecord& large = answer(1, 265'535);  // the connection's window takes 65,535
+  const StreamRecord& small = answer(3, 1000);
+  EXPECT_EQ(budget->bytes.load(), 201'000u);
+  EXPECT_FALSE(large.reset.has_value());
+  answer(5, 200'000);
+  EXPECT(large.reset.has_value());
+  EXPECT_FALSE(small.reset.has_value());
+  EXPECT_EQ(budget->bytes.load(), 1000u);
+  peer.server.session.reset();
+  EXPECT_EQ(budget->bytes.load(), 0u);
+}
+
+TEST_CASE("http2: a client that does not get as far as its settings is let go") {
+  Loop loop("test");
+  Bytes output;
+  End server;
+  Http2Options options;
+  options.settings_time_max = milliseconds(10);
+  options.keepalive_interval = hours(1);
+  server.session = std::make_unique<Http2Session>(std::make_unique<MemoryStream>(loop, output), Http2Session::Role::Server, options, server, "PRI ");
+  REQUIRE(wait_for(loop, [&] { return server.closed.has_value(); }));
+  EXPECT_EQ(server.closed->error().code, Code::Timeout);
+}
+
+TEST_CASE("http2: a drain waits for a client that has not come to its ping yet, and until it has the last byte") {
+  Http2Options options;
+  options.keepalive_interval = hours(1);
+  options.keepalive_time_max = milliseconds(10);
+  RawPeer peer(options);
+  peer.feed(frame(1, 5, 1, get()));
+  peer.server.session->shut_down(kNever);
+  const auto goaways = [&] { return std::ranges::count(http2_frames::frames_in(peer.output), http2_frames::kGoaway, &http2_frames::Frame::type); };
+  REQUIRE(wait_for(peer.loop, [&] { return goaways() == 2 || peer.server.closed; }));
+  REQUIRE_FALSE(peer.server.closed.has_value());
+  peer.server.requests.back()->stream->respond(kOk, true);
+  settle(peer.loop);
+  peer.stream->blocked = true;
+  EXPECT_FALSE(peer.loop.run_until([&] { return peer.server.closed.has_value(); }, milliseconds(2200)));
+  if (!peer.gone) peer.stream->feed_end();
+  EXPECT(peer.server.closed->ok());
 }
 
 }  // namespace mesh::net::http2_session_test

@@ -519,8 +519,9 @@ TEST_CASE("an answer by HTTP/2 whose status does not exist breaks its request al
 // ---- the pool ----
 
 struct Pooled {
-  explicit Pooled(HttpPoolOptions::Version version)
-      : program(loop, server), pool(loop, {.version = version}, [this](HttpClientPool::OnConnected done) {
+  explicit Pooled(HttpPoolOptions::Version version) : Pooled(HttpPoolOptions{.version = version}) {}
+  explicit Pooled(const HttpPoolOptions& options)
+      : program(loop, server), pool(loop, options, [this](HttpClientPool::OnConnected done) {
           ++dials;
           return std::make_shared<StreamConnect>(loop, program.where(), ConnectOptions{.deadline = loop.now() + kTestPatience},
                                                  [done = std::move(done)](Result<std::unique_ptr<Stream>> result) mutable {
@@ -554,6 +555,17 @@ TEST_CASE("requests wait for a connection with their first bytes; HTTP/1.1 takes
     }
     EXPECT_EQ(pooled.dials, version == HttpPoolOptions::Version::Http1 ? 3 : 1);
   }
+}
+
+TEST_CASE("a request does not wait for ever while all connections are taken") {
+  Pooled pooled({.connections_max = 1, .wait_time_max = milliseconds(200)});
+  HttpRecord endless;
+  endless.stream = pooled.pool.request(http_request("POST", "/"), false, endless);
+  const auto second = pooled.ask("/");
+  EXPECT(pooled.pool.full());
+  REQUIRE(wait_for(pooled.loop, [&] { return second->over(); }));
+  REQUIRE(second->reset.has_value());
+  EXPECT_EQ(second->reset->why.code, Code::Overloaded);
 }
 
 TEST_CASE("more requests than one connection by HTTP/2 takes get another one") {

@@ -39,8 +39,8 @@ class MemoryStream final : public ByteStream {
   bool write_shared(SharedBytes data) override { return write(ByteView(*data)); }
   void shutdown_write() override {}
   void reset() override {}
-  [[nodiscard]] std::size_t queued_bytes() const override { return 0; }
-  [[nodiscard]] bool above_high_mark() const override { return false; }
+  [[nodiscard]] std::size_t queued_bytes() const override { return blocked ? 1 : 0; }
+  [[nodiscard]] bool above_high_mark() const override { return blocked; }
   [[nodiscard]] bool failed() const override { return false; }
   [[nodiscard]] bool reset_by_peer() const override { return false; }
   [[nodiscard]] bool host_lost() const override { return false; }
@@ -50,6 +50,7 @@ class MemoryStream final : public ByteStream {
   [[nodiscard]] Loop& loop() const override { return loop_; }
   [[nodiscard]] int descriptor() const override { return -1; }
 
+  bool blocked = false;  // as if the peer did not read
   bool* gone = nullptr;  // set when this is destroyed
 
  private:

@@ -201,4 +201,10 @@ TEST_CASE("who a process is when it calls, and why") {
   EXPECT(told(1000).starts_with(" | uid 1000 | rules of "));
 }
 
+TEST_CASE("a request to a service without HTTP is explained as the connection that it is") {
+  const auto findings = explain(site(true), {"web", "db", "GET", "/a%2fb"}).findings;
+  EXPECT(std::any_of(findings.begin(), findings.end(), [](const model::Finding& one) { return one.check == "protocol" && one.level == model::FindingLevel::Warning; }));
+  EXPECT_EQ(findings.back().where + ": " + findings.back().what, "web -> db: allowed by the default");
+}
+
 }  // namespace mesh::proxy::explain_test

@@ -54,7 +54,7 @@ TEST_CASE("requests get lines in the log, as many as are asked for, and those th
   EXPECT_EQ(site.answer(net::http_request("POST", "/a?secret=1"), "body"), "200 POST /a?secret=1 body");
   REQUIRE(site.two.until([&] { return lines.all.size() == 2; }));  // of both hosts
   const std::string& line = lines.all.back();
-  for (const char* part : {"side=outbound source=web destination=db client=127.0.0.1", " method=POST path=/a status=200 ", " sent=4 received=21 ", "endpoint=\"db-1 at ", " tries=1 reason=CONNECTED"}) {
+  for (const char* part : {"side=source source=web destination=db client=127.0.0.1", " method=POST path=/a status=200 ", " sent=4 received=21 ", "endpoint=\"db-1 at ", " tries=1 reason=CONNECTED"}) {
     CAPTURE(line);
     EXPECT_NE(line.find(part), line.npos);
   }
@@ -469,6 +469,23 @@ TEST_CASE("a connection between two requests goes on in the next process") {
   EXPECT_EQ(site.get("/2"), "200 GET /2 ");
   EXPECT_FALSE(site.client.closed);
   EXPECT(next.conserved());
+}
+
+TEST_CASE("the longest head that a client may send passes between hosts; a host or a length that no program takes blames no instance") {
+  Site site;
+  net::HttpRequest head = net::http_request("GET", "/" + std::string(16'000, 'p'));
+  for (int n = 0; n < 200; ++n) head.headers.add(fmt::format("x-{}", n), std::string(220, 'v'));
+  EXPECT_EQ(site.answer(std::move(head)).substr(0, 4), "200 ");
+  for (const auto& [name, value] : {std::pair<std::string, std::string>("Host", std::string(300, 'h')), {"Host", "a,for=10.0.0.1"}, {"Content-Length", "9223372036854775808"}}) {
+    site.connect();
+    head = net::http_request("POST", "/");
+    head.headers.set(name, value);
+    net::HttpRecord one;
+    one.stream = site.caller->request(std::move(head), false, one);
+    REQUIRE(site.two.until([&] { return one.over(); }));
+    EXPECT_EQ(one.answer.status, 400);
+  }
+  EXPECT_EQ(site.two.a.metric("meshd_proxy_attempt_failures_total"), 0);
 }
 
 }  // namespace mesh::proxy::http_test

@@ -71,7 +71,7 @@ TEST_CASE("at once a caller has the burst, others find a reserve; a new rate hol
   }
 }
 
-TEST_CASE("the first route of a limit that matches counts; a path that can be understood in two ways does not get around it") {
+TEST_CASE("the first route of a limit that matches counts") {
   model::RateLimitLevel declared;
   declared.routes.resize(2);
   declared.routes[0].path_prefix = "/search";
@@ -87,13 +87,11 @@ TEST_CASE("the first route of a limit that matches counts; a path that can be un
   EXPECT_EQ(told("/search/x"), "5 requests a second, 5 at once, with the path /search*");
   EXPECT_EQ(told("/say"), "7 requests a second, 9 at once, with the path ~/s.*");
   EXPECT_EQ(told("/other"), "none");
-  EXPECT_EQ(told("a dot segment with a parameter"), told("/search"));
   declared.requests_per_second = 100;
   EXPECT_EQ(told("/other"), "100 requests a second, 100 at once");
 }
 
-void limit(Host& host, const std::string& service, std::uint32_t per_second, std::uint32_t burst) {
-  model::RateLimitLevel declared;
+void limit(Host& host, const std::string& service, std::uint32_t per_second, std::uint32_t burst, model::RateLimitLevel declared = {}) {
   declared.requests_per_second = per_second;
   declared.requests_max_burst = burst;
   RequestLimitTable table;
@@ -131,6 +129,24 @@ TEST_CASE("an instance's host refuses what is too much with 429, to gRPC with it
   EXPECT_EQ(site.two.a.metric("meshd_proxy_attempt_failures_total"), 0);
   limit(site.two.b, "db", 100, 100);
   EXPECT_EQ(site.get("/"), "200 GET / ");
+}
+
+TEST_CASE("no way of writing a path gets around its limit") {
+  HttpSite site;
+  model::RateLimitLevel declared;
+  declared.routes.resize(2);
+  declared.routes[0].path_prefix = "/static/";
+  declared.routes[0].requests_per_second = 1000;
+  declared.routes[1].path_prefix = "/login/";
+  declared.routes[1].requests_per_second = 1;
+  limit(site.two.b, "db", 1000, 1000, declared);
+  EXPECT_EQ(site.get("/login/;").substr(0, 13), "400 NO_ROUTE:");
+  EXPECT_EQ(site.get("/login/x/../../y"), "200 GET /y ");
+  for (const char* path : {"/login;x/", "/login%2fa"}) {
+    bool limited = false;
+    for (int n = 0; n < 20 && !limited; ++n) limited = site.get(path).starts_with("429");
+    EXPECT(limited);
+  }
 }
 
 }  // namespace mesh::proxy::request_rates_test

@@ -2,6 +2,7 @@
 #include "agent/proxy/http_call.h"
 #include "base/base64.h"
 #include "base/log.h"
+#include "tests/unit/net/http2_frames.h"
 #include "tests/unit/proxy/http_site.h"
 
 namespace mesh::proxy::routes_test {
@@ -425,7 +426,7 @@ TEST_CASE("a route answers by itself, with another place or a text") {
   };
   EXPECT_EQ(sent_to("/old//a/../b?q=1"), "301 /new/b?q=1");
   EXPECT_EQ(sent_to("//evil.example/old"), "302 https://db.mesh/evil.example/old");
-  EXPECT_EQ(sent_to("//evil.example/%2f"), "404 nowhere");
+  EXPECT_EQ(sent_to("//evil.example/%2f"), "400 nowhere");
   EXPECT_EQ(sent_to("/secure?q=1"), "302 https://db.mesh/secure?q=1");
   EXPECT_EQ(sent_to("/secure", "[::1]:80"), "302 https://[::1]/secure");
   EXPECT_EQ(sent_to("/away?q=1"), "302 //example.com:8443/x?q=1");
@@ -502,6 +503,50 @@ TEST_CASE("a connection that is no HTTP goes where the resolver says, under that
   two.b.rules({intention("rule-1", "web", "db", model::IntentionAction::Allow)}, model::IntentionAction::Deny);
   two.b.publish();
   EXPECT(two.is_reset(caller));
+}
+
+TEST_CASE("no way of writing a path or a header gets past a route; an encoded slash passes where it makes no difference") {
+  HttpSite site;
+  model::ConfigEntry router = entry(model::ConfigKind::ServiceRouter, "db");
+  router.routes.resize(3);
+  router.routes[0].match.http.path_prefix = "/admin/";
+  router.routes[0].destination.direct_response = {403, "no"};
+  router.routes[1].match.http.path_prefix = "/old/";
+  router.routes[1].destination.prefix_rewrite = "/new/";
+  router.routes[2].match.http.path_prefix = "/";
+  router.routes[2].destination.request_headers.remove = {"x-admin"};
+  configure(site.two.a, {router});
+  for (const char* path : {"/admin/s", "/admin;x/s", "/admin/s%2f"}) EXPECT_EQ(site.get(path), "403 no");
+  for (const char* path : {"/admin%2fs", "/x/..%2fadmin/s", "/admin/;", "/%61dmin/s%2f", "/old/a%2fb"}) EXPECT_EQ(site.get(path).substr(0, 13), "400 NO_ROUTE:");
+  EXPECT(site.server.requests.empty());
+  EXPECT_EQ(site.get("/old;x/a"), "200 GET /new/a ");
+  EXPECT_EQ(site.answer(net::http_request("GET", "/projects/a%2Fb", {{"X_Admin", "1"}, {"x.admin", "1"}})), "200 GET /projects/a%2Fb ");
+  for (const auto& field : site.server.requests.back()->request.headers.fields()) EXPECT_FALSE(field.first.ends_with("dmin"));
+}
+
+TEST_CASE("what is read together with the piece that ends a delayed request does not begin it again") {
+  using namespace net::http2_frames;
+  HttpSite site;
+  site.declare({.max_message_bytes = 100'000});
+  model::ConfigEntry router = entry(model::ConfigKind::ServiceRouter, "db");
+  router.routes.resize(1);
+  router.routes[0].destination.fault.delay = model::FaultDelay{.fixed_delay = seconds(30), .percentage = {}};
+  router.routes[0].destination.fault.abort.emplace();
+  configure(site.two.a, {router});
+  std::unique_ptr<net::Stream> client;
+  net::StreamConnect attempt(site.two.loop, site.two.a.mesh_address(), {.deadline = site.two.loop.now() + net::kTestPatience}, [&](auto result) { client = std::move(*result); });
+  REQUIRE(site.two.until([&] { return client != nullptr; }));
+  const Bytes head = literal(":method", "POST") + literal(":scheme", "http") + literal(":path", "/s/m") + literal(":authority", "x") + literal("content-type", "application/grpc");
+  client->write(kPreface + frame(kSettings, 0, 0, ""));
+  net::RecordingObserver heard;
+  client->set_observer(&heard);
+  client->resume_reading();
+  REQUIRE(site.two.until([&] { return !heard.received.empty(); }));
+  client->write(frame(kSettings, kAck, 0, "") + frame(kHeaders, kEndHeaders, 1, head) + frame(kData, 0, 1, '\0' + number(60'000) + Bytes(60'000, 'x')));
+  REQUIRE(site.two.until([&] { return site.two.a.metric("meshd_proxy_sent_bytes_total") > 60'000; }));
+  client->write(frame(kData, 0, 1, '\0' + number(200'000)) + frame(kData, 0, 1, Bytes(10'000, 'x')));
+  REQUIRE(site.two.until([&] { return site.two.a.metric("meshd_proxy_http_failures_total", {"MESSAGE_TOO_LARGE"}) == 1; }));
+  EXPECT_EQ(site.two.a.metric("meshd_proxy_http_requests_total"), 1);
 }
 
 }  // namespace mesh::proxy::routes_test

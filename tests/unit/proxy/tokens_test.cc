@@ -313,4 +313,14 @@ TEST_CASE("an opaque connection to a service that asks for a token is refused wi
   EXPECT_EQ(two.b.closed("inbound", "TOKEN_REQUIRED"), 1);
 }
 
+TEST_CASE("a second token is one in whichever spelling programs would read it") {
+  TokenSite site({}, {});
+  const std::string good = tokens::signed_token();
+  for (const char* name : {"access.token", "access+token", "Access_Token", "access_token[]"})
+    EXPECT_EQ(site.get(fmt::format("/?access_token={}&{}=forged", good, name)).substr(0, 4), "401 ");
+  net::HttpRequest twice = site.with(good);
+  twice.headers.add("authorization", "Bearer\tforged");
+  EXPECT_EQ(site.answered(std::move(twice))->answer.status, 401);
+}
+
 }  // namespace mesh::proxy::tokens_test

@@ -49,7 +49,7 @@ class ApiFixture final : public AgentControl {
   struct Pending {
     bool done = false;
     Result<net::HttpResponse> response = error(Code::Internal, "not answered");
-    std::unique_ptr<net::HttpCall> call;
+    std::unique_ptr<net::Http1Call> call;
   };
   std::unique_ptr<Pending> start(const std::string& target);
   bool wait(std::function<bool()> done) { return loop.run_until(std::move(done), seconds(20)); }
