@@ -6,7 +6,6 @@ import os
 import re
 import signal
 import sys
-from concurrent.futures import ThreadPoolExecutor
 
 from cases import ROUNDS, Case, cpu_per_100k, get, loader, rate, two_hosts
 from counts import print_counts
@@ -156,8 +155,8 @@ def rules(build):
             host.host.start([sys.executable, "-c", COLLECTOR, host.host.path("spans")], "collector")
         cases = [through(a, b, name=name) for name, (a, b) in zip(ways, meshes)]
         for _ in range(2 * ROUNDS):
-            with ThreadPoolExecutor(len(cases)) as pool:  # at the same time, so that a shared machine's moods are the same for all
-                list(pool.map(lambda case, mesh: case.measure(loader(build, mesh[0].host), "many", get("/small"), "--connections", 64, "--seconds", 4), cases, meshes))
+            for case, (a, _) in zip(cases, meshes):
+                case.measure(loader(build, a.host), "many", get("/small"), "--connections", 64, "--seconds", 3)
         costs = [case.median("many", cpu_per_100k) for case in cases]
         expect(all(os.path.exists(host.host.path("requests.log")) for host in meshes[2]), "requests were not logged")
         print_table("HTTP/1.1, 64 connections", ["mesh", "CPU s per 100k (to plain)", "MiB of server and agent", "failed"], [[

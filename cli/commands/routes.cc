@@ -45,6 +45,15 @@ std::string canary_line(const model::Catalog& catalog, const std::string& servic
   return fmt::format("canary: {}, at {:.4g} %: {}\n", enum_text(status.state), status.weight, printable(status.history.back().reason));
 }
 
+// Routes may be written before their service runs, so it is no error.
+std::string unknown_line(Invocation& run, const std::string& to) {
+  auto client = run.client();
+  const auto services = client.ok() ? (*client)->get_json("/v1/catalog/services") : Result<JsonValue>(client.error());
+  if (!services.ok() || to.find(':') != std::string::npos) return {};
+  const bool known = std::any_of(services->members().begin(), services->members().end(), [&](const auto& one) { return model::same_name(one.first, to); });
+  return known ? std::string() : fmt::format("no instance of {} is registered: 'meshctl services list' shows all\n", printable(to));
+}
+
 Status show_routes(Invocation& run) {
   MESH_TRY(catalog, catalog_to_try(run));
   MESH_TRY(chain, chain_to(catalog, run.argument(0)));
@@ -59,7 +68,7 @@ Status show_routes(Invocation& run) {
       list.push_back(JsonValue(JsonMembers{{"Host", JsonValue(host)}, {"Match", JsonValue(describe_match(rule))}, {"Ways", JsonValue(describe_ways(rule))}}));
     }
   }
-  run.show(JsonValue(std::move(list)), table.text() + canary_line(catalog, run.argument(0)));
+  run.show(JsonValue(std::move(list)), table.text() + canary_line(catalog, run.argument(0)) + unknown_line(run, run.argument(0)));
   return {};
 }
 
@@ -105,6 +114,7 @@ Status test_route(Invocation& run) {
   const RouteChain::Rule& rule = chain->site_for(request).rule_for(request);
   if (!answers_itself(rule.route->destination)) show_shares(run, rule, request);
   else run.show(JsonValue(JsonMembers{{"Answer", JsonValue(describe_ways(rule))}}), fmt::format("it {}\n", printable(describe_ways(rule))));
+  if (!run.json()) run.print(unknown_line(run, to));
   return {};
 }
 

@@ -268,14 +268,18 @@ void Http2Core::charge_share(std::size_t bytes) {
 
 // Their sources cannot be stopped as those of connections are: each has been promised a window.
 void Http2Core::shed_waiting() {
+  const Error why = error(Code::Overloaded, "{} does not read, and too much waits for this caller already", stream->remote().to_string());
+  std::vector<Http2StatePtr> shed;
   for (const auto& [id, state] : states) {
     if (state->queue.bytes() <= kWaitingBytesWhenFull) continue;
-    state->failure = error(Code::Overloaded, "{} does not read, and too much waits for this caller already", stream->remote().to_string());
+    shed.push_back(state);
     submit_reset(*state, Http2Error::EnhanceYourCalm);
     queued_bytes -= state->queue.bytes();
     state->queue.clear();
   }
   charge_share(queued_bytes);
+  for (const Http2StatePtr& state : shed)  // now: the reset may never leave
+    if (Http2StreamObserver* to = std::exchange(state->observer, nullptr)) to->on_reset(Http2Error::EnhanceYourCalm, why);
 }
 
 void Http2Core::tell_writable() {

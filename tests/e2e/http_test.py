@@ -127,6 +127,7 @@ class HttpMesh:
         return "six requests on one connection went to both instances, by HTTP/1.1 and HTTP/2"
 
     def permissions(self):
+        expect("no instance of aip" in self.a.ctl("routes", "show", "aip") and "no instance" not in self.a.ctl("routes", "show", "api"), "a misspelt service passes for one")
         self.a.ctl("intentions", "allow", f"node/{self.a.name}", "api", "--method", "GET", "--path", "/public/")
         wait_until("the rule holds on both hosts", lambda: all("DENIED" in self.ask("secret") for _ in range(4)), 10)
         expect("GET /public/a 0" in self.ask("public/a"), "what is allowed is refused")

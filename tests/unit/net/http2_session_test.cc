@@ -488,6 +488,7 @@ TEST_CASE("http2: what waits for a client counts for its party; when that has to
   const StreamRecord& small = answer(3, 1000);
   EXPECT_EQ(budget->bytes.load(), 201'000u);
   EXPECT_FALSE(large.reset.has_value());
+  peer.stream->blocked = true;
   answer(5, 200'000);
   EXPECT(large.reset.has_value());
   EXPECT_FALSE(small.reset.has_value());
