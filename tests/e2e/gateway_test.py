@@ -189,7 +189,7 @@ class Gateway:
         told = self.a.ctl("explain", "edge", "db")
         expect(f"{self.a.host.address}:15432 from outside" in told, told)
         held = self.c.start(["python3", "-c", f"import socket; s = socket.create_connection(('{self.a.host.address}', 15432)); s.recv(1)"], "held")
-        row = wait_until("the connection in the list", lambda: self.a.ctl_json("connections", "--from", "edge")["Connections"])[0]
+        row = wait_until("the connection in the list", lambda: [one for one in self.a.ctl_json("connections", "--from", "edge")["Connections"] if one["To"]])[0]
         expect(row["From"].startswith(f"{self.c.address}:") and row["Destination"] == "db" and row["Peer"] == self.b.name, f"{row}")
         self.a.ctl("intentions", "deny", "edge", "db")
         wait_until("the open connection ends", lambda: held.process.poll() is not None)
