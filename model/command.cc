@@ -41,26 +41,6 @@ MESH_MESSAGE_TABLE(CommandResult, MESH_COMMAND_RESULT_FIELDS)
 
 namespace {
 
-// One bit for each body that is set.
-std::uint32_t bodies(const Command& command) {
-  const bool set[] = {command.registration.has_value(),     command.deregistration.has_value(),
-                      command.check_update.has_value(),     command.kv.has_value(),
-                      command.intention_upsert.has_value(), command.intention_delete.has_value(),
-                      command.init.has_value(),             command.join_token_put.has_value(),
-                      command.join_token_delete.has_value(), command.admit.has_value(),
-                      command.leaf_issued.has_value(),      command.member_revoke.has_value(),
-                      command.server_update.has_value(),    command.node_health.has_value(),
-                      command.restore.has_value(),          command.recover.has_value(),
-                      command.gossip_keys.has_value(),      command.session_create.has_value(),
-                      command.session_end.has_value(),      command.level_raise.has_value(),
-                      command.grant_put.has_value(),        command.grant_end.has_value(),
-                      command.root_replace.has_value(),     command.root_revoke.has_value(),
-                      command.config_put.has_value(),       command.config_delete.has_value()};
-  std::uint32_t bits = 0;
-  for (std::size_t i = 0; i < std::size(set); ++i) bits |= static_cast<std::uint32_t>(set[i]) << (i + 1);
-  return bits;
-}
-
 template <class Body>
 Command with_body(CommandKind kind, std::optional<Body> Command::*place, Body body) {
   Command command;
@@ -120,9 +100,10 @@ std::uint32_t level_of(const Command& command) {
   }
 }
 
-// Kinds are numbered as the bits of bodies().
 bool is_whole(const Command& command) {
-  return command.kind != CommandKind::None && bodies(command) == std::uint32_t{1} << static_cast<unsigned>(command.kind);
+#define MESH_BODY_FITS(Kind, member) &&command.member.has_value() == (command.kind == CommandKind::Kind)
+  return command.kind != CommandKind::None MESH_COMMAND_BODIES(MESH_BODY_FITS);
+#undef MESH_BODY_FITS
 }
 
 Bytes encode_command(const Command& command) {
@@ -143,31 +124,9 @@ Result<Command> decode_command(ByteView payload) {
   return command;
 }
 
-Command make_command(RegisterCommand body) { return with_body(CommandKind::Register, &Command::registration, std::move(body)); }
-Command make_command(DeregisterCommand body) { return with_body(CommandKind::Deregister, &Command::deregistration, std::move(body)); }
-Command make_command(CheckUpdateCommand body) { return with_body(CommandKind::CheckUpdate, &Command::check_update, std::move(body)); }
-Command make_command(KvCommand body) { return with_body(CommandKind::Kv, &Command::kv, std::move(body)); }
-Command make_command(IntentionUpsertCommand body) { return with_body(CommandKind::IntentionUpsert, &Command::intention_upsert, std::move(body)); }
-Command make_command(IntentionDeleteCommand body) { return with_body(CommandKind::IntentionDelete, &Command::intention_delete, std::move(body)); }
-Command make_command(InitCommand body) { return with_body(CommandKind::Init, &Command::init, std::move(body)); }
-Command make_command(JoinTokenPutCommand body) { return with_body(CommandKind::JoinTokenPut, &Command::join_token_put, std::move(body)); }
-Command make_command(JoinTokenDeleteCommand body) { return with_body(CommandKind::JoinTokenDelete, &Command::join_token_delete, std::move(body)); }
-Command make_command(AdmitCommand body) { return with_body(CommandKind::Admit, &Command::admit, std::move(body)); }
-Command make_command(LeafIssuedCommand body) { return with_body(CommandKind::LeafIssued, &Command::leaf_issued, std::move(body)); }
-Command make_command(MemberRevokeCommand body) { return with_body(CommandKind::MemberRevoke, &Command::member_revoke, std::move(body)); }
-Command make_command(ServerUpdateCommand body) { return with_body(CommandKind::ServerUpdate, &Command::server_update, std::move(body)); }
-Command make_command(NodeHealthCommand body) { return with_body(CommandKind::NodeHealth, &Command::node_health, std::move(body)); }
-Command make_command(RestoreCommand body) { return with_body(CommandKind::Restore, &Command::restore, std::move(body)); }
-Command make_command(RecoverCommand body) { return with_body(CommandKind::Recover, &Command::recover, std::move(body)); }
-Command make_command(GossipKeysCommand body) { return with_body(CommandKind::GossipKeys, &Command::gossip_keys, std::move(body)); }
-Command make_command(SessionCreateCommand body) { return with_body(CommandKind::SessionCreate, &Command::session_create, std::move(body)); }
-Command make_command(SessionEndCommand body) { return with_body(CommandKind::SessionEnd, &Command::session_end, std::move(body)); }
-Command make_command(GrantPutCommand body) { return with_body(CommandKind::GrantPut, &Command::grant_put, std::move(body)); }
-Command make_command(GrantEndCommand body) { return with_body(CommandKind::GrantEnd, &Command::grant_end, std::move(body)); }
-Command make_command(LevelRaiseCommand body) { return with_body(CommandKind::LevelRaise, &Command::level_raise, std::move(body)); }
-Command make_command(RootReplaceCommand body) { return with_body(CommandKind::RootReplace, &Command::root_replace, std::move(body)); }
-Command make_command(RootRevokeCommand body) { return with_body(CommandKind::RootRevoke, &Command::root_revoke, std::move(body)); }
-Command make_command(ConfigPutCommand body) { return with_body(CommandKind::ConfigPut, &Command::config_put, std::move(body)); }
-Command make_command(ConfigDeleteCommand body) { return with_body(CommandKind::ConfigDelete, &Command::config_delete, std::move(body)); }
+#define MESH_DEFINE_MAKE(Kind, member) \
+  Command make_command(Kind##Command body) { return with_body(CommandKind::Kind, &Command::member, std::move(body)); }
+MESH_COMMAND_BODIES(MESH_DEFINE_MAKE)
+#undef MESH_DEFINE_MAKE
 
 }  // namespace mesh::model

@@ -3,7 +3,7 @@
 // A command is deterministic: whatever is not in the state comes with it (time and random bytes from the leader). The
 // state machine is the only interpreter. Values; any thread.
 //
-// To add a command: a kind and a body message here, an apply_*.cc in server/, a line in server/state_machine.cc, a row in
+// To add a command: a kind, a body and its member here, its apply() and validate_body() in server/, a row in
 // docs/formats/state.md. What servers of the release before do not know, or do otherwise, is of a new level: raise kCommandLevel
 // once a release, and let level_of() say where it is used. It is proposed only when every server knows it (server/levels.h).
 #pragma once
@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/check.h"
 #include "base/message.h"
 #include "base/result.h"
 #include "base/time.h"
@@ -377,6 +378,35 @@ struct Command {
   MESH_MESSAGE(Command, MESH_COMMAND_FIELDS)
 };
 
+// For each kind the member with its body, whose type is KindCommand.
+#define MESH_COMMAND_BODIES(B)          \
+  B(Register, registration)             \
+  B(Deregister, deregistration)         \
+  B(CheckUpdate, check_update)          \
+  B(Kv, kv)                             \
+  B(IntentionUpsert, intention_upsert)  \
+  B(IntentionDelete, intention_delete)  \
+  B(Init, init)                         \
+  B(JoinTokenPut, join_token_put)       \
+  B(JoinTokenDelete, join_token_delete) \
+  B(Admit, admit)                       \
+  B(LeafIssued, leaf_issued)            \
+  B(MemberRevoke, member_revoke)        \
+  B(ServerUpdate, server_update)        \
+  B(NodeHealth, node_health)            \
+  B(Restore, restore)                   \
+  B(Recover, recover)                   \
+  B(GossipKeys, gossip_keys)            \
+  B(SessionCreate, session_create)      \
+  B(SessionEnd, session_end)            \
+  B(LevelRaise, level_raise)            \
+  B(GrantPut, grant_put)                \
+  B(GrantEnd, grant_end)                \
+  B(RootReplace, root_replace)          \
+  B(RootRevoke, root_revoke)            \
+  B(ConfigPut, config_put)              \
+  B(ConfigDelete, config_delete)
+
 // What a command came to; replicated with its request id.
 #define MESH_COMMAND_RESULT_FIELDS(F)                                                              \
   F(1, std::uint32_t, code, "Code", "0: done; else a mesh::Code")                                  \
@@ -402,32 +432,23 @@ struct CommandResult {
 // bodies do not agree with the kind). Either stops a server that meets it in its log.
 [[nodiscard]] Result<Command> decode_command(ByteView payload);
 
-// The commands of each kind, with level and kind set; request id, time and random are still empty.
-[[nodiscard]] Command make_command(RegisterCommand body);
-[[nodiscard]] Command make_command(DeregisterCommand body);
-[[nodiscard]] Command make_command(CheckUpdateCommand body);
-[[nodiscard]] Command make_command(KvCommand body);
-[[nodiscard]] Command make_command(IntentionUpsertCommand body);
-[[nodiscard]] Command make_command(IntentionDeleteCommand body);
-[[nodiscard]] Command make_command(InitCommand body);
-[[nodiscard]] Command make_command(JoinTokenPutCommand body);
-[[nodiscard]] Command make_command(JoinTokenDeleteCommand body);
-[[nodiscard]] Command make_command(AdmitCommand body);
-[[nodiscard]] Command make_command(LeafIssuedCommand body);
-[[nodiscard]] Command make_command(MemberRevokeCommand body);
-[[nodiscard]] Command make_command(ServerUpdateCommand body);
-[[nodiscard]] Command make_command(NodeHealthCommand body);
-[[nodiscard]] Command make_command(RestoreCommand body);
-[[nodiscard]] Command make_command(RecoverCommand body);
-[[nodiscard]] Command make_command(GossipKeysCommand body);
-[[nodiscard]] Command make_command(SessionCreateCommand body);
-[[nodiscard]] Command make_command(SessionEndCommand body);
-[[nodiscard]] Command make_command(GrantPutCommand body);
-[[nodiscard]] Command make_command(GrantEndCommand body);
-[[nodiscard]] Command make_command(LevelRaiseCommand body);
-[[nodiscard]] Command make_command(RootReplaceCommand body);
-[[nodiscard]] Command make_command(RootRevokeCommand body);
-[[nodiscard]] Command make_command(ConfigPutCommand body);
-[[nodiscard]] Command make_command(ConfigDeleteCommand body);
+// The command with this body, its level and kind set; request id, time and random are still empty.
+#define MESH_DECLARE_MAKE(Kind, member) [[nodiscard]] Command make_command(Kind##Command body);
+MESH_COMMAND_BODIES(MESH_DECLARE_MAKE)
+#undef MESH_DECLARE_MAKE
+
+// visit(body), whatever its type. REQUIRES is_whole().
+template <class Visitor>
+auto visit_body(const Command& command, Visitor visit) {
+  switch (command.kind) {
+#define MESH_VISIT_BODY(Kind, member) \
+  case CommandKind::Kind: return visit(*command.member);
+    MESH_COMMAND_BODIES(MESH_VISIT_BODY)
+#undef MESH_VISIT_BODY
+    case CommandKind::None: break;
+  }
+  CHECK(false, "a command of kind {}", static_cast<int>(command.kind));
+  __builtin_unreachable();  // for GCC without optimisation
+}
 
 }  // namespace mesh::model

@@ -19,32 +19,9 @@ struct Applied {
   std::string id;       // of the node, intention, grant, token or session that it was about; KIND/NAME of an entry
 };
 
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::RegisterCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::DeregisterCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::CheckUpdateCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::KvCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::IntentionUpsertCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::IntentionDeleteCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::InitCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::JoinTokenPutCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::JoinTokenDeleteCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::AdmitCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::LeafIssuedCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::MemberRevokeCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::ServerUpdateCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::NodeHealthCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::GossipKeysCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::RestoreCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::RecoverCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::SessionCreateCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::SessionEndCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::LevelRaiseCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::GrantPutCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::GrantEndCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::RootReplaceCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::RootRevokeCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::ConfigPutCommand& body);
-[[nodiscard]] Result<Applied> apply(Transaction& tx, const model::ConfigDeleteCommand& body);
+#define MESH_DECLARE_APPLY(Kind, member) [[nodiscard]] Result<Applied> apply(Transaction& tx, const model::Kind##Command& body);
+MESH_COMMAND_BODIES(MESH_DECLARE_APPLY)
+#undef MESH_DECLARE_APPLY
 
 // Roots that were replaced and whose last leaf has run out by command time.
 void drop_ended_roots(Transaction& tx);

@@ -12,66 +12,6 @@ namespace mesh::server {
 
 namespace {
 
-Result<Applied> dispatch(Transaction& tx, const model::Command& command) {
-  switch (command.kind) {
-    case model::CommandKind::Register:
-      return apply(tx, *command.registration);
-    case model::CommandKind::Deregister:
-      return apply(tx, *command.deregistration);
-    case model::CommandKind::CheckUpdate:
-      return apply(tx, *command.check_update);
-    case model::CommandKind::Kv:
-      return apply(tx, *command.kv);
-    case model::CommandKind::IntentionUpsert:
-      return apply(tx, *command.intention_upsert);
-    case model::CommandKind::IntentionDelete:
-      return apply(tx, *command.intention_delete);
-    case model::CommandKind::Init:
-      return apply(tx, *command.init);
-    case model::CommandKind::JoinTokenPut:
-      return apply(tx, *command.join_token_put);
-    case model::CommandKind::JoinTokenDelete:
-      return apply(tx, *command.join_token_delete);
-    case model::CommandKind::Admit:
-      return apply(tx, *command.admit);
-    case model::CommandKind::LeafIssued:
-      return apply(tx, *command.leaf_issued);
-    case model::CommandKind::MemberRevoke:
-      return apply(tx, *command.member_revoke);
-    case model::CommandKind::ServerUpdate:
-      return apply(tx, *command.server_update);
-    case model::CommandKind::NodeHealth:
-      return apply(tx, *command.node_health);
-    case model::CommandKind::GossipKeys:
-      return apply(tx, *command.gossip_keys);
-    case model::CommandKind::Restore:
-      return apply(tx, *command.restore);
-    case model::CommandKind::Recover:
-      return apply(tx, *command.recover);
-    case model::CommandKind::SessionCreate:
-      return apply(tx, *command.session_create);
-    case model::CommandKind::SessionEnd:
-      return apply(tx, *command.session_end);
-    case model::CommandKind::LevelRaise:
-      return apply(tx, *command.level_raise);
-    case model::CommandKind::GrantPut:
-      return apply(tx, *command.grant_put);
-    case model::CommandKind::GrantEnd:
-      return apply(tx, *command.grant_end);
-    case model::CommandKind::RootReplace:
-      return apply(tx, *command.root_replace);
-    case model::CommandKind::RootRevoke:
-      return apply(tx, *command.root_revoke);
-    case model::CommandKind::ConfigPut:
-      return apply(tx, *command.config_put);
-    case model::CommandKind::ConfigDelete:
-      return apply(tx, *command.config_delete);
-    case model::CommandKind::None:
-      break;
-  }
-  CHECK(false, "decode_command let kind {} through", static_cast<int>(command.kind));
-}
-
 model::CommandResult result_of(const Result<Applied>& applied, std::uint64_t index) {
   model::CommandResult result;
   result.index = index;
@@ -117,7 +57,7 @@ raft::ApplyResult StateMachine::apply(raft::Index index, ByteView payload) {
   // key-value command is never refused, unless it locks: it writes into the state itself.
   const bool certain = command->kind == model::CommandKind::Kv && command->kv->op != model::KvOp::Lock;
   Transaction attempt(certain ? std::move(state_) : state_, origin);
-  const Result<Applied> applied = dispatch(attempt, *command);
+  const Result<Applied> applied = model::visit_body(*command, [&attempt](const auto& body) { return server::apply(attempt, body); });
   CHECK(applied.ok() || !certain, "a key-value command was refused: {}", applied.error().message);
   Transaction tx = applied.ok() ? std::move(attempt) : Transaction(std::move(state_), origin);
   state_ = State();

@@ -282,6 +282,10 @@ Status validate_body(const model::SessionEndCommand& body) {
   return error(Code::Invalid, "more than {} sessions or {} delays end in one command", kSessionEndsMax, kDelayEndsMax);
 }
 
+Status validate_body(const model::LevelRaiseCommand&) { return {}; }
+Status validate_body(const model::RootRevokeCommand&) { return {}; }
+Status validate_body(const model::RecoverCommand&) { return error(Code::Invalid, "a recovery is no command for a log"); }
+
 Status validate_body(const model::ServerUpdateCommand& body) {
   if (!Uuid::parse(body.node_id).ok()) return error(Code::Invalid, "the node id is no UUID");
   return check_server_address(body.address);
@@ -295,62 +299,7 @@ Status validate(const model::Command& command) {
   if (!checked.request_id.empty() && checked.request_id.size() != model::kRequestIdBytes) {
     return error(Code::Invalid, "a request id has {} bytes", model::kRequestIdBytes);
   }
-  switch (checked.kind) {
-    case model::CommandKind::Register:
-      return validate_body(*checked.registration);
-    case model::CommandKind::Deregister:
-      return validate_body(*checked.deregistration);
-    case model::CommandKind::CheckUpdate:
-      return validate_body(*checked.check_update);
-    case model::CommandKind::Kv:
-      return validate_body(*checked.kv);
-    case model::CommandKind::IntentionUpsert:
-      return validate_body(*checked.intention_upsert);
-    case model::CommandKind::IntentionDelete:
-      return validate_body(*checked.intention_delete);
-    case model::CommandKind::Init:
-      return validate_body(*checked.init);
-    case model::CommandKind::JoinTokenPut:
-      return validate_body(*checked.join_token_put);
-    case model::CommandKind::JoinTokenDelete:
-      return validate_body(*checked.join_token_delete);
-    case model::CommandKind::Admit:
-      return validate_body(*checked.admit);
-    case model::CommandKind::LeafIssued:
-      return validate_body(*checked.leaf_issued);
-    case model::CommandKind::MemberRevoke:
-      return validate_body(*checked.member_revoke);
-    case model::CommandKind::ServerUpdate:
-      return validate_body(*checked.server_update);
-    case model::CommandKind::NodeHealth:
-      return validate_body(*checked.node_health);
-    case model::CommandKind::GossipKeys:
-      return validate_body(*checked.gossip_keys);
-    case model::CommandKind::Restore:
-      return validate_body(*checked.restore);
-    case model::CommandKind::SessionCreate:
-      return validate_body(*checked.session_create);
-    case model::CommandKind::SessionEnd:
-      return validate_body(*checked.session_end);
-    case model::CommandKind::RootReplace:
-      return validate_body(*checked.root_replace);
-    case model::CommandKind::LevelRaise:
-    case model::CommandKind::RootRevoke:
-      return {};
-    case model::CommandKind::GrantPut:
-      return validate_body(*checked.grant_put);
-    case model::CommandKind::GrantEnd:
-      return validate_body(*checked.grant_end);
-    case model::CommandKind::ConfigPut:
-      return validate_body(*checked.config_put);
-    case model::CommandKind::ConfigDelete:
-      return validate_body(*checked.config_delete);
-    case model::CommandKind::Recover:
-      return error(Code::Invalid, "a recovery is no command for a log");
-    case model::CommandKind::None:
-      break;
-  }
-  return error(Code::Invalid, "a command without kind");
+  return model::visit_body(checked, [](const auto& body) { return validate_body(body); });
 }
 
 }  // namespace mesh::server
