@@ -187,14 +187,8 @@ void ServerClient::flows(const model::FlowsRequest& request, MonoTime deadline, 
   start_typed<model::FlowsResponse>({model::kFlowsPath}, encode(request), deadline, std::move(done));
 }
 
-void ServerClient::check_token(std::string token, MonoTime deadline, UniqueFunction<void(Status)> done) {
-  model::TokenCheckRequest request;
-  request.token = std::move(token);
-  start_typed<model::TokenCheckResponse>(
-      {model::kTokenCheckPath}, encode(request), deadline,
-      [done = std::move(done)](const Result<model::TokenCheckResponse>& known) mutable {
-        done(known.ok() ? Status() : Status(known.error()));
-      });
+void ServerClient::check_token(std::string token, MonoTime deadline, Done<model::TokenCheckResponse> done) {
+  start_typed<model::TokenCheckResponse>({model::kTokenCheckPath}, encode(model::TokenCheckRequest{std::move(token)}), deadline, std::move(done));
 }
 
 void ServerClient::create_join_token(const model::JoinTokenCreateRequest& request, MonoTime deadline,

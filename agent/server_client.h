@@ -71,7 +71,7 @@ class ServerClient {
   void flows(const model::FlowsRequest& request, MonoTime deadline, Done<model::FlowsResponse> done);
 
   // Denied: the servers do not know the token.
-  void check_token(std::string token, MonoTime deadline, UniqueFunction<void(Status)> done);
+  void check_token(std::string token, MonoTime deadline, Done<model::TokenCheckResponse> done);
   void create_join_token(const model::JoinTokenCreateRequest& request, MonoTime deadline,
                          Done<model::JoinTokenCreateResponse> done);
 

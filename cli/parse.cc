@@ -71,19 +71,20 @@ std::optional<Parsed> help_of(std::span<const std::string> words, const Program&
 Error no_such_command(std::span<const std::string> words, const Program& program) {
   if (words.front().starts_with('-'))
     return error(Code::Invalid, "the command comes first, then its flags: '{} COMMAND {}'", program.name, words.front());
-  std::vector<std::string_view> nouns, verbs;
+  std::size_t known = 0;  // words that some command begins with
+  std::vector<std::string_view> next;
   for (const Command& command : program.commands) {
     const auto path = words_of(command.path);
-    nouns.push_back(path.front());
-    if (path.size() > 1 && path.front() == words.front()) verbs.push_back(path[1]);
+    const auto same = static_cast<std::size_t>(std::mismatch(path.begin(), path.end(), words.begin(), words.end()).first - path.begin());
+    if (same > known) known = same, next.clear();
+    if (same == known && std::find(next.begin(), next.end(), path[same]) == next.end()) next.push_back(path[same]);
   }
-  if (verbs.empty())
+  if (known == 0)
     return error(Code::Invalid, "there is no command '{}'{}", words.front(),
-                 suggestion_or(words.front(), nouns, fmt::format("; '{} --help' lists them", program.name)));
-  if (words.size() == 1)
-    return error(Code::Invalid, "'{}' needs a verb: {}", words.front(), fmt::format("{}", fmt::join(verbs, ", ")));
-  return error(Code::Invalid, "'{}' has no verb '{}'{}", words.front(), words[1],
-               suggestion_or(words[1], verbs, fmt::format("; it has {}", fmt::join(verbs, ", "))));
+                 suggestion_or(words.front(), next, fmt::format("; '{} --help' lists them", program.name)));
+  const std::string noun = fmt::format("{}", fmt::join(words.first(known), " "));
+  if (words.size() == known || asks_help(words[known])) return error(Code::Invalid, "'{}' needs a verb: {}", noun, fmt::join(next, ", "));
+  return error(Code::Invalid, "'{}' has no verb '{}'{}", noun, words[known], suggestion_or(words[known], next, fmt::format("; it has {}", fmt::join(next, ", "))));
 }
 
 std::vector<Flag> flags_of(const Program& program, const Command& command) {

@@ -69,7 +69,8 @@ class Dev {
                                               .datacenter = config_.datacenter,
                                               .node_name = config_.node.empty() ? host_name() : config_.node,
                                               .rpc_address = options.rpc_address,
-                                              .default_allow = true}));
+                                              .default_allow = true,
+                                              .bootstrap_open = true}));
     MESH_TRY_STATUS(server_.open(options, [this](const Error& reason) { process_.fail(reason); }));
     return cluster;
   }

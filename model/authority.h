@@ -3,6 +3,7 @@
 #pragma once
 
 #include "base/message.h"
+#include "model/acl.h"
 #include "model/ids.h"
 #include "model/intention.h"
 #include "model/row.h"
@@ -15,12 +16,14 @@ namespace mesh::model {
   F(2, std::string, datacenter, "Datacenter", "")                                                            \
   F(3, std::string, domain, "Domain", "last label of the trust domain and of DNS names")                     \
   F(4, std::uint64_t, generation, "Generation", "raised by recover and restore")                             \
-  F(5, IntentionAction, default_action, "DefaultAction", "for traffic that no intention names, and for the API") \
+  F(5, IntentionAction, default_action, "DefaultAction", "for traffic that no intention names")                  \
   F(6, WallTime, created_at, "CreatedAt", "time of the leader", kOutput)                                     \
   F(7, std::uint64_t, last_server_id, "LastServerID", "the highest that any server ever had", kOutput)       \
   F(8, std::uint64_t, gossip_keys, "GossipKeys", "Raft index at which the gossip pool last got other keys; 0: never", kOutput) \
   F(9, std::uint64_t, restored_index, "RestoredIndex", "of the last restore or recovery; 0: none", kOutput)  \
   F(10, std::uint32_t, level, "Level", "of the commands that it uses (model/command.h); 0: 1", kOutput)      \
+  F(11, std::optional<AclMode>, acl_mode, "ACLMode", "of the API; absent: as the default action")            \
+  F(12, bool, bootstrap_open, "BootstrapOpen", "it has never had a token: anybody may have the first", kOmitEmpty) \
   MESH_ROW_FIELDS(F)
 struct Cluster {
   MESH_MESSAGE(Cluster, MESH_CLUSTER_FIELDS)

@@ -266,8 +266,42 @@ std::vector<RowChange> Catalog::next_rows(RowCursor& cursor, std::size_t bytes_m
   model::next_rows(removals_, kTableRemovals, cursor, bytes_max, out);
   model::next_rows(grants_, kTableGrants, cursor, bytes_max, out);
   model::next_rows(config_, kTableConfig, cursor, bytes_max, out);
+  model::next_rows(acl_, kTableAcl, cursor, bytes_max, out);
   cursor.done = cursor.table > kTableCatalogKnown;
   return out;
+}
+
+// --- access control
+
+AclObjectPtr Catalog::acl_object(AclKind kind, std::string_view id) const {
+  if (AclObjectPtr stored = acl_.share(acl_key(kind, id))) return stored;
+  for (const AclObjectPtr& built_in : built_in_acl())
+    if (built_in->kind == kind && built_in->id == id) return built_in;
+  return nullptr;
+}
+
+AclObjectPtr Catalog::acl_named(AclKind kind, std::string_view name) const {
+  for (AclObjectPtr& one : acl_objects(kind))
+    if (same_name(one->name, name)) return std::move(one);
+  return nullptr;
+}
+
+std::vector<AclObjectPtr> Catalog::acl_objects(AclKind kind) const {
+  std::vector<AclObjectPtr> out;
+  for (const AclObjectPtr& built_in : built_in_acl())
+    if (built_in->kind == kind && acl_.find(acl_key(kind, built_in->id)) == nullptr) out.push_back(built_in);
+  acl_.each(acl_key(kind, {}), [&](const Bytes& key, const AclObject&) { out.push_back(acl_.share(key)); });
+  return out;
+}
+
+const AclObject* Catalog::token_with(ByteView secret_hash) const {
+  const AclObjectPtr* found = by_secret_hash_.find(secret_hash);
+  return found == nullptr ? nullptr : found->get();
+}
+
+AclMode Catalog::acl_mode() const {
+  if (cluster() != nullptr && cluster()->acl_mode) return *cluster()->acl_mode;
+  return default_action() == IntentionAction::Allow ? AclMode::Allow : AclMode::Deny;
 }
 
 // --- addresses

@@ -33,6 +33,7 @@
 
 #include "base/persistent_map.h"
 #include "base/result.h"
+#include "model/acl.h"
 #include "model/authority.h"
 #include "model/check.h"
 #include "model/config_entry.h"
@@ -154,6 +155,17 @@ class Catalog {
   // What no intention decides; Deny before cluster init.
   [[nodiscard]] IntentionAction default_action() const;
 
+  // --- access control; with what is built in
+
+  [[nodiscard]] AclObjectPtr acl_object(AclKind kind, std::string_view id) const;
+  [[nodiscard]] AclObjectPtr acl_named(AclKind kind, std::string_view name) const;  // linear
+  [[nodiscard]] std::vector<AclObjectPtr> acl_objects(AclKind kind) const;
+  // By the SHA-256 of its secret; also one that has expired.
+  [[nodiscard]] const AclObject* token_with(ByteView secret_hash) const;
+  [[nodiscard]] AclMode acl_mode() const;
+  [[nodiscard]] const RowTable<AclObject>& acl_rows() const { return acl_; }  // without what is built in
+  [[nodiscard]] std::size_t acl_bytes() const { return acl_bytes_; }          // of these, encoded
+
   // --- servers
   [[nodiscard]] std::vector<const Server*> servers() const;  // in order of id
   [[nodiscard]] const Server* server(std::uint64_t server_id) const { return servers_.find(server_key(server_id)); }
@@ -177,6 +189,7 @@ class Catalog {
   [[nodiscard]] std::uint64_t grants_index() const { return floor(grants_index_); }
   [[nodiscard]] std::uint64_t instances_index() const { return floor(std::max(nodes_index_, instances_index_)); }  // any node or instance
   [[nodiscard]] std::uint64_t config_index() const { return floor(config_index_); }
+  [[nodiscard]] std::uint64_t acl_index() const { return floor(acl_index_); }
   [[nodiscard]] std::uint64_t roots_index() const { return floor(roots_index_); }
   [[nodiscard]] std::uint64_t cluster_index() const { return floor(cluster_index_); }
   [[nodiscard]] std::uint64_t servers_index() const { return floor(servers_index_); }
@@ -212,6 +225,7 @@ class Catalog {
   void on_change(const RowTable<Removal>::Change& change, std::uint64_t index);
   void on_change(const RowTable<Grant>::Change& change, std::uint64_t index);
   void on_change(const RowTable<ConfigEntry>::Change& change, std::uint64_t index);
+  void on_change(const RowTable<AclObject>::Change& change, std::uint64_t index);
 
   void drop_instance(const ServiceInstance& instance, std::uint64_t index);
   void add_instance(const ServiceInstance& instance, std::uint64_t index);
@@ -239,6 +253,7 @@ class Catalog {
   RowTable<Removal> removals_;
   RowTable<Grant> grants_;
   RowTable<ConfigEntry> config_;
+  RowTable<AclObject> acl_;
 
   // Derived from the rows.
   PersistentMap<std::string, NodeId> node_ids_;  // by folded name
@@ -248,6 +263,8 @@ class Catalog {
       by_service_;                                                  // folded name, 0x00, instance key
   PersistentMap<Bytes, std::shared_ptr<const Check>> by_instance_;  // instance key, 0x00, folded check id
   PersistentMap<std::uint32_t, std::shared_ptr<const Name>> by_address_;
+  PersistentMap<Bytes, AclObjectPtr> by_secret_hash_;
+  std::size_t acl_bytes_ = 0;
 
   std::uint64_t index_ = 0;
   std::uint64_t base_index_ = 0;  // of the first snapshot: the least that any index is
@@ -265,6 +282,7 @@ class Catalog {
   std::uint64_t removals_index_ = 0;
   std::uint64_t grants_index_ = 0;
   std::uint64_t config_index_ = 0;
+  std::uint64_t acl_index_ = 0;
   std::uint64_t instances_index_ = 0;
 };
 

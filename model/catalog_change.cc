@@ -21,6 +21,7 @@ Bytes key_of(const Server& row) { return server_key(row.server_id); }
 Bytes key_of(const Removal& row) { return row.node_id.text(); }
 Bytes key_of(const Grant& row) { return row.id; }
 Bytes key_of(const ConfigEntry& row) { return config_key(row.kind, row.name); }
+Bytes key_of(const AclObject& row) { return acl_key(row.kind, row.id); }
 
 Bytes service_key(const ServiceInstance& row) {
   Bytes key = fold_name(row.name);
@@ -109,6 +110,8 @@ Status Catalog::change(const RowChange& row, std::uint64_t index) {
       return change_in(grants_, row, index);
     case kTableConfig.value():
       return change_in(config_, row, index);
+    case kTableAcl.value():
+      return change_in(acl_, row, index);
     default:
       return {};
   }
@@ -280,5 +283,16 @@ void Catalog::on_change(const RowTable<Removal>::Change&, std::uint64_t index) {
 
 void Catalog::on_change(const RowTable<Grant>::Change&, std::uint64_t index) { grants_index_ = index; }
 void Catalog::on_change(const RowTable<ConfigEntry>::Change&, std::uint64_t index) { config_index_ = index; }
+
+void Catalog::on_change(const RowTable<AclObject>::Change& change, std::uint64_t index) {
+  acl_index_ = index;
+  if (change.before) {
+    acl_bytes_ -= encode(*change.before).size();
+    const AclObjectPtr* owner = by_secret_hash_.find(change.before->secret_hash);
+    if (owner != nullptr && *owner == change.before) by_secret_hash_.erase(change.before->secret_hash);
+  }
+  if (change.after) acl_bytes_ += encode(*change.after).size();
+  if (change.after && !change.after->secret_hash.empty()) by_secret_hash_.set(change.after->secret_hash, change.after);
+}
 
 }  // namespace mesh::model

@@ -36,6 +36,9 @@ MESH_MESSAGE_TABLE(RootReplaceCommand, MESH_ROOT_REPLACE_FIELDS)
 MESH_MESSAGE_TABLE(RootRevokeCommand, MESH_ROOT_REVOKE_FIELDS)
 MESH_MESSAGE_TABLE(ConfigPutCommand, MESH_CONFIG_PUT_FIELDS)
 MESH_MESSAGE_TABLE(ConfigDeleteCommand, MESH_CONFIG_DELETE_FIELDS)
+MESH_MESSAGE_TABLE(AclPutCommand, MESH_ACL_PUT_FIELDS)
+MESH_MESSAGE_TABLE(AclDeleteCommand, MESH_ACL_DELETE_FIELDS)
+MESH_MESSAGE_TABLE(AclModeCommand, MESH_ACL_MODE_FIELDS)
 MESH_MESSAGE_TABLE(Command, MESH_COMMAND_FIELDS)
 MESH_MESSAGE_TABLE(CommandResult, MESH_COMMAND_RESULT_FIELDS)
 
@@ -64,7 +67,7 @@ Status status_of(const CommandResult& result) {
 }
 
 // Level 2: sessions and locks, trees that are deleted in steps, timeouts, limits, proxy_protocol, exposure, ingress, tls and
-// http of a service, forgetting of old join tokens, roots that are replaced, grants, configuration entries, and what an intention says of audits, tokens
+// http of a service, forgetting of old join tokens, roots that are replaced, grants, configuration entries, access control, and what an intention says of audits, tokens
 // and its author.
 // A raise of the level is of none: a refused one stays in the log, which a server of the older release may get that joined
 // in the same moment.
@@ -78,6 +81,9 @@ std::uint32_t level_of(const Command& command) {
     case CommandKind::RootRevoke:
     case CommandKind::ConfigPut:
     case CommandKind::ConfigDelete:
+    case CommandKind::AclPut:
+    case CommandKind::AclDelete:
+    case CommandKind::AclMode:
       return 2;
     case CommandKind::IntentionUpsert:
       return is_new(command.intention_upsert->intention) ? 2 : 1;

@@ -18,6 +18,7 @@
 #include "base/message.h"
 #include "base/result.h"
 #include "base/time.h"
+#include "model/acl.h"
 #include "model/authority.h"
 #include "model/check.h"
 #include "model/config_entry.h"
@@ -65,7 +66,10 @@ inline constexpr std::size_t kCommandRandomBytes = 32;
   E(23, RootReplace, "root-replace")         \
   E(24, RootRevoke, "root-revoke")           \
   E(25, ConfigPut, "config-put")             \
-  E(26, ConfigDelete, "config-delete")
+  E(26, ConfigDelete, "config-delete")       \
+  E(27, AclPut, "acl-put")                   \
+  E(28, AclDelete, "acl-delete")             \
+  E(29, AclMode, "acl-mode")
 MESH_ENUM(CommandKind, std::uint8_t, MESH_COMMAND_KIND_VALUES)
 
 // A node with any number of its instances and checks, in one step (Consul's catalog/register). An empty node id: the
@@ -172,8 +176,9 @@ struct GrantEndCommand {
   F(8, std::optional<Member>, member, "Member", "the first server")                                          \
   F(9, std::optional<Leaf>, leaf, "Leaf", "the first server's certificate")                                  \
   F(10, std::optional<Server>, server, "Server", "the first server's row")                                   \
-  F(11, std::optional<SealedKey>, gossip_key, "GossipKey", "the pool's, sealed; its root id is \"gossip\"") \
-  F(12, std::uint32_t, level, "Level", "of the commands that this cluster uses; 0: 1")
+  F(11, std::optional<SealedKey>, gossip_key, "GossipKey", "the pool's, sealed; its root id is \"gossip\"")  \
+  F(12, std::uint32_t, level, "Level", "of the commands that this cluster uses; 0: 1")                       \
+  F(13, bool, bootstrap_open, "BootstrapOpen", "anybody may have the first token; see Cluster")
 struct InitCommand {
   MESH_MESSAGE(InitCommand, MESH_INIT_FIELDS)
 };
@@ -342,6 +347,30 @@ struct ConfigDeleteCommand {
   MESH_MESSAGE(ConfigDeleteCommand, MESH_CONFIG_DELETE_FIELDS)
 };
 
+// Makes a token, policy or role, with the id that it has or a new one; or replaces one, of which a token keeps secret and expiry. Tokens
+// that have expired go. NotFound; Conflict: id, name or secret are taken; Invalid: a link leads nowhere, or it is built in; Overloaded.
+#define MESH_ACL_PUT_FIELDS(F)                                          \
+  F(1, AclObject, object, "Object", "the leader fills in its rules")    \
+  F(2, bool, replace, "Replace", "one that is there")                   \
+  F(3, Duration, life, "Life", "of a new token, instead of its expiry") \
+  F(4, bool, bootstrap, "Bootstrap", "needs no rights; Denied unless it is the first token ever")
+struct AclPutCommand {
+  MESH_MESSAGE(AclPutCommand, MESH_ACL_PUT_FIELDS)
+};
+
+// What is not there is no error; links to it lead nowhere from now on. Invalid: it is built in.
+#define MESH_ACL_DELETE_FIELDS(F) \
+  F(1, AclKind, kind, "Kind", "") \
+  F(2, std::string, id, "ID", "")
+struct AclDeleteCommand {
+  MESH_MESSAGE(AclDeleteCommand, MESH_ACL_DELETE_FIELDS)
+};
+
+#define MESH_ACL_MODE_FIELDS(F) F(1, AclMode, mode, "Mode", "of the API from now on")
+struct AclModeCommand {
+  MESH_MESSAGE(AclModeCommand, MESH_ACL_MODE_FIELDS)
+};
+
 #define MESH_COMMAND_FIELDS(F)                                                                              \
   F(1, std::uint32_t, level, "Level", "level_of() it; a server that knows only lower ones stops")           \
   F(2, CommandKind, kind, "Kind", "which body is set")                                                      \
@@ -361,7 +390,7 @@ struct ConfigDeleteCommand {
   F(26, std::optional<LeafIssuedCommand>, leaf_issued, "LeafIssued", "body")                                \
   F(27, std::optional<MemberRevokeCommand>, member_revoke, "MemberRevoke", "body")                          \
   F(28, std::optional<ServerUpdateCommand>, server_update, "ServerUpdate", "body")                          \
-  F(29, std::optional<NodeHealthCommand>, node_health, "NodeHealth", "body") \
+  F(29, std::optional<NodeHealthCommand>, node_health, "NodeHealth", "body")                                \
   F(30, std::optional<RestoreCommand>, restore, "Restore", "body of Restore")                               \
   F(31, std::optional<RecoverCommand>, recover, "Recover", "body of Recover")                               \
   F(32, std::optional<GossipKeysCommand>, gossip_keys, "GossipKeys", "body")                                \
@@ -373,7 +402,10 @@ struct ConfigDeleteCommand {
   F(38, std::optional<RootReplaceCommand>, root_replace, "RootReplace", "body")                             \
   F(39, std::optional<RootRevokeCommand>, root_revoke, "RootRevoke", "body")                                \
   F(40, std::optional<ConfigPutCommand>, config_put, "ConfigPut", "body")                                   \
-  F(41, std::optional<ConfigDeleteCommand>, config_delete, "ConfigDelete", "body")
+  F(41, std::optional<ConfigDeleteCommand>, config_delete, "ConfigDelete", "body")                          \
+  F(42, std::optional<AclPutCommand>, acl_put, "AclPut", "body")                                            \
+  F(43, std::optional<AclDeleteCommand>, acl_delete, "AclDelete", "body")                                   \
+  F(44, std::optional<AclModeCommand>, acl_mode, "AclMode", "body")
 struct Command {
   MESH_MESSAGE(Command, MESH_COMMAND_FIELDS)
 };
@@ -405,7 +437,10 @@ struct Command {
   B(RootReplace, root_replace)          \
   B(RootRevoke, root_revoke)            \
   B(ConfigPut, config_put)              \
-  B(ConfigDelete, config_delete)
+  B(ConfigDelete, config_delete)        \
+  B(AclPut, acl_put)                    \
+  B(AclDelete, acl_delete)              \
+  B(AclMode, acl_mode)
 
 // What a command came to; replicated with its request id.
 #define MESH_COMMAND_RESULT_FIELDS(F)                                                              \

@@ -47,8 +47,8 @@ inline constexpr std::string_view kForwardPath = "/mesh.Server/Forward";  // For
 #define MESH_READ_MODE_VALUES(E) E(0, Default, "default") E(1, Consistent, "consistent") E(2, Stale, "stale")
 MESH_ENUM(ReadMode, std::uint8_t, MESH_READ_MODE_VALUES)
 
-// The servers fill in time and random. `token`, here and below: the secret of a management token, of whoever asked the
-// agent; empty: none. What an agent may do without one: server/authorize.h.
+// The servers fill in time and random. `token`, here and below: the secret of the token of whoever asked the agent,
+// kAnonymousSecret if that one has none; empty: the agent itself asks, or somebody whom its kernel vouches for (server/authorize.h).
 #define MESH_APPLY_REQUEST_FIELDS(F)                                                              \
   F(1, Command, command, "Command", "what to do")                                                 \
   F(2, std::string, token, "Token", "see above", kHidden)                                                        \
@@ -91,7 +91,8 @@ struct KvReadRequest {
   F(3, ListOf<std::string>, keys, "Keys", "in order", kBytes)                                     \
   F(4, bool, known_leader, "KnownLeader", "")                                                     \
   F(5, Duration, last_contact, "LastContact", "age of the answer; 0 unless stale")                \
-  F(6, ListOf<Session>, sessions, "Sessions", "in order of id")
+  F(6, ListOf<Session>, sessions, "Sessions", "in order of id")                                   \
+  F(7, bool, filtered, "Filtered", "something was left out that the token may not read")
 struct KvReadResponse {
   MESH_MESSAGE(KvReadResponse, MESH_KV_READ_RESPONSE_FIELDS)
 };
@@ -267,7 +268,8 @@ struct TokenCheckRequest {
 };
 #define MESH_TOKEN_CHECK_RESPONSE_FIELDS(F)                                                       \
   F(1, std::string, accessor_id, "AccessorID", "public id")                                       \
-  F(2, bool, management, "Management", "may do everything")
+  F(2, bool, management, "Management", "it is of command level 1: not in the catalog, and may do everything")                                       \
+  F(3, std::uint64_t, index, "Index", "of one that is in the catalog: from which on")
 struct TokenCheckResponse {
   MESH_MESSAGE(TokenCheckResponse, MESH_TOKEN_CHECK_RESPONSE_FIELDS)
 };

@@ -23,6 +23,9 @@ struct Applied {
 MESH_COMMAND_BODIES(MESH_DECLARE_APPLY)
 #undef MESH_DECLARE_APPLY
 
+// From command level 2 on they are tokens of the catalog like others, with the policy global-management.
+void move_management_tokens(Transaction& tx);
+
 // Roots that were replaced and whose last leaf has run out by command time.
 void drop_ended_roots(Transaction& tx);
 

@@ -22,6 +22,7 @@ void put_cluster(Transaction& tx, const model::InitCommand& body) {
   cluster.created_at = tx.time();
   if (body.server) cluster.last_server_id = body.server->server_id;
   cluster.level = body.level;
+  cluster.bootstrap_open = body.bootstrap_open;
   put_first(tx, model::kTableCluster, {}, std::move(cluster));
 }
 
@@ -40,6 +41,7 @@ Result<Applied> apply(Transaction& tx, const model::InitCommand& body) {
     token.created_at = tx.time();
     Bytes key = token.id;
     put_first(tx, model::kTableManagementTokens, std::move(key), std::move(token));
+    if (body.level >= 2) move_management_tokens(tx);
   }
   if (body.member) {
     model::Member member = *body.member;
@@ -77,6 +79,7 @@ Result<Applied> apply(Transaction& tx, const model::LevelRaiseCommand& body) {
   model::Cluster cluster = before;
   cluster.level = body.level;
   tx.upsert(model::kTableCluster, {}, std::move(cluster), &before);
+  move_management_tokens(tx);
   return Applied{};
 }
 

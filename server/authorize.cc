@@ -1,6 +1,8 @@
 #include "server/authorize.h"
 
+#include "base/clock.h"
 #include "model/names.h"
+#include "model/permit.h"
 #include "model/protocol.h"
 #include "net/crypto.h"
 #include "server/members.h"
@@ -10,10 +12,6 @@ namespace mesh::server {
 namespace {
 
 using Kind = net::RpcPeer::Kind;
-
-bool default_allow(const model::Catalog& catalog) {
-  return catalog.default_action() == model::IntentionAction::Allow;
-}
 
 // What every caller has to be before anything else is asked.
 Status check_standing(const Caller& caller) {
@@ -29,17 +27,8 @@ Status check_standing(const Caller& caller) {
   return {};
 }
 
-bool may_do_all(const Caller& caller) {
-  return caller.kind == Kind::Local || caller.kind == Kind::Server || caller.management;
-}
-
-Status needs_token(std::string_view what) {
-  return error(Code::Denied, "{} needs a management token (meshctl --secret-file, header X-Consul-Token), or root or group mesh on a server", what);
-}
-
-// A registration that speaks of the caller's own node only.
+// A registration of the caller's own node.
 Status check_own_registration(const model::Member& member, const model::RegisterCommand& body) {
-  if (body.node.id != member.node_id) return needs_token("registering another node");
   if (!model::same_name(body.node.name, member.name)) {
     return error(Code::Denied, "node {} joined as {} and is not registered as {}: leave and join again to rename it",
                  member.node_id.text(), member.name, body.node.name);
@@ -54,47 +43,18 @@ Status check_own_registration(const model::Member& member, const model::Register
 // By id: a name may belong to somebody else by the time the command is applied.
 bool is_own(const model::Member& member, std::string_view node) { return node == member.node_id.text(); }
 
-Status check_agent_command(const model::Member& member, const model::Command& command) {
-  switch (command.kind) {
-    case model::CommandKind::Register:
-      return check_own_registration(member, *command.registration);
-    case model::CommandKind::Deregister:
-      return is_own(member, command.deregistration->node) ? Status() : needs_token("deregistering from another node");
-    case model::CommandKind::CheckUpdate:
-      return is_own(member, command.check_update->node) ? Status() : needs_token("a check of another node");
-    case model::CommandKind::Kv:
-      return needs_token("writing the key-value store");
-    case model::CommandKind::SessionCreate:
-    case model::CommandKind::SessionEnd:
-      return needs_token("a session");
-    case model::CommandKind::IntentionUpsert:
-    case model::CommandKind::IntentionDelete:
-    case model::CommandKind::GrantPut:
-    case model::CommandKind::GrantEnd:
-      return needs_token("who may call whom");
-    case model::CommandKind::ConfigPut:
-    case model::CommandKind::ConfigDelete:
-      return needs_token("a configuration entry");
-    case model::CommandKind::Restore:
-      return needs_token("restoring a saved state");
-    case model::CommandKind::MemberRevoke:
-      return is_own(member, command.member_revoke->node_id) ? Status() : needs_token("removing another member");
-    default:
-      return needs_token("this");
-  }
+// What an agent does for its own node; none: it is no such command.
+std::optional<Status> check_own_command(const model::Member& member, const model::Command& command) {
+  if (command.registration && is_own(member, command.registration->node.id)) return check_own_registration(member, *command.registration);
+  const bool own = (command.deregistration && is_own(member, command.deregistration->node)) ||
+                   (command.check_update && is_own(member, command.check_update->node)) ||
+                   (command.member_revoke && is_own(member, command.member_revoke->node_id));
+  return own ? std::optional(Status()) : std::nullopt;
 }
 
 Status check_own_server(const Caller& caller, const model::ServerUpdateCommand& body) {
   if (caller.kind == Kind::Server && is_own(*caller.member, body.node_id)) return {};
   return error(Code::Denied, "only a server itself tells where it is");
-}
-
-// What default allow leaves closed.
-bool makes_identity(const model::Command& command) {
-  const model::CommandKind kind = command.kind;
-  if (kind == model::CommandKind::ConfigPut) return enables_tls(command.config_put->entry);  // its hosts get into a certificate
-  return kind == model::CommandKind::JoinTokenDelete || kind == model::CommandKind::MemberRevoke ||
-         kind == model::CommandKind::Restore;
 }
 
 // What only a server makes, after checks of its own: no caller may send it.
@@ -115,28 +75,41 @@ bool repeats_leave(const Caller& caller, const model::Command& command) {
 
 }  // namespace
 
-const model::ManagementToken* find_management_token(const State& state, std::string_view secret) {
+std::optional<model::TokenCheckResponse> find_token(const State& state, std::string_view secret) {
   const Bytes hash = net::sha256(secret);
-  const model::ManagementToken* found = nullptr;
-  state.management_tokens().each({}, [&](const Bytes&, const model::ManagementToken& token) {
-    if (net::equal_constant_time(token.secret_hash, hash)) found = &token;
+  const model::AclObject* token = state.catalog().token_with(hash);
+  if (token != nullptr && token->expires_at.value_or(WallTime::max()) > wall_now()) return {{.accessor_id = token->id, .index = token->modify_index}};
+  std::optional<model::TokenCheckResponse> found;
+  state.management_tokens().each({}, [&](const Bytes&, const model::ManagementToken& old) {
+    if (net::equal_constant_time(old.secret_hash, hash)) found = {.accessor_id = old.id, .management = true};
   });
   return found;
 }
 
+Result<model::Rights> rights_of(const State& state, std::string_view secret) {
+  if (secret.empty()) return model::Rights();
+  const bool anonymous = secret == model::kAnonymousSecret;
+  const auto found = anonymous ? std::nullopt : find_token(state, secret);
+  if (found && found->management) return model::Rights();
+  if (!found && !anonymous && state.catalog().acl_mode() == model::AclMode::Deny) return model::acl_not_found();
+  return model::Rights(state.catalog(), found ? std::string_view(found->accessor_id) : model::kAnonymousAccessor, wall_now());
+}
+
 Result<Caller> caller_of(const State& state, const net::RpcPeer& peer, std::string_view token) {
-  Caller caller;
-  caller.kind = peer.kind;
-  caller.node_id = peer.id;
+  Caller caller{.kind = peer.kind, .node_id = peer.id, .for_token = !token.empty()};
   if (peer.kind == Kind::Agent || peer.kind == Kind::Server) caller.member = state.member(peer.id);
   if (caller.member != nullptr) MESH_TRY_STATUS(check_key(*caller.member, peer));
-  if (token.empty() || peer.kind == Kind::Joining) return caller;
-  caller.management = find_management_token(state, token) != nullptr;
-  if (!caller.management && !default_allow(state.catalog())) return error(Code::Denied, "unknown token");
+  MESH_TRY(rights, rights_of(state, secret_for(peer, token)));
+  caller.rights = std::move(rights);
   return caller;
 }
 
-Status authorize(const Caller& caller, const model::Catalog& catalog, Wish wish) {
+std::string_view secret_for(const net::RpcPeer& peer, std::string_view token) {
+  return peer.kind == Kind::Joining || (peer.kind == Kind::Agent && token.empty()) ? model::kAnonymousSecret : token;
+}
+
+Status authorize(Caller caller, Wish wish) {
+  using model::AclResource;
   if (wish == Wish::Join) return {};
   MESH_TRY_STATUS(check_standing(caller));
   switch (wish) {
@@ -148,38 +121,43 @@ Status authorize(const Caller& caller, const model::Catalog& catalog, Wish wish)
     case Wish::ReadCatalog:
     case Wish::CheckToken:
       return {};
-    case Wish::ReadKv:
-      if (may_do_all(caller) || default_allow(catalog)) return {};
-      return needs_token("reading the key-value store");
-    case Wish::RenewSession:
-      if (may_do_all(caller) || default_allow(catalog)) return {};
-      return needs_token("a session");
     case Wish::ManageTokens:
-      return may_do_all(caller) ? Status() : needs_token("a join token");
-    case Wish::ManageKeyring:
-      return may_do_all(caller) ? Status() : needs_token("the keyring of gossip");
     case Wish::ManageRoots:
-      return may_do_all(caller) ? Status() : needs_token("the certificate authority");
     case Wish::SaveState:
-      return may_do_all(caller) ? Status() : needs_token("saving the whole state");
+      return caller.rights.require(by_rule(to_write(AclResource::Acl)));
+    case Wish::ReadKeyring:
+      return caller.rights.require(by_rule(to_read(AclResource::Keyring)));
+    case Wish::ManageKeyring:
+      return caller.rights.require(by_rule(to_write(AclResource::Keyring)));
     case Wish::LeadCluster:
-      return may_do_all(caller) ? Status() : needs_token("handing leadership over");
+      return caller.rights.require(by_rule(to_write(AclResource::Operator)));
     case Wish::Forward:
       break;
   }
   return caller.kind == Kind::Server ? Status() : error(Code::Denied, "only servers pass calls on");
 }
 
-Status authorize(const Caller& caller, const model::Catalog& catalog, const model::Command& command) {
+Status authorize(Caller caller, const State& state, const model::Command& command) {
   if (repeats_leave(caller, command)) return {};
   MESH_TRY_STATUS(check_standing(caller));
   if (is_internal(command)) {
     return error(Code::Denied, "a command of kind '{}' is made by servers themselves", enum_text(command.kind));
   }
   if (command.kind == model::CommandKind::ServerUpdate) return check_own_server(caller, *command.server_update);
-  if (may_do_all(caller)) return {};
-  if (default_allow(catalog) && !makes_identity(command)) return {};
-  return check_agent_command(*caller.member, command);
+  const auto own = caller.kind == Kind::Agent && !caller.for_token ? check_own_command(*caller.member, command) : std::nullopt;
+  if (own && own->ok()) return {};
+  const Status permitted = model::permit(caller.rights, state.catalog(), command);
+  if (!permitted.ok()) return own ? *own : permitted;
+  for (std::size_t i = 0; command.session_end && i < command.session_end->ids.size(); ++i) {
+    const model::Session* session = state.sessions().find(command.session_end->ids[i]);
+    if (session != nullptr) MESH_TRY_STATUS(caller.rights.require(need_of(state, *session, model::AclAccess::Write)));
+  }
+  return {};
+}
+
+model::Need need_of(const State& state, const model::Session& session, model::AclAccess access) {
+  const model::Node* node = state.catalog().node(session.node_id);
+  return {model::AclResource::Session, access, node == nullptr ? std::string_view() : node->name};
 }
 
 }  // namespace mesh::server

@@ -1,13 +1,13 @@
-// Who may do what: one pure function of the caller, the catalog and the wish. Any thread.
+// Who may do what: functions of the caller, the state, the wish and, as tokens expire, the clock. Any thread.
 //
-//   Local    the server's own process: everything but what only servers make (it has decided for its own callers)
+//   Local    the server's own process: everything but what only servers make
 //   Server   as Local, and where itself is to be found; a call that it passes on for somebody is decided by that somebody (model::ForwardRequest)
 //   Agent    its own node's registrations, of services that its join token allows; reading the catalog; certificates for
-//            its node and services; leaving. Everything else needs default allow, or a management token
+//            its node and services; leaving. Beside that what the anonymous token may
 //   Joining  the Join call
 //
-// Default allow opens the catalog, the key-value store and the intentions, never what makes identity: join tokens and
-// members need a management token. A member that was revoked may do nothing but ask for that again.
+// A call with a token is somebody's who asked one of these: it may what the token may (model/rights.h), and nothing else. A member that
+// was revoked may do nothing but ask for that again.
 #pragma once
 
 #include <optional>
@@ -17,6 +17,8 @@
 #include "model/catalog.h"
 #include "model/command.h"
 #include "model/member.h"
+#include "model/protocol.h"
+#include "model/rights.h"
 #include "net/rpc.h"
 #include "server/state.h"
 
@@ -26,27 +28,34 @@ struct Caller {
   net::RpcPeer::Kind kind = net::RpcPeer::Kind::Joining;
   std::string node_id;                    // proven by the transport; empty for Joining and, at the server itself, for Local
   const model::Member* member = nullptr;  // of that node; null: none
-  bool management = false;                // a management token came with the call
+  model::Rights rights{};                 // of the token that came with the call, else of such a caller
+  bool for_token = false;                 // one came
 };
 
-// The caller as the state knows it. `token`: the secret that came with the call, or nothing. Errors: Denied (check_key; a token that
-// nobody knows, unless the cluster allows by default: clients send what they have). The result points into the state.
+// The caller as the state knows it. `token`: the secret that came with the call, or nothing. Errors: Denied (check_key, rights_of). The
+// result points into the state.
 [[nodiscard]] Result<Caller> caller_of(const State& state, const net::RpcPeer& peer, std::string_view token);
 
-// The management token with this secret; null: none.
-[[nodiscard]] const model::ManagementToken* find_management_token(const State& state, std::string_view secret);
+// The secret that counts for a call: the one that came with it, or what stands for such a caller.
+[[nodiscard]] std::string_view secret_for(const net::RpcPeer& peer, std::string_view token);
+
+// Of the token with this secret; empty: all. Denied: nobody knows it, and the mode is deny. In other modes it counts as none: clients
+// send what they have.
+[[nodiscard]] Result<model::Rights> rights_of(const State& state, std::string_view secret);
+
+// Whose secret this is; none: nobody's.
+[[nodiscard]] std::optional<model::TokenCheckResponse> find_token(const State& state, std::string_view secret);
 
 enum class Wish : std::uint8_t {
   Join,
   Sign,          // for the caller's own node; which services: check_leaf
-  ReadCatalog,   // barrier, status, watch
-  ReadKv,        // and sessions
-  RenewSession,
+  ReadCatalog,   // barrier, status, watch; and to ask for keys and sessions, of which each is decided by itself
   CheckToken,
   ManageTokens,  // make and list join tokens
   HaveGossipKeys,  // those in force, as a member
   ReportTraffic,   // what became of the requests of its programs, who called them
   ShareRates,      // a part of the limits of its services
+  ReadKeyring,
   ManageKeyring,
   ManageRoots,
   SaveState,     // all of it, with what is nobody else's to read
@@ -55,8 +64,11 @@ enum class Wish : std::uint8_t {
 };
 
 // Errors: Denied, with what would help.
-[[nodiscard]] Status authorize(const Caller& caller, const model::Catalog& catalog, Wish wish);
-// REQUIRES a command that has passed validate().
-[[nodiscard]] Status authorize(const Caller& caller, const model::Catalog& catalog, const model::Command& command);
+[[nodiscard]] Status authorize(Caller caller, Wish wish);
+// REQUIRES is_whole().
+[[nodiscard]] Status authorize(Caller caller, const State& state, const model::Command& command);
+
+// What it needs to see, renew or end a session. Borrowed from the state.
+[[nodiscard]] model::Need need_of(const State& state, const model::Session& session, model::AclAccess access);
 
 }  // namespace mesh::server

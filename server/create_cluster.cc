@@ -68,7 +68,6 @@ Result<model::InitCommand> make_init(const NewCluster& cluster, CreatedCluster& 
   MESH_TRY(root, make_root(made.cluster_id, model::trust_domain(made.cluster_id, made.domain), now));
   MESH_TRY(node, make_node(made, root, now));
   made.root = root.row;
-  made.management_token = net::random_uuid();
   model::InitCommand init;
   init.cluster_id = made.cluster_id;
   init.datacenter = made.datacenter;
@@ -81,10 +80,11 @@ Result<model::InitCommand> make_init(const NewCluster& cluster, CreatedCluster& 
   made.gossip_key = net::random_bytes(model::kGossipKeyBytes);
   init.gossip_key = ca_key.seal(std::string(model::kGossipKeyId), made.gossip_key);
   init.root = std::move(root.row);
-  model::ManagementToken& token = init.management_token.emplace();
-  token.id = net::random_uuid();
-  token.secret_hash = net::sha256(made.management_token);
-  token.description = "made with the cluster";
+  init.bootstrap_open = cluster.bootstrap_open;
+  if (!cluster.bootstrap_open) {
+    made.management_token = net::random_uuid();
+    init.management_token = {.id = net::random_uuid(), .secret_hash = net::sha256(made.management_token), .description = "made with the cluster"};
+  }
   init.member = std::move(node.member);
   init.leaf = std::move(node.leaf);
   model::Server& server = init.server.emplace();

@@ -37,6 +37,7 @@ struct NewCluster {
   std::string node_name = "server";
   std::string rpc_address;  // ADDRESS:PORT that others dial; empty: the server tells it when it starts
   bool default_allow = false;
+  bool bootstrap_open = false;  // no management token is made: the first to ask gets one
   std::uint32_t command_level_max = UINT32_MAX;  // it uses no higher level (server/levels.h)
   // Keeps what the host needs as a node, and the management token, where a crash does not lose them. Called before the
   // cluster counts as made; if it fails nothing is made. It must replace what an interrupted attempt left.

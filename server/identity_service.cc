@@ -128,7 +128,7 @@ void IdentityService::sign(net::RpcRequest request, net::RpcReply reply) {
     MESH_TRY(message, read_request<model::SignRequest>(request, kJoinMax));
     MESH_TRY_STATUS(check_serving());
     MESH_TRY(caller, caller_of(state(), request.peer, {}));
-    MESH_TRY_STATUS(authorize(caller, state().catalog(), Wish::Sign));
+    MESH_TRY_STATUS(authorize(caller, Wish::Sign));
     const bool local = caller.kind == net::RpcPeer::Kind::Local;
     if (!local && !message.node_id.empty() && message.node_id.text() != caller.node_id) {
       return error(Code::Denied, "a node asks for its own certificates only");
@@ -183,17 +183,14 @@ void IdentityService::token_check(net::RpcRequest request, net::RpcReply reply) 
     MESH_TRY(message, read_request<model::TokenCheckRequest>(request, kJoinMax));
     MESH_TRY_STATUS(check_serving());
     MESH_TRY(caller, caller_of(state(), request.peer, {}));
-    MESH_TRY_STATUS(authorize(caller, state().catalog(), Wish::CheckToken));
+    MESH_TRY_STATUS(authorize(caller, Wish::CheckToken));
     return message;
   };
   const Result<model::TokenCheckRequest> message = allowed();
   if (!message.ok()) return reply.finish(message.error());
-  const model::ManagementToken* token = find_management_token(state(), message->token);
-  if (token == nullptr) return refuse_late(std::move(reply), "token_check", error(Code::Denied, "unknown token"));
-  model::TokenCheckResponse response;
-  response.accessor_id = token->id;
-  response.management = true;
-  reply.finish(encode(response));
+  const auto found = find_token(state(), message->token);
+  if (!found) return refuse_late(std::move(reply), "token_check", model::acl_not_found());
+  reply.finish(encode(*found));
 }
 
 Result<model::JoinTicket> IdentityService::new_ticket(model::JoinKind kind) const {
@@ -223,7 +220,7 @@ void IdentityService::join_token_create(net::RpcRequest request, net::RpcReply r
     MESH_TRY(message, read_request<model::JoinTokenCreateRequest>(request, kJoinMax));
     MESH_TRY_STATUS(check_serving());
     MESH_TRY(caller, caller_of(state(), request.peer, message.token));
-    MESH_TRY_STATUS(authorize(caller, state().catalog(), Wish::ManageTokens));
+    MESH_TRY_STATUS(authorize(caller, Wish::ManageTokens));
     if (message.life < Duration::zero() || message.life > model::kJoinTokenLifeMax) {
       return error(Code::Invalid, "a join token lives at most {} days", model::kJoinTokenLifeMax / hours(24));
     }
@@ -261,7 +258,7 @@ void IdentityService::join_token_list(net::RpcRequest request, net::RpcReply rep
     MESH_TRY(message, read_request<model::JoinTokenListRequest>(request, kJoinMax));
     MESH_TRY_STATUS(check_serving());
     MESH_TRY(caller, caller_of(state(), request.peer, message.token));
-    MESH_TRY_STATUS(authorize(caller, state().catalog(), Wish::ManageTokens));
+    MESH_TRY_STATUS(authorize(caller, Wish::ManageTokens));
     model::JoinTokenListResponse response;
     state().join_tokens().each({}, [&](const Bytes&, const model::JoinToken& token) {
       response.tokens.push_back(token);

@@ -7,6 +7,8 @@
 
 #include "base/check.h"
 #include "base/mutant.h"
+#include "model/permit.h"
+#include "server/authorize.h"
 
 namespace mesh::server {
 
@@ -23,6 +25,12 @@ bool concerns(const model::RowChange& row, const model::KvReadRequest& request) 
   return row.table_id == model::kTableSessions && (request.subject != model::KvSubject::Session || row.key == request.key);
 }
 
+Result<model::Rights> rights_for(const State& state, const model::KvReadRequest& request) {
+  MESH_TRY(rights, rights_of(state, request.token));
+  MESH_TRY_STATUS(model::permit(rights, request));
+  return rights;
+}
+
 Status check_size(std::size_t bytes, const model::KvReadRequest& request) {
   if (bytes <= net::kRpcMessageBytesMax) return {};
   return error(Code::Invalid, "what is stored below \"{}\" needs {} bytes, an answer holds {}: ask for a longer prefix{}", request.key, bytes,
@@ -36,10 +44,11 @@ std::size_t bytes_of(const model::Session& session) {
 }
 
 // As they are shown: a session names its node.
-Result<std::vector<model::Session>> sessions_of(const State& state, const model::KvReadRequest& request) {
+Result<std::vector<model::Session>> sessions_of(const State& state, const model::KvReadRequest& request, model::Rights& rights) {
   std::vector<model::Session> out;
   std::size_t bytes = 0;
   const auto add = [&](const model::Session& session) {
+    if (!rights.shows(need_of(state, session, model::AclAccess::Read))) return;
     bytes += bytes_of(session);
     if (bytes > net::kRpcMessageBytesMax) return;
     model::Session& shown = out.emplace_back(session);
@@ -86,6 +95,7 @@ KvReads::~KvReads() = default;
 
 void KvReads::read(model::KvReadRequest request, net::RpcReply reply) {
   const bool blocks = request.min_index != 0 && request.wait > Duration::zero() && index_for(request) <= request.min_index;
+  if (const auto rights = blocks ? rights_for(state_(), request) : model::Rights(); !rights.ok()) return reply.finish(rights.error());
   const bool may_rest = is_below(request) && loop_.now() < rest_until_;
   if (!blocks && !may_rest && reply.room()) return finish(request, reply);
   if (waiting_.size() >= kWaitingMax) return reply.finish(error(Code::Overloaded, "more than {} reads wait", kWaitingMax));
@@ -110,18 +120,22 @@ std::uint64_t KvReads::index_for(const model::KvReadRequest& request) const {
 
 Result<model::KvReadResponse> KvReads::answer(const model::KvReadRequest& request) const {
   const KvTable& kv = state_().kv();
+  MESH_TRY(rights, rights_for(state_(), request));
+  const auto hidden = [&rights = rights](std::string_view key) { return !rights.shows(to_read(model::AclResource::Key, key)); };
   model::KvReadResponse response;
   response.index = index_for(request);
   if (is_of_sessions(request)) {
-    MESH_TRY(sessions, sessions_of(state_(), request));
+    MESH_TRY(sessions, sessions_of(state_(), request, rights));
     response.sessions = std::move(sessions);
   } else if (request.keys_only) {
     response.keys = kv.keys(request.key, request.separator);
+    std::erase_if(response.keys, hidden);
     std::size_t bytes = 0;
     for (const Bytes& key : response.keys) bytes += key.size() + kEntryOverhead;
     MESH_TRY_STATUS(check_size(bytes, request));
   } else if (request.recurse) {
-    const auto found = kv.list(request.key);
+    auto found = kv.list(request.key);
+    std::erase_if(found, [&](const KvRow* row) { return hidden(row->key()); });
     std::size_t bytes = 0;
     for (const KvRow* row : found) bytes += row->key().size() + row->value().size() + row->session().size() + kEntryOverhead;
     MESH_TRY_STATUS(check_size(bytes, request));
@@ -129,6 +143,7 @@ Result<model::KvReadResponse> KvReads::answer(const model::KvReadRequest& reques
   } else if (const KvRow* row = kv.find(request.key)) {
     response.entries.push_back(row->entry());
   }
+  response.filtered = rights.filtered();
   freshness_(response);
   return response;
 }

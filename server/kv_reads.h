@@ -39,7 +39,7 @@ class KvReads {
   KvReads(const KvReads&) = delete;
   KvReads& operator=(const KvReads&) = delete;
 
-  // The state is fresh enough for the caller now.
+  // The state is fresh enough for the caller now. The answer has what the request's token may read when it is made (rights_of).
   void read(model::KvReadRequest request, net::RpcReply reply);
   void on_changes(const model::ChangeSet& changes);
   void on_loaded();

@@ -10,13 +10,14 @@ namespace {
 constexpr std::uint32_t kAuthorLevel = 2;  // from which on rows tell who made them
 
 // "uid 0 (ann) on host-a, with token ops". The first part is the word of that host's agent.
-std::string name_of(const State& state, const Caller& caller, std::string_view token, const std::string& own_node, const std::string& user) {
+std::string name_of(const State& state, const Caller& caller, const std::string& own_node, const std::string& user) {
   const std::string& node_id = caller.node_id.empty() ? own_node : caller.node_id;
   const model::Member* member = state.member(node_id);
   const model::Node* node = state.catalog().node(node_id);
   std::string out = fmt::format("{} on {}", user.empty() ? "somebody" : user, member != nullptr ? member->name : node != nullptr ? node->name : "this server");
-  const model::ManagementToken* used = caller.management ? find_management_token(state, token) : nullptr;
-  if (used != nullptr) out += fmt::format(", with token {}", used->description.empty() ? used->id : used->description);
+  const model::AclObject* used = caller.rights.token();
+  if (used != nullptr && used->id != model::kAnonymousAccessor)
+    out += fmt::format(", with token {}{}", used->id, used->description.empty() ? "" : fmt::format(" ({})", used->description));
   return out;
 }
 
@@ -41,9 +42,9 @@ PolicyChange change_of(model::ConfigKind kind, std::string_view action, const st
 
 }  // namespace
 
-std::optional<PolicyChange> take_policy_change(const State& state, const Caller& caller, std::string_view token, const std::string& own_node,
+std::optional<PolicyChange> take_policy_change(const State& state, const Caller& caller, const std::string& own_node,
                                                WallTime now, model::Command& command) {
-  const auto who = [&](const std::string& user) { return name_of(state, caller, token, own_node, user); };
+  const auto who = [&](const std::string& user) { return name_of(state, caller, own_node, user); };
   PolicyChange change;
   if (command.intention_upsert) {
     model::IntentionUpsertCommand& body = *command.intention_upsert;

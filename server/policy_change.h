@@ -24,8 +24,8 @@ struct PolicyChange {
   Duration life{};         // likewise
 };
 
-// Completes the command; none: it changes no policy. `token`: the secret that came with it, or nothing. `own_node`: of this server.
-[[nodiscard]] std::optional<PolicyChange> take_policy_change(const State& state, const Caller& caller, std::string_view token,
+// Completes the command; none: it changes no policy. `own_node`: of this server.
+[[nodiscard]] std::optional<PolicyChange> take_policy_change(const State& state, const Caller& caller,
                                                              const std::string& own_node, WallTime now, model::Command& command);
 // result: of the command; one that was refused changed nothing.
 void log_policy_change(const PolicyChange& change, const Result<Bytes>& result);

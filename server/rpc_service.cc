@@ -26,6 +26,8 @@ bool has_request_id(const Bytes& request) {
   return message.ok() && !message->command.request_id.empty();
 }
 
+std::string_view datacenter_of(const State& state) { return state.catalog().cluster() == nullptr ? std::string_view() : state.catalog().cluster()->datacenter; }
+
 // A stream that waits for permission; its client may leave meanwhile.
 struct WaitingStream final : net::RpcServerStreamObserver {
   explicit WaitingStream(std::unique_ptr<net::RpcServerStream> of) : stream(std::move(of)) { stream->set_observer(this); }
@@ -143,7 +145,7 @@ Result<M> RpcService::read_member_request(const net::RpcRequest& request) const 
 Status RpcService::allow(const net::RpcRequest& request, std::string_view token, Wish wish) const {
   const State& state = parts_.machine.state();
   MESH_TRY(caller, caller_of(state, request.peer, token));
-  return authorize(caller, state.catalog(), wish);
+  return authorize(caller, wish);
 }
 
 void RpcService::allow_fresh(const net::RpcRequest& request, const std::string& token, Wish wish, UniqueFunction<void(Status)> then) {
@@ -163,7 +165,7 @@ Status RpcService::allow_write(const net::RpcRequest& request, const model::Appl
   if (!model::is_whole(message.command)) return error(Code::Invalid, "a command without its body");
   const State& state = parts_.machine.state();
   MESH_TRY(caller, caller_of(state, request.peer, message.token));
-  MESH_TRY_STATUS(authorize(caller, state.catalog(), message.command));
+  MESH_TRY_STATUS(authorize(std::move(caller), state, message.command));
   MESH_TRY_STATUS(validate(message.command));  // last: regular expressions cost time, which not everybody may take
   MESH_TRY_STATUS(check_level(state, message.command));
   MESH_TRY_STATUS(retries_.check(parts_.loop.now(), message.tried_for, parts_.host.core().last().index.value()));
@@ -178,6 +180,7 @@ void RpcService::apply(net::RpcRequest request, net::RpcReply reply) {
   lower_to_level(parts_.machine.state(), message->command);
   const Status allowed = allow_write(request, *message);
   if (!allowed.ok()) return reply.finish(allowed.error());
+  if (auto& put = message->command.acl_put) put->object.rules = model::rules_of(put->object, datacenter_of(parts_.machine.state())).value();
   if (message->command.kind == model::CommandKind::MemberRevoke) {
     return revoke(std::move(message->command), request.deadline, std::move(reply));
   }
@@ -196,7 +199,7 @@ std::optional<PolicyChange> RpcService::policy_change_in(const net::RpcRequest& 
   const State& state = parts_.machine.state();
   const Result<Caller> caller = caller_of(state, request.peer, message.token);
   if (!caller.ok()) return std::nullopt;  // allow_write has found it good
-  return take_policy_change(state, *caller, message.token, options_.node_id, wall_now(), message.command);
+  return take_policy_change(state, *caller, options_.node_id, wall_now(), message.command);
 }
 
 // A leader that is to go hands over first: the call is repeated at the next one.
@@ -274,8 +277,8 @@ void RpcService::barrier(net::RpcRequest request, net::RpcReply reply) {
 void RpcService::kv_read(net::RpcRequest request, net::RpcReply reply) {
   Result<model::KvReadRequest> message = read_member_request<model::KvReadRequest>(request);
   if (!message.ok()) return reply.finish(std::move(message).error());
-  const std::string token = message->token;
-  allow_fresh(request, token, Wish::ReadKv,
+  message->token = std::string(secret_for(request.peer, message->token));
+  allow_fresh(request, {}, Wish::ReadCatalog,
               [this, asked = std::move(*message), deadline = request.deadline, reply = std::move(reply)](const Status& allowed) mutable {
                 if (!allowed.ok()) return reply.finish(allowed.error());
                 const model::ReadMode mode = asked.mode;

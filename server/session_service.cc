@@ -39,11 +39,12 @@ Result<model::SessionRenewResponse> SessionService::renew_now(const net::RpcRequ
   MESH_TRY(asked, read_request<model::SessionRenewRequest>(request, kRenewMax));
   const State& state = parts_.state();
   MESH_TRY(caller, caller_of(state, request.peer, asked.token));
-  MESH_TRY_STATUS(authorize(caller, state.catalog(), Wish::RenewSession));
+  MESH_TRY_STATUS(authorize(caller, Wish::ReadCatalog));
   const MonoTime now = parts_.loop.now();
   if (!leads_) return error(Code::Unavailable, "this server does not lead any more");
   const model::Session* session = state.sessions().find(asked.id);
   if (session == nullptr) return error(Code::NotFound, "Session id '{}' not found", asked.id);
+  MESH_TRY_STATUS(caller.rights.require(need_of(state, *session, model::AclAccess::Write)));
   if (!timers_.renew(now, *session)) return error(Code::Unavailable, "the time of session {} is over, and its end under way", asked.id);
   model::SessionRenewResponse response;
   response.session = *session;

@@ -282,6 +282,15 @@ Status validate_body(const model::SessionEndCommand& body) {
   return error(Code::Invalid, "more than {} sessions or {} delays end in one command", kSessionEndsMax, kDelayEndsMax);
 }
 
+Status validate_body(const model::AclPutCommand& body) {
+  if (body.life < Duration{} || body.life > model::kJoinTokenLifeMax) return error(Code::Invalid, "ExpirationTTL: at most {}", format_duration(model::kJoinTokenLifeMax));
+  if (body.bootstrap && (body.replace || body.object.kind != model::AclKind::Token)) return error(Code::Invalid, "a bootstrap makes a token");
+  MESH_TRY_STATUS(model::rules_of(body.object, {}));
+  return body.object.secret_hash.empty() ? Status() : check_hash("the hash of a secret", body.object.secret_hash);
+}
+
+Status validate_body(const model::AclDeleteCommand& body) { return check_id("the ID", body.id); }
+Status validate_body(const model::AclModeCommand&) { return {}; }
 Status validate_body(const model::LevelRaiseCommand&) { return {}; }
 Status validate_body(const model::RootRevokeCommand&) { return {}; }
 Status validate_body(const model::RecoverCommand&) { return error(Code::Invalid, "a recovery is no command for a log"); }

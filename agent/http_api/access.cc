@@ -4,6 +4,10 @@
 
 #include <algorithm>
 
+#include "base/clock.h"
+#include "base/log.h"
+#include "net/crypto.h"
+
 namespace mesh::agent {
 namespace {
 
@@ -43,6 +47,12 @@ bool is_below(std::string_view name, std::string_view domain) {
 ApiCaller caller_of(const net::HttpRequest& request, const net::QueryParameters& query, const net::HttpPeer& peer,
                     const AccessRules& rules) {
   ApiCaller caller{is_trusted(peer, rules), token_of(request, query)};
+  if (caller.token.empty()) {
+    const std::string& stand_in = caller.trusted ? rules.tokens.for_operators : rules.tokens.for_anybody;
+    caller.token = stand_in.empty() && !caller.trusted ? std::string(model::kAnonymousSecret) : stand_in;
+  } else {
+    caller.trusted = false;  // who gives a token wants to be its holder
+  }
   if (peer.credentials) caller.uid = peer.credentials->uid;
   return caller;
 }
@@ -73,9 +83,42 @@ Status check_origin(const net::HttpRequest& request) {
                *origin, request.headers.get("Host").value_or(""));
 }
 
-Error write_denied() {
-  return error(Code::Denied, "Permission denied: this needs a token (header X-Consul-Token), or root or group mesh "
-                             "on the agent's unix socket");
+std::optional<model::Need> need_of(Access access, std::string_view node) {
+  using model::AclResource;
+  switch (access) {
+    case Access::Free:
+    case Access::Rows:
+    case Access::Named: break;
+    case Access::AgentRead: return to_read(AclResource::Agent, node);
+    case Access::AgentWrite: return to_write(AclResource::Agent, node);
+    case Access::AgentSecrets: return by_rule(to_write(AclResource::Agent, node));
+    case Access::OperatorRead: return to_read(AclResource::Operator);
+    case Access::OperatorWrite: return by_rule(to_write(AclResource::Operator));
+    case Access::KeyringRead: return by_rule(to_read(AclResource::Keyring));
+    case Access::KeyringWrite: return by_rule(to_write(AclResource::Keyring));
+    case Access::AclRead: return by_rule(to_read(AclResource::Acl));
+    case Access::AclWrite: return by_rule(to_write(AclResource::Acl));
+  }
+  return std::nullopt;
+}
+
+std::optional<Bearer> bearer_of(const AgentView& view, std::string_view secret) {
+  if (secret.empty() || secret == model::kAnonymousSecret) return Bearer{};
+  const model::AclObject* token = view.catalog.token_with(net::sha256(secret));
+  if (token == nullptr || (token->expires_at && *token->expires_at <= wall_now() - view.clock_ahead.value_or(Duration{}))) return std::nullopt;
+  return Bearer{.accessor = token->id};
+}
+
+model::Rights rights_of(const AgentView& view, const Bearer& bearer) {
+  if (bearer.may_do_all) return {};
+  return {view.catalog, bearer.accessor.empty() ? model::kAnonymousAccessor : std::string_view(bearer.accessor), view.made_at};
+}
+
+void log_refusal(const model::Rights& rights, const Bearer& bearer) {
+  if (rights.refusal().empty()) return;
+  const std::string from = bearer.from.is_unix() ? "the unix socket" : bearer.from.to_string();
+  if (rights.refused()) LOG_INFO("request refused", {"from", from}, {"why", rights.refusal()});
+  else LOG_INFO("request would be refused", {"from", from}, {"why", rights.refusal()});
 }
 
 }  // namespace mesh::agent

@@ -1,6 +1,6 @@
-// Who may do what through this agent's HTTP API, before any handler sees a request. Reading is free to whoever reaches
-// the listener. Writing needs, unless the cluster's default action is allow: root or the trusted group on the unix
-// socket (the kernel says who that is), or a token that the servers know. Pure; any thread.
+// Who asks through this agent's HTTP API, and what a route needs of them before its handler sees a request (docs/acl.md). A caller is
+// the holder of its token; without one it is root or the trusted group on the unix socket (the kernel says who that is), who may do
+// everything here, or anonymous. Any thread.
 //
 // A browser that a foreign page turned onto the loopback address by DNS ("rebinding") still sends that page's name as
 // Host; such requests are refused. So are writes for a page that some other site has sent to this host's browser.
@@ -12,7 +12,10 @@
 #include <string>
 #include <string_view>
 
+#include "agent/http_api/target.h"
+#include "agent/view.h"
 #include "base/result.h"
+#include "model/rights.h"
 #include "net/http1/message.h"
 #include "net/http1/server.h"
 #include "net/url.h"
@@ -21,13 +24,26 @@ namespace mesh::agent {
 
 struct ApiCaller {
   bool trusted = false;  // by the kernel's word
-  std::string token;     // as given; not checked
+  std::string token;     // what the servers are told of it: a secret, or nothing of a trusted one
   std::optional<uid_t> uid{};  // likewise by the kernel; none: it came over TCP
+};
+
+// What a route needs. Rows: it shows those that the caller may read. Named: its handler, or the servers, ask for what it names.
+enum class Access : std::uint8_t { Free, Rows, Named, AgentRead, AgentWrite, AgentSecrets, OperatorRead, OperatorWrite, KeyringRead, KeyringWrite, AclRead, AclWrite };
+// None: of the first three. node: the name of this one; borrowed.
+[[nodiscard]] std::optional<model::Need> need_of(Access access, std::string_view node);
+
+// Secrets that stand for callers without a token; empty: none.
+struct AgentTokens {
+  std::string for_anybody{};    // Consul's `default`; instead of the anonymous token
+  std::string for_dns{};        // else that
+  std::string for_operators{};  // of trusted callers, towards the servers
 };
 
 struct AccessRules {
   std::optional<gid_t> trusted_group;  // beside root and the daemon's own user
   std::string domain = "mesh";         // names below it may stand in Host
+  AgentTokens tokens{};
 };
 
 [[nodiscard]] ApiCaller caller_of(const net::HttpRequest& request, const net::QueryParameters& query,
@@ -40,7 +56,11 @@ struct AccessRules {
 // is free: the browser itself keeps such a page from seeing the answer.
 [[nodiscard]] Status check_origin(const net::HttpRequest& request);
 
-// What a caller is told who may not write.
-[[nodiscard]] Error write_denied();
+// The holder of a secret; empty: the anonymous one. None: the view has no such token, or it has expired.
+[[nodiscard]] std::optional<Bearer> bearer_of(const AgentView& view, std::string_view secret);
+[[nodiscard]] model::Rights rights_of(const AgentView& view, const Bearer& bearer);
+
+// The audit log has a line for each request that was refused, or would have been but for the mode migrating.
+void log_refusal(const model::Rights& rights, const Bearer& bearer);
 
 }  // namespace mesh::agent

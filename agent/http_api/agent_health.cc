@@ -74,12 +74,14 @@ void handlers::agent_health_by_id(std::unique_ptr<Call> call) {
   const AgentView& view = call->view();
   const LocalService* found = view.local.services().find(call->argument(0));
   if (found == nullptr) return call->fail(error(Code::NotFound, "ServiceId {} not found", call->argument(0)));
+  if (!call->permits(to_read(model::AclResource::Service, found->instance.name))) return;
   const LocalHealth health = health_of(view.local, found->instance);
   answer(*call, health, [&](JsonWriter& out) { write_health(out, view, health); });
 }
 
 void handlers::agent_health_by_name(std::unique_ptr<Call> call) {
   const AgentView& view = call->view();
+  if (!call->permits(to_read(model::AclResource::Service, call->argument(0)))) return;
   std::vector<LocalHealth> all;
   for (const auto& [id, service] : view.local.services())
     if (model::same_name(service.instance.name, call->argument(0)))

@@ -102,7 +102,7 @@ Status handlers::agent_members(Reading& reading) {
   const AgentView& view = reading.view();
   JsonWriter& out = reading.json();
   const auto write = [&](const Member& member) {
-    selection.write(out, [&](JsonWriter& json) { write_member(json, member, view.datacenter); });
+    if (reading.shows(model::AclResource::Node, member.name)) selection.write(out, [&](JsonWriter& json) { write_member(json, member, view.datacenter); });
   };
   out.begin_list();
   if (!reading.target().flag("wan")) {
@@ -124,6 +124,7 @@ Status handlers::agent_services(Reading& reading) {
   JsonWriter& out = reading.json();
   out.begin_object();
   for (const auto& [id, service] : reading.view().local.services()) {
+    if (!reading.shows(service.instance)) continue;
     selection.write(out, id, [&, &row = service.instance](JsonWriter& json) {
       write_local_service(json, row, reading.view().datacenter);
     });
@@ -135,6 +136,7 @@ Status handlers::agent_services(Reading& reading) {
 Status handlers::agent_service(Reading& reading) {
   const auto found = reading.view().local.services().find(reading.argument(0));
   if (found == nullptr) return error(Code::NotFound, "unknown service ID: {}", reading.argument(0));
+  MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Service, found->instance.name)));
   if (!reading.other_than(to_json(found->instance))) return {};
   JsonWriter& out = reading.json();
   out.begin_object();
@@ -150,8 +152,10 @@ Status handlers::agent_checks(Reading& reading) {
   const LocalState& local = reading.view().local;
   JsonWriter& out = reading.json();
   out.begin_object();
-  for (const auto& [id, check] : local.checks())
+  for (const auto& [id, check] : local.checks()) {
+    if (!(check.row.service_id.empty() ? reading.shows(local.node()) : reading.shows(model::AclResource::Service, check.row.service_name))) continue;
     selection.write(out, id, [&, &row = check.row](JsonWriter& json) { write_local_check(json, local, row); });
+  }
   out.end_object();
   return {};
 }

@@ -6,7 +6,23 @@
 namespace mesh::agent {
 namespace {
 
+// Of an instance of this node: of its service. Without one: of the node. One that is not there is nobody's; the agent loop says so.
+bool may_change(Call& call, std::string_view service_id) {
+  const LocalState& local = call.view().local;
+  if (service_id.empty()) return call.permits(to_write(model::AclResource::Node, local.node().name));
+  const LocalService* service = local.services().find(service_id);
+  if (service != nullptr) return call.permits(to_write(model::AclResource::Service, service->instance.name));
+  return call.permits({model::AclResource::Service, model::AclAccess::Write, {}, model::Need::Of::Some});
+}
+
+bool may_change_check(Call& call, std::string_view check_id) {
+  const LocalCheck* check = call.view().local.checks().find(check_id);
+  if (check != nullptr) return may_change(call, check->row.service_id);
+  return call.rights().allows(to_write(model::AclResource::Node, call.view().local.node().name)) || may_change(call, check_id);
+}
+
 void report(std::unique_ptr<Call> call, model::CheckStatus status) {
+  if (!may_change_check(*call, call->argument(0))) return;
   AgentControl::CheckReport report{.check_id = call->argument(0),
                                    .status = status,
                                    .output = std::string(call->target().query.get("note").value_or(""))};
@@ -15,6 +31,7 @@ void report(std::unique_ptr<Call> call, model::CheckStatus status) {
 }
 
 void maintain(std::unique_ptr<Call> call, std::string service_id) {
+  if (!may_change(*call, service_id)) return;
   const net::QueryParameters& query = call->target().query;
   const std::string_view enable = query.get("enable").value_or("");
   if (enable.empty()) return call->fail(error(Code::Invalid, "Missing value for enable"));
@@ -32,6 +49,8 @@ void maintain(std::unique_ptr<Call> call, std::string service_id) {
 void handlers::agent_service_register(std::unique_ptr<Call> call) {
   auto definition = call->body_as<model::ServiceDefinition>();
   if (!definition.ok()) return call->fail(definition.error());
+  if (!call->permits(to_write(model::AclResource::Service, definition->name))) return;
+  if (!may_change(*call, definition->id.empty() ? definition->name : definition->id)) return;
   AgentControl::ServiceRegistration registration{
       .definition = std::move(*definition), .replace_existing_checks = call->target().flag("replace-existing-checks")};
   AgentControl& control = call->parts().control;
@@ -39,6 +58,7 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
 }
 
 void handlers::agent_service_deregister(std::unique_ptr<Call> call) {
+  if (!may_change(*call, call->argument(0))) return;
   AgentControl& control = call->parts().control;
   std::string id = call->argument(0);
   control.deregister_service(std::move(id), answer_with_ok(std::move(call)));
@@ -47,11 +67,13 @@ void handlers::agent_service_deregister(std::unique_ptr<Call> call) {
 void handlers::agent_check_register(std::unique_ptr<Call> call) {
   auto definition = call->body_as<model::CheckDefinition>();
   if (!definition.ok()) return call->fail(definition.error());
+  if (!may_change(*call, definition->service_id)) return;
   AgentControl& control = call->parts().control;
   control.register_check(std::move(*definition), answer_with_ok(std::move(call)));
 }
 
 void handlers::agent_check_deregister(std::unique_ptr<Call> call) {
+  if (!may_change_check(*call, call->argument(0))) return;
   AgentControl& control = call->parts().control;
   std::string id = call->argument(0);
   control.deregister_check(std::move(id), answer_with_ok(std::move(call)));
@@ -64,6 +86,7 @@ void handlers::agent_check_warn(std::unique_ptr<Call> call) { report(std::move(c
 void handlers::agent_check_fail(std::unique_ptr<Call> call) { report(std::move(call), model::CheckStatus::Critical); }
 
 void handlers::agent_check_update(std::unique_ptr<Call> call) {
+  if (!may_change_check(*call, call->argument(0))) return;
   auto body = call->body_as<CheckStatusBody>();
   if (!body.ok()) return call->fail(body.error());
   if (!body->status) return call->fail(error(Code::Invalid, "Status: required, one of passing, warning, critical"));

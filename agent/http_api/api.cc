@@ -5,8 +5,10 @@
 
 #include "agent/http_api/read_headers.h"
 #include "agent/http_api/reading.h"
+#include "base/log.h"
 #include "base/near_miss.h"
 #include "model/snapshot_file.h"
+#include "net/loop.h"
 
 namespace mesh::agent {
 namespace {
@@ -46,16 +48,18 @@ net::HttpResponse other_method(const net::HttpRequest& request, const Routed& ro
 // A saved state comes in: too large to be collected.
 bool is_streamed(const net::HttpRequest& request) { return request.method == net::HttpMethod::Put && request.path() == kSnapshotPath; }
 
-net::HttpResponse refusal_of(const NotOffered& what) {
-  net::HttpResponse response = error_response(error(Code::Unsupported, "{}", what.why));
-  response.status = what.status;
-  return response;
+// A token that nobody knows counts as none, unless the mode is deny or none would do.
+bool must_be_known(const Route& route, const model::Catalog& catalog) {
+  if (route.access == Access::Free) return false;
+  const bool by_rule = need_of(route.access, {}).value_or(model::Need{}).by_rule;
+  return catalog.acl_mode() == model::AclMode::Deny || (by_rule && !catalog.cluster()->bootstrap_open);
 }
 
 }  // namespace
 
 HttpApi::HttpApi(net::Loop& loop, AgentControl& control, ServerClient& servers, Rng rng, ApiOptions options)
-    : parts_{loop, control, servers, options.metrics, std::move(options.host), Transfers(loop), Transfers(loop)}, access_(options.access), reads_(loop, servers, std::move(rng), options.metrics) {
+    : parts_{loop, control, servers, options.metrics, std::move(options.host), Transfers(loop), Transfers(loop), CatchUp(loop), std::move(options.access)},
+      reads_(loop, servers, std::move(rng), options.metrics) {
   if (options.metrics == nullptr) return;
   requests_ = options.metrics->counter({.name = "meshd_http_requests_total", .help = "Requests to the HTTP API."});
   refusals_ = options.metrics->counters({.name = "meshd_http_refusals_total",
@@ -66,6 +70,7 @@ HttpApi::HttpApi(net::Loop& loop, AgentControl& control, ServerClient& servers, 
 void HttpApi::publish(AgentViewPtr view) {
   view_ = std::move(view);
   reads_.on_view(view_);
+  parts_.catch_up.on_view(view_);
 }
 
 net::HttpHandler::BodyPlan HttpApi::body_plan(const net::HttpRequest& request) {
@@ -76,7 +81,7 @@ net::HttpHandler::BodyPlan HttpApi::body_plan(const net::HttpRequest& request) {
 void HttpApi::handle(net::HttpRequest request, const net::HttpPeer& peer,
                      std::unique_ptr<net::HttpExchange> exchange) {
   requests_.add();
-  Status own = check_host(request, peer, access_);
+  Status own = check_host(request, peer, parts_.access);
   if (own.ok()) own = check_origin(request);
   if (!own.ok()) {
     refusals_.with({"403"}).add();
@@ -91,8 +96,8 @@ void HttpApi::handle(net::HttpRequest request, const net::HttpPeer& peer,
   }
   if (routed->route == nullptr && routed->allowed.empty()) {
     if (const NotOffered* known = find_not_offered(request.path())) {
-      refusals_.with({std::to_string(known->status)}).add();
-      return exchange->reply(refusal_of(*known));
+      refusals_.with({"501"}).add();
+      return exchange->reply(error_response(error(Code::Unsupported, "{}", known->why)));
     }
     refusals_.with({"404"}).add();
     return exchange->reply(error_response(error(Code::NotFound, "{}", no_such_path(request.path()))));
@@ -103,51 +108,66 @@ void HttpApi::handle(net::HttpRequest request, const net::HttpPeer& peer,
   }
   if (view_ == nullptr) return exchange->reply(error_response(error(Code::Unavailable, "the agent is starting")));
   if (is_streamed(request)) exchange->pause_body();  // until the handler takes it
-  Target target{.arguments = std::move(routed->arguments), .query = std::move(query).value()};
-  const Route& found = *routed->route;
-  route(std::move(request), peer, std::move(target), found, std::move(exchange));
+  Target target{.arguments = std::move(routed->arguments), .query = std::move(query).value(), .bearer = {.from = peer.remote}};
+  ApiCaller caller = caller_of(request, target.query, peer, parts_.access);
+  identify({routed->route, std::move(request), std::move(target), std::move(caller), std::move(exchange)});
 }
 
-void HttpApi::route(net::HttpRequest request, const net::HttpPeer& peer, Target target, const Route& route,
-                    std::unique_ptr<net::HttpExchange> exchange) {
-  if (std::holds_alternative<ActHandler>(route.handler)) {
-    ApiCaller caller = caller_of(request, target.query, peer, access_);
-    act(route, std::make_unique<Call>(parts_, std::move(request), std::move(target), std::move(caller), view_,
-                                      std::move(exchange)));
+// A token that this agent does not know may be a new one: the servers are asked.
+void HttpApi::identify(Request request) {
+  request.target.bearer.may_do_all = request.caller.trusted;
+  const auto known = request.caller.trusted ? Bearer{} : bearer_of(*view_, request.caller.token);
+  if (known) request.target.bearer.accessor = known->accessor;
+  if (known || !must_be_known(*request.route, view_->catalog)) return route(std::move(request));
+  std::string token = request.caller.token;
+  parts_.servers.check_token(std::move(token), parts_.loop.now() + kReadTime,
+                             [this, request = std::move(request)](const auto& told) mutable { on_token(std::move(request), told); });
+}
+
+void HttpApi::on_token(Request request, const Result<model::TokenCheckResponse>& known) {
+  if (!known.ok()) {
+    if (known.error().code == Code::Denied) LOG_INFO("request refused", {"from", request.target.bearer.from.to_string()}, {"why", "its token is unknown"});
+    return request.exchange->reply(error_response(known.error()));
+  }
+  request.target.bearer.accessor = known->accessor_id;
+  request.target.bearer.may_do_all = known->management;
+  parts_.catch_up.await(known->index, parts_.loop.now() + kReadTime, [this, request = std::move(request)](const Result<AgentViewPtr>& view) mutable {
+    view.ok() ? route(std::move(request)) : request.exchange->reply(error_response(view.error()));
+  });
+}
+
+void HttpApi::route(Request request) {
+  const Route& route = *request.route;
+  if (const ActHandler* handler = std::get_if<ActHandler>(&route.handler)) {
+    auto call = std::make_unique<Call>(parts_, std::move(request.http), std::move(request.target), std::move(request.caller), view_, std::move(request.exchange));
+    const auto need = need_of(route.access, view_->local.node().name);
+    if (!need || call->permits(*need)) (*handler)(std::move(call));
   } else if (route.blocking()) {
-    net::HttpExchange& open = *exchange;  // lives as long as the read waits
-    const auto id = reads_.start(route, std::move(target), view_, [exchange = std::move(exchange)](net::HttpResponse response) {
+    net::HttpExchange& open = *request.exchange;  // lives as long as the read waits
+    const auto id = reads_.start(route, std::move(request.target), view_, [exchange = std::move(request.exchange)](net::HttpResponse response) {
       exchange->reply(std::move(response));
     });
     if (id) open.set_on_closed([this, id] { reads_.cancel(*id); });
   } else {
-    read_own(target, std::get<ReadHandler>(route.handler), *exchange);
+    read_own(request);
   }
 }
 
-void HttpApi::act(const Route& route, std::unique_ptr<Call> call) {
-  const ActHandler handler = std::get<ActHandler>(route.handler);
-  const bool default_allow = call->view().catalog.default_action() == model::IntentionAction::Allow;
-  const bool free = route.access == Access::Free || (route.access == Access::Write && default_allow);
-  if (free || call->caller().trusted) return handler(std::move(call));
-  if (call->caller().token.empty()) {
-    refusals_.with({"403"}).add();
-    return call->fail(write_denied());
-  }
-  std::string token = call->caller().token;
-  const MonoTime deadline = call->deadline(kReadTime);
-  parts_.servers.check_token(std::move(token), deadline, [handler, call = std::move(call)](const Status& known) mutable {
-    known.ok() ? handler(std::move(call)) : call->fail(known.error());
-  });
-}
-
-void HttpApi::read_own(const Target& target, ReadHandler handler, net::HttpExchange& exchange) const {
-  Reading reading(*view_, target, 0);
-  const Status status = handler(reading);
-  if (!status.ok()) return exchange.reply(error_response(status.error()));
-  net::HttpResponse response = json_response(reading.take_body(), target);
+void HttpApi::read_own(const Request& request) const {
+  Reading reading(*view_, request.target, 0);
+  const Status status = request.route->read(reading);
+  if (!status.ok()) return request.exchange->reply(error_response(status.error()));
+  net::HttpResponse response = json_response(reading.take_body(), request.target);
   add_policy_header(response, view_->catalog);
-  exchange.reply(std::move(response));
+  add_filtered_header(response, reading.filtered(), request.target.bearer);
+  request.exchange->reply(std::move(response));
+}
+
+// A token that is not known has no rights.
+model::Rights HttpApi::dns_rights() const {
+  const AgentTokens& tokens = parts_.access.tokens;
+  const auto known = bearer_of(*view_, tokens.for_dns.empty() ? tokens.for_anybody : tokens.for_dns);
+  return rights_of(*view_, known || view_->catalog.acl_mode() != model::AclMode::Deny ? known.value_or(Bearer{}) : Bearer{.accessor = "unknown"});
 }
 
 }  // namespace mesh::agent

@@ -39,16 +39,26 @@ class HttpApi final : public net::HttpHandler {
   void handle(net::HttpRequest request, const net::HttpPeer& peer,
               std::unique_ptr<net::HttpExchange> exchange) override;
 
+  // What DNS may tell. REQUIRES a view.
+  [[nodiscard]] model::Rights dns_rights() const;
+
   [[nodiscard]] std::size_t waiting_reads() const { return reads_.waiting(); }
 
  private:
-  void route(net::HttpRequest request, const net::HttpPeer& peer, Target target, const Route& route,
-             std::unique_ptr<net::HttpExchange> exchange);
-  void act(const Route& route, std::unique_ptr<Call> call);  // if the caller may
-  void read_own(const Target& target, ReadHandler handler, net::HttpExchange& exchange) const;
+  struct Request {
+    const Route* route;
+    net::HttpRequest http;
+    Target target;
+    ApiCaller caller;
+    std::unique_ptr<net::HttpExchange> exchange;
+  };
+
+  void identify(Request request);
+  void on_token(Request request, const Result<model::TokenCheckResponse>& known);
+  void route(Request request);
+  void read_own(const Request& request) const;
 
   ApiParts parts_;
-  AccessRules access_;
   AgentViewPtr view_;
   SharedReads reads_;
   Counter requests_;

@@ -4,6 +4,7 @@
 
 #include "agent/http_api/read_headers.h"
 #include "base/time_text.h"
+#include "model/permit.h"
 #include "model/protocol.h"
 #include "net/loop.h"
 
@@ -62,13 +63,20 @@ Call::Call(ApiParts& parts, net::HttpRequest request, Target target, ApiCaller c
       target_(std::move(target)),
       caller_(std::move(caller)),
       view_(std::move(view)),
+      rights_(rights_of(*view_, target_.bearer)),
       exchange_(std::move(exchange)) {
   const auto said = request_.headers.get(model::kPatienceHeader);
   const auto patience = said ? parse_duration(*said) : std::nullopt;
   if (patience && *patience > Duration{} && *patience < hours(1)) patience_end_ = parts_.loop.now() + *patience * 9 / 10;
 }
 
-Call::~Call() = default;
+Call::~Call() { log_refusal(rights_, target_.bearer); }
+
+bool Call::permits(const model::Need& need) {
+  const Status permitted = rights_.require(need);
+  if (!permitted.ok()) fail(permitted.error());
+  return permitted.ok();
+}
 
 Result<JsonValue> Call::json_body() const {
   if (request_.body.empty()) return error(Code::Invalid, "body: empty, a JSON object is expected");
@@ -107,15 +115,28 @@ std::string user_of(const Call& call) {
 
 void answer_applied(Call& call, const model::CommandResult& result) { call.reply_bool(result.applied); }
 
-void apply(std::unique_ptr<Call> call, model::Command command, void (*answer)(Call&, const model::CommandResult&)) {
+void apply_then(std::unique_ptr<Call> call, model::Command command, Then then) {
+  if (const Status may = model::permit(call->rights(), call->view().catalog, command); !may.ok()) return call->fail(may.error());
   ServerClient& servers = call->parts().servers;
   const MonoTime deadline = call->deadline(kWriteTime);
   std::string token = call->caller().token;
   servers.apply(std::move(command), std::move(token), deadline,
-                [call = std::move(call), answer](const Result<model::CommandResult>& result) {
-                  if (!result.ok()) return call->fail(result.error());
-                  answer(*call, *result);
+                [call = std::move(call), then = std::move(then)](const Result<model::CommandResult>& result) mutable {
+                  result.ok() ? then(std::move(call), *result) : call->fail(result.error());
                 });
+}
+
+void apply(std::unique_ptr<Call> call, model::Command command, void (*answer)(Call&, const model::CommandResult&)) {
+  apply_then(std::move(call), std::move(command), [answer](std::unique_ptr<Call> done, const model::CommandResult& result) { answer(*done, result); });
+}
+
+void apply_and_show(std::unique_ptr<Call> call, model::Command command, ShowWritten answer) {
+  apply_then(std::move(call), std::move(command), [answer = std::move(answer)](std::unique_ptr<Call> done, const model::CommandResult& result) mutable {
+    Call& waits = *done;
+    waits.parts().catch_up.await(result.index, waits.deadline(kReadTime), [done = std::move(done), result, answer = std::move(answer)](const Result<AgentViewPtr>& view) mutable {
+      view.ok() ? answer(*done, **view, result) : done->fail(view.error());
+    });
+  });
 }
 
 Result<model::KvReadRequest> stored_request(const Call& call) {
@@ -130,6 +151,7 @@ Result<model::KvReadRequest> stored_request(const Call& call) {
 }
 
 void read_stored(std::unique_ptr<Call> call, model::KvReadRequest request, void (*answer)(Call&, model::KvReadResponse)) {
+  if (const Status may = model::permit(call->rights(), request); !may.ok()) return call->fail(may.error());
   const MonoTime deadline = call->deadline(request.min_index != 0 ? request.wait + request.wait / 16 + kBlockingSlack : kReadTime);
   ServerClient& servers = call->parts().servers;
   servers.kv_read(std::move(request), deadline, [call = std::move(call), answer](Result<model::KvReadResponse> result) {
@@ -143,6 +165,7 @@ void reply_stored(Call& call, net::HttpResponse response, const model::KvReadRes
                               .known_leader = answer.known_leader,
                               .last_contact = answer.last_contact,
                               .mode = options.ok() ? std::optional(options->mode) : std::nullopt});
+  add_filtered_header(response, answer.filtered, call.target().bearer);
   call.reply(std::move(response));
 }
 

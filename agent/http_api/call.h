@@ -9,6 +9,7 @@
 
 #include "agent/control.h"
 #include "agent/http_api/access.h"
+#include "agent/http_api/catch_up.h"
 #include "agent/http_api/target.h"
 #include "agent/http_api/transfers.h"
 #include "agent/proxy/taps.h"
@@ -78,6 +79,8 @@ struct ApiParts {
   HostParts host;
   Transfers transfers;
   Transfers taps;  // they may last
+  CatchUp catch_up;
+  AccessRules access;
 };
 
 // A line of text without an end of line: there are clients that compare it as a whole.
@@ -101,6 +104,7 @@ class Call {
   [[nodiscard]] const std::string& argument(std::size_t i) const { return target_.arguments.at(i); }
   [[nodiscard]] const ApiCaller& caller() const { return caller_; }
   [[nodiscard]] const AgentView& view() const { return *view_; }
+  [[nodiscard]] model::Rights& rights() { return rights_; }
   [[nodiscard]] const net::HttpHeaders& headers() const { return request_.headers; }
   [[nodiscard]] const Bytes& body() const { return request_.body; }
   [[nodiscard]] Bytes take_body() { return std::move(request_.body); }
@@ -116,6 +120,9 @@ class Call {
   [[nodiscard]] Status check_datacenter(std::string_view in_body = {}) const;
   // No later than the client waits, as far as it says so (model::kPatienceHeader): it is told by us, then, what did not answer.
   [[nodiscard]] MonoTime deadline(Duration from_now) const;
+
+  // False: the caller lacks it and has been told; the call is over.
+  [[nodiscard]] bool permits(const model::Need& need);
 
   // Each ends the call. REQUIRES not yet answered.
   void reply(net::HttpResponse response);
@@ -148,6 +155,7 @@ class Call {
   Target target_;
   ApiCaller caller_;
   AgentViewPtr view_;
+  model::Rights rights_;
   std::unique_ptr<net::HttpExchange> exchange_;
   MonoTime patience_end_ = kNever;
 };
@@ -157,9 +165,16 @@ class Call {
 
 // "true", or "false" for a compare-and-set that lost.
 void answer_applied(Call& call, const model::CommandResult& result);
-// Sends a command to the servers under the caller's token. Ends the call, with an error or by `answer`.
+// Sends a command to the servers under the caller's token, unless that is known to lack the rights. An error ends the call; else it goes
+// on with `then`.
+using Then = UniqueFunction<void(std::unique_ptr<Call>, const model::CommandResult&)>;
+void apply_then(std::unique_ptr<Call> call, model::Command command, Then then);
+// The same; `answer` ends the call.
 void apply(std::unique_ptr<Call> call, model::Command command,
            void (*answer)(Call&, const model::CommandResult&) = answer_applied);
+// The same, once this agent's catalog shows the write.
+using ShowWritten = UniqueFunction<void(Call&, const AgentView&, const model::CommandResult&)>;
+void apply_and_show(std::unique_ptr<Call> call, model::Command command, ShowWritten answer);
 
 // What only the servers keep: entries, sessions. The request with freshness, wait and token as the caller wants them; then its
 // answer, which `answer` writes with the headers of a read. Ends the call.

@@ -21,17 +21,18 @@ void write_tags(JsonWriter& out, const std::string& service, const auto& tags) {
 }
 
 // Names and tags of the instances that are selected by what the catalog's own list does not know.
-void write_services_of(JsonWriter& out, const model::Catalog& catalog, const Selection& selection) {
+void write_services_of(Reading& reading, const Selection& selection) {
+  const model::Catalog& catalog = reading.catalog();
   std::map<std::string, std::set<std::string>, model::NameLess> services;
   for (const model::Node* node : catalog.nodes()) {
     if (!selection.has(*node)) continue;
     for (const model::ServiceInstance* instance : catalog.instances_on(node->id)) {
       const model::InstanceView view{.node = node, .instance = instance, .checks = {}};
-      if (!selection.has_written([&](JsonWriter& json) { write_catalog_service(json, view); })) continue;
+      if (!reading.shows(*node) || !reading.shows(*instance) || !selection.has_written([&](JsonWriter& json) { write_catalog_service(json, view); })) continue;
       services[instance->name].insert(instance->tags.begin(), instance->tags.end());
     }
   }
-  for (const auto& [name, tags] : services) write_tags(out, name, tags);
+  for (const auto& [name, tags] : services) write_tags(reading.json(), name, tags);
 }
 
 // Those of the service that is asked for. index: of what `write` shows of them.
@@ -43,7 +44,7 @@ Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonW
   std::vector<model::InstanceView> instances = reading.catalog().instances_of(reading.argument(0));
   Nearness(reading).sort(instances, [](const model::InstanceView& view) { return std::string_view(view.node->id); });
   for (const model::InstanceView& view : instances) {
-    if (selection.has(view)) selection.write(out, [&](JsonWriter& json) { write(json, view); });
+    if (reading.shows(*view.node) && reading.shows(*view.instance) && selection.has(view)) selection.write(out, [&](JsonWriter& json) { write(json, view); });
   }
   out.end_list();
   return {};
@@ -59,7 +60,7 @@ Status handlers::catalog_nodes(Reading& reading) {
   std::vector<const model::Node*> nodes = reading.catalog().nodes();
   Nearness(reading).sort(nodes, [](const model::Node* node) { return std::string_view(node->id); });
   for (const model::Node* node : nodes) {
-    if (selection.has(*node)) selection.write(out, [&](JsonWriter& json) { write_json(json, *node); });
+    if (reading.shows(*node) && selection.has(*node)) selection.write(out, [&](JsonWriter& json) { write_json(json, *node); });
   }
   out.end_list();
   return {};
@@ -73,9 +74,10 @@ Status handlers::catalog_services(Reading& reading) {
   JsonWriter& out = reading.json();
   out.begin_object();
   if (by_instance) {
-    write_services_of(out, catalog, selection);
+    write_services_of(reading, selection);
   } else {
-    for (const model::ServiceSummary& service : catalog.services()) write_tags(out, service.name, service.tags);
+    for (const model::ServiceSummary& service : catalog.services())
+      if (reading.shows(model::AclResource::Service, service.name)) write_tags(out, service.name, service.tags);
   }
   out.end_object();
   return {};
@@ -95,7 +97,7 @@ Status handlers::catalog_node(Reading& reading) {
   MESH_TRY(selection, Selection::of(reading.target()));
   JsonWriter& out = reading.json();
   const model::Node* node = reading.catalog().find_node(reading.argument(0));
-  if (node == nullptr) {
+  if (node == nullptr || !reading.shows(*node)) {
     out.null();
     return {};
   }
@@ -105,7 +107,7 @@ Status handlers::catalog_node(Reading& reading) {
   out.key("Services");
   out.begin_object();
   for (const model::ServiceInstance* instance : reading.catalog().instances_on(node->id)) {
-    selection.write(out, instance->id, [&](JsonWriter& json) { write_json(json, *instance); });
+    if (reading.shows(*instance)) selection.write(out, instance->id, [&](JsonWriter& json) { write_json(json, *instance); });
   }
   out.end_object();
   out.end_object();
@@ -117,6 +119,7 @@ Status handlers::catalog_node_services(Reading& reading) {
   MESH_TRY(selection, Selection::of(reading.target()));
   JsonWriter& out = reading.json();
   const model::Node* node = reading.catalog().find_node(reading.argument(0));
+  if (node != nullptr && !reading.shows(*node)) node = nullptr;
   out.begin_object();
   out.key("Node");
   node != nullptr ? write_json(out, *node) : out.null();
@@ -124,7 +127,7 @@ Status handlers::catalog_node_services(Reading& reading) {
   out.begin_list();
   if (node != nullptr) {
     for (const model::ServiceInstance* instance : reading.catalog().instances_on(node->id)) {
-      selection.write(out, [&](JsonWriter& json) { write_json(json, *instance); });
+      if (reading.shows(*instance)) selection.write(out, [&](JsonWriter& json) { write_json(json, *instance); });
     }
   }
   out.end_list();

@@ -6,6 +6,7 @@
 #include "agent/http_api/shapes.h"
 #include "base/message_json.h"
 #include "model/config_entry.h"
+#include "model/permit.h"
 #include "model/service_intentions.h"
 
 namespace mesh::agent {
@@ -58,7 +59,7 @@ Status handlers::config_list(Reading& reading) {
   MESH_TRY(selection, Selection::of(reading.target()));
   reading.json().begin_list();
   for (const model::ConfigEntry* entry : reading.catalog().config_entries(kind))
-    selection.write(reading.json(), [entry](JsonWriter& json) { write_json(json, *entry); });
+    if (reading.rights().shows(need_of(kind, entry->name, model::AclAccess::Read))) selection.write(reading.json(), [entry](JsonWriter& json) { write_json(json, *entry); });
   reading.json().end_list();
   return {};
 }
@@ -66,6 +67,7 @@ Status handlers::config_list(Reading& reading) {
 Status handlers::config_show(Reading& reading) {
   if (reading.argument(0) == model::kServiceIntentions) return show_service_intentions(reading);
   MESH_TRY(kind, model::config_kind(reading.argument(0)));
+  MESH_TRY_STATUS(reading.rights().require(need_of(kind, reading.argument(1), model::AclAccess::Read)));
   if (!reading.newer(reading.catalog().config_index())) return {};
   const model::ConfigEntry* entry = reading.catalog().config_entry(kind, reading.argument(1));
   if (entry == nullptr) return error(Code::NotFound, "Config entry not found for \"{}\" / \"{}\"", reading.argument(0), reading.argument(1));

@@ -52,6 +52,7 @@ void handlers::connect_authorize(std::unique_ptr<Call> call) {
   if (!body.ok()) return call->fail(body.error());
   if (body->target.empty() || body->uri.empty())
     return call->fail(error(Code::Invalid, "Target, ClientCertURI: both are required"));
+  if (!call->permits(model::intentions_to(body->target, model::AclAccess::Read))) return;
   AuthorizeAnswer answer;
   const auto source = caller_in(call->view().catalog, body->uri);
   if (!source.ok() && source.error().code != Code::Denied) return call->fail(source.error());

@@ -13,7 +13,9 @@ const std::vector<Member>& members_of(const Reading& reading) {
   return reading.view().members == nullptr ? none : *reading.view().members;
 }
 
-bool is_placed(const Member& member) { return member.status == MemberStatus::Alive && member.coordinate; }
+bool is_placed(Reading& reading, const Member& member) {
+  return member.status == MemberStatus::Alive && member.coordinate && reading.shows(model::AclResource::Node, member.name);
+}
 
 void write_place(JsonWriter& out, const Member& member, const std::string& name) {
   out.begin_object();
@@ -32,7 +34,7 @@ Status handlers::coordinate_nodes(Reading& reading) {
   JsonWriter& out = reading.json();
   out.begin_list();
   for (const Member& member : members_of(reading)) {
-    if (is_placed(member)) write_place(out, member, member.name);
+    if (is_placed(reading, member)) write_place(out, member, member.name);
   }
   out.end_list();
   return {};
@@ -41,7 +43,7 @@ Status handlers::coordinate_nodes(Reading& reading) {
 Status handlers::coordinate_node(Reading& reading) {
   if (!reading.newer(reading.catalog().nodes_index())) return {};
   for (const Member& member : members_of(reading)) {
-    if (!is_placed(member) || !model::same_name(member.name, reading.argument(0))) continue;
+    if (!is_placed(reading, member) || !model::same_name(member.name, reading.argument(0))) continue;
     reading.json().begin_list();
     write_place(reading.json(), member, member.name);
     reading.json().end_list();
@@ -61,7 +63,7 @@ Status handlers::coordinate_datacenters(Reading& reading) {
   out.key("Coordinates");
   out.begin_list();
   for (const Member& member : members_of(reading)) {
-    if (member.server && is_placed(member)) write_place(out, member, member.name + "." + datacenter);
+    if (member.server && is_placed(reading, member)) write_place(out, member, member.name + "." + datacenter);
   }
   out.end_list();
   out.end_object();

@@ -161,6 +161,7 @@ class Graph {
 Status handlers::discovery_chain(Reading& reading) {
   const model::Catalog& catalog = reading.catalog();
   const std::string service = model::fold_name(reading.argument(0));
+  MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Service, service)));
   if (!reading.newer(std::max(catalog.config_index(), catalog.service_index(service)))) return {};
   MESH_TRY(chain, model::RouteChain::compile(catalog, service));
   reading.json().begin_object();

@@ -32,6 +32,7 @@ Result<gossip::UserEvent> event_of(Call& call) {
 }  // namespace
 
 void handlers::event_fire(std::unique_ptr<Call> call) {
+  if (!call->permits(to_write(model::AclResource::Event, call->argument(0)))) return;
   Result<gossip::UserEvent> event = event_of(*call);
   if (!event.ok()) return call->fail(event.error());
   FireEvent& fire = call->parts().host.fire;
@@ -45,7 +46,7 @@ Status handlers::event_list(Reading& reading) {
   std::vector<const gossip::UserEvent*> events;
   if (reading.view().user_events != nullptr) {
     for (const gossip::UserEvent& event : *reading.view().user_events) {
-      if (name.empty() || event.name == name) events.push_back(&event);
+      if ((name.empty() || event.name == name) && reading.shows(model::AclResource::Event, event.name)) events.push_back(&event);
     }
   }
   if (!reading.other(events.empty() ? 0 : event_index(*events.back()))) return {};

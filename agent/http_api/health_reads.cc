@@ -15,7 +15,7 @@ void write_checks(Reading& reading, const Selection& selection, std::vector<cons
   out.begin_list();
   for (const model::Check* check : checks) {
     const model::Node* node = reading.catalog().node(check->node_id);
-    if (node == nullptr || !selection.has(*node)) continue;
+    if (node == nullptr || !reading.shows(*node, *check) || !selection.has(*node)) continue;
     selection.write(out, [&](JsonWriter& json) { write_check(json, *check, node->name, reading.catalog().instance(node->id, check->service_id)); });
   }
   out.end_list();

@@ -44,8 +44,16 @@ void write_intention(JsonWriter& out, const model::Intention& intention) {
   out.end_object();
 }
 
+model::Need to_read_rules(std::string_view service) { return model::intentions_to(service, model::AclAccess::Read); }
+
+// By the rights to either side.
+bool shows_pair(Reading& reading, std::string_view source, std::string_view destination) {
+  return reading.rights().allows(to_read_rules(source)) || reading.rights().shows(to_read_rules(destination));
+}
+
 Status write_found(Reading& reading, const model::Intention* intention) {
   if (intention == nullptr) return error(Code::NotFound, "Intention not found");
+  if (!shows_pair(reading, intention->source, intention->destination)) return reading.rights().require(to_read_rules(intention->destination));
   write_intention(reading.json(), *intention);
   return {};
 }
@@ -102,7 +110,7 @@ Status handlers::intentions_list(Reading& reading) {
   MESH_TRY(selection, Selection::of(reading.target()));
   reading.json().begin_list();
   for (const model::Intention* intention : reading.catalog().intentions()) {
-    selection.write(reading.json(), [&](JsonWriter& json) { write_intention(json, *intention); });
+    if (shows_pair(reading, intention->source, intention->destination)) selection.write(reading.json(), [&](JsonWriter& json) { write_intention(json, *intention); });
   }
   reading.json().end_list();
   return {};
@@ -110,6 +118,7 @@ Status handlers::intentions_list(Reading& reading) {
 
 Status handlers::intention_exact(Reading& reading) {
   MESH_TRY(pair, pair_of(reading.target()));
+  if (!shows_pair(reading, pair.source, pair.destination)) return reading.rights().require(to_read_rules(pair.destination));
   if (!reading.newer(reading.catalog().intentions_index())) return {};
   return write_found(reading, reading.catalog().intention_between(pair.source, pair.destination));
 }
@@ -121,6 +130,7 @@ Status handlers::intention_by_id(Reading& reading) {
 
 Status handlers::intention_check(Reading& reading) {
   MESH_TRY(pair, pair_of(reading.target()));
+  MESH_TRY_STATUS(reading.rights().require(to_read_rules(pair.destination)));
   if (!reading.newer(std::max(reading.catalog().intentions_index(), reading.catalog().grants_index()))) return {};
   const model::Decision decision = model::rules_at(reading.catalog(), reading.view().made_at).decide(pair.source, pair.destination);
   JsonWriter& out = reading.json();
@@ -147,6 +157,7 @@ Status handlers::intentions_match(Reading& reading) {
   JsonWriter& out = reading.json();
   out.begin_object();
   for (const std::string_view name : query.all("name")) {
+    MESH_TRY_STATUS(reading.rights().require(to_read_rules(plain_name(name))));
     out.key(name);
     out.begin_list();
     for (const model::Intention* rule : rules_for(reading.catalog(), plain_name(name), by == "source"))
@@ -192,7 +203,8 @@ void handlers::intention_delete(std::unique_ptr<Call> call) {
 Status handlers::grants_list(Reading& reading) {
   if (!reading.newer(reading.catalog().grants_index())) return {};
   reading.json().begin_list();
-  for (const model::Grant* grant : reading.catalog().grants()) write_json(reading.json(), *grant);
+  for (const model::Grant* grant : reading.catalog().grants())
+    if (shows_pair(reading, grant->source, grant->destination)) write_json(reading.json(), *grant);
   reading.json().end_list();
   return {};
 }

@@ -120,15 +120,9 @@ Result<model::KvCommand> delete_command(Call& call) {
 // In steps, for which the servers' other work need not wait: each is a command of its own.
 void delete_tree(std::unique_ptr<Call> call, model::KvCommand command) {
   command.index = kTreeStepKeys;
-  ServerClient& servers = call->parts().servers;
-  const MonoTime deadline = call->deadline(kWriteTime);
-  std::string token = call->caller().token;
-  servers.apply(model::make_command(command), std::move(token), deadline,
-                [call = std::move(call), command](const Result<model::CommandResult>& result) mutable {
-                  if (!result.ok()) return call->fail(result.error());
-                  if (!result->applied) return delete_tree(std::move(call), std::move(command));
-                  call->reply_bool(true);
-                });
+  apply_then(std::move(call), model::make_command(command), [command](std::unique_ptr<Call> goes_on, const model::CommandResult& result) {
+    result.applied ? goes_on->reply_bool(true) : delete_tree(std::move(goes_on), command);
+  });
 }
 
 }  // namespace

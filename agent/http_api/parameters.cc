@@ -18,6 +18,7 @@ constexpr std::array kParameters = {
     Parameter{"destination", "service called, or *"},
     Parameter{"drill", "tell what would happen, and change nothing"},
     Parameter{"enable", "true or false"},
+    Parameter{"expanded", "with its policies and roles in full"},
     Parameter{"filter", "only elements for which this expression holds: [below](#filters)"},
     Parameter{"flags", "a number kept with the value"},
     Parameter{"for", "ends after this time, at most and by default 1h"},
@@ -43,6 +44,7 @@ constexpr std::array kParameters = {
     Parameter{"note", "output of the check"},
     Parameter{"passing", "only instances whose checks all pass"},
     Parameter{"path", "of an HTTP request; of a tap, its beginning, as routes have rewritten it"},
+    Parameter{"policy", "only those with the policy of this ID"},
     Parameter{"pretty", "indented JSON"},
     Parameter{"prune", "no effect: it is gone anyway"},
     Parameter{"raw", "the bare value"},
@@ -51,8 +53,10 @@ constexpr std::array kParameters = {
     Parameter{"relay-factor", "nodes answer the servers directly: no effect"},
     Parameter{"release", "gives the lock up that the session with this ID has; false: it has none"},
     Parameter{"replace-existing-checks", "checks of the service that are not given are removed"},
+    Parameter{"role", "only those with the role of this ID"},
     Parameter{"separator", "with keys: cut behind its first occurrence after the prefix"},
     Parameter{"service", "only nodes with a service whose name this pattern matches; of flows: only those of this service, either way"},
+    Parameter{"servicename", "only those with the identity of this service"},
     Parameter{"since", "only what was seen at most so long ago, as 1h30m"},
     Parameter{"source", "service, * or node/NAME that calls"},
     Parameter{"stale", "from what this agent knows, also when no server answers"},
@@ -64,6 +68,12 @@ constexpr std::array kParameters = {
 };
 
 std::string method_of(const Route& route) { return std::string(net::method_name(route.method)); }
+
+std::string needs_of(const Route& route) {
+  const auto need = need_of(route.access, {});
+  if (need) return fmt::format("`{}:{}`{}", enum_text(need->resource), enum_text(need->access), need->by_rule ? " by a rule" : "");
+  return route.access == Access::Rows ? "each row" : route.access == Access::Named ? "what it names" : "";
+}
 
 std::string parameters_of(const Route& route) {
   std::string out;
@@ -92,11 +102,11 @@ std::string api_page() {
       "`stale`, `consistent`, `cached` and `dc`, answer with `X-Consul-Index`, `X-Consul-KnownLeader` and "
       "`X-Consul-LastContact`,\n"
       "and block when `index` is given. All take `pretty`.\n\n"
-      "| method | path | parameters | what |\n| --- | --- | --- | --- |\n";
+      "| method | path | parameters | [needs](acl.md) | what |\n| --- | --- | --- | --- | --- |\n";
   for (const Route& route : routes()) {
     const bool marked = route.scope == Scope::Shared || route.scope == Scope::Pool;
     out += "| " + method_of(route) + (marked ? " * | `" : " | `") + std::string(route.path) + "` | " +
-           parameters_of(route) + " | " + std::string(route.doc) + " |\n";
+           parameters_of(route) + " | " + needs_of(route) + " | " + std::string(route.doc) + " |\n";
   }
   out += "\n| parameter | meaning |\n| --- | --- |\n";
   for (const Parameter& parameter : parameters()) {

@@ -26,7 +26,11 @@ void add_read_headers(net::HttpResponse& response, const ReadHeaders& headers) {
 
 void add_policy_header(net::HttpResponse& response, const model::Catalog& catalog) {
   response.headers.add("X-Consul-Default-ACL-Policy",
-                       catalog.default_action() == model::IntentionAction::Allow ? "allow" : "deny");
+                       catalog.acl_mode() == model::AclMode::Deny ? "deny" : "allow");
+}
+
+void add_filtered_header(net::HttpResponse& response, bool filtered, const Bearer& bearer) {
+  if (filtered && !bearer.accessor.empty()) response.headers.add("X-Consul-Results-Filtered-By-ACLs", "true");
 }
 
 }  // namespace mesh::agent

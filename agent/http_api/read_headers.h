@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "agent/http_api/target.h"
 #include "base/time.h"
 #include "model/catalog.h"
 #include "model/protocol.h"
@@ -20,7 +21,10 @@ struct ReadHeaders {
 
 void add_read_headers(net::HttpResponse& response, const ReadHeaders& headers);
 
-// What intentions and, here, writing without a token default to; in every answer, as Consul has it.
+// What no rule decides; in every answer, as Consul has it.
 void add_policy_header(net::HttpResponse& response, const model::Catalog& catalog);
+
+// That rows were left out; never told to the anonymous, who would learn what exists.
+void add_filtered_header(net::HttpResponse& response, bool filtered, const Bearer& bearer);
 
 }  // namespace mesh::agent

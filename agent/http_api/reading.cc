@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "agent/http_api/access.h"
 #include "base/hash.h"
 
 namespace mesh::agent {
@@ -14,6 +15,20 @@ Reading::Reading(const AgentView& view, const Target& target, std::uint64_t min_
       target_(target),
       min_index_(min_index),
       json_(body_, JsonWriter::Options{.pretty = target.flag("pretty")}) {}
+
+Reading::~Reading() {
+  if (rights_) log_refusal(*rights_, bearer_);
+}
+
+model::Rights& Reading::rights() {
+  if (rights_) return *rights_;
+  bearer_ = target_.bearer;
+  return rights_.emplace(rights_of(view_, bearer_));
+}
+
+bool Reading::shows(const model::Node& node, const model::Check& check) {
+  return shows(node) && (check.service_id.empty() || shows(model::AclResource::Service, check.service_name));
+}
 
 bool Reading::newer(std::uint64_t index) {
   index_ = std::max<std::uint64_t>(index, 1);

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -10,6 +11,7 @@
 #include "agent/view.h"
 #include "base/json.h"
 #include "base/result.h"
+#include "model/rights.h"
 
 namespace mesh::agent {
 
@@ -17,6 +19,7 @@ class Reading {
  public:
   // Borrows view and target. min_index 0: the caller takes any answer.
   Reading(const AgentView& view, const Target& target, std::uint64_t min_index);
+  ~Reading();  // logs what was refused
   Reading(const Reading&) = delete;
   Reading& operator=(const Reading&) = delete;
 
@@ -38,6 +41,14 @@ class Reading {
   [[nodiscard]] std::uint64_t index() const { return index_; }
   [[nodiscard]] bool wanted() const { return wanted_; }
 
+  [[nodiscard]] model::Rights& rights();
+  // Whether the caller may read such a row.
+  [[nodiscard]] bool shows(model::AclResource resource, std::string_view name) { return rights().shows(to_read(resource, name)); }
+  [[nodiscard]] bool shows(const model::Node& node) { return shows(model::AclResource::Node, node.name); }
+  [[nodiscard]] bool shows(const model::ServiceInstance& instance) { return shows(model::AclResource::Service, instance.name); }
+  [[nodiscard]] bool shows(const model::Node& node, const model::Check& check);
+  [[nodiscard]] bool filtered() const { return rights_ && rights_->filtered(); }
+
   [[nodiscard]] JsonWriter& json() { return json_; }
   [[nodiscard]] std::string take_body() { return std::move(body_); }
 
@@ -48,6 +59,8 @@ class Reading {
   std::uint64_t index_ = 0;
   bool wanted_ = true;
   bool ordered_ = true;
+  std::optional<model::Rights> rights_;  // once they are asked for
+  Bearer bearer_;                        // likewise: the target may go before this
   std::string body_;
   JsonWriter json_;
 };

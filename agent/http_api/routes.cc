@@ -2,13 +2,14 @@
 
 #include <algorithm>
 
+#include "agent/http_api/reading.h"
 #include "net/url.h"
 
 namespace mesh::agent {
 namespace {
 
-#define MESH_READ_ROW(scope, method, path, handler, parameters, doc) \
-  Route{net::HttpMethod::method, path, parameters, doc, Scope::scope, Access::Free, &handlers::handler},
+#define MESH_READ_ROW(scope, access, method, path, handler, parameters, doc) \
+  Route{net::HttpMethod::method, path, parameters, doc, Scope::scope, Access::access, &handlers::handler},
 #define MESH_ACT_ROW(access, method, path, handler, parameters, doc) \
   Route{net::HttpMethod::method, path, parameters, doc, Scope::Own, Access::access, &handlers::handler},
 const Route kRoutes[] = {MESH_ROUTES(MESH_READ_ROW, MESH_ACT_ROW)};
@@ -51,6 +52,7 @@ bool fits(std::string_view pattern, std::string_view path, std::vector<std::stri
 }
 
 constexpr std::string_view kPaid = "a feature of Consul Enterprise, which this mesh does not have";
+constexpr std::string_view kLegacyAcl = "this is of the ACL system that Consul 1.11 removed: use /v1/acl/token and /v1/acl/policy";
 constexpr std::string_view kNoPeers = "a mesh is one datacenter: it has no peers";
 constexpr std::string_view kNoSidecars =
     "there are no sidecars and gateways to dial: the agent carries what programs call by name (docs/from-consul.md)";
@@ -58,43 +60,59 @@ constexpr std::string_view kNoQueries =
     "prepared queries are not offered: ask /v1/health/service/NAME?passing&near=_agent; a service-resolver has "
     "failover";
 
-// clients look for this very text
-constexpr std::string_view kNoAcl = "ACL support disabled";
+constexpr std::string_view kNoLogin = "auth methods are not offered yet: 'meshctl acl token create --life 1h' makes a token that expires";
 
 constexpr NotOffered kNotOffered[] = {
-    {"/v1/acl/*", 401, kNoAcl},
-    {"/v1/agent/token/:name", 401, kNoAcl},
-    {"/v1/agent/metrics/certificates", 501, "/metrics has meshd_certificate_expires_seconds"},
-    {"/v1/agent/connect/ca/leaf/:service", 501,
+    {"/v1/acl/auth-method", kNoLogin},
+    {"/v1/acl/auth-method/*", kNoLogin},
+    {"/v1/acl/auth-methods", kNoLogin},
+    {"/v1/acl/binding-rule", kNoLogin},
+    {"/v1/acl/binding-rule/*", kNoLogin},
+    {"/v1/acl/binding-rules", kNoLogin},
+    {"/v1/acl/login", kNoLogin},
+    {"/v1/acl/logout", kNoLogin},
+    {"/v1/acl/clone/*", kLegacyAcl},
+    {"/v1/acl/create", kLegacyAcl},
+    {"/v1/acl/destroy/*", kLegacyAcl},
+    {"/v1/acl/info/*", kLegacyAcl},
+    {"/v1/acl/list", kLegacyAcl},
+    {"/v1/acl/update", kLegacyAcl},
+    {"/v1/agent/metrics/certificates", "/metrics has meshd_certificate_expires_seconds"},
+    {"/v1/agent/connect/ca/leaf/:service",
      "keys of services stay with the agent, which proves by the kernel who calls"},
-    {"/v1/catalog/connect/:service", 501, kNoSidecars},
-    {"/v1/catalog/gateway-services/:gateway", 501, kNoSidecars},
-    {"/v1/connect/ca/configuration", 501, "the authority is the mesh's own: meshctl ca"},
-    {"/v1/coordinate/update", 501, "coordinates come from gossip alone"},
-    {"/v1/exported-services", 501, kNoPeers},
-    {"/v1/health/connect/:service", 501, kNoSidecars},
-    {"/v1/health/ingress/:service", 501, kNoSidecars},
-    {"/v1/internal/*", 501, "it is no public API, but for Consul's own pages and programs"},
-    {"/v1/namespace", 501, kPaid},
-    {"/v1/namespace/:name", 501, kPaid},
-    {"/v1/namespaces", 501, kPaid},
-    {"/v1/operator/area", 501, kPaid},
-    {"/v1/operator/area/*", 501, kPaid},
-    {"/v1/operator/audit-hash", 501, kPaid},
-    {"/v1/operator/license", 501, kPaid},
-    {"/v1/operator/segment", 501, kPaid},
-    {"/v1/operator/utilization", 501, kPaid},
-    {"/v1/partition", 501, kPaid},
-    {"/v1/partition/:name", 501, kPaid},
-    {"/v1/partitions", 501, kPaid},
-    {"/v1/peering/*", 501, kNoPeers},
-    {"/v1/peerings", 501, kNoPeers},
-    {"/v1/query", 501, kNoQueries},
-    {"/v1/query/*", 501, kNoQueries},
-    {"/v1/txn", 501, "transactions are not offered yet: write key by key, by compare-and-set (cas)"},
+    {"/v1/catalog/connect/:service", kNoSidecars},
+    {"/v1/catalog/gateway-services/:gateway", kNoSidecars},
+    {"/v1/connect/ca/configuration", "the authority is the mesh's own: meshctl ca"},
+    {"/v1/coordinate/update", "coordinates come from gossip alone"},
+    {"/v1/exported-services", kNoPeers},
+    {"/v1/health/connect/:service", kNoSidecars},
+    {"/v1/health/ingress/:service", kNoSidecars},
+    {"/v1/internal/*", "it is no public API, but for Consul's own pages and programs"},
+    {"/v1/namespace", kPaid},
+    {"/v1/namespace/:name", kPaid},
+    {"/v1/namespaces", kPaid},
+    {"/v1/operator/area", kPaid},
+    {"/v1/operator/area/*", kPaid},
+    {"/v1/operator/audit-hash", kPaid},
+    {"/v1/operator/license", kPaid},
+    {"/v1/operator/segment", kPaid},
+    {"/v1/operator/utilization", kPaid},
+    {"/v1/partition", kPaid},
+    {"/v1/partition/:name", kPaid},
+    {"/v1/partitions", kPaid},
+    {"/v1/peering/*", kNoPeers},
+    {"/v1/peerings", kNoPeers},
+    {"/v1/query", kNoQueries},
+    {"/v1/query/*", kNoQueries},
+    {"/v1/txn", "transactions are not offered yet: write key by key, by compare-and-set (cas)"},
 };
 
 }  // namespace
+
+Status Route::read(Reading& reading) const {
+  if (const auto need = need_of(access, reading.view().local.node().name)) MESH_TRY_STATUS(reading.rights().require(*need));
+  return std::get<ReadHandler>(handler)(reading);
+}
 
 std::span<const Route> routes() { return kRoutes; }
 

@@ -10,6 +10,7 @@
 #include <variant>
 #include <vector>
 
+#include "agent/http_api/access.h"
 #include "agent/http_api/route_list.h"
 #include "base/result.h"
 #include "net/http1/message.h"
@@ -20,7 +21,6 @@ class Call;
 class Reading;
 
 enum class Scope : std::uint8_t { Own, Content, Shared, Pool };
-enum class Access : std::uint8_t { Free, Write, Operator };
 
 // Fills in the reading; an error becomes the answer. May be called many times for one request.
 using ReadHandler = Status (*)(Reading&);
@@ -37,10 +37,12 @@ struct Route {
   std::variant<ReadHandler, ActHandler> handler;
 
   [[nodiscard]] bool blocking() const { return scope != Scope::Own; }
+  // REQUIRES a ReadHandler: asks for the route's access, then the handler.
+  [[nodiscard]] Status read(Reading& reading) const;
 };
 
 namespace handlers {
-#define MESH_DECLARE_READ(scope, method, path, handler, parameters, doc) Status handler(Reading& reading);
+#define MESH_DECLARE_READ(scope, access, method, path, handler, parameters, doc) Status handler(Reading& reading);
 #define MESH_DECLARE_ACT(access, method, path, handler, parameters, doc) void handler(std::unique_ptr<Call> call);
 MESH_ROUTES(MESH_DECLARE_READ, MESH_DECLARE_ACT)
 #undef MESH_DECLARE_READ
@@ -58,10 +60,9 @@ struct Routed {
 // HEAD finds what GET finds. Invalid: a segment that does not decode.
 [[nodiscard]] Result<Routed> find_route(net::HttpMethod method, std::string_view path);
 
-// An endpoint of Consul that is not here. 401 for its ACL, which clients know as "switched off"; else 501.
+// An endpoint of Consul that is not here: 501.
 struct NotOffered {
   std::string_view path;  // as in routes; "/*" at the end: whatever is below
-  int status = 501;
   std::string_view why;   // and what to use instead
 };
 [[nodiscard]] std::span<const NotOffered> not_offered();

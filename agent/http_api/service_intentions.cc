@@ -55,11 +55,12 @@ model::Command end_of(const model::Intention& rule, const std::string& by) {
 }
 
 // The new rules first, so that an exception is there before what it excepts is gone.
-Result<std::vector<model::Command>> writes_of(const Call& call) {
+Result<std::vector<model::Command>> writes_of(Call& call) {
   MESH_TRY_STATUS(check_write(call));
   MESH_TRY(json, call.json_body());
   MESH_TRY(entry, from_json<model::ServiceIntentions>(json, {.refuse_unknown = true, .allow_idle = true}));
   if (entry.name.empty()) return error(Code::Invalid, "Name: required");
+  MESH_TRY_STATUS(call.rights().require(model::intentions_to(entry.name, model::AclAccess::Write)));
   if (entry.sources.empty())
     return error(Code::Invalid, "Sources: at least one is needed; DELETE /v1/config/service-intentions/{} ends all",
                  entry.name);
@@ -109,6 +110,7 @@ Status list_service_intentions(Reading& reading) {
   MESH_TRY(selection, Selection::of(reading.target()));
   reading.json().begin_list();
   for (const auto& [destination, rules] : rules_by_destination(reading.catalog())) {
+    if (!reading.rights().shows(model::intentions_to(destination, model::AclAccess::Read))) continue;
     const model::ServiceIntentions entry = model::service_intentions_of(rules);
     selection.write(reading.json(), [&entry](JsonWriter& json) { write_json(json, entry); });
   }
@@ -117,6 +119,7 @@ Status list_service_intentions(Reading& reading) {
 }
 
 Status show_service_intentions(Reading& reading) {
+  MESH_TRY_STATUS(reading.rights().require(model::intentions_to(reading.argument(1), model::AclAccess::Read)));
   if (!reading.newer(reading.catalog().intentions_index())) return {};
   const Rules rules = rules_to(reading.catalog(), reading.argument(1));
   if (rules.empty())
@@ -133,6 +136,7 @@ void put_service_intentions(std::unique_ptr<Call> call) {
 }
 
 void delete_service_intentions(std::unique_ptr<Call> call) {
+  if (!call->permits(model::intentions_to(call->argument(1), model::AclAccess::Write))) return;
   if (const Status ready = check_write(*call); !ready.ok()) return call->fail(ready.error());
   std::vector<model::Command> commands;
   for (const model::Intention* rule : ending_rules(call->view().catalog, call->argument(1)))

@@ -89,6 +89,7 @@ void handlers::session_destroy(std::unique_ptr<Call> call) {
 
 void handlers::session_renew(std::unique_ptr<Call> call) {
   if (const Status known = call->check_datacenter(); !known.ok()) return call->fail(known.error());
+  if (!call->permits({model::AclResource::Session, model::AclAccess::Write, {}, model::Need::Of::Some})) return;
   model::SessionRenewRequest request;
   request.id = call->argument(0);
   request.token = call->caller().token;

@@ -21,6 +21,7 @@ constexpr std::int64_t kWaitJitterDivisor = 16;  // Consul's: up to a sixteenth 
 std::string group_of(const Route& route, const Target& target) {
   std::string key(route.path);
   const auto add = [&key](std::string_view part) { key += fmt::format(":{}:{}", part.size(), part); };
+  add(target.bearer.may_do_all ? "all" : target.bearer.accessor);
   for (const std::string& argument : target.arguments) add(argument);
   for (const auto& [name, value] : target.query.items()) {
     if (name == "index" || name == "wait" || name == "stale" || name == "consistent" || name == "cached" ||
@@ -61,11 +62,10 @@ std::optional<SharedReads::ReadId> SharedReads::start(const Route& route, Target
   if (reads_.size() >= kWaitingReadsMax) return refuse(error(Code::Overloaded, "{} reads wait already: try again later", reads_.size()));
   Read read;
   read.id = next_id_++;
-  read.handler = std::get<ReadHandler>(route.handler);
+  read.route = &route;
   read.group = options->min_index != 0 ? group_of(route, target) : std::string();
   read.target = std::move(target);
   read.options = *options;
-  read.scope = route.scope;
   read.deadline = loop_.now() + kReadTime;
   read.answer = std::move(answer);
   const ReadId id = read.id;
@@ -120,11 +120,11 @@ void SharedReads::advance(ReadId id) {
 void SharedReads::answer(ReadId id, std::uint64_t min_index) {
   Read& read = reads_.at(id);
   Reading reading(*view_, read.target, min_index);
-  const Status status = read.handler(reading);
+  const Status status = read.route->read(reading);
   if (!status.ok()) return fail(id, status.error());
   if (!reading.wanted()) return wait_for_change(read);
   Read done = take(id);
-  reply(done, reading.index(), reading.take_body());
+  reply(done, reading, reading.take_body());
 }
 
 void SharedReads::wait_for_change(Read& read) {
@@ -138,15 +138,16 @@ void SharedReads::wait_for_change(Read& read) {
   groups_[read.group].insert(read.id);
 }
 
-void SharedReads::reply(Read& read, std::uint64_t index, const std::string& body) {
+void SharedReads::reply(Read& read, const Reading& reading, const std::string& body) {
   net::HttpResponse response = json_response(body, read.target);
-  add_headers(read, index, response);
+  add_headers(read, reading.index(), response);
+  add_filtered_header(response, reading.filtered(), read.target.bearer);
   add_policy_header(response, view_->catalog);
   read.answer(std::move(response));
 }
 
 void SharedReads::add_headers(const Read& read, std::uint64_t index, net::HttpResponse& response) const {
-  if (read.scope == Scope::Content) return response.headers.add("X-Consul-ContentHash", content_hash_text(index));
+  if (read.route->scope == Scope::Content) return response.headers.add("X-Consul-ContentHash", content_hash_text(index));
   const bool stale = read.options.mode == model::ReadMode::Stale || read.options.cached;
   const Duration age = loop_.now() - view_->fresh_at;
   ReadHeaders headers{.index = index,
@@ -185,7 +186,7 @@ void SharedReads::wake_group(const std::string& group) {
   std::uint64_t oldest = UINT64_MAX;
   for (ReadId id : found->second) oldest = std::min(oldest, reads_.at(id).options.min_index);
   Reading reading(*view_, reads_.at(*found->second.begin()).target, oldest);
-  const Status status = reads_.at(*found->second.begin()).handler(reading);
+  const Status status = reads_.at(*found->second.begin()).route->read(reading);
   if (status.ok() && !reading.wanted()) return;
   const std::string body = reading.take_body();
   const std::vector<ReadId> ids(found->second.begin(), found->second.end());
@@ -198,7 +199,7 @@ void SharedReads::wake_group(const std::string& group) {
     }
     woken_.add();
     Read done = take(id);
-    reply(done, reading.index(), body);
+    reply(done, reading, body);
   }
 }
 

@@ -3,7 +3,7 @@
 // object changes beyond it. The first two end by kReadTime with an error, the last by the client's wait with the
 // answer as it is.
 //
-// Equal waiting queries (same path and parameters) form a group: a new view asks the handler once per group, and one
+// Equal waiting queries (same path, parameters and token) form a group: a new view asks the handler once per group, and one
 // rendered body goes to all of them; a group whose object did not change costs one index lookup and wakes nobody.
 //
 // Belongs to the API loop. Limit: kWaitingReadsMax at a time; more are refused with Overloaded.
@@ -18,6 +18,7 @@
 #include <unordered_set>
 #include <vector>
 
+#include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/target.h"
 #include "agent/server_client.h"
@@ -43,7 +44,7 @@ class SharedReads {
   SharedReads(const SharedReads&) = delete;
   SharedReads& operator=(const SharedReads&) = delete;
 
-  // Answers now or later, once. None: it is answered; else what cancel() takes. REQUIRES route.blocking().
+  // Answers now or later, once. None: it is answered; else what cancel() takes. REQUIRES route.blocking(); it outlives the read.
   std::optional<ReadId> start(const Route& route, Target target, AgentViewPtr view, Answer answer);
   // Whoever asked has gone; nothing happens if it was answered.
   void cancel(ReadId id) { (void)take(id); }
@@ -57,12 +58,11 @@ class SharedReads {
  private:
   struct Read {
     ReadId id = 0;
-    ReadHandler handler = nullptr;
+    const Route* route = nullptr;
     Target target;
     ReadOptions options;
     std::uint64_t fresh_from = 0;  // an answer of this index or later
     bool barrier_done = false;
-    Scope scope = Scope::Shared;   // of others than Shared neither servers nor catalog matter
     MonoTime deadline{};
     std::string group;             // not empty while it waits for a change
     Answer answer;
@@ -70,11 +70,11 @@ class SharedReads {
 
   void admit(Read read);
   void on_barrier(ReadId id, const Result<std::uint64_t>& index);
-  [[nodiscard]] static bool is_shared(const Read& read) { return read.scope == Scope::Shared; }
+  [[nodiscard]] static bool is_shared(const Read& read) { return read.route->scope == Scope::Shared; }  // else neither servers nor catalog matter
   void advance(ReadId id);
   void wait_for_change(Read& read);
   void answer(ReadId id, std::uint64_t min_index);
-  void reply(Read& read, std::uint64_t index, const std::string& body);
+  void reply(Read& read, const Reading& reading, const std::string& body);
   void add_headers(const Read& read, std::uint64_t index, net::HttpResponse& response) const;
   void fail(ReadId id, const Error& error);
   void wake_group(const std::string& group);

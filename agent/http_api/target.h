@@ -11,6 +11,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "model/protocol.h"
+#include "net/address.h"
 #include "net/url.h"
 
 namespace mesh::agent {
@@ -18,9 +19,17 @@ namespace mesh::agent {
 inline constexpr Duration kWaitDefault = minutes(5);
 inline constexpr Duration kWaitMax = minutes(10);
 
+// Whose rights a request has.
+struct Bearer {
+  std::string accessor{};  // of its token; empty: the anonymous one
+  bool may_do_all = false;
+  net::Endpoint from{};
+};
+
 struct Target {
   std::vector<std::string> arguments;  // decoded, in the order of the route's pattern
   net::QueryParameters query;
+  Bearer bearer{};
 
   // Whether a switch is on: present without a value, or with any other than 0 and false.
   [[nodiscard]] bool flag(std::string_view name) const;

@@ -17,6 +17,7 @@ namespace mesh::cli {
 [[nodiscard]] std::vector<Command> cluster_commands();
 [[nodiscard]] std::vector<Command> snapshot_commands();
 [[nodiscard]] std::vector<Command> token_commands();
+[[nodiscard]] std::vector<Command> acl_commands();
 [[nodiscard]] std::vector<Command> host_commands();     // join, leave
 [[nodiscard]] Command cluster_init_command();           // of the noun cluster
 [[nodiscard]] Command cluster_recover_command();        // the same

@@ -1,0 +1,269 @@
+// Handlers of tokens, policies and roles: /v1/acl/. Reads from the view, writes by the servers. A secret is hashed here, and goes no further.
+#include <algorithm>
+
+#include "agent/http_api/call.h"
+#include "agent/http_api/reading.h"
+#include "agent/http_api/routes.h"
+#include "agent/http_api/shapes.h"
+#include "base/base64.h"
+#include "base/hash.h"
+#include "model/names.h"
+#include "net/random_uuid.h"
+
+namespace mesh::agent {
+namespace {
+
+using model::AclKind;
+using model::AclObject;
+
+constexpr std::string_view kHiddenSecret = "<hidden>";  // as Consul shows one that may not be seen
+
+// What a request says beside the object.
+#define MESH_ACL_EXTRAS_FIELDS(F)                                                           \
+  F(1, std::string, secret, "SecretID|BootstrapSecret|Token", "a UUID; default: a new one") \
+  F(2, Duration, life, "ExpirationTTL", "of a new token")                                   \
+  F(3, std::optional<model::AclMode>, mode, "Mode", "of /v1/mesh/acl")
+struct AclExtras {
+  MESH_MESSAGE(AclExtras, MESH_ACL_EXTRAS_FIELDS)
+};
+MESH_MESSAGE_TABLE(AclExtras, MESH_ACL_EXTRAS_FIELDS)
+
+// With their names, and without those that lead nowhere.
+std::vector<model::AclLink> named_links(const model::Catalog& catalog, AclKind kind, const std::vector<model::AclLink>& links) {
+  std::vector<model::AclLink> out;
+  for (const model::AclLink& link : links)
+    if (const model::AclObjectPtr found = catalog.acl_object(kind, link.id)) out.push_back({found->id, found->name});
+  return out;
+}
+
+AclObject with_named_links(const model::Catalog& catalog, AclObject object) {
+  object.policies = named_links(catalog, AclKind::Policy, object.policies);
+  object.roles = named_links(catalog, AclKind::Role, object.roles);
+  return object;
+}
+
+void write_acl_members(JsonWriter& out, const model::Catalog& catalog, const AclObject& stored, std::string_view secret = kHiddenSecret) {
+  AclObject object = with_named_links(catalog, stored);
+  if (object.kind == AclKind::Token) {
+    write_text(out, "AccessorID", std::exchange(object.id, {}));
+    write_text(out, "SecretID", stored.id == model::kAnonymousAccessor ? model::kAnonymousSecret : secret);
+    if (!object.local) out.key("Local"), out.boolean(false);
+  }
+  if (object.kind == AclKind::Policy && object.text.empty()) write_text(out, "Rules", "");
+  write_members(out, object);
+  Bytes hash;
+  append_be64(hash, xxh3_64(to_json(object)));
+  write_text(out, "Hash", base64_encode(hash));
+}
+
+void write_acl(JsonWriter& out, const model::Catalog& catalog, const AclObject& object, std::string_view secret = kHiddenSecret) {
+  out.begin_object();
+  write_acl_members(out, catalog, object, secret);
+  out.end_object();
+}
+
+void write_linked(JsonWriter& out, const model::Catalog& catalog, AclKind kind, const std::vector<model::AclLink>& links) {
+  out.begin_list();
+  for (const model::AclLink& link : named_links(catalog, kind, links)) write_acl(out, catalog, *catalog.acl_object(kind, link.id));
+  out.end_list();
+}
+
+void write_expansion(JsonWriter& out, const model::Catalog& catalog, const AclObject& token) {
+  std::vector<model::AclLink> policies = token.policies;
+  for (const model::AclLink& role : named_links(catalog, AclKind::Role, token.roles))
+    for (const model::AclLink& policy : catalog.acl_object(AclKind::Role, role.id)->policies)
+      if (std::find(policies.begin(), policies.end(), policy) == policies.end()) policies.push_back(policy);
+  out.key("ExpandedPolicies");
+  write_linked(out, catalog, AclKind::Policy, policies);
+  out.key("ExpandedRoles");
+  write_linked(out, catalog, AclKind::Role, token.roles);
+  write_text(out, "AgentACLDefaultPolicy", enum_text(catalog.acl_mode()));
+}
+
+Error no_such_acl(AclKind kind) { return error(Code::NotFound, "Requested {} does not exist: ACL not found", enum_text(kind)); }
+
+bool has_expired(const Reading& reading, const AclObject& object) { return object.expires_at.value_or(WallTime::max()) <= reading.view().made_at; }
+
+Status show_acl(Reading& reading, AclKind kind, const model::AclObjectPtr& object) {
+  if (!reading.newer(reading.catalog().acl_index())) return {};
+  if (object == nullptr || has_expired(reading, *object)) return no_such_acl(kind);
+  reading.json().begin_object();
+  write_acl_members(reading.json(), reading.catalog(), *object);
+  if (kind == AclKind::Token && reading.target().flag("expanded")) write_expansion(reading.json(), reading.catalog(), *object);
+  reading.json().end_object();
+  return {};
+}
+
+Status list_acl(Reading& reading, AclKind kind) {
+  if (!reading.newer(reading.catalog().acl_index())) return {};
+  const auto has = [&reading](std::string_view parameter, const auto& list, auto member) {
+    const std::string_view wanted = reading.target().query.get(parameter).value_or("");
+    return wanted.empty() || std::any_of(list.begin(), list.end(), [&](const auto& one) { return model::same_name(one.*member, wanted); });
+  };
+  reading.json().begin_list();
+  for (const model::AclObjectPtr& one : reading.catalog().acl_objects(kind)) {
+    const bool wanted = has("policy", one->policies, &model::AclLink::id) && has("role", one->roles, &model::AclLink::id) &&
+                        has("servicename", one->services, &model::AclServiceIdentity::name);
+    if (wanted && !has_expired(reading, *one)) write_acl(reading.json(), reading.catalog(), *one);
+  }
+  reading.json().end_list();
+  return {};
+}
+
+// Of a request whose body may be missing. Clients send every field that they know, most of them empty.
+template <Message M>
+Result<M> acl_body(const Call& call) {
+  MESH_TRY_STATUS(call.check_datacenter());
+  if (call.body().empty()) return M{};
+  MESH_TRY(json, call.json_body());
+  return from_json<M>(json, {.allow_idle = true});
+}
+
+void write_acl_object(std::unique_ptr<Call> call, model::AclPutCommand command) {
+  auto extras = acl_body<AclExtras>(*call);
+  if (!extras.ok()) return call->fail(extras.error());
+  const AclKind kind = command.object.kind;
+  std::string secret = kind != AclKind::Token || extras->secret == kHiddenSecret || extras->secret == model::kAnonymousSecret ? "" : extras->secret;
+  if (kind == AclKind::Token && !command.replace && secret.empty()) secret = net::random_uuid();
+  if (!secret.empty() && !Uuid::parse(secret).ok()) return call->fail(error(Code::Invalid, "SecretID: is not a UUID"));
+  command.object.secret_hash = secret.empty() ? Bytes() : net::sha256(secret);
+  command.life = command.replace ? Duration{} : extras->life;
+  apply_and_show(std::move(call), model::make_command(std::move(command)), [kind, secret](Call& done, const AgentView& view, const model::CommandResult& result) {
+    const model::AclObjectPtr written = view.catalog.acl_object(kind, result.id);
+    if (written == nullptr) return done.fail(no_such_acl(kind));
+    done.reply(done.json([&](JsonWriter& out) { write_acl(out, view.catalog, *written, secret.empty() ? kHiddenSecret : std::string_view(secret)); }));
+  });
+}
+
+// With an id in the path it replaces.
+void put_acl(std::unique_ptr<Call> call, AclKind kind) {
+  auto object = acl_body<AclObject>(*call);
+  if (!object.ok()) return call->fail(object.error());
+  object->kind = kind;
+  const bool replace = !call->target().arguments.empty();
+  if (replace && !object->id.empty() && object->id != call->argument(0)) return call->fail(error(Code::Invalid, "the ID in the URL and that in the body differ"));
+  if (replace) object->id = call->argument(0);
+  write_acl_object(std::move(call), {.object = std::move(*object), .replace = replace});
+}
+
+void confirm_acl_write(std::unique_ptr<Call> call, model::Command command) {
+  if (const Status known = call->check_datacenter(); !known.ok()) return call->fail(known.error());
+  apply_and_show(std::move(call), std::move(command), [](Call& done, const AgentView&, const model::CommandResult&) { done.reply_bool(true); });
+}
+
+void delete_acl(std::unique_ptr<Call> call, AclKind kind) {
+  model::Command command = model::make_command(model::AclDeleteCommand{kind, model::fold_name(call->argument(0))});
+  confirm_acl_write(std::move(call), std::move(command));
+}
+
+void write_template(JsonWriter& out, const model::AclTemplate& one) {
+  const bool named = !model::render_template({.name = std::string(one.name)}).ok();
+  out.begin_object();
+  write_text(out, "TemplateName", one.name);
+  write_text(out, "Schema", named ? R"({"type":"object","properties":{"name":{"type":"string"}},"required":["name"]})" : "");
+  write_text(out, "Template", one.text);
+  write_text(out, "Description", one.description);
+  out.end_object();
+}
+
+}  // namespace
+
+Status handlers::acl_tokens(Reading& reading) { return list_acl(reading, AclKind::Token); }
+Status handlers::acl_policies(Reading& reading) { return list_acl(reading, AclKind::Policy); }
+Status handlers::acl_roles(Reading& reading) { return list_acl(reading, AclKind::Role); }
+
+Status handlers::acl_token(Reading& reading) { return show_acl(reading, AclKind::Token, reading.catalog().acl_object(AclKind::Token, reading.argument(0))); }
+Status handlers::acl_policy(Reading& reading) { return show_acl(reading, AclKind::Policy, reading.catalog().acl_object(AclKind::Policy, reading.argument(0))); }
+Status handlers::acl_role(Reading& reading) { return show_acl(reading, AclKind::Role, reading.catalog().acl_object(AclKind::Role, reading.argument(0))); }
+Status handlers::acl_policy_named(Reading& reading) { return show_acl(reading, AclKind::Policy, reading.catalog().acl_named(AclKind::Policy, reading.argument(0))); }
+Status handlers::acl_role_named(Reading& reading) { return show_acl(reading, AclKind::Role, reading.catalog().acl_named(AclKind::Role, reading.argument(0))); }
+
+void handlers::acl_token_put(std::unique_ptr<Call> call) { put_acl(std::move(call), AclKind::Token); }
+void handlers::acl_policy_put(std::unique_ptr<Call> call) { put_acl(std::move(call), AclKind::Policy); }
+void handlers::acl_role_put(std::unique_ptr<Call> call) { put_acl(std::move(call), AclKind::Role); }
+
+void handlers::acl_token_delete(std::unique_ptr<Call> call) { delete_acl(std::move(call), AclKind::Token); }
+void handlers::acl_policy_delete(std::unique_ptr<Call> call) { delete_acl(std::move(call), AclKind::Policy); }
+void handlers::acl_role_delete(std::unique_ptr<Call> call) { delete_acl(std::move(call), AclKind::Role); }
+
+void handlers::acl_bootstrap(std::unique_ptr<Call> call) {
+  AclObject token{.description = "Bootstrap Token (Global Management)", .policies = {{.id = std::string(model::kManagementPolicyId)}}};
+  write_acl_object(std::move(call), {.object = std::move(token), .bootstrap = true});
+}
+
+void handlers::acl_token_self(std::unique_ptr<Call> call) {
+  const AclObject* own = call->rights().token();
+  const bool stands_in = own != nullptr && own->id == model::kAnonymousAccessor && call->caller().token != model::kAnonymousSecret;
+  if (own == nullptr && call->caller().trusted) return call->fail(error(Code::NotFound, "the caller has no token: the kernel vouches for it"));
+  if (own == nullptr || stands_in) return call->fail(model::acl_not_found());
+  const bool is_agents = call->caller().token == call->parts().access.tokens.for_anybody;  // which the caller need not know
+  call->reply(call->json([&](JsonWriter& out) { write_acl(out, call->view().catalog, *own, is_agents ? kHiddenSecret : std::string_view(call->caller().token)); }));
+}
+
+void handlers::acl_token_clone(std::unique_ptr<Call> call) {
+  const auto given = acl_body<AclObject>(*call);
+  const model::AclObjectPtr original = call->view().catalog.acl_object(AclKind::Token, call->argument(0));
+  if (!given.ok() || original == nullptr) return call->fail(given.ok() ? no_such_acl(AclKind::Token) : given.error());
+  AclObject token = with_named_links(call->view().catalog, *original);
+  token.id.clear();
+  if (!given->description.empty()) token.description = given->description;
+  write_acl_object(std::move(call), {.object = std::move(token)});
+}
+
+Status handlers::acl_replication(Reading& reading) {
+  reading.json().raw(R"({"Enabled":false,"Running":false,"SourceDatacenter":"","ReplicationType":"","ReplicatedIndex":0,"ReplicatedRoleIndex":0,)"
+                     R"("ReplicatedTokenIndex":0,"LastSuccess":"0001-01-01T00:00:00Z","LastError":"0001-01-01T00:00:00Z","LastErrorMessage":""})");
+  return {};
+}
+
+Status handlers::acl_templates(Reading& reading) {
+  reading.json().begin_object();
+  for (const model::AclTemplate& one : model::acl_templates()) {
+    reading.json().key(one.name);
+    write_template(reading.json(), one);
+  }
+  reading.json().end_object();
+  return {};
+}
+
+Status handlers::acl_template(Reading& reading) {
+  for (const model::AclTemplate& one : model::acl_templates())
+    if (one.name == reading.argument(0)) return write_template(reading.json(), one), Status();
+  return error(Code::Invalid, "Invalid templated policy Name: {}", reading.argument(0));
+}
+
+void handlers::acl_template_preview(std::unique_ptr<Call> call) {
+  const auto variables = acl_body<model::AclVariables>(*call);
+  const auto text = variables.ok() ? model::render_template({call->argument(0), *variables}) : variables.error();
+  if (!text.ok()) return call->fail(text.error());
+  call->reply_message(AclObject{.kind = AclKind::Policy, .name = call->argument(0), .text = *text});
+}
+
+Status handlers::acl_mode(Reading& reading) {
+  if (reading.newer(reading.catalog().cluster_index())) write_json(reading.json(), model::AclModeCommand{reading.catalog().acl_mode()});
+  return {};
+}
+
+void handlers::acl_mode_put(std::unique_ptr<Call> call) {
+  const auto body = acl_body<AclExtras>(*call);
+  if (!body.ok() || !body->mode) return call->fail(body.ok() ? error(Code::Invalid, "Mode: required, one of deny, migrating, allow") : body.error());
+  confirm_acl_write(std::move(call), model::make_command(model::AclModeCommand{*body->mode}));
+}
+
+// Consul's agents need further tokens for what this one does by its certificate.
+void handlers::agent_token(std::unique_ptr<Call> call) {
+  constexpr std::string_view kNotNeeded[] = {"acl_agent_master_token", "acl_agent_token", "acl_replication_token", "agent", "agent_master",
+                                             "agent_recovery", "config_file_service_registration", "replication"};
+  auto body = acl_body<AclExtras>(*call);
+  if (!body.ok()) return call->fail(body.error());
+  AgentTokens& tokens = call->parts().access.tokens;
+  const std::string& name = call->argument(0);
+  if (name == "default" || name == "acl_token") tokens.for_anybody = std::move(body->secret);
+  else if (name == "dns") tokens.for_dns = std::move(body->secret);
+  else if (name == "operator") tokens.for_operators = std::move(body->secret);
+  else if (std::find(std::begin(kNotNeeded), std::end(kNotNeeded), name) == std::end(kNotNeeded))
+    return call->fail(error(Code::NotFound, "Token \"{}\" is unknown: there are default, dns and operator", name));
+  call->ok();
+}
+
+}  // namespace mesh::agent

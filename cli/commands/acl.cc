@@ -1,0 +1,258 @@
+// meshctl acl: tokens, policies and roles of the HTTP API (docs/acl.md).
+#include <fmt/ranges.h>
+
+#include "base/file.h"
+#include "base/message_json.h"
+#include "base/time_text.h"
+#include "base/uuid.h"
+#include "cli/commands/commands.h"
+#include "cli/invocation.h"
+#include "cli/output.h"
+#include "model/acl.h"
+
+namespace mesh::cli {
+namespace {
+
+using model::AclKind;
+using model::AclObject;
+
+// word: an id, or the name of a policy or role.
+std::string acl_path(AclKind kind, std::string_view word) {
+  if (kind == AclKind::Token && word == model::kAnonymousSecret) word = model::kAnonymousAccessor;
+  return fmt::format("/v1/acl/{}/{}{}", enum_text(kind), kind == AclKind::Token || Uuid::parse(word).ok() ? "" : "name/", url_escape(word));
+}
+
+Result<AclObject> read_acl(Invocation& run, AclKind kind, std::string_view word) {
+  MESH_TRY(client, run.client());
+  MESH_TRY(json, client->get_json(acl_path(kind, word)));
+  return from_json<AclObject>(json);
+}
+
+// One with an id is replaced. The answer.
+Result<JsonValue> write_acl(Invocation& run, AclKind kind, const AclObject& object, std::string_view life = {}) {
+  std::string body;
+  JsonWriter out(body);
+  out.begin_object();
+  write_members(out, object);
+  out.key("ExpirationTTL");
+  out.string(life);
+  out.end_object();
+  MESH_TRY(client, run.client());
+  MESH_TRY(answer, client->call(net::HttpMethod::Put, fmt::format("/v1/acl/{}{}{}", enum_text(kind), object.id.empty() ? "" : "/", object.id), std::move(body)));
+  return parse_json(answer.body);
+}
+
+// What there is of this name, or a new one.
+Result<AclObject> named_or_new(Invocation& run, AclKind kind, const std::string& name) {
+  auto present = read_acl(run, kind, name);
+  return present.ok() || present.error().code != Code::NotFound ? std::move(present) : AclObject{.name = name};
+}
+
+void take_rights(const Invocation& run, AclObject& object) {
+  const auto links = [&run](std::string_view flag) {
+    std::vector<model::AclLink> out;
+    for (const std::string& word : run.flags(flag)) out.push_back(Uuid::parse(word).ok() ? model::AclLink{.id = word} : model::AclLink{.name = word});
+    return out;
+  };
+  object = {.id = object.id, .name = object.name, .description = run.flag("description", object.description), .policies = links("policy"), .roles = links("role")};
+  for (const std::string& name : run.flags("service")) object.services.push_back({.name = name});
+  for (const std::string& name : run.flags("node")) object.nodes.push_back({.name = name});
+}
+
+std::string rights_cell(const AclObject& object) {
+  std::vector<std::string> parts;
+  for (const model::AclLink& policy : object.policies) parts.push_back(policy.name);
+  for (const model::AclLink& role : object.roles) parts.push_back("role " + role.name);
+  for (const model::AclServiceIdentity& service : object.services) parts.push_back("service " + service.name);
+  for (const model::AclNodeIdentity& node : object.nodes) parts.push_back("node " + node.name);
+  for (const model::AclTemplatedPolicy& policy : object.templated) parts.push_back(policy.variables.name.empty() ? policy.name : policy.name + " " + policy.variables.name);
+  return fmt::format("{}", fmt::join(parts, ", "));
+}
+
+template <AclKind kind>
+Status list_acl(Invocation& run) {
+  MESH_TRY(client, run.client());
+  MESH_TRY(all, client->get_json(kind == AclKind::Policy ? "/v1/acl/policies" : fmt::format("/v1/acl/{}s", enum_text(kind))));
+  Table table({"ID", kind == AclKind::Token ? "EXPIRES" : "NAME", "DESCRIPTION", kind == AclKind::Policy ? "" : "RIGHTS"});
+  for (const JsonValue& json : all.items()) {
+    MESH_TRY(one, from_json<AclObject>(json));
+    table.add({one.id, one.expires_at ? format_time(std::chrono::floor<seconds>(*one.expires_at)) : one.name, one.description, rights_cell(one)});
+  }
+  run.show(all, table.text());
+  return {};
+}
+
+template <AclKind kind>
+Status delete_acl(Invocation& run) {
+  MESH_TRY(present, read_acl(run, kind, run.argument(0)));
+  MESH_TRY(client, run.client());
+  MESH_TRY(answer, client->call(net::HttpMethod::Delete, acl_path(kind, present.id)));
+  run.show(JsonValue(true), fmt::format("deleted {} {}\n", enum_text(kind), run.argument(0)));
+  return {};
+}
+
+Status create_acl_token(Invocation& run) {
+  AclObject token;
+  take_rights(run, token);
+  MESH_TRY(made, write_acl(run, AclKind::Token, token, run.flag("life")));
+  run.show(made, fmt::format("accessor  {}\nsecret    {}\nThe secret is shown this once.\n", cell(made, "AccessorID"), cell(made, "SecretID")));
+  return {};
+}
+
+Status update_acl_token(Invocation& run) {
+  MESH_TRY(token, read_acl(run, AclKind::Token, run.argument(0)));
+  take_rights(run, token);
+  MESH_TRY(written, write_acl(run, AclKind::Token, token));
+  MESH_TRY(now, from_json<AclObject>(written));
+  run.show(written, fmt::format("token {} has: {}\n", now.id, rights_cell(now).empty() ? "no rights" : rights_cell(now)));
+  return {};
+}
+
+Status show_acl_token(Invocation& run) {
+  MESH_TRY(client, run.client());
+  MESH_TRY(json, client->get_json(acl_path(AclKind::Token, run.argument(0)) + "?expanded"));
+  MESH_TRY(token, from_json<AclObject>(json));
+  std::string text = fmt::format("{}  {}\nhas: {}\n", token.id, printable(token.description), rights_cell(token));
+  if (const JsonValue* policies = json.find("ExpandedPolicies"))
+    for (const JsonValue& policy : policies->items()) text += fmt::format("\n# {}\n{}\n", cell(policy, "Name"), cell(policy, "Rules"));
+  run.show(json, text);
+  return {};
+}
+
+Status set_acl_policy(Invocation& run) {
+  MESH_TRY(text, read_input_file(run.argument(1), ByteCount{model::kAclTextBytesMax}));
+  MESH_TRY(policy, named_or_new(run, AclKind::Policy, run.argument(0)));
+  policy.text = std::move(text);
+  policy.description = run.flag("description", policy.description);
+  MESH_TRY(written, write_acl(run, AclKind::Policy, policy));
+  run.show(written, fmt::format("policy {} is set\n", policy.name));
+  return {};
+}
+
+Status show_acl_policy(Invocation& run) {
+  MESH_TRY(client, run.client());
+  MESH_TRY(policy, client->get_json(acl_path(AclKind::Policy, run.argument(0))));
+  const std::string rules = cell(policy, "Rules");
+  run.show(policy, rules.ends_with('\n') ? rules : rules + "\n");
+  return {};
+}
+
+Status set_acl_role(Invocation& run) {
+  MESH_TRY(role, named_or_new(run, AclKind::Role, run.argument(0)));
+  take_rights(run, role);
+  MESH_TRY(written, write_acl(run, AclKind::Role, role));
+  run.show(written, fmt::format("role {} is set\n", role.name));
+  return {};
+}
+
+// "key:write" and a name, as a line of a policy.
+Result<std::string> granted_rule(const Invocation& run) {
+  const std::string& permission = run.argument(1);
+  const std::size_t colon = std::min(permission.find(':'), permission.size());
+  const auto resource = enum_from_text<model::AclResource>(permission.substr(0, colon));
+  const auto access = enum_from_text<model::AclAccess>(permission.substr(std::min(colon + 1, permission.size())));
+  if (!resource || !access) return error(Code::Invalid, "\"{}\" is no permission: write it as key:write or operator:read", permission);
+  if (has_names(*resource) != (run.argument_count() > 2)) return error(Code::Invalid, "{} {}", permission, has_names(*resource) ? "needs a NAME; '' with --prefix: all" : "takes no NAME");
+  if (!has_names(*resource)) return fmt::format("{} = \"{}\"\n", enum_text(*resource), enum_text(*access));
+  std::string name;
+  JsonWriter(name).string(run.argument(2));
+  const std::string_view prefix = run.has("prefix") ? "_prefix" : "";
+  if (*resource == model::AclResource::Intention) return fmt::format("service{} {} {{ policy = \"read\", intentions = \"{}\" }}\n", prefix, name, enum_text(*access));
+  return fmt::format("{}{} {} {{ policy = \"{}\" }}\n", enum_text(*resource), prefix, name, enum_text(*access));
+}
+
+Status grant_acl(Invocation& run) {
+  MESH_TRY(rule, granted_rule(run));
+  MESH_TRY(token, read_acl(run, AclKind::Token, run.argument(0)));
+  MESH_TRY(policy, named_or_new(run, AclKind::Policy, "granted-" + token.id));
+  if (("\n" + policy.text).find("\n" + rule) == std::string::npos) policy.text += policy.text.empty() || policy.text.ends_with('\n') ? rule : "\n" + rule;
+  MESH_TRY(written, write_acl(run, AclKind::Policy, policy));
+  token.policies.push_back({.id = cell(written, "ID")});
+  MESH_TRY_STATUS(write_acl(run, AclKind::Token, token));
+  run.show(written, fmt::format("policy {} of that token has: {}", policy.name, rule));
+  return {};
+}
+
+Status acl_mode(Invocation& run) {
+  MESH_TRY(client, run.client());
+  if (run.argument_count() > 0) MESH_TRY_STATUS(client->call(net::HttpMethod::Put, "/v1/mesh/acl", fmt::format(R"({{"Mode":"{}"}})", url_escape(run.argument(0)))));
+  MESH_TRY(now, client->get_json("/v1/mesh/acl"));
+  run.show(now, cell(now, "Mode") + "\n");
+  return {};
+}
+
+std::vector<Flag> rights_flags(std::vector<Flag> more) {
+  more.insert(more.begin(), {{.name = "policy", .value = "NAME", .help = "has this policy", .repeated = true},
+                             {.name = "service", .value = "NAME", .help = "may register this service, and find others", .repeated = true},
+                             {.name = "node", .value = "NAME", .help = "may register this node, and find services", .repeated = true},
+                             {.name = "description", .value = "TEXT", .help = "what it is for"}});
+  return more;
+}
+
+std::vector<Command> acl_token_commands() {
+  const Argument token{.name = "TOKEN", .help = "its accessor, or anonymous"};
+  const Flag role{.name = "role", .value = "NAME", .help = "has this role", .repeated = true};
+  return {{.path = "acl token create",
+           .summary = "Make a token for the HTTP API, and show its secret this once",
+           .flags = rights_flags({role, {.name = "life", .value = "TIME", .help = "it expires after this time (default: never)"}}),
+           .examples = {{"meshctl acl token create --service web --description 'web, by Ansible'", "for a program that registers itself"},
+                        {"meshctl acl token create --policy global-management", "as root on a server: when the management token is lost"}},
+           .run = create_acl_token},
+          {.path = "acl token list", .summary = "All tokens, without secrets", .examples = {{"meshctl acl token list", "and what each has"}}, .run = list_acl<AclKind::Token>},
+          {.path = "acl token show",
+           .summary = "A token with the rules of its policies",
+           .arguments = {token},
+           .examples = {{"meshctl acl token show anonymous", "what callers without a token may"}},
+           .run = show_acl_token},
+          {.path = "acl token update",
+           .summary = "Give a token these rights instead of those it has",
+           .arguments = {token},
+           .flags = rights_flags({role}),
+           .examples = {{"meshctl acl token update anonymous", "without a token nothing can be read, by DNS neither"}},
+           .run = update_acl_token},
+          {.path = "acl token delete",
+           .summary = "Delete a token",
+           .arguments = {token},
+           .examples = {{"meshctl acl token delete 5f0c1a52-7b0e-4c36-9d11-0c8f3a6e2b47", "every agent refuses it at once"}},
+           .run = delete_acl<AclKind::Token>}};
+}
+
+}  // namespace
+
+std::vector<Command> acl_commands() {
+  const Argument name{.name = "NAME", .help = "its name"};
+  std::vector<Command> all = acl_token_commands();
+  all.insert(all.end(),
+             {{.path = "acl policy set",
+               .summary = "Make or replace a policy",
+               .arguments = {name, {.name = "FILE", .help = "its rules, as Consul has them: HCL or JSON"}},
+               .flags = {{.name = "description", .value = "TEXT", .help = "what it is for"}},
+               .examples = {{"meshctl acl policy set patroni patroni.hcl", "tokens that have it follow at once"}},
+               .run = set_acl_policy},
+              {.path = "acl policy list", .summary = "All policies", .examples = {{"meshctl acl policy list", "three are built in"}}, .run = list_acl<AclKind::Policy>},
+              {.path = "acl policy show", .summary = "The rules of a policy", .arguments = {name}, .examples = {{"meshctl acl policy show builtin/discovery", "as 'set' reads them"}}, .run = show_acl_policy},
+              {.path = "acl policy delete", .summary = "Delete a policy", .arguments = {name}, .examples = {{"meshctl acl policy delete patroni", "who has it loses its rights"}}, .run = delete_acl<AclKind::Policy>},
+              {.path = "acl role set",
+               .summary = "Make or replace a role: policies under one name",
+               .arguments = {name},
+               .flags = rights_flags({}),
+               .examples = {{"meshctl acl role set database --policy patroni --service db", "for 'acl token create --role database'"}},
+               .run = set_acl_role},
+              {.path = "acl role list", .summary = "All roles", .examples = {{"meshctl acl role list", "and what each has"}}, .run = list_acl<AclKind::Role>},
+              {.path = "acl role delete", .summary = "Delete a role", .arguments = {name}, .examples = {{"meshctl acl role delete database", "who has it loses its rights"}}, .run = delete_acl<AclKind::Role>},
+              {.path = "acl grant",
+               .summary = "Give a token one right, as a refusal names it",
+               .details = "The rule goes into the policy granted-ACCESSOR, which is made for that token if there is none.",
+               .arguments = {{.name = "TOKEN", .help = "its accessor, or anonymous"}, {.name = "PERMISSION", .help = "RESOURCE:ACCESS, as key:write"}, {.name = "NAME", .help = "of the key, service, node, ...", .optional = true}},
+               .flags = {{.name = "prefix", .help = "all whose name begins so"}},
+               .examples = {{"meshctl acl grant anonymous key:read public/ --prefix", "everybody may read these keys"}},
+               .run = grant_acl},
+              {.path = "acl mode",
+               .summary = "Show or set what becomes of a request that no rule decides",
+               .arguments = {{.name = "MODE", .help = "deny; allow; or migrating: allow, and log who would be refused", .optional = true}},
+               .examples = {{"meshctl acl mode migrating", "while programs get their tokens; the agents' logs tell which"}},
+               .run = acl_mode}});
+  return all;
+}
+
+}  // namespace mesh::cli

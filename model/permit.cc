@@ -1,0 +1,113 @@
+#include "model/permit.h"
+
+#include "model/gateway_entry.h"
+
+namespace mesh::model {
+namespace {
+
+class Permit {
+ public:
+  Permit(Rights& rights, const Catalog& catalog) : rights_(rights), catalog_(catalog) {}
+
+  // What is replaced counts as much as what is written.
+  Status operator()(const RegisterCommand& body) {
+    const Node* node = body.node.id.empty() ? catalog_.node_by_name(body.node.name) : catalog_.node(body.node.id);
+    if (node == nullptr || !(body.skip_node_update || is_same(*node, body.node))) {
+      MESH_TRY_STATUS(write(AclResource::Node, body.node.name));
+      if (node != nullptr) MESH_TRY_STATUS(write(AclResource::Node, node->name));
+    }
+    for (const ServiceInstance& service : body.services) {
+      MESH_TRY_STATUS(write(AclResource::Service, service.name));
+      const ServiceInstance* present = node == nullptr ? nullptr : catalog_.instance(node->id, service.id.empty() ? service.name : service.id);
+      if (present != nullptr) MESH_TRY_STATUS(write(AclResource::Service, present->name));
+    }
+    for (std::size_t i = 0; node != nullptr && i < body.checks.size(); ++i) {
+      const Check& check = body.checks[i];
+      if (check.service_id.empty() || catalog_.instance(node->id, check.service_id) != nullptr) MESH_TRY_STATUS(write_on(*node, check.service_id));
+      if (const Check* present = catalog_.check(node->id, check.check_id)) MESH_TRY_STATUS(write_on(*node, present->service_id));
+    }
+    return {};
+  }
+
+  Status operator()(const DeregisterCommand& body) {
+    const Node* node = catalog_.find_node(body.node);
+    if (node == nullptr) return write(AclResource::Node, body.node);
+    if (rights_.allows(to_write(AclResource::Node, node->name))) return write(AclResource::Node, node->name);
+    const Check* check = body.service_id.empty() ? catalog_.check(node->id, body.check_id) : nullptr;
+    return write_on(*node, check != nullptr ? check->service_id : body.service_id);
+  }
+
+  Status operator()(const CheckUpdateCommand& body) { return (*this)(DeregisterCommand{.node = body.node, .check_id = body.check_id}); }
+
+  Status operator()(const KvCommand& body) {
+    return rights_.require({AclResource::Key, AclAccess::Write, body.key, body.op == KvOp::DeleteTree ? Need::Of::All : Need::Of::Name});
+  }
+
+  Status operator()(const SessionCreateCommand& body) {
+    const Node* node = catalog_.find_node(body.session.node);
+    return write(AclResource::Session, node != nullptr ? node->name : body.session.node);
+  }
+  Status operator()(const SessionEndCommand&) { return rights_.require({AclResource::Session, AclAccess::Write, {}, Need::Of::Some}); }
+
+  Status operator()(const IntentionUpsertCommand& body) {
+    if (const Intention* present = catalog_.intention(body.intention.id)) MESH_TRY_STATUS(write_intentions(present->destination));
+    return write_intentions(body.intention.destination);
+  }
+  Status operator()(const IntentionDeleteCommand& body) {
+    const Intention* present = catalog_.intention(body.id);
+    return write_intentions(present != nullptr ? std::string_view(present->destination) : body.id.empty() ? std::string_view(body.destination) : kAnyService);
+  }
+  Status operator()(const GrantPutCommand& body) { return write_intentions(body.grant.destination); }
+  Status operator()(const GrantEndCommand& body) { return write_intentions(body.destination); }
+
+  Status operator()(const ConfigPutCommand& body) {
+    Need need = need_of(body.entry.kind, body.entry.name, AclAccess::Write);
+    need.by_rule = enables_tls(body.entry);  // its hosts get into a certificate
+    return rights_.require(need);
+  }
+  Status operator()(const ConfigDeleteCommand& body) { return rights_.require(need_of(body.kind, body.name, AclAccess::Write)); }
+
+  Status operator()(const MemberRevokeCommand&) { return rights_.require(by_rule(to_write(AclResource::Operator))); }
+  Status operator()(const AclPutCommand& body) { return body.bootstrap ? Status() : manage(); }
+
+  // All others make identity, or may.
+  template <class Body>
+  Status operator()(const Body&) {
+    return manage();
+  }
+
+ private:
+  static bool is_same(const Node& present, const Node& given) {
+    return std::tie(present.name, present.address, present.tagged_addresses, present.meta, present.mesh_port, present.version) ==
+           std::tie(given.name, given.address, given.tagged_addresses, given.meta, given.mesh_port, given.version);
+  }
+
+  Status manage() { return rights_.require(by_rule(to_write(AclResource::Acl))); }
+  Status write(AclResource resource, std::string_view name) { return rights_.require(to_write(resource, name)); }
+  Status write_intentions(std::string_view destination) { return rights_.require(intentions_to(destination, AclAccess::Write)); }
+
+  // Of this instance; without one, of the node.
+  Status write_on(const Node& node, std::string_view service_id) {
+    const ServiceInstance* service = catalog_.instance(node.id, service_id);
+    return service != nullptr ? write(AclResource::Service, service->name) : write(AclResource::Node, node.name);
+  }
+
+  Rights& rights_;
+  const Catalog& catalog_;
+};
+
+}  // namespace
+
+Status permit(Rights& rights, const Catalog& catalog, const Command& command) { return visit_body(command, Permit(rights, catalog)); }
+
+Status permit(Rights& rights, const KvReadRequest& request) {
+  if (request.subject != KvSubject::Keys) return rights.require({AclResource::Session, AclAccess::Read, {}, Need::Of::Some});
+  return rights.require({AclResource::Key, AclAccess::Read, request.key, request.recurse || request.keys_only ? Need::Of::Some : Need::Of::Name});
+}
+
+Need need_of(ConfigKind kind, std::string_view name, AclAccess access) {
+  const bool of_service = kind >= ConfigKind::ServiceDefaults && kind <= ConfigKind::ServiceRouter;
+  return of_service ? Need{AclResource::Service, access, name} : Need{AclResource::Mesh, access};
+}
+
+}  // namespace mesh::model
