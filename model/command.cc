@@ -39,6 +39,12 @@ MESH_MESSAGE_TABLE(ConfigDeleteCommand, MESH_CONFIG_DELETE_FIELDS)
 MESH_MESSAGE_TABLE(AclPutCommand, MESH_ACL_PUT_FIELDS)
 MESH_MESSAGE_TABLE(AclDeleteCommand, MESH_ACL_DELETE_FIELDS)
 MESH_MESSAGE_TABLE(AclModeCommand, MESH_ACL_MODE_FIELDS)
+MESH_ENUM_TABLE(TxnVerb, MESH_TXN_VERB_VALUES)
+MESH_MESSAGE_TABLE(TxnRow, MESH_TXN_ROW_FIELDS)
+MESH_MESSAGE_TABLE(TxnOp, MESH_TXN_OP_FIELDS)
+MESH_MESSAGE_TABLE(TxnCommand, MESH_TXN_FIELDS)
+MESH_MESSAGE_TABLE(TxnError, MESH_TXN_ERROR_FIELDS)
+MESH_MESSAGE_TABLE(TxnOutcome, MESH_TXN_OUTCOME_FIELDS)
 MESH_MESSAGE_TABLE(Command, MESH_COMMAND_FIELDS)
 MESH_MESSAGE_TABLE(CommandResult, MESH_COMMAND_RESULT_FIELDS)
 
@@ -67,7 +73,7 @@ Status status_of(const CommandResult& result) {
 }
 
 // Level 2: sessions and locks, trees that are deleted in steps, timeouts, limits, proxy_protocol, exposure, ingress, tls and
-// http of a service, forgetting of old join tokens, roots that are replaced, grants, configuration entries, access control, and what an intention says of audits, tokens
+// http of a service, forgetting of old join tokens, roots that are replaced, grants, configuration entries, access control, transactions, prepared queries, and what an intention says of audits, tokens
 // and its author.
 // A raise of the level is of none: a refused one stays in the log, which a server of the older release may get that joined
 // in the same moment.
@@ -84,6 +90,7 @@ std::uint32_t level_of(const Command& command) {
     case CommandKind::AclPut:
     case CommandKind::AclDelete:
     case CommandKind::AclMode:
+    case CommandKind::Txn:
       return 2;
     case CommandKind::IntentionUpsert:
       return is_new(command.intention_upsert->intention) ? 2 : 1;

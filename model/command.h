@@ -24,6 +24,7 @@
 #include "model/config_entry.h"
 #include "model/grant.h"
 #include "model/intention.h"
+#include "model/kv.h"
 #include "model/member.h"
 #include "model/node.h"
 #include "model/server.h"
@@ -69,7 +70,8 @@ inline constexpr std::size_t kCommandRandomBytes = 32;
   E(26, ConfigDelete, "config-delete")       \
   E(27, AclPut, "acl-put")                   \
   E(28, AclDelete, "acl-delete")             \
-  E(29, AclMode, "acl-mode")
+  E(29, AclMode, "acl-mode")                 \
+  E(30, Txn, "txn")
 MESH_ENUM(CommandKind, std::uint8_t, MESH_COMMAND_KIND_VALUES)
 
 // A node with any number of its instances and checks, in one step (Consul's catalog/register). An empty node id: the
@@ -123,6 +125,51 @@ MESH_ENUM(KvOp, std::uint8_t, MESH_KV_OP_VALUES)
   F(6, std::string, session, "Session", "of Lock and Unlock")
 struct KvCommand {
   MESH_MESSAGE(KvCommand, MESH_KV_COMMAND_FIELDS)
+};
+
+#define MESH_TXN_VERB_VALUES(E)                                                                              \
+  E(0, Get, "get") E(1, Set, "set") E(2, Cas, "cas") E(3, Delete, "delete") E(4, DeleteCas, "delete-cas")    \
+  E(5, DeleteTree, "delete-tree") E(6, Lock, "lock") E(7, Unlock, "unlock") E(8, GetOrEmpty, "get-or-empty") \
+  E(9, GetTree, "get-tree") E(10, CheckIndex, "check-index") E(11, CheckSession, "check-session")            \
+  E(12, CheckNotExists, "check-not-exists")
+MESH_ENUM(TxnVerb, std::uint8_t, MESH_TXN_VERB_VALUES)
+
+// What an operation of a transaction is about, and what it answers with: a key, or a node with at most one instance or check of it.
+#define MESH_TXN_ROW_FIELDS(F)                                                           \
+  F(1, std::optional<KvEntry>, kv, "KV", "")                                             \
+  F(2, std::optional<Node>, node, "Node", "beside an instance or check: its name alone") \
+  F(3, std::optional<ServiceInstance>, service, "Service", "")                           \
+  F(4, std::optional<Check>, check, "Check", "")
+struct TxnRow {
+  MESH_MESSAGE(TxnRow, MESH_TXN_ROW_FIELDS)
+};
+
+#define MESH_TXN_OP_FIELDS(F)                                        \
+  F(1, TxnVerb, verb, "Verb", "those behind DeleteCas are for keys") \
+  F(2, TxnRow, row, "Row", "")                                       \
+  F(3, std::uint64_t, index, "Index", "expected modify index; of Cas 0: there is none")
+struct TxnOp {
+  MESH_MESSAGE(TxnOp, MESH_TXN_OP_FIELDS)
+};
+
+// All operations in order, each seeing those before it, or none (txn.h).
+#define MESH_TXN_FIELDS(F) F(1, ListOf<TxnOp>, ops, "Ops", "")
+struct TxnCommand {
+  MESH_MESSAGE(TxnCommand, MESH_TXN_FIELDS)
+};
+
+#define MESH_TXN_ERROR_FIELDS(F)                     \
+  F(1, std::uint32_t, op_index, "OpIndex", "from 0") \
+  F(2, std::string, what, "What", "")
+struct TxnError {
+  MESH_MESSAGE(TxnError, MESH_TXN_ERROR_FIELDS)
+};
+
+#define MESH_TXN_OUTCOME_FIELDS(F)                                                                 \
+  F(1, ListOf<TxnRow>, rows, "Rows", "read or written; a key has its value only where it was got") \
+  F(2, ListOf<TxnError>, errors, "Errors", "if any, nothing has changed")
+struct TxnOutcome {
+  MESH_MESSAGE(TxnOutcome, MESH_TXN_OUTCOME_FIELDS)
 };
 
 // With an id: that intention is replaced. Without: the one with the same source and destination, else a new one.
@@ -405,7 +452,8 @@ struct AclModeCommand {
   F(41, std::optional<ConfigDeleteCommand>, config_delete, "ConfigDelete", "body")                          \
   F(42, std::optional<AclPutCommand>, acl_put, "AclPut", "body")                                            \
   F(43, std::optional<AclDeleteCommand>, acl_delete, "AclDelete", "body")                                   \
-  F(44, std::optional<AclModeCommand>, acl_mode, "AclMode", "body")
+  F(44, std::optional<AclModeCommand>, acl_mode, "AclMode", "body")                                         \
+  F(45, std::optional<TxnCommand>, txn, "Txn", "body")
 struct Command {
   MESH_MESSAGE(Command, MESH_COMMAND_FIELDS)
 };
@@ -440,7 +488,8 @@ struct Command {
   B(ConfigDelete, config_delete)        \
   B(AclPut, acl_put)                    \
   B(AclDelete, acl_delete)              \
-  B(AclMode, acl_mode)
+  B(AclMode, acl_mode)                  \
+  B(Txn, txn)
 
 // What a command came to; replicated with its request id.
 #define MESH_COMMAND_RESULT_FIELDS(F)                                                              \
@@ -448,7 +497,8 @@ struct Command {
   F(2, std::string, message, "Message", "why not")                                                 \
   F(3, std::uint64_t, index, "Index", "Raft index of the command")                                 \
   F(4, bool, applied, "Applied", "false: refused, or a compare-and-set lost")                      \
-  F(5, std::string, id, "ID", "id of the node, intention, token or session that it was about; KIND/NAME of an entry")
+  F(5, std::string, id, "ID", "id of the node, intention, token or session that it was about; KIND/NAME of an entry") \
+  F(6, std::optional<TxnOutcome>, txn, "Txn", "of a transaction; a large one is not kept for a retry")
 struct CommandResult {
   MESH_MESSAGE(CommandResult, MESH_COMMAND_RESULT_FIELDS)
 };

@@ -1,6 +1,7 @@
 #include "model/permit.h"
 
 #include "model/gateway_entry.h"
+#include "model/txn.h"
 
 namespace mesh::model {
 namespace {
@@ -43,6 +44,16 @@ class Permit {
     return rights_.require({AclResource::Key, AclAccess::Write, body.key, body.op == KvOp::DeleteTree ? Need::Of::All : Need::Of::Name});
   }
 
+  // Every operation is decided by the state before the first: what an earlier one makes was permitted by that one.
+  Status operator()(const TxnCommand& body) {
+    MESH_TRY_STATUS(check_shape(body));
+    for (const TxnOp& op : body.ops) {
+      const auto command = write_of(op);
+      MESH_TRY_STATUS(command ? permit(rights_, catalog_, *command) : read(op));
+    }
+    return {};
+  }
+
   Status operator()(const SessionCreateCommand& body) {
     const Node* node = catalog_.find_node(body.session.node);
     return write(AclResource::Session, node != nullptr ? node->name : body.session.node);
@@ -82,6 +93,16 @@ class Permit {
            std::tie(given.name, given.address, given.tagged_addresses, given.meta, given.mesh_port, given.version);
   }
 
+  Status read(const TxnOp& op) {
+    const TxnRow& row = op.row;
+    if (row.kv) return rights_.require({AclResource::Key, AclAccess::Read, row.kv->key, op.verb == TxnVerb::GetTree ? Need::Of::All : Need::Of::Name});
+    const Node* node = row.node->id.empty() ? catalog_.node_by_name(row.node->name) : catalog_.node(row.node->id);
+    MESH_TRY_STATUS(rights_.require(to_read(AclResource::Node, node != nullptr ? node->name : row.node->name)));
+    const Check* check = node != nullptr && row.check ? catalog_.check(node->id, row.check->check_id) : nullptr;
+    const ServiceInstance* service = node == nullptr ? nullptr : catalog_.instance(node->id, row.service ? row.service->id : check != nullptr ? check->service_id : "");
+    return service == nullptr ? Status() : rights_.require(to_read(AclResource::Service, service->name));
+  }
+
   Status manage() { return rights_.require(by_rule(to_write(AclResource::Acl))); }
   Status write(AclResource resource, std::string_view name) { return rights_.require(to_write(resource, name)); }
   Status write_intentions(std::string_view destination) { return rights_.require(intentions_to(destination, AclAccess::Write)); }
@@ -100,7 +121,8 @@ class Permit {
 
 Status permit(Rights& rights, const Catalog& catalog, const Command& command) { return visit_body(command, Permit(rights, catalog)); }
 
-Status permit(Rights& rights, const KvReadRequest& request) {
+Status permit(Rights& rights, const Catalog& catalog, const KvReadRequest& request) {
+  if (request.subject == KvSubject::Txn) return Permit(rights, catalog)(request.txn);
   if (request.subject != KvSubject::Keys) return rights.require({AclResource::Session, AclAccess::Read, {}, Need::Of::Some});
   return rights.require({AclResource::Key, AclAccess::Read, request.key, request.recurse || request.keys_only ? Need::Of::Some : Need::Of::Name});
 }

@@ -11,7 +11,7 @@ namespace mesh::model {
 [[nodiscard]] Status permit(Rights& rights, const Catalog& catalog, const Command& command);
 
 // Denied: a key that may not be read, or a list of which nothing may. Each row of a list is decided by itself.
-[[nodiscard]] Status permit(Rights& rights, const KvReadRequest& request);
+[[nodiscard]] Status permit(Rights& rights, const Catalog& catalog, const KvReadRequest& request);
 
 // To see or change an entry: that of its service, or of the mesh.
 [[nodiscard]] Need need_of(ConfigKind kind, std::string_view name, AclAccess access);

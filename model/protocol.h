@@ -66,9 +66,9 @@ struct BarrierResponse {
   MESH_MESSAGE(BarrierResponse, MESH_BARRIER_RESPONSE_FIELDS)
 };
 
-// What a read is about: keys, or sessions.
+// What a read is about: keys, sessions, or what a transaction gets that writes nothing.
 #define MESH_KV_SUBJECT_VALUES(E) \
-  E(0, Keys, "keys") E(1, Sessions, "sessions") E(2, NodeSessions, "node-sessions") E(3, Session, "session")
+  E(0, Keys, "keys") E(1, Sessions, "sessions") E(2, NodeSessions, "node-sessions") E(3, Session, "session") E(4, Txn, "txn")
 MESH_ENUM(KvSubject, std::uint8_t, MESH_KV_SUBJECT_VALUES)
 
 // Blocks, if min_index is not 0, until what was asked for changes beyond it, or `wait` is over.
@@ -81,7 +81,8 @@ MESH_ENUM(KvSubject, std::uint8_t, MESH_KV_SUBJECT_VALUES)
   F(6, std::uint64_t, min_index, "MinIndex", "what the caller has seen")                          \
   F(7, Duration, wait, "Wait", "at most")                                                         \
   F(8, std::string, token, "Token", "see ApplyRequest", kHidden)                                  \
-  F(9, KvSubject, subject, "Subject", "")
+  F(9, KvSubject, subject, "Subject", "")                                                         \
+  F(10, TxnCommand, txn, "Txn", "")
 struct KvReadRequest {
   MESH_MESSAGE(KvReadRequest, MESH_KV_READ_REQUEST_FIELDS)
 };
@@ -92,7 +93,8 @@ struct KvReadRequest {
   F(4, bool, known_leader, "KnownLeader", "")                                                     \
   F(5, Duration, last_contact, "LastContact", "age of the answer; 0 unless stale")                \
   F(6, ListOf<Session>, sessions, "Sessions", "in order of id")                                   \
-  F(7, bool, filtered, "Filtered", "something was left out that the token may not read")
+  F(7, bool, filtered, "Filtered", "something was left out that the token may not read")          \
+  F(8, TxnOutcome, txn, "Txn", "")
 struct KvReadResponse {
   MESH_MESSAGE(KvReadResponse, MESH_KV_READ_RESPONSE_FIELDS)
 };

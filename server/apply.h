@@ -17,6 +17,7 @@ namespace mesh::server {
 struct Applied {
   bool applied = true;  // false: a compare-and-set lost
   std::string id;       // of the node, intention, grant, token or session that it was about; KIND/NAME of an entry
+  std::optional<model::TxnOutcome> txn{};
 };
 
 #define MESH_DECLARE_APPLY(Kind, member) [[nodiscard]] Result<Applied> apply(Transaction& tx, const model::Kind##Command& body);

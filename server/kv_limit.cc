@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "model/protocol.h"
+#include "model/txn.h"
 
 namespace mesh::server {
 
@@ -27,7 +28,9 @@ KvLimit::KvLimit(std::uint64_t bytes_max, MetricRegistry* metrics) : bytes_max_(
 }
 
 Status KvLimit::check(const KvTable& kv, const model::Command& command) const {
-  const std::uint64_t added = command.kv ? growth(kv, *command.kv) : 0;
+  std::uint64_t added = command.kv ? growth(kv, *command.kv) : 0;
+  for (std::size_t i = 0; command.txn && i < command.txn->ops.size(); ++i)
+    if (const auto write = model::write_of(command.txn->ops[i]); write && write->kv) added += growth(kv, *write->kv);
   if (added == 0 || kv.bytes() + added <= bytes_max_) return {};
   return error(Code::Precondition,
                "the key-value store is full ({} of {} MiB): delete keys that nobody needs ('meshctl kv delete'), or raise limits.kv_mib in "

@@ -8,6 +8,8 @@
 #include "base/check.h"
 #include "base/mutant.h"
 #include "model/permit.h"
+#include "model/txn.h"
+#include "server/apply.h"
 #include "server/authorize.h"
 
 namespace mesh::server {
@@ -16,8 +18,8 @@ namespace {
 
 constexpr std::size_t kEntryOverhead = 64;  // at most: the numbers and lengths of an entry
 
-bool is_of_sessions(const model::KvReadRequest& request) { return request.subject != model::KvSubject::Keys; }
-bool is_below(const model::KvReadRequest& request) { return request.recurse || request.keys_only || is_of_sessions(request); }
+bool is_of_sessions(const model::KvReadRequest& request) { return request.subject != model::KvSubject::Keys && request.subject != model::KvSubject::Txn; }
+bool is_below(const model::KvReadRequest& request) { return request.recurse || request.keys_only || request.subject != model::KvSubject::Keys; }
 
 // Whether the answer may be another one now. A row that went does not say of which node it was.
 bool concerns(const model::RowChange& row, const model::KvReadRequest& request) {
@@ -27,7 +29,7 @@ bool concerns(const model::RowChange& row, const model::KvReadRequest& request) 
 
 Result<model::Rights> rights_for(const State& state, const model::KvReadRequest& request) {
   MESH_TRY(rights, rights_of(state, request.token));
-  MESH_TRY_STATUS(model::permit(rights, request));
+  MESH_TRY_STATUS(model::permit(rights, state.catalog(), request));
   return rights;
 }
 
@@ -124,7 +126,11 @@ Result<model::KvReadResponse> KvReads::answer(const model::KvReadRequest& reques
   const auto hidden = [&rights = rights](std::string_view key) { return !rights.shows(to_read(model::AclResource::Key, key)); };
   model::KvReadResponse response;
   response.index = index_for(request);
-  if (is_of_sessions(request)) {
+  if (request.subject == model::KvSubject::Txn) {
+    if (!model::only_reads(request.txn)) return error(Code::Invalid, "a transaction that writes is a command");
+    Transaction dropped(state_(), {.index = state_().catalog().index(), .time = {}, .random = {}});
+    response.txn = *apply(dropped, request.txn)->txn;
+  } else if (is_of_sessions(request)) {
     MESH_TRY(sessions, sessions_of(state_(), request, rights));
     response.sessions = std::move(sessions);
   } else if (request.keys_only) {

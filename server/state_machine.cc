@@ -12,12 +12,15 @@ namespace mesh::server {
 
 namespace {
 
+constexpr std::size_t kTxnOutcomeKeptBytesMax = 1024;  // for a retry, kRequestsKept times
+
 model::CommandResult result_of(const Result<Applied>& applied, std::uint64_t index) {
   model::CommandResult result;
   result.index = index;
   if (applied.ok()) {
     result.applied = applied->applied;
     result.id = applied->id;
+    result.txn = applied->txn;
   } else {
     result.code = static_cast<std::uint32_t>(applied.error().code);
     result.message = applied.error().message;
@@ -37,6 +40,7 @@ void remember(Transaction& tx, const model::Command& command, const model::Comma
   RequestRecord record;
   record.request_id = command.request_id;
   record.result = result;
+  if (result.txn && encode(*result.txn).size() > kTxnOutcomeKeptBytesMax) record.result.txn.reset();
   tx.put(model::kTableRequests, request_key(tx.index()), encode(record));
 }
 

@@ -10,6 +10,7 @@
 #include "model/kv.h"
 #include "model/names.h"
 #include "model/protocol.h"
+#include "model/txn.h"
 #include "net/address.h"
 
 namespace mesh::server {
@@ -280,6 +281,13 @@ Status validate_body(const model::SessionCreateCommand& body) {
 Status validate_body(const model::SessionEndCommand& body) {
   if (body.ids.size() <= kSessionEndsMax && body.delays.size() <= kDelayEndsMax) return {};
   return error(Code::Invalid, "more than {} sessions or {} delays end in one command", kSessionEndsMax, kDelayEndsMax);
+}
+
+Status validate_body(const model::TxnCommand& body) {
+  MESH_TRY_STATUS(model::check_shape(body));
+  for (std::size_t i = 0; i < body.ops.size(); ++i)
+    if (const auto write = model::write_of(body.ops[i])) MESH_TRY_STATUS(validate(*write).context("operation {}", i));
+  return {};
 }
 
 Status validate_body(const model::AclPutCommand& body) {

@@ -151,7 +151,7 @@ Result<model::KvReadRequest> stored_request(const Call& call) {
 }
 
 void read_stored(std::unique_ptr<Call> call, model::KvReadRequest request, void (*answer)(Call&, model::KvReadResponse)) {
-  if (const Status may = model::permit(call->rights(), request); !may.ok()) return call->fail(may.error());
+  if (const Status may = model::permit(call->rights(), call->view().catalog, request); !may.ok()) return call->fail(may.error());
   const MonoTime deadline = call->deadline(request.min_index != 0 ? request.wait + request.wait / 16 + kBlockingSlack : kReadTime);
   ServerClient& servers = call->parts().servers;
   servers.kv_read(std::move(request), deadline, [call = std::move(call), answer](Result<model::KvReadResponse> result) {

@@ -4,7 +4,7 @@ agent_http_api_lib = static_library('agent_http_api',
   'events.cc', 'health_reads.cc', 'host.cc', 'intentions.cc', 'keyring.cc', 'kv.cc', 'line_stream.cc',
   'membership.cc', 'mesh.cc', 'metrics.cc', 'nearness.cc', 'parameters.cc', 'read_headers.cc', 'reading.cc',
   'routes.cc', 'service_intentions.cc', 'sessions.cc', 'shapes.cc', 'shared_reads.cc', 'snapshot.cc', 'status.cc',
-  'tap.cc', 'target.cc',
+  'tap.cc', 'target.cc', 'txn.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h',
   dependencies: [agent, base, gossip, model, net])
 agent_http_api = declare_dependency(link_with: agent_http_api_lib, include_directories: root,

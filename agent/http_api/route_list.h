@@ -66,6 +66,8 @@
   ACT(Named, Put, "/v1/kv/*key", kv_put, "flags cas acquire release dc", "Sets an entry; answers true or false")       \
   ACT(Named, Delete, "/v1/kv/*key", kv_delete, "recurse cas dc",                                                       \
       "Deletes an entry or all with a prefix; true or false")                                                          \
+  ACT(Named, Put, "/v1/txn", txn, "stale consistent dc",                                                               \
+      "All of up to 128 operations, or none (409). Of keys, nodes, services and checks: get, set, cas, delete, delete-cas; of keys also delete-tree, lock, unlock, get-or-empty, get-tree, check-index, check-session, check-not-exists") \
   ACT(Named, Put, "/v1/session/create", session_create, "dc", "Makes a session, to hold locks by; answers its ID")     \
   ACT(Named, Put, "/v1/session/destroy/:session", session_destroy, "dc",                                               \
       "Ends a session, and releases or deletes what it holds")                                                         \

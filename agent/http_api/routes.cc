@@ -104,7 +104,6 @@ constexpr NotOffered kNotOffered[] = {
     {"/v1/peerings", kNoPeers},
     {"/v1/query", kNoQueries},
     {"/v1/query/*", kNoQueries},
-    {"/v1/txn", "transactions are not offered yet: write key by key, by compare-and-set (cas)"},
 };
 
 }  // namespace
