@@ -4,6 +4,7 @@
 
 #include <memory>
 #include <string_view>
+#include <vector>
 
 #include "base/result.h"
 
@@ -21,6 +22,8 @@ class Regex {
   [[nodiscard]] static Result<Regex> compile(std::string_view expression);
   [[nodiscard]] bool matches(std::string_view text) const;   // the whole text
   [[nodiscard]] bool found_in(std::string_view text) const;  // some part of it
+  // Of the first part that matches: itself, then its groups; borrowed from the text. Empty: there is none.
+  [[nodiscard]] std::vector<std::string_view> groups_in(std::string_view text) const;
 
  private:
   explicit Regex(std::shared_ptr<const re2::RE2> compiled) : compiled_(std::move(compiled)) {}

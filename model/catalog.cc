@@ -125,6 +125,16 @@ void Catalog::join_checks(InstanceView& view) const {
   view.status = worst_status(view.checks);
 }
 
+std::vector<InstanceView> Catalog::connect_instances_of(std::string_view service) const {
+  std::vector<InstanceView> out;
+  instances_.each({}, [&](const Bytes&, const ServiceInstance& one) {
+    const bool fits = one.kind == ServiceKind::ConnectProxy ? same_name(one.proxy.service, service) : one.connect.native && same_name(one.name, service);
+    const Node* host = fits ? node(one.node_id) : nullptr;
+    if (host != nullptr) join_checks(out.emplace_back(InstanceView{.node = host, .instance = &one, .checks = {}}));
+  });
+  return out;
+}
+
 const ServiceInstance* Catalog::instance(std::string_view node_id, std::string_view service_id) const {
   return instances_.find(key_on_node(node_id, service_id));
 }
@@ -267,6 +277,7 @@ std::vector<RowChange> Catalog::next_rows(RowCursor& cursor, std::size_t bytes_m
   model::next_rows(grants_, kTableGrants, cursor, bytes_max, out);
   model::next_rows(config_, kTableConfig, cursor, bytes_max, out);
   model::next_rows(acl_, kTableAcl, cursor, bytes_max, out);
+  model::next_rows(queries_, kTableQueries, cursor, bytes_max, out);
   cursor.done = cursor.table > kTableCatalogKnown;
   return out;
 }

@@ -41,6 +41,7 @@
 #include "model/intention.h"
 #include "model/name.h"
 #include "model/node.h"
+#include "model/prepared_query.h"
 #include "model/removal.h"
 #include "model/row_table.h"
 #include "model/server.h"
@@ -119,6 +120,8 @@ class Catalog {
   [[nodiscard]] bool has_service(std::string_view name) const;
   // In order of node id and service id. Instances whose node has no row are left out.
   [[nodiscard]] std::vector<InstanceView> instances_of(std::string_view service) const;
+  // As Consul has them: its instances that are Connect.Native, and the connect-proxies before it. Linear in all instances.
+  [[nodiscard]] std::vector<InstanceView> connect_instances_of(std::string_view service) const;
   [[nodiscard]] const ServiceInstance* instance(std::string_view node_id, std::string_view service_id) const;
   [[nodiscard]] std::size_t instance_count() const { return instances_.size(); }
 
@@ -150,6 +153,7 @@ class Catalog {
   [[nodiscard]] std::shared_ptr<const ConfigEntry> share_config_entry(ConfigKind kind, std::string_view name) const;
   // In order of kind and name; None: of every kind.
   [[nodiscard]] std::vector<const ConfigEntry*> config_entries(ConfigKind kind = ConfigKind::None) const;
+  [[nodiscard]] const RowTable<PreparedQuery>& queries() const { return queries_; }  // by id
   [[nodiscard]] std::vector<const CaRoot*> roots() const;
   [[nodiscard]] const Cluster* cluster() const { return cluster_.find({}); }  // null before cluster init
   // What no intention decides; Deny before cluster init.
@@ -190,6 +194,7 @@ class Catalog {
   [[nodiscard]] std::uint64_t instances_index() const { return floor(std::max(nodes_index_, instances_index_)); }  // any node or instance
   [[nodiscard]] std::uint64_t config_index() const { return floor(config_index_); }
   [[nodiscard]] std::uint64_t acl_index() const { return floor(acl_index_); }
+  [[nodiscard]] std::uint64_t queries_index() const { return floor(queries_index_); }
   [[nodiscard]] std::uint64_t roots_index() const { return floor(roots_index_); }
   [[nodiscard]] std::uint64_t cluster_index() const { return floor(cluster_index_); }
   [[nodiscard]] std::uint64_t servers_index() const { return floor(servers_index_); }
@@ -226,6 +231,7 @@ class Catalog {
   void on_change(const RowTable<Grant>::Change& change, std::uint64_t index);
   void on_change(const RowTable<ConfigEntry>::Change& change, std::uint64_t index);
   void on_change(const RowTable<AclObject>::Change& change, std::uint64_t index);
+  void on_change(const RowTable<PreparedQuery>::Change& change, std::uint64_t index);
 
   void drop_instance(const ServiceInstance& instance, std::uint64_t index);
   void add_instance(const ServiceInstance& instance, std::uint64_t index);
@@ -254,6 +260,7 @@ class Catalog {
   RowTable<Grant> grants_;
   RowTable<ConfigEntry> config_;
   RowTable<AclObject> acl_;
+  RowTable<PreparedQuery> queries_;
 
   // Derived from the rows.
   PersistentMap<std::string, NodeId> node_ids_;  // by folded name
@@ -283,6 +290,7 @@ class Catalog {
   std::uint64_t grants_index_ = 0;
   std::uint64_t config_index_ = 0;
   std::uint64_t acl_index_ = 0;
+  std::uint64_t queries_index_ = 0;
   std::uint64_t instances_index_ = 0;
 };
 

@@ -22,6 +22,7 @@ Bytes key_of(const Removal& row) { return row.node_id.text(); }
 Bytes key_of(const Grant& row) { return row.id; }
 Bytes key_of(const ConfigEntry& row) { return config_key(row.kind, row.name); }
 Bytes key_of(const AclObject& row) { return acl_key(row.kind, row.id); }
+Bytes key_of(const PreparedQuery& row) { return row.id; }
 
 Bytes service_key(const ServiceInstance& row) {
   Bytes key = fold_name(row.name);
@@ -112,6 +113,8 @@ Status Catalog::change(const RowChange& row, std::uint64_t index) {
       return change_in(config_, row, index);
     case kTableAcl.value():
       return change_in(acl_, row, index);
+    case kTableQueries.value():
+      return change_in(queries_, row, index);
     default:
       return {};
   }
@@ -283,6 +286,8 @@ void Catalog::on_change(const RowTable<Removal>::Change&, std::uint64_t index) {
 
 void Catalog::on_change(const RowTable<Grant>::Change&, std::uint64_t index) { grants_index_ = index; }
 void Catalog::on_change(const RowTable<ConfigEntry>::Change&, std::uint64_t index) { config_index_ = index; }
+
+void Catalog::on_change(const RowTable<PreparedQuery>::Change&, std::uint64_t index) { queries_index_ = index; }
 
 void Catalog::on_change(const RowTable<AclObject>::Change& change, std::uint64_t index) {
   acl_index_ = index;

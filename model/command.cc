@@ -45,6 +45,8 @@ MESH_MESSAGE_TABLE(TxnOp, MESH_TXN_OP_FIELDS)
 MESH_MESSAGE_TABLE(TxnCommand, MESH_TXN_FIELDS)
 MESH_MESSAGE_TABLE(TxnError, MESH_TXN_ERROR_FIELDS)
 MESH_MESSAGE_TABLE(TxnOutcome, MESH_TXN_OUTCOME_FIELDS)
+MESH_MESSAGE_TABLE(QueryPutCommand, MESH_QUERY_PUT_FIELDS)
+MESH_MESSAGE_TABLE(QueryDeleteCommand, MESH_QUERY_DELETE_FIELDS)
 MESH_MESSAGE_TABLE(Command, MESH_COMMAND_FIELDS)
 MESH_MESSAGE_TABLE(CommandResult, MESH_COMMAND_RESULT_FIELDS)
 
@@ -91,6 +93,8 @@ std::uint32_t level_of(const Command& command) {
     case CommandKind::AclDelete:
     case CommandKind::AclMode:
     case CommandKind::Txn:
+    case CommandKind::QueryPut:
+    case CommandKind::QueryDelete:
       return 2;
     case CommandKind::IntentionUpsert:
       return is_new(command.intention_upsert->intention) ? 2 : 1;
@@ -102,7 +106,7 @@ std::uint32_t level_of(const Command& command) {
       const auto is_new = [](const ServiceInstance& one) {
         return one.timeouts != Timeouts{} || one.limits != ServiceLimits{} || one.proxy_protocol != ProxyProtocol::None ||
                one.exposure != Exposure::Open || !one.exposure_except.empty() || !one.ingress.empty() || one.tls != ServiceTls{} ||
-               one.http != ServiceHttp{};
+               one.http != ServiceHttp{} || one.kind != ServiceKind::Typical || one.proxy != ServiceProxy{} || one.connect != ServiceConnect{};
       };
       return std::any_of(services.begin(), services.end(), is_new) ? 2 : 1;
     }

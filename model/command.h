@@ -27,6 +27,7 @@
 #include "model/kv.h"
 #include "model/member.h"
 #include "model/node.h"
+#include "model/prepared_query.h"
 #include "model/server.h"
 #include "model/service.h"
 #include "model/session.h"
@@ -71,7 +72,9 @@ inline constexpr std::size_t kCommandRandomBytes = 32;
   E(27, AclPut, "acl-put")                   \
   E(28, AclDelete, "acl-delete")             \
   E(29, AclMode, "acl-mode")                 \
-  E(30, Txn, "txn")
+  E(30, Txn, "txn")                          \
+  E(31, QueryPut, "query-put")               \
+  E(32, QueryDelete, "query-delete")
 MESH_ENUM(CommandKind, std::uint8_t, MESH_COMMAND_KIND_VALUES)
 
 // A node with any number of its instances and checks, in one step (Consul's catalog/register). An empty node id: the
@@ -418,6 +421,16 @@ struct AclModeCommand {
   MESH_MESSAGE(AclModeCommand, MESH_ACL_MODE_FIELDS)
 };
 
+// With an id it replaces that one: NotFound. Conflict: the name is taken; Precondition: there is no such session; Overloaded.
+#define MESH_QUERY_PUT_FIELDS(F) F(1, PreparedQuery, query, "Query", "")
+struct QueryPutCommand {
+  MESH_MESSAGE(QueryPutCommand, MESH_QUERY_PUT_FIELDS)
+};
+#define MESH_QUERY_DELETE_FIELDS(F) F(1, std::string, id, "ID", "NotFound")
+struct QueryDeleteCommand {
+  MESH_MESSAGE(QueryDeleteCommand, MESH_QUERY_DELETE_FIELDS)
+};
+
 #define MESH_COMMAND_FIELDS(F)                                                                              \
   F(1, std::uint32_t, level, "Level", "level_of() it; a server that knows only lower ones stops")           \
   F(2, CommandKind, kind, "Kind", "which body is set")                                                      \
@@ -453,7 +466,9 @@ struct AclModeCommand {
   F(42, std::optional<AclPutCommand>, acl_put, "AclPut", "body")                                            \
   F(43, std::optional<AclDeleteCommand>, acl_delete, "AclDelete", "body")                                   \
   F(44, std::optional<AclModeCommand>, acl_mode, "AclMode", "body")                                         \
-  F(45, std::optional<TxnCommand>, txn, "Txn", "body")
+  F(45, std::optional<TxnCommand>, txn, "Txn", "body")                                                      \
+  F(46, std::optional<QueryPutCommand>, query_put, "QueryPut", "body")                                      \
+  F(47, std::optional<QueryDeleteCommand>, query_delete, "QueryDelete", "body")
 struct Command {
   MESH_MESSAGE(Command, MESH_COMMAND_FIELDS)
 };
@@ -489,7 +504,9 @@ struct Command {
   B(AclPut, acl_put)                    \
   B(AclDelete, acl_delete)              \
   B(AclMode, acl_mode)                  \
-  B(Txn, txn)
+  B(Txn, txn)                           \
+  B(QueryPut, query_put)                \
+  B(QueryDelete, query_delete)
 
 // What a command came to; replicated with its request id.
 #define MESH_COMMAND_RESULT_FIELDS(F)                                                              \

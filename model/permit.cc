@@ -78,6 +78,15 @@ class Permit {
   }
   Status operator()(const ConfigDeleteCommand& body) { return rights_.require(need_of(body.kind, body.name, AclAccess::Write)); }
 
+  Status operator()(const QueryPutCommand& body) {
+    MESH_TRY_STATUS(write(AclResource::Query, body.query.name));
+    return body.query.id.empty() ? Status() : (*this)(QueryDeleteCommand{body.query.id});
+  }
+  Status operator()(const QueryDeleteCommand& body) {
+    const PreparedQuery* present = catalog_.queries().find(body.id);
+    return present != nullptr ? write(AclResource::Query, present->name) : rights_.require({AclResource::Query, AclAccess::Write, {}, Need::Of::Some});
+  }
+
   Status operator()(const MemberRevokeCommand&) { return rights_.require(by_rule(to_write(AclResource::Operator))); }
   Status operator()(const AclPutCommand& body) { return body.bootstrap ? Status() : manage(); }
 

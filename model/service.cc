@@ -32,6 +32,11 @@ MESH_MESSAGE_TABLE(Hedge, MESH_HEDGE_FIELDS)
 MESH_ENUM_TABLE(Priority, MESH_PRIORITY_VALUES)
 MESH_MESSAGE_TABLE(ServiceHttp, MESH_SERVICE_HTTP_FIELDS)
 MESH_MESSAGE_TABLE(Ingress, MESH_INGRESS_FIELDS)
+MESH_ENUM_TABLE(ServiceKind, MESH_SERVICE_KIND_VALUES)
+MESH_MESSAGE_TABLE(ProxyUpstream, MESH_PROXY_UPSTREAM_FIELDS)
+MESH_MESSAGE_TABLE(ServiceProxy, MESH_SERVICE_PROXY_FIELDS)
+MESH_MESSAGE_TABLE(Sidecar, MESH_SIDECAR_FIELDS)
+MESH_MESSAGE_TABLE(ServiceConnect, MESH_SERVICE_CONNECT_FIELDS)
 MESH_MESSAGE_TABLE(ServiceDefinition, MESH_SERVICE_DEFINITION_FIELDS)
 MESH_MESSAGE_TABLE(ServiceInstance, MESH_SERVICE_INSTANCE_FIELDS)
 namespace {
@@ -117,13 +122,26 @@ void socket_faults(const std::string& field, const Upstream& upstream, Faults& f
   if (!is_account_name(socket.group)) faults.add("{}.group \"{}\" is not a group name or number", field, shown(socket.group));
 }
 
+// Its own, then those that its sidecar was to open.
+std::vector<Upstream> upstreams_of(const ServiceDefinition& definition) {
+  std::vector<Upstream> all = definition.upstreams;
+  if (!definition.connect.sidecar) return all;
+  for (const ProxyUpstream& one : definition.connect.sidecar->proxy.upstreams) {
+    if (!one.type.empty() && one.type != "service") continue;
+    const std::string ip = one.address.empty() ? "127.0.0.1" : one.address.find(':') == std::string::npos ? one.address : "[" + one.address + "]";
+    all.push_back({.name = one.name, .bind = one.port == 0 ? one.socket : fmt::format("{}:{}", ip, one.port)});
+  }
+  return all;
+}
+
 void upstream_faults(const ServiceDefinition& definition, Faults& faults) {
-  faults.at_most("upstreams", definition.upstreams.size(), kServiceUpstreamsMax);
+  const std::vector<Upstream> upstreams = upstreams_of(definition);
+  faults.at_most("upstreams", upstreams.size(), kServiceUpstreamsMax);
   std::map<std::string_view, std::size_t> binds;
-  for (std::size_t i = 0; i < definition.upstreams.size() && i < kServiceUpstreamsMax; ++i) {
-    const std::string& bind = definition.upstreams[i].bind;
-    faults.name(fmt::format("upstreams[{}].name", i), definition.upstreams[i].name);
-    socket_faults(fmt::format("upstreams[{}].socket", i), definition.upstreams[i], faults);
+  for (std::size_t i = 0; i < upstreams.size() && i < kServiceUpstreamsMax; ++i) {
+    const std::string& bind = upstreams[i].bind;
+    faults.name(fmt::format("upstreams[{}].name", i), upstreams[i].name);
+    socket_faults(fmt::format("upstreams[{}].socket", i), upstreams[i], faults);
     if (bind.empty()) continue;
     const bool path = bind.starts_with('/');
     if (path && bind.size() > kUnixBindBytesMax)
@@ -299,6 +317,8 @@ std::vector<std::string> service_definition_faults(const ServiceDefinition& defi
     if (const auto fault = text_fault(definition.tags[i], definition.tags[i].size()); !fault.empty()) faults.add("tags[{}] {}", i, fault);
   }
   upstream_faults(definition, faults);
+  faults.at_most("proxy.upstreams", definition.proxy.upstreams.size(), kServiceUpstreamsMax);
+  if (definition.kind == ServiceKind::ConnectProxy) faults.name("proxy.destination_service_name", definition.proxy.service);
   ingress_faults(definition, faults);
   tls_faults(definition, faults);
   process_faults(definition.process, faults);
@@ -309,6 +329,12 @@ std::vector<std::string> service_definition_faults(const ServiceDefinition& defi
   faults.meta("meta", definition.meta);
   check_faults(definition, faults);
   return faults.take();
+}
+
+std::string_view connect_warning(const ServiceDefinition& definition) {
+  if (definition.connect.sidecar) return "no sidecar is registered or needed: the agent carries this service's traffic, and opens the sidecar's upstreams";
+  if (definition.kind != ServiceKind::Typical) return "a proxy or gateway of Consul is kept in the catalog only: the agent carries the traffic, and serves no Envoy";
+  return definition.connect.native ? "Connect.Native is kept in the catalog only: the agent makes the mutual TLS, and calls the program without" : "";
 }
 
 std::string hedge_fault(const Hedge& hedge) {
@@ -336,6 +362,8 @@ ServiceInstance instance_of(const ServiceDefinition& definition, const NodeId& n
   MESH_SERVICE_SHARED_FIELDS(MESH_COPY_FIELD)
   MESH_SERVICE_MORE_FIELDS(MESH_COPY_FIELD)
 #undef MESH_COPY_FIELD
+  instance.upstreams = upstreams_of(definition);
+  instance.connect.sidecar.reset();
   if (instance.weights == Weights{}) instance.weights = {.passing = 1, .warning = 1};
   if (instance.ports.empty() && instance.port != 0) {
     instance.ports.push_back({.name = {}, .port = instance.port, .protocol = definition.protocol, .mesh_port = 0});

@@ -157,6 +157,45 @@ struct ServiceHttp {
   MESH_MESSAGE(ServiceHttp, MESH_SERVICE_HTTP_FIELDS)
 };
 
+// What Consul's clients say of sidecars. There are none here: it is kept, so that they find it again, and upstreams that a sidecar was to
+// open are the service's own (docs/from-consul.md).
+#define MESH_PROXY_UPSTREAM_FIELDS(F)                                                                       \
+  F(1, std::string, type, "DestinationType", "service, or prepared_query, which has no effect", kOmitEmpty) \
+  F(2, std::string, name, "DestinationName", "")                                                            \
+  F(3, std::string, address, "LocalBindAddress", "default 127.0.0.1", kOmitEmpty)                           \
+  F(4, std::uint16_t, port, "LocalBindPort", "", kOmitEmpty)                                                \
+  F(5, std::string, socket, "LocalBindSocketPath", "instead of these two", kOmitEmpty)
+struct ProxyUpstream {
+  MESH_MESSAGE(ProxyUpstream, MESH_PROXY_UPSTREAM_FIELDS)
+};
+
+#define MESH_SERVICE_PROXY_FIELDS(F)                                                        \
+  F(1, std::string, service, "DestinationServiceName", "that it stands before", kOmitEmpty) \
+  F(2, std::string, service_id, "DestinationServiceID", "", kOmitEmpty)                     \
+  F(3, std::string, address, "LocalServiceAddress", "", kOmitEmpty)                         \
+  F(4, std::uint16_t, port, "LocalServicePort", "", kOmitEmpty)                             \
+  F(5, ListOf<ProxyUpstream>, upstreams, "Upstreams", "", kOmitEmpty)
+struct ServiceProxy {
+  MESH_MESSAGE(ServiceProxy, MESH_SERVICE_PROXY_FIELDS)
+};
+
+#define MESH_SIDECAR_FIELDS(F) F(1, ServiceProxy, proxy, "Proxy", "", kOmitEmpty)
+struct Sidecar {
+  MESH_MESSAGE(Sidecar, MESH_SIDECAR_FIELDS)
+};
+
+#define MESH_SERVICE_CONNECT_FIELDS(F)                                             \
+  F(1, bool, native, "Native", "its program speaks mutual TLS itself", kOmitEmpty) \
+  F(2, std::optional<Sidecar>, sidecar, "SidecarService", "of a definition; no row has it")
+struct ServiceConnect {
+  MESH_MESSAGE(ServiceConnect, MESH_SERVICE_CONNECT_FIELDS)
+};
+
+#define MESH_SERVICE_KIND_VALUES(E)                                                       \
+  E(0, Typical, "") E(1, ConnectProxy, "connect-proxy") E(2, MeshGateway, "mesh-gateway") \
+  E(3, TerminatingGateway, "terminating-gateway") E(4, IngressGateway, "ingress-gateway") E(5, ApiGateway, "api-gateway")
+MESH_ENUM(ServiceKind, std::uint8_t, MESH_SERVICE_KIND_VALUES)
+
 #define MESH_SERVICE_SHARED_FIELDS(F)                                                                        \
   F(4, ListOf<std::string>, tags, "Tags", "in the order given")                                              \
   F(5, std::string, address, "Address", "IP address or host name; empty: the node's")                        \
@@ -177,7 +216,10 @@ struct ServiceHttp {
 // Shared, too: with numbers above those that ServiceDefinition has for itself.
 #define MESH_SERVICE_MORE_FIELDS(F)                                                                          \
   F(24, ServiceTls, tls, "TLS", "its program is called by TLS", kOmitEmpty)                                  \
-  F(25, ServiceHttp, http, "HTTP", "of requests to its ports that speak HTTP", kOmitEmpty)
+  F(25, ServiceHttp, http, "HTTP", "of requests to its ports that speak HTTP", kOmitEmpty)                   \
+  F(26, ServiceKind, kind, "Kind", "of Consul's proxies and gateways; no effect on traffic", kOmitEmpty)     \
+  F(27, ServiceProxy, proxy, "Proxy", "of a connect-proxy; likewise", kOmitEmpty)                            \
+  F(28, ServiceConnect, connect, "Connect", "likewise, but for upstreams of a sidecar", kOmitEmpty)
 
 // As written by a person or program; read from YAML and from PUT /v1/agent/service/register.
 #define MESH_SERVICE_DEFINITION_FIELDS(F)                                                                    \
@@ -238,6 +280,9 @@ inline constexpr Duration kTcpKeepaliveMax = hours(9);
 [[nodiscard]] ServiceInstance instance_of(const ServiceDefinition& definition, const NodeId& node_id);
 // REQUIRES no faults. All its checks with ids, names and service id filled in, in order.
 [[nodiscard]] std::vector<CheckDefinition> checks_of(const ServiceDefinition& definition);
+
+// What it says that is kept and does nothing, or something else than with Consul, as one line; empty: nothing.
+[[nodiscard]] std::string_view connect_warning(const ServiceDefinition& definition);
 
 // The permission bits, given or default. Nothing: the mode is not an octal number up to 0777.
 [[nodiscard]] std::optional<std::uint32_t> mode_of(const UpstreamSocket& socket);

@@ -50,6 +50,10 @@ void end_session(Transaction& tx, const std::string& id) {
     release(tx, *session, key);
     put_lock_delay(tx, key, Duration(session->lock_delay));
   }
+  const model::RowTable<model::PreparedQuery> queries = tx.catalog().queries();  // keeps alive what the loop looks at
+  queries.each({}, [&](const Bytes& key, const model::PreparedQuery& query) {
+    if (query.session == id) tx.erase(model::kTableQueries, key);
+  });
   tx.erase(model::kTableSessions, id);
 }
 

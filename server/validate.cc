@@ -298,6 +298,8 @@ Status validate_body(const model::AclPutCommand& body) {
 }
 
 Status validate_body(const model::AclDeleteCommand& body) { return check_id("the ID", body.id); }
+Status validate_body(const model::QueryPutCommand& body) { return model::check_query(body.query); }
+Status validate_body(const model::QueryDeleteCommand& body) { return check_id("the ID", body.id); }
 Status validate_body(const model::AclModeCommand&) { return {}; }
 Status validate_body(const model::LevelRaiseCommand&) { return {}; }
 Status validate_body(const model::RootRevokeCommand&) { return {}; }

@@ -51,10 +51,16 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
   if (!definition.ok()) return call->fail(definition.error());
   if (!call->permits(to_write(model::AclResource::Service, definition->name))) return;
   if (!may_change(*call, definition->id.empty() ? definition->name : definition->id)) return;
+  const std::string_view warning = model::connect_warning(*definition);
   AgentControl::ServiceRegistration registration{
       .definition = std::move(*definition), .replace_existing_checks = call->target().flag("replace-existing-checks")};
   AgentControl& control = call->parts().control;
-  control.register_service(std::move(registration), answer_with_ok(std::move(call)));
+  control.register_service(std::move(registration), [call = std::move(call), warning](const Status& registered) {
+    if (!registered.ok()) return call->fail(registered.error());
+    net::HttpResponse response;
+    if (!warning.empty()) response.headers.add("X-Mesh-Warning", std::string(warning));
+    call->reply(std::move(response));
+  });
 }
 
 void handlers::agent_service_deregister(std::unique_ptr<Call> call) {

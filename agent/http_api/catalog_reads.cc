@@ -3,11 +3,11 @@
 #include <map>
 #include <set>
 
-#include "agent/http_api/nearness.h"
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/shapes.h"
 #include "base/message_json.h"
+#include "model/discovery.h"
 #include "model/names.h"
 
 namespace mesh::agent {
@@ -35,16 +35,39 @@ void write_services_of(Reading& reading, const Selection& selection) {
   for (const auto& [name, tags] : services) write_tags(reading.json(), name, tags);
 }
 
+void write_gateway_service(JsonWriter& out, const model::ConfigEntry& gateway, const model::GatewayListener& listener, const model::IngressService& service) {
+  out.begin_object();
+  for (const auto& [key, name] : {std::pair("Gateway", &gateway.name), std::pair("Service", &service.name)}) {
+    out.key(key);
+    out.begin_object();
+    write_text(out, "Name", *name);
+    out.end_object();
+  }
+  write_text(out, "GatewayKind", enum_text(gateway.kind));
+  write_text(out, "Protocol", enum_text(listener.protocol));
+  out.key("Port");
+  out.unsigned_integer(listener.port);
+  write_tags(out, "Hosts", service.hosts);
+  out.end_object();
+}
+
+using InstancesOf = std::vector<model::InstanceView> (*)(const model::Catalog&, std::string_view service);
+std::vector<model::InstanceView> own_instances(const model::Catalog& catalog, std::string_view service) { return catalog.instances_of(service); }
+std::vector<model::InstanceView> connect_instances(const model::Catalog& catalog, std::string_view service) { return catalog.connect_instances_of(service); }
+
+// Of instances of other services than the one that is asked for.
+std::uint64_t any_instance_index(const model::Catalog& catalog) { return std::max({catalog.instances_index(), catalog.checks_index(), catalog.config_index()}); }
+
 // Those of the service that is asked for. index: of what `write` shows of them.
-Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonWriter&, const model::InstanceView&)) {
+Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonWriter&, const model::InstanceView&), InstancesOf find = own_instances) {
   if (!reading.newer(index)) return {};
   MESH_TRY(selection, Selection::of(reading.target()));
   JsonWriter& out = reading.json();
   out.begin_list();
-  std::vector<model::InstanceView> instances = reading.catalog().instances_of(reading.argument(0));
-  Nearness(reading).sort(instances, [](const model::InstanceView& view) { return std::string_view(view.node->id); });
+  std::vector<model::InstanceView> instances = find(reading.catalog(), reading.argument(0));
+  reading.nearness().sort(instances, [](const model::InstanceView& view) { return std::string_view(view.node->id); });
   for (const model::InstanceView& view : instances) {
-    if (reading.shows(*view.node) && reading.shows(*view.instance) && selection.has(view)) selection.write(out, [&](JsonWriter& json) { write(json, view); });
+    if (selection.has(view) && shows(reading.rights(), view)) selection.write(out, [&](JsonWriter& json) { write(json, view); });
   }
   out.end_list();
   return {};
@@ -58,7 +81,7 @@ Status handlers::catalog_nodes(Reading& reading) {
   JsonWriter& out = reading.json();
   out.begin_list();
   std::vector<const model::Node*> nodes = reading.catalog().nodes();
-  Nearness(reading).sort(nodes, [](const model::Node* node) { return std::string_view(node->id); });
+  reading.nearness().sort(nodes, [](const model::Node* node) { return std::string_view(node->id); });
   for (const model::Node* node : nodes) {
     if (reading.shows(*node) && selection.has(*node)) selection.write(out, [&](JsonWriter& json) { write_json(json, *node); });
   }
@@ -89,6 +112,23 @@ Status handlers::catalog_service(Reading& reading) {
 
 Status handlers::health_service(Reading& reading) {
   return list_instances(reading, reading.catalog().service_health_index(reading.argument(0)), write_health_entry);
+}
+
+Status handlers::catalog_connect(Reading& reading) { return list_instances(reading, reading.catalog().instances_index(), write_catalog_service, connect_instances); }
+Status handlers::health_connect(Reading& reading) { return list_instances(reading, any_instance_index(reading.catalog()), write_health_entry, connect_instances); }
+Status handlers::health_ingress(Reading& reading) { return list_instances(reading, any_instance_index(reading.catalog()), write_health_entry, model::ingress_instances_of); }
+
+Status handlers::catalog_gateway_services(Reading& reading) {
+  MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Service, reading.argument(0))));
+  if (!reading.newer(reading.catalog().config_index())) return {};
+  const model::ConfigEntry* gateway = reading.catalog().config_entry(model::ConfigKind::IngressGateway, reading.argument(0));
+  JsonWriter& out = reading.json();
+  out.begin_list();
+  for (std::size_t i = 0; gateway != nullptr && i < gateway->listeners.size(); ++i)
+    for (const model::IngressService& service : gateway->listeners[i].services)
+      if (reading.shows(model::AclResource::Service, service.name)) write_gateway_service(out, *gateway, gateway->listeners[i], service);
+  out.end_list();
+  return {};
 }
 
 // An unknown node is null, not an error. A filter is for the services.
@@ -152,7 +192,7 @@ Status handlers::operator_usage(Reading& reading) {
   count("Services", catalog.services().size());
   count("ServiceInstances", catalog.instance_count());
   count("BillableServiceInstances", catalog.instance_count());
-  out.key("ConnectServiceInstances");  // kinds that there are none of
+  out.key("ConnectServiceInstances");  // kinds that carry no traffic here
   out.begin_object();
   for (const char* kind : {"connect-native", "connect-proxy", "ingress-gateway", "mesh-gateway", "terminating-gateway"})
     count(kind, 0);

@@ -1,7 +1,6 @@
 // Handlers that read checks; instances with theirs: catalog_reads.cc.
 #include <algorithm>
 
-#include "agent/http_api/nearness.h"
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/shapes.h"
@@ -10,7 +9,7 @@ namespace mesh::agent {
 namespace {
 
 void write_checks(Reading& reading, const Selection& selection, std::vector<const model::Check*> checks) {
-  Nearness(reading).sort(checks, [](const model::Check* check) { return std::string_view(check->node_id); });
+  reading.nearness().sort(checks, [](const model::Check* check) { return std::string_view(check->node_id); });
   JsonWriter& out = reading.json();
   out.begin_list();
   for (const model::Check* check : checks) {

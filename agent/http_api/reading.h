@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "agent/http_api/target.h"
+#include "agent/nearness.h"
 #include "agent/view.h"
 #include "base/json.h"
 #include "base/result.h"
@@ -40,6 +41,9 @@ class Reading {
   [[nodiscard]] bool is_news_to(std::uint64_t seen) const { return ordered_ ? index_ > seen : index_ != seen; }
   [[nodiscard]] std::uint64_t index() const { return index_; }
   [[nodiscard]] bool wanted() const { return wanted_; }
+
+  // By the parameter `near`, else by `otherwise`.
+  [[nodiscard]] Nearness nearness(std::string_view otherwise = {}) const { return {view_.members, target_.query.get("near").value_or(otherwise)}; }
 
   [[nodiscard]] model::Rights& rights();
   // Whether the caller may read such a row.

@@ -52,6 +52,10 @@
       "Where requests to a service go, by the configuration entries of the mesh")                                      \
   READ(Shared, Rows, Get, "/v1/catalog/service/:service", catalog_service, "tag node-meta near filter merge-central-config", \
       "Instances of a service, healthy or not")                                                                        \
+  READ(Shared, Rows, Get, "/v1/catalog/connect/:service", catalog_connect, "tag node-meta near filter",                \
+      "Its instances that are Connect.Native, and connect-proxies before it")                                          \
+  READ(Shared, Named, Get, "/v1/catalog/gateway-services/:gateway", catalog_gateway_services, "",                      \
+      "Where the entry of an ingress-gateway leads")                                                                   \
   READ(Shared, Rows, Get, "/v1/catalog/node/:node", catalog_node, "filter", "A node and its services, by service id")  \
   READ(Shared, Rows, Get, "/v1/catalog/node-services/:node", catalog_node_services, "filter merge-central-config",     \
       "The same with a list")                                                                                          \
@@ -59,6 +63,10 @@
   READ(Shared, Rows, Get, "/v1/health/checks/:service", health_checks, "node-meta near filter", "Checks of a service") \
   READ(Shared, Rows, Get, "/v1/health/service/:service", health_service, "passing tag node-meta near filter merge-central-config", \
       "Instances of a service with their nodes and checks")                                                            \
+  READ(Shared, Rows, Get, "/v1/health/connect/:service", health_connect, "passing tag node-meta near filter",          \
+      "The same of `catalog/connect`")                                                                                 \
+  READ(Shared, Rows, Get, "/v1/health/ingress/:service", health_ingress, "passing tag node-meta near filter",          \
+      "The same of the ingress-gateways that lead to it")                                                              \
   READ(Shared, Rows, Get, "/v1/health/state/:state", health_state, "node-meta near filter",                            \
       "Checks in a state: any, passing, warning or critical")                                                          \
   ACT(Named, Get, "/v1/kv/*key", kv_get, "recurse keys separator raw index wait stale consistent dc",                  \
@@ -84,6 +92,14 @@
   ACT(Named, Put, "/v1/event/fire/:name", event_fire, "node service tag dc",                                           \
       "Tells all nodes: at most 512 bytes, once to each")                                                              \
   READ(Pool, Rows, Get, "/v1/event/list", event_list, "name", "The last events that were meant for this node")         \
+  ACT(Named, Post, "/v1/query", query_put, "dc", "Makes a prepared query; answers its ID")                             \
+  READ(Shared, Rows, Get, "/v1/query", query_list, "", "All of them")                                                  \
+  READ(Shared, Named, Get, "/v1/query/:id", query_show, "", "One, in a list")                                          \
+  ACT(Named, Put, "/v1/query/:id", query_put, "dc", "Replaces it")                                                     \
+  ACT(Named, Delete, "/v1/query/:id", query_delete, "dc", "Deletes it")                                                \
+  READ(Shared, Rows, Get, "/v1/query/:id/execute", query_execute, "near limit connect",                                \
+      "Its healthy instances, shuffled or nearest first; by ID or name")                                               \
+  READ(Shared, Named, Get, "/v1/query/:id/explain", query_explain, "", "What a template makes of a name")              \
   READ(Shared, Rows, Get, "/v1/connect/intentions", intentions_list, "filter", "Who may call whom")                    \
   READ(Shared, Named, Get, "/v1/connect/intentions/exact", intention_exact, "source destination",                      \
       "The rule for this pair")                                                                                        \

@@ -54,12 +54,6 @@ bool fits(std::string_view pattern, std::string_view path, std::vector<std::stri
 constexpr std::string_view kPaid = "a feature of Consul Enterprise, which this mesh does not have";
 constexpr std::string_view kLegacyAcl = "this is of the ACL system that Consul 1.11 removed: use /v1/acl/token and /v1/acl/policy";
 constexpr std::string_view kNoPeers = "a mesh is one datacenter: it has no peers";
-constexpr std::string_view kNoSidecars =
-    "there are no sidecars and gateways to dial: the agent carries what programs call by name (docs/from-consul.md)";
-constexpr std::string_view kNoQueries =
-    "prepared queries are not offered: ask /v1/health/service/NAME?passing&near=_agent; a service-resolver has "
-    "failover";
-
 constexpr std::string_view kNoLogin = "auth methods are not offered yet: 'meshctl acl token create --life 1h' makes a token that expires";
 
 constexpr NotOffered kNotOffered[] = {
@@ -80,13 +74,9 @@ constexpr NotOffered kNotOffered[] = {
     {"/v1/agent/metrics/certificates", "/metrics has meshd_certificate_expires_seconds"},
     {"/v1/agent/connect/ca/leaf/:service",
      "keys of services stay with the agent, which proves by the kernel who calls"},
-    {"/v1/catalog/connect/:service", kNoSidecars},
-    {"/v1/catalog/gateway-services/:gateway", kNoSidecars},
     {"/v1/connect/ca/configuration", "the authority is the mesh's own: meshctl ca"},
     {"/v1/coordinate/update", "coordinates come from gossip alone"},
     {"/v1/exported-services", kNoPeers},
-    {"/v1/health/connect/:service", kNoSidecars},
-    {"/v1/health/ingress/:service", kNoSidecars},
     {"/v1/internal/*", "it is no public API, but for Consul's own pages and programs"},
     {"/v1/namespace", kPaid},
     {"/v1/namespace/:name", kPaid},
@@ -102,8 +92,6 @@ constexpr NotOffered kNotOffered[] = {
     {"/v1/partitions", kPaid},
     {"/v1/peering/*", kNoPeers},
     {"/v1/peerings", kNoPeers},
-    {"/v1/query", kNoQueries},
-    {"/v1/query/*", kNoQueries},
 };
 
 }  // namespace

@@ -76,7 +76,7 @@ void write_catalog_service(JsonWriter& out, const model::InstanceView& view) {
   write_pairs(out, node.tagged_addresses);
   out.key("NodeMeta");
   write_pairs(out, node.meta);
-  write_text(out, "ServiceKind", "");
+  write_text(out, "ServiceKind", enum_text(instance.kind));
   write_text(out, "ServiceID", instance.id);
   write_text(out, "ServiceName", instance.name);
   out.key("ServiceTags");
@@ -97,9 +97,9 @@ void write_catalog_service(JsonWriter& out, const model::InstanceView& view) {
   out.key("ServiceEnableTagOverride");
   out.boolean(instance.enable_tag_override);
   out.key("ServiceProxy");
-  out.raw("{}");
+  write_json(out, instance.proxy);
   out.key("ServiceConnect");
-  out.raw("{}");
+  write_json(out, instance.connect);
   out.key("CreateIndex");
   out.unsigned_integer(instance.create_index);
   out.key("ModifyIndex");

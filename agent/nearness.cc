@@ -1,14 +1,14 @@
-#include "agent/http_api/nearness.h"
+#include "agent/nearness.h"
 
 #include "model/names.h"
 
 namespace mesh::agent {
 namespace {
 
-const Member* find_member(const AgentView& view, std::string_view near) {
-  if (view.members == nullptr || view.members->empty()) return nullptr;
-  if (near == "_agent" || near == "_ip") return &view.members->front();
-  for (const Member& member : *view.members) {
+const Member* find_member(const MembersPtr& members, std::string_view near) {
+  if (members == nullptr || members->empty()) return nullptr;
+  if (near == "_agent" || near == "_ip") return &members->front();
+  for (const Member& member : *members) {
     if (member.node_id == near || model::same_name(member.name, near)) return &member;
   }
   return nullptr;
@@ -16,12 +16,11 @@ const Member* find_member(const AgentView& view, std::string_view near) {
 
 }  // namespace
 
-Nearness::Nearness(const Reading& reading) {
-  const auto near = reading.target().query.get("near");
-  if (!near || near->empty()) return;
-  const Member* from = find_member(reading.view(), *near);
+Nearness::Nearness(const MembersPtr& members, std::string_view near) {
+  if (near.empty()) return;
+  const Member* from = find_member(members, near);
   if (from == nullptr || !from->coordinate) return;
-  for (const Member& member : *reading.view().members) {
+  for (const Member& member : *members) {
     if (&member == from) distances_[member.node_id] = Duration(0);
     else if (member.coordinate) distances_[member.node_id] = gossip::distance(*from->coordinate, *member.coordinate);
   }

@@ -1,4 +1,4 @@
-// The order of answers with ?near=: from the nearest node on, by the estimated round trips of gossip (gossip/coordinate.h), which
+// The order of answers of the API (?near=) and of DNS: from the nearest node on, by the estimated round trips of gossip (gossip/coordinate.h), which
 // every agent knows of every member. Nodes that it knows nothing of come last; otherwise the order stays. Values; any thread.
 #pragma once
 
@@ -7,15 +7,15 @@
 #include <string>
 #include <string_view>
 
-#include "agent/http_api/reading.h"
+#include "agent/member.h"
 #include "base/time.h"
 
 namespace mesh::agent {
 
 class Nearness {
  public:
-  // near: a node's name or id, or _agent or _ip: this one. Absent, or a node that nobody can place: nothing is reordered.
-  explicit Nearness(const Reading& reading);
+  // near: a node's name or id, or _agent or _ip: this one. Empty, or a node that nobody can place: nothing is reordered.
+  Nearness(const MembersPtr& members, std::string_view near);
 
   // node_of(item): the id of its node.
   template <class Items, class NodeOf>
