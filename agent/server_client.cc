@@ -183,6 +183,10 @@ void ServerClient::transfer_leadership(const model::TransferRequest& request, Mo
   start_typed<model::TransferResponse>({model::kTransferPath}, encode(request), deadline, std::move(done));
 }
 
+void ServerClient::history(const model::HistoryRequest& request, MonoTime deadline, Done<model::HistoryResponse> done) {
+  start_typed<model::HistoryResponse>({model::kHistoryPath}, encode(request), deadline, std::move(done));
+}
+
 void ServerClient::flows(const model::FlowsRequest& request, MonoTime deadline, Done<model::FlowsResponse> done) {
   start_typed<model::FlowsResponse>({model::kFlowsPath}, encode(request), deadline, std::move(done));
 }

@@ -19,6 +19,7 @@
 #include "base/time.h"
 #include "model/command.h"
 #include "model/flow.h"
+#include "model/history.h"
 #include "model/protocol.h"
 #include "net/rpc.h"
 
@@ -67,6 +68,7 @@ class ServerClient {
     return channel_.open({model::kSavePath}, encode(request), observer);
   }
 
+  void history(const model::HistoryRequest& request, MonoTime deadline, Done<model::HistoryResponse> done);
   // Who calls whom, as the leader knows it.
   void flows(const model::FlowsRequest& request, MonoTime deadline, Done<model::FlowsResponse> done);
 

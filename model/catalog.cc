@@ -262,22 +262,35 @@ std::uint64_t Catalog::service_health_index(std::string_view name) const {
 
 // --- rows
 
+template <class Visitor>
+void Catalog::each_table(Visitor visit) const {
+  visit(nodes_, kTableNodes);
+  visit(instances_, kTableInstances);
+  visit(checks_, kTableChecks);
+  visit(names_, kTableNames);
+  visit(intentions_, kTableIntentions);
+  visit(roots_, kTableRoots);
+  visit(cluster_, kTableCluster);
+  visit(servers_, kTableServers);
+  visit(removals_, kTableRemovals);
+  visit(grants_, kTableGrants);
+  visit(config_, kTableConfig);
+  visit(acl_, kTableAcl);
+  visit(queries_, kTableQueries);
+}
+
+std::optional<Bytes> Catalog::row(TableId table, ByteView key) const {
+  std::optional<Bytes> out;
+  each_table([&](const auto& rows, TableId id) {
+    if (const auto* found = id == table ? rows.find(key) : nullptr) out = encode(*found);
+  });
+  return out;
+}
+
 std::vector<RowChange> Catalog::next_rows(RowCursor& cursor, std::size_t bytes_max) const {
   std::vector<RowChange> out;
   if (cursor.done) return out;
-  model::next_rows(nodes_, kTableNodes, cursor, bytes_max, out);
-  model::next_rows(instances_, kTableInstances, cursor, bytes_max, out);
-  model::next_rows(checks_, kTableChecks, cursor, bytes_max, out);
-  model::next_rows(names_, kTableNames, cursor, bytes_max, out);
-  model::next_rows(intentions_, kTableIntentions, cursor, bytes_max, out);
-  model::next_rows(roots_, kTableRoots, cursor, bytes_max, out);
-  model::next_rows(cluster_, kTableCluster, cursor, bytes_max, out);
-  model::next_rows(servers_, kTableServers, cursor, bytes_max, out);
-  model::next_rows(removals_, kTableRemovals, cursor, bytes_max, out);
-  model::next_rows(grants_, kTableGrants, cursor, bytes_max, out);
-  model::next_rows(config_, kTableConfig, cursor, bytes_max, out);
-  model::next_rows(acl_, kTableAcl, cursor, bytes_max, out);
-  model::next_rows(queries_, kTableQueries, cursor, bytes_max, out);
+  each_table([&](const auto& rows, TableId id) { model::next_rows(rows, id, cursor, bytes_max, out); });
   cursor.done = cursor.table > kTableCatalogKnown;
   return out;
 }

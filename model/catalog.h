@@ -201,6 +201,8 @@ class Catalog {
   [[nodiscard]] std::uint64_t removals_index() const { return floor(removals_index_); }
 
   // --- rows, for snapshots
+  // Encoded; none: there is no such row, or no such table.
+  [[nodiscard]] std::optional<Bytes> row(TableId table, ByteView key) const;
   using RowCursor = model::RowCursor;
   // The next rows in table and key order, at least one and about bytes_max of values; empty at the end.
   [[nodiscard]] std::vector<RowChange> next_rows(RowCursor& cursor, std::size_t bytes_max) const;
@@ -246,6 +248,8 @@ class Catalog {
   [[nodiscard]] std::uint64_t floor(std::uint64_t index) const;
   template <class Visitor>
   void each_instance_of(std::string_view service, Visitor visit) const;
+  template <class Visitor>
+  void each_table(Visitor visit) const;  // visit(rows, id), in order of id
   void join_checks(InstanceView& view) const;
 
   RowTable<Node> nodes_;

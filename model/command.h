@@ -437,6 +437,7 @@ struct QueryDeleteCommand {
   F(3, std::string, request_id, "RequestID", "16 bytes, the same in each retry; or none", kBytes)           \
   F(4, WallTime, time, "Time", "wall clock of the leader")                                                  \
   F(5, std::string, random, "Random", "32 bytes drawn by the leader", kBytes)                               \
+  F(6, std::string, by, "By", "for the history: as `by` of a body; empty: the servers themselves")          \
   F(16, std::optional<RegisterCommand>, registration, "Register", "body of Register")                       \
   F(17, std::optional<DeregisterCommand>, deregistration, "Deregister", "body of Deregister")               \
   F(18, std::optional<CheckUpdateCommand>, check_update, "CheckUpdate", "body of CheckUpdate")              \

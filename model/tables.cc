@@ -15,7 +15,7 @@ std::string_view table_name(TableId table) {
   constexpr std::string_view kNames[] = {"",       "nodes", "instances", "checks", "names", "intentions", "roots",
                                          "cluster", "servers", "removals", "grants", "config", "acl", "queries", "", "",
                                          "kv",     "requests", "clock", "join-tokens", "management-tokens", "sealed-keys",
-                                         "members", "leaves", "restore", "sessions", "lock-delays"};
+                                         "members", "leaves", "restore", "sessions", "lock-delays", "history"};
   static_assert(std::size(kNames) == kTableLast.value() + 1);
   return table <= kTableLast ? kNames[table.value()] : std::string_view();
 }

@@ -49,7 +49,8 @@ inline constexpr TableId kTableLeaves{23};
 inline constexpr TableId kTableRestore{24};  // what a restore under way has staged
 inline constexpr TableId kTableSessions{25};
 inline constexpr TableId kTableLockDelays{26};
-inline constexpr TableId kTableLast = kTableLockDelays;  // that this release knows
+inline constexpr TableId kTableHistory{27};
+inline constexpr TableId kTableLast = kTableHistory;  // that this release knows
 
 [[nodiscard]] constexpr bool is_catalog_table(TableId table) { return table <= kTableCatalogLast; }
 

@@ -6,7 +6,7 @@ rate_shares = declare_dependency(link_with: rate_shares_lib, include_directories
 server_lib = static_library('server',
   'apply_acl.cc', 'apply_catalog.cc', 'apply_config.cc', 'apply_grants.cc', 'apply_health.cc', 'apply_init.cc', 'apply_intentions.cc', 'apply_kv.cc', 'apply_members.cc',
   'apply_names.cc', 'apply_queries.cc', 'apply_restore.cc', 'apply_roots.cc', 'apply_sessions.cc', 'apply_txn.cc', 'authorize.cc', 'ca.cc', 'ca_key.cc', 'ca_service.cc', 'create_cluster.cc', 'disk_speed.cc',
-  'health_duty.cc', 'host_metrics.cc', 'identity.cc', 'identity_service.cc', 'issue.cc', 'join_cluster.cc',
+  'health_duty.cc', 'history_table.cc', 'host_metrics.cc', 'identity.cc', 'identity_service.cc', 'issue.cc', 'join_cluster.cc',
   'keyring_service.cc', 'kv_limit.cc', 'kv_reads.cc', 'kv_row.cc', 'kv_table.cc', 'late_refusals.cc', 'leader_calls.cc', 'leaf_plan.cc', 'levels.cc', 'members.cc',
   'membership_duty.cc', 'membership_plan.cc', 'node_health.cc', 'own_row.cc', 'peer.cc', 'policy_change.cc', 'raft_host.cc',
   'raft_host_storage.cc', 'raft_inbound.cc', 'raft_lane.cc', 'raft_peers.cc', 'raft_stream.cc', 'recover.cc', 'request_table.cc', 'retry_window.cc', 'root.cc', 'root_use.cc', 'rpc_service.cc',

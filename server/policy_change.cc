@@ -76,9 +76,18 @@ std::optional<PolicyChange> take_policy_change(const State& state, const Caller&
     model::ConfigDeleteCommand& body = *command.config_delete;
     change = change_of(body.kind, "delete", body.name);
     change.by = who(std::exchange(body.by, {}));
+  } else if (command.acl_put) {
+    const model::AclObject& object = command.acl_put->object;
+    change = {fmt::format("set {}", enum_text(object.kind)), {}, object.name, who(command.by), {}};
+  } else if (command.acl_delete) {
+    change = {fmt::format("delete {}", enum_text(command.acl_delete->kind)), {}, {}, who(command.by), {}};
+  } else if (command.acl_mode) {
+    change = {fmt::format("mode {}", enum_text(command.acl_mode->mode)), {}, {}, who(command.by), {}};
   } else {
+    command.by = who(command.by.empty() ? "the agent" : command.by);
     return std::nullopt;
   }
+  command.by = change.by;
   return change;
 }
 

@@ -1,4 +1,4 @@
-// Changes of who may call whom and of where requests go, as the leader takes them in: intentions, grants, configuration entries.
+// Changes of who may call whom and of where requests go, as the leader takes them in: intentions, grants, configuration entries, ACL.
 // It writes into the command who asked and, of a grant, when it begins and ends; and it logs each change that was made: when, who,
 // what. Raft loop.
 #pragma once
@@ -24,7 +24,7 @@ struct PolicyChange {
   Duration life{};         // likewise
 };
 
-// Completes the command; none: it changes no policy. `own_node`: of this server.
+// Completes the command, and says in it who asks; none: it changes no policy. `own_node`: of this server.
 [[nodiscard]] std::optional<PolicyChange> take_policy_change(const State& state, const Caller& caller,
                                                              const std::string& own_node, WallTime now, model::Command& command);
 // result: of the command; one that was refused changed nothing.

@@ -113,6 +113,7 @@ void RpcService::serve(net::RpcServer& server) {
       [](const Bytes&) { return false; });
   unary(model::kBarrierPath, &RpcService::barrier);
   unary(model::kKvReadPath, &RpcService::kv_read);
+  unary(model::kHistoryPath, &RpcService::history);
   unary(model::kStatusPath, &RpcService::status);
   unary(model::kForwardPath, &RpcService::forward);
   identity_.serve(server, calls_);
@@ -196,6 +197,7 @@ void RpcService::apply(net::RpcRequest request, net::RpcReply reply) {
 }
 
 std::optional<PolicyChange> RpcService::policy_change_in(const net::RpcRequest& request, model::ApplyRequest& message) const {
+  if (message.command.kv) return std::nullopt;
   const State& state = parts_.machine.state();
   const Result<Caller> caller = caller_of(state, request.peer, message.token);
   if (!caller.ok()) return std::nullopt;  // allow_write has found it good
@@ -288,6 +290,17 @@ void RpcService::kv_read(net::RpcRequest request, net::RpcReply reply) {
                               kv_reads_.read(std::move(asked), std::move(reply));
                             });
               });
+}
+
+void RpcService::history(net::RpcRequest request, net::RpcReply reply) {
+  Result<model::HistoryRequest> asked = read_member_request<model::HistoryRequest>(request);
+  if (!asked.ok()) return reply.finish(std::move(asked).error());
+  const MonoTime deadline = request.deadline;
+  calls_.read(model::ReadMode::Default, deadline, [this, request = std::move(request), asked = std::move(*asked), reply = std::move(reply)](const Result<raft::Index>& index) mutable {
+    const Status allowed = index.ok() ? allow(request, {}, Wish::ReadCatalog) : index.error();
+    if (!allowed.ok()) return reply.finish(allowed.error());
+    reply.finish(encode(parts_.machine.state().history().page(asked)));
+  });
 }
 
 void RpcService::status(net::RpcRequest request, net::RpcReply reply) {

@@ -3,6 +3,7 @@
 //   Apply    checks the command, puts in the leader's time and random bytes, proposes it, answers its result
 //   Barrier  answers an index that a fresh enough answer must have reached; callers that wait share one quorum round
 //   KvRead   waits for freshness as Barrier does, then answers or blocks (KvReads)
+//   History  a page of it, as fresh as Barrier
 //   Watch    hands the stream to the WatchHub
 //   Save     the whole state as a file (SaveStreams)
 //   Transfer hands leadership over, to anybody or to the server that is named
@@ -104,6 +105,7 @@ class RpcService final : private StateObserver {
   void end_membership(model::Command command, MembershipDuty::Leaving leaving, net::RpcReply reply);
   void barrier(net::RpcRequest request, net::RpcReply reply);
   void kv_read(net::RpcRequest request, net::RpcReply reply);
+  void history(net::RpcRequest request, net::RpcReply reply);
   void status(net::RpcRequest request, net::RpcReply reply);
   void watch(net::RpcRequest request, std::unique_ptr<net::RpcServerStream> stream);
   void save(net::RpcRequest request, std::unique_ptr<net::RpcServerStream> stream);

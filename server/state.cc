@@ -59,6 +59,8 @@ Status State::change(const model::RowChange& row, std::uint64_t index) {
       return sessions_.change(row, index);
     case model::kTableLockDelays.value():
       return change_in(lock_delays_, row);
+    case model::kTableHistory.value():
+      return history_.change(row);
     default:
       return error(Code::Unsupported, "table {} is of a later release", row.table_id.value());
   }
@@ -121,6 +123,7 @@ std::vector<model::RowChange> State::next_rows(model::RowCursor& cursor, std::si
   model::next_rows(restore_, model::kTableRestore, cursor, bytes_max, out);
   model::next_rows(sessions_.rows(), model::kTableSessions, cursor, bytes_max, out);
   model::next_rows(lock_delays_, model::kTableLockDelays, cursor, bytes_max, out);
+  model::next_rows(history_.rows(), model::kTableHistory, cursor, bytes_max, out);
   cursor.done = cursor.table > model::kTableLast;
   return out;
 }

@@ -19,6 +19,7 @@
 #include "model/member.h"
 #include "model/row_table.h"
 #include "model/token.h"
+#include "server/history_table.h"
 #include "server/kv_table.h"
 #include "server/request_table.h"
 #include "server/session_table.h"
@@ -58,6 +59,7 @@ class State {
   [[nodiscard]] WallTime time() const;
 
   [[nodiscard]] const RequestTable& requests() const { return requests_; }
+  [[nodiscard]] const HistoryTable& history() const { return history_; }
 
   // By server id (model::server_key).
   [[nodiscard]] const model::RowTable<model::Server>& servers() const { return catalog_.server_rows(); }
@@ -92,7 +94,7 @@ class State {
   [[nodiscard]] std::vector<model::RowChange> next_rows(model::RowCursor& cursor, std::size_t bytes_max) const;
 
   // Sum of row_hash over all rows.
-  [[nodiscard]] std::uint64_t hash() const { return catalog_.hash() + kv_.hash() + requests_.hash() + sessions_.hash() + own_hash_; }
+  [[nodiscard]] std::uint64_t hash() const { return catalog_.hash() + kv_.hash() + requests_.hash() + sessions_.hash() + history_.hash() + own_hash_; }
 
  private:
   template <class T>
@@ -105,6 +107,7 @@ class State {
   SessionTable sessions_;
   model::RowTable<model::LockDelay> lock_delays_;
   RequestTable requests_;
+  HistoryTable history_;
   model::RowTable<Clock> clock_;
   model::RowTable<model::JoinToken> join_tokens_;
   model::RowTable<model::ManagementToken> management_tokens_;

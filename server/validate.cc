@@ -318,6 +318,7 @@ Status validate(const model::Command& command) {
   if (!checked.request_id.empty() && checked.request_id.size() != model::kRequestIdBytes) {
     return error(Code::Invalid, "a request id has {} bytes", model::kRequestIdBytes);
   }
+  MESH_TRY_STATUS(check_author(checked.by));
   return model::visit_body(checked, [](const auto& body) { return validate_body(body); });
 }
 

@@ -117,6 +117,7 @@ void answer_applied(Call& call, const model::CommandResult& result) { call.reply
 
 void apply_then(std::unique_ptr<Call> call, model::Command command, Then then) {
   if (const Status may = model::permit(call->rights(), call->view().catalog, command); !may.ok()) return call->fail(may.error());
+  if (!command.kv && command.by.empty()) command.by = user_of(*call);
   ServerClient& servers = call->parts().servers;
   const MonoTime deadline = call->deadline(kWriteTime);
   std::string token = call->caller().token;

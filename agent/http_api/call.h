@@ -81,6 +81,7 @@ struct ApiParts {
   Transfers taps;  // they may last
   CatchUp catch_up;
   AccessRules access;
+  std::shared_ptr<char> history_reads = std::make_shared<char>();  // each one under way holds it
 };
 
 // A line of text without an end of line: there are clients that compare it as a whole.

@@ -223,6 +223,14 @@
       "HTTP requests and connections of this host as they end, a JSON object a line")                                  \
   ACT(OperatorRead, Get, "/v1/mesh/flows", mesh_flows, "service since",                                                \
       "Who has called whom in the whole mesh, by method and path, for the last 30 days")                               \
+  ACT(OperatorRead, Get, "/v1/mesh/history", history_list, "since service node kind change limit",                     \
+      "The last changes, 100 unless `limit` says: who, when, before and after ([history.md](history.md))")             \
+  ACT(OperatorRead, Get, "/v1/mesh/history/state", history_state, "at service node kind",                              \
+      "All rows as they were at a time")                                                                               \
+  ACT(OperatorRead, Get, "/v1/mesh/history/diff", history_diff, "from to service node kind",                           \
+      "Each row that differs between two times")                                                                       \
+  ACT(OperatorRead, Post, "/v1/mesh/history/rollback", history_rollback, "change undo reason",                         \
+      "Makes an intention, entry, policy or role what it was after a change; needs what writing it needs, too")        \
   ACT(AgentRead, Get, "/v1/mesh/explain", mesh_explain, "source destination method path header",                       \
       "Why a connection, or an HTTP request, would be made or refused, step by step, by the data plane's own tables")  \
   ACT(AgentRead, Get, "/v1/mesh/whoami", mesh_whoami, "uid cgroup",                                                    \

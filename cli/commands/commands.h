@@ -34,6 +34,7 @@ namespace mesh::cli {
 [[nodiscard]] std::vector<Command> intention_file_commands();  // of the noun intentions
 [[nodiscard]] std::vector<Command> apply_commands();
 [[nodiscard]] std::vector<Command> config_commands();
+[[nodiscard]] std::vector<Command> history_commands();
 [[nodiscard]] std::vector<Command> routes_commands();
 [[nodiscard]] std::vector<Command> connections_commands();
 [[nodiscard]] std::vector<Command> top_commands();      // and tax

@@ -1,0 +1,176 @@
+// meshctl history: who changed what, how it was, and the way back (docs/history.md).
+#include <map>
+#include <set>
+
+#include "base/time_text.h"
+#include "cli/commands/commands.h"
+#include "cli/invocation.h"
+#include "cli/output.h"
+
+namespace mesh::cli {
+namespace {
+
+using Leaves = std::map<std::string, std::string>;  // by path, as Routes[0].Match.HTTP.PathPrefix
+
+// What the servers put in is left out.
+void collect_leaves(const JsonValue& value, const std::string& path, Leaves& leaves) {
+  static const std::set<std::string_view> kNoise = {"CreateIndex", "ModifyIndex", "CreatedAt", "UpdatedAt", "UpdatedBy", "Precedence"};
+  for (const auto& [name, member] : value.members())
+    if (!kNoise.contains(name)) collect_leaves(member, path.empty() ? name : path + "." + name, leaves);
+  for (std::size_t i = 0; i < value.items().size(); ++i) collect_leaves(value.items()[i], fmt::format("{}[{}]", path, i), leaves);
+  if (value.is_object() || value.is_list() || value.is_null() || value.string() == "") return;
+  JsonWriter out(leaves[path]);
+  write_json(out, value);
+}
+
+Leaves leaves_of(const JsonValue& entry, std::string_view side) {
+  Leaves leaves;
+  if (const JsonValue* row = entry.find(side)) collect_leaves(*row, {}, leaves);
+  return leaves;
+}
+
+// "Path: before -> after" for each that differs.
+std::vector<std::string> differences(const JsonValue& entry) {
+  Leaves before = leaves_of(entry, "Before"), after = leaves_of(entry, "After");
+  for (const auto& [path, text] : before) after.try_emplace(path);
+  std::vector<std::string> lines;
+  for (const auto& [path, text] : after)
+    if (before[path] != text) lines.push_back(fmt::format("{}: {} -> {}", path, before[path].empty() ? "none" : before[path], text.empty() ? "none" : text));
+  return lines;
+}
+
+// What is first asked of such a row; empty: nothing.
+std::string gist_of(const JsonValue& row) {
+  for (const std::string_view name : {"Status", "Action", "Port", "Address"})
+    if (const std::string text = cell(row, name); !text.empty() && text != "0") return name == "Port" ? "port " + text : text;
+  return {};
+}
+
+std::string change_cell(const JsonValue& entry) {
+  constexpr std::size_t kShownBytes = 60;
+  const JsonValue &before = *entry.find("Before"), &after = *entry.find("After");
+  if (after.is_null()) return "deleted";
+  if (before.is_null()) return gist_of(after).empty() ? "made" : "made: " + gist_of(after);
+  if (gist_of(before) != gist_of(after)) return fmt::format("{} -> {}", gist_of(before), gist_of(after));
+  const std::vector<std::string> lines = differences(entry);
+  if (lines.empty()) return "as before";
+  const std::string first = lines.front().size() > kShownBytes ? lines.front().substr(0, lines.front().find(':')) : lines.front();
+  return lines.size() == 1 ? first : fmt::format("{}, and {} more", first, lines.size() - 1);
+}
+
+std::string name_cell(const JsonValue& entry) {
+  const bool on_node = !cell(entry, "Node").empty() && cell(entry, "Kind") != "node";
+  return on_node ? fmt::format("{} on {}", cell(entry, "Name"), cell(entry, "Node")) : cell(entry, "Name");
+}
+
+std::string time_cell(const JsonValue& entry) { return format_time(std::chrono::floor<seconds>(parse_time(cell(entry, "Time")).value_or(WallTime()))); }
+std::string by_cell(const JsonValue& entry) { return cell(entry, "By").empty() ? "the servers" : cell(entry, "By"); }
+
+// query: ends in ? or has a parameter.
+Result<JsonValue> read_history(Invocation& run, std::string query) {
+  for (const std::string_view flag : {"service", "node", "kind", "since", "limit"})
+    if (run.has(flag)) query += fmt::format("&{}={}", flag, url_escape(run.flag(flag)));
+  MESH_TRY(client, run.client());
+  MESH_TRY(answer, client->get_json("/v1/mesh/history" + query));
+  if (answer.find("Entries") == nullptr) return error(Code::Corrupt, "the agent's answer has no entries");
+  return answer;
+}
+
+std::string changes_text(const JsonValue& history) {
+  std::string text;
+  for (const JsonValue& entry : history.find("Entries")->items()) {
+    text += printable(fmt::format("{} {}: change {} at {} by {}", cell(entry, "Kind"), name_cell(entry), cell(entry, "Index"), time_cell(entry), by_cell(entry))) + "\n";
+    for (const std::string& line : differences(entry)) text += fmt::format("  {}\n", printable(line));
+  }
+  return text;
+}
+
+Status list_history(Invocation& run) {
+  MESH_TRY(history, read_history(run, "?"));
+  Table table({"CHANGE", "TIME", "KIND", "NAME", "WHAT", "BY"});
+  for (const JsonValue& entry : history.find("Entries")->items())
+    table.add({cell(entry, "Index"), time_cell(entry), cell(entry, "Kind"), name_cell(entry), change_cell(entry), by_cell(entry)});
+  run.show(history, table.text());
+  return {};
+}
+
+Status show_change(Invocation& run) {
+  MESH_TRY(history, read_history(run, "?limit=4096&change=" + url_escape(run.argument(0))));
+  if (history.find("Entries")->items().empty()) return error(Code::NotFound, "the history has no change {}; 'meshctl history' lists them", run.argument(0));
+  run.show(history, changes_text(history));
+  return {};
+}
+
+Status show_state_at(Invocation& run) {
+  MESH_TRY(state, read_history(run, "/state?at=" + url_escape(run.argument(0))));
+  Table table({"KIND", "NAME", "WAS"});
+  for (const JsonValue& entry : state.find("Entries")->items()) table.add({cell(entry, "Kind"), name_cell(entry), gist_of(*entry.find("After"))});
+  run.show(state, table.text());
+  return {};
+}
+
+Status show_history_diff(Invocation& run) {
+  MESH_TRY(diff, read_history(run, fmt::format("/diff?from={}&to={}", url_escape(run.argument(0)), run.argument_count() > 1 ? url_escape(run.argument(1)) : "")));
+  const std::string text = changes_text(diff);
+  run.show(diff, text.empty() ? "nothing differs\n" : text);
+  return {};
+}
+
+template <bool undo>
+Status roll_back(Invocation& run) {
+  if (run.flag("why").empty()) return error(Code::Invalid, "--why TEXT is needed: it is kept in the history");
+  MESH_TRY(client, run.client());
+  MESH_TRY(answer, client->call(net::HttpMethod::Post, fmt::format("/v1/mesh/history/rollback?change={}&undo={}&reason={}", url_escape(run.argument(0)), undo, url_escape(run.flag("why")))));
+  MESH_TRY(written, parse_json(answer.body));
+  MESH_TRY(history, read_history(run, "?change=" + cell(written, "Index")));
+  const std::string text = changes_text(history);
+  run.show(history, text.empty() ? "it is so already\n" : text);
+  return {};
+}
+
+std::vector<Flag> history_flags(std::vector<Flag> more) {
+  more.insert(more.begin(), {{.name = "service", .value = "NAME", .help = "only what concerns this service"},
+                             {.name = "node", .value = "NAME", .help = "only this node and what is on it"},
+                             {.name = "kind", .value = "KIND", .help = "only such rows: service, check, intention, service-router, policy, member, ..."}});
+  return more;
+}
+
+}  // namespace
+
+std::vector<Command> history_commands() {
+  const Argument change{.name = "CHANGE", .help = "its number, as 'meshctl history' shows it"};
+  const Flag why{.name = "why", .value = "TEXT", .help = "the reason; required"};
+  constexpr std::string_view kTime = "as 2024-05-01T12:00:00Z, or how long ago: 1h30m";
+  return {{.path = "history",
+           .summary = "Who changed what: services, health, intentions, entries, ACL, members",
+           .flags = history_flags({{.name = "since", .value = "TIME", .help = kTime}, {.name = "limit", .value = "N", .help = "the last N (default: 100)"}}),
+           .examples = {{"meshctl history --service web --since 2h", "what happened to web, and who did it"}},
+           .run = list_history},
+          {.path = "history show", .summary = "One change, field by field", .arguments = {change}, .examples = {{"meshctl history show 4711", "before and after"}}, .run = show_change},
+          {.path = "history at",
+           .summary = "What there was at a time",
+           .arguments = {{.name = "TIME", .help = kTime}},
+           .flags = history_flags({}),
+           .examples = {{"meshctl history at 30m --service web", "its instances, their health and its rules, half an hour ago"}},
+           .run = show_state_at},
+          {.path = "history diff",
+           .summary = "What differs between two times",
+           .arguments = {{.name = "FROM", .help = kTime}, {.name = "TO", .help = "default: now", .optional = true}},
+           .flags = history_flags({}),
+           .examples = {{"meshctl history diff 24h", "since yesterday, each thing once"}},
+           .run = show_history_diff},
+          {.path = "history undo",
+           .summary = "Make an intention, entry, policy or role what it was before a change",
+           .arguments = {change},
+           .flags = {why},
+           .examples = {{"meshctl history undo 4711 --why 'broke checkout'", "itself a change, which can be undone"}},
+           .run = roll_back<true>},
+          {.path = "history rollback",
+           .summary = "The same, but what it was after that change",
+           .arguments = {change},
+           .flags = {why},
+           .examples = {{"meshctl history rollback 4690 --why 'last good one'", "whatever came since"}},
+           .run = roll_back<false>}};
+}
+
+}  // namespace mesh::cli
