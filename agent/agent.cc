@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "agent/checks/alias.h"
 #include "agent/identity/join.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -22,7 +23,9 @@ Agent::Agent(net::Loop& loop, net::RpcChannel& channel, Rng rng, const AgentOpti
       checks_(loop, rng.fork(),
               {.on_result = [this](const std::string& id, model::CheckStatus status,
                                    std::string_view output) { check_result(id, status, output); },
-               .on_expired = [this](const model::CheckDefinition& check) { check_expired(check); }}),
+               .on_expired = [this](const model::CheckDefinition& check) { check_expired(check); },
+               .scripts = options.scripts,
+               .may_hold = [this](const model::CheckDefinition& check) { return may_hold(check); }}),
       metrics_(options.metrics),
       waiter_timer_(loop, [this] { refresh(); }),
       status_timer_(loop, [this] { ask_status(); }) {
@@ -35,15 +38,26 @@ Agent::~Agent() {
   if (cache_) cache_->flush();
 }
 
-Status Agent::start(const std::vector<model::ServiceDefinition>& services) {
+Status Agent::start(const std::vector<model::ServiceDefinition>& services, const std::vector<model::CheckDefinition>& checks) {
   for (const auto& service : services)
     MESH_TRY_STATUS(local_.add_service(service, {.source = Source::File})
                         .context("while registering service '{}' of the configuration", service.name));
+  MESH_TRY_STATUS(replace_checks(checks));
   if (disk_) restore();
   leave_out_forbidden();
   local_changed();
   link_.start();
   ask_status();
+  return {};
+}
+
+Status Agent::replace_checks(const std::vector<model::CheckDefinition>& checks) {
+  for (const std::string& id : std::exchange(own_checks_, {})) (void)local_.remove_check(id);
+  for (const model::CheckDefinition& check : checks) {
+    const std::string& id = check.check_id.empty() ? check.name : check.check_id;
+    MESH_TRY_STATUS(local_.add_check(check, Source::File).context("while registering check '{}' of the configuration", id));
+    own_checks_.push_back(id);
+  }
   return {};
 }
 
@@ -83,6 +97,8 @@ void Agent::restore() {
 
 void Agent::register_service(const AgentControl::ServiceRegistration& registration, AgentControl::Done done) {
   if (Status allowed = check_allowed(registration.definition.name); !allowed.ok()) return done(std::move(allowed));
+  for (const model::CheckDefinition& check : model::checks_of(registration.definition))
+    if (Status allowed = check_script(check, Source::Api, options_.scripts); !allowed.ok()) return done(std::move(allowed));
   registered(local_.add_service(registration.definition, {.source = Source::Api,
                                                           .replace_existing_checks = registration.replace_existing_checks}),
              std::move(done));
@@ -93,6 +109,7 @@ void Agent::deregister_service(const std::string& service_id, AgentControl::Done
 }
 
 void Agent::register_check(const model::CheckDefinition& definition, AgentControl::Done done) {
+  if (Status allowed = check_script(definition, Source::Api, options_.scripts); !allowed.ok()) return done(std::move(allowed));
   registered(local_.add_check(definition, Source::Api), std::move(done));
 }
 
@@ -142,7 +159,7 @@ void Agent::leave(AgentControl::Done done) {
                  });
 }
 
-Status Agent::replace_services(const std::vector<model::ServiceDefinition>& services) {
+Status Agent::replace_services(const std::vector<model::ServiceDefinition>& services, const std::vector<model::CheckDefinition>& checks) {
   std::vector<std::string> gone;
   for (const auto& [id, service] : local_.services()) {
     const auto same = [&key = id](const model::ServiceDefinition& s) {
@@ -151,12 +168,16 @@ Status Agent::replace_services(const std::vector<model::ServiceDefinition>& serv
     if (service.source == Source::File && std::none_of(services.begin(), services.end(), same)) gone.push_back(id);
   }
   for (const std::string& id : gone) MESH_TRY_STATUS(local_.remove_service(id));
+  const LocalState before = local_;
   Status first;
   for (const auto& service : services) {
     Status added = local_.add_service(service, {.source = Source::File, .replace_existing_checks = true})
                        .context("while registering service '{}' of the configuration", service.name);
     if (first.ok()) first = std::move(added);
   }
+  if (Status added = replace_checks(checks); first.ok()) first = std::move(added);
+  for (const std::string& id : own_checks_)  // they went with their service's
+    if (const LocalCheck* old = before.checks().find(id)) (void)local_.report_check(id, old->row.status, old->row.output);
   leave_out_forbidden();
   if (store_) store_->changed(local_);  // a service of the API may have become one of the configuration
   local_changed();
@@ -170,6 +191,27 @@ void Agent::check_result(const std::string& check_id, model::CheckStatus status,
   if (turned && store_) store_->status_changed(local_);
   // A check that was deregistered while its last run was under way is of no interest.
   if (result.ok() && result.value()) local_state_changed();
+}
+
+// If half of its service's instances are healthy without it.
+bool Agent::may_hold(const model::CheckDefinition& check) const {
+  const LocalService* own = local_.services().find(check.service_id);
+  if (own == nullptr) return false;
+  const std::vector<model::InstanceView> all = link_.replica().catalog().instances_of(own->instance.name);
+  const auto serves = [own](const model::InstanceView& other) { return other.status != model::CheckStatus::Critical && other.instance->key() != own->instance.key(); };
+  return !all.empty() && 2 * static_cast<std::size_t>(std::count_if(all.begin(), all.end(), serves)) >= all.size();
+}
+
+// True if one has changed.
+bool Agent::follow_aliases() {
+  const std::uint64_t revision = local_.revision();
+  for (const std::string& id : aliases_) {
+    const LocalCheck* alias = local_.checks().find(id);
+    if (alias == nullptr || (!alias->definition.alias_node.empty() && !link_.replica().ready())) continue;
+    const CheckResult result = alias_result(alias->definition, local_, link_.replica().catalog());
+    (void)local_.report_check(id, result.status, result.output);
+  }
+  return local_.revision() != revision;
 }
 
 void Agent::check_expired(const model::CheckDefinition& check) {
@@ -198,11 +240,15 @@ void Agent::changed(std::uint64_t saved_revision, AgentControl::Done done) {
 
 void Agent::local_changed() {
   checks_.update(local_.checks());
+  aliases_.clear();
+  for (const auto& [id, check] : local_.checks())
+    if (check.row.type == "alias") aliases_.push_back(id);
   local_state_changed();
 }
 
 // Without the checks, which know what they have reported.
 void Agent::local_state_changed() {
+  follow_aliases();
   link_.set_local(local_);
   refresh();
 }
@@ -210,7 +256,7 @@ void Agent::local_state_changed() {
 void Agent::catalog_changed() {
   const Replica& replica = link_.replica();
   if (cache_ && replica.ready()) cache_->changed(replica.catalog(), wall_now() - (loop_.now() - replica.fresh_at()));
-  refresh();
+  follow_aliases() ? local_state_changed() : refresh();
 }
 
 void Agent::set_members(MembersPtr members) {

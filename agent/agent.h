@@ -46,6 +46,7 @@ struct AgentOptions {
   std::string cluster_id = {};  // whose catalog the data directory may hold
   std::vector<std::string> services_allowed = {};  // name patterns of the node's join token; none: not known, all
   MetricRegistry* metrics = nullptr;
+  model::ScriptChecks scripts = model::ScriptChecks::Off;
 };
 
 class Agent {
@@ -58,9 +59,9 @@ class Agent {
   Agent(const Agent&) = delete;
   Agent& operator=(const Agent&) = delete;
 
-  // Loads what was kept (blocks), subscribes and registers this node with the configured services. One that the node may
+  // Loads what was kept (blocks), subscribes and registers this node with the configured services and further checks. One that the node may
   // not run is left out and logged. Errors: a service that cannot be registered.
-  Status start(const std::vector<model::ServiceDefinition>& services);
+  Status start(const std::vector<model::ServiceDefinition>& services, const std::vector<model::CheckDefinition>& checks = {});
 
   // The requests of control.h, on the agent loop.
   void register_service(const AgentControl::ServiceRegistration& registration, AgentControl::Done done);
@@ -73,7 +74,7 @@ class Agent {
 
   // The configuration was read again: its services take the place of those it had before. Errors: a service that cannot
   // be registered, while the others are.
-  Status replace_services(const std::vector<model::ServiceDefinition>& services);
+  Status replace_services(const std::vector<model::ServiceDefinition>& services, const std::vector<model::CheckDefinition>& checks = {});
 
   [[nodiscard]] AgentViewPtr view() const { return view_; }
   // The servers say that this node is no member any more, and nobody ends this process: on the agent loop, once, with what a
@@ -95,6 +96,7 @@ class Agent {
   };
 
   [[nodiscard]] Status check_allowed(const std::string& service) const;
+  [[nodiscard]] Status replace_checks(const std::vector<model::CheckDefinition>& checks);
   void restore();
   void leave_out_forbidden();
   [[nodiscard]] model::Command leave_command() const;
@@ -104,6 +106,8 @@ class Agent {
   void local_state_changed();
   void catalog_changed();
   void check_result(const std::string& check_id, model::CheckStatus status, std::string_view output);
+  [[nodiscard]] bool may_hold(const model::CheckDefinition& check) const;
+  bool follow_aliases();
   void check_expired(const model::CheckDefinition& check);
   void ask_status();
   void told_removed();
@@ -124,6 +128,8 @@ class Agent {
   std::unique_ptr<LocalStore> store_;
   std::unique_ptr<CatalogCache> cache_;
   AgentMetrics metrics_;
+  std::vector<std::string> aliases_;       // ids of such checks
+  std::vector<std::string> own_checks_;    // of the configuration, outside of its services
   std::string leader_;
   MembersPtr members_;
   UserEventsPtr user_events_;

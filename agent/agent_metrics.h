@@ -34,7 +34,7 @@ class AgentMetrics {
 
   Shown check_runs_;
   Shown check_failures_;
-  Shown check_waits_;
+  Shown check_waits_, check_holds_;
   Gauge catalog_fresh_at_{};
   File services_;
   File catalog_;

@@ -17,14 +17,14 @@ constexpr ByteCount kFileBytesMax{net::kOutsidePemBytesMax};
 // Where distributions keep the roots that all programs believe: Debian, SUSE; Red Hat.
 constexpr std::string_view kRootFiles[] = {"/etc/ssl/certs/ca-certificates.crt", "/etc/ssl/ca-bundle.pem", "/etc/pki/tls/certs/ca-bundle.crt"};
 
+}  // namespace
+
 Result<Bytes> read_roots(const std::string& path) {
   if (path != kSystemRoots) return read_file(path, kFileBytesMax);
   for (const std::string_view one : kRootFiles)
     if (auto text = read_file(std::string(one), kFileBytesMax); text.ok()) return text;
   return error(Code::NotFound, "this host has no list of roots (package ca-certificates); name a file in tls.ca");
 }
-
-}  // namespace
 
 // What the disk thread is asked and answers.
 struct TlsFiles::Look {

@@ -20,7 +20,17 @@ struct TextList {
   MESH_MESSAGE(TextList, MESH_TEXT_LIST_FIELDS)
 };
 
-// Exactly one of http, tcp, grpc and ttl is set (check_definition_fault tells). Zero durations and counts mean the default.
+// A check that fails so often is held critical until it has passed for a while (agent/checks/status.h). Zero: the default.
+#define MESH_FLAP_FIELDS(F)                                                                    \
+  F(1, bool, off, "Off", "never held", kOmitEmpty)                                             \
+  F(2, std::uint32_t, falls, "Falls", "times that it becomes critical; default 4", kOmitEmpty) \
+  F(3, Duration, within, "Within", "in this time; default 30 intervals", kOmitEmpty)           \
+  F(4, Duration, hold, "Hold", "without a failure, until it counts again; default 6 intervals", kOmitEmpty)
+struct Flap {
+  MESH_MESSAGE(Flap, MESH_FLAP_FIELDS)
+};
+
+// Exactly one kind is set (check_type, check_definition_fault). Zero durations and counts mean the default.
 #define MESH_CHECK_DEFINITION_FIELDS(F)                                                                      \
   F(1, std::string, check_id, "CheckID|ID", "default: service:ID, with several checks service:ID:N", kOmitEmpty) \
   F(2, std::string, name, "Name", "default: made from the service's name", kOmitEmpty)                       \
@@ -43,7 +53,17 @@ struct TextList {
   F(19, std::uint32_t, failures_before_critical, "FailuresBeforeCritical", "in a row; default 1", kOmitEmpty) \
   F(20, Duration, deregister_after, "DeregisterCriticalServiceAfter", "critical for so long: gone; 0: never", kOmitEmpty) \
   F(21, std::string, grpc, "GRPC", "host:port, or host:port/SERVICE; passing if that says that it serves", kOmitEmpty) \
-  F(22, bool, grpc_use_tls, "GRPCUseTLS", "not offered yet", kOmitEmpty)
+  F(22, bool, grpc_use_tls, "GRPCUseTLS", "", kOmitEmpty)                                                    \
+  F(23, bool, tcp_use_tls, "TCPUseTLS", "passing if a handshake is done, too", kOmitEmpty)                   \
+  F(24, std::string, udp, "UDP", "host:port; passing unless a datagram is refused", kOmitEmpty)              \
+  F(25, std::string, h2ping, "H2PING", "host:port; passing if a PING of HTTP/2 is answered", kOmitEmpty)     \
+  F(26, std::optional<bool>, h2ping_use_tls, "H2PingUseTLS", "default true")                                 \
+  F(27, ListOf<std::string>, args, "Args|ScriptArgs", "a program; exit status 0 passing, 1 warning, else critical", kOmitEmpty) \
+  F(28, std::string, container, "DockerContainerID", "in which that program runs", kOmitEmpty)               \
+  F(29, std::string, os_service, "OSService", "a unit of systemd; passing while it is active", kOmitEmpty)   \
+  F(30, std::string, alias_service, "AliasService", "id of an instance: as healthy as that one", kOmitEmpty) \
+  F(31, std::string, alias_node, "AliasNode", "of that instance, or alone; default: this node", kOmitEmpty)  \
+  F(32, Flap, flap, "Flap", "of a service's check that the agent runs", kOmitEmpty)
 
 struct CheckDefinition {
   MESH_MESSAGE(CheckDefinition, MESH_CHECK_DEFINITION_FIELDS)
@@ -51,12 +71,20 @@ struct CheckDefinition {
 
 inline constexpr Duration kCheckIntervalDefault = seconds(10);
 inline constexpr Duration kCheckTimeoutDefault = seconds(10);
+inline constexpr Duration kScriptTimeoutDefault = seconds(30);
+inline constexpr std::uint32_t kFlapFallsMax = 64;
 inline constexpr Duration kCheckIntervalMin = milliseconds(100);     // shorter ones are refused
 inline constexpr std::size_t kCheckIdMax = 512;                       // bytes
 inline constexpr std::size_t kCheckOutputMax = std::size_t{4} << 10;  // bytes kept of a check's output
 
-// "http", "tcp", "grpc" or "ttl"; "" if none is set. Consul's field Type.
+// "http", "tcp", "grpc", "ttl", "udp", "h2ping", "script", "docker", "os_service" or "alias"; "" if none is set. Consul's field Type.
 [[nodiscard]] std::string_view check_type(const CheckDefinition& definition);
+[[nodiscard]] inline Duration interval_of(const CheckDefinition& definition) { return definition.interval == Duration{} ? kCheckIntervalDefault : definition.interval; }
+
+// Whose checks may run programs: nobody's, those of the configuration, or also those registered through the API.
+#define MESH_SCRIPT_CHECKS_VALUES(E) E(0, Off, "off") E(1, Local, "local") E(2, All, "all")
+MESH_ENUM(ScriptChecks, std::uint8_t, MESH_SCRIPT_CHECKS_VALUES)
+
 // What is wrong with it, in words that name the fields; empty: nothing.
 [[nodiscard]] std::string check_definition_fault(const CheckDefinition& definition);
 
@@ -70,7 +98,7 @@ inline constexpr std::size_t kCheckOutputMax = std::size_t{4} << 10;  // bytes k
   F(6, std::string, output, "Output", "of the last run, cut to a limit")                                     \
   F(7, std::string, service_id, "ServiceID", "empty: the check is the node's")                               \
   F(8, std::string, service_name, "ServiceName", "of that instance")                                         \
-  F(9, std::string, type, "Type", "http, tcp, grpc, ttl, maintenance; empty: set from outside")                    \
+  F(9, std::string, type, "Type", "check_type, or maintenance; empty: set from outside"       )                    \
   F(10, Duration, interval, "Interval", "between two runs", kOmitEmpty)                                      \
   F(11, Duration, timeout, "Timeout", "of one run", kOmitEmpty)                                              \
   F(12, CheckDefinition, definition, "Definition", "for checks that another program runs")                   \

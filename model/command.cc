@@ -108,7 +108,9 @@ std::uint32_t level_of(const Command& command) {
                one.exposure != Exposure::Open || !one.exposure_except.empty() || !one.ingress.empty() || one.tls != ServiceTls{} ||
                one.http != ServiceHttp{} || one.kind != ServiceKind::Typical || one.proxy != ServiceProxy{} || one.connect != ServiceConnect{};
       };
-      return std::any_of(services.begin(), services.end(), is_new) ? 2 : 1;
+      const auto& checks = command.registration->checks;
+      const auto is_defined = [](const Check& one) { return one.definition != CheckDefinition{}; };  // perhaps by what is new
+      return std::any_of(services.begin(), services.end(), is_new) || std::any_of(checks.begin(), checks.end(), is_defined) ? 2 : 1;
     }
     case CommandKind::Init:
       return std::max(command.init->level, std::uint32_t{1});

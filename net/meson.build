@@ -40,7 +40,7 @@ crypto_sources = files('crypto.cc', 'gcm.cc', 'gcm_ipsec_mb.cc', 'gcm_nettle.cc'
 
 net_lib = static_library('net',
   crypto_sources,
-  'address.cc', 'cgroup_tree.cc', 'connect.cc', 'handed_stream.cc', 'ip_network.cc', 'kept_sockets.cc', 'listener.cc', 'loop.cc', 'original_destination.cc', 'own_address.cc', 'port_owner.cc', 'readable.cc', 'resolv_conf.cc', 'resolver.cc',
+  'address.cc', 'cgroup_tree.cc', 'connect.cc', 'gzip.cc', 'handed_stream.cc', 'ip_network.cc', 'kept_sockets.cc', 'listener.cc', 'loop.cc', 'original_destination.cc', 'own_address.cc', 'port_owner.cc', 'readable.cc', 'resolv_conf.cc', 'resolver.cc',
   'rpc.cc', 'rpc_dial.cc', 'rpc_grpc.cc', 'rpc_half.cc', 'rpc_http2_channel.cc', 'rpc_http2_listener.cc', 'rpc_local.cc',
   'rpc_metrics.cc', 'rpc_redial.cc', 'rpc_tls.cc',
   'send_batch.cc', 'signal.cc', 'socket_access.cc', 'socket_owner.cc', 'sockets.cc', 'stream.cc', 'stream_share.cc', 'tcp_limits.cc',
@@ -49,5 +49,5 @@ net_lib = static_library('net',
   'http1/client.cc', 'http1/clients.cc', 'http1/connection.cc', 'http1/message.cc', 'http1/parser.cc', 'http1/server.cc', 'http1/writer.cc',
   'http2/callbacks.cc', 'http2/output.cc', 'http2/session.cc',
   include_directories: root, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h',
-  cpp_args: net_args, dependencies: [base, libuv, liburing, llhttp, nghttp2] + net_crypto)
+  cpp_args: net_args, dependencies: [base, libuv, liburing, llhttp, nghttp2, dependency('zlib')] + net_crypto)
 net = declare_dependency(link_with: net_lib, link_args: net_link_args, include_directories: root, dependencies: [base, libuv])

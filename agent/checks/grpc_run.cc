@@ -38,34 +38,20 @@ std::string_view text_of(const Error& refused) {
 
 }  // namespace
 
-GrpcRun::GrpcRun(net::Loop& loop, const model::CheckDefinition& definition, MonoTime deadline, OnDone on_done)
-    : loop_(loop),
-      where_(definition.grpc),
-      deadline_(deadline),
+GrpcRun::GrpcRun(const RunParts& parts, OnDone on_done)
+    : where_(parts.check.grpc),
+      tls_(parts.check.grpc_use_tls),
+      deadline_(parts.deadline),
       on_done_(std::move(on_done)),
-      fault_timer_(loop, [this] { finish(CheckStatus::Critical, fault_->message); }) {
-  auto target = parse_host_port(std::string_view(where_).substr(0, where_.find('/')));
-  if (!target.ok()) {
-    fault_ = std::move(target).error();
-    fault_timer_.start_after({});
-    return;
-  }
-  reach_ = std::make_unique<Reach>(loop, *target, ReachOptions{.deadline = deadline, .prove = Prove::IfSeveral},
-                                   [this](const Result<net::Endpoint>& reached) { connect(reached); });
-}
+      dial_(parts.loop, parse_host_port(std::string_view(where_).substr(0, where_.find('/'))), {parts.check, deadline_, tls_ ? &parts.tls : nullptr, {"h2"}},
+            [this](Result<std::unique_ptr<net::ByteStream>> connected) { ask(std::move(connected)); }) {}
 
-void GrpcRun::connect(const Result<net::Endpoint>& reached) {
-  if (!reached.ok()) return finish(CheckStatus::Critical, reached.error().message);
-  connect_ = std::make_unique<net::StreamConnect>(loop_, *reached, net::ConnectOptions{.deadline = deadline_},
-                                                  [this](Result<std::unique_ptr<net::Stream>> connected) { ask(std::move(connected)); });
-}
-
-void GrpcRun::ask(Result<std::unique_ptr<net::Stream>> connected) {
+void GrpcRun::ask(Result<std::unique_ptr<net::ByteStream>> connected) {
   if (!connected.ok()) return finish(CheckStatus::Critical, connected.error().message);
   const std::size_t slash = std::min(where_.find('/'), where_.size());
   net::RpcHttp2ChannelOptions options;
   options.authority = where_.substr(0, slash);
-  options.scheme = "http";
+  options.scheme = tls_ ? "https" : "http";
   options.keepalive_interval = hours(1);  // the call has its deadline, and servers dislike pings
   channel_ = std::make_unique<net::RpcHttp2Channel>(std::move(*connected), options, [](const Status&) {});
   const HealthRequest request{.service = where_.substr(std::min(slash + 1, where_.size()))};

@@ -22,43 +22,36 @@ bool is_redirect(int http_status) {
 
 }  // namespace
 
-HttpRun::HttpRun(net::Loop& loop, net::Http1Client& client, const model::CheckDefinition& definition, MonoTime deadline,
-                 OnDone on_done)
-    : loop_(loop),
-      client_(client),
-      definition_(definition),
-      deadline_(deadline),
+HttpRun::HttpRun(const RunParts& parts, OnDone on_done)
+    : loop_(parts.loop),
+      client_(parts.http),
+      tls_(parts.tls),
+      definition_(parts.check),
+      deadline_(parts.deadline),
       on_done_(std::move(on_done)),
-      method_(definition.method.empty() ? "GET" : definition.method),
-      body_(definition.body),
-      fault_timer_(loop, [this] { fail(*fault_); }) {
-  auto url = parse_check_url(definition.http);
-  if (url.ok()) {
-    own_ = *url;
-    visit(std::move(*url));
-  } else {
-    fault_ = std::move(url).error();
-    fault_timer_.start_after({});
-  }
+      method_(definition_.method.empty() ? "GET" : definition_.method),
+      body_(definition_.body) {
+  visit(parse_check_url(definition_.http));
+  own_ = url_;
 }
 
-void HttpRun::visit(net::HttpUrl url) {
-  url_ = std::move(url);
+void HttpRun::visit(Result<net::HttpUrl> url) {
+  if (url.ok()) url_ = *url;
   output_.clear();
-  reach_ = std::make_unique<Reach>(loop_, HostPort{url_.host, url_.port},
-                                   ReachOptions{.deadline = deadline_, .prove = Prove::IfSeveral},
-                                   [this](Result<net::Endpoint> reached) { send(std::move(reached)); });
+  dial_ = std::make_unique<Dial>(loop_, url.ok() ? Result<HostPort>(HostPort{url_.host, url_.port}) : url.error(), DialOptions{definition_, deadline_, url_.tls ? &tls_ : nullptr},
+                                 [this](Result<std::unique_ptr<net::ByteStream>> connected) { send(std::move(connected)); });
 }
 
-void HttpRun::send(Result<net::Endpoint> reached) {
-  if (!reached.ok()) return fail(reached.error());
-  net::HttpCallOptions options{.to = std::move(*reached), .host = host(), .deadline = deadline_, .keep_alive = false};
+void HttpRun::send(Result<std::unique_ptr<net::ByteStream>> connected) {
+  if (!connected.ok()) return fail(connected.error());
+  net::HttpCallOptions options{.to = (*connected)->remote(), .host = host(), .deadline = deadline_, .keep_alive = false};
+  options.connected = std::move(*connected);
   options.on_body = [this](ByteView piece) { keep(piece); };
   call_ = client_.send(request(), std::move(options),
                        [this](Result<net::HttpResponse> response) { answered(std::move(response)); });
 }
 
-bool HttpRun::at_own_host() const { return url_.port == own_.port && net::equals_ignore_case(url_.host, own_.host); }
+bool HttpRun::at_own_host() const { return url_.tls == own_.tls && url_.port == own_.port && net::equals_ignore_case(url_.host, own_.host); }
 
 std::string HttpRun::host() const {
   for (const auto& [name, values] : definition_.header)

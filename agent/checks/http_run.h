@@ -12,7 +12,7 @@
 #include <string>
 #include <string_view>
 
-#include "agent/checks/reach.h"
+#include "agent/checks/dial.h"
 #include "agent/checks/run.h"
 #include "net/http1/client.h"
 #include "net/timer.h"
@@ -24,13 +24,11 @@ inline constexpr int kCheckRedirectsMax = 10;
 
 class HttpRun final : public CheckRun {
  public:
-  // The client must outlive the run. REQUIRES a real deadline.
-  HttpRun(net::Loop& loop, net::Http1Client& client, const model::CheckDefinition& definition, MonoTime deadline,
-          OnDone on_done);
+  HttpRun(const RunParts& parts, OnDone on_done);
 
  private:
-  void visit(net::HttpUrl url);
-  void send(Result<net::Endpoint> reached);
+  void visit(Result<net::HttpUrl> url);
+  void send(Result<std::unique_ptr<net::ByteStream>> connected);
   [[nodiscard]] net::HttpRequest request() const;
   [[nodiscard]] std::string host() const;
   [[nodiscard]] bool at_own_host() const;
@@ -42,6 +40,7 @@ class HttpRun final : public CheckRun {
 
   net::Loop& loop_;
   net::Http1Client& client_;
+  CheckTls& tls_;
   const model::CheckDefinition definition_;
   const MonoTime deadline_;
   OnDone on_done_;
@@ -51,9 +50,7 @@ class HttpRun final : public CheckRun {
   net::HttpUrl own_;    // the definition's URL
   net::HttpUrl url_;    // the one in hand
   int redirects_ = 0;
-  std::optional<Error> fault_;  // of the first URL, reported by the timer
-  net::Timer fault_timer_;
-  std::unique_ptr<Reach> reach_;
+  std::unique_ptr<Dial> dial_;
   std::unique_ptr<net::Http1Call> call_;
 };
 

@@ -9,11 +9,27 @@
 #include "base/function.h"
 #include "model/check.h"
 
+namespace mesh::net {
+class Http1Client;
+class Loop;
+}  // namespace mesh::net
+
 namespace mesh::agent {
 
 struct CheckResult {
   model::CheckStatus status = model::CheckStatus::Critical;
   std::string output;  // for people; who keeps it cuts it
+};
+
+class CheckTls;
+
+// What a run is made with. All of it outlives the run, but for the definition, which is read while it is made.
+struct RunParts {
+  net::Loop& loop;
+  net::Http1Client& http;
+  CheckTls& tls;
+  const model::CheckDefinition& check;
+  MonoTime deadline;  // REQUIRES a real time
 };
 
 // Agent loop. A run reports once, by its deadline, never from inside its constructor. Destroying it cancels; it may not be

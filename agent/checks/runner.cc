@@ -8,6 +8,7 @@
 #include "agent/checks/http_run.h"
 #include "agent/checks/status.h"
 #include "agent/checks/tcp_run.h"
+#include "agent/checks/udp_run.h"
 #include "base/time_text.h"
 #include "net/loop.h"
 #include "net/timer.h"
@@ -15,12 +16,13 @@
 namespace mesh::agent {
 namespace {
 
-Duration interval_of(const model::CheckDefinition& definition) {
-  return definition.interval == Duration{} ? model::kCheckIntervalDefault : definition.interval;
+bool is_scheduled(const model::CheckDefinition& definition) {
+  const std::string_view type = model::check_type(definition);
+  return !type.empty() && type != "alias";
 }
 
 Duration run_time_of(const model::CheckDefinition& definition) {
-  const Duration wanted = definition.timeout == Duration{} ? model::kCheckTimeoutDefault : definition.timeout;
+  const Duration wanted = definition.timeout != Duration{} ? definition.timeout : definition.args.empty() ? model::kCheckTimeoutDefault : model::kScriptTimeoutDefault;
   return std::min({wanted, interval_of(definition), kCheckRunTimeMax});
 }
 
@@ -33,6 +35,7 @@ class CheckRunner::Scheduled {
   Scheduled(CheckRunner& runner, const LocalCheck& check)
       : runner_(runner),
         definition_(check.definition),
+        source_(check.source),
         status_(check.definition, check.row.status, runner.loop_.now()),
         timer_(runner.loop_, [this] { is_ttl() ? ttl_missed() : runner_.due(*this); }),
         expiry_(runner.loop_, [this] { expired(); }) {
@@ -56,6 +59,7 @@ class CheckRunner::Scheduled {
 
   CheckRunner& runner_;
   model::CheckDefinition definition_;
+  Source source_;
   StatusCore status_;
   MonoTime started_{};  // the last run
   net::Timer timer_;
@@ -70,6 +74,7 @@ void CheckRunner::Scheduled::start() {
 
 void CheckRunner::Scheduled::update(MonoTime now, const LocalCheck& check) {
   status_.set_status(now, check.row.status);
+  source_ = check.source;
   if (check.definition == definition_) return watch_expiry();
   stop();
   definition_ = check.definition;
@@ -101,7 +106,7 @@ void CheckRunner::Scheduled::ttl_missed() {
 
 void CheckRunner::Scheduled::run() {
   started_ = runner_.loop_.now();
-  run_ = runner_.start_run(definition_, [this](const CheckResult& result) { finished(result); });
+  run_ = runner_.start_run(definition_, source_, [this](const CheckResult& result) { finished(result); });
 }
 
 void CheckRunner::Scheduled::finished(const CheckResult& result) {
@@ -111,14 +116,23 @@ void CheckRunner::Scheduled::finished(const CheckResult& result) {
   ++runner_.counts_.runs_total;
   if (result.status == model::CheckStatus::Critical) ++runner_.counts_.failures_total;
   runner_.run_ended();
-  const auto status = status_.on_result(now, result.status);
+  const bool was_held = status_.held();
+  const auto status = status_.on_result(now, result.status, [this] { return !runner_.options_.may_hold || runner_.options_.may_hold(definition_); });
+  if (status_.held() && !was_held) ++runner_.counts_.holds_total;
   watch_expiry();
-  if (status) runner_.options_.on_result(definition_.check_id, *status, result.output);
+  const std::string note = status_.held() ? fmt::format("flapping: held critical until it has not failed for {}. ", format_duration(status_.hold())) : "";
+  if (status) runner_.options_.on_result(definition_.check_id, *status, note + result.output);
 }
 
 void CheckRunner::Scheduled::expired() {
   ++runner_.counts_.services_expired_total;
   runner_.options_.on_expired(definition_);
+}
+
+Status check_script(const model::CheckDefinition& definition, Source source, model::ScriptChecks allowed) {
+  const auto needed = source == Source::File ? model::ScriptChecks::Local : model::ScriptChecks::All;
+  if (definition.args.empty() || allowed >= needed) return {};
+  return error(Code::Denied, "Scripts are disabled on this agent: they would run as its user, who has its keys; 'script_checks: {}' in meshd.yaml allows this one", enum_text(needed));
 }
 
 CheckRunner::CheckRunner(net::Loop& loop, Rng rng, Options options)
@@ -130,7 +144,7 @@ CheckRunner::~CheckRunner() = default;
 
 void CheckRunner::update(const LocalState::Checks& checks) {
   for (auto it = scheduled_.begin(); it != scheduled_.end();) {
-    if (checks.contains(it->first)) {
+    if (checks.contains(it->first) && is_scheduled(checks.find(it->first)->definition)) {
       ++it;
       continue;
     }
@@ -142,7 +156,7 @@ void CheckRunner::update(const LocalState::Checks& checks) {
   for (const auto& [id, check] : checks) {
     if (const auto found = scheduled_.find(id); found != scheduled_.end()) {
       found->second->update(now, check);
-    } else if (!model::check_type(check.definition).empty()) {
+    } else if (is_scheduled(check.definition)) {
       scheduled_.emplace(id, std::make_unique<Scheduled>(*this, check));
     }
   }
@@ -152,11 +166,13 @@ void CheckRunner::ttl_reported(std::string_view check_id) {
   if (const auto found = scheduled_.find(check_id); found != scheduled_.end()) found->second->restart_ttl();
 }
 
-std::unique_ptr<CheckRun> CheckRunner::start_run(const model::CheckDefinition& definition, CheckRun::OnDone on_done) {
-  const MonoTime deadline = loop_.now() + run_time_of(definition);
-  if (!definition.tcp.empty()) return std::make_unique<TcpRun>(loop_, definition, deadline, std::move(on_done));
-  if (!definition.grpc.empty()) return std::make_unique<GrpcRun>(loop_, definition, deadline, std::move(on_done));
-  return std::make_unique<HttpRun>(loop_, http_, definition, deadline, std::move(on_done));
+std::unique_ptr<CheckRun> CheckRunner::start_run(const model::CheckDefinition& definition, Source source, CheckRun::OnDone on_done) {
+  const RunParts parts{loop_, http_, tls_, definition, loop_.now() + run_time_of(definition)};
+  if (!definition.http.empty()) return std::make_unique<HttpRun>(parts, std::move(on_done));
+  if (!definition.tcp.empty() || !definition.h2ping.empty()) return std::make_unique<TcpRun>(parts, std::move(on_done));
+  if (!definition.grpc.empty()) return std::make_unique<GrpcRun>(parts, std::move(on_done));
+  if (!definition.udp.empty()) return std::make_unique<UdpRun>(parts, std::move(on_done));
+  return std::make_unique<ProgramRun>(parts, killed_, check_script(definition, source, options_.scripts), std::move(on_done));
 }
 
 void CheckRunner::due(Scheduled& check) {

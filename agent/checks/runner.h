@@ -1,6 +1,6 @@
 // Runs the health checks of this node and reports what they find.
 //
-// An HTTP or TCP check runs first after a random share of its interval (so that the checks of a host do not all run at
+// A check runs first after a random share of its interval (so that the checks of a host do not all run at
 // once), then an interval after each start; it never runs twice at a time, as a run takes at most the interval. A TTL check
 // becomes critical when nobody reports in time. A check of a service that has been critical for deregister_after is
 // told to on_expired.
@@ -21,6 +21,8 @@
 #include <string>
 #include <string_view>
 
+#include "agent/checks/dial.h"
+#include "agent/checks/program_run.h"
 #include "agent/checks/run.h"
 #include "agent/local_state.h"
 #include "base/function.h"
@@ -43,8 +45,12 @@ struct CheckCounts {
   std::uint64_t failures_total = 0;          // of these, with a critical result
   std::uint64_t waits_total = 0;             // runs that had to wait for their turn
   std::uint64_t ttl_missed_total = 0;        // TTL checks that became critical for want of a report
+  std::uint64_t holds_total = 0;             // times that a check was held critical for flapping
   std::uint64_t services_expired_total = 0;  // calls of on_expired
 };
+
+// Denied, with what to set: it runs a program, which checks from there may not.
+[[nodiscard]] Status check_script(const model::CheckDefinition& definition, Source source, model::ScriptChecks allowed);
 
 class CheckRunner {
  public:
@@ -57,6 +63,9 @@ class CheckRunner {
     OnResult on_result;
     OnExpired on_expired;
     std::size_t runs_max = kCheckRunsMax;  // REQUIRES > 0
+    model::ScriptChecks scripts = model::ScriptChecks::Off;
+    // Whether the instance of a check that flaps may be kept out. Null: yes.
+    std::function<bool(const model::CheckDefinition&)> may_hold = nullptr;
   };
 
   CheckRunner(net::Loop& loop, Rng rng, Options options);
@@ -78,7 +87,7 @@ class CheckRunner {
  private:
   class Scheduled;
 
-  [[nodiscard]] std::unique_ptr<CheckRun> start_run(const model::CheckDefinition& definition, CheckRun::OnDone on_done);
+  [[nodiscard]] std::unique_ptr<CheckRun> start_run(const model::CheckDefinition& definition, Source source, CheckRun::OnDone on_done);
   void due(Scheduled& check);
   void run_ended();
   void forget_waiting(const Scheduled& check);
@@ -87,6 +96,8 @@ class CheckRunner {
   Rng rng_;
   Options options_;
   net::Http1Client http_;
+  CheckTls tls_;
+  Killed killed_;
   CheckCounts counts_;
   std::size_t active_ = 0;
   std::deque<Scheduled*> waiting_;

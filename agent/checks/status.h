@@ -7,11 +7,16 @@
 // stays. A success ends a row of failures and the other way round. Unlike Consul's, a failure never improves a status:
 // what is critical does not become warning by failing less often.
 //
+// Flapping: a service's check that has become critical flap.falls times within flap.within is held critical until it has not failed for
+// flap.hold, so that callers are not sent back and forth. It is let go whenever the caller says that the instance is needed.
+//
 // One thread at a time. Times are those of the caller.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
+#include <vector>
 
 #include "base/time.h"
 #include "model/check.h"
@@ -26,13 +31,17 @@ class StatusCore {
   void redefine(const model::CheckDefinition& definition);
 
   // A run has ended. The status it leads to, also if that is the one before; nothing while the row is too short.
-  std::optional<model::CheckStatus> on_result(MonoTime now, model::CheckStatus result);
+  // may_hold: asked only if it flaps.
+  std::optional<model::CheckStatus> on_result(MonoTime now, model::CheckStatus result, const std::function<bool()>& may_hold = [] { return true; });
+  // The last result was no failure, and it is critical for flapping.
+  [[nodiscard]] bool held() const { return held_; }
+  [[nodiscard]] Duration hold() const { return rules_.hold; }
   // The status was set from elsewhere: a report of a TTL check, a registration with a status.
   void set_status(MonoTime now, model::CheckStatus status);
 
   [[nodiscard]] model::CheckStatus status() const { return status_; }
-  // When the check will have been critical for deregister_after; kNever if it is not critical, belongs to no service or
-  // has no such time.
+  // When the check will have been critical for deregister_after; kNever if it is not critical, is only held so, belongs to no
+  // service or has no such time.
   [[nodiscard]] MonoTime expires_at() const;
 
  private:
@@ -41,15 +50,22 @@ class StatusCore {
     std::uint32_t failures_for_warning = 1;
     std::uint32_t failures_for_critical = 1;
     Duration deregister_after{};  // zero: never
+    std::uint32_t falls = 0;      // zero: never held
+    Duration within{}, hold{};
   };
   static Rules rules_of(const model::CheckDefinition& definition);
   [[nodiscard]] std::optional<model::CheckStatus> judge(model::CheckStatus result) const;
+
+  void note_failure(MonoTime now, bool falls);
 
   Rules rules_;
   model::CheckStatus status_;
   MonoTime critical_since_;  // of the present critical status
   std::uint32_t successes_ = 0;  // in a row; one of the two is zero
   std::uint32_t failures_ = 0;
+  std::vector<MonoTime> falls_;  // the last ones, oldest first
+  MonoTime held_until_{};
+  bool held_ = false;
 };
 
 }  // namespace mesh::agent

@@ -66,21 +66,17 @@ Result<HostPort> parse_host_port(std::string_view text) {
   return HostPort{std::string(host), port};
 }
 
-Result<net::HttpUrl> parse_check_url(std::string_view text) {
-  if (has_scheme(text, "https:"))
-    return error(Code::Unsupported, "checks of https URLs are not offered yet; check a http URL, or by tcp or ttl");
-  return net::HttpUrl::parse(text);
-}
+Result<net::HttpUrl> parse_check_url(std::string_view text) { return net::HttpUrl::parse(text, net::HttpUrl::Schemes::HttpAndHttps); }
 
 Result<net::HttpUrl> redirect_target(const net::HttpUrl& from, std::string_view location) {
-  constexpr std::string_view kScheme = "http:";
   location = location.substr(0, location.find('#'));
-  if (has_scheme(location, kScheme))
-    return parse_check_url(fmt::format("{}{}", kScheme, location.substr(kScheme.size())));
+  for (const std::string_view scheme : {"http:", "https:"})
+    if (has_scheme(location, scheme)) return parse_check_url(fmt::format("{}{}", scheme, location.substr(scheme.size())));
   const std::size_t colon = location.find(':');
   if (colon < location.find_first_of("/?")) return parse_check_url(location);  // another scheme
-  if (location.starts_with("//")) return parse_check_url(fmt::format("{}{}", kScheme, location));
-  return parse_check_url(fmt::format("http://{}{}", from.host_header(), merge(from.target, location)));
+  const std::string_view scheme = from.tls ? "https:" : "http:";
+  if (location.starts_with("//")) return parse_check_url(fmt::format("{}{}", scheme, location));
+  return parse_check_url(fmt::format("{}//{}{}", scheme, from.host_header(), merge(from.target, location)));
 }
 
 }  // namespace mesh::agent

@@ -19,10 +19,10 @@ struct HostPort {
 [[nodiscard]] Result<HostPort> parse_host_port(std::string_view text);
 
 // The URL that a Location header means when `from` has answered with it (RFC 3986 section 5.2; a fragment is dropped).
-// Unsupported for https, which checks do not speak yet; Invalid for what is no http URL.
+// Invalid for what is no http or https URL.
 [[nodiscard]] Result<net::HttpUrl> redirect_target(const net::HttpUrl& from, std::string_view location);
 
-// HttpUrl::parse, with Unsupported and a text for people if the scheme is https.
+// Likewise.
 [[nodiscard]] Result<net::HttpUrl> parse_check_url(std::string_view text);
 
 }  // namespace mesh::agent

@@ -1,28 +1,34 @@
-// A TCP check: passing if an address of the host takes a connection before the deadline, else critical.
+// Checks of a connection. TCP: passing if an address of the host takes one before the deadline, and with tcp_use_tls does a handshake.
+// H2PING: if a PING of HTTP/2 (RFC 9113 section 6.7) is answered on it. Else critical.
 #pragma once
 
-#include <optional>
+#include <memory>
 #include <string>
 
-#include "agent/checks/reach.h"
+#include "agent/checks/dial.h"
 #include "agent/checks/run.h"
-#include "net/timer.h"
 
 namespace mesh::agent {
 
-class TcpRun final : public CheckRun {
+class TcpRun final : public CheckRun, net::StreamObserver {
  public:
-  // definition is read during the call. REQUIRES a real deadline.
-  TcpRun(net::Loop& loop, const model::CheckDefinition& definition, MonoTime deadline, OnDone on_done);
+  TcpRun(const RunParts& parts, OnDone on_done);
 
  private:
-  void finish(const Result<net::Endpoint>& reached);
+  void connected(Result<std::unique_ptr<net::ByteStream>> stream);
+  void on_data(ByteView data) override;
+  void on_end() override { finish(model::CheckStatus::Critical, "closed without an answer"); }
+  void on_failed(const Error& error) override { finish(model::CheckStatus::Critical, error.message); }
+  void finish(model::CheckStatus status, std::string_view what);
 
-  std::string where_;
+  const bool pings_;
+  const std::string where_;
+  const MonoTime deadline_;
   OnDone on_done_;
-  std::optional<Error> fault_;  // of the definition, reported by the timer
-  net::Timer fault_timer_;
-  std::optional<Reach> reach_;
+  net::Timer timer_;
+  Dial dial_;
+  std::unique_ptr<net::ByteStream> stream_;
+  Bytes frames_;  // what is not looked at yet
 };
 
 }  // namespace mesh::agent

@@ -11,7 +11,7 @@ namespace mesh::net {
 // Kept connections. Whatever an idle peer does, a byte or an end, makes the connection unfit.
 struct Http1Client::Pool {
   struct Idle final : StreamObserver {
-    Idle(Pool& in_pool, Loop& loop, Endpoint where, std::unique_ptr<Stream> kept)
+    Idle(Pool& in_pool, Loop& loop, Endpoint where, std::unique_ptr<ByteStream> kept)
         : pool(in_pool), to(std::move(where)), stream(std::move(kept)), timer(loop, [this] { drop(); }) {
       stream->set_observer(this);
       stream->resume_reading();
@@ -28,13 +28,13 @@ struct Http1Client::Pool {
 
     Pool& pool;
     Endpoint to;
-    std::unique_ptr<Stream> stream;
+    std::unique_ptr<ByteStream> stream;
     Timer timer;
   };
 
   explicit Pool(Loop& on_loop) : loop(on_loop) {}
 
-  std::unique_ptr<Stream> take(const Endpoint& to) {
+  std::unique_ptr<ByteStream> take(const Endpoint& to) {
     for (auto idle = kept.begin(); idle != kept.end(); ++idle) {
       if ((*idle)->to != to) continue;
       auto stream = std::move((*idle)->stream);
@@ -45,7 +45,7 @@ struct Http1Client::Pool {
     return nullptr;
   }
 
-  void keep(const Endpoint& to, std::unique_ptr<Stream> stream) {
+  void keep(const Endpoint& to, std::unique_ptr<ByteStream> stream) {
     std::size_t same = 0;
     for (const auto& idle : kept) same += idle->to == to ? 1 : 0;
     if (same >= kIdlePerEndpointMax) return;
@@ -98,7 +98,7 @@ struct Http1Call::Operation final : StreamObserver, std::enable_shared_from_this
   OnDone on_done;  // empty: finished
   Timer deadline;
   std::unique_ptr<StreamConnect> attempt;
-  std::unique_ptr<Stream> stream;
+  std::unique_ptr<ByteStream> stream;
   std::unique_ptr<Http1ResponseParser> parser;
   HttpResponse response;
   bool head_seen = false;
@@ -113,9 +113,9 @@ void Http1Call::Operation::start() {
   if (!valid_request_target(request.target) || !valid_header_name(request.method_text) ||
       !valid_header_value(options.host))
     return fail_later(error(Code::Invalid, "the request target, method or host holds a space or a control byte"));
-  if (options.keep_alive) stream = pool.take(options.to);
+  reused = options.connected == nullptr;
+  stream = !reused ? std::move(options.connected) : options.keep_alive ? pool.take(options.to) : nullptr;
   if (stream == nullptr) return connect();
-  reused = true;
   send_request();
 }
 

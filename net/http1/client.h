@@ -10,6 +10,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "net/address.h"
+#include "net/byte_stream.h"
 #include "net/http1/message.h"
 
 namespace mesh::net {
@@ -25,6 +26,7 @@ struct HttpCallOptions {
   bool keep_alive = true;                          // false: one connection for this call
   // If set, the body goes here piece by piece (body_bytes_max then bounds nothing, response.body stays empty).
   UniqueFunction<void(ByteView)> on_body{};
+  std::unique_ptr<ByteStream> connected{};  // to `to`, such as by TLS: used instead of one of its own. REQUIRES no keep_alive
 };
 
 class Http1Client;

@@ -21,11 +21,11 @@ Http1HeadLimits head_limits(const Http1Limits& limits) {
 
 }  // namespace
 
-Http1Connection::Http1Connection(Http1Server& server, std::unique_ptr<Stream> stream)
+Http1Connection::Http1Connection(Http1Server& server, std::unique_ptr<ByteStream> stream, std::optional<PeerCredentials> credentials)
     : server_(server),
       loop_(server.loop_),
       stream_(std::move(stream)),
-      peer_{stream_->local(), stream_->remote(), stream_->peer_credentials()},
+      peer_{stream_->local(), stream_->remote(), std::move(credentials)},
       client_(&server.clients_->enter(peer_)),
       parser_(head_limits(server.limits_)),
       timer_(loop_, [this] { timed_out(); }),
@@ -145,6 +145,7 @@ void Http1Connection::process_backlog_later() {
 void Http1Connection::head_arrived(bool more_input) {
   request_ = parser_.take_head();
   head_request_ = request_.method == HttpMethod::Head;
+  takes_gzip_ = accepts_gzip(request_.headers.get("Accept-Encoding").value_or(""));
   http10_ = request_.version_minor == 0;
   keep_alive_ = parser_.keep_alive() && !server_.stopping_;
   request_arrived_ = answer_started_ = handler_called_ = false;
@@ -296,6 +297,11 @@ bool Http1Connection::sends_body(int status) const {
 }
 
 void Http1Connection::reply(HttpResponse response) {
+  if (takes_gzip_ && response.body.size() >= server_.limits_.gzip_bytes_min && has_room(response.body.size())) {
+    response.body = server_.gzip_.compress(std::move(response.body));
+    response.headers.add("Content-Encoding", "gzip");
+    response.headers.add("Vary", "Accept-Encoding");
+  }
   CHECK(!answer_started_, "an exchange is answered twice");
   if (!has_room(response.body.size())) return reply_overloaded();
   answer_body_ = sends_body(response.status);

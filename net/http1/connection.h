@@ -17,7 +17,7 @@ namespace mesh::net {
 
 class Http1Connection final : private StreamObserver {
  public:
-  Http1Connection(Http1Server& server, std::unique_ptr<Stream> stream);
+  Http1Connection(Http1Server& server, std::unique_ptr<ByteStream> stream, std::optional<PeerCredentials> credentials);
   ~Http1Connection() override;
 
   void start();
@@ -78,7 +78,7 @@ class Http1Connection final : private StreamObserver {
 
   Http1Server& server_;
   Loop& loop_;
-  std::unique_ptr<Stream> stream_;
+  std::unique_ptr<ByteStream> stream_;
   HttpPeer peer_;
   HttpClients::Client* client_;  // null once it has left
   std::size_t held_ = 0;         // as counted for the client
@@ -97,6 +97,7 @@ class Http1Connection final : private StreamObserver {
   bool handler_called_ = false;
   bool head_request_ = false;
   bool http10_ = false;
+  bool takes_gzip_ = false;
   bool keep_alive_ = true;
   bool answer_started_ = false;
   bool answer_body_ = false;

@@ -4,6 +4,8 @@
 #include "net/http1/clients.h"
 #include "net/http1/connection.h"
 #include "net/loop.h"
+#include "net/tls/handshake.h"
+#include "net/tls/tls_stream.h"
 
 namespace mesh::net {
 
@@ -74,10 +76,32 @@ Http1Server::~Http1Server() {
 }
 
 Status Http1Server::listen(const Endpoint& where, const ListenOptions& options) {
-  MESH_TRY(listener, StreamListener::listen(loop_, where, options,
-                                            [this](std::unique_ptr<Stream> stream) { accepted(std::move(stream)); }));
+  MESH_TRY(listener, StreamListener::listen(loop_, where, options, [this](std::unique_ptr<Stream> stream) {
+             auto credentials = stream->peer_credentials();
+             accepted(std::move(stream), std::move(credentials));
+           }));
   listeners_.push_back(std::move(listener));
   return {};
+}
+
+Status Http1Server::listen(const Endpoint& where, HandshakePool& pool, std::function<TlsServerOptions()> tls) {
+  MESH_TRY(listener, StreamListener::listen(loop_, where, {}, [this, &pool, tls = std::move(tls)](std::unique_ptr<Stream> stream) { secure(std::move(stream), pool, tls()); }));
+  listeners_.push_back(std::move(listener));
+  return {};
+}
+
+// When there are too many the oldest goes: who says nothing keeps nobody out.
+void Http1Server::secure(std::unique_ptr<Stream> stream, HandshakePool& pool, TlsServerOptions options) {
+  if (handshakes_.size() > limits_.connections_max / 2) handshakes_.pop_front(), ++refused_;
+  const auto place = handshakes_.emplace(handshakes_.end());
+  *place = std::make_unique<TlsHandshake>(pool, std::move(stream), std::move(options), [this, place](Result<std::unique_ptr<TlsStream>> secured) {
+    loop_.destroy_later(std::move(*place));
+    handshakes_.erase(place);
+    if (secured.ok()) return accepted(std::move(*secured), std::nullopt);
+    ++refused_;
+    adjust_listeners();
+  });
+  adjust_listeners();
 }
 
 std::vector<Endpoint> Http1Server::endpoints() const {
@@ -86,8 +110,8 @@ std::vector<Endpoint> Http1Server::endpoints() const {
   return endpoints;
 }
 
-void Http1Server::accepted(std::unique_ptr<Stream> stream) {
-  connections_.push_front(std::make_unique<Http1Connection>(*this, std::move(stream)));
+void Http1Server::accepted(std::unique_ptr<ByteStream> stream, std::optional<PeerCredentials> credentials) {
+  connections_.push_front(std::make_unique<Http1Connection>(*this, std::move(stream), std::move(credentials)));
   connections_.front()->position = connections_.begin();
   connections_.front()->start();
   adjust_listeners();
@@ -96,7 +120,7 @@ void Http1Server::accepted(std::unique_ptr<Stream> stream) {
 std::size_t Http1Server::held_bytes() const { return clients_->total().bytes; }
 
 void Http1Server::adjust_listeners() {
-  const bool full = connections_.size() >= limits_.connections_max;
+  const bool full = connections_.size() + handshakes_.size() >= limits_.connections_max;
   if (full == paused_) return;
   paused_ = full;
   for (const auto& listener : listeners_) full ? listener->pause() : listener->resume();
@@ -116,6 +140,7 @@ void Http1Server::stop(MonoTime deadline, UniqueFunction<void()> on_stopped) {
   stopping_ = true;
   on_stopped_ = std::move(on_stopped);
   listeners_.clear();
+  handshakes_.clear();
   for (auto next = connections_.begin(); next != connections_.end();) {
     Http1Connection& connection = **next++;  // it may leave the list
     connection.finish_and_close();

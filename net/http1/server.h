@@ -14,6 +14,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <list>
 #include <memory>
 #include <optional>
@@ -24,6 +25,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "net/address.h"
+#include "net/gzip.h"
 #include "net/http1/message.h"
 #include "net/http1/writer.h"
 #include "net/tcp.h"
@@ -34,6 +36,9 @@ namespace mesh::net {
 class Loop;
 class Http1Connection;
 class HttpClients;
+class HandshakePool;
+class TlsHandshake;
+struct TlsServerOptions;
 
 struct Http1Limits {
   std::size_t target_bytes_max = 16 * 1024;
@@ -45,6 +50,7 @@ struct Http1Limits {
   std::size_t connections_per_client_max = 0; // and at most as many as are still free; 0: not counted by client
   std::size_t held_bytes_max = 128 * 1024 * 1024;  // of unanswered requests and unread answers, shared as clients.h says
   std::size_t read_bytes_min = 256 * 1024;    // of an answer, in each 30 s (kWriteStallMax), else the client is cut off
+  std::size_t gzip_bytes_min = SIZE_MAX;      // a whole answer from this size on is compressed, for a client that accepts it
   Duration head_time_max = seconds(10);       // from the first byte of a request to the end of its headers
   Duration body_time_max = seconds(60);       // from there to the end of its body, and a second more for each
   std::size_t body_rate_min = 4096;           // so many bytes of body that have arrived; REQUIRES > 0
@@ -138,6 +144,9 @@ class Http1Server {
 
   // May be called for several endpoints. Errors as StreamListener::listen.
   Status listen(const Endpoint& where, const ListenOptions& options = {});
+  // The same by TLS, with the options that `tls` gives for each client. The pool outlives the server. A handshake counts as a connection;
+  // they are half of all at most, and one that fails counts as refused.
+  Status listen(const Endpoint& where, HandshakePool& pool, std::function<TlsServerOptions()> tls);
   // Where it listens, with real ports, in the order of listen().
   [[nodiscard]] std::vector<Endpoint> endpoints() const;
 
@@ -154,7 +163,8 @@ class Http1Server {
 
  private:
   friend class Http1Connection;
-  void accepted(std::unique_ptr<Stream> stream);
+  void accepted(std::unique_ptr<ByteStream> stream, std::optional<PeerCredentials> credentials);
+  void secure(std::unique_ptr<Stream> stream, HandshakePool& pool, TlsServerOptions options);
   void removed(Http1Connection& connection);
   void adjust_listeners();
   void maybe_stopped();
@@ -166,6 +176,8 @@ class Http1Server {
   std::vector<std::unique_ptr<StreamListener>> listeners_;
   std::unique_ptr<HttpClients> clients_;
   std::list<std::unique_ptr<Http1Connection>> connections_;
+  std::list<std::unique_ptr<TlsHandshake>> handshakes_;
+  Gzip gzip_;
   std::unique_ptr<Timer> force_;
   UniqueFunction<void()> on_stopped_;
   std::shared_ptr<Http1Server*> self_;  // null inside once the server is gone

@@ -38,7 +38,7 @@ class TlsHandshake::Operation final : StreamObserver {
   void start_client(TlsClientOptions options) {
     if (options.server_name.empty() || options.server_name.size() > kServerNameBytesMax)
       return fail_later(error(Code::Invalid, "a TLS client needs a server name of 1 to {} bytes", kServerNameBytesMax));
-    if (options.trust == nullptr && options.pinned_root_key_hash.size() != kSha256Bytes)
+    if (options.trust == nullptr && !options.unchecked && options.pinned_root_key_hash.size() != kSha256Bytes)
       return fail_later(error(Code::Invalid, "a TLS client needs a trust bundle or the key hash of a root"));
     if (options.host.empty()) options.host = remote_;
     time_begun_ = options.time_begun;

@@ -87,6 +87,7 @@ struct TlsClientOptions {
   std::shared_ptr<const TlsIdentity> identity{};  // null: no certificate is shown
   std::shared_ptr<const TrustBundle> trust{};     // whom to believe, or null and
   Bytes pinned_root_key_hash{};                   // the key hash of the root, which the server then has to send
+  bool unchecked = false;                         // instead of these: a server from outside, whatever it shows; for health checks
   std::string server_name{};                      // REQUIRES 1 to kServerNameBytesMax: sent as SNI, must be in the certificate
   std::string host{};                             // a session with this one may be taken up again; empty: where the stream leads
   std::vector<std::string> alpn{};                // if any, the server must choose one
@@ -103,7 +104,7 @@ enum class ClientCertificate : std::uint8_t {
 };
 
 struct TlsServerOptions {
-  // Outside: they are asked for no certificate, and need not name a server.
+  // Outside: they need not name a server, and are asked for a certificate only if there is `trust`.
   TlsWorld clients = TlsWorld::Mesh;
   // What to show for a server name, of the same world; null: refused (alert unrecognized_name). Empty: the client names none, which
   // only clients from outside may.

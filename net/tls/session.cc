@@ -106,7 +106,7 @@ class HandshakeSession::Machine {
   // The other side is none of ours.
   [[nodiscard]] bool outside() const {
     if (!is_client_) return server_.clients == TlsWorld::Outside;
-    return client_.trust != nullptr && client_.trust->world() == TlsWorld::Outside;
+    return client_.unchecked || (client_.trust != nullptr && client_.trust->world() == TlsWorld::Outside);
   }
   [[nodiscard]] std::string_view peer() const { return is_client_ ? "the server" : "the client"; }
 
@@ -214,7 +214,7 @@ void HandshakeSession::Machine::configure(int endpoint, const std::vector<std::s
 }
 
 void HandshakeSession::Machine::configure_client() {
-  mbedtls_ssl_conf_authmode(&config_, MBEDTLS_SSL_VERIFY_REQUIRED);
+  mbedtls_ssl_conf_authmode(&config_, client_.unchecked ? MBEDTLS_SSL_VERIFY_NONE : MBEDTLS_SSL_VERIFY_REQUIRED);
   // Under a pinned root mbedTLS finds nothing to trust, and judge_pinned() decides.
   const X509List& roots = client_.trust != nullptr ? client_.trust->parts().roots : no_roots_;
   mbedtls_ssl_conf_ca_chain(&config_, roots.get(), nullptr);
@@ -225,15 +225,13 @@ void HandshakeSession::Machine::configure_client() {
 
 void HandshakeSession::Machine::configure_server() {
   mbedtls_ssl_conf_sni(&config_, on_server_name, this);
-  if (outside()) {
-    mbedtls_ssl_conf_authmode(&config_, MBEDTLS_SSL_VERIFY_NONE);
-    return show(server_.select({}));
-  }
+  if (outside()) show(server_.select({}));
+  if (outside() && server_.trust == nullptr) return mbedtls_ssl_conf_authmode(&config_, MBEDTLS_SSL_VERIFY_NONE);
   const bool required = server_.client_certificate == ClientCertificate::Required;
   mbedtls_ssl_conf_authmode(&config_, required ? MBEDTLS_SSL_VERIFY_REQUIRED : MBEDTLS_SSL_VERIFY_OPTIONAL);
   mbedtls_ssl_conf_cert_req_ca_list(&config_, MBEDTLS_SSL_CERT_REQ_CA_LIST_DISABLED);
   mbedtls_ssl_conf_ca_chain(&config_, server_.trust->parts().roots.get(), nullptr);
-  mbedtls_ssl_conf_session_tickets_cb(&config_, on_write_ticket, on_read_ticket, this);
+  if (!outside()) mbedtls_ssl_conf_session_tickets_cb(&config_, on_write_ticket, on_read_ticket, this);
 }
 
 // Unless a server name decides otherwise.

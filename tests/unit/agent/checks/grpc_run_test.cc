@@ -1,5 +1,6 @@
 #include "agent/checks/grpc_run.h"
 
+#include "net/http1/client.h"
 #include "net/rpc_http2.h"
 #include "tests/unit/net/net_fixture.h"
 
@@ -27,7 +28,7 @@ struct Program {
     model::CheckDefinition definition;
     definition.grpc = listener->local().to_string() + service;
     std::optional<CheckResult> result;
-    const GrpcRun run(loop, definition, loop.now() + time, [&](CheckResult found) { result = std::move(found); });
+    const GrpcRun run({loop, http, tls, definition, loop.now() + time}, [&](CheckResult found) { result = std::move(found); });
     REQUIRE_FALSE(result.has_value());
     REQUIRE(net::wait_for(loop, [&] { return result.has_value(); }));
     const std::string start = fmt::format("gRPC {}: ", definition.grpc);
@@ -36,6 +37,8 @@ struct Program {
   }
 
   net::Loop loop{"test"};
+  net::Http1Client http{loop};
+  CheckTls tls;
   net::RpcServer server;
   net::RpcHttp2Listener sessions{loop, server, {}};
   std::unique_ptr<net::StreamListener> listener;
@@ -71,7 +74,7 @@ TEST_CASE("grpc check: critical with the reason when there is no such answer") {
   model::CheckDefinition definition;
   definition.grpc = "127.0.0.1";
   std::optional<CheckResult> result;
-  const GrpcRun run(program.loop, definition, program.loop.now() + net::kTestPatience, [&](CheckResult found) { result = std::move(found); });
+  const GrpcRun run({program.loop, program.http, program.tls, definition, program.loop.now() + net::kTestPatience}, [&](CheckResult found) { result = std::move(found); });
   REQUIRE(net::wait_for(program.loop, [&] { return result.has_value(); }));
   EXPECT_EQ(result->output, "gRPC 127.0.0.1: \"127.0.0.1\" has no port: write host:port");
 }

@@ -66,7 +66,7 @@ struct Fixture {
   }
   CheckResult run(const model::CheckDefinition& definition, Duration time = kTestPatience) {
     std::optional<CheckResult> result;
-    HttpRun run(loop, client, definition, loop.now() + time, [&](CheckResult found) {
+    HttpRun run({loop, client, tls, definition, loop.now() + time}, [&](CheckResult found) {
       REQUIRE_FALSE(result.has_value());
       result = std::move(found);
     });
@@ -80,6 +80,7 @@ struct Fixture {
   Handler handler;
   net::Http1Server server{loop, handler};
   net::Http1Client client{loop};
+  CheckTls tls;
 };
 
 bool has(std::string_view text, std::string_view part) { return text.find(part) != text.npos; }
@@ -185,11 +186,8 @@ TEST_CASE("http check: no answer in time, no connection, no HTTP URL and https a
   model::CheckDefinition bad;
   bad.http = "http:///health";
   EXPECT(has(f.run(bad).output, "has no host"));
-  bad.http = "https://127.0.0.1/health";
-  EXPECT_EQ(f.run(bad).status, CheckStatus::Critical);
-  EXPECT(has(f.run(bad).output, "not offered yet"));
-  f.handler.elsewhere = "https://127.0.0.1/health";
-  EXPECT(has(f.get("/move/302").output, "redirected: checks of https URLs are not offered yet"));
+  f.handler.elsewhere = "https://127.0.0.1:1/health";
+  EXPECT(has(f.get("/move/302").output, "127.0.0.1:1"));
 }
 
 TEST_CASE("http check: a name with several addresses is tried until one takes the connection") {
@@ -201,7 +199,7 @@ TEST_CASE("http check: a name with several addresses is tried until one takes th
 
 TEST_CASE("http check: a destroyed run is silent") {
   Fixture f;
-  auto run = std::make_unique<HttpRun>(f.loop, f.client, f.check("/never"), f.loop.now() + kTestPatience,
+  auto run = std::make_unique<HttpRun>(RunParts{f.loop, f.client, f.tls, f.check("/never"), f.loop.now() + kTestPatience},
                                        [](const CheckResult&) { FAIL("cancelled"); });
   REQUIRE(net::wait_for(f.loop, [&] { return f.handler.kept != nullptr; }));
   run.reset();

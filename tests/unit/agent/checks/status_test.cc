@@ -114,4 +114,29 @@ TEST_CASE("a check without deregister_after, or of no service, never expires") {
   EXPECT_EQ(StatusCore(expiring(Duration::max()), CheckStatus::Critical, kStart).expires_at(), kNever);
 }
 
+// A result each second: p passes, f fails. The statuses, likewise; h: held.
+std::string flapping(std::string_view results, model::CheckDefinition definition, bool may_hold = true) {
+  definition.interval = seconds(1);
+  MonoTime now = MonoTime() + hours(1);
+  StatusCore core(definition, model::CheckStatus::Passing, now);
+  std::string statuses;
+  for (const char result : results) {
+    (void)core.on_result(now += seconds(1), result == 'p' ? model::CheckStatus::Passing : model::CheckStatus::Critical, [may_hold] { return may_hold; });
+    statuses += core.held() ? 'h' : core.status() == model::CheckStatus::Passing ? 'p' : 'f';
+    if (core.held()) EXPECT((core.status() == model::CheckStatus::Critical && core.expires_at() == kNever));
+  }
+  return statuses;
+}
+
+TEST_CASE("a check that flaps is held critical until it has passed for a while, unless its instance is needed") {
+  const model::CheckDefinition usual{.service_id = "web", .deregister_after = seconds(2)};
+  EXPECT_EQ(flapping("fpfpfpfppppppp", usual), "fpfpfpfhhhhhpp");
+  EXPECT_EQ(flapping("fpfpfpfpppfppppppp", usual), "fpfpfpfhhhfhhhhhpp");
+  EXPECT_EQ(flapping("ffffffffpp", usual), "ffffffffpp");  // one long failure
+  EXPECT_EQ(flapping("fpfpfpfpp", usual, false), "fpfpfpfpp");
+  EXPECT_EQ(flapping("fpfpfpfpp", {.service_id = "web", .flap = {.off = true}}), "fpfpfpfpp");
+  EXPECT_EQ(flapping("fpfpfpfpp", {}), "fpfpfpfpp");  // of a node
+  EXPECT_EQ(flapping("fpppfpfppp", {.service_id = "web", .flap = {.falls = 2, .within = seconds(3), .hold = seconds(2)}}), "fpppfpfhpp");
+}
+
 }  // namespace mesh::agent::status_test

@@ -24,7 +24,7 @@ TEST_CASE("the target of a TCP check is a host and a port") {
 std::string redirect(std::string_view from, std::string_view location) {
   const auto target = redirect_target(net::HttpUrl::parse(from).value(), location);
   if (!target.ok()) return std::string(code_name(target.error().code));
-  return "http://" + target->host_header() + target->target;
+  return (target->tls ? "https://" : "http://") + target->host_header() + target->target;
 }
 
 TEST_CASE("a Location is read relative to the URL that gave it") {
@@ -58,20 +58,13 @@ TEST_CASE("a Location is read relative to the URL that gave it") {
 }
 
 TEST_CASE("a Location that no check can follow is refused with its reason") {
-  const std::string unsupported(code_name(Code::Unsupported));
   const std::string invalid(code_name(Code::Invalid));
-  EXPECT_EQ(redirect("http://a/", "https://a/"), unsupported);
-  EXPECT_EQ(redirect("http://a/", "HTTPS://a/"), unsupported);
+  EXPECT_EQ(redirect("http://a/", "https://a/"), "https://a/");
+  EXPECT_EQ(redirect("https://a/", "/b"), "https://a/b");
   for (const auto* location : {"ftp://a/", "a:80", "//", "http://", "http:x", "/with space", "http://u@a/"}) {
     CAPTURE(location);
     EXPECT_EQ(redirect("http://a/", location), invalid);
   }
-}
-
-TEST_CASE("https says that it is not offered yet") {
-  const auto refused = parse_check_url("https://127.0.0.1/health");
-  REQUIRE_FALSE(refused.ok());
-  EXPECT(error_text(refused).find("not offered yet") != std::string::npos);
 }
 
 }  // namespace mesh::agent::target_test

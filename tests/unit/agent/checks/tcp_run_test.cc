@@ -4,6 +4,7 @@
 
 #include <optional>
 
+#include "net/http1/client.h"
 #include "tests/unit/net/net_fixture.h"
 
 namespace mesh::agent::tcp_run_test {
@@ -12,11 +13,10 @@ using model::CheckStatus;
 using net::kTestPatience;
 
 struct Fixture {
-  CheckResult run(std::string tcp) {
-    model::CheckDefinition definition;
-    definition.tcp = std::move(tcp);
+  CheckResult run(std::string tcp) { return run(model::CheckDefinition{.tcp = std::move(tcp)}); }
+  CheckResult run(const model::CheckDefinition& definition) {
     std::optional<CheckResult> result;
-    TcpRun run(loop, definition, loop.now() + kTestPatience, [&](CheckResult found) {
+    TcpRun run({loop, http, tls, definition, loop.now() + kTestPatience}, [&](CheckResult found) {
       REQUIRE_FALSE(result.has_value());
       result = std::move(found);
     });
@@ -26,6 +26,8 @@ struct Fixture {
   }
 
   net::Loop loop{"test"};
+  net::Http1Client http{loop};
+  CheckTls tls;
 };
 
 TEST_CASE("tcp check: passing while something listens, critical afterwards") {

@@ -1,0 +1,14 @@
+// An alias check is as healthy as another instance or node: the worst of its checks, aliases aside, so that none leads in a circle. Nothing
+// runs for it. Pure; any thread.
+#pragma once
+
+#include "agent/checks/run.h"
+#include "agent/local_state.h"
+#include "model/catalog.h"
+
+namespace mesh::agent {
+
+// What is on this node is taken from `local`, anything else from the catalog.
+[[nodiscard]] CheckResult alias_result(const model::CheckDefinition& alias, const LocalState& local, const model::Catalog& catalog);
+
+}  // namespace mesh::agent

@@ -1,0 +1,128 @@
+#include "agent/checks/program_run.h"
+
+#include <fcntl.h>
+#include <signal.h>
+#include <spawn.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <array>
+#include <cerrno>
+
+#include "base/file.h"
+
+namespace mesh::agent {
+namespace {
+
+std::vector<std::string> words_of(const model::CheckDefinition& check) {
+  if (!check.os_service.empty()) return {"systemctl", "is-active", "--", check.os_service};
+  std::vector<std::string> words = check.args;
+  if (!check.container.empty()) words.insert(words.begin(), {"docker", "exec", "--", check.container});
+  return words;
+}
+
+// Without what systemd tells the agent itself.
+std::vector<char*> environment_of_checks() {
+  std::vector<char*> variables;
+  for (char** one = environ; *one != nullptr; ++one) {
+    const std::string_view text = *one;
+    if (!text.starts_with("NOTIFY_SOCKET=") && !text.starts_with("LISTEN_") && !text.starts_with("WATCHDOG_")) variables.push_back(*one);
+  }
+  variables.push_back(nullptr);
+  return variables;
+}
+
+// With no descriptor but its three, and all signals as usual.
+Result<pid_t> spawn_check(const std::vector<std::string>& words, int output) {
+  std::vector<char*> arguments;
+  for (const std::string& word : words) arguments.push_back(const_cast<char*>(word.c_str()));
+  arguments.push_back(nullptr);
+  posix_spawn_file_actions_t files;
+  posix_spawn_file_actions_init(&files);
+  posix_spawn_file_actions_adddup2(&files, output, STDOUT_FILENO);
+  posix_spawn_file_actions_adddup2(&files, output, STDERR_FILENO);
+  posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
+  posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
+  posix_spawnattr_t attributes;
+  posix_spawnattr_init(&attributes);
+  sigset_t all, none;
+  sigfillset(&all);
+  sigemptyset(&none);
+  posix_spawnattr_setsigdefault(&attributes, &all);
+  posix_spawnattr_setsigmask(&attributes, &none);
+  posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETPGROUP);
+  pid_t process = -1;
+  const int fault = posix_spawnp(&process, arguments.front(), &files, &attributes, arguments.data(), environment_of_checks().data());
+  posix_spawnattr_destroy(&attributes);
+  posix_spawn_file_actions_destroy(&files);
+  if (fault == ENOENT) return error(Code::NotFound, "this host has no program '{}', or the agent's unit hides it", words.front());
+  if (fault != 0) return io_error(fmt::format("while starting '{}'", words.front()), fault);
+  return process;
+}
+
+}  // namespace
+
+void Killed::reap() {
+  std::erase_if(processes_, [](pid_t process) { return waitpid(process, nullptr, WNOHANG) != 0; });
+}
+
+ProgramRun::ProgramRun(const RunParts& parts, Killed& killed, const Status& allowed, OnDone on_done)
+    : killed_(killed), type_(model::check_type(parts.check)), on_done_(std::move(on_done)), timer_(parts.loop, [this] { finish(model::CheckStatus::Critical, failure_); }) {
+  const Status started = allowed.ok() ? start(parts.loop, words_of(parts.check)) : allowed;
+  if (!started.ok()) failure_ = started.error().message;
+  started.ok() ? timer_.start_at(parts.deadline) : timer_.start_after({});
+}
+
+Status ProgramRun::start(net::Loop& loop, const std::vector<std::string>& words) {
+  std::array<int, 2> ends{};
+  if (pipe2(ends.data(), O_CLOEXEC) != 0) return io_error("while making a pipe", errno);
+  pipe_ = UniqueFd(ends[0]);
+  const UniqueFd theirs(ends[1]);
+  fcntl(pipe_.get(), F_SETFL, O_NONBLOCK);
+  MESH_TRY(process, spawn_check(words, theirs.get()));
+  process_ = process;
+  process_descriptor_ = UniqueFd(static_cast<int>(syscall(SYS_pidfd_open, process_, 0)));
+  if (!process_descriptor_) return io_error("while watching its process", errno);
+  MESH_TRY(has_output, net::Readable::watch(loop, pipe_.get(), [this] { read_output(); }));
+  has_output_ = std::move(has_output);
+  MESH_TRY(has_ended, net::Readable::watch(loop, process_descriptor_.get(), [this] { ended(); }));
+  has_ended_ = std::move(has_ended);
+  return {};
+}
+
+// One read a turn, however much it writes.
+void ProgramRun::read_output() {
+  std::array<char, 64 * 1024> buffer;  // what a pipe holds
+  const ssize_t size = read(pipe_.get(), buffer.data(), buffer.size());
+  if (size > 0) output_.append(buffer.data(), std::min(static_cast<std::size_t>(size), model::kCheckOutputMax - output_.size()));
+  else if (size == 0 || errno != EAGAIN) has_output_.reset();
+}
+
+// It is not reaped yet, so the number of its group is nobody else's when that is killed.
+void ProgramRun::ended() {
+  siginfo_t how{};
+  if (waitid(P_PID, static_cast<id_t>(process_), &how, WEXITED | WNOHANG | WNOWAIT) == 0 && how.si_pid == 0) return;
+  read_output();
+  if (how.si_code != CLD_EXITED) return finish(model::CheckStatus::Critical, fmt::format("it was ended by signal {}", how.si_status));
+  const bool by_docker = type_ == "docker" && (output_.starts_with("Error") || output_.find("Docker daemon") != output_.npos || output_.find("docker.sock") != output_.npos);
+  const bool warns = how.si_status == 1 && type_ != "os_service" && !by_docker;
+  finish(how.si_status == 0 ? model::CheckStatus::Passing : warns ? model::CheckStatus::Warning : model::CheckStatus::Critical, {});
+}
+
+void ProgramRun::finish(model::CheckStatus status, std::string_view last_words) {
+  timer_.stop();
+  end_group();
+  on_done_({status, last_words.empty() ? std::move(output_) : fmt::format("{}{}{}", last_words, output_.empty() ? "" : ": ", output_)});
+}
+
+void ProgramRun::end_group() {
+  has_output_.reset();
+  has_ended_.reset();
+  if (process_ < 0) return;
+  kill(-process_, SIGKILL);
+  killed_.add(std::exchange(process_, -1));
+  killed_.reap();
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,57 @@
+// Checks that run a program, as the agent's user, in a process group of its own, which is killed when the run ends. Its output and errors
+// are the check's output.
+//
+//   script       exit status 0 is passing, 1 warning, anything else critical, as is no end by the deadline
+//   docker       the same through `docker exec`; what docker itself fails with is critical
+//   os_service   `systemctl is-active`: passing or critical
+#pragma once
+
+#include <sys/types.h>
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "agent/checks/run.h"
+#include "base/fd.h"
+#include "net/readable.h"
+#include "net/timer.h"
+
+namespace mesh::agent {
+
+// Processes that were killed, and may take their time to end: nobody waits for them.
+class Killed {
+ public:
+  ~Killed() { reap(); }
+  void add(pid_t process) { processes_.push_back(process); }
+  void reap();
+
+ private:
+  std::vector<pid_t> processes_;
+};
+
+class ProgramRun final : public CheckRun {
+ public:
+  // `killed` outlives the run. `allowed`: else its error is the result.
+  ProgramRun(const RunParts& parts, Killed& killed, const Status& allowed, OnDone on_done);
+  ~ProgramRun() override { end_group(); }
+
+ private:
+  [[nodiscard]] Status start(net::Loop& loop, const std::vector<std::string>& words);
+  void read_output();
+  void ended();
+  void finish(model::CheckStatus status, std::string_view last_words);
+  void end_group();
+
+  Killed& killed_;
+  const std::string_view type_;
+  OnDone on_done_;
+  std::string output_;
+  std::string failure_ = "it did not end in time, and was killed";  // for the timer
+  pid_t process_ = -1;
+  UniqueFd pipe_, process_descriptor_;
+  std::unique_ptr<net::Readable> has_output_, has_ended_;
+  net::Timer timer_;
+};
+
+}  // namespace mesh::agent
