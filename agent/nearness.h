@@ -25,9 +25,9 @@ class Nearness {
                      [&](const auto& a, const auto& b) { return distance_to(node_of(a)) < distance_to(node_of(b)); });
   }
 
- private:
   [[nodiscard]] Duration distance_to(std::string_view node_id) const;
 
+ private:
   std::map<std::string, Duration, std::less<>> distances_;  // by node id
 };
 

@@ -3,12 +3,21 @@
 #include <algorithm>
 #include <utility>
 
+#include <fmt/ranges.h>
+
 #include "agent/proxy/explain.h"
 #include "base/clock.h"
+#include "base/log.h"
 
 namespace mesh::daemon {
 
 namespace {
+
+// In one line: there may be more than a place may log in a second.
+void warn_of(const model::Config& config) {
+  const std::vector<std::string> warnings = model::config_warnings(config);
+  if (!warnings.empty()) LOG_WARN("the configuration may not do what it is meant to", {"what", fmt::format("{}", fmt::join(warnings, "; "))});
+}
 
 Error not_joined() { return error(Code::Precondition, "this host has joined no mesh: no connection goes through its agent"); }
 
@@ -19,7 +28,10 @@ AgentPart::AgentPart(net::Loop& loop, MetricRegistry& metrics, UniqueFunction<vo
 
 Status AgentPart::open(Options options, Connect connect, Rng rng) {
   options_ = std::move(options);
+  warn_of(options_.config);
   options_.agent.metrics = &metrics_;
+  options_.agent.scripts = options_.config.script_checks;
+  options_.agent.node.meta.insert(options_.config.meta.begin(), options_.config.meta.end());
   rng_ = rng.fork();
   channel_ = connect(loop_);
   agent_ = std::make_unique<agent::Agent>(loop_, *channel_, rng.fork(), options_.agent,
@@ -62,7 +74,7 @@ Status AgentPart::open_gossip() {
 }
 
 Status AgentPart::start() {
-  MESH_TRY_STATUS(agent_->start(options_.config.services));
+  MESH_TRY_STATUS(agent_->start(options_.config.services, options_.config.checks));
   api_.start();  // now it knows the catalog of the last run: nobody is told that there is none
   if (!options_.membership) return {};
   gossip_->join();
@@ -111,8 +123,11 @@ void AgentPart::suspect(std::string_view node_id) {
 }
 
 Status AgentPart::reload(const model::Config& config) {
+  warn_of(config);
   if (mesh_ != nullptr) mesh_->reload(config);
-  return agent_->replace_services(config.services);
+  const Status files = api_.read_tls_files(config);
+  MESH_TRY_STATUS(agent_->replace_services(config.services, config.checks));
+  return files;
 }
 
 agent::DoctorFacts AgentPart::facts() {

@@ -9,12 +9,14 @@
 #include "base/file.h"
 #include "base/log.h"
 #include "base/mailbox.h"
+#include "net/crypto.h"
 #include "net/resolv_conf.h"
 
 namespace mesh::daemon {
 namespace {
 
 constexpr Duration kAnswersMax = seconds(1);
+constexpr std::size_t kGzipBytesMin = 1400;  // less fits one packet
 constexpr Duration kFollowEvery = seconds(2);
 constexpr std::size_t kHttpConnectionsMax = 10'000;  // a blocking query holds one
 
@@ -24,9 +26,19 @@ Result<dns::Settings> dns_settings(const model::Config& config) {
   settings.domains.push_back(std::move(domain));
   settings.datacenter = config.datacenter;
   settings.node = config.node;
-  settings.node_ttl = config.node_ttl;
-  settings.service_ttl = config.service_ttl;
-  settings.only_passing = config.only_passing;
+  const model::ConfigDns& given = config.dns;
+  for (const std::string& text : given.alt_domains) {
+    MESH_TRY(other, dns::Name::from_text(text).context("dns.alt_domains"));
+    settings.domains.push_back(std::move(other));
+  }
+  settings.node_ttl = given.node_ttl.value_or(settings.node_ttl);
+  settings.service_ttl = given.service_ttl.value_or(settings.service_ttl);
+  settings.service_ttls.insert(given.service_ttls.begin(), given.service_ttls.end());
+  settings.negative_ttl = given.negative_ttl.value_or(settings.negative_ttl);
+  settings.only_passing = given.only_passing.value_or(settings.only_passing);
+  settings.a_record_limit = given.a_record_limit.value_or(0);
+  settings.near = given.near.value_or(settings.near);
+  if (given.prefer_zone.value_or(false)) settings.zone = config.zone;
   return settings;
 }
 
@@ -37,6 +49,21 @@ std::optional<gid_t> trusted_group() {
   std::array<char, 16 * 1024> buffer{};
   if (getgrnam_r("mesh", &entry, buffer.data(), buffer.size(), &found) != 0 || found == nullptr) return std::nullopt;
   return found->gr_gid;
+}
+
+Result<net::TlsServerOptions> https_options(const model::ConfigHttps& files) {
+  constexpr ByteCount kPemBytesMax{net::kOutsidePemBytesMax};
+  MESH_TRY(chain, read_file(files.certificate, kPemBytesMax));
+  MESH_TRY(key, read_file(files.key, kPemBytesMax));
+  auto identity = net::TlsIdentity::from_pem(chain, key, net::TlsWorld::Outside).context("while reading {} and {}", files.certificate, files.key);
+  net::wipe(key);
+  if (!identity.ok()) return identity.error();
+  net::TlsServerOptions tls{.clients = net::TlsWorld::Outside, .select = [identity = *identity](std::string_view) { return identity; }, .alpn = {"http/1.1"}};
+  if (!files.verify_clients) return tls;
+  MESH_TRY(roots, read_file(files.ca, kPemBytesMax));
+  MESH_TRY(trust, net::TrustBundle::from_pem({roots}, net::TlsWorld::Outside).context("while reading {}", files.ca));
+  tls.trust = std::move(trust);
+  return tls;
 }
 
 Result<net::Address> recursor(const std::string& text) {
@@ -59,15 +86,17 @@ Status ApiLoop::open(const model::Config& config, std::unique_ptr<net::RpcChanne
   api_ = std::make_unique<agent::HttpApi>(
       loop(), *control_, *servers_, rng.fork(),
       agent::ApiOptions{.metrics = &metrics_,
-                        .access = {.trusted_group = trusted_group(), .domain = config.domain},
+                        .access = {.trusted_group = trusted_group(), .domain = config.domain, .tokens = config.tokens},
                         .host = std::move(host)});
   MESH_TRY_STATUS(open_http(config));
+  MESH_TRY_STATUS(open_https(config).context("while opening HTTPS (ports.https, https)"));
   return open_dns(config, rng.next());
 }
 
 Status ApiLoop::open_http(const model::Config& config) {
   net::Http1Limits limits;
   limits.connections_max = kHttpConnectionsMax;
+  limits.gzip_bytes_min = kGzipBytesMin;
   const auto per_client = static_cast<std::size_t>(config.http_max_conns_per_client);
   limits.connections_per_client_max = per_client == 0 ? kHttpConnectionsMax : per_client;
   http_ = std::make_unique<net::Http1Server>(loop(), *api_, limits);
@@ -77,6 +106,22 @@ Status ApiLoop::open_http(const model::Config& config) {
   MESH_TRY(ip, net::IpAddress::parse(config.client).context("client"));
   return http_->listen(net::Endpoint(ip, static_cast<std::uint16_t>(config.ports.http)))
       .context("while opening the HTTP API (ports.http, --http-port)");
+}
+
+Status ApiLoop::open_https(const model::Config& config) {
+  if (config.ports.https == model::kPortOff) return {};
+  handshakes_ = std::make_unique<net::HandshakePool>(net::HandshakePoolOptions{.threads = 1, .thread_name = "api-tls"});
+  MESH_TRY_STATUS(read_tls_files(config));
+  MESH_TRY(ip, net::IpAddress::parse(config.client).context("client"));
+  return http_->listen(net::Endpoint(ip, static_cast<std::uint16_t>(config.ports.https)), *handshakes_, [this] { return tls_; });
+}
+
+Status ApiLoop::read_tls_files(const model::Config& config) {
+  if (handshakes_ == nullptr || config.ports.https == model::kPortOff) return {};
+  MESH_TRY(tls, https_options(config.https));
+  if (thread_.running()) loop().post([this, tls = std::move(tls)] { tls_ = tls; });
+  else tls_ = std::move(tls);
+  return {};
 }
 
 // Read by this very server, when it answers /metrics.
@@ -95,10 +140,11 @@ void ApiLoop::show_http_metrics() {
 
 // Everyone on this host may connect; the kernel says who it is, and access.h what that allows.
 Status ApiLoop::open_http_socket(const model::Config& config) {
-  if (config.run_dir.empty()) return {};
-  MESH_TRY_STATUS(make_dirs(config.run_dir, 0755));
   net::ListenOptions options;
   options.access.mode = 0666;
+  if (!config.http_socket.empty()) MESH_TRY_STATUS(http_->listen(net::Endpoint(net::UnixPath{config.http_socket}), options).context("while opening http_socket"));
+  if (config.run_dir.empty()) return {};
+  MESH_TRY_STATUS(make_dirs(config.run_dir, 0755));
   return http_->listen(net::Endpoint(net::UnixPath{config.run_dir + "/agent.sock"}), options)
       .context("while opening the HTTP API's socket (run_dir)");
 }
@@ -111,17 +157,19 @@ Status ApiLoop::open_dns(const model::Config& config, std::uint64_t seed) {
   MESH_TRY(ip, net::IpAddress::parse(config.client).context("client"));
   MESH_TRY_STATUS(dns_->listen({ip, static_cast<std::uint16_t>(config.ports.dns)})
                       .context("while opening DNS (ports.dns, --dns-port)"));
-  if (config.recursors.empty()) {
+  forwarder_.strategy = config.dns.recursor_strategy.value_or(forwarder_.strategy);
+  forwarder_.attempt_time = config.dns.recursor_timeout.value_or(forwarder_.attempt_time);
+  forwarder_.only_this_host = config.dns.recursors.empty();
+  if (config.dns.recursors.empty()) {
     follow_again_ = std::make_unique<net::Timer>(loop(), [this] { follow_resolv_conf(); });
     follow_resolv_conf();
     return {};
   }
-  dns::ForwarderOptions forwarder;
-  for (const auto& text : config.recursors) {
+  for (const auto& text : config.dns.recursors) {
     MESH_TRY(address, recursor(text));
-    forwarder.recursors.push_back(address);
+    forwarder_.recursors.push_back(address);
   }
-  return dns_->configure(dns_settings_, forwarder);
+  return dns_->configure(dns_settings_, forwarder_);
 }
 
 // Who stands in the host's resolv.conf is asked for all names, and finds there whom it asked before. The file may change
@@ -130,18 +178,18 @@ void ApiLoop::follow_resolv_conf() {
   follow_again_->start_after(kFollowEvery);
   const auto text = read_file(net::kResolvConf, net::kResolvConfBytesMax);
   auto recursors = text.ok() ? net::recursors_of(*text) : std::vector<net::Address>();
-  if (recursors == followed_) return;
-  followed_ = std::move(recursors);
-  const Status status = dns_->configure(dns_settings_, {.recursors = followed_, .only_this_host = true});
+  if (recursors == forwarder_.recursors) return;
+  forwarder_.recursors = std::move(recursors);
+  const Status status = dns_->configure(dns_settings_, forwarder_);
   if (!status.ok()) LOG_WARN("other names are not asked for", {"why", status.error()});
-  else if (followed_.empty()) LOG_INFO("other names are not asked for any more");
-  else LOG_INFO("other names are asked for at the other servers of /etc/resolv.conf", {"servers", followed_.size()});
+  else if (forwarder_.recursors.empty()) LOG_INFO("other names are not asked for any more");
+  else LOG_INFO("other names are asked for at the other servers of /etc/resolv.conf", {"servers", forwarder_.recursors.size()});
 }
 
 void ApiLoop::publish(agent::AgentViewPtr view) {
   auto show = [this, view = std::move(view)] {
-    if (view->replica_ready) dns_->set_zone(std::make_shared<dns::CatalogZone>(view->catalog));
     api_->publish(view);
+    if (view->replica_ready) dns_->set_zone(std::make_shared<dns::CatalogZone>(view->catalog, dns::Viewpoint{api_->dns_rights(), view->members, view->made_at, dns_settings_.near}));
   };
   if (thread_.running()) loop().post(std::move(show));
   else show();  // before the first question, which may wait already

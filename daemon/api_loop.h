@@ -17,6 +17,7 @@
 #include "net/http1/server.h"
 #include "net/rpc.h"
 #include "net/timer.h"
+#include "net/tls/handshake.h"
 
 namespace mesh::daemon {
 
@@ -38,6 +39,8 @@ class ApiLoop {
   void stop();
 
   void publish(agent::AgentViewPtr view);
+  // Those of https:, for clients from now on. Blocks; any thread. Errors: they cannot be used, and those before stay.
+  Status read_tls_files(const model::Config& config);
 
   // For the questions that meshd-steer brings. REQUIRES open(), before start(); called once.
   [[nodiscard]] Result<dns::Server::SteeredSockets> listen_steered() { return dns_->listen_steered(); }
@@ -51,6 +54,7 @@ class ApiLoop {
   Status open_http(const model::Config& config);
   void show_http_metrics();
   Status open_http_socket(const model::Config& config);
+  Status open_https(const model::Config& config);
   Status open_dns(const model::Config& config, std::uint64_t seed);
   void follow_resolv_conf();
 
@@ -60,10 +64,12 @@ class ApiLoop {
   std::unique_ptr<agent::ServerClient> servers_;
   std::unique_ptr<agent::AgentHandle> control_;
   std::unique_ptr<agent::HttpApi> api_;
+  std::unique_ptr<net::HandshakePool> handshakes_;  // null without HTTPS
+  net::TlsServerOptions tls_;
   std::unique_ptr<net::Http1Server> http_;
   std::unique_ptr<dns::Server> dns_;
   dns::Settings dns_settings_;
-  std::vector<net::Address> followed_;  // recursors, by the host's resolv.conf
+  dns::ForwarderOptions forwarder_;  // its recursors are the configured ones, or those of the host's resolv.conf
   std::unique_ptr<net::Timer> follow_again_;
 };
 

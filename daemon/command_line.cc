@@ -13,8 +13,10 @@ namespace {
 constexpr const char* kConfigFile = "/etc/meshd/meshd.yaml";
 constexpr const char* kConfigFolder = "/etc/meshd/conf.d";
 
+cli::Flag consul_flag() { return {.name = "consul-config", .value = "PATH", .help = "a file or folder of Consul's configuration, HCL or JSON", .repeated = true}; }
+
 std::vector<cli::Flag> setting_flags() {
-  std::vector<cli::Flag> flags;
+  std::vector<cli::Flag> flags{consul_flag()};
   for (const model::Setting& setting : model::settings())
     flags.push_back({.name = setting.flag, .value = setting.value, .help = setting.help});
   return flags;
@@ -132,6 +134,7 @@ std::string flag_of(const cli::Parsed& parsed, std::string_view name, std::strin
 Result<model::Config> config_of(const cli::Parsed& parsed, char** environment) {
   model::ConfigSources sources;
   sources.environment = variables(environment);
+  if (const auto given = parsed.flags.find("consul-config"); given != parsed.flags.end()) sources.consul = given->second;
   if (parsed.command->path != "dev") {
     const std::string file = flag_of(parsed, "config");
     sources.directory = flag_of(parsed, "conf-dir", kConfigFolder);

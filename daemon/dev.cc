@@ -76,7 +76,8 @@ class Dev {
   }
 
   void tell_ready() {
-    const auto http = agent_.api().http_endpoints();
+    auto http = agent_.api().http_endpoints();
+    std::stable_partition(http.begin(), http.end(), [](const net::Endpoint& one) { return !one.is_unix(); });
     const auto dns = agent_.api().dns_addresses();
     std::printf("meshd dev: ready; HTTP %s, DNS %s, data %s\n", http.empty() ? "off" : http[0].to_string().c_str(),
                 dns.empty() ? "off" : dns[0].to_string().c_str(), data_->path().c_str());

@@ -27,8 +27,10 @@ void add_port(const DoctorSources& from, agent::DoctorFacts& to, std::string key
 }
 
 void add_ports(const DoctorSources& from, agent::DoctorFacts& to) {
-  for (const net::Endpoint& endpoint : from.http)
-    if (!endpoint.is_unix()) to.ports.push_back({.key = "ports.http", .protocol = PortProtocol::Tcp, .where = endpoint.address()});
+  for (const net::Endpoint& endpoint : from.http) {
+    const bool tls = from.config.ports.https != model::kPortOff && &endpoint == &from.http.back();
+    if (!endpoint.is_unix()) to.ports.push_back({.key = tls ? "ports.https" : "ports.http", .protocol = PortProtocol::Tcp, .where = endpoint.address()});
+  }
   for (const net::Address& address : from.dns)
     for (const PortProtocol protocol : {PortProtocol::Udp, PortProtocol::Tcp})
       to.ports.push_back({.key = "ports.dns", .protocol = protocol, .where = address});

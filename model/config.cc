@@ -2,6 +2,7 @@
 
 #include <arpa/inet.h>
 #include <dirent.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 #include <charconv>
@@ -11,6 +12,8 @@
 #include "base/message_yaml.h"
 #include "base/near_miss.h"
 #include "base/time_text.h"
+#include "model/consul_config.h"
+#include "model/faults.h"
 #include "model/names.h"
 
 namespace mesh::model {
@@ -24,6 +27,9 @@ MESH_MESSAGE_TABLE(ConfigLimits, MESH_CONFIG_LIMITS_FIELDS)
 MESH_MESSAGE_TABLE(ConfigSnapshots, MESH_CONFIG_SNAPSHOTS_FIELDS)
 MESH_MESSAGE_TABLE(ConfigAutopilot, MESH_CONFIG_AUTOPILOT_FIELDS)
 MESH_MESSAGE_TABLE(ConfigTls, MESH_CONFIG_TLS_FIELDS)
+MESH_MESSAGE_TABLE(ConfigHttps, MESH_CONFIG_HTTPS_FIELDS)
+MESH_MESSAGE_TABLE(AgentTokens, MESH_CONFIG_TOKENS_FIELDS)
+MESH_ENUM_TABLE(RecursorStrategy, MESH_RECURSOR_STRATEGY_VALUES)
 MESH_MESSAGE_TABLE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
 
 namespace {
@@ -41,6 +47,7 @@ constexpr Setting kSettings[] = {
     {"advertise", "advertise", "IP", "address that others dial"},
     {"client", "client", "IP", "address for HTTP API and DNS"},
     {"http-port", "ports.http", "PORT", "port of the HTTP API; 0: any, -1: off"},
+    {"https-port", "ports.https", "PORT", "the same by TLS, with the files of https:"},
     {"dns-port", "ports.dns", "PORT", "port of DNS; 0: any, -1: off"},
     {"rpc-port", "ports.rpc", "PORT", "port of server RPC"},
     {"gossip-port", "ports.gossip", "PORT", "port of gossip"},
@@ -60,6 +67,7 @@ struct Source {
   std::string name;
   YamlNode root;
   ConfigFile file;
+  std::vector<std::string> without_effect{};
 };
 
 // {ports: {http: VALUE}} for "ports.http".
@@ -120,7 +128,10 @@ class Checker {
     if (file.ports) ports(*file.ports);
     if (file.log) log(*file.log);
     if (file.traces) traces(*file.traces);
+    folder("http_socket", file.http_socket);
     if (file.dns) recursors(*file.dns);
+    if (file.dns) dns(*file.dns);
+    node_parts(file);
     if (file.limits) limits(*file.limits);
     if (file.snapshots) snapshots(*file.snapshots);
     if (file.tls) tls(*file.tls);
@@ -161,6 +172,7 @@ class Checker {
 
   void ports(const ConfigPorts& ports) {
     port("http", ports.http);
+    port("https", ports.https);
     port("dns", ports.dns);
     port("rpc", ports.rpc);
     port("gossip", ports.gossip);
@@ -219,6 +231,24 @@ class Checker {
            "to keep none set snapshots.interval to 0s");
     if (wanted.dir && !wanted.dir->starts_with('/'))
       find(at("snapshots", "dir"), fmt::format("snapshots.dir: \"{}\" is not an absolute path", *wanted.dir), "begin it with a slash");
+  }
+
+  void dns(const ConfigDns& wanted) {
+    for (const std::string& domain : wanted.alt_domains)
+      if (!is_dns_name(domain)) find(at("dns", "alt_domains"), fmt::format("dns.alt_domains: \"{}\" is not a DNS name", domain), "consul, without a dot at its end");
+    if (wanted.recursor_timeout && (*wanted.recursor_timeout < milliseconds(10) || *wanted.recursor_timeout > minutes(1)))
+      find(at("dns", "recursor_timeout"), "dns.recursor_timeout: is out of range", "10ms to 1m");
+  }
+
+  void node_parts(const ConfigFile& file) {
+    Faults faults;
+    faults.meta("meta", file.meta);
+    for (std::string& fault : faults.take()) find(at("meta"), std::move(fault), {});
+    for (std::size_t i = 0; i < file.checks.size(); ++i) {
+      const CheckDefinition& check = file.checks[i];
+      const std::string fault = check.name.empty() && check.check_id.empty() ? "a check of its own needs a name" : check_definition_fault(check);
+      if (!fault.empty()) find(node_of(source_.root, fmt::format("checks[{}]", i)), fmt::format("checks[{}]: {}", i, fault), {});
+    }
   }
 
   void recursors(const ConfigDns& dns) {
@@ -283,7 +313,7 @@ Result<Source> read_source(const std::string& path, bool may_be_pipe, std::vecto
   return make_source(path, parse_yaml(text, path, findings), findings);
 }
 
-Result<std::vector<std::string>> yaml_files(const std::string& directory) {
+Result<std::vector<std::string>> files_in(const std::string& directory, std::initializer_list<std::string_view> endings) {
   std::vector<std::string> files;
   if (directory.empty()) return files;
   DIR* dir = opendir(directory.c_str());
@@ -291,13 +321,26 @@ Result<std::vector<std::string>> yaml_files(const std::string& directory) {
   if (dir == nullptr) return io_error(fmt::format("while reading {}", directory), errno);
   while (const dirent* entry = readdir(dir)) {
     const std::string_view name = entry->d_name;
-    if (name.ends_with(".yaml") && !name.starts_with('.')) files.push_back(fmt::format("{}/{}", directory, name));
+    const bool fits = std::any_of(endings.begin(), endings.end(), [name](std::string_view ending) { return name.ends_with(ending); });
+    if (fits && !name.starts_with('.')) files.push_back(fmt::format("{}/{}", directory, name));
   }
   closedir(dir);
   std::sort(files.begin(), files.end());
   if (files.size() > kConfigFilesMax)
     return error(Code::Overloaded, "{} holds {} files, more than {}", directory, files.size(), kConfigFilesMax);
   return files;
+}
+
+Status read_consul_sources(const std::string& path, std::vector<Source>& sources, std::vector<YamlFinding>& findings) {
+  MESH_TRY(files, consul_files(path));
+  for (const std::string& file : files) {
+    MESH_TRY(text, read_file(file, kConfigBytesMax));
+    ConsulConfig config;
+    config.add(text, file, findings);
+    sources.push_back(make_source(file, std::move(config.root), findings));
+    sources.back().without_effect = std::move(config.without_effect);
+  }
+  return {};
 }
 
 const Setting* setting_of_environment(std::string_view name) {
@@ -322,7 +365,7 @@ std::vector<Source> all_sources(const ConfigSources& sources, std::vector<YamlFi
   std::vector<Source> out;
   std::vector<std::string> files;
   if (!sources.file.empty()) files.push_back(sources.file);
-  auto more = yaml_files(sources.directory);
+  auto more = files_in(sources.directory, {".yaml"});
   if (more.ok()) files.insert(files.end(), more->begin(), more->end());
   else status = std::move(more).error();
   for (const std::string& path : files) {
@@ -330,6 +373,8 @@ std::vector<Source> all_sources(const ConfigSources& sources, std::vector<YamlFi
     if (source.ok()) out.push_back(std::move(source).value());
     else status = std::move(source).error();
   }
+  for (const std::string& path : sources.consul)
+    if (Status read = read_consul_sources(path, out, findings); !read.ok()) status = std::move(read);
   for (const auto& [name, value] : sources.environment) {
     if (!name.starts_with("MESHD_") || is_foreign(name)) continue;
     if (const Setting* setting = setting_of_environment(name))
@@ -383,6 +428,7 @@ Config effective(const ConfigFile& file) {
   take(config.client, file.client);
   const ConfigPorts ports = file.ports.value_or(ConfigPorts{});
   take(config.ports.http, ports.http);
+  take(config.ports.https, ports.https);
   take(config.ports.dns, ports.dns);
   take(config.ports.rpc, ports.rpc);
   take(config.ports.gossip, ports.gossip);
@@ -391,11 +437,13 @@ Config effective(const ConfigFile& file) {
   if (file.tls) take(config.tls_nettle, file.tls->nettle);
   if (file.tls) take(config.tls_grace, file.tls->grace);
   config.join = file.join;
-  const ConfigDns dns = file.dns.value_or(ConfigDns{});
-  config.recursors = dns.recursors;
-  take(config.service_ttl, dns.service_ttl);
-  take(config.node_ttl, dns.node_ttl);
-  take(config.only_passing, dns.only_passing);
+  take(config.dns, file.dns);
+  config.meta = file.meta;
+  config.checks = file.checks;
+  take(config.script_checks, file.script_checks);
+  config.https = file.https;
+  take(config.http_socket, file.http_socket);
+  config.tokens = file.tokens;
   const ConfigLimits limits = file.limits.value_or(ConfigLimits{});
   take(config.http_max_conns_per_client, limits.http_max_conns_per_client);
   take(config.kv_mib, limits.kv_mib);
@@ -434,11 +482,25 @@ Result<Config> load_config(const ConfigSources& sources) {
   find_repeated_services(all, findings);
   if (!findings.empty()) return findings_error(findings);
   MESH_TRY(merged, merge(all));
-  return effective(merged);
+  Config config = effective(merged);
+  for (const Source& source : all) config.without_effect.insert(config.without_effect.end(), source.without_effect.begin(), source.without_effect.end());
+  if (!sources.consul.empty() && config.dns.alt_domains.empty()) config.dns.alt_domains = {"consul"};
+  const ConfigHttps& https = config.https;
+  if (config.ports.https != kPortOff && (https.certificate.empty() || https.key.empty() || (https.verify_clients && https.ca.empty())))
+    return error(Code::Invalid, "ports.https needs the files https.certificate and https.key; https.verify_clients needs https.ca");
+  return config;
+}
+
+Result<std::vector<std::string>> consul_files(const std::string& path) {
+  struct stat what {};
+  if (stat(path.c_str(), &what) != 0) return io_error(fmt::format("while reading {}", path), errno);
+  return S_ISDIR(what.st_mode) ? files_in(path, {".hcl", ".json"}) : std::vector{path};
 }
 
 std::vector<std::string> config_warnings(const Config& config) {
-  std::vector<std::string> warnings;
+  std::vector<std::string> warnings = config.without_effect;
+  for (const ServiceDefinition& service : config.services)
+    if (!connect_warning(service).empty()) warnings.push_back(fmt::format("service \"{}\": {}", service.name, connect_warning(service)));
   for (const ServiceDefinition& service : config.services)
     if (!is_mesh_name(service.name))
       warnings.push_back(fmt::format("service \"{}\" will be in the catalog only, without a name in .{} or a certificate: use letters, digits "

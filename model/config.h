@@ -1,5 +1,5 @@
 // The configuration of a daemon: as written (ConfigFile, one per file, every key optional) and as it is in force
-// (Config, all defaults filled in). Sources, weakest first: the main file, conf.d/*.yaml in order of name, environment
+// (Config, all defaults filled in). Sources, weakest first: the main file, conf.d/*.yaml in order of name, Consul's files, environment
 // variables MESHD_*, flags. Lists of later sources are appended, single values replace.
 //
 // All faults are reported at once, each with file, line, column, the value and a hint. Blocking reads; any thread.
@@ -25,6 +25,7 @@ namespace mesh::model {
 
 #define MESH_CONFIG_PORTS_FIELDS(F)                                                                        \
   F(1, std::optional<std::int32_t>, http, "HTTP", "HTTP API; default 8500")                                \
+  F(2, std::optional<std::int32_t>, https, "HTTPS", "the same by TLS; default -1")                         \
   F(3, std::optional<std::int32_t>, dns, "DNS", "DNS over UDP and TCP; default 8600")                      \
   F(4, std::optional<std::int32_t>, rpc, "RPC", "server RPC; default 8300")                                \
   F(5, std::optional<std::int32_t>, gossip, "Gossip", "gossip; default 8301")                              \
@@ -39,11 +40,23 @@ struct ConfigServer {
   MESH_MESSAGE(ConfigServer, MESH_CONFIG_SERVER_FIELDS)
 };
 
+// Whom a question is sent to: one after the other, in their order or in any; or, when the first is slow, to the next as well.
+#define MESH_RECURSOR_STRATEGY_VALUES(E) E(0, Sequential, "sequential") E(1, Random, "random") E(2, Parallel, "parallel")
+MESH_ENUM(RecursorStrategy, std::uint8_t, MESH_RECURSOR_STRATEGY_VALUES)
+
 #define MESH_CONFIG_DNS_FIELDS(F)                                                                          \
   F(1, ListOf<std::string>, recursors, "Recursors", "resolvers for other names: IP or IP:PORT")            \
   F(2, std::optional<Duration>, service_ttl, "ServiceTTL", "of answers about services; default 0s")        \
   F(3, std::optional<Duration>, node_ttl, "NodeTTL", "of answers about nodes; default 0s")                 \
-  F(4, std::optional<bool>, only_passing, "OnlyPassing", "instances with a warning are left out; default false")
+  F(4, std::optional<bool>, only_passing, "OnlyPassing", "instances with a warning are left out; default false") \
+  F(5, ListOf<std::string>, alt_domains, "AltDomains", "answered as `domain` is, such as consul")          \
+  F(6, MapOf<Duration>, service_ttls, "ServiceTTLs", "by service, or by a beginning with * behind it")     \
+  F(7, std::optional<Duration>, negative_ttl, "NegativeTTL", "of a name that is not there; default 0s")    \
+  F(8, std::optional<std::uint32_t>, a_record_limit, "ARecordLimit", "addresses in an answer; default 0: as many as fit") \
+  F(9, std::optional<bool>, near, "Near", "nearest instances first, instead of shuffled; default false")   \
+  F(10, std::optional<bool>, prefer_zone, "PreferZone", "those of this host's zone alone, while it has any; default false") \
+  F(11, std::optional<RecursorStrategy>, recursor_strategy, "RecursorStrategy", "default sequential")      \
+  F(12, std::optional<Duration>, recursor_timeout, "RecursorTimeout", "for each; default 2s")
 struct ConfigDns {
   MESH_MESSAGE(ConfigDns, MESH_CONFIG_DNS_FIELDS)
 };
@@ -97,6 +110,24 @@ struct ConfigTls {
   MESH_MESSAGE(ConfigTls, MESH_CONFIG_TLS_FIELDS)
 };
 
+#define MESH_CONFIG_HTTPS_FIELDS(F)                                                          \
+  F(1, std::string, certificate, "Certificate", "file: its chain in PEM, the own one first") \
+  F(2, std::string, key, "Key", "file: its private key in PEM")                              \
+  F(3, std::string, ca, "CA", "file: the roots of clients' certificates")                    \
+  F(4, bool, verify_clients, "VerifyClients", "a client needs one")
+struct ConfigHttps {
+  MESH_MESSAGE(ConfigHttps, MESH_CONFIG_HTTPS_FIELDS)
+};
+
+// Secrets; empty: none.
+#define MESH_CONFIG_TOKENS_FIELDS(F)                                                                  \
+  F(1, std::string, for_anybody, "Default", "of callers without one, instead of the anonymous token") \
+  F(2, std::string, for_dns, "DNS", "what DNS may tell; default: as these")                           \
+  F(3, std::string, for_operators, "Operator", "of root and group mesh on the socket, towards the servers")
+struct AgentTokens {
+  MESH_MESSAGE(AgentTokens, MESH_CONFIG_TOKENS_FIELDS)
+};
+
 #define MESH_CONFIG_FILE_FIELDS(F)                                                                         \
   F(1, std::optional<std::string>, node, "Node", "name of this host in the mesh; default: the host name")  \
   F(2, std::optional<std::string>, datacenter, "Datacenter", "default dc1")                                \
@@ -112,12 +143,18 @@ struct ConfigTls {
   F(12, std::optional<ConfigDns>, dns, "DNS", "")                                                          \
   F(13, std::optional<ConfigLog>, log, "Log", "")                                                          \
   F(14, ListOf<ServiceDefinition>, services, "Services", "what runs on this host")                         \
-  F(15, std::optional<ConfigLimits>, limits, "Limits", "") \
-  F(16, std::optional<ConfigSnapshots>, snapshots, "Snapshots", "saved states that a server keeps")         \
+  F(15, std::optional<ConfigLimits>, limits, "Limits", "")                                                 \
+  F(16, std::optional<ConfigSnapshots>, snapshots, "Snapshots", "saved states that a server keeps")        \
   F(17, std::optional<ConfigAutopilot>, autopilot, "Autopilot", "which servers vote")                      \
   F(18, std::optional<std::string>, zone, "Zone", "hosts of one zone are near each other; default: none")  \
   F(19, std::optional<ConfigTls>, tls, "TLS", "")                                                          \
-  F(20, std::optional<ConfigTraces>, traces, "Traces", "spans of HTTP requests")
+  F(20, std::optional<ConfigTraces>, traces, "Traces", "spans of HTTP requests")                           \
+  F(21, MapOf<std::string>, meta, "Meta", "free pairs of this node")                                       \
+  F(22, ListOf<CheckDefinition>, checks, "Checks", "of this node, or with service_id of one of its services") \
+  F(23, std::optional<ScriptChecks>, script_checks, "ScriptChecks", "off, local or all; default off")      \
+  F(24, ConfigHttps, https, "HTTPS", "files for ports.https")                                              \
+  F(25, std::optional<std::string>, http_socket, "HTTPSocket", "a further unix socket of the HTTP API")    \
+  F(26, AgentTokens, tokens, "Tokens", "that stand for callers without one")
 struct ConfigFile {
   MESH_MESSAGE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
 };
@@ -135,6 +172,7 @@ inline constexpr std::uint32_t kKvMibMax = 768;  // so that a saved state, 1 GiB
 struct Config {
   struct Ports {
     std::int32_t http = 8500;
+    std::int32_t https = kPortOff;
     std::int32_t dns = 8600;
     std::int32_t rpc = 8300;
     std::int32_t gossip = 8301;
@@ -154,10 +192,14 @@ struct Config {
   bool tls_nettle = true;
   Duration tls_grace{};
   std::vector<std::string> join;
-  std::vector<std::string> recursors;
-  Duration service_ttl{};
-  Duration node_ttl{};
-  bool only_passing = false;
+  ConfigDns dns{};  // as written: its defaults are those of agent/dns/settings.h and forwarder.h
+  MapOf<std::string> meta{};
+  std::vector<CheckDefinition> checks{};
+  ScriptChecks script_checks = ScriptChecks::Off;
+  ConfigHttps https{};
+  std::string http_socket{};  // empty: none
+  AgentTokens tokens{};
+  std::vector<std::string> without_effect{};  // keys of Consul's files, a sentence each
   std::int32_t http_max_conns_per_client = 0;  // 0: as many as are still free
   std::uint32_t kv_mib = 512;
   std::uint32_t proxy_threads = 0;  // 0: one for each core, kProxyThreadsUsual at most
@@ -199,6 +241,7 @@ struct ConfigSources {
   std::string directory;                                       // its *.yaml, in order of name; empty or missing: none
   std::vector<std::pair<std::string, std::string>> environment;  // all of it; what is not MESHD_* is ignored
   std::vector<std::pair<std::string, std::string>> flags;        // name without dashes, value
+  std::vector<std::string> consul{};                           // files and folders of Consul's (consul_config.h), behind these
   bool may_be_pipe = false;                                    // the file: a person names it and waits for the answer
 };
 
@@ -206,6 +249,9 @@ inline constexpr std::size_t kConfigFilesMax = 1024;
 
 // Errors: NotFound, the main file; Invalid with all findings, a line each; Io.
 [[nodiscard]] Result<Config> load_config(const ConfigSources& sources);
+
+// The files that such a path stands for: itself, or the *.hcl and *.json of a folder, in order of name.
+[[nodiscard]] Result<std::vector<std::string>> consul_files(const std::string& path);
 
 // What is valid and may not be meant, a sentence each.
 [[nodiscard]] std::vector<std::string> config_warnings(const Config& config);

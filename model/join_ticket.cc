@@ -11,7 +11,7 @@ MESH_MESSAGE_TABLE(JoinTicket, MESH_JOIN_TICKET_FIELDS)
 namespace {
 
 constexpr std::size_t kHashBytes = 32;
-constexpr std::size_t kChecksumBytes = 8;
+constexpr std::size_t kTicketSumBytes = 8;
 constexpr std::string_view kSpace = " \t\r\n";
 
 std::string_view trimmed(std::string_view text) {
@@ -65,10 +65,10 @@ Result<JoinTicket> JoinTicket::parse(std::string_view text) {
   if (token.size() > kJoinTicketTextMax) return error(Code::Invalid, "the join token is longer than {} bytes", kJoinTicketTextMax);
   const Result<Bytes> bytes = base64url_decode(token.substr(kJoinTicketPrefix.size()));
   const std::size_t size = bytes.ok() ? bytes->size() : 0;
-  if (size < kChecksumBytes || checksum(ByteView(*bytes).substr(0, size - kChecksumBytes)) != bytes->substr(size - kChecksumBytes)) {
+  if (size < kTicketSumBytes || checksum(ByteView(*bytes).substr(0, size - kTicketSumBytes)) != bytes->substr(size - kTicketSumBytes)) {
     return error(Code::Invalid, "the join token is cut short or damaged: copy the whole line");
   }
-  Result<JoinTicket> ticket = decode<JoinTicket>(ByteView(*bytes).substr(0, size - kChecksumBytes));
+  Result<JoinTicket> ticket = decode<JoinTicket>(ByteView(*bytes).substr(0, size - kTicketSumBytes));
   if (!ticket.ok()) return error(Code::Invalid, "the join token is damaged: {}", ticket.error().message);
   MESH_TRY_STATUS(check_parts(*ticket));
   return ticket;

@@ -13,8 +13,10 @@ bool name_begins(AclResource resource, std::string_view name, std::string_view p
   return same_name(name.substr(0, prefix.size()), prefix);
 }
 
-bool grants(const AclRule* rule, AclAccess wanted, bool by_default) {
-  return rule == nullptr ? by_default : rule->access != AclAccess::Deny && rule->access >= wanted;
+// The anonymous token begins with it in every mode.
+bool is_of_discovery(const AclRule* rule) {
+  const std::vector<AclRule>& rules = built_in_acl().back()->rules;
+  return std::any_of(rules.begin(), rules.end(), [rule](const AclRule& one) { return &one == rule; });
 }
 
 // For a shell.
@@ -64,15 +66,19 @@ bool Rights::shows(const Need& need) {
 bool Rights::holds(const Need& need, bool by_default) const {
   if (all_) return true;
   by_default = by_default && (!need.by_rule || never_had_tokens_);
+  const auto grants = [&](const AclRule* one) {
+    if (one == nullptr || one->access == AclAccess::Deny) return one == nullptr && by_default;
+    return one->access >= need.access || (by_default && (mode_ == AclMode::Migrating || is_of_discovery(one)));
+  };
   const AclRule* rule = rule_for(need.resource, need.name, need.of != Need::Of::Name);
   if (rule == nullptr && (need.resource == AclResource::Mesh || need.resource == AclResource::Peering)) rule = rule_for(AclResource::Operator, {}, false);
-  const bool granted = grants(rule, need.access, by_default);
+  const bool granted = grants(rule);
   if (need.of == Need::Of::Name || granted != (need.of == Need::Of::All)) return granted;
   // One rule below the prefix that says otherwise decides.
   for (const AclObjectPtr& source : sources_) {
     for (const AclRule& below : source->rules) {
-      if (below.resource != need.resource || !name_begins(need.resource, below.name, need.name) || grants(&below, need.access, false) == granted) continue;
-      if (grants(rule_for(need.resource, below.name, below.prefix), need.access, false) != granted) return !granted;
+      if (below.resource != need.resource || !name_begins(need.resource, below.name, need.name) || grants(&below) == granted) continue;
+      if (grants(rule_for(need.resource, below.name, below.prefix)) != granted) return !granted;
     }
   }
   return granted;

@@ -101,12 +101,45 @@ inline model::Command random_config_change(Rng& rng) {
   return model::make_command(body);
 }
 
+// Some of its operations fail, after others have written.
+inline model::Command random_txn(Rng& rng) {
+  model::TxnCommand body;
+  for (std::uint64_t left = 1 + rng.below(4); left > 0; --left) {
+    const bool of_key = rng.below(3) != 0;
+    model::TxnOp& op = body.ops.emplace_back();
+    op.verb = static_cast<model::TxnVerb>(rng.below(2) == 0 ? 1 : rng.below(of_key ? 13 : 5));
+    op.index = rng.below(2) * rng.below(80);
+    if (of_key) op.row.kv = {.key = fmt::format("{}/{}", rng.below(3), rng.below(3)), .value = "t"};
+    else op.row.node = {.name = fmt::format("n{}", rng.below(3))};
+    if (!of_key && rng.below(2) == 0) op.row.service = {.id = "one", .name = fmt::format("s{}", rng.below(4))};
+  }
+  return model::make_command(body);
+}
+
+// Of few ids, names and secrets, so that some are taken and some links lead nowhere.
+inline model::Command random_acl_change(Rng& rng) {
+  const auto kind = static_cast<model::AclKind>(rng.below(3));
+  const std::string id = fmt::format("a0000000-0000-4000-8000-00000000000{}", rng.below(3));
+  if (rng.below(8) == 0) return model::make_command(model::AclModeCommand{static_cast<model::AclMode>(rng.below(3))});
+  if (rng.below(4) == 0) return model::make_command(model::AclDeleteCommand{kind, id});
+  model::AclPutCommand body{.object = {.kind = kind, .id = id, .description = fmt::format("d{}", rng.below(3))}, .replace = rng.below(2) == 0};
+  if (kind != model::AclKind::Token) body.object.name = fmt::format("p{}", rng.below(3));
+  if (kind != model::AclKind::Policy && rng.below(2) == 0) body.object.policies = {{.name = fmt::format("p{}", rng.below(3))}};
+  if (kind == model::AclKind::Token) body.object.secret_hash = Bytes(32, static_cast<char>('a' + rng.below(3)));
+  if (kind == model::AclKind::Token && rng.below(2) == 0) body.life = minutes(1);
+  return model::make_command(body);
+}
+
 // Of few nodes, services and keys, so that commands meet each other's rows. Without request id, time and random bytes.
 inline model::Command random_command(Rng& rng) {
   const std::string node = fmt::format("n{}", rng.below(3));
   const std::string service = fmt::format("s{}", rng.below(4));
   const std::string key = fmt::format("{}/{}", rng.below(3), rng.below(3));
-  switch (rng.below(11)) {
+  switch (rng.below(13)) {
+    case 11:
+      return random_txn(rng);
+    case 12:
+      return rng.below(4) != 0 ? random_acl_change(rng) : model::make_command(model::QueryPutCommand{{.name = service, .selection = {.service = service}}});
     case 0: {
       model::DeregisterCommand body;
       body.node = node;
@@ -142,7 +175,8 @@ inline model::Command random_command(Rng& rng) {
                                             fmt::format("v{}", rng.below(3)), rng.below(80)));
     }
     case 7: {
-      if (rng.below(2) == 0) return model::make_command(first_init());
+      if (rng.below(4) == 0) return model::make_command(first_init());
+      if (rng.below(3) == 0) return model::make_command(model::LevelRaiseCommand{.level = 2});  // the history begins
       model::GossipKeysCommand body;
       body.sealed.root_id = model::kGossipKeyId;
       body.sealed.sealed = key;

@@ -2,6 +2,9 @@
 
 #include <algorithm>
 
+#include "base/time_text.h"
+#include "model/discovery.h"
+
 namespace mesh::dns {
 namespace {
 
@@ -24,21 +27,46 @@ std::uint16_t weight_of(const model::InstanceView& view) {
 
 std::uint32_t CatalogZone::serial() const { return static_cast<std::uint32_t>(catalog_.index()); }
 
-void CatalogZone::instances(std::string_view service, std::vector<Instance>& out) const {
-  for (const model::InstanceView& view : catalog_.instances_of(service)) {
+std::optional<Duration> CatalogZone::instances(const Asked& asked, std::vector<Instance>& out) const {
+  std::vector<model::InstanceView> views;
+  std::string near = viewpoint_.near ? "_agent" : "";
+  std::optional<Duration> ttl;
+  if (asked.listing != Listing::Query) {
+    views = asked.listing == Listing::Service   ? catalog_.instances_of(asked.name)
+            : asked.listing == Listing::Connect ? catalog_.connect_instances_of(asked.name)
+                                                : model::ingress_instances_of(catalog_, asked.name);
+    std::erase_if(views, [this](const auto& view) { return !may_read(model::AclResource::Service, view.instance->name) || !may_read(model::AclResource::Node, view.node->name); });
+  } else if (const auto query = model::find_query(catalog_, asked.name); query.ok()) {
+    model::Rights rights = viewpoint_.rights;
+    views = model::run_query(catalog_, *query, rights, viewpoint_.now);
+    if (!query->selection.near.empty()) near = query->selection.near;
+    ttl = parse_duration(query->dns.ttl);
+  }
+  out.reserve(out.size() + views.size());
+  for (const model::InstanceView& view : views) {
+    const model::ServicePort* port = asked.port.empty() ? nullptr : find_port(*view.instance, asked.port);
+    if (!asked.port.empty() && port == nullptr) continue;
     out.push_back({.node = view.node->name,
                    .node_address = view.node->address,
                    .address = view.instance->address,
-                   .port = view.instance->port,
+                   .port = port != nullptr ? port->port : view.instance->port,
                    .weight = weight_of(view),
-                   .health = health_of(view.status),
-                   .tags = view.instance->tags});
+                   .health = asked.listing == Listing::Query ? Health::Passing : health_of(view.status),
+                   .tags = view.instance->tags,
+                   .zone = zone_of(*view.node),
+                   .distance = near.empty() ? Duration{} : nearness(near).distance_to(view.node->id)});
   }
+  return ttl;
+}
+
+const agent::Nearness& CatalogZone::nearness(const std::string& near) const {
+  if (!nearness_ || nearness_->first != near) nearness_.emplace(near, agent::Nearness(viewpoint_.members, near));
+  return nearness_->second;
 }
 
 std::optional<Node> CatalogZone::node(std::string_view name) const {
   const model::Node* node = catalog_.node_by_name(name);
-  if (node == nullptr) return std::nullopt;
+  if (node == nullptr || !may_read(model::AclResource::Node, name)) return std::nullopt;
   return Node{node->name, node->address, &node->meta};
 }
 
@@ -64,9 +92,10 @@ const CatalogZone::Names& CatalogZone::reverse_names() const {
   if (reverse_names_) return *reverse_names_;
   Names names;
   for (const model::Node* node : catalog_.nodes()) {
+    if (!may_read(model::AclResource::Node, node->name)) continue;
     names.emplace(node->address, node->name + ".node." + node->datacenter);
     for (const model::ServiceInstance* instance : catalog_.instances_on(node->id.text())) {
-      if (!instance->address.empty()) names.emplace(instance->address, instance->name + ".service");
+      if (!instance->address.empty() && may_read(model::AclResource::Service, instance->name)) names.emplace(instance->address, instance->name + ".service");
     }
   }
   return reverse_names_.emplace(std::move(names));

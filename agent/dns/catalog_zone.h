@@ -1,5 +1,5 @@
 // The Zone over one version of the replicated catalog. Belongs to the loop that answers DNS: the index for reverse names
-// is made by the first question that needs it.
+// and distances are made by the first question that needs them.
 #pragma once
 
 #include <cstdint>
@@ -10,16 +10,26 @@
 #include <vector>
 
 #include "agent/dns/zone.h"
+#include "agent/nearness.h"
 #include "model/catalog.h"
+#include "model/rights.h"
 
 namespace mesh::dns {
 
+// Who looks at the catalog.
+struct Viewpoint {
+  model::Rights rights{};
+  agent::MembersPtr members = nullptr;  // for distances
+  WallTime now{};
+  bool near = false;  // instances have their distances from this host, not only where a query says so
+};
+
 class CatalogZone final : public Zone {
  public:
-  explicit CatalogZone(model::Catalog catalog) : catalog_(std::move(catalog)) {}
+  explicit CatalogZone(model::Catalog catalog, Viewpoint viewpoint = {}) : catalog_(std::move(catalog)), viewpoint_(std::move(viewpoint)) {}
 
   [[nodiscard]] std::uint32_t serial() const override;
-  void instances(std::string_view service, std::vector<Instance>& out) const override;
+  std::optional<Duration> instances(const Asked& asked, std::vector<Instance>& out) const override;
   [[nodiscard]] std::optional<Node> node(std::string_view name) const override;
   [[nodiscard]] std::optional<std::string_view> mesh_address(std::string_view service) const override;
   void names_of(std::string_view address, std::vector<std::string>& out) const override;
@@ -28,7 +38,12 @@ class CatalogZone final : public Zone {
   using Names = std::unordered_multimap<std::string_view, std::string>;
   [[nodiscard]] const Names& reverse_names() const;
 
+  [[nodiscard]] bool may_read(model::AclResource resource, std::string_view name) const { return viewpoint_.rights.allows(to_read(resource, name)); }
+  [[nodiscard]] const agent::Nearness& nearness(const std::string& near) const;
+
   model::Catalog catalog_;
+  Viewpoint viewpoint_;
+  mutable std::optional<std::pair<std::string, agent::Nearness>> nearness_;  // the last one
   mutable std::optional<Names> reverse_names_;
 };
 

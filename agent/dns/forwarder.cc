@@ -37,6 +37,7 @@ Forwarder::Forwarder(net::Loop& loop, ForwarderOptions options, std::uint64_t se
       self_(std::make_shared<Forwarder*>(this)) {
   if (metrics == nullptr) return;
   asked_ = metrics->counter({.name = "meshd_dns_forwards_total", .help = "Questions sent to recursors."});
+  cached_ = metrics->counters({.name = "meshd_dns_forwards_cached_total", .help = "Questions answered with what a recursor said before.", .labels = {"state"}});
   shared_ = metrics->counter({.name = "meshd_dns_forwards_shared_total",
                               .help = "Questions that waited for the answer to an equal one in flight."});
   loops_ = metrics->counter({.name = "meshd_dns_forward_loops_total",
@@ -54,6 +55,10 @@ Forwarder::~Forwarder() { *self_ = nullptr; }
 void Forwarder::ask(ByteView query, bool over_tcp, OnReply on_reply) {
   std::string key(query.substr(kIdSize));
   key += over_tcp ? 't' : 'u';
+  if (auto kept = cache_.fresh(loop_.now(), key)) {
+    cached_.with({"fresh"}).add();
+    return later(std::move(on_reply), with_id(std::move(*kept), id_of(query)));
+  }
   const auto found = relays_.find(key);
   if (found != relays_.end()) {
     if (found->second.waiters.size() >= kForwardWaitersMax) return refuse(std::move(on_reply), "too many wait for it");
@@ -68,23 +73,40 @@ void Forwarder::ask(ByteView query, bool over_tcp, OnReply on_reply) {
 
 void Forwarder::start(const std::string& key, ByteView query, bool over_tcp) {
   asked_.add();
-  relays_[key].relay = std::make_unique<Relay>(
-      loop_, options_.recursors, options_.attempt_time, rng_, query, over_tcp,
-      [this, key](Result<Bytes> reply) { finished(key, std::move(reply)); });
+  Pending& pending = relays_[key];
+  pending.started = loop_.now();
+  std::vector<net::Address> order = options_.recursors;
+  if (options_.strategy == model::RecursorStrategy::Random) rng_.shuffle(std::span(order));
+  if (options_.strategy == model::RecursorStrategy::Parallel && order.size() > 1) {
+    pending.hedge = std::make_unique<net::Timer>(loop_, [this, key, others = std::vector(order.begin() + 1, order.end()), query = Bytes(query), over_tcp] { relay(key, others, query, over_tcp); });
+    pending.hedge->start_after(kForwardHedgeTime);
+  }
+  relay(key, std::move(order), query, over_tcp);
+}
+
+void Forwarder::relay(const std::string& key, std::vector<net::Address> recursors, ByteView query, bool over_tcp) {
+  relays_[key].relays.push_back(std::make_unique<Relay>(loop_, std::move(recursors), options_.attempt_time, rng_, query, over_tcp,
+                                                        [this, key](Result<Bytes> reply) { finished(key, std::move(reply)); }));
 }
 
 void Forwarder::refuse(OnReply on_reply, std::string_view why) {
   failures_.with({code_name(Code::Overloaded)}).add();
-  loop_.defer([self = self_, on_reply = std::move(on_reply), why]() mutable {
-    if (*self != nullptr) on_reply(error(Code::Overloaded, "while asking recursors: {}", why));
+  later(std::move(on_reply), error(Code::Overloaded, "while asking recursors: {}", why));
+}
+
+void Forwarder::later(OnReply on_reply, Result<Bytes> reply) {
+  loop_.defer([self = self_, on_reply = std::move(on_reply), reply = std::move(reply)]() mutable {
+    if (*self != nullptr) on_reply(std::move(reply));
   });
 }
 
 void Forwarder::finished(const std::string& key, Result<Bytes> reply) {
+  const bool answered = reply.ok() && !is_refusal(*reply);
+  if (!answered && ++relays_[key].failed < relays_[key].relays.size()) return;
   auto node = relays_.extract(key);
   Pending pending = std::move(node.mapped());
   if (reply.ok()) {
-    time_.observe(loop_.now() - pending.relay->started());
+    time_.observe(loop_.now() - pending.started);
   } else {
     failures_.with({code_name(reply.error().code)}).add();
     if (reply.error().code == Code::Timeout && pending.waiters.size() > 1) {
@@ -92,6 +114,12 @@ void Forwarder::finished(const std::string& key, Result<Bytes> reply) {
       LOG_WARN("dns question without an answer while the same one came in again: does a recursor ask this agent?",
                {"waiting", pending.waiters.size()}, {"error", reply.error()});
     }
+  }
+  if (answered) {
+    cache_.put(loop_.now(), node.key(), *reply);
+  } else if (auto kept = cache_.stale(loop_.now(), node.key())) {
+    cached_.with({"stale"}).add();
+    reply = std::move(*kept);
   }
   // A completion may destroy this forwarder.
   const auto self = self_;

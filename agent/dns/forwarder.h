@@ -1,8 +1,9 @@
 // Asks recursors about names that are not ours, and relays what they say.
 //
 // One question in flight has one socket of its own (a port of the kernel's choice) and a random id; an answer counts
-// only if it comes from the recursor asked, with that id and that question (RFC 5452). Recursors are tried in order,
-// each for `attempt_time`; one that answers SERVFAIL or REFUSED is passed over while another is left. For a client that
+// only if it comes from the recursor asked, with that id and that question (RFC 5452). Recursors are tried in order or, by the
+// strategy, in any; with Parallel the others are begun with, too, when the first takes kForwardHedgeTime. Answers are kept (reply_cache.h).
+// Each has `attempt_time`; one that answers SERVFAIL or REFUSED is passed over while another is left. For a client that
 // came over TCP a truncated answer is asked for again over TCP; a UDP client gets it as it is and comes back itself.
 //
 // Loops: a packet equal to one in flight (but for its id) is not sent again, it waits for the same answer. A question
@@ -21,13 +22,16 @@
 #include <vector>
 
 #include "agent/dns/message.h"
+#include "agent/dns/reply_cache.h"
 #include "base/bytes.h"
 #include "base/function.h"
 #include "base/metrics.h"
 #include "base/result.h"
 #include "base/rng.h"
 #include "base/time.h"
+#include "model/config.h"
 #include "net/address.h"
+#include "net/timer.h"
 
 namespace mesh::net {
 class Loop;
@@ -38,12 +42,14 @@ namespace mesh::dns {
 inline constexpr std::size_t kForwardsInFlightMax = 256;   // different questions
 inline constexpr std::size_t kForwardWaitersMax = 64;      // clients that wait for the same one
 inline constexpr Duration kForwardTimeMax = seconds(8);    // no further recursor is tried after this
+inline constexpr Duration kForwardHedgeTime = milliseconds(100);
 inline constexpr std::size_t kRecursorsMax = 8;            // more are ignored, with a warning
 
 struct ForwarderOptions {
   std::vector<net::Address> recursors;  // REQUIRES at least one
   Duration attempt_time{seconds(2)};
   bool only_this_host = false;          // the server refuses questions of others
+  model::RecursorStrategy strategy = model::RecursorStrategy::Sequential;
 };
 
 class Relay;
@@ -70,11 +76,16 @@ class Forwarder {
     OnReply on_reply;
   };
   struct Pending {
-    std::unique_ptr<Relay> relay;
+    MonoTime started{};
+    std::vector<std::unique_ptr<Relay>> relays;  // two, once it was hedged
+    std::size_t failed = 0;                      // of these
+    std::unique_ptr<net::Timer> hedge;
     std::vector<Waiter> waiters;
   };
   void refuse(OnReply on_reply, std::string_view why);
   void start(const std::string& key, ByteView query, bool over_tcp);
+  void relay(const std::string& key, std::vector<net::Address> recursors, ByteView query, bool over_tcp);
+  void later(OnReply on_reply, Result<Bytes> reply);
   void finished(const std::string& key, Result<Bytes> reply);
 
   net::Loop& loop_;
@@ -84,6 +95,8 @@ class Forwarder {
   std::shared_ptr<Forwarder*> self_;  // for what was deferred and may outlive this object
   CounterFamily failures_;
   Counter asked_;
+  ReplyCache cache_;
+  CounterFamily cached_;
   Counter shared_;
   Counter loops_;
   Histogram time_;

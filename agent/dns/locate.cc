@@ -74,6 +74,14 @@ void locate_kind(std::string_view kind, Labels parts, Location& out) {
     out.place = Place::Structure;
   } else if (same_text(kind, "service")) {
     locate_service(parts, out);
+  } else if (same_text(kind, "connect") || same_text(kind, "ingress")) {
+    out.listing = same_text(kind, "connect") ? Listing::Connect : Listing::Ingress;
+    locate_service(parts, out);
+  } else if (same_text(kind, "query")) {
+    out.listing = Listing::Query;
+    locate_service(parts, out);
+    if (!parts[0].starts_with('_')) out.name = join(parts);  // it may have dots
+    out.tag.clear();
   } else if (same_text(kind, "node")) {
     out.place = Place::Node;
     out.name = join(parts);
@@ -90,7 +98,8 @@ void locate_kind(std::string_view kind, Labels parts, Location& out) {
 
 // No kind among the labels: a mesh name, or the datacenter on the way to a longer name.
 void locate_plain(Labels labels, const Settings& settings, Location& out) {
-  const bool ours = datacenter_of(labels, settings) == Dc::Ours;
+  const std::size_t port = labels.size() > 1 && same_text(labels[1], "port") ? 2 : same_text(labels[0], "port") ? 1 : 0;
+  const bool ours = datacenter_of(labels.subspan(port), settings) == Dc::Ours;
   if (labels.size() == 1) {
     out.place = same_text(labels[0], "dc") ? Place::Structure : Place::Mesh;
     out.name = labels[0];
@@ -107,7 +116,12 @@ void locate_inside(Labels labels, const Settings& settings, Location& out) {
   for (std::size_t i = labels.size(); i-- > 0;) {
     const bool kind = is_kind(labels[i]);
     if (!kind && !labels[i].starts_with('_')) continue;
-    const Dc dc = datacenter_of(labels.subspan(i + 1), settings);
+    Labels behind = labels.subspan(i + 1);
+    if (same_text(labels[i], "service") && behind.size() >= 2 && same_text(behind[1], "port")) {
+      out.port = behind[0];
+      behind = behind.subspan(2);
+    }
+    const Dc dc = datacenter_of(behind, settings);
     if (dc != Dc::Ours) {
       out.place = dc == Dc::Other ? Place::OtherDatacenter : Place::Nowhere;
     } else {

@@ -4,6 +4,8 @@
 //   NAME.service[.DC]             instances of a service
 //   TAG.NAME.service[.DC]         those with a tag (a tag may have dots)
 //   _NAME._TAG.service[.DC]       the same by RFC 2782; _tcp and _udp mean every tag; ".service" may be left out
+//   NAME.service.PORT.port[.DC]   each of these, with the port of that name
+//   NAME.connect, NAME.ingress, NAME.query, _NAME._tcp.query   see Listing in zone.h
 //   NODE.node[.DC]                a node (its name may have dots)
 //   HEX.addr[.DC]                 the address that 8 or 32 hexadecimal digits spell
 //   x.y.z.w.in-addr.arpa, ...ip6.arpa   reverse names
@@ -18,6 +20,7 @@
 
 #include "agent/dns/message.h"
 #include "agent/dns/settings.h"
+#include "agent/dns/zone.h"
 
 namespace mesh::dns {
 
@@ -39,6 +42,8 @@ struct Location {
   const Name* domain = nullptr;  // the one of `settings` that holds the name; null for Outside and Reverse
   std::string name;              // Service, Node, Mesh: as asked
   std::string tag;               // Service: empty for all
+  Listing listing = Listing::Service;
+  std::string port;              // Service: its name; empty for the main one
   std::string address;           // Address, Reverse: 4 or 16 bytes
 };
 

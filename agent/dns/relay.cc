@@ -11,17 +11,17 @@ void store16(Bytes& out, std::size_t at, std::uint16_t value) {
   out[at + 1] = static_cast<char>(value & 0xff);
 }
 
+}  // namespace
+
 bool is_refusal(ByteView reply) {
   const auto rcode = static_cast<Rcode>(reply[3] & 0xf);
   return rcode == Rcode::ServFail || rcode == Rcode::Refused;
 }
 
-}  // namespace
-
-Relay::Relay(net::Loop& loop, const std::vector<net::Address>& recursors, Duration attempt_time, Rng& rng,
+Relay::Relay(net::Loop& loop, std::vector<net::Address> recursors, Duration attempt_time, Rng& rng,
              ByteView query, bool over_tcp, OnDone on_done)
     : loop_(loop),
-      recursors_(recursors),
+      recursors_(std::move(recursors)),
       attempt_time_(attempt_time),
       rng_(rng),
       query_(query),

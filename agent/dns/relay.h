@@ -19,17 +19,18 @@
 
 namespace mesh::dns {
 
+// SERVFAIL or REFUSED. REQUIRES a whole header.
+[[nodiscard]] bool is_refusal(ByteView reply);
+
 // Belongs to one loop. on_done is called once, from the loop; it may destroy the relay.
 class Relay final : private net::StreamObserver {
  public:
   using OnDone = UniqueFunction<void(Result<Bytes>)>;
 
-  // `recursors` must outlive the relay and is not empty. `query` is a well-formed query packet.
-  Relay(net::Loop& loop, const std::vector<net::Address>& recursors, Duration attempt_time, Rng& rng, ByteView query,
+  // `recursors` is not empty. `query` is a well-formed query packet.
+  Relay(net::Loop& loop, std::vector<net::Address> recursors, Duration attempt_time, Rng& rng, ByteView query,
         bool over_tcp, OnDone on_done);
   ~Relay() override;
-
-  [[nodiscard]] MonoTime started() const { return started_; }
 
  private:
   void attempt();
@@ -45,7 +46,7 @@ class Relay final : private net::StreamObserver {
   void finish(Result<Bytes> result);
 
   net::Loop& loop_;
-  const std::vector<net::Address>& recursors_;
+  const std::vector<net::Address> recursors_;
   Duration attempt_time_;
   Rng& rng_;
   Bytes query_;          // with the id of the running attempt

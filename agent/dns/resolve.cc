@@ -15,10 +15,14 @@ struct SortedHosts {
 };
 
 SortedHosts sort_hosts(const Lookup& lookup, std::span<std::string_view> hosts) {
-  std::sort(hosts.begin(), hosts.end());
-  const auto end = std::unique(hosts.begin(), hosts.end());
+  std::vector<std::string_view> distinct(hosts.begin(), hosts.end());
+  std::sort(distinct.begin(), distinct.end());
+  std::vector<bool> seen(hosts.size());
   SortedHosts out;
-  for (auto host = hosts.begin(); host != end; ++host) {
+  for (auto host = hosts.begin(); host != hosts.end(); ++host) {
+    auto was_seen = seen[static_cast<std::size_t>(std::lower_bound(distinct.begin(), distinct.end(), *host) - distinct.begin())];
+    if (was_seen) continue;
+    was_seen = true;
     std::string bytes = ip_bytes(*host);
     if (bytes.empty()) {
       if (!host->empty()) out.names.push_back(*host);
@@ -114,8 +118,8 @@ Found resolve_node(Lookup& lookup) {
 Found resolve_mesh(Lookup& lookup) {
   const auto address = lookup.zone.mesh_address(lookup.location.name);
   if (!address) {
-    // The datacenter's own name is the way to NAME.service.DC.
-    return same_text(lookup.location.name, lookup.settings.datacenter) ? Found::NoData : Found::NoName;
+    // The datacenter's own name is the way to NAME.service.DC, and "port" to those of ports.
+    return same_text(lookup.location.name, lookup.settings.datacenter) || same_text(lookup.location.name, "port") ? Found::NoData : Found::NoName;
   }
   std::string_view host = *address;
   return add_hosts(lookup, {&host, 1}, ttl_seconds(lookup.settings.ttl_of(lookup.location.name)));
@@ -153,9 +157,8 @@ Found add_hosts(Lookup& lookup, std::span<std::string_view> hosts, std::uint32_t
   if (!sorted.has_address && !sorted.names.empty()) {
     const bool asked = lookup.wants(Type::A) || lookup.wants(Type::Aaaa) || lookup.wants(Type::Cname);
     if (!asked) return Found::NoData;
-    return add_cname(lookup, sorted.names[lookup.rng.below(sorted.names.size())], ttl_s);
+    return add_cname(lookup, sorted.names.front(), ttl_s);
   }
-  lookup.rng.shuffle(std::span(sorted.addresses));
   if (lookup.settings.a_record_limit != 0 && sorted.addresses.size() > lookup.settings.a_record_limit) {
     sorted.addresses.resize(lookup.settings.a_record_limit);
   }

@@ -50,7 +50,7 @@ struct Lookup {
 [[nodiscard]] Found resolve_address(Lookup& lookup);
 [[nodiscard]] Found resolve_reverse(Lookup& lookup);
 
-// A, AAAA and CNAME records for texts that are IP addresses or host names; duplicates count once, order is shuffled.
+// A, AAAA and CNAME records for texts that are IP addresses or host names; in their order; duplicates count once.
 [[nodiscard]] Found add_hosts(Lookup& lookup, std::span<std::string_view> hosts, std::uint32_t ttl_s);
 // TXT records "key=value" (RFC 1464); a key that starts with "rfc1035-" gives its value alone, as Consul's users know it.
 [[nodiscard]] Found add_meta(Lookup& lookup, const Node& node, std::uint32_t ttl_s);

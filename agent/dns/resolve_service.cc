@@ -16,16 +16,22 @@ bool has_tag(const Instance& instance, std::string_view tag) {
                      [&](const std::string& own) { return same_text(own, tag); });
 }
 
-std::vector<Instance> usable_instances(const Lookup& lookup) {
-  std::vector<Instance> instances;
-  lookup.zone.instances(lookup.location.name, instances);
+void keep_usable(const Lookup& lookup, std::vector<Instance>& instances) {
   const std::string& tag = lookup.location.tag;
   std::erase_if(instances, [&](const Instance& instance) {
     if (instance.health == Health::Critical) return true;
     if (lookup.settings.only_passing && instance.health != Health::Passing) return true;
     return !tag.empty() && !has_tag(instance, tag);
   });
-  return instances;
+  const auto is_far = [&lookup](const Instance& instance) { return instance.zone != lookup.settings.zone; };
+  if (!lookup.settings.zone.empty() && !std::all_of(instances.begin(), instances.end(), is_far)) std::erase_if(instances, is_far);
+}
+
+// Nearest first, equals in any order.
+void order_instances(Lookup& lookup, std::vector<Instance>& instances) {
+  lookup.rng.shuffle(std::span(instances));
+  const auto nearer = [](const Instance& a, const Instance& b) { return a.distance < b.distance; };
+  if (!std::is_sorted(instances.begin(), instances.end(), nearer)) std::stable_sort(instances.begin(), instances.end(), nearer);
 }
 
 std::string_view host_of(const Instance& instance) {
@@ -58,7 +64,7 @@ auto srv_key(const Instance& instance) {
 }
 
 bool same_target(const Instance& a, const Instance& b) {
-  return host_of(a) == host_of(b) && (!a.address.empty() || !b.address.empty() || a.node == b.node);
+  return host_of(a) == host_of(b) && a.address.empty() == b.address.empty() && (!a.address.empty() || a.node == b.node);
 }
 
 // An SRV record that was written, and where its target's name stands (0: too far for a pointer).
@@ -85,7 +91,7 @@ std::vector<Written> add_srv_records(Lookup& lookup, std::vector<Instance>& inst
   const auto same = [](const Instance& a, const Instance& b) { return srv_key(a) == srv_key(b); };
   std::sort(instances.begin(), instances.end(), less);
   instances.erase(std::unique(instances.begin(), instances.end(), same), instances.end());
-  lookup.rng.shuffle(std::span(instances));
+  order_instances(lookup, instances);
   std::vector<Written> written;
   for (const Instance& instance : instances) {
     const auto target = target_of(lookup, instance);
@@ -118,11 +124,16 @@ Found add_node_meta(Lookup& lookup, const std::vector<Instance>& instances, std:
 }  // namespace
 
 Found resolve_service(Lookup& lookup) {
-  std::vector<Instance> instances = usable_instances(lookup);
+  const Location& location = lookup.location;
+  std::vector<Instance> instances;
+  const std::optional<Duration> own_ttl = lookup.zone.instances({location.name, location.listing, location.port}, instances);
+  keep_usable(lookup, instances);
   if (instances.empty()) return Found::NoName;
-  const std::uint32_t ttl_s = ttl_seconds(lookup.settings.ttl_of(lookup.location.name));
+  const std::uint32_t ttl_s = ttl_seconds(own_ttl ? *own_ttl : lookup.settings.ttl_of(location.name));
   if (lookup.question.type == static_cast<std::uint16_t>(Type::Txt)) return add_node_meta(lookup, instances, ttl_s);
+  order_instances(lookup, instances);
   std::vector<std::string_view> hosts;
+  hosts.reserve(instances.size());
   for (const Instance& instance : instances) hosts.push_back(host_of(instance));
   Found found = Found::NoData;
   if (!lookup.wants(Type::Srv) || lookup.wants(Type::A)) found = add_hosts(lookup, hosts, ttl_s);

@@ -31,6 +31,8 @@ struct Settings {
   Duration service_ttl{0};           // also of mesh addresses
   std::map<std::string, Duration, std::less<>> service_ttls;  // by service in lower case, or "prefix*"; wins over service_ttl
   bool only_passing = false;         // leave out instances in warning state as well
+  bool near = false;                 // for who makes the zone: nearest instances first
+  std::string zone{};                // instances of this zone alone, while it has any; empty: of all
   std::size_t a_record_limit = 0;    // addresses per answer; 0: as many as fit
   std::size_t udp_payload_max = kUdpPayloadMax;
   std::size_t udp_payload_loopback_max = kUdpPayloadLoopbackMax;

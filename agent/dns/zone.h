@@ -1,7 +1,7 @@
 // What DNS answers need to know of the catalog, as an interface over one immutable version of it.
 //
 // All text in the results is borrowed from that version and lives as long as it. Names are compared without regard to
-// case. Implementations are const and without state of their own that changes: any thread.
+// case. Nodes and instances that the token of DNS may not read are not there; mesh addresses are, since intentions guard them.
 #pragma once
 
 #include <cstdint>
@@ -11,6 +11,8 @@
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "base/time.h"
 
 namespace mesh::dns {
 
@@ -25,6 +27,18 @@ struct Instance {
   std::uint16_t weight = 1;  // for its health
   Health health = Health::Passing;
   std::span<const std::string> tags;
+  std::string_view zone{};  // of its node
+  Duration distance{};      // nearer ones come first; equal if that is not wanted
+};
+
+// Which instances a name stands for: a service's own, those that speak Consul's Connect for it, those of the ingress gateways before it, or
+// those of a prepared query.
+enum class Listing : std::uint8_t { Service, Connect, Ingress, Query };
+
+struct Asked {
+  std::string_view name;
+  Listing listing = Listing::Service;
+  std::string_view port{};  // only instances with a port of this name, and with that port; empty: the main one
 };
 
 struct Node {
@@ -39,8 +53,8 @@ class Zone {
 
   // Grows with every change of the catalog; the SOA's serial.
   [[nodiscard]] virtual std::uint32_t serial() const = 0;
-  // Appends all instances of the service, healthy or not, in any order.
-  virtual void instances(std::string_view service, std::vector<Instance>& out) const = 0;
+  // Appends all instances, healthy or not, in any order; those that a query has selected pass. The TTL, if a query has its own.
+  virtual std::optional<Duration> instances(const Asked& asked, std::vector<Instance>& out) const = 0;
   [[nodiscard]] virtual std::optional<Node> node(std::string_view name) const = 0;
   // IP text; it exists as long as the service does, healthy or not.
   [[nodiscard]] virtual std::optional<std::string_view> mesh_address(std::string_view service) const = 0;

@@ -15,6 +15,7 @@
 #include "agent/http_api/target.h"
 #include "agent/view.h"
 #include "base/result.h"
+#include "model/config.h"
 #include "model/rights.h"
 #include "net/http1/message.h"
 #include "net/http1/server.h"
@@ -33,17 +34,10 @@ enum class Access : std::uint8_t { Free, Rows, Named, AgentRead, AgentWrite, Age
 // None: of the first three. node: the name of this one; borrowed.
 [[nodiscard]] std::optional<model::Need> need_of(Access access, std::string_view node);
 
-// Secrets that stand for callers without a token; empty: none.
-struct AgentTokens {
-  std::string for_anybody{};    // Consul's `default`; instead of the anonymous token
-  std::string for_dns{};        // else that
-  std::string for_operators{};  // of trusted callers, towards the servers
-};
-
 struct AccessRules {
   std::optional<gid_t> trusted_group;  // beside root and the daemon's own user
   std::string domain = "mesh";         // names below it may stand in Host
-  AgentTokens tokens{};
+  model::AgentTokens tokens{};
 };
 
 [[nodiscard]] ApiCaller caller_of(const net::HttpRequest& request, const net::QueryParameters& query,

@@ -256,7 +256,7 @@ void handlers::agent_token(std::unique_ptr<Call> call) {
                                              "agent_recovery", "config_file_service_registration", "replication"};
   auto body = acl_body<AclExtras>(*call);
   if (!body.ok()) return call->fail(body.error());
-  AgentTokens& tokens = call->parts().access.tokens;
+  model::AgentTokens& tokens = call->parts().access.tokens;
   const std::string& name = call->argument(0);
   if (name == "default" || name == "acl_token") tokens.for_anybody = std::move(body->secret);
   else if (name == "dns") tokens.for_dns = std::move(body->secret);

@@ -165,7 +165,7 @@ void HttpApi::read_own(const Request& request) const {
 
 // A token that is not known has no rights.
 model::Rights HttpApi::dns_rights() const {
-  const AgentTokens& tokens = parts_.access.tokens;
+  const model::AgentTokens& tokens = parts_.access.tokens;
   const auto known = bearer_of(*view_, tokens.for_dns.empty() ? tokens.for_anybody : tokens.for_dns);
   return rights_of(*view_, known || view_->catalog.acl_mode() != model::AclMode::Deny ? known.value_or(Bearer{}) : Bearer{.accessor = "unknown"});
 }

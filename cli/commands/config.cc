@@ -1,11 +1,14 @@
 #include <algorithm>
 
 #include "base/base64.h"
+#include "base/file.h"
 #include "base/message_json.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/policy.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "model/config.h"
+#include "model/consul_config.h"
 #include "model/names.h"
 #include "net/crypto.h"
 
@@ -67,6 +70,40 @@ Status make_key(Invocation& run) {
   return {};
 }
 
+// What follows a key or a dash, up to the end of its last line.
+std::string tree_yaml(const YamlNode& node, const std::string& indent) {
+  if (node.kind == YamlNode::Kind::Scalar) return fmt::format(" {}\n", node.quoted ? yaml_text(node.scalar) : node.scalar);
+  if (node.items.empty() && node.entries.empty()) return node.kind == YamlNode::Kind::List ? " []\n" : " {}\n";
+  std::string text = "\n";
+  for (const YamlNode::Entry& entry : node.entries) text += fmt::format("{}{}:{}", indent, yaml_text(entry.name), tree_yaml(entry.value, indent + "  "));
+  for (const YamlNode& item : node.items) {
+    const std::string inner = tree_yaml(item, indent + "  ");
+    text += fmt::format("{}- {}", indent, inner.substr(inner.find_first_not_of(" \n")));
+  }
+  return text;
+}
+
+Status import_config(Invocation& run) {
+  model::ConfigSources sources;
+  sources.consul = {run.argument(0)};
+  MESH_TRY(checked, model::load_config(sources));
+  MESH_TRY(files, model::consul_files(run.argument(0)));
+  model::ConsulConfig config;
+  std::vector<YamlFinding> none;  // they were looked for above
+  for (const std::string& file : files) {
+    MESH_TRY(text, read_file(file, ByteCount{YamlLimits{}.size_max}));
+    config.add(text, file, none);
+  }
+  const YamlNode* dns = config.root.find("dns");
+  if (dns == nullptr || dns->find("alt_domains") == nullptr) config.add(R"(domain = "consul")", {}, none);
+  const std::vector<std::string> warnings = model::config_warnings(checked);
+  std::string text;
+  for (const std::string& warning : warnings) text += fmt::format("# {}\n", printable(warning));
+  const std::string yaml = tree_yaml(config.root, "").substr(1);
+  run.show(JsonValue(JsonMembers{{"YAML", JsonValue(yaml)}, {"Warnings", JsonValue(JsonList(warnings.begin(), warnings.end()))}}), text + yaml);
+  return {};
+}
+
 std::vector<Argument> entry_arguments() {
   return {{.name = "KIND", .help = "service-defaults, -resolver, -splitter, -router, jwt-provider, ingress-gateway, api-gateway, http-route or tcp-route"}, {.name = "NAME", .help = "of the service, provider or route"}};
 }
@@ -92,6 +129,12 @@ std::vector<Command> config_commands() {
            .flags = {{.name = "replace", .help = "the consumer's other keys do not count any more"}},
            .examples = {{"meshctl config key partners acme", "requests of acme carry it as X-API-Key"}},
            .run = make_key},
+          {.path = "config import",
+           .summary = "Turn an agent's configuration of Consul into one of meshd",
+           .details = "Keys without an effect stand in comments, with what takes their place. 'meshd --consul-config' reads the same files as they are.",
+           .arguments = {{.name = "PATH", .help = "a file, or a folder of *.hcl and *.json"}},
+           .examples = {{"meshctl config import /etc/consul.d > /etc/meshd/conf.d/consul.yaml", "services, checks, ports, DNS"}},
+           .run = import_config},
           {.path = "config delete",
            .summary = "Delete an entry; refused while another one needs it",
            .arguments = entry_arguments(),

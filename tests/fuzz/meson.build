@@ -9,6 +9,7 @@ fuzz_targets = {
   'filter': [base],
   'gossip_packet': [gossip],
   'gossip_stream': [gossip],
+  'hcl': [model],
   'http1_request': [net],
   'http1_response': [net],
   'http_stream': [net],

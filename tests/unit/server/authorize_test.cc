@@ -21,13 +21,20 @@ model::Member member_of(model::JoinKind kind) {
   return out;
 }
 
-model::Catalog catalog_with(bool default_allow) {
+State state_with(bool default_allow) {
   Applier a;
   model::InitCommand init;
   init.cluster_id = "c0000000-0000-4000-8000-000000000000";
   init.default_allow = default_allow;
   a.run(init);
-  return a.catalog();
+  return a.state();
+}
+
+// With a management token, or without any.
+Caller caller(const State& state, Kind kind, const model::Member* member, bool management = false) {
+  const bool all = management || kind == Kind::Local || kind == Kind::Server;
+  return {kind, member == nullptr && kind != Kind::Agent && kind != Kind::Server ? "" : std::string(kNode), member,
+          all ? model::Rights() : model::Rights(state.catalog(), model::kAnonymousAccessor, {}), management};
 }
 
 model::RegisterCommand own(std::string service = "", std::string_view id = kNode, std::string name = "Host-A") {
@@ -88,37 +95,37 @@ TEST_CASE("what an agent may write, by default action and token") {
       {"a new cluster", model::make_command(model::InitCommand{}), false, false, false},
   };
   const model::Member member = member_of(model::JoinKind::Agent);
-  const model::Catalog deny = catalog_with(false), allow = catalog_with(true);
+  const State deny = state_with(false), allow = state_with(true);
   for (const Row& row : rows) {
     CAPTURE(row.what);
-    const auto may = [&](const model::Catalog& catalog, bool management) {
-      return authorize(Caller{Kind::Agent, std::string(kNode), &member, management}, catalog, row.command).ok();
+    const auto may = [&](const State& catalog, bool management) {
+      return authorize(caller(catalog, Kind::Agent, &member, management), catalog, row.command).ok();
     };
     EXPECT_EQ(may(deny, false), row.agent_under_deny);
     EXPECT_EQ(may(allow, false), row.agent_under_allow);
     EXPECT_EQ(may(deny, true), row.with_management_token);
-    EXPECT_EQ(may(model::Catalog(), false), row.agent_under_deny);  // before there is a cluster row
+    EXPECT_EQ(may(State(), false), row.agent_under_deny);  // before there is a cluster row
     // The server's own process and other servers: what a management token may.
-    EXPECT_EQ(authorize(Caller{Kind::Local, "", nullptr, false}, deny, row.command).ok(), row.with_management_token);
+    EXPECT_EQ(authorize(caller(deny, Kind::Local, nullptr, false), deny, row.command).ok(), row.with_management_token);
     const model::Member server = member_of(model::JoinKind::Server);
-    EXPECT_EQ(authorize(Caller{Kind::Server, std::string(kNode), &server, false}, deny, row.command).ok(),
+    EXPECT_EQ(authorize(caller(deny, Kind::Server, &server, false), deny, row.command).ok(),
               row.with_management_token);
-    EXPECT_FALSE(authorize(Caller{Kind::Joining, "", nullptr, true}, allow, row.command).ok());
+    EXPECT_FALSE(authorize(caller(allow, Kind::Joining, nullptr, true), allow, row.command).ok());
   }
 }
 
 TEST_CASE("where a server is, only that server says") {
-  const model::Catalog allow = catalog_with(true);
+  const State allow = state_with(true);
   model::ServerUpdateCommand body;
   body.node_id = model::NodeId(kNode);
   const model::Command command = model::make_command(body);
   const model::Member server = member_of(model::JoinKind::Server);
   const model::Member agent = member_of(model::JoinKind::Agent);
-  EXPECT(authorize(Caller{Kind::Server, std::string(kNode), &server, false}, allow, command).ok());
-  EXPECT_FALSE(authorize(Caller{Kind::Agent, std::string(kNode), &agent, true}, allow, command).ok());
-  EXPECT_FALSE(authorize(Caller{Kind::Local, "", nullptr, true}, allow, command).ok());
+  EXPECT(authorize(caller(allow, Kind::Server, &server, false), allow, command).ok());
+  EXPECT_FALSE(authorize(caller(allow, Kind::Agent, &agent, true), allow, command).ok());
+  EXPECT_FALSE(authorize(caller(allow, Kind::Local, nullptr, true), allow, command).ok());
   body.node_id = model::NodeId(kOther);
-  EXPECT_FALSE(authorize(Caller{Kind::Server, std::string(kNode), &server, true}, allow, model::make_command(body)).ok());
+  EXPECT_FALSE(authorize(caller(allow, Kind::Server, &server, true), allow, model::make_command(body)).ok());
 }
 
 TEST_CASE("which calls are open to whom") {
@@ -130,53 +137,52 @@ TEST_CASE("which calls are open to whom") {
       {Wish::Join, true, true, true, true, true, true},
       {Wish::Sign, false, true, true, true, true, true},
       {Wish::ReadCatalog, false, true, true, true, true, true},
-      {Wish::ReadKv, false, false, true, true, true, true},
-      {Wish::RenewSession, false, false, true, true, true, true},
+      {Wish::ReadKeyring, false, false, false, true, true, true},
+      {Wish::LeadCluster, false, false, false, true, true, true},
       {Wish::CheckToken, false, true, true, true, true, true},
       {Wish::ManageTokens, false, false, false, true, true, true},
       {Wish::Forward, false, false, false, false, true, false},
   };
   const model::Member agent = member_of(model::JoinKind::Agent), server = member_of(model::JoinKind::Server);
-  const model::Catalog deny = catalog_with(false), allow = catalog_with(true);
+  const State deny = state_with(false), allow = state_with(true);
   for (const Call& call : calls) {
     CAPTURE(static_cast<int>(call.wish));
-    const std::string id(kNode);
-    EXPECT_EQ(authorize(Caller{Kind::Joining, "", nullptr, false}, allow, call.wish).ok(), call.joining);
-    EXPECT_EQ(authorize(Caller{Kind::Agent, id, &agent, false}, deny, call.wish).ok(), call.agent_under_deny);
-    EXPECT_EQ(authorize(Caller{Kind::Agent, id, &agent, false}, allow, call.wish).ok(), call.agent_under_allow);
-    EXPECT_EQ(authorize(Caller{Kind::Agent, id, &agent, true}, deny, call.wish).ok(), call.agent_with_token);
-    EXPECT_EQ(authorize(Caller{Kind::Server, id, &server, false}, deny, call.wish).ok(), call.server);
-    EXPECT_EQ(authorize(Caller{Kind::Local, "", nullptr, false}, deny, call.wish).ok(), call.local);
+    EXPECT_EQ(authorize(caller(allow, Kind::Joining, nullptr, false), call.wish).ok(), call.joining);
+    EXPECT_EQ(authorize(caller(deny, Kind::Agent, &agent, false), call.wish).ok(), call.agent_under_deny);
+    EXPECT_EQ(authorize(caller(allow, Kind::Agent, &agent, false), call.wish).ok(), call.agent_under_allow);
+    EXPECT_EQ(authorize(caller(deny, Kind::Agent, &agent, true), call.wish).ok(), call.agent_with_token);
+    EXPECT_EQ(authorize(caller(deny, Kind::Server, &server, false), call.wish).ok(), call.server);
+    EXPECT_EQ(authorize(caller(deny, Kind::Local, nullptr, false), call.wish).ok(), call.local);
   }
 }
 
 TEST_CASE("a stranger, a removed member and an agent that says it is a server may nothing") {
-  const model::Catalog allow = catalog_with(true);
+  const State allow = state_with(true);
   model::Member removed = member_of(model::JoinKind::Agent);
   removed.revoked_at = WallTime(seconds(1));
   const model::Member agent = member_of(model::JoinKind::Agent);
-  const Caller callers[] = {{Kind::Agent, std::string(kNode), nullptr, true},
-                            {Kind::Agent, std::string(kNode), &removed, true},
-                            {Kind::Server, std::string(kNode), &agent, true},
-                            {Kind::Server, std::string(kNode), nullptr, true}};
-  for (const Caller& caller : callers) {
-    for (const Wish wish : {Wish::Sign, Wish::ReadCatalog, Wish::ReadKv, Wish::CheckToken, Wish::ManageTokens, Wish::Forward}) {
-      EXPECT(outcome_of(authorize(caller, allow, wish)) == Code::Denied);
+  const Caller callers[] = {{Kind::Agent, std::string(kNode), nullptr},
+                            {Kind::Agent, std::string(kNode), &removed},
+                            {Kind::Server, std::string(kNode), &agent},
+                            {Kind::Server, std::string(kNode), nullptr}};
+  for (const Caller& one : callers) {
+    for (const Wish wish : {Wish::Sign, Wish::ReadCatalog, Wish::CheckToken, Wish::ManageTokens, Wish::Forward}) {
+      EXPECT(outcome_of(authorize(one, wish)) == Code::Denied);
     }
-    EXPECT(outcome_of(authorize(caller, allow, model::make_command(own()))) == Code::Denied);
+    EXPECT(outcome_of(authorize(one, allow, model::make_command(own()))) == Code::Denied);
   }
 }
 
 TEST_CASE("a host whose leave was done, and its answer lost, may ask again, for itself only") {
-  const model::Catalog deny = catalog_with(false);
+  const State deny = state_with(false);
   model::Member removed = member_of(model::JoinKind::Agent);
   removed.revoked_at = WallTime(seconds(1));
-  const Caller caller{Kind::Agent, std::string(kNode), &removed, false};
+  const Caller left = caller(deny, Kind::Agent, &removed);
   model::MemberRevokeCommand body;
   body.node_id = removed.node_id;
-  EXPECT(authorize(caller, deny, model::make_command(body)).ok());
+  EXPECT(authorize(left, deny, model::make_command(body)).ok());
   body.node_id = model::NodeId(std::string(kOther));
-  EXPECT(outcome_of(authorize(caller, deny, model::make_command(body))) == Code::Denied);
+  EXPECT(outcome_of(authorize(left, deny, model::make_command(body))) == Code::Denied);
 }
 
 TEST_CASE("a token that nobody knows is refused, unless everything is allowed by default") {
@@ -191,12 +197,12 @@ TEST_CASE("a token that nobody knows is refused, unless everything is allowed by
         "\xba\x78\x16\xbf\x8f\x01\xcf\xea\x41\x41\x40\xde\x5d\xae\x22\x23\xb0\x03\x61\xa3\x96\x17\x7a\x9c\xb4\x10\xff\x61\xf2\x00\x15\xad", 32);
     a.run(init);
     const net::RpcPeer peer{Kind::Agent, std::string(kNode)};
-    EXPECT(caller_of(a.state(), peer, "abc")->management);
-    EXPECT_FALSE(caller_of(a.state(), peer, "")->management);
+    EXPECT(caller_of(a.state(), peer, "abc")->rights.allows(by_rule(to_write(model::AclResource::Acl))));
+    EXPECT_FALSE(caller_of(a.state(), peer, "")->rights.allows(by_rule(to_write(model::AclResource::Acl))));
     const Result<Caller> wrong = caller_of(a.state(), peer, "abd");
     EXPECT_EQ(wrong.ok(), default_allow);
-    if (wrong.ok()) EXPECT_FALSE(wrong->management);
-    EXPECT_FALSE(caller_of(a.state(), {Kind::Joining, ""}, "abc")->management);
+    if (wrong.ok()) EXPECT_FALSE(wrong->rights.allows(by_rule(to_write(model::AclResource::Acl))));
+    EXPECT_FALSE(caller_of(a.state(), {Kind::Joining, ""}, "abc")->rights.allows(by_rule(to_write(model::AclResource::Acl))));
   }
 }
 
@@ -228,6 +234,18 @@ TEST_CASE("who calls has the key that its node joined with; a server that nobody
   EXPECT(outcome_of(check_speaks_as_server(a.state(), server(kOther, 'x', '1'))) == Code::Denied);
   EXPECT(check_speaks_as_server(a.state(), server(kOther, 'x', '2')).ok());
   EXPECT(check_speaks_as_server(a.state(), server(kNode, 'k', '1')).ok());
+}
+
+TEST_CASE("a call with a token has its rights and no others, whoever passes it on") {
+  Applier a;
+  a.run(first_init());
+  const model::Member agent = member_of(model::JoinKind::Agent);
+  Caller anonymous = caller(a.state(), Kind::Agent, &agent);
+  anonymous.for_token = true;
+  EXPECT(outcome_of(authorize(anonymous, a.state(), model::make_command(own()))) == Code::Denied);
+  const model::Command put = model::make_command(kv_command(model::KvOp::Set, "k"));
+  EXPECT(authorize(*caller_of(a.state(), {Kind::Local, ""}, ""), a.state(), put).ok());
+  EXPECT(outcome_of(authorize(*caller_of(a.state(), {Kind::Local, ""}, model::kAnonymousSecret), a.state(), put)) == Code::Denied);
 }
 
 }  // namespace mesh::server::authorize_test

@@ -121,7 +121,7 @@ TEST_CASE("the first rows are written at the first leadership, and the file that
     EXPECT_EQ(state.member(made.node_id)->name, "server-1");
     EXPECT_EQ(state.catalog().roots().at(0)->certificate, made.root.certificate);
     EXPECT(state.sealed_key(made.root.id) != nullptr);
-    EXPECT_EQ(state.management_tokens().size(), 1);
+    EXPECT_EQ(state.catalog().acl_rows().size(), 1);
     REQUIRE(rig.wait([&] { return !std::filesystem::exists(dir.file("server/init.command")); }));
   }
   ServerRig rig(dir.file("server"));

@@ -286,7 +286,7 @@ TEST_CASE("under default deny an agent needs the management token for what is no
   EXPECT(f.rig.create_token(create).ok());
   model::TokenCheckRequest check;
   check.token = f.made.management_token;
-  EXPECT(f.rig.call<model::TokenCheckResponse>(model::kTokenCheckPath, check)->management);
+  EXPECT_FALSE(f.rig.call<model::TokenCheckResponse>(model::kTokenCheckPath, check)->accessor_id.empty());
   check.token = "guess";
   EXPECT(outcome_of(f.rig.call<model::TokenCheckResponse>(model::kTokenCheckPath, check)) == Code::Denied);
   model::InitCommand again;

@@ -29,7 +29,7 @@ State state_of(std::uint32_t level) {
 PolicyChange take(const State& state, const net::RpcPeer& peer, std::string_view token, model::Command& command) {
   const auto caller = caller_of(state, peer, token);
   REQUIRE(caller.ok());
-  const auto change = take_policy_change(state, *caller, token, "11111111-0000-4000-8000-000000000000", kNow, command);
+  const auto change = take_policy_change(state, *caller, "11111111-0000-4000-8000-000000000000", kNow, command);
   REQUIRE(change.has_value());
   return *change;
 }
@@ -49,12 +49,12 @@ TEST_CASE("who changes a policy: the user by the word of the agent, host and tok
   EXPECT_EQ(command.intention_upsert->intention.updated_by, "uid 0 (ann) on host-a");
   command = intention_by("");
   const PolicyChange change = take(state, {net::RpcPeer::Kind::Agent, "11111111-0000-4000-8000-000000000000"}, "secret", command);
-  EXPECT_EQ(change.by, "somebody on host-a, with token ops");
+  EXPECT_EQ(change.by, "somebody on host-a, with token 22222222-0000-4000-8000-000000000000 (ops)");
   EXPECT_EQ(change.what, "deny");
   command.intention_upsert->intention.permissions.emplace_back();
   EXPECT_EQ(take(state, {net::RpcPeer::Kind::Local, ""}, {}, command).what, "by request");
   command = model::make_command(kv_command(model::KvOp::Set, "k"));
-  EXPECT_FALSE(take_policy_change(state, {}, {}, {}, kNow, command).has_value());
+  EXPECT_FALSE(take_policy_change(state, {}, {}, kNow, command).has_value());
 }
 
 TEST_CASE("who changes a configuration entry is told as of an intention") {

@@ -84,7 +84,7 @@ model::CommandResult restore(Applier& a, const Bytes& file) {
 
 Code code_of(const model::CommandResult& result) { return static_cast<Code>(result.code); }
 
-const char* const kRestored[] = {"nodes", "instances", "checks", "names", "intentions", "config", "kv", "join-tokens", "management-tokens"};
+const char* const kRestored[] = {"nodes", "instances", "checks", "names", "intentions", "config", "acl", "queries", "kv", "join-tokens", "management-tokens"};
 
 TEST_CASE("after a restore the tables are those that were saved, whatever happened since, on every server") {
   for (std::uint64_t seed = 1; seed <= 20; ++seed) {

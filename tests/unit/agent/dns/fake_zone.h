@@ -30,9 +30,9 @@ class FakeZone final : public Zone {
 
   [[nodiscard]] std::uint32_t serial() const override { return 7; }
 
-  void instances(std::string_view service, std::vector<Instance>& out) const override {
+  std::optional<Duration> instances(const Asked& asked, std::vector<Instance>& out) const override {
     for (const Row& row : rows_) {
-      if (!same_text(row.service, service)) continue;
+      if (!same_text(row.service, asked.name) || asked.listing != Listing::Service || !asked.port.empty()) continue;
       const auto host = node(row.node);
       out.push_back({.node = host->name,
                      .node_address = host->address,
@@ -42,6 +42,7 @@ class FakeZone final : public Zone {
                      .health = row.health,
                      .tags = row.tags});
     }
+    return std::nullopt;
   }
 
   [[nodiscard]] std::optional<Node> node(std::string_view name) const override {

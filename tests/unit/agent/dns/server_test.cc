@@ -171,6 +171,7 @@ TEST_CASE("a foreign name is asked of the recursor under another id and relayed 
     EXPECT_EQ(id_of(client.replies.back()), id);
     EXPECT_EQ(describe_reply(client.replies.back()), kRelayed);
     ids.insert(id_of(recursor.asked.back()));
+    at.use({recursor.socket->local()});  // without the replies that were kept
   }
   EXPECT_GE(ids.size(), 3U);
   EXPECT_EQ(recursor.asked.size(), 4U);

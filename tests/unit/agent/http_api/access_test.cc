@@ -1,4 +1,5 @@
 // Who may write through the API, and what a foreign page may not.
+#include "agent/http_api/routes.h"
 #include "tests/unit/agent/http_api/api_fixture.h"
 
 namespace mesh::agent::access_test {
@@ -108,6 +109,7 @@ TEST_CASE("a page that DNS turned onto the loopback address is refused") {
 
 TEST_CASE("a join token is made by the servers and shown as they tell it") {
   ApiFixture at;
+  at.open_like_dev();
   const auto made = at.call({.method = HttpMethod::Post, .target = "/v1/mesh/join-tokens",
                              .body = R"({"Kind":"server","Services":["web-*"],"Uses":3,"Life":"1h"})"});
   EXPECT_EQ(made.status, 200);
@@ -118,6 +120,56 @@ TEST_CASE("a join token is made by the servers and shown as they tell it") {
   EXPECT_EQ(at.join_tokens[0].life, hours(1));
   EXPECT_EQ(at.call({.method = HttpMethod::Post, .target = "/v1/mesh/join-tokens", .body = R"({"Kind":"boss"})"}).status, 400);
   EXPECT_EQ(json_of(at.get("/v1/mesh/cluster")).find("DefaultAction")->string(), "allow");
+}
+
+TEST_CASE("a token without rights changes nothing and learns nothing, by any route") {
+  ApiFixture at;
+  at.put_example();
+  at.put_intention("web", "db", model::IntentionAction::Allow);
+  at.put_config_entry({.kind = model::ConfigKind::ServiceDefaults, .name = "web"});
+  REQUIRE_EQ(at.put(kRegister, R"({"Name":"web","Check":{"CheckID":"web","TTL":"9s"}})").status, 200);
+  at.set_default(model::IntentionAction::Deny);
+  at.put_token("none", "");
+  const std::uint64_t revision = at.local.revision();
+  const std::map<std::string_view, std::string> arguments{{":kind", "service-defaults"}, {":node", "host-a"}, {":state", "any"}};
+  const std::map<std::string_view, std::string> bodies{{"/v1/txn", R"([{"KV":{"Verb":"get","Key":"web"}}])"}, {"/v1/config", R"({"Kind":"service-defaults","Name":"web"})"},
+                                                      {"/v1/catalog/register", R"({"Node":"n","Address":"a"})"}, {"/v1/agent/check/register", R"({"Name":"c","TTL":"9s"})"}};
+  for (const Route& route : routes()) {
+    if (route.access == Access::Free) continue;
+    std::string target(route.path);
+    for (std::size_t from = target.find_first_of(":*"); from != target.npos; from = target.find_first_of(":*")) {
+      const std::string name = target.substr(from, target.find('/', from) - from);
+      target.replace(from, name.size(), arguments.contains(name) ? arguments.at(name) : "web");
+    }
+    CAPTURE(target);
+    const std::string usual = R"({"Name":"web","Node":"host-a","Target":"web","ClientCertURI":"u","DestinationName":"db","Status":"passing"})";
+    const auto answer = at.call({.method = route.method, .target = target + "?source=web&destination=db&enable=true&by=source&name=web",
+                                 .body = route.method == HttpMethod::Get ? "" : bodies.contains(route.path) ? bodies.at(route.path) : usual, .headers = with("X-Consul-Token", "none")});
+    CAPTURE(answer.body);
+    if (answer.status == 403 || (route.method == HttpMethod::Get && answer.status == 404)) continue;
+    REQUIRE(route.access == Access::Rows);
+    for (const char* secret : {"web", "db", "host-"}) EXPECT(answer.body.find(secret) == std::string::npos);
+  }
+  EXPECT((at.commands.empty() && at.kv_reads.empty() && at.user_events.empty() && at.local.revision() == revision));
+}
+
+TEST_CASE("a list has what the token may read and says that there is more; a reader that waits loses what its token loses") {
+  ApiFixture at;
+  at.put_example();
+  at.set_default(model::IntentionAction::Deny);
+  at.put_token("t", R"(service "web" { policy = "read" } node "host-a" { policy = "read" })");
+  const auto some = at.get("/v1/health/service/web?token=t");
+  EXPECT_EQ(json_of(some).items().size(), 1);
+  EXPECT_EQ(header_of(some, "X-Consul-Results-Filtered-By-ACLs"), "true");
+  const std::string waits = "/v1/health/service/web?index=" + header_of(some, "X-Consul-Index");
+  const auto limited = at.start(waits + "&token=t"), anonymous = at.start(waits);
+  REQUIRE(at.wait([&] { return at.waiting() == 2; }));
+  at.put_token("t", "");
+  at.put_service(kHostA, "web-3", "web");
+  at.publish();
+  REQUIRE(at.wait([&] { return limited->done && anonymous->done; }));
+  EXPECT_EQ(limited->response->body, "[]");
+  EXPECT_EQ(json_of(*anonymous->response).items().size(), 3);
 }
 
 }  // namespace mesh::agent::access_test

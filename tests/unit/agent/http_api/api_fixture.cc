@@ -1,6 +1,7 @@
 #include "tests/unit/agent/http_api/api_fixture.h"
 
 #include "base/wire.h"
+#include "net/crypto.h"
 
 namespace mesh::agent {
 namespace {
@@ -133,6 +134,12 @@ void ApiFixture::put_config_entry(const model::ConfigEntry& entry) {
   publish();
 }
 
+void ApiFixture::put_token(std::string_view secret, std::string_view rules) {
+  const model::AclObject token{.id = std::string(secret), .rules = model::parse_acl_rules(rules).value(), .secret_hash = net::sha256(secret)};
+  change({model::kTableAcl, model::acl_key(token.kind, token.id), encode(token)});
+  publish();
+}
+
 void ApiFixture::put_removal(std::string_view node_id) {
   model::Removal removal;
   removal.node_id = model::NodeId(std::string(node_id));
@@ -151,6 +158,13 @@ void ApiFixture::change(model::RowChange row) {
   auto next = catalog.with_changes(changes);
   REQUIRE(next.ok());
   catalog = std::move(next).value();
+}
+
+void ApiFixture::open_like_dev() {
+  model::Cluster cluster = *catalog.cluster();
+  cluster.bootstrap_open = true;
+  change({model::kTableCluster, {}, encode(cluster)});
+  publish();
 }
 
 void ApiFixture::set_default(model::IntentionAction action) {
@@ -290,7 +304,7 @@ void ApiFixture::serve_all() {
   });
   serve<model::TokenCheckRequest>(model::kTokenCheckPath, [](const model::TokenCheckRequest& request) {
     if (request.token != kGoodToken) return Result<Bytes>(error(Code::Denied, "Permission denied: the token is unknown"));
-    return Result<Bytes>(encode(model::TokenCheckResponse{}));
+    return Result<Bytes>(encode(model::TokenCheckResponse{.management = true}));
   });
   serve<model::JoinTokenCreateRequest>(model::kJoinTokenCreatePath, [this](const model::JoinTokenCreateRequest& request) {
     join_tokens.push_back(request);

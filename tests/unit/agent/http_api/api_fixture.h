@@ -29,6 +29,8 @@ inline constexpr std::string_view kGoodToken = "9c1b0000-0000-4000-8000-00000000
 class ApiFixture final : public AgentControl {
  public:
   ApiFixture();
+  // As `meshd dev` is until its first token: everything is allowed.
+  void open_like_dev();
   ~ApiFixture() override;
 
   struct Ask {
@@ -62,6 +64,8 @@ class ApiFixture final : public AgentControl {
                  model::CheckStatus status);
   void put_intention(const std::string& source, const std::string& destination, model::IntentionAction action);
   void put_config_entry(const model::ConfigEntry& entry);
+  // With these rules of its own; its accessor is its secret.
+  void put_token(std::string_view secret, std::string_view rules);
   void put_removal(std::string_view node_id);
   void remove_service(std::string_view node_id, const std::string& id);
   void publish();

@@ -121,10 +121,10 @@ const std::vector<Behaviour> kOperators = {
     {"how much there is", "consul operator usage instances", get("/v1/operator/usage"), 200, R"({"Usage":{"dc1":{"Nodes":2,"Services":2,"ServiceInstances":3)"},
     {"a server is taken out by id or address", "consul operator raft remove-peer", del("/v1/operator/raft/peer"), 400, "Must specify either ?id"},
     {"a server that is not there", "consul operator raft remove-peer", del("/v1/operator/raft/peer?address=1.2.3.4:5"), 500, "was not found in the Raft configuration"},
-    {"ACL is switched off, in these very words", "Nomad, Terraform, consul-k8s", get("/v1/acl/token/self"), 401, "=ACL support disabled"},
-    {"tokens of the agent likewise", "consul acl set-agent-token", put("/v1/agent/token/default", R"({"Token":""})"), 401, "ACL support disabled"},
-    {"what is not offered says so", "dapr, Terraform", get("/v1/query/web/execute"), 501, "prepared queries are not offered"},
-    {"transactions too", "Vault, consul-esm", put("/v1/txn", "[]"), 501, "transactions are not offered"},
+    {"who has no token is anonymous", "Nomad, Terraform, consul-k8s", get("/v1/acl/token/self"), 200, R"("SecretID":"anonymous")"},
+    {"tokens that an agent does not need are taken", "consul acl set-agent-token", put("/v1/agent/token/agent", R"({"Token":""})"), 200, "="},
+    {"a query that is not there, in these very words", "dapr, Terraform", get("/v1/query/web/execute"), 404, "=Query not found"},
+    {"what is not offered says so", "Terraform", get("/v1/peerings"), 501, "it has no peers"},
     {"and what Consul sells", "Go api", get("/v1/namespaces"), 501, "Enterprise"},
 };
 
@@ -146,6 +146,7 @@ void hold(const std::vector<Behaviour>& behaviours) {
     CAPTURE(row.needed_by);
     ApiFixture at;
     set_up(at);
+    at.open_like_dev();
     const net::HttpResponse response = at.call(row.ask);
     CAPTURE(response.body);
     EXPECT_EQ(response.status, row.status);

@@ -27,6 +27,7 @@ net::HttpResponse restore(ApiFixture& at, Bytes body) { return at.put("/v1/snaps
 
 TEST_CASE("a saved state is what the servers stream, with Consul's headers") {
   ApiFixture at;
+  at.open_like_dev();
   at.saved = some_state(20);
   const net::HttpResponse answer = at.get("/v1/snapshot");
   EXPECT_EQ(answer.status, 200);
@@ -38,6 +39,7 @@ TEST_CASE("a saved state is what the servers stream, with Consul's headers") {
 
 TEST_CASE("a save that is refused says why; one that breaks off is no whole answer") {
   ApiFixture at;
+  at.open_like_dev();
   at.save_ends = error(Code::Denied, "saving the whole state needs a token");
   const net::HttpResponse refused = at.get("/v1/snapshot");
   EXPECT_EQ(refused.status, 403);
@@ -66,6 +68,7 @@ TEST_CASE("the whole state is not for everybody who may read") {
 
 TEST_CASE("a state comes back record by record, and the last command makes it count") {
   ApiFixture at;
+  at.open_like_dev();
   EXPECT_EQ(restore(at, joined(some_state(20))).status, 200);
   REQUIRE_EQ(at.commands.size(), 21);
   for (std::size_t i = 0; i < 20; ++i) {
@@ -80,6 +83,7 @@ TEST_CASE("a state comes back record by record, and the last command makes it co
 
 TEST_CASE("a damaged, cut or empty file is refused with the place, and never counts") {
   ApiFixture at;
+  at.open_like_dev();
   const Bytes good = joined(some_state(5));
   Bytes damaged = good;
   damaged[700'000] = static_cast<char>(damaged[700'000] ^ 1);
@@ -95,6 +99,7 @@ TEST_CASE("a damaged, cut or empty file is refused with the place, and never cou
 
 TEST_CASE("what the servers say to a restore is the answer") {
   ApiFixture at;
+  at.open_like_dev();
   at.next_result.code = static_cast<std::uint32_t>(Code::Precondition);
   at.next_result.message = "the saved state is of another cluster";
   const net::HttpResponse answer = restore(at, joined(some_state(2)));
@@ -104,6 +109,7 @@ TEST_CASE("what the servers say to a restore is the answer") {
 
 TEST_CASE("leadership is handed over by Consul's call") {
   ApiFixture at;
+  at.open_like_dev();
   const net::HttpResponse answer = at.call({.method = net::HttpMethod::Post, .target = "/v1/operator/raft/transfer-leader?id=host-b"});
   EXPECT_EQ(answer.status, 200);
   EXPECT_EQ(json_of(answer).find("Success")->boolean(), true);

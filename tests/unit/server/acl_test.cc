@@ -1,0 +1,67 @@
+#include "tests/unit/server/command_maker.h"
+
+namespace mesh::server::acl_test {
+
+using model::AclKind;
+
+Code code_of(const model::CommandResult& result) { return static_cast<Code>(result.code); }
+model::AclPutCommand token(char secret) { return {.object = {.secret_hash = Bytes(32, secret)}}; }
+
+TEST_CASE("the first token can be had once, and only of a cluster that has never had one") {
+  for (const bool open : {false, true}) {
+    Applier a;
+    model::InitCommand init = first_init();
+    init.bootstrap_open = open;
+    a.run(init);
+    model::AclPutCommand first = token('a'), second = token('b');
+    first.bootstrap = second.bootstrap = true;
+    const model::CommandResult made = a.run(first);
+    EXPECT_EQ(made.applied, open);
+    if (open) a.run(model::AclDeleteCommand{AclKind::Token, made.id});
+    EXPECT_EQ(code_of(a.run(second)), Code::Denied);
+  }
+}
+
+TEST_CASE("a token keeps its secret and its expiry, and goes when that has passed") {
+  Applier a;
+  a.run(first_init());
+  model::AclPutCommand body = token('a');
+  body.life = minutes(5);
+  const std::string id = a.run(body).id;
+  EXPECT_EQ(code_of(a.run(body)), Code::Conflict);
+  model::AclPutCommand change{.object = {.id = id, .description = "later"}, .replace = true};
+  EXPECT(a.run(change).applied);
+  EXPECT(a.catalog().token_with(Bytes(32, 'a'))->expires_at == a.time + minutes(5));
+  change.object.secret_hash = Bytes(32, 'b');
+  EXPECT_EQ(code_of(a.run(change)), Code::Invalid);
+  a.time += minutes(5);
+  a.run(token('c'));
+  EXPECT(a.catalog().token_with(Bytes(32, 'a')) == nullptr);
+}
+
+TEST_CASE("what is built in stays, but for the rights of the anonymous token; a link must lead somewhere") {
+  Applier a;
+  a.run(first_init());
+  const std::string management(model::kManagementPolicyId), anonymous(model::kAnonymousAccessor);
+  EXPECT_EQ(code_of(a.run(model::AclPutCommand{.object = {.kind = AclKind::Policy, .id = management, .name = "x"}, .replace = true})), Code::Invalid);
+  EXPECT_EQ(code_of(a.run(model::AclPutCommand{.object = {.kind = AclKind::Policy, .name = "Global-Management"}})), Code::Conflict);
+  EXPECT_EQ(code_of(a.run(model::AclDeleteCommand{AclKind::Policy, management})), Code::Invalid);
+  EXPECT_EQ(code_of(a.run(model::AclDeleteCommand{AclKind::Token, anonymous})), Code::Invalid);
+  EXPECT_EQ(code_of(a.run(model::AclPutCommand{.object = {.id = anonymous, .policies = {{.name = "none"}}}, .replace = true})), Code::Invalid);
+  EXPECT(a.run(model::AclPutCommand{.object = {.id = anonymous}, .replace = true}).applied);
+  EXPECT(a.catalog().acl_object(AclKind::Token, anonymous)->policies.empty());
+  EXPECT_EQ(a.catalog().acl_objects(AclKind::Token).size(), 1);
+}
+
+TEST_CASE("the management token of level 1 becomes a token like others when the level is raised") {
+  Applier a;
+  model::InitCommand init = first_init();
+  init.management_token = {.id = "m", .secret_hash = Bytes(32, 'm')};
+  a.run(init);
+  EXPECT(a.catalog().token_with(Bytes(32, 'm')) == nullptr);
+  a.run(model::LevelRaiseCommand{.level = 2});
+  EXPECT_EQ(a.catalog().token_with(Bytes(32, 'm'))->policies.at(0).id, model::kManagementPolicyId);
+  EXPECT_EQ(a.state().management_tokens().size(), 0);
+}
+
+}  // namespace mesh::server::acl_test
