@@ -8,23 +8,15 @@
 #include "base/time_text.h"
 #include "net/crypto.h"
 #include "net/tls/identity.h"
+#include "net/tls/system_roots.h"
 
 namespace mesh::agent {
 
 namespace {
 
 constexpr ByteCount kFileBytesMax{net::kOutsidePemBytesMax};
-// Where distributions keep the roots that all programs believe: Debian, SUSE; Red Hat.
-constexpr std::string_view kRootFiles[] = {"/etc/ssl/certs/ca-certificates.crt", "/etc/ssl/ca-bundle.pem", "/etc/pki/tls/certs/ca-bundle.crt"};
 
 }  // namespace
-
-Result<Bytes> read_roots(const std::string& path) {
-  if (path != kSystemRoots) return read_file(path, kFileBytesMax);
-  for (const std::string_view one : kRootFiles)
-    if (auto text = read_file(std::string(one), kFileBytesMax); text.ok()) return text;
-  return error(Code::NotFound, "this host has no list of roots (package ca-certificates); name a file in tls.ca");
-}
 
 // What the disk thread is asked and answers.
 struct TlsFiles::Look {
@@ -61,7 +53,7 @@ struct TlsFiles::Look {
   }
 
   static Result<TlsFileContent> roots(const TlsFileNames& names, const TlsFileContent* before) {
-    MESH_TRY(text, read_roots(names.certificate));
+    MESH_TRY(text, names.certificate == kSystemRoots ? net::read_system_roots().context("without a file in tls.ca") : read_file(names.certificate, kFileBytesMax));
     Bytes hash = net::sha256(text);
     if (before != nullptr && before->hash == hash) return *before;
     MESH_TRY(made, net::TrustBundle::from_pem({text}, net::TlsWorld::Outside).context("while reading {}", names.certificate));

@@ -24,9 +24,6 @@ namespace mesh::agent {
 inline constexpr Duration kTlsFilesInterval = seconds(10);
 inline constexpr Duration kTlsFileExpiryWarning = hours(14 * 24);
 
-// A file of roots in PEM; kSystemRoots: that of this host. Blocks.
-[[nodiscard]] Result<Bytes> read_roots(const std::string& path);
-
 class TlsFiles {
  public:
   // on_change: after contents() has changed; never from inside update(). disk outlives this.

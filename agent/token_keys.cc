@@ -170,7 +170,7 @@ void TokenKeys::begin(const std::string& name, Source& source) {
   const std::uint64_t number = source.busy = ++tries_;
   const model::RemoteKeySet* remote = remote_of(*source.declared);
   if (remote == nullptr) {
-    disk_.run([path = local_of(*source.declared)->filename] { return read_file(path, ByteCount(model::kJwksBytesMax)); },
+    disk_.run([path = local_of(*source.declared)->filename] { return read_file(path, ByteCount(kJwksBytesMax)); },
               [this, name, number, alive = std::weak_ptr(alive_)](Result<Bytes> text) {
                 if (!alive.expired()) got(name, number, std::move(text));
               });
@@ -191,8 +191,8 @@ void TokenKeys::fetch(const std::string& name, Source& source, net::HttpUrl url)
   }
   const std::uint32_t timeout_ms = remote_of(*source.declared)->request_timeout_ms;
   const MonoTime deadline = loop_.now() + (timeout_ms == 0 ? model::kKeySetTimeDefault : Duration(milliseconds(timeout_ms)));
-  DocumentFetchOptions options{.url = std::move(url), .roots = roots_, .deadline = deadline, .bytes_max = model::kJwksBytesMax};
-  source.fetch = std::make_unique<DocumentFetch>(loop_, pool_, std::move(options), [this, name, number = source.busy](Result<std::string> text) { got(name, number, std::move(text)); });
+  net::DocumentFetchOptions options{.url = std::move(url), .roots = roots_, .deadline = deadline, .bytes_max = kJwksBytesMax};
+  source.fetch = std::make_unique<net::DocumentFetch>(loop_, pool_, std::move(options), [this, name, number = source.busy](Result<std::string> text) { got(name, number, std::move(text)); });
 }
 
 void TokenKeys::got(const std::string& name, std::uint64_t number, Result<std::string> text) {
@@ -227,7 +227,7 @@ void TokenKeys::take(const std::string& name, Source& source, Result<std::string
       source.text = std::move(*text);
       source.provider = std::move(*made);
       changed_ = true;
-      if (!source.provider->faults.empty() || source.provider->keys.empty())
+      if (!source.provider->faults.empty() || source.provider->keys.size() == 0)
         LOG_WARN("keys of a jwt-provider are left out", {"provider", name}, {"why", fmt::format("{}", fmt::join(source.provider->faults, "; "))}, {"left", source.provider->keys.size()});
     } else {
       fault = made.error().message;

@@ -13,7 +13,6 @@
 #include <string>
 #include <vector>
 
-#include "agent/document_fetch.h"
 #include "agent/local_state.h"
 #include "agent/proxy/tokens.h"
 #include "agent/proxy_feed.h"
@@ -22,6 +21,7 @@
 #include "base/rng.h"
 #include "model/catalog.h"
 #include "net/blocking_worker.h"
+#include "net/document_fetch.h"
 #include "net/timer.h"
 
 namespace mesh::agent {
@@ -67,7 +67,7 @@ class TokenKeys {
     std::uint64_t busy = 0;  // the number of the try under way; 0: none
     bool tried = false;
     bool waited_for_roots = false;
-    std::unique_ptr<DocumentFetch> fetch{};
+    std::unique_ptr<net::DocumentFetch> fetch{};
   };
 
   void take(const std::string& name, Source& source, Result<std::string> text);

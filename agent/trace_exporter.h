@@ -9,7 +9,6 @@
 #include <string>
 #include <vector>
 
-#include "agent/checks/reach.h"
 #include "agent/proxy/span_box.h"
 #include "agent/span_delivery.h"
 #include "base/function.h"
@@ -17,6 +16,7 @@
 #include "base/result.h"
 #include "base/rng.h"
 #include "net/http1/client.h"
+#include "net/reach.h"
 #include "net/timer.h"
 #include "net/url.h"
 
@@ -69,7 +69,7 @@ class TraceExporter {
   net::Timer timer_;     // the next look into the box, or the next try
   net::Timer ending_;    // the deadline of finish()
   net::Http1Client http_;
-  std::unique_ptr<Reach> reach_;
+  std::unique_ptr<net::Reach> reach_;
   std::unique_ptr<net::Http1Call> call_;
 };
 

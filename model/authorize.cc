@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
+#include "base/jwt.h"
 #include "model/catalog.h"
-#include "model/jwt.h"
 #include "model/names.h"
 
 namespace mesh::model {

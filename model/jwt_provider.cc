@@ -4,10 +4,10 @@
 #include <set>
 
 #include "base/base64.h"
+#include "base/jwt.h"
 #include "base/time_text.h"
 #include "model/config_entry.h"
 #include "model/faults.h"
-#include "model/jwt.h"
 
 namespace mesh::model {
 
@@ -128,6 +128,15 @@ std::vector<JwtLocation> locations_of(const ConfigEntry& provider) {
   header.header = JwtHeader{.name = "authorization", .value_prefix = "Bearer "};
   parameter.query_param = JwtNamed{.name = "access_token"};
   return {header, parameter};
+}
+
+const JwtClaim* missing_claim(const JsonValue& claims, const JwtAccepted& accepted) {
+  for (const JwtClaim& wanted : accepted.verify_claims) {
+    const JsonValue* value = &claims;
+    for (const std::string& name : wanted.path) value = value == nullptr ? nullptr : value->find(name);
+    if (value == nullptr || !claim_has(*value, wanted.value)) return &wanted;
+  }
+  return nullptr;
 }
 
 }  // namespace mesh::model

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "base/json.h"
 #include "base/message.h"
 
 namespace mesh::model {
@@ -132,6 +133,8 @@ inline constexpr Duration kKeySetBackOffDefault = seconds(1);
 inline constexpr Duration kKeySetBackOffMin = milliseconds(100);
 inline constexpr Duration kKeySetPauseMax = hours(24);  // until it is asked again, after an answer or a failure
 
+// The first claim that does not hold; null: all do.
+[[nodiscard]] const JwtClaim* missing_claim(const JsonValue& claims, const JwtAccepted& accepted);
 // What is wrong with it; Invalid.
 [[nodiscard]] Status check_requirement(const JwtRequirement& requirement);
 

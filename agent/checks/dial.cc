@@ -1,6 +1,6 @@
 #include "agent/checks/dial.h"
 
-#include "agent/tls_files.h"
+#include "net/tls/system_roots.h"
 #include "net/tls/tls_stream.h"
 
 namespace mesh::agent {
@@ -9,8 +9,7 @@ net::HandshakePool& CheckTls::pool() { return pool_ ? *pool_ : pool_.emplace(net
 
 Result<net::TlsClientOptions> CheckTls::options(const model::CheckDefinition& check, const std::string& host) {
   if (roots_ == nullptr && !check.tls_skip_verify) {
-    MESH_TRY(text, read_roots(std::string(kSystemRoots)));
-    MESH_TRY(roots, net::TrustBundle::from_pem({text}, net::TlsWorld::Outside));
+    MESH_TRY(roots, net::load_system_roots());
     roots_ = std::move(roots);
   }
   const std::string& name = check.tls_server_name.empty() ? host : check.tls_server_name;
@@ -18,7 +17,7 @@ Result<net::TlsClientOptions> CheckTls::options(const model::CheckDefinition& ch
   return net::TlsClientOptions{.trust = check.tls_skip_verify ? nullptr : roots_, .unchecked = check.tls_skip_verify, .server_name = name};
 }
 
-Dial::Dial(net::Loop& loop, const Result<HostPort>& where, DialOptions options, OnDone on_done)
+Dial::Dial(net::Loop& loop, const Result<net::HostPort>& where, DialOptions options, OnDone on_done)
     : loop_(loop), deadline_(options.deadline), tls_(options.tls), on_done_(std::move(on_done)), fault_timer_(loop, [this] { finish(client_.error()); }) {
   if (!where.ok()) client_ = where.error();
   else if (tls_ != nullptr) client_ = tls_->options(options.check, where->host);
@@ -28,7 +27,7 @@ Dial::Dial(net::Loop& loop, const Result<HostPort>& where, DialOptions options, 
   }
   client_->alpn = std::move(options.alpn);
   client_->deadline = deadline_;
-  reach_.emplace(loop, *where, ReachOptions{.deadline = deadline_, .prove = Prove::IfSeveral}, [this](const Result<net::Endpoint>& reached) { connect(reached); });
+  reach_.emplace(loop, *where, net::ReachOptions{.deadline = deadline_, .prove = net::Prove::IfSeveral}, [this](const Result<net::Endpoint>& reached) { connect(reached); });
 }
 
 void Dial::connect(const Result<net::Endpoint>& reached) {

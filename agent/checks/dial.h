@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "agent/checks/reach.h"
 #include "model/check.h"
+#include "net/reach.h"
 #include "net/timer.h"
 #include "net/tls/handshake.h"
 
@@ -39,7 +39,7 @@ class Dial {
  public:
   using OnDone = UniqueFunction<void(Result<std::unique_ptr<net::ByteStream>>)>;
 
-  Dial(net::Loop& loop, const Result<HostPort>& where, DialOptions options, OnDone on_done);
+  Dial(net::Loop& loop, const Result<net::HostPort>& where, DialOptions options, OnDone on_done);
   Dial(const Dial&) = delete;
   Dial& operator=(const Dial&) = delete;
 
@@ -54,7 +54,7 @@ class Dial {
   Result<net::TlsClientOptions> client_ = net::TlsClientOptions{};  // or what is wrong from the start, for the timer
   OnDone on_done_;
   net::Timer fault_timer_;
-  std::optional<Reach> reach_;
+  std::optional<net::Reach> reach_;
   std::optional<net::StreamConnect> connect_;
   std::optional<net::TlsHandshake> handshake_;
 };

@@ -47,7 +47,7 @@ std::string merge(std::string_view from_target, std::string_view reference) {
 
 }  // namespace
 
-Result<HostPort> parse_host_port(std::string_view text) {
+Result<net::HostPort> parse_host_port(std::string_view text) {
   const auto bad = [text](std::string_view why) {
     return error(Code::Invalid, "\"{}\" {}", text.substr(0, kShownBytesMax), why);
   };
@@ -63,7 +63,7 @@ Result<HostPort> parse_host_port(std::string_view text) {
   if (host.empty()) return bad("has no host");
   MESH_TRY(port, net::parse_port(text.substr(colon + 1)));
   if (port == 0) return bad("has port 0, to which nothing connects");
-  return HostPort{std::string(host), port};
+  return net::HostPort{std::string(host), port};
 }
 
 Result<net::HttpUrl> parse_check_url(std::string_view text) { return net::HttpUrl::parse(text, net::HttpUrl::Schemes::HttpAndHttps); }

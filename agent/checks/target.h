@@ -6,17 +6,13 @@
 #include <string_view>
 
 #include "base/result.h"
+#include "net/reach.h"
 #include "net/url.h"
 
 namespace mesh::agent {
 
-struct HostPort {
-  std::string host;  // a name or a literal address, without brackets
-  std::uint16_t port = 0;
-};
-
 // "host:80", "10.0.0.1:80" or "[fd00::1]:80"; the port is required and not 0. Invalid says what is wrong.
-[[nodiscard]] Result<HostPort> parse_host_port(std::string_view text);
+[[nodiscard]] Result<net::HostPort> parse_host_port(std::string_view text);
 
 // The URL that a Location header means when `from` has answered with it (RFC 3986 section 5.2; a fragment is dropped).
 // Invalid for what is no http or https URL.

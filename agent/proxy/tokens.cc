@@ -13,41 +13,6 @@ namespace mesh::proxy {
 
 namespace {
 
-Result<std::shared_ptr<const net::PublicKey>> public_key(const model::JsonWebKey& key) {
-  switch (key.type) {
-    case model::JwtKeyType::Rsa: return net::rsa_key(key.first, key.second);
-    case model::JwtKeyType::P256: return net::elliptic_key(net::EllipticCurve::P256, key.first, key.second);
-    case model::JwtKeyType::P384: return net::elliptic_key(net::EllipticCurve::P384, key.first, key.second);
-    case model::JwtKeyType::Ed25519: break;
-  }
-  return net::ed25519_key(key.first);
-}
-
-net::SignatureKind signature_kind(model::JwtAlgorithm algorithm) {
-  switch (algorithm) {
-    case model::JwtAlgorithm::Rs256: return net::SignatureKind::RsaSha256;
-    case model::JwtAlgorithm::Rs384: return net::SignatureKind::RsaSha384;
-    case model::JwtAlgorithm::Rs512: return net::SignatureKind::RsaSha512;
-    case model::JwtAlgorithm::Ps256: return net::SignatureKind::RsaPssSha256;
-    case model::JwtAlgorithm::Es256: return net::SignatureKind::EcdsaSha256;
-    case model::JwtAlgorithm::Es384: return net::SignatureKind::EcdsaSha384;
-    case model::JwtAlgorithm::EdDsa: break;
-  }
-  return net::SignatureKind::Ed25519;
-}
-
-Status check_signature(const TokenProvider& provider, const model::JsonWebToken& token) {
-  std::size_t tried = 0;
-  for (const TokenProvider::Key& key : provider.keys) {
-    const bool named = token.key_id.empty() || key.what.id.empty() || key.what.id == token.key_id;
-    if (!named || !key.what.serves(token.algorithm)) continue;
-    if (key.key->has_signed(signature_kind(token.algorithm), token.signed_part, token.signature)) return {};
-    if (++tried == kTokenKeysTriedMax) break;
-  }
-  if (tried != 0) return error(Code::Unauthenticated, "its signature is wrong");
-  return error(Code::Unauthenticated, "no key of its issuer has its kid and is for {}", enum_text(token.algorithm));
-}
-
 // Of a parameter or cookie. PHP reads a.b as a_b, and a[] as a list by that name; ASP.NET knows no case.
 bool names_it(std::string_view given, std::string_view name) {
   const std::string decoded = model::decode_form(given);
@@ -114,24 +79,20 @@ Result<std::shared_ptr<const TokenProvider>> make_token_provider(std::shared_ptr
     for (const std::string& hash : one.key_hashes) out->consumers.emplace(hash, proven);
   }
   if (jwks.empty()) return std::shared_ptr<const TokenProvider>(std::move(out));
-  MESH_TRY(keys, model::parse_jwks(jwks, out->faults));
+  MESH_TRY(keys, net::KeySet::from_jwks(jwks, out->faults));
+  out->keys = std::move(keys);
   out->known = true;
-  for (model::JsonWebKey& key : keys) {
-    auto made = public_key(key);
-    if (made.ok()) out->keys.push_back({std::move(key), std::move(*made)});
-    else out->faults.push_back(fmt::format("the key '{}': {}", key.id.substr(0, 64), made.error().message));
-  }
   return std::shared_ptr<const TokenProvider>(std::move(out));
 }
 
 Result<VerifiedToken> verify_token(const TokenProvider& provider, std::string_view text) {
   if (!provider.known) return error(Code::Unavailable, "the keys of {} are not known here (yet)", provider.declared->name);
-  auto token = model::parse_jwt(text);
+  auto token = parse_jwt(text);
   if (!token.ok()) return error(Code::Unauthenticated, "{}", token.error().message);
-  auto times = model::times_of(token->claims, provider.leeway());
+  auto times = times_of(token->claims, provider.leeway());
   if (!times.ok()) return error(Code::Unauthenticated, "{}", times.error().message);
-  MESH_TRY_STATUS(model::check_issuer(token->claims, *provider.declared));
-  MESH_TRY_STATUS(check_signature(provider, *token));
+  MESH_TRY_STATUS(check_issuer(token->claims, provider.declared->issuer, provider.declared->audiences));
+  MESH_TRY_STATUS(provider.keys.check_signature(*token));
   return VerifiedToken{*times, std::move(token->claims), std::string(token->payload)};
 }
 
@@ -187,7 +148,7 @@ Result<const JsonValue*> RequestTokens::check(const TokenProvider& provider) {
   if (found.several) return error(Code::Unauthenticated, "the request has two of them");
   if (found.text.empty()) return error(Code::NotFound, "the request has none");
   MESH_TRY(token, cache_.verify(providers_, provider, found.text));
-  if (!options_.has_begun) MESH_TRY_STATUS(model::check_times(token->times, wall_now()));
+  if (!options_.has_begun) MESH_TRY_STATUS(check_times(token->times, wall_now()));
   pass_on(provider, found.header, *token);
   return &token->claims;
 }

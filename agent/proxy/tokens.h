@@ -1,5 +1,5 @@
 // Tokens of requests (JSON Web Tokens) on the host of the called program: where they stand, whether a jwt-provider has signed them, and
-// what the program gets to see. How they are read is model/jwt.h, signatures are net/signature.h. An API key is a token, too: its claim
+// what the program gets to see. How they are read is base/jwt.h, signatures are net/key_set.h. An API key is a token, too: its claim
 // "sub" is the consumer that has it.
 //
 // A good token is remembered until other keys or providers come, so that it costs the next request a look-up; it is looked at whether it
@@ -15,37 +15,32 @@
 #include <unordered_map>
 #include <vector>
 
+#include "base/jwt.h"
 #include "base/metrics.h"
 #include "model/authorize.h"
 #include "model/config_entry.h"
-#include "model/jwt.h"
 #include "model/names.h"
 #include "model/route_chain.h"
 #include "net/http1/message.h"
-#include "net/signature.h"
+#include "net/key_set.h"
 
 namespace mesh::proxy {
 
 struct OwnAnswer;
 
 inline constexpr std::size_t kTokenCacheBytesMax = 512 * 1024;  // of tokens, twice; what was read of them takes several times that
-inline constexpr std::size_t kTokenKeysTriedMax = 4;            // for a token that names none
 
 struct VerifiedToken {
-  model::JwtTimes times;
+  JwtTimes times;
   JsonValue claims;
   std::string payload;     // them, as they came, in base64url; of an API key the consumer's name
   std::string consumer{};  // of an API key, for limits: no service and no consumer of another provider is called so
 };
 
 struct TokenProvider {
-  struct Key {
-    model::JsonWebKey what;
-    std::shared_ptr<const net::PublicKey> key;
-  };
   std::shared_ptr<const model::ConfigEntry> declared;
   std::vector<model::JwtLocation> locations;
-  std::vector<Key> keys;
+  net::KeySet keys;
   std::map<std::string, VerifiedToken, std::less<>> consumers;  // by KeyHashes
   bool known = false;  // what keys there are, maybe none
   std::vector<std::string> faults;  // of keys that are left out
@@ -62,7 +57,7 @@ struct TokenProviders {
 // jwks: the key set as text; empty: not known yet. Error Invalid: it is none.
 [[nodiscard]] Result<std::shared_ptr<const TokenProvider>> make_token_provider(std::shared_ptr<const model::ConfigEntry> declared, std::string_view jwks);
 
-// Whether it still counts is another question (model::check_times). Errors Unauthenticated, with the reason; Unavailable: there are no keys.
+// Whether it still counts is another question (check_times). Errors Unauthenticated, with the reason; Unavailable: there are no keys.
 [[nodiscard]] Result<VerifiedToken> verify_token(const TokenProvider& provider, std::string_view text);
 
 class TokenCache {

@@ -31,10 +31,10 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     read_keys(text);
     return 0;
   }
-  const auto token = model::parse_jwt(text);
+  const auto token = parse_jwt(text);
   if (token.ok()) {
     CHECK(std::string(token->signed_part) + "." + base64url_encode(token->signature) == text);
-    if (const auto times = model::times_of(token->claims, seconds(30)); times.ok()) (void)model::check_times(*times, WallTime(seconds(1'000)));
+    if (const auto times = times_of(token->claims, seconds(30)); times.ok()) (void)check_times(*times, WallTime(seconds(1'000)));
   }
   const bool known = std::any_of(std::begin(tokens::kSamples), std::end(tokens::kSamples), [text](const tokens::Sample& one) { return one.token == text; });
   CHECK(verify_token(provider(), text).ok() == known);

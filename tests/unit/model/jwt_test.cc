@@ -1,7 +1,7 @@
 // Tokens and key sets as text, and the configuration that names them. Signatures: tests/unit/proxy/tokens_test.cc.
-#include "model/jwt.h"
 
 #include "base/base64.h"
+#include "base/jwt.h"
 #include "base/message_json.h"
 #include "model/authorize.h"
 #include "model/config_entry.h"
@@ -139,7 +139,7 @@ TEST_CASE("a token counts from nbf to exp, with a leeway at both ends, for its i
   ConfigEntry provider;
   provider.issuer = "me";
   provider.audiences = {"db", "web"};
-  const auto good = [&](const char* claims) { return check_issuer(*parse_json(claims), provider).ok(); };
+  const auto good = [&](const char* claims) { return check_issuer(*parse_json(claims), provider.issuer, provider.audiences).ok(); };
   EXPECT(good(R"({"iss":"me","aud":"db"})"));
   EXPECT(good(R"({"iss":"me","aud":["x","web"]})"));
   for (const char* claims : {"{}", R"({"iss":"you","aud":"db"})", R"({"iss":["me"],"aud":"db"})", R"({"iss":"me","aud":"x"})", R"({"iss":"me","aud":[]})", R"({"iss":"me"})"}) {

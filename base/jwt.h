@@ -1,5 +1,5 @@
 // JSON Web Tokens (RFC 7519, in the compact form of RFC 7515) and key sets (RFC 7517) as text: read strictly, and judged but for the
-// signature, which needs cryptography (net/signature.h, agent/proxy/token_keys.h). Pure; any thread.
+// signature, which needs cryptography (net/key_set.h). Pure; any thread.
 //
 // What is refused, by RFC 8725: "none" and every algorithm with a shared secret; an algorithm that is not that of the key; a name that
 // comes twice in one object; extensions that must be understood (`crit`); base64url with padding, line breaks or spare bits. Keys that a
@@ -7,6 +7,7 @@
 #pragma once
 
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -15,9 +16,8 @@
 #include "base/message.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "model/jwt_provider.h"
 
-namespace mesh::model {
+namespace mesh {
 
 #define MESH_JWT_ALGORITHM_VALUES(E)                                                                         \
   E(0, Rs256, "RS256") E(1, Rs384, "RS384") E(2, Rs512, "RS512") E(3, Ps256, "PS256") E(4, Es256, "ES256") E(5, Es384, "ES384") E(6, EdDsa, "EdDSA")
@@ -64,10 +64,9 @@ struct JwtTimes {
 [[nodiscard]] Result<JwtTimes> times_of(const JsonValue& claims, Duration leeway);
 // Error Unauthenticated, with the reason for whoever sent it.
 [[nodiscard]] Status check_times(const JwtTimes& times, WallTime now);
-// Issuer and audience are those of the provider. Error Unauthenticated.
-[[nodiscard]] Status check_issuer(const JsonValue& claims, const ConfigEntry& provider);
+// It is this text, or a list with it.
+[[nodiscard]] bool claim_has(const JsonValue& claim, std::string_view text);
+// It is of this issuer and for one of these audiences; empty: any. Error Unauthenticated.
+[[nodiscard]] Status check_issuer(const JsonValue& claims, std::string_view issuer, std::span<const std::string> audiences);
 
-// The first claim that does not hold; null: all do.
-[[nodiscard]] const JwtClaim* missing_claim(const JsonValue& claims, const JwtAccepted& accepted);
-
-}  // namespace mesh::model
+}  // namespace mesh

@@ -1,49 +1,49 @@
-#include "agent/document_fetch.h"
+#include "net/document_fetch.h"
 
 #include <utility>
 
 #include "net/loop.h"
 
-namespace mesh::agent {
+namespace mesh::net {
 
-DocumentFetch::DocumentFetch(net::Loop& loop, net::HandshakePool& pool, DocumentFetchOptions options, OnDone on_done)
+DocumentFetch::DocumentFetch(Loop& loop, HandshakePool& pool, DocumentFetchOptions options, OnDone on_done)
     : loop_(loop),
       pool_(pool),
       options_(std::move(options)),
       on_done_(std::move(on_done)),
       deadline_(loop, [this] { finish(error(Code::Timeout, "no answer in time")); }),
       reach_(loop, HostPort{options_.url.host, options_.url.port}, ReachOptions{.deadline = options_.deadline, .prove = Prove::IfSeveral},
-             [this](Result<net::Endpoint> reached) {
+             [this](Result<Endpoint> reached) {
                if (!reached.ok()) return finish(std::move(reached).error());
                connect(*reached);
              }) {
   deadline_.start_at(options_.deadline);
 }
 
-void DocumentFetch::connect(const net::Endpoint& to) {
-  connect_ = std::make_unique<net::StreamConnect>(loop_, to, net::ConnectOptions{.deadline = options_.deadline}, [this](Result<std::unique_ptr<net::Stream>> result) {
+void DocumentFetch::connect(const Endpoint& to) {
+  connect_ = std::make_unique<StreamConnect>(loop_, to, ConnectOptions{.deadline = options_.deadline}, [this](Result<std::unique_ptr<Stream>> result) {
     if (!result.ok()) return finish(std::move(result).error());
     if (options_.url.tls) return secure(std::move(*result));
     ask(std::move(*result));
   });
 }
 
-void DocumentFetch::secure(std::unique_ptr<net::Stream> stream) {
+void DocumentFetch::secure(std::unique_ptr<Stream> stream) {
   if (options_.roots == nullptr) return finish(error(Code::Unauthenticated, "this host has no list of roots to know {} by (package ca-certificates)", options_.url.host));
-  net::TlsClientOptions tls;
+  TlsClientOptions tls;
   tls.trust = options_.roots;
   tls.server_name = options_.url.host;
   tls.deadline = options_.deadline;
-  handshake_ = std::make_unique<net::TlsHandshake>(pool_, std::move(stream), std::move(tls), [this](Result<std::unique_ptr<net::TlsStream>> secured) {
+  handshake_ = std::make_unique<TlsHandshake>(pool_, std::move(stream), std::move(tls), [this](Result<std::unique_ptr<TlsStream>> secured) {
     if (!secured.ok()) return finish(std::move(secured).error());
     ask(std::move(*secured));
   });
 }
 
-void DocumentFetch::ask(std::unique_ptr<net::ByteStream> stream) {
-  session_ = net::ask_by_http1(std::move(stream), {}, *this);
-  net::HttpRequest request;
-  request.method = net::HttpMethod::Get;
+void DocumentFetch::ask(std::unique_ptr<ByteStream> stream) {
+  session_ = ask_by_http1(std::move(stream), {}, *this);
+  HttpRequest request;
+  request.method = HttpMethod::Get;
   request.method_text = "GET";
   request.target = options_.url.target;
   request.headers.add("host", options_.url.host_header());
@@ -52,7 +52,7 @@ void DocumentFetch::ask(std::unique_ptr<net::ByteStream> stream) {
   stream_ = session_->request(std::move(request), true, *this);
 }
 
-void DocumentFetch::on_answer(net::HttpResponse head, bool) {
+void DocumentFetch::on_answer(HttpResponse head, bool) {
   if (head.status >= 200 && head.status != 200) finish(error(Code::Unavailable, "it answers with status {}", head.status));
 }
 
@@ -62,7 +62,7 @@ void DocumentFetch::on_data(ByteView data) {
   stream_->consume(data.size());
 }
 
-void DocumentFetch::on_end(net::HttpHeaders) { finish(std::move(body_)); }
+void DocumentFetch::on_end(HttpHeaders) { finish(std::move(body_)); }
 
 void DocumentFetch::finish(Result<std::string> result) {
   deadline_.stop();
@@ -71,4 +71,4 @@ void DocumentFetch::finish(Result<std::string> result) {
   done(std::move(result));
 }
 
-}  // namespace mesh::agent
+}  // namespace mesh::net

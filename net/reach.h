@@ -1,15 +1,15 @@
 // Finds an address of a host that takes connections. A name such as localhost often has two addresses of which a service
 // listens on one only, so all are tried, in the resolver's order, each with an equal share of the time that is left.
 //
-// Agent loop. on_done: the endpoint, or the resolver's error, or that of the last attempt. It is called once, never from
+// One loop. on_done: the endpoint, or the resolver's error, or that of the last attempt. It is called once, never from
 // inside the constructor, and may destroy the object. Destroying cancels.
 #pragma once
 
 #include <cstdint>
 #include <memory>
+#include <string>
 #include <vector>
 
-#include "agent/checks/target.h"
 #include "base/function.h"
 #include "base/result.h"
 #include "base/time.h"
@@ -18,10 +18,13 @@
 #include "net/tcp.h"
 
 namespace mesh::net {
-class Loop;
-}
 
-namespace mesh::agent {
+class Loop;
+
+struct HostPort {
+  std::string host;  // a name or a literal address, without brackets
+  std::uint16_t port = 0;
+};
 
 enum class Prove : std::uint8_t {
   Always,     // the endpoint has just taken a connection (which is closed again)
@@ -35,26 +38,26 @@ struct ReachOptions {
 
 class Reach {
  public:
-  using OnDone = UniqueFunction<void(Result<net::Endpoint>)>;
+  using OnDone = UniqueFunction<void(Result<Endpoint>)>;
 
-  Reach(net::Loop& loop, const HostPort& where, const ReachOptions& options, OnDone on_done);
+  Reach(Loop& loop, const HostPort& where, const ReachOptions& options, OnDone on_done);
   Reach(const Reach&) = delete;
   Reach& operator=(const Reach&) = delete;
 
  private:
-  void resolved(Result<std::vector<net::IpAddress>> addresses);
+  void resolved(Result<std::vector<IpAddress>> addresses);
   void try_next();
-  void connected(const Result<std::unique_ptr<net::Stream>>& stream);
-  void finish(Result<net::Endpoint> result);
+  void connected(const Result<std::unique_ptr<Stream>>& stream);
+  void finish(Result<Endpoint> result);
 
-  net::Loop& loop_;
+  Loop& loop_;
   std::uint16_t port_;
   ReachOptions options_;
   OnDone on_done_;
-  std::vector<net::IpAddress> addresses_;
+  std::vector<IpAddress> addresses_;
   std::size_t next_ = 0;
-  net::Resolve resolve_;
-  std::unique_ptr<net::StreamConnect> attempt_;
+  Resolve resolve_;
+  std::unique_ptr<StreamConnect> attempt_;
 };
 
-}  // namespace mesh::agent
+}  // namespace mesh::net

@@ -1,12 +1,11 @@
-#include "model/jwt.h"
+#include "base/jwt.h"
 
 #include <algorithm>
 #include <set>
 
 #include "base/base64.h"
-#include "model/config_entry.h"
 
-namespace mesh::model {
+namespace mesh {
 
 MESH_ENUM_TABLE(JwtAlgorithm, MESH_JWT_ALGORITHM_VALUES)
 
@@ -105,11 +104,6 @@ Result<std::optional<WallTime>> time_in(const JsonValue& claims, std::string_vie
   return std::optional(WallTime(duration_cast<Duration>(std::chrono::duration<double>(std::clamp(*at, 0.0, kEnd)))));
 }
 
-bool holds(const JsonValue& value, std::string_view text) {
-  if (value.string() == text) return true;
-  return std::any_of(value.items().begin(), value.items().end(), [text](const JsonValue& one) { return one.string() == text; });
-}
-
 }  // namespace
 
 bool JsonWebKey::serves(JwtAlgorithm wanted) const {
@@ -183,22 +177,17 @@ Status check_times(const JwtTimes& times, WallTime now) {
   return {};
 }
 
-Status check_issuer(const JsonValue& claims, const ConfigEntry& provider) {
-  const JsonValue* issuer = claims.find("iss");
-  if (!provider.issuer.empty() && (issuer == nullptr || issuer->string() != provider.issuer)) return error(Code::Unauthenticated, "it has another issuer");
+bool claim_has(const JsonValue& claim, std::string_view text) {
+  return claim.string() == text || std::any_of(claim.items().begin(), claim.items().end(), [text](const JsonValue& one) { return one.string() == text; });
+}
+
+Status check_issuer(const JsonValue& claims, std::string_view issuer, std::span<const std::string> audiences) {
+  const JsonValue* by = claims.find("iss");
+  if (!issuer.empty() && (by == nullptr || by->string() != issuer)) return error(Code::Unauthenticated, "it has another issuer");
   const JsonValue* audience = claims.find("aud");
-  const auto& wanted = provider.audiences;
-  if (wanted.empty() || (audience != nullptr && std::any_of(wanted.begin(), wanted.end(), [&](const std::string& one) { return holds(*audience, one); }))) return {};
+  const auto is_meant = [audience](const std::string& one) { return audience != nullptr && claim_has(*audience, one); };
+  if (audiences.empty() || std::any_of(audiences.begin(), audiences.end(), is_meant)) return {};
   return error(Code::Unauthenticated, "it is for another audience");
 }
 
-const JwtClaim* missing_claim(const JsonValue& claims, const JwtAccepted& accepted) {
-  for (const JwtClaim& wanted : accepted.verify_claims) {
-    const JsonValue* value = &claims;
-    for (const std::string& name : wanted.path) value = value == nullptr ? nullptr : value->find(name);
-    if (value == nullptr || !holds(*value, wanted.value)) return &wanted;
-  }
-  return nullptr;
-}
-
-}  // namespace mesh::model
+}  // namespace mesh
