@@ -191,6 +191,10 @@ void ServerClient::flows(const model::FlowsRequest& request, MonoTime deadline, 
   start_typed<model::FlowsResponse>({model::kFlowsPath}, encode(request), deadline, std::move(done));
 }
 
+void ServerClient::login(const model::LoginRequest& request, MonoTime deadline, Done<model::CommandResult> done) {
+  start_typed<model::CommandResult>({model::kLoginPath}, encode(request), deadline, std::move(done));
+}
+
 void ServerClient::check_token(std::string token, MonoTime deadline, Done<model::TokenCheckResponse> done) {
   start_typed<model::TokenCheckResponse>({model::kTokenCheckPath}, encode(model::TokenCheckRequest{std::move(token)}), deadline, std::move(done));
 }

@@ -20,6 +20,7 @@
 #include "model/command.h"
 #include "model/flow.h"
 #include "model/history.h"
+#include "model/login.h"
 #include "model/protocol.h"
 #include "net/rpc.h"
 
@@ -72,6 +73,8 @@ class ServerClient {
   // Who calls whom, as the leader knows it.
   void flows(const model::FlowsRequest& request, MonoTime deadline, Done<model::FlowsResponse> done);
 
+  // The result is that of the command that makes the token, not looked at.
+  void login(const model::LoginRequest& request, MonoTime deadline, Done<model::CommandResult> done);
   // Denied: the servers do not know the token.
   void check_token(std::string token, MonoTime deadline, Done<model::TokenCheckResponse> done);
   void create_join_token(const model::JoinTokenCreateRequest& request, MonoTime deadline,

@@ -9,6 +9,7 @@
 #include "base/near_miss.h"
 #include "base/uuid.h"
 #include "model/faults.h"
+#include "model/login.h"
 #include "model/names.h"
 
 namespace mesh::model {
@@ -21,7 +22,6 @@ MESH_MESSAGE_TABLE(AclRule, MESH_ACL_RULE_FIELDS)
 MESH_MESSAGE_TABLE(AclLink, MESH_ACL_LINK_FIELDS)
 MESH_MESSAGE_TABLE(AclServiceIdentity, MESH_ACL_SERVICE_IDENTITY_FIELDS)
 MESH_MESSAGE_TABLE(AclNodeIdentity, MESH_ACL_NODE_IDENTITY_FIELDS)
-MESH_MESSAGE_TABLE(AclVariables, MESH_ACL_VARIABLES_FIELDS)
 MESH_MESSAGE_TABLE(AclTemplatedPolicy, MESH_ACL_TEMPLATED_POLICY_FIELDS)
 MESH_MESSAGE_TABLE(AclObject, MESH_ACL_OBJECT_FIELDS)
 
@@ -135,13 +135,16 @@ std::vector<AclObjectPtr> make_built_in_acl() {
 void acl_shape_faults(const AclObject& object, Faults& faults) {
   const bool token = object.kind == AclKind::Token, policy = object.kind == AclKind::Policy;
   if (!object.id.empty() && (!Uuid::parse(object.id).ok() || object.id != fold_name(object.id))) faults.add("the ID is no UUID in lower case");
-  if (!token && !is_acl_name(object.name)) faults.add("Name: 1 to {} letters, digits and - _ . / are needed", kAclNameBytesMax);
+  const bool rule = object.kind == AclKind::BindingRule;
+  if (!token && !rule && !is_acl_name(object.name)) faults.add("Name: 1 to {} letters, digits and - _ . / are needed", kAclNameBytesMax);
   if (const std::string fault = text_fault(object.description, kAclNameBytesMax); !fault.empty()) faults.add("Description {}", fault);
   if (object.text.size() > kAclTextBytesMax) faults.add("Rules: over {} bytes; make several policies", kAclTextBytesMax);
   if (!policy && (!object.text.empty() || !object.datacenters.empty())) faults.add("Rules, Datacenters: only a policy has them");
   if (token ? !object.name.empty() : !object.roles.empty() || !object.secret_hash.empty() || object.expires_at) faults.add("a field is not for a {}", enum_text(object.kind));
   const std::size_t longest = std::max({object.policies.size(), object.roles.size(), object.services.size(), object.nodes.size(), object.templated.size()});
   if (policy && longest != 0) faults.add("a policy has Rules alone");
+  if (object.kind > AclKind::Role && longest != 0) faults.add("an auth method or binding rule has no rights of its own");
+  login_faults(object, faults);
   faults.at_most("a list", std::max(longest, object.datacenters.size()), kAclListMax);
 }
 

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/message.h"
+#include "model/auth_method.h"
 #include "model/row.h"
 
 namespace mesh::model {
@@ -64,11 +65,6 @@ struct AclNodeIdentity {
   MESH_MESSAGE(AclNodeIdentity, MESH_ACL_NODE_IDENTITY_FIELDS)
 };
 
-#define MESH_ACL_VARIABLES_FIELDS(F) F(1, std::string, name, "Name", "of the service or node")
-struct AclVariables {
-  MESH_MESSAGE(AclVariables, MESH_ACL_VARIABLES_FIELDS)
-};
-
 #define MESH_ACL_TEMPLATED_POLICY_FIELDS(F)                          \
   F(1, std::string, name, "TemplateName", "of acl_templates()")      \
   F(2, AclVariables, variables, "TemplateVariables", "", kOmitEmpty) \
@@ -77,14 +73,14 @@ struct AclTemplatedPolicy {
   MESH_MESSAGE(AclTemplatedPolicy, MESH_ACL_TEMPLATED_POLICY_FIELDS)
 };
 
-#define MESH_ACL_KIND_VALUES(E) E(0, Token, "token") E(1, Policy, "policy") E(2, Role, "role")
+#define MESH_ACL_KIND_VALUES(E) E(0, Token, "token") E(1, Policy, "policy") E(2, Role, "role") E(3, AuthMethod, "auth-method") E(4, BindingRule, "binding-rule")
 MESH_ENUM(AclKind, std::uint8_t, MESH_ACL_KIND_VALUES)
 
-// A token, policy or role: a row of the catalog. JSON is Consul's, but that a token's id is written as AccessorID by who shows it.
+// A token, policy, role, auth method or binding rule: a row of the catalog. JSON is Consul's, but that a token's id is written as AccessorID by who shows it.
 #define MESH_ACL_OBJECT_FIELDS(F)                                                                                      \
   F(1, AclKind, kind, "Kind", "", kHidden)                                                                             \
   F(2, std::string, id, "ID|AccessorID", "UUID, public", kOmitEmpty)                                                   \
-  F(3, std::string, name, "Name", "of a policy or role; unique among them", kOmitEmpty)                                \
+  F(3, std::string, name, "Name", "of a policy, role or auth method; unique", kOmitEmpty)                              \
   F(4, std::string, description, "Description", "for people")                                                          \
   F(5, std::string, text, "Rules", "of a policy: HCL or JSON", kOmitEmpty)                                             \
   F(6, ListOf<std::string>, datacenters, "Datacenters", "where a policy counts; none: everywhere", kOmitEmpty)         \
@@ -98,6 +94,9 @@ MESH_ENUM(AclKind, std::uint8_t, MESH_ACL_KIND_VALUES)
   F(14, bool, local, "Local", "of a token: for this datacenter alone, as every one is", kOmitEmpty)                    \
   F(15, std::optional<WallTime>, expires_at, "ExpirationTime", "of a token")                                           \
   F(16, WallTime, created_at, "CreateTime", "of a token: command time", kOutput | kOmitEmpty)                          \
+  F(17, std::string, auth_method, "AuthMethod", "of a binding rule; that has made a token", kOmitEmpty)                \
+  F(18, std::optional<AuthMethod>, method, "Method", "of an auth method")                                              \
+  F(19, std::optional<BindingRule>, binding, "Binding", "of a binding rule")                                           \
   MESH_ROW_FIELDS(F)
 struct AclObject {
   MESH_MESSAGE(AclObject, MESH_ACL_OBJECT_FIELDS)
@@ -105,6 +104,7 @@ struct AclObject {
 using AclObjectPtr = std::shared_ptr<const AclObject>;
 
 inline constexpr std::size_t kAclObjectsMax = 10'000;                 // tokens, policies and roles together
+inline constexpr std::size_t kAclLoginsShare = 90;                    // per cent of both limits, from which on nobody logs in
 inline constexpr std::size_t kAclTextBytesMax = 64 * 1024;            // of one policy
 inline constexpr std::size_t kAclBytesMax = std::size_t{8} << 20;     // of all objects, encoded
 inline constexpr std::size_t kAclListMax = 64;                        // each list of an object

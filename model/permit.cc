@@ -90,6 +90,11 @@ class Permit {
   Status operator()(const MemberRevokeCommand&) { return rights_.require(by_rule(to_write(AclResource::Operator))); }
   Status operator()(const AclPutCommand& body) { return body.bootstrap ? Status() : manage(); }
 
+  // Whoever has logged in may log out.
+  Status operator()(const AclDeleteCommand& body) {
+    const AclObject* own = rights_.token();
+    return own != nullptr && !own->auth_method.empty() && body.kind == AclKind::Token && body.id == own->id ? Status() : manage();
+  }
   // All others make identity, or may.
   template <class Body>
   Status operator()(const Body&) {

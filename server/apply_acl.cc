@@ -39,12 +39,19 @@ Status keep_of_token(const model::AclObject& existing, model::AclObject& token) 
   token.secret_hash = existing.secret_hash;
   token.expires_at = existing.expires_at;
   token.created_at = existing.created_at;
+  token.auth_method = existing.auth_method;
   return {};
 }
 
 void drop_expired_tokens(Transaction& tx) {
   for (const model::AclObjectPtr& token : tx.catalog().acl_objects(model::AclKind::Token))
     if (token->expires_at.value_or(WallTime::max()) <= tx.time()) tx.erase(model::kTableAcl, model::acl_key(token->kind, token->id));
+}
+
+void erase_of_method(Transaction& tx, std::string_view name) {
+  for (const model::AclKind kind : {model::AclKind::Token, model::AclKind::BindingRule})
+    for (const model::AclObjectPtr& one : tx.catalog().acl_objects(kind))
+      if (model::same_name(one->auth_method, name)) tx.erase(model::kTableAcl, model::acl_key(kind, one->id));
 }
 
 template <class Change>
@@ -64,7 +71,10 @@ Status check_acl_place(const model::Catalog& catalog, const model::AclPutCommand
                                "meshctl acl token create --policy global-management");
   if (body.replace && existing == nullptr) return error(Code::NotFound, "there is no {} {}", enum_text(object.kind), object.id);
   if (!body.replace && existing != nullptr) return error(Code::Conflict, "the ID {} is already in use", object.id);
-  if (object.kind == model::AclKind::Token) return {};
+  if (!object.auth_method.empty() && catalog.acl_named(model::AclKind::AuthMethod, object.auth_method) == nullptr)
+    return error(Code::Invalid, "there is no auth method \"{}\"", object.auth_method);
+  if (object.kind == model::AclKind::Token || object.kind == model::AclKind::BindingRule) return {};
+  if (object.method && existing != nullptr && existing->name != object.name) return error(Code::Invalid, "an auth method keeps its name");
   const model::AclObjectPtr named = catalog.acl_named(object.kind, object.name);
   if (named != nullptr && named.get() != existing) return error(Code::Conflict, "a {} with Name \"{}\" already exists", enum_text(object.kind), object.name);
   return check_not_built_in(object.kind, object.id);
@@ -84,14 +94,17 @@ Result<Applied> apply(Transaction& tx, const model::AclPutCommand& body) {
   if (object.id.empty()) object.id = tx.next_uuid().to_string();
   const std::size_t bytes_before = tx.catalog().acl_bytes();
   tx.upsert(model::kTableAcl, model::acl_key(object.kind, object.id), object, existing.get());
-  const bool full = tx.catalog().acl_rows().size() > model::kAclObjectsMax || tx.catalog().acl_bytes() > model::kAclBytesMax;
+  const std::size_t share = object.kind == model::AclKind::Token && !object.auth_method.empty() ? model::kAclLoginsShare : 100;
+  const bool full = 100 * tx.catalog().acl_rows().size() > share * model::kAclObjectsMax || 100 * tx.catalog().acl_bytes() > share * model::kAclBytesMax;
   if (!full || tx.catalog().acl_bytes() <= bytes_before) return Applied{true, object.id};
   return error(Code::Overloaded, "tokens, policies and roles are {} and take {} MiB at most: delete some", model::kAclObjectsMax, model::kAclBytesMax >> 20);
 }
 
 Result<Applied> apply(Transaction& tx, const model::AclDeleteCommand& body) {
   MESH_TRY_STATUS(check_not_built_in(body.kind, body.id));
-  if (tx.catalog().acl_object(body.kind, body.id) != nullptr) tx.erase(model::kTableAcl, model::acl_key(body.kind, body.id));
+  const model::AclObjectPtr gone = tx.catalog().acl_object(body.kind, body.id);
+  if (gone != nullptr) tx.erase(model::kTableAcl, model::acl_key(body.kind, body.id));
+  if (gone != nullptr && gone->method) erase_of_method(tx, gone->name);
   return Applied{true, body.id};
 }
 

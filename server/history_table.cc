@@ -20,6 +20,13 @@ std::optional<Bytes> row_in(const State& state, model::TableId table, ByteView k
   return state.member(key) == nullptr ? std::nullopt : std::optional(encode(*state.member(key)));
 }
 
+// Tokens of logins come and go as instances do.
+HistoryPart part_of(const HistoryEntry& entry) {
+  if (entry.table_id != model::kTableAcl) return *model::history_part(entry.table_id);
+  const auto object = decode<model::AclObject>(entry.after ? *entry.after : *entry.before);
+  return object.ok() && object->kind == model::AclKind::Token && !object->auth_method.empty() ? HistoryPart::Catalog : HistoryPart::Policy;
+}
+
 bool is_output_alone(const model::Catalog& before, const model::Catalog& now, ByteView key) {
   const ByteView node = key.substr(0, key.find('\0')), id = key.substr(node.size() + 1);
   const model::Check *old = before.check(node, id), *next = now.check(node, id);
@@ -91,7 +98,7 @@ void record_history(Transaction& tx, const State& before, const std::string& by)
   if (entries.empty()) return;
   const bool too_many = entries.size() > kHistoryCommandRowsMax;
   for (std::uint32_t i = 0; i < entries.size() && !too_many; ++i)
-    tx.put(model::kTableHistory, model::history_key(*model::history_part(entries[i].table_id), tx.time(), tx.index(), i), encode(entries[i]));
+    tx.put(model::kTableHistory, model::history_key(part_of(entries[i]), tx.time(), tx.index(), i), encode(entries[i]));
   for (const HistoryPart part : {HistoryPart::Policy, HistoryPart::Catalog}) {
     if (too_many || tx.state().history().rows().find(model::history_key(part)) == nullptr) put_history_start(tx, part, tx.time());
     drop_old_history(tx, part);

@@ -12,6 +12,7 @@
 #include "model/protocol.h"
 #include "model/txn.h"
 #include "net/address.h"
+#include "server/login_keys.h"
 
 namespace mesh::server {
 
@@ -294,6 +295,7 @@ Status validate_body(const model::AclPutCommand& body) {
   if (body.life < Duration{} || body.life > model::kJoinTokenLifeMax) return error(Code::Invalid, "ExpirationTTL: at most {}", format_duration(model::kJoinTokenLifeMax));
   if (body.bootstrap && (body.replace || body.object.kind != model::AclKind::Token)) return error(Code::Invalid, "a bootstrap makes a token");
   MESH_TRY_STATUS(model::rules_of(body.object, {}));
+  if (body.object.method) MESH_TRY_STATUS(check_key_source(body.object.method->config));
   return body.object.secret_hash.empty() ? Status() : check_hash("the hash of a secret", body.object.secret_hash);
 }
 

@@ -50,9 +50,11 @@ void write_acl_members(JsonWriter& out, const model::Catalog& catalog, const Acl
     if (!object.local) out.key("Local"), out.boolean(false);
   }
   if (object.kind == AclKind::Policy && object.text.empty()) write_text(out, "Rules", "");
-  write_members(out, object);
   Bytes hash;
   append_be64(hash, xxh3_64(to_json(object)));
+  if (const auto method = std::exchange(object.method, {})) write_members(out, *method);
+  if (const auto binding = std::exchange(object.binding, {})) write_members(out, *binding);
+  write_members(out, object);
   write_text(out, "Hash", base64_encode(hash));
 }
 
@@ -104,7 +106,8 @@ Status list_acl(Reading& reading, AclKind kind) {
   for (const model::AclObjectPtr& one : reading.catalog().acl_objects(kind)) {
     const bool wanted = has("policy", one->policies, &model::AclLink::id) && has("role", one->roles, &model::AclLink::id) &&
                         has("servicename", one->services, &model::AclServiceIdentity::name);
-    if (wanted && !has_expired(reading, *one)) write_acl(reading.json(), reading.catalog(), *one);
+    const std::string_view method = reading.target().query.get("authmethod").value_or("");
+    if (wanted && (method.empty() || model::same_name(method, one->auth_method)) && !has_expired(reading, *one)) write_acl(reading.json(), reading.catalog(), *one);
   }
   reading.json().end_list();
   return {};
@@ -119,6 +122,14 @@ Result<M> acl_body(const Call& call) {
   return from_json<M>(json, {.allow_idle = true});
 }
 
+ShowWritten show_written_acl(AclKind kind, std::string secret) {
+  return [kind, secret = std::move(secret)](Call& call, const AgentView& view, const model::CommandResult& result) {
+    const model::AclObjectPtr written = view.catalog.acl_object(kind, result.id);
+    if (written == nullptr) return call.fail(no_such_acl(kind));
+    call.reply(call.json([&](JsonWriter& out) { write_acl(out, view.catalog, *written, secret.empty() ? kHiddenSecret : std::string_view(secret)); }));
+  };
+}
+
 void write_acl_object(std::unique_ptr<Call> call, model::AclPutCommand command) {
   auto extras = acl_body<AclExtras>(*call);
   if (!extras.ok()) return call->fail(extras.error());
@@ -128,22 +139,40 @@ void write_acl_object(std::unique_ptr<Call> call, model::AclPutCommand command) 
   if (!secret.empty() && !Uuid::parse(secret).ok()) return call->fail(error(Code::Invalid, "SecretID: is not a UUID"));
   command.object.secret_hash = secret.empty() ? Bytes() : net::sha256(secret);
   command.life = command.replace ? Duration{} : extras->life;
-  apply_and_show(std::move(call), model::make_command(std::move(command)), [kind, secret](Call& done, const AgentView& view, const model::CommandResult& result) {
-    const model::AclObjectPtr written = view.catalog.acl_object(kind, result.id);
-    if (written == nullptr) return done.fail(no_such_acl(kind));
-    done.reply(done.json([&](JsonWriter& out) { write_acl(out, view.catalog, *written, secret.empty() ? kHiddenSecret : std::string_view(secret)); }));
-  });
+  apply_and_show(std::move(call), model::make_command(std::move(command)), show_written_acl(kind, std::move(secret)));
 }
 
-// With an id in the path it replaces.
+// Of what the path names; an auth method goes by its name. Empty: there is none.
+std::string id_in_path(const Call& call, AclKind kind) {
+  if (kind != AclKind::AuthMethod) return model::fold_name(call.argument(0));
+  const model::AclObjectPtr method = call.view().catalog.acl_named(kind, call.argument(0));
+  return method == nullptr ? std::string() : method->id;
+}
+
+// With an argument in the path it replaces.
+Result<model::AclPutCommand> acl_put_of(const Call& call, AclKind kind) {
+  MESH_TRY(object, acl_body<AclObject>(call));
+  object.kind = kind;
+  if (kind == AclKind::Token) object.auth_method.clear();  // a login's word
+  if (kind == AclKind::AuthMethod) {
+    MESH_TRY(method, acl_body<model::AuthMethod>(call));
+    object.method = std::move(method);
+  } else if (kind == AclKind::BindingRule) {
+    MESH_TRY(binding, acl_body<model::BindingRule>(call));
+    object.binding = std::move(binding);
+  }
+  if (call.target().arguments.empty()) return model::AclPutCommand{.object = std::move(object)};
+  const std::string id = id_in_path(call, kind);
+  if (id.empty()) return no_such_acl(kind);
+  if (!object.id.empty() && !model::same_name(object.id, id)) return error(Code::Invalid, "the ID in the URL and that in the body differ");
+  object.id = id;
+  if (object.method && object.name.empty()) object.name = call.argument(0);
+  return model::AclPutCommand{.object = std::move(object), .replace = true};
+}
+
 void put_acl(std::unique_ptr<Call> call, AclKind kind) {
-  auto object = acl_body<AclObject>(*call);
-  if (!object.ok()) return call->fail(object.error());
-  object->kind = kind;
-  const bool replace = !call->target().arguments.empty();
-  if (replace && !object->id.empty() && object->id != call->argument(0)) return call->fail(error(Code::Invalid, "the ID in the URL and that in the body differ"));
-  if (replace) object->id = call->argument(0);
-  write_acl_object(std::move(call), {.object = std::move(*object), .replace = replace});
+  auto command = acl_put_of(*call, kind);
+  command.ok() ? write_acl_object(std::move(call), std::move(*command)) : call->fail(command.error());
 }
 
 void confirm_acl_write(std::unique_ptr<Call> call, model::Command command) {
@@ -152,8 +181,8 @@ void confirm_acl_write(std::unique_ptr<Call> call, model::Command command) {
 }
 
 void delete_acl(std::unique_ptr<Call> call, AclKind kind) {
-  model::Command command = model::make_command(model::AclDeleteCommand{kind, model::fold_name(call->argument(0))});
-  confirm_acl_write(std::move(call), std::move(command));
+  const std::string id = id_in_path(*call, kind);
+  id.empty() ? call->reply_bool(true) : confirm_acl_write(std::move(call), model::make_command(model::AclDeleteCommand{kind, id}));
 }
 
 void write_template(JsonWriter& out, const model::AclTemplate& one) {
@@ -186,6 +215,36 @@ void handlers::acl_token_delete(std::unique_ptr<Call> call) { delete_acl(std::mo
 void handlers::acl_policy_delete(std::unique_ptr<Call> call) { delete_acl(std::move(call), AclKind::Policy); }
 void handlers::acl_role_delete(std::unique_ptr<Call> call) { delete_acl(std::move(call), AclKind::Role); }
 
+Status handlers::acl_auth_methods(Reading& reading) { return list_acl(reading, AclKind::AuthMethod); }
+Status handlers::acl_binding_rules(Reading& reading) { return list_acl(reading, AclKind::BindingRule); }
+Status handlers::acl_auth_method(Reading& reading) { return show_acl(reading, AclKind::AuthMethod, reading.catalog().acl_named(AclKind::AuthMethod, reading.argument(0))); }
+Status handlers::acl_binding_rule(Reading& reading) { return show_acl(reading, AclKind::BindingRule, reading.catalog().acl_object(AclKind::BindingRule, reading.argument(0))); }
+void handlers::acl_auth_method_put(std::unique_ptr<Call> call) { put_acl(std::move(call), AclKind::AuthMethod); }
+void handlers::acl_binding_rule_put(std::unique_ptr<Call> call) { put_acl(std::move(call), AclKind::BindingRule); }
+void handlers::acl_auth_method_delete(std::unique_ptr<Call> call) { delete_acl(std::move(call), AclKind::AuthMethod); }
+void handlers::acl_binding_rule_delete(std::unique_ptr<Call> call) { delete_acl(std::move(call), AclKind::BindingRule); }
+
+void handlers::acl_login(std::unique_ptr<Call> call) {
+  auto request = acl_body<model::LoginRequest>(*call);
+  if (!request.ok()) return call->fail(request.error());
+  if (request->bearer.size() > kJwtBytesMax) return call->fail(error(Code::Invalid, "BearerToken: over {} bytes", kJwtBytesMax));
+  const std::string secret = net::random_uuid();
+  request->secret_hash = net::sha256(secret);
+  ServerClient& servers = call->parts().servers;
+  const MonoTime deadline = call->deadline(kWriteTime);
+  servers.login(*request, deadline, [secret, call = std::move(call)](const Result<model::CommandResult>& result) mutable {
+    const Status made = result.ok() ? model::status_of(*result) : result.error();
+    made.ok() ? show_when_held(std::move(call), *result, show_written_acl(AclKind::Token, secret)) : call->fail(made.error());
+  });
+}
+
+void handlers::acl_logout(std::unique_ptr<Call> call) {
+  const AclObject* own = call->rights().token();
+  if (own == nullptr || own->auth_method.empty()) return call->fail(error(Code::Denied, "Permission denied: the token of this request is of no login"));
+  model::Command command = model::make_command(model::AclDeleteCommand{AclKind::Token, own->id});
+  confirm_acl_write(std::move(call), std::move(command));
+}
+
 void handlers::acl_bootstrap(std::unique_ptr<Call> call) {
   AclObject token{.description = "Bootstrap Token (Global Management)", .policies = {{.id = std::string(model::kManagementPolicyId)}}};
   write_acl_object(std::move(call), {.object = std::move(token), .bootstrap = true});
@@ -205,6 +264,7 @@ void handlers::acl_token_clone(std::unique_ptr<Call> call) {
   const model::AclObjectPtr original = call->view().catalog.acl_object(AclKind::Token, call->argument(0));
   if (!given.ok() || original == nullptr) return call->fail(given.ok() ? no_such_acl(AclKind::Token) : given.error());
   AclObject token = with_named_links(call->view().catalog, *original);
+  if (!token.auth_method.empty()) return call->fail(error(Code::Invalid, "Cannot clone a token created from an auth method"));
   token.id.clear();
   if (!given->description.empty()) token.description = given->description;
   write_acl_object(std::move(call), {.object = std::move(token)});

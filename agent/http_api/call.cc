@@ -133,10 +133,15 @@ void apply(std::unique_ptr<Call> call, model::Command command, void (*answer)(Ca
 
 void apply_and_show(std::unique_ptr<Call> call, model::Command command, ShowWritten answer) {
   apply_then(std::move(call), std::move(command), [answer = std::move(answer)](std::unique_ptr<Call> done, const model::CommandResult& result) mutable {
-    Call& waits = *done;
-    waits.parts().catch_up.await(result.index, waits.deadline(kReadTime), [done = std::move(done), result, answer = std::move(answer)](const Result<AgentViewPtr>& view) mutable {
-      view.ok() ? answer(*done, **view, result) : done->fail(view.error());
-    });
+    show_when_held(std::move(done), result, std::move(answer));
+  });
+}
+
+void show_when_held(std::unique_ptr<Call> call, const model::CommandResult& result, ShowWritten answer) {
+  Call& waits = *call;
+  const MonoTime deadline = waits.deadline(kReadTime);
+  waits.parts().catch_up.await(result.index, deadline, [call = std::move(call), result, answer = std::move(answer)](const Result<AgentViewPtr>& view) mutable {
+    view.ok() ? answer(*call, **view, result) : call->fail(view.error());
   });
 }
 

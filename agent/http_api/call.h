@@ -176,6 +176,8 @@ void apply(std::unique_ptr<Call> call, model::Command command,
 // The same, once this agent's catalog shows the write.
 using ShowWritten = UniqueFunction<void(Call&, const AgentView&, const model::CommandResult&)>;
 void apply_and_show(std::unique_ptr<Call> call, model::Command command, ShowWritten answer);
+// Its second half.
+void show_when_held(std::unique_ptr<Call> call, const model::CommandResult& result, ShowWritten answer);
 
 // What only the servers keep: entries, sessions. The request with freshness, wait and token as the caller wants them; then its
 // answer, which `answer` writes with the headers of a read. Ends the call.

@@ -10,6 +10,7 @@ constexpr std::array kParameters = {
     Parameter{"acquire", "locks the key for the session with this ID; false: another one has it, or a lock-delay is on it"},
     Parameter{"address", "ADDRESS:PORT of its RPC"},
     Parameter{"at", "a time, or how long ago"},
+    Parameter{"authmethod", "only those of this auth method"},
     Parameter{"by", "source or destination: what `name` is"},
     Parameter{"cached", "from what this agent knows, as `stale`; tells its age in seconds (`Age`)"},
     Parameter{"cas", "only if the entry's ModifyIndex is this; 0: only if there is none"},

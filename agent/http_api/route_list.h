@@ -134,7 +134,7 @@
   ACT(Free, Put, "/v1/acl/bootstrap", acl_bootstrap, "",                                                               \
       "The first token of a cluster that has never had one, as that of `meshd dev`")                                   \
   READ(Own, Free, Get, "/v1/acl/replication", acl_replication, "", "Never enabled: there is one datacenter")           \
-  READ(Shared, AclRead, Get, "/v1/acl/tokens", acl_tokens, "policy role servicename",                                  \
+  READ(Shared, AclRead, Get, "/v1/acl/tokens", acl_tokens, "policy role servicename authmethod",                       \
       "All tokens, without their secrets")                                                                             \
   ACT(Rows, Get, "/v1/acl/token/self", acl_token_self, "", "The token of the request")                                 \
   READ(Shared, AclRead, Get, "/v1/acl/token/:id", acl_token, "expanded", "One token")                                  \
@@ -155,6 +155,20 @@
   ACT(AclWrite, Put, "/v1/acl/role", acl_role_put, "dc", "Makes a role")                                               \
   ACT(AclWrite, Put, "/v1/acl/role/:id", acl_role_put, "dc", "Replaces it")                                            \
   ACT(AclWrite, Delete, "/v1/acl/role/:id", acl_role_delete, "dc", "Deletes it; who has it loses its rights")          \
+  READ(Shared, AclRead, Get, "/v1/acl/auth-methods", acl_auth_methods, "",                                             \
+      "Whose JSON Web Tokens are good for a login")                                                                    \
+  READ(Shared, AclRead, Get, "/v1/acl/auth-method/:name", acl_auth_method, "", "One of them")                          \
+  ACT(AclWrite, Put, "/v1/acl/auth-method", acl_auth_method_put, "dc", "Makes one")                                    \
+  ACT(AclWrite, Put, "/v1/acl/auth-method/:name", acl_auth_method_put, "dc", "Replaces it")                            \
+  ACT(AclWrite, Delete, "/v1/acl/auth-method/:name", acl_auth_method_delete, "dc",                                     \
+      "Deletes it, with its binding rules and tokens")                                                                 \
+  READ(Shared, AclRead, Get, "/v1/acl/binding-rules", acl_binding_rules, "authmethod", "Which rights a login gets")    \
+  READ(Shared, AclRead, Get, "/v1/acl/binding-rule/:id", acl_binding_rule, "", "One of them")                          \
+  ACT(AclWrite, Put, "/v1/acl/binding-rule", acl_binding_rule_put, "dc", "Makes one")                                  \
+  ACT(AclWrite, Put, "/v1/acl/binding-rule/:id", acl_binding_rule_put, "dc", "Replaces it")                            \
+  ACT(AclWrite, Delete, "/v1/acl/binding-rule/:id", acl_binding_rule_delete, "dc", "Deletes it")                       \
+  ACT(Free, Post, "/v1/acl/login", acl_login, "dc", "A token for the `BearerToken` of an `AuthMethod`")                \
+  ACT(Named, Post, "/v1/acl/logout", acl_logout, "dc", "Deletes the token of the request, if a login has made it")     \
   READ(Own, AclRead, Get, "/v1/acl/templated-policies", acl_templates, "", "Policies that are made from a name")       \
   READ(Own, AclRead, Get, "/v1/acl/templated-policy/name/*name", acl_template, "", "One of them")                      \
   ACT(AclRead, Post, "/v1/acl/templated-policy/preview/*name", acl_template_preview, "",                               \

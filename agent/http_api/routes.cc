@@ -54,17 +54,8 @@ bool fits(std::string_view pattern, std::string_view path, std::vector<std::stri
 constexpr std::string_view kPaid = "a feature of Consul Enterprise, which this mesh does not have";
 constexpr std::string_view kLegacyAcl = "this is of the ACL system that Consul 1.11 removed: use /v1/acl/token and /v1/acl/policy";
 constexpr std::string_view kNoPeers = "a mesh is one datacenter: it has no peers";
-constexpr std::string_view kNoLogin = "auth methods are not offered yet: 'meshctl acl token create --life 1h' makes a token that expires";
 
 constexpr NotOffered kNotOffered[] = {
-    {"/v1/acl/auth-method", kNoLogin},
-    {"/v1/acl/auth-method/*", kNoLogin},
-    {"/v1/acl/auth-methods", kNoLogin},
-    {"/v1/acl/binding-rule", kNoLogin},
-    {"/v1/acl/binding-rule/*", kNoLogin},
-    {"/v1/acl/binding-rules", kNoLogin},
-    {"/v1/acl/login", kNoLogin},
-    {"/v1/acl/logout", kNoLogin},
     {"/v1/acl/clone/*", kLegacyAcl},
     {"/v1/acl/create", kLegacyAcl},
     {"/v1/acl/destroy/*", kLegacyAcl},

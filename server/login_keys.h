@@ -1,0 +1,65 @@
+// LoginKeys: the public keys of one version of an auth method. They stand in it, or are fetched when a login needs them: at first, after
+// kLoginKeysKept, and for a token that none of them has signed. What was fetched stays in use while nothing newer can be had.
+//
+// Thread: the raft loop. Limits: one fetch in kLoginFetchPause, for which kLoginsWaitingMax wait; more: Overloaded.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "model/acl.h"
+#include "net/blocking_worker.h"
+#include "net/document_fetch.h"
+#include "net/key_set.h"
+
+namespace mesh::server {
+
+inline constexpr Duration kLoginKeysKept = minutes(5);
+inline constexpr Duration kLoginFetchPause = seconds(1);
+inline constexpr Duration kLoginFetchTime = seconds(5);
+inline constexpr std::size_t kLoginsWaitingMax = 256;
+
+// Invalid: keys, roots or a URL cannot be read.
+[[nodiscard]] Status check_key_source(const model::JwtLogin& config);
+
+// What all fetches share, from the first one on.
+struct LoginFetching {
+  explicit LoginFetching(net::Loop& loop);
+
+  net::HandshakePool pool;
+  net::BlockingWorker disk;
+};
+
+class LoginKeys {
+ public:
+  using Done = UniqueFunction<void(Status)>;
+
+  // `fetching` outlives this, and is filled when it is needed. REQUIRES an auth method. Destroying it drops who waits.
+  LoginKeys(net::Loop& loop, std::optional<LoginFetching>& fetching, model::AclObjectPtr method);
+
+  [[nodiscard]] const model::AclObjectPtr& method() const { return method_; }
+  // `done` fires once, perhaps at once; the token lives until then. Unauthenticated; Precondition: there are no keys.
+  void check_signature(const JsonWebToken& token, Done done);
+
+ private:
+  [[nodiscard]] const model::JwtLogin& config() const { return method_->method->config; }
+  [[nodiscard]] Status check_now(const JsonWebToken& token) const;
+  void find_roots();
+  void fetch(std::string_view url, void (LoginKeys::*then)(const std::string&));
+  void on_discovery(const std::string& text);
+  void on_key_set(const std::string& text);
+  void finish(Result<net::KeySet> keys);
+
+  net::Loop& loop_;
+  std::optional<LoginFetching>& fetching_;
+  model::AclObjectPtr method_;
+  Result<net::KeySet> keys_;
+  std::optional<MonoTime> tried_at_;
+  std::shared_ptr<const net::TrustBundle> roots_;
+  std::unique_ptr<net::DocumentFetch> fetch_;
+  std::vector<std::pair<const JsonWebToken*, Done>> waiting_;  // not empty while a fetch is under way
+  std::shared_ptr<char> alive_ = std::make_shared<char>();
+};
+
+}  // namespace mesh::server
