@@ -26,6 +26,8 @@ Agent::Agent(net::Loop& loop, net::RpcChannel& channel, Rng rng, const AgentOpti
                .on_expired = [this](const model::CheckDefinition& check) { check_expired(check); },
                .scripts = options.scripts,
                .may_hold = [this](const model::CheckDefinition& check) { return may_hold(check); }}),
+      external_(loop, servers_, rng.fork(), options.node),
+      rollout_(loop, servers_),
       metrics_(options.metrics),
       waiter_timer_(loop, [this] { refresh(); }),
       status_timer_(loop, [this] { ask_status(); }) {
@@ -40,7 +42,7 @@ Agent::~Agent() {
 
 Status Agent::start(const std::vector<model::ServiceDefinition>& services, const std::vector<model::CheckDefinition>& checks) {
   for (const auto& service : services)
-    MESH_TRY_STATUS(local_.add_service(service, {.source = Source::File})
+    MESH_TRY_STATUS(local_.add_service(service, {.source = Source::File, .now = servers_now()})
                         .context("while registering service '{}' of the configuration", service.name));
   MESH_TRY_STATUS(replace_checks(checks));
   if (disk_) restore();
@@ -100,7 +102,8 @@ void Agent::register_service(const AgentControl::ServiceRegistration& registrati
   for (const model::CheckDefinition& check : model::checks_of(registration.definition))
     if (Status allowed = check_script(check, Source::Api, options_.scripts); !allowed.ok()) return done(std::move(allowed));
   registered(local_.add_service(registration.definition, {.source = Source::Api,
-                                                          .replace_existing_checks = registration.replace_existing_checks}),
+                                                          .replace_existing_checks = registration.replace_existing_checks,
+                                                          .now = servers_now()}),
              std::move(done));
 }
 
@@ -122,11 +125,11 @@ void Agent::report_check(const AgentControl::CheckReport& report, AgentControl::
   if (check != nullptr && check->definition.ttl == Duration{})
     return done(
         error(Code::Precondition, "CheckID \"{}\" does not have associated TTL: it takes no reports", report.check_id));
-  const bool turned = check != nullptr && check->row.status != report.status;
   const auto result = local_.report_check(report.check_id, report.status, report.output);
   if (!result.ok()) return done(result.error());
   checks_.ttl_reported(report.check_id);
-  if (turned && store_) store_->status_changed(local_);
+  local_.note_report(report.check_id, wall_now());
+  if (store_) store_->status_changed(local_);
   changed(0, std::move(done));
 }
 
@@ -171,7 +174,7 @@ Status Agent::replace_services(const std::vector<model::ServiceDefinition>& serv
   const LocalState before = local_;
   Status first;
   for (const auto& service : services) {
-    Status added = local_.add_service(service, {.source = Source::File, .replace_existing_checks = true})
+    Status added = local_.add_service(service, {.source = Source::File, .replace_existing_checks = true, .now = servers_now()})
                        .context("while registering service '{}' of the configuration", service.name);
     if (first.ok()) first = std::move(added);
   }
@@ -256,8 +259,23 @@ void Agent::local_state_changed() {
 void Agent::catalog_changed() {
   const Replica& replica = link_.replica();
   if (cache_ && replica.ready()) cache_->changed(replica.catalog(), wall_now() - (loop_.now() - replica.fresh_at()));
+  external_.update(replica.catalog());
+  rollout_.update(replica);
+  if (follow_withdrawals()) return local_changed();
   follow_aliases() ? local_state_changed() : refresh();
 }
+
+// True if a service has gone.
+bool Agent::follow_withdrawals() {
+  const model::Node* own = link_.replica().catalog().node(options_.node.id);
+  const std::vector<std::string> gone = own == nullptr ? std::vector<std::string>() : local_.remove_withdrawn(*own);
+  for (const std::string& id : gone)
+    LOG_INFO("service deregistered through the catalog", {"service", id}, {"note", "one of the configuration is back when that is read again"});
+  if (store_ && !gone.empty()) store_->changed(local_);
+  return !gone.empty();
+}
+
+WallTime Agent::servers_now() const { return wall_now() - clock_ahead_.value_or(Duration{}); }
 
 void Agent::set_members(MembersPtr members) {
   members_ = std::move(members);
@@ -280,6 +298,7 @@ void Agent::ask_status() {
     if (response.ok() && response->removed) return told_removed();
     if (response.ok()) {
       take_clock(response->time, mono_now() - asked);
+      rollout_.set_term(response->term);
       kv_bytes_ = response->kv_bytes;
       kv_bytes_max_ = response->kv_bytes_max;
     }
@@ -329,7 +348,7 @@ void Agent::publish() {
                                                     .members = members_,
                                                     .user_events = user_events_,
                                                     .clock_ahead = clock_ahead_,
-                                                    .made_at = wall_now() - clock_ahead_.value_or(Duration{}),
+                                                    .made_at = servers_now(),
                                                     .kv_bytes = kv_bytes_,
                                                     .kv_bytes_max = kv_bytes_max_});
   view_ = std::move(next);

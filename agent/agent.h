@@ -19,10 +19,12 @@
 #include "agent/agent_metrics.h"
 #include "agent/catalog_cache.h"
 #include "agent/catalog_link.h"
+#include "agent/checks/external.h"
 #include "agent/checks/runner.h"
 #include "agent/control.h"
 #include "agent/local_state.h"
 #include "agent/local_store.h"
+#include "agent/rollout_reports.h"
 #include "agent/server_client.h"
 #include "agent/view.h"
 #include "base/rng.h"
@@ -108,6 +110,8 @@ class Agent {
   void check_result(const std::string& check_id, model::CheckStatus status, std::string_view output);
   [[nodiscard]] bool may_hold(const model::CheckDefinition& check) const;
   bool follow_aliases();
+  bool follow_withdrawals();
+  [[nodiscard]] WallTime servers_now() const;
   void check_expired(const model::CheckDefinition& check);
   void ask_status();
   void told_removed();
@@ -124,6 +128,8 @@ class Agent {
   ServerClient servers_;
   CatalogLink link_;
   CheckRunner checks_;
+  ExternalChecks external_;
+  RolloutReports rollout_;
   std::unique_ptr<net::BlockingWorker> disk_;  // with store_ and cache_, from start(): only with a data directory
   std::unique_ptr<LocalStore> store_;
   std::unique_ptr<CatalogCache> cache_;

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/message.h"
+#include "base/utf8.h"
 
 namespace mesh::agent {
 namespace {
@@ -30,14 +31,6 @@ model::Check row_of(const model::CheckDefinition& definition, const model::Node&
   row.interval = definition.interval;
   row.timeout = definition.timeout;
   return row;
-}
-
-// At most `bytes_max` bytes, not cut inside a character.
-std::string_view cut(std::string_view text, std::size_t bytes_max) {
-  if (text.size() <= bytes_max) return text;
-  std::size_t end = bytes_max;
-  while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xc0) == 0x80) --end;
-  return text.substr(0, end);
 }
 
 template <class Row>
@@ -77,7 +70,7 @@ Status LocalState::put_service(model::ServiceInstance instance, const std::vecto
                                const AddServiceOptions& options) {
   const std::string id = instance.id;
   MESH_TRY_STATUS(check_size("service", id, instance));
-  services_.set(id, LocalService{std::move(instance), options.source});
+  services_.set(id, LocalService{std::move(instance), options.source, options.now});
   if (options.replace_existing_checks) {
     std::vector<model::CheckDefinition> kept = checks;
     if (const LocalCheck* maintenance = checks_.find(maintenance_check_id(id))) kept.push_back(maintenance->definition);
@@ -110,6 +103,13 @@ Status LocalState::remove_service(std::string_view id) {
   return {};
 }
 
+std::vector<std::string> LocalState::remove_withdrawn(const model::Node& row) {
+  std::vector<std::string> gone;
+  for (const auto& [id, since] : row.withdrawn)
+    if (const LocalService* service = services_.find(id); service != nullptr && service->registered_at < since && remove_service(id).ok()) gone.push_back(id);
+  return gone;
+}
+
 Status LocalState::add_check(const model::CheckDefinition& definition, Source source) {
   model::CheckDefinition full = definition;
   if (full.check_id.empty()) full.check_id = full.name;
@@ -138,7 +138,7 @@ Status LocalState::begin_maintenance(std::string_view service_id, std::string_vi
   check.check_id = maintenance_check_id(check.service_id);
   check.name = service != nullptr ? "Service Maintenance Mode" : "Node Maintenance Mode";
   check.notes = std::string(reason.empty() ? "Maintenance mode is on; no reason was given."
-                                           : cut(reason, model::kCheckOutputMax));
+                                           : cut_text(reason, model::kCheckOutputMax));
   check.status = model::CheckStatus::Critical;
   MESH_TRY_STATUS(put_check(std::move(check), Source::Api));
   ++revision_;
@@ -156,7 +156,7 @@ Result<bool> LocalState::report_check(std::string_view check_id, model::CheckSta
   if (found == nullptr)  // older programs look for the second sentence
     return error(Code::NotFound, "{} CheckID \"{}\" does not have associated TTL",
                  no_such("check", check_id).error().message, check_id);
-  const std::string_view kept = cut(output, model::kCheckOutputMax);
+  const std::string_view kept = cut_text(output, model::kCheckOutputMax);
   if (found->row.status == status && found->row.output == kept) return false;
   LocalCheck changed = *found;
   changed.row.status = status;
@@ -165,6 +165,15 @@ Result<bool> LocalState::report_check(std::string_view check_id, model::CheckSta
   checks_.set(id, std::move(changed));
   ++revision_;
   return true;
+}
+
+void LocalState::note_report(std::string_view check_id, WallTime at) {
+  const LocalCheck* found = checks_.find(check_id);
+  if (found == nullptr) return;
+  LocalCheck check = *found;
+  check.reported_at = at;
+  const std::string id = check.row.check_id;
+  checks_.set(id, std::move(check));
 }
 
 Status LocalState::put_check(model::CheckDefinition definition, Source source) {

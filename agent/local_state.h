@@ -10,6 +10,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -34,12 +35,14 @@ enum class Source : std::uint8_t { File, Api };
 struct LocalService {
   model::ServiceInstance instance;
   Source source = Source::Api;
+  WallTime registered_at{};
 };
 
 struct LocalCheck {
   model::CheckDefinition definition;
   model::Check row;  // indexes 0
   Source source = Source::Api;
+  std::optional<WallTime> reported_at{};  // of a TTL check, by this host's clock
 };
 
 // Of the check by which an instance or, with an empty id, the node is out of service; as Consul's clients look for it.
@@ -48,6 +51,7 @@ struct LocalCheck {
 struct AddServiceOptions {
   Source source = Source::Api;
   bool replace_existing_checks = false;  // checks of the instance that the definition does not name are removed
+  WallTime now{};                        // by the servers' clock; 0: it is of an earlier run
 };
 
 class LocalState {
@@ -69,6 +73,8 @@ class LocalState {
   // With its checks. NotFound.
   Status remove_service(std::string_view id);
 
+  // Those that `row`, the catalog's of this node, has as withdrawn after they were registered. Their ids.
+  std::vector<std::string> remove_withdrawn(const model::Node& row);
   // NotFound if its service_id names no instance of this node; else as add_service.
   Status add_check(const model::CheckDefinition& definition, Source source);
   Status remove_check(std::string_view check_id);
@@ -80,6 +86,8 @@ class LocalState {
 
   // The result of a check. Output is cut to kCheckOutputMax. True if status or output changed. NotFound.
   Result<bool> report_check(std::string_view check_id, model::CheckStatus status, std::string_view output);
+  // Of a TTL check: its time begins anew. No change of the revision.
+  void note_report(std::string_view check_id, WallTime at);
 
  private:
   Status put_check(model::CheckDefinition definition, Source source);

@@ -73,6 +73,7 @@ class Restorer {
     const LocalCheck* check = local_.checks().find(record.check->check_id);
     if (check == nullptr || check->definition != *record.check) return;
     (void)local_.report_check(record.check->check_id, record.status, record.output);
+    if (record.reported_at) local_.note_report(record.check->check_id, *record.reported_at + age_);  // nobody could report meanwhile
   }
 
   void note(std::string_view what, std::string_view id, const Status& status) {
@@ -115,6 +116,7 @@ Bytes encode_local_store(const LocalState& local, WallTime saved_at) {
     record.from_api = check.source == Source::Api;
     record.status = check.row.status;
     record.output = check.row.output;
+    record.reported_at = check.reported_at;
     writer.add(encode(record));
   }
   return writer.finish();

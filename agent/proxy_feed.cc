@@ -37,6 +37,7 @@ std::uint32_t weight_of(const model::InstanceView& view) {
 }
 
 std::optional<MeshEndpoint> endpoint_of(const model::InstanceView& view, const model::Node& own) {
+  if (view.instance->owner != model::Owner::Agent) return std::nullopt;  // no agent takes connections for it
   const bool local = view.node->id == own.id;
   const auto ip = net::IpAddress::parse(view.node->address);
   if (!local && (!ip.ok() || view.node->mesh_port == 0)) return std::nullopt;

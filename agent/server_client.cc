@@ -187,6 +187,12 @@ void ServerClient::history(const model::HistoryRequest& request, MonoTime deadli
   start_typed<model::HistoryResponse>({model::kHistoryPath}, encode(request), deadline, std::move(done));
 }
 
+void ServerClient::report_rollout(const model::RolloutReport& report, MonoTime deadline, Done<Bytes> done) {
+  start({model::kRolloutReportPath}, encode(report), deadline, std::move(done));
+}
+
+void ServerClient::rollout(MonoTime deadline, Done<model::Rollout> done) { start_typed<model::Rollout>({model::kRolloutPath}, {}, deadline, std::move(done)); }
+
 void ServerClient::flows(const model::FlowsRequest& request, MonoTime deadline, Done<model::FlowsResponse> done) {
   start_typed<model::FlowsResponse>({model::kFlowsPath}, encode(request), deadline, std::move(done));
 }

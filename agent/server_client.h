@@ -22,6 +22,7 @@
 #include "model/history.h"
 #include "model/login.h"
 #include "model/protocol.h"
+#include "model/rollout.h"
 #include "net/rpc.h"
 
 namespace mesh::net {
@@ -70,6 +71,9 @@ class ServerClient {
   }
 
   void history(const model::HistoryRequest& request, MonoTime deadline, Done<model::HistoryResponse> done);
+  // Which node has which policy: what this one tells the leader, and what that knows.
+  void report_rollout(const model::RolloutReport& report, MonoTime deadline, Done<Bytes> done);
+  void rollout(MonoTime deadline, Done<model::Rollout> done);
   // Who calls whom, as the leader knows it.
   void flows(const model::FlowsRequest& request, MonoTime deadline, Done<model::FlowsResponse> done);
 

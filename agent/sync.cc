@@ -31,7 +31,13 @@ class Differ {
  public:
   Differ(const LocalState& local, const model::Catalog& catalog) : local_(local), catalog_(catalog) {}
 
+  // Withdrawals are answered first, and alone: what is still local after that was registered anew.
   SyncPlan run() {
+    if (const model::Node* own = catalog_.node(local_.node().id); own != nullptr && !own->withdrawn.empty()) {
+      for (const auto& [id, since] : own->withdrawn)
+        if (plan_.removals.size() < kSyncRemovalsMax) remove(id, {});
+      return std::move(plan_);
+    }
     compare_node();
     compare_services();
     compare_checks();
@@ -84,16 +90,20 @@ class Differ {
     }
   }
 
+  [[nodiscard]] bool is_given_up(const model::ServiceInstance* present) const {
+    return present != nullptr && present->owner == model::Owner::Agent && !local_.services().contains(present->id);
+  }
+
   // The checks of a removed instance go with it, so they are no removals of their own.
   void find_removals() {
     if (MESH_MUTANT(SyncForgetsRemovals)) return;
     for (const model::ServiceInstance* present : catalog_.instances_on(local_.node().id)) {
-      if (local_.services().contains(present->id)) continue;
+      if (!is_given_up(present)) continue;
       if (plan_.removals.size() < kSyncRemovalsMax) remove(present->id, {});
     }
     for (const model::Check* present : catalog_.checks_on(local_.node().id)) {
-      const bool keep = present->check_id == model::kSerfHealth || local_.checks().contains(present->check_id);
-      const bool goes_along = !present->service_id.empty() && !local_.services().contains(present->service_id);
+      const bool keep = present->check_id == model::kSerfHealth || present->owner != model::Owner::Agent || local_.checks().contains(present->check_id);
+      const bool goes_along = is_given_up(catalog_.instance(local_.node().id, present->service_id));
       if (!keep && !goes_along && plan_.removals.size() < kSyncRemovalsMax) remove({}, present->check_id);
     }
   }

@@ -40,7 +40,7 @@ struct SyncPlan {
   [[nodiscard]] bool empty() const { return !registration && removals.empty(); }
 };
 
-// Never removes or writes serfHealth, which the servers own. Tags of an instance with enable_tag_override stay as the
+// Never removes or writes serfHealth, which the servers own, and never removes a row of another owner. Tags of an instance with enable_tag_override stay as the
 // catalog has them.
 [[nodiscard]] SyncPlan diff(const LocalState& local, const model::Catalog& catalog);
 

@@ -12,4 +12,12 @@ namespace mesh {
 
 [[nodiscard]] bool is_utf8(std::string_view text);
 
+// At most `bytes_max` bytes, not cut inside a character.
+[[nodiscard]] inline std::string_view cut_text(std::string_view text, std::size_t bytes_max) {
+  if (text.size() <= bytes_max) return text;
+  std::size_t end = bytes_max;
+  while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xc0) == 0x80) --end;
+  return text.substr(0, end);
+}
+
 }  // namespace mesh

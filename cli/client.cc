@@ -146,6 +146,7 @@ Result<net::HttpResponse> Client::send(net::HttpMethod method, std::string_view 
                           [&answer](Result<net::HttpResponse> result) { answer = std::move(result); });
   loop_->run_until([&answer] { return answer.has_value(); }, timeout_ + seconds(1));
   answered_ = answer && answer->ok();
+  if (method == net::HttpMethod::Get) last_read_ = path, last_index_ = answered_ ? (*answer)->headers.get("X-Consul-Index").value_or("") : "";
   if (!answer) return slow(agent_, timeout_);
   if (!answer->ok() && answer->error().code == Code::Timeout) return slow(agent_, timeout_);
   if (!answer->ok()) return unreachable(std::move(*answer).error(), agent_);
@@ -162,6 +163,18 @@ Result<pid_t> Client::agent_process() const {
     return net::socket_error(agent_.to_string(), errno);
   if (who.pid <= 0) return error(Code::Unavailable, "the agent at {} runs in another process namespace", agent_.to_string());
   return who.pid;
+}
+
+void Client::await_change() {
+  constexpr Duration kWait = minutes(5), kWithJitter = minutes(6), kWithoutIndex = seconds(1);
+  std::optional<bool> waited;
+  if (!last_index_.empty()) {
+    const std::string path = fmt::format("{}{}index={}&wait={}", last_read_, last_read_.find('?') == std::string::npos ? '?' : '&', last_index_, format_duration(kWait));
+    const auto call = start(net::HttpMethod::Get, path, {}, kWithJitter, [](ByteView) {},
+                            [&waited](const Result<net::HttpResponse>& answer) { waited = answer.ok() && answer->headers.get("X-Consul-Index").has_value(); });
+    loop_->run_until([&waited] { return waited.has_value(); }, kWithJitter);
+  }
+  if (!waited.value_or(false)) pause(kWithoutIndex);
 }
 
 void Client::pause(Duration duration) {

@@ -63,6 +63,12 @@ class Client {
   // nobody listens, or the process cannot be seen from here.
   [[nodiscard]] Result<pid_t> agent_process() const;
 
+  [[nodiscard]] Duration timeout() const { return timeout_; }
+  // Returns when the answer to the last GET may have changed; without an index to wait for, or an agent, after a second.
+  void await_change();
+  // X-Consul-Index of that answer; empty: none.
+  [[nodiscard]] const std::string& last_index() const { return last_index_; }
+
   // Between two looks at something that takes its time.
   void pause(Duration duration);
 
@@ -80,6 +86,8 @@ class Client {
   Duration timeout_;
   std::string token_;
   bool answered_ = false;
+  std::string last_read_;  // path of the last GET
+  std::string last_index_;
   std::unique_ptr<net::Loop> loop_;
   std::unique_ptr<net::Http1Client> http_;
 };

@@ -4,6 +4,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/json.h"
@@ -37,6 +38,7 @@ class Invocation {
   // What --json decides on.
   void show(const JsonValue& value, std::string_view text) { json() ? print_json(value) : print(text); }
   [[nodiscard]] const std::string& out() const { return out_; }
+  [[nodiscard]] std::string take_out() { return std::exchange(out_, {}); }
 
   // The exit status if the command decides it itself (doctor); else by the Status.
   void set_exit(Exit exit) { exit_ = exit; }

@@ -2,6 +2,7 @@
 
 #include <cstdio>
 
+#include "cli/commands/commands.h"
 #include "cli/help.h"
 #include "cli/invocation.h"
 
@@ -33,7 +34,7 @@ Exit run(std::span<const std::string> words) {
   }
   const Command& command = *parsed->command;
   Invocation invocation(std::move(parsed).value());
-  const Status status = command.run(invocation);
+  const Status status = invocation.has("watch") ? keep_showing(command, invocation) : command.run(invocation);
   print(stdout, invocation.out());
   if (!status.ok()) return fail(status.error(), invocation.json());
   return invocation.exit();

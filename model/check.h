@@ -6,6 +6,7 @@
 
 #include "base/message.h"
 #include "model/ids.h"
+#include "model/owner.h"
 #include "model/row.h"
 
 namespace mesh::model {
@@ -98,10 +99,11 @@ MESH_ENUM(ScriptChecks, std::uint8_t, MESH_SCRIPT_CHECKS_VALUES)
   F(6, std::string, output, "Output", "of the last run, cut to a limit")                                     \
   F(7, std::string, service_id, "ServiceID", "empty: the check is the node's")                               \
   F(8, std::string, service_name, "ServiceName", "of that instance")                                         \
-  F(9, std::string, type, "Type", "check_type, or maintenance; empty: set from outside"       )                    \
+  F(9, std::string, type, "Type", "check_type, or maintenance; empty: set from outside")                     \
   F(10, Duration, interval, "Interval", "between two runs", kOmitEmpty)                                      \
   F(11, Duration, timeout, "Timeout", "of one run", kOmitEmpty)                                              \
   F(12, CheckDefinition, definition, "Definition", "for checks that another program runs")                   \
+  F(13, Owner, owner, "Owner", "", kOutput)                                                                  \
   MESH_ROW_FIELDS(F)
 
 struct Check {

@@ -75,7 +75,7 @@ Status status_of(const CommandResult& result) {
 }
 
 // Level 2: sessions and locks, trees that are deleted in steps, timeouts, limits, proxy_protocol, exposure, ingress, tls and
-// http of a service, forgetting of old join tokens, roots that are replaced, grants, configuration entries, access control, transactions, prepared queries, and what an intention says of audits, tokens
+// http of a service, forgetting of old join tokens, roots that are replaced, grants, configuration entries, access control, transactions, prepared queries, owners, and what an intention says of audits, tokens
 // and its author.
 // A raise of the level is of none: a refused one stays in the log, which a server of the older release may get that joined
 // in the same moment.
@@ -106,17 +106,25 @@ std::uint32_t level_of(const Command& command) {
       const auto is_new = [](const ServiceInstance& one) {
         return one.timeouts != Timeouts{} || one.limits != ServiceLimits{} || one.proxy_protocol != ProxyProtocol::None ||
                one.exposure != Exposure::Open || !one.exposure_except.empty() || !one.ingress.empty() || one.tls != ServiceTls{} ||
-               one.http != ServiceHttp{} || one.kind != ServiceKind::Typical || one.proxy != ServiceProxy{} || one.connect != ServiceConnect{};
+               one.http != ServiceHttp{} || one.kind != ServiceKind::Typical || one.proxy != ServiceProxy{} || one.connect != ServiceConnect{} ||
+               one.owner != Owner::Agent;
       };
       const auto& checks = command.registration->checks;
-      const auto is_defined = [](const Check& one) { return one.definition != CheckDefinition{}; };  // perhaps by what is new
+      const auto is_defined = [](const Check& one) { return one.definition != CheckDefinition{} || one.owner != Owner::Agent; };  // perhaps by what is new
       return std::any_of(services.begin(), services.end(), is_new) || std::any_of(checks.begin(), checks.end(), is_defined) ? 2 : 1;
     }
+    case CommandKind::Deregister:
+      return command.deregistration->withdraw ? 2 : 1;
     case CommandKind::Init:
       return std::max(command.init->level, std::uint32_t{1});
     default:
       return 1;
   }
+}
+
+void set_owner(RegisterCommand& body, Owner owner) {
+  for (ServiceInstance& instance : body.services) instance.owner = owner;
+  for (Check& check : body.checks) check.owner = owner;
 }
 
 bool is_whole(const Command& command) {

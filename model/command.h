@@ -92,7 +92,8 @@ struct RegisterCommand {
 #define MESH_DEREGISTER_FIELDS(F)                                           \
   F(1, std::string, node, "Node", "id or name of the node")                 \
   F(2, std::string, service_id, "ServiceID", "this instance and its checks") \
-  F(3, std::string, check_id, "CheckID", "this check")
+  F(3, std::string, check_id, "CheckID", "this check")                      \
+  F(4, bool, withdraw, "Withdraw", "its agent is to give the instance up; else: it has")
 struct DeregisterCommand {
   MESH_MESSAGE(DeregisterCommand, MESH_DEREGISTER_FIELDS)
 };
@@ -473,6 +474,9 @@ struct QueryDeleteCommand {
 struct Command {
   MESH_MESSAGE(Command, MESH_COMMAND_FIELDS)
 };
+
+// Of all its instances and checks.
+void set_owner(RegisterCommand& body, Owner owner);
 
 // For each kind the member with its body, whose type is KindCommand.
 #define MESH_COMMAND_BODIES(B)          \

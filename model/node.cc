@@ -1,7 +1,10 @@
 #include "model/node.h"
 
+#include "model/owner.h"
+
 namespace mesh::model {
 
+MESH_ENUM_TABLE(Owner, MESH_OWNER_VALUES)
 MESH_MESSAGE_TABLE(Node, MESH_NODE_FIELDS)
 
 }  // namespace mesh::model

@@ -4,6 +4,7 @@
 #include <string_view>
 
 #include "base/message.h"
+#include "base/time.h"
 #include "model/ids.h"
 #include "model/row.h"
 
@@ -18,6 +19,7 @@ namespace mesh::model {
   F(6, MapOf<std::string>, meta, "Meta|NodeMeta", "free pairs")                                              \
   F(7, std::uint16_t, mesh_port, "MeshPort", "port of the node's inbound mesh listener; 0: no mesh", kOmitEmpty) \
   F(8, std::string, version, "Version", "of the agent that wrote the row", kOmitEmpty)                       \
+  F(9, MapOf<WallTime>, withdrawn, "Withdrawn", "instances that its agent is to give up, by folded id: since", kHidden) \
   MESH_ROW_FIELDS(F)
 
 struct Node {
@@ -25,10 +27,17 @@ struct Node {
 };
 
 inline constexpr const char* kZoneMeta = "zone";  // pair of `meta`: which hosts are near each other
+inline constexpr const char* kExternalChecksMeta = "external-checks";  // likewise; "true": its agent checks hosts that have none
+inline constexpr std::size_t kWithdrawnMax = 256;  // of one node; further instances come back
 // Empty: none. Borrowed from the node.
 [[nodiscard]] inline std::string_view zone_of(const Node& node) {
   const auto found = node.meta.find(kZoneMeta);
   return found == node.meta.end() ? std::string_view() : found->second;
+}
+
+[[nodiscard]] inline bool runs_external_checks(const Node& node) {
+  const auto found = node.meta.find(kExternalChecksMeta);
+  return found != node.meta.end() && found->second == "true";
 }
 
 }  // namespace mesh::model

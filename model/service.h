@@ -11,6 +11,7 @@
 #include "base/message.h"
 #include "model/check.h"
 #include "model/ids.h"
+#include "model/owner.h"
 #include "model/row.h"
 
 namespace mesh::model {
@@ -243,6 +244,7 @@ struct ServiceDefinition {
   F(3, std::string, name, "Service", "DNS label for use by DNS and mesh; other names in the catalog only")   \
   MESH_SERVICE_SHARED_FIELDS(F)                                                                              \
   MESH_SERVICE_MORE_FIELDS(F)                                                                                \
+  F(29, Owner, owner, "Owner", "", kOutput)                                                                  \
   MESH_ROW_FIELDS(F)
 struct ServiceInstance {
   MESH_MESSAGE(ServiceInstance, MESH_SERVICE_INSTANCE_FIELDS)

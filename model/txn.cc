@@ -45,10 +45,11 @@ std::optional<Command> write_of(const TxnOp& op) {
   if (row.kv)
     return make_command(KvCommand{kv_op_of(op.verb), row.kv->key, row.kv->value, row.kv->flags, op.verb == TxnVerb::DeleteTree ? kTxnTreeKeysMax : op.index, row.kv->session});
   if (op.verb == TxnVerb::Delete || op.verb == TxnVerb::DeleteCas)
-    return make_command(DeregisterCommand{row.node->name.empty() ? row.node->id.text() : row.node->name, row.service ? row.service->id : "", row.check ? row.check->check_id : ""});
+    return make_command(DeregisterCommand{row.node->name.empty() ? row.node->id.text() : row.node->name, row.service ? row.service->id : "", row.check ? row.check->check_id : "", true});
   RegisterCommand body{.node = *row.node, .skip_node_update = row.service || row.check};
   if (row.service) body.services.push_back(*row.service);
   if (row.check) body.checks.push_back(*row.check);
+  set_owner(body, Owner::Catalog);
   return make_command(std::move(body));
 }
 

@@ -23,6 +23,7 @@ void put_node(Transaction& tx, const model::RegisterCommand& body, const model::
   if (existing != nullptr && body.skip_node_update) return;
   model::Node node = body.node;
   node.id = id;
+  node.withdrawn = existing != nullptr ? existing->withdrawn : MapOf<WallTime>();
   if (node.datacenter.empty() && tx.catalog().cluster() != nullptr)
     node.datacenter = tx.catalog().cluster()->datacenter;
   tx.upsert(model::kTableNodes, id.text(), std::move(node), existing);
@@ -78,6 +79,17 @@ void erase_instance(Transaction& tx, const model::NodeId& node_id, std::string_v
   update_mesh_name(tx, instance->name);
 }
 
+// In the node's row, where its agent looks; it takes the note away by a deregistration of its own.
+void note_withdrawal(Transaction& tx, const model::NodeId& node_id, const model::DeregisterCommand& body) {
+  const model::Node before = *tx.catalog().node(node_id);
+  const model::ServiceInstance* instance = tx.catalog().instance(node_id, body.service_id);
+  const bool of_agent = instance != nullptr && instance->owner == model::Owner::Agent && !before.version.empty();
+  model::Node node = before;
+  if (!body.withdraw) node.withdrawn.erase(model::fold_name(body.service_id));
+  else if (of_agent && node.withdrawn.size() < model::kWithdrawnMax) node.withdrawn[model::fold_name(body.service_id)] = tx.time();
+  tx.upsert(model::kTableNodes, node_id.text(), std::move(node), &before);
+}
+
 }  // namespace
 
 void erase_node(Transaction& tx, const model::NodeId& node_id) {
@@ -108,6 +120,7 @@ Result<Applied> apply(Transaction& tx, const model::DeregisterCommand& body) {
   if (node == nullptr) return Applied{};
   const model::NodeId id = node->id;
   if (!body.service_id.empty()) {
+    note_withdrawal(tx, id, body);
     erase_instance(tx, id, body.service_id);
   } else if (!body.check_id.empty()) {
     const model::Catalog before = tx.catalog();

@@ -52,6 +52,14 @@ std::optional<Status> check_own_command(const model::Member& member, const model
   return own ? std::optional(Status()) : std::nullopt;
 }
 
+// Of a check that the agent may have run for a host that has none.
+bool is_external_result(const model::Member& member, const State& state, const model::CheckUpdateCommand& body) {
+  const model::Node* own = state.catalog().node(member.node_id);
+  const model::Check* check = state.catalog().check(body.node, body.check_id);
+  if (own == nullptr || !runs_external_checks(*own) || check == nullptr || state.member(body.node) != nullptr) return false;
+  return !model::check_type(check->definition).empty() && model::service_allowed(member.services, check->service_id.empty() ? model::kAnyService : check->service_name);
+}
+
 Status check_own_server(const Caller& caller, const model::ServerUpdateCommand& body) {
   if (caller.kind == Kind::Server && is_own(*caller.member, body.node_id)) return {};
   return error(Code::Denied, "only a server itself tells where it is");
@@ -146,6 +154,7 @@ Status authorize(Caller caller, const State& state, const model::Command& comman
   if (command.kind == model::CommandKind::ServerUpdate) return check_own_server(caller, *command.server_update);
   const auto own = caller.kind == Kind::Agent && !caller.for_token ? check_own_command(*caller.member, command) : std::nullopt;
   if (own && own->ok()) return {};
+  if (caller.kind == Kind::Agent && !caller.for_token && command.check_update && is_external_result(*caller.member, state, *command.check_update)) return {};
   const Status permitted = model::permit(caller.rights, state.catalog(), command);
   if (!permitted.ok()) return own ? *own : permitted;
   for (std::size_t i = 0; command.session_end && i < command.session_end->ids.size(); ++i) {

@@ -3,7 +3,7 @@
 //   Local    the server's own process: everything but what only servers make
 //   Server   as Local, and where itself is to be found; a call that it passes on for somebody is decided by that somebody (model::ForwardRequest)
 //   Agent    its own node's registrations, of services that its join token allows; reading the catalog; certificates for
-//            its node and services; leaving. Beside that what the anonymous token may
+//            its node and services; results of external checks; leaving. Beside that what the anonymous token may
 //   Joining  the Join call
 //
 // A call with a token is somebody's who asked one of these: it may what the token may (model/rights.h), and nothing else. A member that

@@ -27,6 +27,8 @@ HistoryPart part_of(const HistoryEntry& entry) {
   return object.ok() && object->kind == model::AclKind::Token && !object->auth_method.empty() ? HistoryPart::Catalog : HistoryPart::Policy;
 }
 
+bool is_withdrawal(const model::Node* before, const model::Node* now) { return before != nullptr && now != nullptr && before->withdrawn != now->withdrawn; }
+
 bool is_output_alone(const model::Catalog& before, const model::Catalog& now, ByteView key) {
   const ByteView node = key.substr(0, key.find('\0')), id = key.substr(node.size() + 1);
   const model::Check *old = before.check(node, id), *next = now.check(node, id);
@@ -90,6 +92,7 @@ void record_history(Transaction& tx, const State& before, const std::string& by)
   std::vector<HistoryEntry> entries;
   for (const model::RowChange& row : tx.changes()) {
     if (!model::history_part(row.table_id) || entries.size() > kHistoryCommandRowsMax) continue;
+    if (row.table_id == model::kTableNodes && is_withdrawal(before.catalog().node(row.key), tx.catalog().node(row.key))) continue;
     if (row.table_id == model::kTableChecks && is_output_alone(before.catalog(), tx.catalog(), row.key)) continue;
     HistoryEntry entry{tx.index(), tx.time(), by, row.table_id, row.key, row_in(before, row.table_id, row.key), row.value,
                        model::node_of_row(row.value ? tx.catalog() : before.catalog(), row.table_id, row.key)};

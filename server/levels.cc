@@ -22,8 +22,10 @@ Status check_level(const State& state, const model::Command& command) {
 }
 
 void lower_to_level(const State& state, model::Command& command) {
-  const bool is_tree = command.kind == model::CommandKind::Kv && command.kv && command.kv->op == model::KvOp::DeleteTree;
-  if (is_tree && model::level_of(command) > level_in_force(state)) command.kv->index = 0;
+  if (!model::is_whole(command) || model::level_of(command) <= level_in_force(state)) return;
+  if (command.kv && command.kv->op == model::KvOp::DeleteTree) command.kv->index = 0;
+  if (command.deregistration) command.deregistration->withdraw = false;
+  if (command.registration) model::set_owner(*command.registration, model::Owner::Agent);
 }
 
 std::optional<model::LevelRaiseCommand> next_level(const MembershipView& view, const State& state, std::uint32_t level_max) {

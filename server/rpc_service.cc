@@ -81,6 +81,7 @@ RpcService::RpcService(Parts parts, Options options)
       flows_(service_parts()),
       rates_(service_parts()),
       logins_(service_parts()),
+      rollout_(service_parts()),
       kv_limit_(options_.kv_bytes_max, options_.metrics),
       saves_(parts_.loop) {
   on_loaded(parts_.machine.state());
@@ -125,6 +126,7 @@ void RpcService::serve(net::RpcServer& server) {
   flows_.serve(server, calls_);
   rates_.serve(server, calls_);
   logins_.serve(server, calls_);
+  rollout_.serve(server, calls_);
   parts_.transport.serve(server);
   server.handle_stream({model::kWatchPath},
                        [this](net::RpcRequest request, std::unique_ptr<net::RpcServerStream> stream) {

@@ -10,7 +10,7 @@
 //   Forward  another server's call for somebody else: answered as that caller's own
 //   MemberRevoke, of a server, is refused if too few would be left; Raft lets the server go first (MembershipDuty), and only
 //   then is the command proposed: whoever is in Raft's configuration has a row and is spoken with
-//   Join, Sign and what concerns tokens: IdentityService; the keys of gossip: KeyringService; roots: CaService; SessionRenew: SessionService; CanaryReport: CanaryDuty; RateReport: RateDuty; FlowReport, Flows: FlowService; Login: LoginService
+//   Join, Sign and what concerns tokens: IdentityService; the keys of gossip: KeyringService; roots: CaService; SessionRenew: SessionService; CanaryReport: CanaryDuty; RateReport: RateDuty; FlowReport, Flows: FlowService; Login: LoginService; Rollout: RolloutService
 //
 // At a server that does not lead: writes and identity go to the leader (LeaderCalls); reads are answered here, after the
 // leader has said how far this server's state must be (ReadIndex), blocking ones from then on by this server's own state,
@@ -45,6 +45,7 @@
 #include "server/policy_change.h"
 #include "server/raft_host.h"
 #include "server/rate_duty.h"
+#include "server/rollout_service.h"
 #include "server/rpc_transport.h"
 #include "server/save_streams.h"
 #include "server/retry_window.h"
@@ -140,6 +141,7 @@ class RpcService final : private StateObserver {
   FlowService flows_;
   RateDuty rates_;
   LoginService logins_;
+  RolloutService rollout_;
   KvLimit kv_limit_;
   RetryWindow retries_;
   bool told_removed_ = false;

@@ -9,6 +9,7 @@
 #include "agent/checks/status.h"
 #include "agent/checks/tcp_run.h"
 #include "agent/checks/udp_run.h"
+#include "base/clock.h"
 #include "base/time_text.h"
 #include "net/loop.h"
 #include "net/timer.h"
@@ -40,6 +41,7 @@ class CheckRunner::Scheduled {
         timer_(runner.loop_, [this] { is_ttl() ? ttl_missed() : runner_.due(*this); }),
         expiry_(runner.loop_, [this] { expired(); }) {
     start();
+    if (is_ttl() && check.reported_at) timer_.start_after(definition_.ttl - std::clamp(wall_now() - *check.reported_at, Duration{}, definition_.ttl));
   }
 
   [[nodiscard]] const model::CheckDefinition& definition() const { return definition_; }

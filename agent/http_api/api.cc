@@ -58,7 +58,7 @@ bool must_be_known(const Route& route, const model::Catalog& catalog) {
 }  // namespace
 
 HttpApi::HttpApi(net::Loop& loop, AgentControl& control, ServerClient& servers, Rng rng, ApiOptions options)
-    : parts_{loop, control, servers, options.metrics, std::move(options.host), Transfers(loop), Transfers(loop), CatchUp(loop), std::move(options.access)},
+    : parts_{loop, control, servers, options.metrics, std::move(options.host), Transfers(loop), Transfers(loop), CatchUp(loop), Leaves(loop, servers), std::move(options.access)},
       reads_(loop, servers, std::move(rng), options.metrics) {
   if (options.metrics == nullptr) return;
   requests_ = options.metrics->counter({.name = "meshd_http_requests_total", .help = "Requests to the HTTP API."});
@@ -71,6 +71,7 @@ void HttpApi::publish(AgentViewPtr view) {
   view_ = std::move(view);
   reads_.on_view(view_);
   parts_.catch_up.on_view(view_);
+  parts_.leaves.on_view(view_);
 }
 
 net::HttpHandler::BodyPlan HttpApi::body_plan(const net::HttpRequest& request) {

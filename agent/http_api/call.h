@@ -10,6 +10,7 @@
 #include "agent/control.h"
 #include "agent/http_api/access.h"
 #include "agent/http_api/catch_up.h"
+#include "agent/http_api/leaves.h"
 #include "agent/http_api/target.h"
 #include "agent/http_api/transfers.h"
 #include "agent/proxy/taps.h"
@@ -80,6 +81,7 @@ struct ApiParts {
   Transfers transfers;
   Transfers taps;  // they may last
   CatchUp catch_up;
+  Leaves leaves;
   AccessRules access;
   std::shared_ptr<char> history_reads = std::make_shared<char>();  // each one under way holds it
 };

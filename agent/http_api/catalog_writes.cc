@@ -1,4 +1,4 @@
-// Handlers that write to the catalog through the servers, for what no agent owns.
+// Handlers that write to the catalog through the servers: what they write is no agent's (docs/owners.md).
 #include "agent/http_api/bodies.h"
 #include "agent/http_api/call.h"
 #include "agent/http_api/routes.h"
@@ -53,6 +53,7 @@ Result<model::RegisterCommand> command_of(CatalogRegistration body, std::string_
     MESH_TRY_STATUS(complete_check(body.checks[i]).context("Checks[{}]", i));
     command.checks.push_back(std::move(body.checks[i]));
   }
+  set_owner(command, model::Owner::Catalog);
   return command;
 }
 
@@ -62,6 +63,7 @@ Result<model::DeregisterCommand> command_of(const CatalogDeregistration& body, s
   command.node = body.node;
   command.service_id = body.service_id;
   command.check_id = body.check_id;
+  command.withdraw = true;
   return command;
 }
 

@@ -3,6 +3,7 @@
 
 #include "agent/http_api/bodies.h"
 #include "agent/http_api/call.h"
+#include "agent/http_api/read_headers.h"
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/shapes.h"
@@ -44,6 +45,28 @@ Status handlers::connect_ca_roots(Reading& reading) {
   out.end_list();
   out.end_object();
   return {};
+}
+
+Status handlers::connect_ca_configuration(Reading& reading) {
+  if (reading.newer(reading.catalog().roots_index()))
+    reading.json().raw(fmt::format(R"({{"Provider":"consul","Config":{{"PrivateKeyType":"ec","PrivateKeyBits":256}},"State":null,"CreateIndex":1,"ModifyIndex":{}}})", reading.index()));
+  return {};
+}
+
+void handlers::connect_ca_leaf(std::unique_ptr<Call> call) {
+  const auto options = read_options(call->target());
+  if (!options.ok()) return call->fail(options.error());
+  const std::string service = call->argument(0);
+  if (!call->permits(by_rule(to_write(model::AclResource::Service, service)))) return;
+  Leaves& leaves = call->parts().leaves;
+  const MonoTime deadline = call->parts().loop.now() + (options->min_index != 0 ? options->wait : kWriteTime);
+  leaves.get(service, options->min_index, deadline, [service, call = std::move(call)](const Result<IssuedLeaf>& leaf, const AgentView& view) {
+    const Status still = rights_of(view, call->target().bearer).require(by_rule(to_write(model::AclResource::Service, service)));
+    if (!still.ok() || !leaf.ok()) return call->fail(still.ok() ? leaf.error() : still.error());
+    net::HttpResponse response = call->json([&leaf](JsonWriter& out) { write_json(out, *leaf); });
+    add_read_headers(response, {.index = leaf->modify_index, .known_leader = !view.leader.empty()});
+    call->reply(std::move(response));
+  });
 }
 
 // Of a whole connection: an intention with permissions for requests denies it, as Consul answers.

@@ -147,4 +147,14 @@ void handlers::mesh_join_token_create(std::unique_ptr<Call> call) {
   });
 }
 
+void handlers::mesh_rollout(std::unique_ptr<Call> call) {
+  ServerClient& servers = call->parts().servers;
+  const MonoTime deadline = call->deadline(kReadTime);
+  servers.rollout(deadline, [call = std::move(call)](Result<model::Rollout> rollout) {
+    if (!rollout.ok()) return call->fail(rollout.error());
+    if (!call->rights().allows({model::AclResource::Service, model::AclAccess::Read, {}, model::Need::Of::All})) rollout->entries.clear();
+    call->reply_message(*rollout);
+  });
+}
+
 }  // namespace mesh::agent

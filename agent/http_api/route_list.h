@@ -117,6 +117,10 @@
   READ(Shared, Free, Get, "/v1/connect/ca/roots", connect_ca_roots, "",                                                \
       "Certificates of the mesh's authority, as Consul's clients read them")                                           \
   READ(Pool, Free, Get, "/v1/agent/connect/ca/roots", connect_ca_roots, "", "The same, also when no server answers")   \
+  ACT(Named, Get, "/v1/agent/connect/ca/leaf/:service", connect_ca_leaf, "index wait",                                 \
+      "A certificate with its key for a service of this node; needs a rule that lets write it")                        \
+  READ(Shared, OperatorRead, Get, "/v1/connect/ca/configuration", connect_ca_configuration, "",                        \
+      "What kind of authority it is; `meshctl ca` changes it")                                                         \
   ACT(Named, Post, "/v1/agent/connect/authorize", connect_authorize, "",                                               \
       "Whether the holder of a certificate of the mesh may call `Target`")                                             \
   READ(Shared, Rows, Get, "/v1/mesh/grants", grants_list, "",                                                          \
@@ -237,6 +241,8 @@
       "HTTP requests and connections of this host as they end, a JSON object a line")                                  \
   ACT(OperatorRead, Get, "/v1/mesh/flows", mesh_flows, "service since",                                                \
       "Who has called whom in the whole mesh, by method and path, for the last 30 days")                               \
+  ACT(OperatorRead, Get, "/v1/mesh/rollout", mesh_rollout, "",                                                         \
+      "Which nodes lack some of the intentions, entries and policies, and which")                                      \
   ACT(OperatorRead, Get, "/v1/mesh/history", history_list, "since service node kind change limit",                     \
       "The last changes, 100 unless `limit` says: who, when, before and after ([history.md](history.md))")             \
   ACT(OperatorRead, Get, "/v1/mesh/history/state", history_state, "at service node kind",                              \

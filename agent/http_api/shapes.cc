@@ -100,6 +100,7 @@ void write_catalog_service(JsonWriter& out, const model::InstanceView& view) {
   write_json(out, instance.proxy);
   out.key("ServiceConnect");
   write_json(out, instance.connect);
+  write_text(out, "ServiceOwner", enum_text(instance.owner));
   out.key("CreateIndex");
   out.unsigned_integer(instance.create_index);
   out.key("ModifyIndex");

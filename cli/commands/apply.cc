@@ -66,7 +66,7 @@ Status apply_file(Invocation& run) {
   Applying applying(run, *client);
   Status written = applying.write(file);
   if (run.json()) run.print_json(JsonValue(applying.take_told()));  // also of what was written before a failure
-  return written;
+  return written.ok() && run.has("wait") ? show_rollout(run) : written;
 }
 
 }  // namespace
@@ -90,7 +90,8 @@ std::vector<Command> apply_commands() {
                       "Intentions are written before routes, and entries in an order in which each finds what it names. Those that are not in the file stay;\n"
                       "one that is takes the place of the present one of its kind and name, as a whole.",
            .flags = {{.name = "file", .value = "FILE", .help = "YAML or JSON, - for standard input (also -f)", .letter = "f"},
-                     {.name = "diff", .help = "only show what would change"}},
+                     {.name = "diff", .help = "only show what would change"},
+                     wait_flag()},
            .examples = {{"meshctl apply -f web.yaml", "says of each entry and intention whether it is new, changed or the same"},
                         {"meshctl apply -f web.yaml --diff", "field by field, and nothing is written"}},
            .run = apply_file}};

@@ -35,6 +35,8 @@ namespace mesh::cli {
 [[nodiscard]] std::vector<Command> apply_commands();
 [[nodiscard]] std::vector<Command> config_commands();
 [[nodiscard]] std::vector<Command> history_commands();
+[[nodiscard]] std::vector<Command> rollout_commands();
+[[nodiscard]] std::vector<Command> watch_commands();
 [[nodiscard]] std::vector<Command> routes_commands();
 [[nodiscard]] std::vector<Command> connections_commands();
 [[nodiscard]] std::vector<Command> top_commands();      // and tax
@@ -66,5 +68,11 @@ namespace mesh::cli {
 // Who called whom, as the leader knows it, of the time that --since says; service: that calls or is called, empty: all.
 [[nodiscard]] Result<model::FlowsResponse> read_flows(Invocation& run, std::string_view service);
 [[nodiscard]] Flag since_flag();
+// Run of 'rollout', and the end of 'apply --wait'.
+[[nodiscard]] Status show_rollout(Invocation& run);
+[[nodiscard]] Flag wait_flag();
+// For a command that shows the answer to one reading; with it, main() runs the command by keep_showing(), which ends by an error alone.
+[[nodiscard]] Flag watch_flag();
+[[nodiscard]] Status keep_showing(const Command& command, Invocation& run);
 
 }  // namespace mesh::cli

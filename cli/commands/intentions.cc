@@ -231,6 +231,7 @@ std::vector<Command> rule_commands() {
   allowing.push_back({.name = "why", .value = "TEXT", .help = "with --for: the reason, which is kept"});
   return {{.path = "intentions list",
            .summary = "All rules about who may call whom",
+           .flags = {watch_flag()},
            .examples = {{"meshctl intentions list", "the most specific rule that matches decides"}},
            .run = list_intentions},
           {.path = "intentions show",

@@ -87,6 +87,7 @@ std::vector<Command> kv_commands() {
       {.path = "kv list",
        .summary = "Print the keys under a prefix",
        .arguments = {{.name = "PREFIX", .help = "default: all keys", .optional = true}},
+       .flags = {watch_flag()},
        .examples = {{"meshctl kv list app/", "one key a line"}},
        .run = list_keys},
       {.path = "kv put",

@@ -61,6 +61,7 @@ Status health(Invocation& run) {
 std::vector<Command> nodes_commands() {
   return {{.path = "nodes",
            .summary = "All hosts in the catalog",
+           .flags = {watch_flag()},
            .examples = {{"meshctl nodes", "name, address and id of each host"}},
            .run = nodes}};
 }
@@ -68,6 +69,7 @@ std::vector<Command> nodes_commands() {
 std::vector<Command> members_commands() {
   return {{.path = "members",
            .summary = "All agents as this one sees them, and whether they are alive",
+           .flags = {watch_flag()},
            .examples = {{"meshctl members", "one line for each agent"}},
            .run = list_members}};
 }
@@ -75,7 +77,8 @@ std::vector<Command> members_commands() {
 std::vector<Command> health_commands() {
   return {{.path = "health",
            .summary = "Health checks of all hosts",
-           .flags = {{.name = "state",
+           .flags = {watch_flag(),
+                     {.name = "state",
                       .value = "STATE",
                       .help = "only checks in this state",
                       .choices = {"any", "passing", "warning", "critical"}}},

@@ -60,13 +60,13 @@ Status show_service(Invocation& run) {
     run.print_json(entries);
     return {};
   }
-  Table table({"ID", "NODE", "ADDRESS", "PORT", "STATUS", "TAGS"});
+  Table table({"ID", "NODE", "ADDRESS", "PORT", "STATUS", "OWNER", "TAGS"});
   for (const JsonValue& entry : entries.items()) {
     const JsonValue* service = entry.find("Service");
     const JsonValue* node = entry.find("Node");
     if (service == nullptr || node == nullptr) return error(Code::Internal, "the agent's answer has no Service or Node");
     table.add({cell(*service, "ID"), cell(*node, "Node"), instance_address(entry, *service), cell(*service, "Port"),
-               std::string(worst_of(entry.find("Checks"))), joined(service->find("Tags"))});
+               std::string(worst_of(entry.find("Checks"))), cell(*service, "Owner"), joined(service->find("Tags"))});
   }
   run.print(table.text());
   return {};
@@ -103,11 +103,13 @@ std::vector<Command> services_commands() {
   return {
       {.path = "services list",
        .summary = "Names of all services with their tags",
+       .flags = {watch_flag()},
        .examples = {{"meshctl services list", "every service in the catalog"}},
        .run = list_services},
       {.path = "services show",
        .summary = "Instances of a service: where they run and how healthy they are",
        .arguments = {{.name = "NAME", .help = "name of the service"}},
+       .flags = {watch_flag()},
        .examples = {{"meshctl services show web", "one line for each instance of web"}},
        .run = show_service},
       {.path = "services register",

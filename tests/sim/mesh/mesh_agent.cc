@@ -273,6 +273,7 @@ void MeshAgent::meddle(HostId victim) {
     model::DeregisterCommand body;
     body.node = node;
     if (rng_.below(3) != 0) body.service_id = draw_service(rng_).id;
+    body.withdraw = rng_.below(2) == 0;
     command = model::make_command(body);
   } else {
     model::RegisterCommand body;
@@ -281,6 +282,7 @@ void MeshAgent::meddle(HostId victim) {
     model::ServiceInstance& instance = body.services.emplace_back();
     instance.name = service_name(rng_.below(kServices));
     instance.id = rng_.below(2) == 0 ? "stranger" : draw_service(rng_).id;
+    instance.owner = static_cast<model::Owner>(rng_.below(2));
     command = model::make_command(body);
   }
   write(std::move(command));

@@ -34,7 +34,9 @@ bool is_row(const Row* row, const Row& wanted) {
 // All that runs there and nothing else. What checks say besides their status may come later.
 bool is_told(const agent::LocalState& local, const model::Catalog& catalog) {
   const model::NodeId& id = local.node().id;
-  bool out = is_row(catalog.node(id), local.node()) && catalog.instances_on(id).size() == local.services().size() &&
+  const std::vector<const model::ServiceInstance*> instances = catalog.instances_on(id);
+  const auto owned = static_cast<std::size_t>(std::count_if(instances.begin(), instances.end(), [](const auto* one) { return one->owner == model::Owner::Agent; }));
+  bool out = is_row(catalog.node(id), local.node()) && owned == local.services().size() &&
              catalog.checks_on(id).size() == local.checks().size();
   for (const auto& [key, service] : local.services()) out = out && is_row(catalog.instance(id, key), service.instance);
   for (const auto& [key, check] : local.checks()) {

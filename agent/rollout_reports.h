@@ -1,0 +1,32 @@
+// RolloutReports: tells the leader which policy this agent has (model/rollout.h): when that changes, and once in each term. One call at a
+// time; one that fails is made again in the next set_term(). Agent loop; the client outlives this.
+#pragma once
+
+#include <optional>
+
+#include "agent/replica.h"
+#include "agent/server_client.h"
+
+namespace mesh::agent {
+
+class RolloutReports {
+ public:
+  RolloutReports(net::Loop& loop, ServerClient& servers) : loop_(loop), servers_(servers) {}
+
+  void update(const Replica& replica);
+  // Raft's, whenever a server has told it.
+  void set_term(std::uint64_t term);
+
+ private:
+  void tell();
+
+  net::Loop& loop_;
+  ServerClient& servers_;
+  std::optional<model::RolloutReport> held_;
+  std::uint64_t term_ = 0;
+  bool due_ = false;
+  bool telling_ = false;
+  bool failed_ = false;
+};
+
+}  // namespace mesh::agent

@@ -1,0 +1,52 @@
+// meshctl rollout: which nodes have the intentions, entries and policies as they are now.
+#include "model/rollout.h"
+
+#include <algorithm>
+
+#include "base/clock.h"
+#include "base/message_json.h"
+#include "base/time_text.h"
+#include "cli/commands/commands.h"
+#include "cli/invocation.h"
+#include "cli/output.h"
+
+namespace mesh::cli {
+
+namespace {
+
+constexpr Duration kRolloutLookAgain = milliseconds(50);
+
+std::string rollout_text(const model::Rollout& rollout) {
+  Table nodes({"BEHIND", "STATE", "HAS THE POLICY OF"}), entries({"NOT EVERYWHERE", "CHANGE", "APPLIED ON"});
+  for (const model::RolloutNode& node : rollout.behind)
+    nodes.add({node.name, node.alive ? "alive" : "down", node.age ? format_duration(std::chrono::floor<milliseconds>(*node.age)) + " ago" : "not known"});
+  for (const model::RolloutEntry& entry : rollout.entries) entries.add({entry.name, std::to_string(entry.index), fmt::format("{} of {}", entry.applied, rollout.nodes)});
+  return fmt::format("applied on {} of {} nodes\n{}{}", rollout.applied, rollout.nodes, rollout.behind.empty() ? "" : "\n" + nodes.text(), rollout.entries.empty() ? "" : "\n" + entries.text());
+}
+
+}  // namespace
+
+Status show_rollout(Invocation& run) {
+  MESH_TRY(client, run.client());
+  const MonoTime end = mono_now() + client->timeout();
+  for (;; client->pause(kRolloutLookAgain)) {
+    MESH_TRY(json, client->get_json("/v1/mesh/rollout"));
+    MESH_TRY(rollout, from_json<model::Rollout>(json));
+    const bool waits = run.has("wait") && std::any_of(rollout.behind.begin(), rollout.behind.end(), [](const model::RolloutNode& node) { return node.alive; });
+    if (waits && mono_now() < end) continue;
+    if (!run.has("file") || !run.json()) run.show(json, rollout_text(rollout));  // 'apply' has JSON of its own
+    return waits ? error(Code::Timeout, "not all nodes that live have it after {}; 'meshctl doctor' on those says why", format_duration(client->timeout())) : Status();
+  }
+}
+
+Flag wait_flag() { return {.name = "wait", .help = "until all nodes that live have it, at most --timeout"}; }
+
+std::vector<Command> rollout_commands() {
+  return {{.path = "rollout",
+           .summary = "On how many nodes intentions, entries and policies are in force, and who lacks what",
+           .flags = {wait_flag()},
+           .examples = {{"meshctl rollout --wait", "after a change, before what relies on it"}},
+           .run = show_rollout}};
+}
+
+}  // namespace mesh::cli

@@ -1,0 +1,103 @@
+// meshctl watch, and --watch of lists: an answer, and each one that differs from the one before. An agent or servers that are away for a
+// while are waited for.
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <cstdlib>
+
+#include "base/file.h"
+#include "cli/child.h"
+#include "cli/commands/commands.h"
+#include "cli/invocation.h"
+#include "net/loop.h"
+
+namespace mesh::cli {
+
+namespace {
+
+// Errors: those of the first look, and what does not pass by itself.
+template <class Look, class Tell>
+Status follow(Client& client, const Look& look, const Tell& tell) {
+  std::optional<std::string> shown;
+  for (bool away = false;; client.await_change()) {
+    const Result<std::string> now = look();
+    const bool passes = !now.ok() && shown && (now.error().code == Code::Unavailable || now.error().code == Code::Timeout || !client.answered());
+    if (!now.ok() && !passes) return now.error();
+    if (!std::exchange(away, passes) && passes) std::fprintf(stderr, "meshctl: still watching: %s\n", now.error().message.c_str());
+    if (now.ok() && std::exchange(shown, *now) != *now) MESH_TRY_STATUS(tell(*now));
+  }
+}
+
+Status print_now(const std::string& text) {
+  const bool written = std::fwrite(text.data(), 1, text.size(), stdout) == text.size() && std::fflush(stdout) == 0;
+  return written ? Status() : io_error("while printing", errno);
+}
+
+Result<std::string> watched_path(std::string_view what) {
+  constexpr std::pair<std::string_view, std::string_view> kPaths[] = {
+      {"services", "/v1/catalog/services"}, {"nodes", "/v1/catalog/nodes"},        {"checks", "/v1/health/state/any"},
+      {"events", "/v1/event/list"},         {"service=", "/v1/health/service/{}"}, {"passing=", "/v1/health/service/{}?passing"},
+      {"checks=", "/v1/health/checks/{}"},  {"key=", "/v1/kv/{}"},                 {"keyprefix=", "/v1/kv/{}?recurse"},
+      {"events=", "/v1/event/list?name={}"}};
+  if (what.starts_with("/v1/")) return std::string(what);
+  for (const auto& [word, path] : kPaths)
+    if (word.ends_with('=') ? what.starts_with(word) : what == word) return fmt::format(fmt::runtime(path), url_escape(what.substr(word.size()), "/"));
+  return error(Code::Invalid, "'{}' cannot be watched; 'meshctl watch --help' says what can", what);
+}
+
+// The answer takes the place of this program's own input, which the child inherits.
+Status run_handler(Client& client, const std::vector<std::string>& words, const std::string& answer) {
+  const UniqueFd input(memfd_create("answer", MFD_CLOEXEC));
+  const bool ready = input && pwrite(input.get(), answer.data(), answer.size(), 0) == static_cast<ssize_t>(answer.size()) && dup2(input.get(), STDIN_FILENO) >= 0;
+  if (!ready || setenv("CONSUL_INDEX", client.last_index().c_str(), 1) != 0) return io_error("while passing the answer on", errno);
+  MESH_TRY(child, Child::start(client.loop(), words));
+  while (!child->exit_status()) client.loop().run_until([&child] { return child->exit_status().has_value(); }, hours(1));
+  if (*child->exit_status() != 0) std::fprintf(stderr, "meshctl: %s ended with %d\n", words.front().c_str(), *child->exit_status());
+  return {};
+}
+
+Status watch_answer(Invocation& run) {
+  MESH_TRY(path, watched_path(run.argument(0)));
+  MESH_TRY(made, run.client());
+  Client& client = *made;
+  std::vector<std::string> words;
+  for (std::size_t i = 1; i < run.argument_count(); ++i) words.push_back(run.argument(i));
+  const auto look = [&]() -> Result<std::string> {
+    const auto answer = client.call(net::HttpMethod::Get, path);
+    if (answer.ok()) return answer->body + "\n";
+    if (answer.error().code == Code::NotFound && !client.last_index().empty()) return std::string("null\n");  // a key that may come
+    return answer.error();
+  };
+  return follow(client, look, [&](const std::string& answer) { return words.empty() ? print_now(answer) : run_handler(client, words, answer); });
+}
+
+}  // namespace
+
+Flag watch_flag() { return {.name = "watch", .help = "show it again whenever it changes, until Ctrl-C"}; }
+
+Status keep_showing(const Command& command, Invocation& run) {
+  MESH_TRY(client, run.client());
+  const auto look = [&]() -> Result<std::string> {
+    const Status shown = command.run(run);
+    if (shown.ok()) return run.take_out();
+    if (shown.error().code != Code::NotFound) return shown.error();
+    return run.json() ? "null\n" : shown.error().message + "\n";
+  };
+  const std::string_view clear = isatty(STDOUT_FILENO) != 0 ? "\033[H\033[2J" : "";
+  return follow(*client, look, [clear](const std::string& text) { return print_now(fmt::format("{}{}\n", clear, text)); });
+}
+
+std::vector<Command> watch_commands() {
+  return {{.path = "watch",
+           .summary = "Print something as JSON, or run a command with it, now and whenever it changes",
+           .details = "WHAT is services, nodes, checks, events; service=NAME, passing=NAME (its healthy instances), checks=SERVICE, key=KEY,\n"
+                      "keyprefix=PREFIX, events=NAME; or any path of the API. The command reads the answer from its input and the index from\n"
+                      "$CONSUL_INDEX; it never runs twice at a time, and changes that come meanwhile are one.",
+           .arguments = {{.name = "WHAT", .help = "see above"}, {.name = "COMMAND", .help = "after --, with its arguments", .optional = true, .rest = true}},
+           .examples = {{"meshctl watch key=shop/sale", "one line of JSON for each value"}, {"meshctl watch passing=web -- ./write-upstreams", "whenever web has other healthy instances"}},
+           .run = watch_answer}};
+}
+
+}  // namespace mesh::cli

@@ -1,0 +1,34 @@
+// RolloutService: which member has which policy (model/rollout.h), at the leader. In memory alone: agents tell each new one.
+//
+// Thread: the raft loop. Everything that it is given outlives it. Limit: one row for each member.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "model/rollout.h"
+#include "server/leader_calls.h"
+#include "server/service_parts.h"
+
+namespace mesh::server {
+
+class RolloutService {
+ public:
+  explicit RolloutService(ServiceParts parts) : parts_(std::move(parts)) {}
+
+  void serve(net::RpcServer& server, LeaderCalls& calls);
+
+ private:
+  struct Told {
+    model::RolloutReport report;
+    MonoTime at;
+  };
+
+  [[nodiscard]] Result<Bytes> take(const net::RpcRequest& request);
+  [[nodiscard]] Result<model::Rollout> read(const net::RpcRequest& request) const;
+
+  ServiceParts parts_;
+  std::map<std::string, Told, std::less<>> told_;  // by node id; what is of an earlier leadership is true still, if not the latest
+};
+
+}  // namespace mesh::server
