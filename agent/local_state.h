@@ -36,6 +36,7 @@ struct LocalService {
   model::ServiceInstance instance;
   Source source = Source::Api;
   WallTime registered_at{};
+  std::uint64_t revision = 0;  // of the state that its registration made; 0: it has been there from the start
 };
 
 struct LocalCheck {

@@ -29,7 +29,7 @@ bool differs_in_output_only(const model::Check& wanted, const model::Check& pres
 
 class Differ {
  public:
-  Differ(const LocalState& local, const model::Catalog& catalog) : local_(local), catalog_(catalog) {}
+  Differ(const LocalState& local, const model::Catalog& catalog, std::uint64_t synced) : local_(local), catalog_(catalog), synced_(synced) {}
 
   // Withdrawals are answered first, and alone: what is still local after that was registered anew.
   SyncPlan run() {
@@ -71,7 +71,7 @@ class Differ {
     for (const auto& [id, service] : local_.services()) {
       if (full()) return;
       const model::ServiceInstance* present = catalog_.instance(local_.node().id, id);
-      const model::ServiceInstance wanted = wanted_instance(service.instance, present);
+      const model::ServiceInstance wanted = wanted_instance(service.instance, service.revision > synced_ ? nullptr : present);
       if (present != nullptr && same_row(wanted, *present)) continue;
       bytes_ += encode(wanted).size();
       registration().services.push_back(wanted);
@@ -119,6 +119,7 @@ class Differ {
 
   const LocalState& local_;
   const model::Catalog& catalog_;
+  const std::uint64_t synced_;
   SyncPlan plan_;
   std::size_t bytes_ = 0;  // of the rows in the registration
 };
@@ -132,7 +133,7 @@ std::vector<model::Command> commands_of(SyncPlan plan) {
 
 }  // namespace
 
-SyncPlan diff(const LocalState& local, const model::Catalog& catalog) { return Differ(local, catalog).run(); }
+SyncPlan diff(const LocalState& local, const model::Catalog& catalog, std::uint64_t synced) { return Differ(local, catalog, synced).run(); }
 
 std::vector<model::Command> Sync::on_local(MonoTime now, LocalState local) {
   local_ = std::move(local);
@@ -178,7 +179,7 @@ std::vector<model::Command> Sync::on_tick(MonoTime now) {
 
 // REQUIRES catalog_. Starts a round if something differs.
 std::vector<model::Command> Sync::compare(MonoTime now) {
-  SyncPlan plan = diff(local_, *catalog_);
+  SyncPlan plan = diff(local_, *catalog_, synced_revision_);
   deadline_ = kNever;
   if (plan.empty() || plan.outputs_only) {
     state_ = State::Resting;

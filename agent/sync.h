@@ -41,8 +41,8 @@ struct SyncPlan {
 };
 
 // Never removes or writes serfHealth, which the servers own, and never removes a row of another owner. Tags of an instance with enable_tag_override stay as the
-// catalog has them.
-[[nodiscard]] SyncPlan diff(const LocalState& local, const model::Catalog& catalog);
+// catalog has them, unless it was registered after the local revision `synced`.
+[[nodiscard]] SyncPlan diff(const LocalState& local, const model::Catalog& catalog, std::uint64_t synced = UINT64_MAX);
 
 class Sync {
  public:

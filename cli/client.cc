@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <cstring>
 
 #include "base/ascii.h"
 #include "base/fd.h"
@@ -23,7 +24,10 @@ constexpr std::size_t kRefusalBytesMax = 4096;
 constexpr JsonLimits kAnswerJson{.size_max = kAnswerBytesMax};
 
 std::string choose_address(const ClientOptions& options) {
-  if (!options.address.empty()) return options.address;
+  if (!options.address.empty()) {
+    std::string address = options.address.substr(options.address.starts_with("http://") ? std::strlen("http://") : 0);
+    return address.starts_with("localhost:") ? address.replace(0, address.find(':'), "127.0.0.1") : address;
+  }
   struct stat info{};
   const std::string socket(kDefaultSocket);
   if (stat(socket.c_str(), &info) == 0 && S_ISSOCK(info.st_mode)) return "unix:" + socket;

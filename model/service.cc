@@ -309,7 +309,9 @@ void exposure_faults(const ServiceDefinition& definition, Faults& faults) {
 std::vector<std::string> service_definition_faults(const ServiceDefinition& definition) {
   Faults faults;
   faults.name("name", definition.name);
-  if (!definition.id.empty()) faults.name("id", definition.id);
+  std::string id = definition.id;
+  std::replace(id.begin(), id.end(), '/', '-');  // which an id may have: Patroni's is SCOPE/NAME
+  if (!id.empty()) faults.name("id", id);
   if (is_reserved_name(definition.name)) faults.add("name {} is reserved by DNS", definition.name);
   if (const auto fault = text_fault(definition.address, kServiceAddressMax); !fault.empty()) faults.add("address {}", fault);
   faults.at_most("tags", definition.tags.size(), kServiceTagsMax);

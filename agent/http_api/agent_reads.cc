@@ -70,7 +70,7 @@ Status handlers::agent_self(Reading& reading) {
   out.key("Config");
   write_config(out, view);
   out.key("DebugConfig");
-  out.raw("{}");
+  out.raw(R"({"ConnectEnabled":false,"GRPCPort":-1,"GRPCTLSPort":-1})");  // so that Nomad places no Envoy here
   const Member own = own_member(view);
   out.key("Coord");
   own.coordinate ? write_json(out, *own.coordinate) : out.null();

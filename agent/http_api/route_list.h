@@ -4,7 +4,7 @@
 //   READ(scope, access, method, path, handler, parameters, doc)   answered from the agent's view, at once or when it changes
 //   ACT(access, method, path, handler, parameters, doc)           answered by somebody else: the agent loop, the servers
 //
-// In a path ":name" is one segment, "*name" the rest, empty too. `parameters` names those of its own in order, by
+// In a path ":name" is one segment, "+name" the rest, "*name" the rest or nothing. `parameters` names those of its own in order, by
 // spaces; each is described in parameters.cc.
 // Scope Own is this agent's state; Content as well, and takes hash and wait. Shared is replicated data: it takes index,
 // wait, stale, consistent, cached and dc as well and sets Consul's headers. Pool is what this agent was told: the same,
@@ -21,26 +21,26 @@
   READ(Own, Rows, Get, "/v1/agent/members", agent_members, "wan filter",                                               \
       "Members of the mesh by gossip: status 1 alive, 3 left, 4 failed")                                               \
   READ(Own, Rows, Get, "/v1/agent/services", agent_services, "filter", "Services registered on this agent, by id")     \
-  READ(Content, Named, Get, "/v1/agent/service/:id", agent_service, "hash wait",                                       \
+  READ(Content, Named, Get, "/v1/agent/service/+id", agent_service, "hash wait",                                       \
       "One service registered on this agent; waits until its ContentHash is another than `hash`")                      \
-  ACT(Named, Get, "/v1/agent/health/service/id/:id", agent_health_by_id, "format",                                     \
+  ACT(Named, Get, "/v1/agent/health/service/id/+id", agent_health_by_id, "format",                                     \
       "Health of one service here: 200 passing, 429 warning, 503 critical or in maintenance")                          \
   ACT(Named, Get, "/v1/agent/health/service/name/:service", agent_health_by_name, "format",                            \
       "Of all services here with this name: the worst")                                                                \
   READ(Own, Rows, Get, "/v1/agent/checks", agent_checks, "filter", "Checks of this agent, by id")                      \
   ACT(Named, Put, "/v1/agent/service/register", agent_service_register, "replace-existing-checks",                     \
       "Registers or replaces a service on this agent")                                                                 \
-  ACT(Named, Put, "/v1/agent/service/deregister/:id", agent_service_deregister, "",                                    \
+  ACT(Named, Put, "/v1/agent/service/deregister/+id", agent_service_deregister, "",                                    \
       "Removes a service and its checks")                                                                              \
-  ACT(Named, Put, "/v1/agent/service/maintenance/:id", agent_service_maintenance, "enable reason",                     \
+  ACT(Named, Put, "/v1/agent/service/maintenance/+id", agent_service_maintenance, "enable reason",                     \
       "Takes a service out of DNS and the mesh, or back in; lasts over restarts")                                      \
   ACT(Named, Put, "/v1/agent/maintenance", agent_maintenance, "enable reason", "The same of all that is on this node") \
   ACT(Named, Put, "/v1/agent/check/register", agent_check_register, "", "Registers or replaces a check")               \
-  ACT(Named, Put, "/v1/agent/check/deregister/:id", agent_check_deregister, "", "Removes a check")                     \
-  ACT(Named, Put, "/v1/agent/check/pass/:id", agent_check_pass, "note", "Reports a TTL check as passing")              \
-  ACT(Named, Put, "/v1/agent/check/warn/:id", agent_check_warn, "note", "Reports a TTL check as warning")              \
-  ACT(Named, Put, "/v1/agent/check/fail/:id", agent_check_fail, "note", "Reports a TTL check as critical")             \
-  ACT(Named, Put, "/v1/agent/check/update/:id", agent_check_update, "", "Reports status and output of a TTL check")    \
+  ACT(Named, Put, "/v1/agent/check/deregister/+id", agent_check_deregister, "", "Removes a check")                     \
+  ACT(Named, Put, "/v1/agent/check/pass/+id", agent_check_pass, "note", "Reports a TTL check as passing")              \
+  ACT(Named, Put, "/v1/agent/check/warn/+id", agent_check_warn, "note", "Reports a TTL check as warning")              \
+  ACT(Named, Put, "/v1/agent/check/fail/+id", agent_check_fail, "note", "Reports a TTL check as critical")             \
+  ACT(Named, Put, "/v1/agent/check/update/+id", agent_check_update, "", "Reports status and output of a TTL check")    \
   ACT(Named, Put, "/v1/catalog/register", catalog_register, "dc",                                                      \
       "Writes a node, a service and checks to the catalog")                                                            \
   ACT(Named, Put, "/v1/catalog/deregister", catalog_deregister, "dc", "Removes a node, a service or a check")          \

@@ -27,14 +27,14 @@ std::string_view take_segment(std::string_view& path) {
 // Most routes differ from a path before their first argument.
 bool begins_alike(std::string_view pattern, std::string_view path) {
   const auto differs = std::mismatch(pattern.begin(), pattern.end(), path.begin(), path.end()).first;
-  return differs == pattern.end() || *differs == ':' || *differs == '*';
+  return differs == pattern.end() || *differs == ':' || *differs == '*' || *differs == '+';
 }
 
 // Whether the path fits; its arguments are appended as they are.
 bool fits(std::string_view pattern, std::string_view path, std::vector<std::string_view>& arguments) {
   while (!pattern.empty()) {
-    if (pattern.starts_with("/*")) {
-      if (path.empty()) return false;
+    if (pattern.starts_with("/*") || pattern.starts_with("/+")) {
+      if (path.size() < (pattern[1] == '*' ? 1 : 2)) return false;
       arguments.push_back(path.substr(1));
       return true;
     }
@@ -105,10 +105,13 @@ Result<Routed> find_route(net::HttpMethod method, std::string_view path) {
   if (!path.starts_with('/')) return routed;
   if (method == net::HttpMethod::Head) method = net::HttpMethod::Get;
   std::vector<std::string_view> arguments;
+  std::size_t longest = 0;  // before its first argument, of the routes that fit: the others do not count
   for (const Route& route : kRoutes) {
     if (!begins_alike(route.path, path)) continue;
+    const std::size_t fixed = std::min(route.path.find_first_of(":*+"), route.path.size());
     arguments.clear();
-    if (!fits(route.path, path, arguments)) continue;
+    if (fixed < longest || !fits(route.path, path, arguments)) continue;
+    if (std::exchange(longest, fixed) < fixed) routed = {};
     if (route.method != method) {
       routed.allowed.push_back(route.method);
       continue;
@@ -118,7 +121,6 @@ Result<Routed> find_route(net::HttpMethod method, std::string_view path) {
       MESH_TRY(decoded, net::percent_decode(argument));
       routed.arguments.push_back(std::move(decoded));
     }
-    return routed;
   }
   return routed;
 }

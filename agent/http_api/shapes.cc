@@ -119,6 +119,8 @@ void write_member(JsonWriter& out, const Member& member, std::string_view datace
   write_text(out, "dc", datacenter);
   write_text(out, "id", member.node_id);
   write_text(out, "role", member.server ? "consul" : "node");  // as clients know them
+  write_text(out, "segment", "");
+  write_text(out, "vsn", "2");
   out.end_object();
   write_number(out, "Status", static_cast<std::int64_t>(member.status));
   write_number(out, "ProtocolMin", 1);
@@ -132,13 +134,14 @@ void write_member(JsonWriter& out, const Member& member, std::string_view datace
 
 Member member_of(const model::Catalog& catalog, const model::Node& node) {
   const model::Check* health = catalog.check(node.id, model::kSerfHealth);
+  const std::vector<const model::Server*> servers = catalog.servers();
   const bool gone = health != nullptr && health->status == model::CheckStatus::Critical;
   return {.node_id = node.id.text(),
           .name = node.name,
           .address = node.address,
           .port = kGossipPort,
           .status = gone ? MemberStatus::Failed : MemberStatus::Alive,
-          .server = false,
+          .server = std::any_of(servers.begin(), servers.end(), [&node](const model::Server* one) { return one->node_id == node.id; }),
           .version = node.version};
 }
 

@@ -31,6 +31,7 @@ model::Node node_of(HostId host) {
   out.name = fmt::format("host-{}", host);
   out.address = fmt::format("10.0.0.{}", host + 1);
   out.datacenter = "dc1";
+  out.version = "1.0.0";
   return out;
 }
 

@@ -24,6 +24,9 @@ TEST_CASE("paths find their routes and arguments") {
   EXPECT_EQ(pattern_for(kGet, "/v1/catalog/service/web"), "/v1/catalog/service/:service [web]");
   EXPECT_EQ(pattern_for(kGet, "/v1/catalog/service/a%2fb%20c"), "/v1/catalog/service/:service [a/b c]");
   EXPECT_EQ(pattern_for(kGet, "/v1/kv/a/b//c"), "/v1/kv/*key [a/b//c]");
+  EXPECT_EQ(pattern_for(kGet, "/v1/agent/service/shop/pg1"), "/v1/agent/service/+id [shop/pg1]");
+  EXPECT(find_route(kGet, "/v1/agent/service/deregister/shop/pg1")->route == nullptr);  // 405, which Patroni expects
+  EXPECT(find_route(net::HttpMethod::Put, "/v1/agent/service/maintenance/")->route == nullptr);  // not that of the node
   EXPECT_EQ(pattern_for(kGet, "/v1/kv/"), "/v1/kv/*key []");
   EXPECT_EQ(pattern_for(kGet, "/metrics"), "/metrics");
   EXPECT_EQ(pattern_for(net::HttpMethod::Head, "/v1/status/leader"), "/v1/status/leader");
