@@ -13,10 +13,14 @@ namespace mesh::daemon {
 
 namespace {
 
-// In one line: there may be more than a place may log in a second.
+// As many in a line as it takes: there may be more than a place may log in a second.
 void warn_of(const model::Config& config) {
-  const std::vector<std::string> warnings = model::config_warnings(config);
-  if (!warnings.empty()) LOG_WARN("the configuration may not do what it is meant to", {"what", fmt::format("{}", fmt::join(warnings, "; "))});
+  std::vector<std::string> lines;
+  for (const std::string& warning : model::config_warnings(config)) {
+    if (lines.empty() || lines.back().size() + 2 + warning.size() > kLogValueBytesMax) lines.push_back(warning);
+    else lines.back() += "; " + warning;
+  }
+  for (const std::string& line : lines) LOG_WARN("the configuration may not do what it is meant to", {"what", line});
 }
 
 Error not_joined() { return error(Code::Precondition, "this host has joined no mesh: no connection goes through its agent"); }
@@ -32,6 +36,7 @@ Status AgentPart::open(Options options, Connect connect, Rng rng) {
   options_.agent.metrics = &metrics_;
   options_.agent.scripts = options_.config.script_checks;
   options_.agent.node.meta.insert(options_.config.meta.begin(), options_.config.meta.end());
+  for (const char* tag : {"lan", "wan"}) options_.agent.node.tagged_addresses.emplace(tag, options_.agent.node.address);  // templates read them
   rng_ = rng.fork();
   channel_ = connect(loop_);
   agent_ = std::make_unique<agent::Agent>(loop_, *channel_, rng.fork(), options_.agent,

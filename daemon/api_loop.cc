@@ -18,7 +18,7 @@ namespace {
 constexpr Duration kAnswersMax = seconds(1);
 constexpr std::size_t kGzipBytesMin = 1400;  // less fits one packet
 constexpr Duration kFollowEvery = seconds(2);
-constexpr std::size_t kHttpConnectionsMax = 10'000;  // a blocking query holds one
+constexpr std::size_t kHttpConnectionsMax = 20'000;  // a blocking query holds one
 
 Result<dns::Settings> dns_settings(const model::Config& config) {
   dns::Settings settings;
@@ -83,6 +83,7 @@ Status ApiLoop::open(const model::Config& config, std::unique_ptr<net::RpcChanne
   channel_ = std::move(servers);
   servers_ = std::make_unique<agent::ServerClient>(loop(), *channel_, rng.fork());
   control_ = std::make_unique<agent::AgentHandle>(loop(), agent_loop, agent);
+  host.on_dns_token = [this] { show_zone(); };
   api_ = std::make_unique<agent::HttpApi>(
       loop(), *control_, *servers_, rng.fork(),
       agent::ApiOptions{.metrics = &metrics_,
@@ -189,10 +190,15 @@ void ApiLoop::follow_resolv_conf() {
 void ApiLoop::publish(agent::AgentViewPtr view) {
   auto show = [this, view = std::move(view)] {
     api_->publish(view);
-    if (view->replica_ready) dns_->set_zone(std::make_shared<dns::CatalogZone>(view->catalog, dns::Viewpoint{api_->dns_rights(), view->members, view->made_at, dns_settings_.near}));
+    view_ = view;
+    show_zone();
   };
   if (thread_.running()) loop().post(std::move(show));
   else show();  // before the first question, which may wait already
+}
+
+void ApiLoop::show_zone() {
+  if (view_->replica_ready) dns_->set_zone(std::make_shared<dns::CatalogZone>(view_->catalog, dns::Viewpoint{api_->dns_rights(), view_->members, view_->made_at, dns_settings_.near}));
 }
 
 void ApiLoop::answer_steered_through(UniqueFd raw) {

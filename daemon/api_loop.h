@@ -51,6 +51,7 @@ class ApiLoop {
   [[nodiscard]] std::vector<net::Address> dns_addresses() const { return dns_->addresses(); }
 
  private:
+  void show_zone();
   Status open_http(const model::Config& config);
   void show_http_metrics();
   Status open_http_socket(const model::Config& config);
@@ -64,6 +65,7 @@ class ApiLoop {
   std::unique_ptr<agent::ServerClient> servers_;
   std::unique_ptr<agent::AgentHandle> control_;
   std::unique_ptr<agent::HttpApi> api_;
+  agent::AgentViewPtr view_;
   std::unique_ptr<net::HandshakePool> handshakes_;  // null without HTTPS
   net::TlsServerOptions tls_;
   std::unique_ptr<net::Http1Server> http_;

@@ -484,7 +484,8 @@ Result<Config> load_config(const ConfigSources& sources) {
   MESH_TRY(merged, merge(all));
   Config config = effective(merged);
   for (const Source& source : all) config.without_effect.insert(config.without_effect.end(), source.without_effect.begin(), source.without_effect.end());
-  if (!sources.consul.empty() && config.dns.alt_domains.empty()) config.dns.alt_domains = {"consul"};
+  auto& domains = config.dns.alt_domains;
+  if (!sources.consul.empty() && std::find(domains.begin(), domains.end(), "consul") == domains.end()) domains.emplace_back("consul");
   const ConfigHttps& https = config.https;
   if (config.ports.https != kPortOff && (https.certificate.empty() || https.key.empty() || (https.verify_clients && https.ca.empty())))
     return error(Code::Invalid, "ports.https needs the files https.certificate and https.key; https.verify_clients needs https.ca");

@@ -19,6 +19,7 @@ class Permit {
     }
     for (const ServiceInstance& service : body.services) {
       MESH_TRY_STATUS(write(AclResource::Service, service.name));
+      if (!service.proxy.service.empty()) MESH_TRY_STATUS(write(AclResource::Service, service.proxy.service));
       const ServiceInstance* present = node == nullptr ? nullptr : catalog_.instance(node->id, service.id.empty() ? service.name : service.id);
       if (present != nullptr) MESH_TRY_STATUS(write(AclResource::Service, present->name));
     }

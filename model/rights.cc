@@ -109,7 +109,8 @@ std::string Rights::explain(const Need& need) const {
   const std::string_view who = anonymous ? kAnonymousSecret : std::string_view(own->id);
   const AclRule* rule = rule_for(need.resource, need.name, prefix);
   if (rule != nullptr && rule->access == AclAccess::Deny) return fmt::format("{}; a rule denies it: meshctl acl token show {}", text, who);
-  return fmt::format("{}; to grant it: meshctl acl grant {} {}{}{}", text, who, permission, named ? " " + in_quotes(need.name) : "", prefix ? " --prefix" : "");
+  const std::string name = named ? (need.name.starts_with('-') ? " -- " : " ") + in_quotes(need.name) : "";
+  return fmt::format("{}; to grant it: meshctl acl grant {} {}{}{}", text, who, permission, prefix ? " --prefix" : "", name);
 }
 
 Error acl_not_found() { return error(Code::Denied, "ACL not found"); }

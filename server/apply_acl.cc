@@ -1,5 +1,6 @@
 // Tokens, policies and roles, and the mode of the API.
 #include "base/time_text.h"
+#include "model/names.h"
 #include "server/apply.h"
 
 namespace mesh::server {

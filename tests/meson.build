@@ -75,6 +75,13 @@ test('e2e_outage', find_program('e2e/outage_test.py'), args: [meson.project_buil
 test('monitoring', find_program('e2e/monitoring_test.py'), timeout: 60)
 
 subdir('torture')
+test('e2e_watch_lock', find_program('e2e/watch_lock_test.py'), args: [meson.project_build_root()],
+  depends: [meshd, meshd_server, meshctl, judge], timeout: 300)
+test('e2e_api_abuse', find_program('e2e/api_abuse_test.py'), args: [meson.project_build_root()],
+  depends: [meshd, meshd_server], timeout: 120)
+
+subdir('contract')
+subdir('clients')
 
 # docs/cli.md is what the command table says: build/.../meshctl completion --format markdown > docs/cli.md
 test('docs_cli', find_program('bash'),

@@ -144,6 +144,7 @@ inline model::Command random_command(Rng& rng) {
       model::DeregisterCommand body;
       body.node = node;
       if (rng.below(4) != 0) body.service_id = service;
+      body.withdraw = rng.below(2) == 0;
       return model::make_command(body);
     }
     case 1: {

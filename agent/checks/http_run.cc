@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "agent/checks/target.h"
+
 namespace mesh::agent {
 
 using model::CheckStatus;

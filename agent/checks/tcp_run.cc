@@ -1,5 +1,7 @@
 #include "agent/checks/tcp_run.h"
 
+#include "agent/checks/target.h"
+
 namespace mesh::agent {
 namespace {
 

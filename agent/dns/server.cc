@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "agent/dns/alias.h"
 #include "agent/dns/tcp_session.h"
 #include "base/log.h"
 #include "net/kept_sockets.h"
@@ -161,10 +162,16 @@ Step Server::answer_packet(ByteView packet, Client client) {
   if (client.tcp) counters_.tcp_queries.add();
   const Outcome outcome = answer(packet, client, zone_.get(), *settings_, rng_, reply_);
   count(outcome);
-  return outcome.step;
+  return outcome.step == Step::Reply && outside_alias(reply_, *settings_) ? Step::Forward : outcome.step;
 }
 
 void Server::forward(ByteView packet, bool over_tcp, UniqueFunction<void(Bytes)> on_reply) {
+  if (const auto alias = outside_alias(reply_, *settings_)) {
+    return forwarder_->ask(query_of(alias->question), false, [alias, reply = reply_, on_reply = std::move(on_reply)](const Result<Bytes>& answered) mutable {
+      if (answered.ok()) add_alias_addresses(reply, *alias, *answered);
+      on_reply(std::move(reply));
+    });
+  }
   forwarder_->ask(packet, over_tcp, [query = Bytes(packet), on_reply = std::move(on_reply)](Result<Bytes> reply) mutable {
     if (!reply.ok()) {
       Bytes failure;

@@ -106,6 +106,7 @@ class Server {
   // The answer in reply_ (Step::Reply), or the step to take.
   Step answer_packet(ByteView packet, Client client);
   // on_reply gets bytes in any case: a failure to ask becomes SERVFAIL.
+  // REQUIRES that answer_packet() has just said Step::Forward of it.
   void forward(ByteView packet, bool over_tcp, UniqueFunction<void(Bytes)> on_reply);
   void count(const Outcome& outcome);
   [[nodiscard]] bool is_ours(const net::Address& address) const;

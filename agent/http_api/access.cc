@@ -18,7 +18,7 @@ std::string token_of(const net::HttpRequest& request, const net::QueryParameters
   if (const auto given = query.get("token"); given && !given->empty()) return std::string(*given);
   if (const auto given = request.headers.get("X-Consul-Token"); given && !given->empty()) return std::string(*given);
   const auto given = request.headers.get("Authorization").value_or("");
-  return given.starts_with(kBearer) ? std::string(given.substr(kBearer.size())) : std::string();
+  return net::equals_ignore_case(given.substr(0, kBearer.size()), kBearer) ? std::string(net::trim_spaces(given.substr(kBearer.size()))) : std::string();
 }
 
 bool is_trusted(const net::HttpPeer& peer, const AccessRules& rules) {

@@ -323,6 +323,7 @@ void handlers::agent_token(std::unique_ptr<Call> call) {
   else if (name == "operator") tokens.for_operators = std::move(body->secret);
   else if (std::find(std::begin(kNotNeeded), std::end(kNotNeeded), name) == std::end(kNotNeeded))
     return call->fail(error(Code::NotFound, "Token \"{}\" is unknown: there are default, dns and operator", name));
+  if (call->parts().host.on_dns_token) call->parts().host.on_dns_token();
   call->ok();
 }
 

@@ -112,7 +112,8 @@ Status handlers::agent_members(Reading& reading) {
         write(member);
       }
     } else {
-      for (const model::Node* node : view.catalog.nodes()) write(member_of(view.catalog, *node));
+      for (const model::Node* node : view.catalog.nodes())
+        if (node->id == view.local.node().id || view.catalog.check(node->id, model::kSerfHealth) != nullptr) write(member_of(view.catalog, *node));
     }
   }
   out.end_list();

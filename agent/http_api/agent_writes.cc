@@ -50,6 +50,8 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
   auto definition = call->body_as<model::ServiceDefinition>();
   if (!definition.ok()) return call->fail(definition.error());
   if (!call->permits(to_write(model::AclResource::Service, definition->name))) return;
+  if (const std::string& behind = definition->proxy.service; !behind.empty() && !call->permits(to_write(model::AclResource::Service, behind))) return;
+  if (definition->check == model::CheckDefinition{}) definition->check.reset();  // some clients always send one
   if (!may_change(*call, definition->id.empty() ? definition->name : definition->id)) return;
   const std::string_view warning = model::connect_warning(*definition);
   AgentControl::ServiceRegistration registration{

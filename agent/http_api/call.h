@@ -69,6 +69,7 @@ struct HostParts {
   Identify identify{};
   OpenTap tap{};
   Reload reload{};
+  UniqueFunction<void()> on_dns_token{};  // HttpApi::dns_rights() may be others now
 };
 
 // What handlers may use; all of it outlives every call.

@@ -191,11 +191,13 @@ Status handlers::operator_usage(Reading& reading) {
   count("Nodes", catalog.node_count());
   count("Services", catalog.services().size());
   count("ServiceInstances", catalog.instance_count());
-  count("BillableServiceInstances", catalog.instance_count());
-  out.key("ConnectServiceInstances");  // kinds that carry no traffic here
+  std::map<std::string_view, std::size_t> kinds;
+  for (const model::Node* node : catalog.nodes())
+    for (const model::ServiceInstance* one : catalog.instances_on(node->id)) ++kinds[enum_text(one->kind)], kinds["connect-native"] += one->connect.native;
+  count("BillableServiceInstances", kinds[""]);
+  out.key("ConnectServiceInstances");
   out.begin_object();
-  for (const char* kind : {"connect-native", "connect-proxy", "ingress-gateway", "mesh-gateway", "terminating-gateway"})
-    count(kind, 0);
+  for (const char* kind : {"api-gateway", "connect-native", "connect-proxy", "ingress-gateway", "mesh-gateway", "terminating-gateway"}) count(kind, kinds[kind]);
   out.end_object();
   out.end_object();
   out.end_object();

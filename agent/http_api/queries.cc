@@ -95,6 +95,9 @@ Status handlers::query_execute(Reading& reading) {
   std::vector<model::InstanceView> views = model::run_query(catalog, query, reading.rights(), reading.view().made_at);
   Rng(read_be32(net::random_bytes(4))).shuffle(std::span(views));
   reading.nearness(query.selection.near).sort(views, [](const model::InstanceView& view) { return std::string_view(view.node->id); });
+  const std::string_view near = reading.target().query.get("near").value_or(query.selection.near);
+  const std::string_view first = near == "_agent" ? std::string_view(reading.view().local.node().name) : near;  // with or without a coordinate
+  std::stable_partition(views.begin(), views.end(), [first](const model::InstanceView& view) { return model::same_name(view.node->name, first); });
   if (limit.value_or(0) != 0 && *limit < views.size()) views.resize(*limit);
   JsonWriter& out = reading.json();
   out.begin_object();

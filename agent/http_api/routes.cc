@@ -85,6 +85,9 @@ constexpr NotOffered kNotOffered[] = {
 }  // namespace
 
 Status Route::read(Reading& reading) const {
+  // A token may end while its query waits, which an empty list would hide.
+  const Bearer& bearer = reading.target().bearer;
+  if (access != Access::Free && !bearer.may_do_all && !bearer.accessor.empty() && reading.rights().token() == nullptr) return model::acl_not_found();
   if (const auto need = need_of(access, reading.view().local.node().name)) MESH_TRY_STATUS(reading.rights().require(*need));
   return std::get<ReadHandler>(handler)(reading);
 }

@@ -161,7 +161,9 @@ Result<Selection> Selection::of(const Target& target) {
   for (std::string_view tag : target.query.all("tag")) {
     if (!tag.empty()) selection.tags_.emplace_back(tag);
   }
-  selection.passing_ = target.flag("passing");
+  const std::string passing = model::fold_name(target.query.get("passing").value_or("false"));
+  selection.passing_ = passing.empty() || passing == "1" || passing == "t" || passing == "true";
+  if (!selection.passing_ && passing != "0" && passing != "f" && passing != "false") return error(Code::Invalid, "Invalid value for ?passing");
   return selection;
 }
 

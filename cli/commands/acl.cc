@@ -208,7 +208,7 @@ std::vector<Command> acl_token_commands() {
            .summary = "Give a token these rights instead of those it has",
            .arguments = {token},
            .flags = rights_flags({role}),
-           .examples = {{"meshctl acl token update anonymous", "without a token nothing can be read, by DNS neither"}},
+           .examples = {{"meshctl acl token update anonymous", "without a token no instance can be found, by DNS neither"}},
            .run = update_acl_token},
           {.path = "acl token delete",
            .summary = "Delete a token",

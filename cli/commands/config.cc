@@ -95,7 +95,8 @@ Status import_config(Invocation& run) {
     config.add(text, file, none);
   }
   const YamlNode* dns = config.root.find("dns");
-  if (dns == nullptr || dns->find("alt_domains") == nullptr) config.add(R"(domain = "consul")", {}, none);
+  const YamlNode* domains = dns == nullptr ? nullptr : dns->find("alt_domains");
+  if (domains == nullptr || domains->items.size() < checked.dns.alt_domains.size()) config.add(R"(domain = "consul")", {}, none);
   const std::vector<std::string> warnings = model::config_warnings(checked);
   std::string text;
   for (const std::string& warning : warnings) text += fmt::format("# {}\n", printable(warning));

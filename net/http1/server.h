@@ -149,6 +149,8 @@ class Http1Server {
   Status listen(const Endpoint& where, HandshakePool& pool, std::function<TlsServerOptions()> tls);
   // Where it listens, with real ports, in the order of listen().
   [[nodiscard]] std::vector<Endpoint> endpoints() const;
+  // Serves a connection, as the listeners have it do.
+  void accepted(std::unique_ptr<ByteStream> stream, std::optional<PeerCredentials> credentials);
 
   // Graceful stop: listeners close, idle connections close, each running exchange may finish (with Connection: close)
   // until the deadline, then the rest is forced. on_stopped is called once, when no connection is left.
@@ -163,7 +165,6 @@ class Http1Server {
 
  private:
   friend class Http1Connection;
-  void accepted(std::unique_ptr<ByteStream> stream, std::optional<PeerCredentials> credentials);
   void secure(std::unique_ptr<Stream> stream, HandshakePool& pool, TlsServerOptions options);
   void removed(Http1Connection& connection);
   void adjust_listeners();

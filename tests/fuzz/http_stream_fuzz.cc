@@ -87,7 +87,7 @@ void hostile_client(Loop& loop, ByteView data, std::size_t step) {
   feed(loop, peer, data, step);
   for (const auto& one : proxy.all) {
     if (!one->complete) continue;
-    Http1RequestParser parser({.headers_bytes_max = 1 << 20, .headers_count_max = 10'000});
+    Http1RequestParser parser({.headers_bytes_max = 1 << 20, .headers_count_max = 10'000}, Http1RequestParser::Methods::All);
     ByteView rest = one->output;
     const Bytes body = body_of_one(parser, rest);
     const HttpRequest seen = parser.take_head();

@@ -12,6 +12,7 @@ fuzz_targets = {
   'hcl': [model],
   'http1_request': [net],
   'http1_response': [net],
+  'http_api': [agent_http_api, server],
   'http_stream': [net],
   'identity_text': [model],
   'json': [model],

@@ -147,6 +147,13 @@ TEST_CASE("a report of a TTL check counts for its time, a result of the agent's 
   EXPECT_EQ(status_after("disk", kStoredStatusAgeMax), model::CheckStatus::Critical);
 }
 
+TEST_CASE("the clock of a TTL check stands still while the agent is down") {
+  LocalState local(node());
+  REQUIRE(local.add_service(service("web", seconds(30)), {}).ok());
+  local.note_report("service:web", kThen - seconds(20));
+  EXPECT(after_restart(local, seconds(15)).checks().find("service:web")->reported_at == kThen - seconds(5));
+}
+
 TEST_CASE("the file of another node is refused, and what can no longer be registered is named") {
   LocalState local(node());
   REQUIRE(local.add_service(service("web"), {}).ok());

@@ -242,4 +242,46 @@ TEST_CASE("large services are registered in pieces that fit a proposal") {
   EXPECT_EQ(servers.catalog().instance_count(), 9);
 }
 
+TEST_CASE("what somebody else has registered on this node stays, but for this agent's checks of it") {
+  FakeServers servers;
+  model::RegisterCommand body{.node = node(), .services = {{.node_id = kNode, .id = "db", .name = "db"}}, .checks = {{.node_id = kNode, .check_id = "theirs"}}};
+  set_owner(body, model::Owner::Catalog);
+  body.checks.push_back({.node_id = kNode, .check_id = "ours", .service_id = "db"});
+  servers.carry_out({model::make_command(body)});
+  const SyncPlan plan = diff(LocalState(node()), servers.catalog());
+  REQUIRE_EQ(plan.removals.size(), 1U);
+  EXPECT_EQ(plan.removals[0].check_id, "ours");
+}
+
+TEST_CASE("a withdrawal is answered before anything is registered, and takes what was registered before it") {
+  const WallTime then{seconds(100)};
+  model::Node row = node();
+  row.withdrawn = {{"old", then}, {"new", then}};
+  FakeServers servers;
+  servers.carry_out({model::make_command(model::RegisterCommand{.node = row})});
+  LocalState local(node());
+  REQUIRE(local.add_service({.name = "Old"}, {.now = then - seconds(1)}).ok());
+  REQUIRE(local.add_service({.name = "new"}, {.now = then}).ok());
+  const SyncPlan plan = diff(local, servers.catalog());
+  EXPECT_FALSE(plan.registration.has_value());
+  EXPECT_EQ(plan.removals.size(), 2U);
+  EXPECT(local.remove_withdrawn(row) == std::vector<std::string>{"old"});
+  EXPECT(local.services().contains("new"));
+}
+
+TEST_CASE("the tags of a new registration reach the catalog, although others may override them") {
+  FakeServers servers;
+  LocalState local(node());
+  Sync sync(local, Rng(1));
+  settle(sync, servers, kStart, sync.on_replica(kStart, servers.catalog()));
+  for (const char* role : {"replica", "primary"}) {
+    model::ServiceDefinition definition{.name = "db"};
+    definition.tags = {role};
+    definition.enable_tag_override = true;
+    REQUIRE(local.add_service(definition, {}).ok());
+    settle(sync, servers, kStart, sync.on_local(kStart, local));
+    EXPECT(servers.catalog().instance(kNode, "db")->tags == definition.tags);
+  }
+}
+
 }  // namespace mesh::agent::sync_test

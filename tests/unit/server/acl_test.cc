@@ -64,4 +64,20 @@ TEST_CASE("the management token of level 1 becomes a token like others when the 
   EXPECT_EQ(a.state().management_tokens().size(), 0);
 }
 
+TEST_CASE("with an auth method go its binding rules and tokens, and none is made after it") {
+  Applier a;
+  a.run(first_init());
+  const std::string method = a.run(model::AclPutCommand{.object = {.kind = AclKind::AuthMethod, .name = "ci", .method = model::AuthMethod{}}}).id;
+  model::AclPutCommand by_login = token('a');
+  by_login.object.auth_method = "ci";
+  EXPECT(a.run(by_login).applied);
+  EXPECT(a.run(token('b')).applied);
+  EXPECT(a.run(model::AclPutCommand{.object = {.kind = AclKind::BindingRule, .auth_method = "CI", .binding = model::BindingRule{}}}).applied);
+  a.run(model::AclDeleteCommand{AclKind::AuthMethod, method});
+  EXPECT(a.catalog().acl_objects(AclKind::BindingRule).empty());
+  EXPECT(a.catalog().token_with(Bytes(32, 'a')) == nullptr);
+  EXPECT(a.catalog().token_with(Bytes(32, 'b')) != nullptr);
+  EXPECT_EQ(code_of(a.run(by_login)), Code::Invalid);
+}
+
 }  // namespace mesh::server::acl_test
