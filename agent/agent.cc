@@ -64,7 +64,8 @@ Status Agent::replace_checks(const std::vector<model::CheckDefinition>& checks) 
 }
 
 // Here and at registration, since the servers refuse a whole write for one service in it.
-Status Agent::check_allowed(const std::string& service) const {
+Status Agent::check_allowed(const std::string& service, const model::ServiceProxy& proxy) const {
+  if (!proxy.service.empty()) MESH_TRY_STATUS(check_allowed(proxy.service, {}));
   if (options_.services_allowed.empty() || model::service_allowed(options_.services_allowed, service)) return {};
   return error(Code::Denied, "this node's join token does not allow service '{}' (allowed: {}); join with another token",
                service, fmt::join(options_.services_allowed, ", "));
@@ -73,7 +74,7 @@ Status Agent::check_allowed(const std::string& service) const {
 void Agent::leave_out_forbidden() {
   const LocalState all = local_;
   for (const auto& [id, service] : all.services()) {
-    const Status allowed = check_allowed(service.instance.name);
+    const Status allowed = check_allowed(service.instance.name, service.instance.proxy);
     if (allowed.ok()) continue;
     LOG_ERROR("service left out", {"service", id}, {"why", allowed.error()});
     (void)local_.remove_service(id);
@@ -98,7 +99,7 @@ void Agent::restore() {
 }
 
 void Agent::register_service(const AgentControl::ServiceRegistration& registration, AgentControl::Done done) {
-  if (Status allowed = check_allowed(registration.definition.name); !allowed.ok()) return done(std::move(allowed));
+  if (Status allowed = check_allowed(registration.definition.name, registration.definition.proxy); !allowed.ok()) return done(std::move(allowed));
   for (const model::CheckDefinition& check : model::checks_of(registration.definition))
     if (Status allowed = check_script(check, Source::Api, options_.scripts); !allowed.ok()) return done(std::move(allowed));
   registered(local_.add_service(registration.definition, {.source = Source::Api,

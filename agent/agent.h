@@ -97,7 +97,7 @@ class Agent {
     AgentControl::Done done;
   };
 
-  [[nodiscard]] Status check_allowed(const std::string& service) const;
+  [[nodiscard]] Status check_allowed(const std::string& service, const model::ServiceProxy& proxy) const;
   [[nodiscard]] Status replace_checks(const std::vector<model::CheckDefinition>& checks);
   void restore();
   void leave_out_forbidden();

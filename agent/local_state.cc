@@ -70,7 +70,7 @@ Status LocalState::put_service(model::ServiceInstance instance, const std::vecto
                                const AddServiceOptions& options) {
   const std::string id = instance.id;
   MESH_TRY_STATUS(check_size("service", id, instance));
-  const bool anew = services_.contains(id) || (options.source == Source::Api && options.now != WallTime{});
+  const bool anew = services_.contains(id) || (options.source == Source::Api && !options.restored);
   services_.set(id, LocalService{std::move(instance), options.source, options.now, anew ? revision_ + 1 : 0});
   if (options.replace_existing_checks) {
     std::vector<model::CheckDefinition> kept = checks;

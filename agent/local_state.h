@@ -52,7 +52,8 @@ struct LocalCheck {
 struct AddServiceOptions {
   Source source = Source::Api;
   bool replace_existing_checks = false;  // checks of the instance that the definition does not name are removed
-  WallTime now{};                        // by the servers' clock; 0: it is of an earlier run
+  WallTime now{};                        // by the servers' clock
+  bool restored = false;                 // it is of an earlier run, as `now` is
 };
 
 class LocalState {

@@ -47,7 +47,7 @@ class Restorer {
 
   std::vector<std::string> run() {
     for (const LocalRecord& record : stored_.records)
-      if (record.service) add_service(*record.service);
+      if (record.service) add_service(*record.service, record.registered_at);
     for (const LocalRecord& record : stored_.records) {
       if (record.check && record.from_api) add_check(*record.check);
       if (record.check && is_young(*record.check, age_)) set_status(record);
@@ -56,9 +56,9 @@ class Restorer {
   }
 
  private:
-  void add_service(const model::ServiceInstance& instance) {
+  void add_service(const model::ServiceInstance& instance, WallTime registered_at) {
     if (local_.services().contains(instance.id)) return;
-    note("service", instance.id, local_.add_service(definition_of(instance), {.source = Source::Api}));
+    note("service", instance.id, local_.add_service(definition_of(instance), {.source = Source::Api, .now = registered_at, .restored = true}));
   }
 
   void add_check(const model::CheckDefinition& check) {
@@ -108,6 +108,7 @@ Bytes encode_local_store(const LocalState& local, WallTime saved_at) {
     if (service.source != Source::Api) continue;
     LocalRecord record;
     record.service = service.instance;
+    record.registered_at = service.registered_at;
     writer.add(encode(record));
   }
   for (const auto& [id, check] : local.checks()) {

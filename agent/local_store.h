@@ -39,7 +39,8 @@ inline constexpr Duration kStoredStatusAgeMax = minutes(5);     // of a check th
   F(3, bool, from_api, "FromApi", "of a check: to be restored; else only its status counts")             \
   F(4, model::CheckStatus, status, "Status", "of the check")                                             \
   F(5, std::string, output, "Output", "of the check")                                                    \
-  F(6, std::optional<WallTime>, reported_at, "ReportedAt", "of a TTL check")
+  F(6, std::optional<WallTime>, reported_at, "ReportedAt", "of a TTL check")                             \
+  F(7, WallTime, registered_at, "RegisteredAt", "of the service")
 struct LocalRecord {
   MESH_MESSAGE(LocalRecord, MESH_LOCAL_RECORD_FIELDS)
 };

@@ -6,26 +6,22 @@ namespace mesh::agent {
 
 void RolloutReports::update(const Replica& replica) {
   if (!replica.ready()) return;
-  const model::RolloutReport held{replica.catalog().index(), policy_hash(replica.catalog())};
-  due_ = due_ || !held_ || held_->hash != held.hash;
-  held_ = held;
+  held_ = {replica.catalog().index(), policy_hash(replica.catalog())};
   tell();
 }
 
 void RolloutReports::set_term(std::uint64_t term) {
-  const bool again = std::exchange(failed_, false);
-  due_ = std::exchange(term_, term) != term || again || due_;
+  term_ = term;
   tell();
 }
 
 void RolloutReports::tell() {
   constexpr Duration kTime = seconds(5);
-  if (!due_ || telling_ || !held_) return;
-  due_ = false;
-  telling_ = true;
-  servers_.report_rollout(*held_, loop_.now() + kTime, [this](const Result<Bytes>& told) {
+  if (!held_ || told_ == std::pair(term_, held_->hash) || std::exchange(telling_, true)) return;
+  servers_.report_rollout(*held_, loop_.now() + kTime, [this, news = std::pair(term_, held_->hash)](const Result<Bytes>& answer) {
     telling_ = false;
-    failed_ = !told.ok();
+    if (!answer.ok()) return;
+    told_ = news;
     tell();
   });
 }

@@ -1,5 +1,5 @@
 // RolloutReports: tells the leader which policy this agent has (model/rollout.h): when that changes, and once in each term. One call at a
-// time; one that fails is made again in the next set_term(). Agent loop; the client outlives this.
+// time; one that fails is made again at the next event. Agent loop; the client outlives this.
 #pragma once
 
 #include <optional>
@@ -24,9 +24,8 @@ class RolloutReports {
   ServerClient& servers_;
   std::optional<model::RolloutReport> held_;
   std::uint64_t term_ = 0;
-  bool due_ = false;
+  std::optional<std::pair<std::uint64_t, std::uint64_t>> told_;  // term and hash
   bool telling_ = false;
-  bool failed_ = false;
 };
 
 }  // namespace mesh::agent

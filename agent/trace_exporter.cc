@@ -70,7 +70,7 @@ void TraceExporter::work() {
     if (tracing_ != nullptr) timer_.start_after(kExportInterval);
     return;
   }
-  reach_ = std::make_unique<net::Reach>(loop_, net::HostPort{url_->host, url_->port}, net::ReachOptions{.deadline = loop_.now() + kExportTimeMax, .prove = net::Prove::IfSeveral},
+  reach_ = std::make_unique<net::Reach>(loop_, net::HostPort{url_->host, url_->port}, loop_.now() + kExportTimeMax,
                                    [this](Result<net::Endpoint> reached) {
                                      if (reached.ok()) send(std::move(*reached));
                                      else take_outcome({}, reached.error().message);

@@ -2,6 +2,8 @@
 
 #include <re2/re2.h>
 
+#include <algorithm>
+
 namespace mesh {
 
 namespace {
@@ -28,7 +30,8 @@ bool Regex::matches(std::string_view text) const { return re2::RE2::FullMatch(pi
 bool Regex::found_in(std::string_view text) const { return re2::RE2::PartialMatch(piece(text), *compiled_); }
 
 std::vector<std::string_view> Regex::groups_in(std::string_view text) const {
-  std::vector<re2::StringPiece> found(static_cast<std::size_t>(compiled_->NumberOfCapturingGroups()) + 1);
+  constexpr int kGroupsTold = 9;  // each one costs time
+  std::vector<re2::StringPiece> found(static_cast<std::size_t>(std::min(compiled_->NumberOfCapturingGroups(), kGroupsTold)) + 1);
   std::vector<std::string_view> groups;
   if (!compiled_->Match(piece(text), 0, text.size(), re2::RE2::UNANCHORED, found.data(), static_cast<int>(found.size()))) return groups;
   for (const re2::StringPiece& group : found) groups.emplace_back(group.data(), group.size());

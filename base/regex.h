@@ -22,7 +22,7 @@ class Regex {
   [[nodiscard]] static Result<Regex> compile(std::string_view expression);
   [[nodiscard]] bool matches(std::string_view text) const;   // the whole text
   [[nodiscard]] bool found_in(std::string_view text) const;  // some part of it
-  // Of the first part that matches: itself, then its groups; borrowed from the text. Empty: there is none.
+  // Of the first part that matches: itself, then its first nine groups; borrowed from the text. Empty: there is none.
   [[nodiscard]] std::vector<std::string_view> groups_in(std::string_view text) const;
 
  private:

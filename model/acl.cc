@@ -122,13 +122,12 @@ AclObjectPtr built_in_policy(std::string_view id, std::string name, std::string 
 }
 
 std::vector<AclObjectPtr> make_built_in_acl() {
-  constexpr std::string_view kDiscovery = "00000000-0000-0000-0000-00000000000d";
-  AclObject anonymous{.id = std::string(kAnonymousAccessor), .description = "Anonymous Token", .policies = {{.id = std::string(kDiscovery)}}};
+  AclObject anonymous{.id = std::string(kAnonymousAccessor), .description = "Anonymous Token", .policies = {{.id = std::string(kDiscoveryPolicyId)}}};
   anonymous.create_index = anonymous.modify_index = 1;
   return {std::make_shared<const AclObject>(std::move(anonymous)),
           built_in_policy(kManagementPolicyId, "global-management", "May do everything", "write", {}),
           built_in_policy("00000000-0000-0000-0000-000000000002", "builtin/global-read-only", "May read everything", "read", {}),
-          built_in_policy(kDiscovery, "builtin/discovery", "May read what runs where, and how the mesh is set up", "read",
+          built_in_policy(kDiscoveryPolicyId, "builtin/discovery", "May read what runs where, and how the mesh is set up", "read",
                           {AclResource::Acl, AclResource::Keyring, AclResource::Key, AclResource::Session})};
 }
 

@@ -100,6 +100,7 @@ MESH_ENUM(AclKind, std::uint8_t, MESH_ACL_KIND_VALUES)
   MESH_ROW_FIELDS(F)
 struct AclObject {
   MESH_MESSAGE(AclObject, MESH_ACL_OBJECT_FIELDS)
+  [[nodiscard]] bool has_expired(WallTime now) const { return expires_at && *expires_at <= now; }
 };
 using AclObjectPtr = std::shared_ptr<const AclObject>;
 
@@ -112,6 +113,7 @@ inline constexpr Duration kAclTokenLifeMin = minutes(1);
 
 // Built in, with Consul's ids where it has them. Of these only the anonymous token can be changed.
 inline constexpr std::string_view kManagementPolicyId = "00000000-0000-0000-0000-000000000001";
+inline constexpr std::string_view kDiscoveryPolicyId = "00000000-0000-0000-0000-00000000000d";
 inline constexpr std::string_view kAnonymousAccessor = "00000000-0000-0000-0000-000000000002";
 inline constexpr std::string_view kAnonymousSecret = "anonymous";  // stands for a caller without a token
 [[nodiscard]] std::span<const AclObjectPtr> built_in_acl();

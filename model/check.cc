@@ -40,6 +40,8 @@ std::string_view check_type(const CheckDefinition& definition) {
 std::string check_definition_fault(const CheckDefinition& definition) {
   constexpr std::string_view kKinds = "http, tcp, grpc, ttl, udp, h2ping, args, os_service and alias_service";
   if (const auto fault = text_fault(definition.check_id, kCheckIdMax); !fault.empty()) return "check_id " + fault;
+  const std::string id = fold_name(definition.check_id);
+  if (same_name(id, kSerfHealth) || id == "_node_maintenance" || id.starts_with("_service_maintenance:")) return "check_id is that of a check of the mesh's own";
   int kinds = 0;
   for (const auto& [name, set] : check_kinds(definition)) kinds += set;
   if (kinds != 1) return fmt::format("a check {} one of {}", kinds == 0 ? "needs" : "has only", kKinds);

@@ -93,7 +93,7 @@ struct RegisterCommand {
   F(1, std::string, node, "Node", "id or name of the node")                 \
   F(2, std::string, service_id, "ServiceID", "this instance and its checks") \
   F(3, std::string, check_id, "CheckID", "this check")                      \
-  F(4, bool, withdraw, "Withdraw", "its agent is to give the instance up; else: it has")
+  F(4, bool, withdraw, "Withdraw", "its agent is to give the instance up; else: it has, if it is its own")
 struct DeregisterCommand {
   MESH_MESSAGE(DeregisterCommand, MESH_DEREGISTER_FIELDS)
 };

@@ -21,6 +21,7 @@ bool query_selects(const ServiceQuery& query, const InstanceView& view) {
 }  // namespace
 
 Result<PreparedQuery> find_query(const Catalog& catalog, std::string_view id_or_name) {
+  if (id_or_name.size() > kServiceNameMax) return error(Code::NotFound, "Query not found");  // nor has a template to work on it
   if (const PreparedQuery* by_id = catalog.queries().find(id_or_name); by_id != nullptr && !by_id->is_template()) return *by_id;
   const PreparedQuery* best = nullptr;
   catalog.queries().each({}, [&](const Bytes&, const PreparedQuery& query) {

@@ -13,7 +13,7 @@ class Permit {
   // What is replaced counts as much as what is written.
   Status operator()(const RegisterCommand& body) {
     const Node* node = body.node.id.empty() ? catalog_.node_by_name(body.node.name) : catalog_.node(body.node.id);
-    if (node == nullptr || !(body.skip_node_update || is_same(*node, body.node))) {
+    if (node == nullptr || !(body.skip_node_update || is_same(*node, body.node)) || (body.services.empty() && body.checks.empty())) {
       MESH_TRY_STATUS(write(AclResource::Node, body.node.name));
       if (node != nullptr) MESH_TRY_STATUS(write(AclResource::Node, node->name));
     }
@@ -25,7 +25,9 @@ class Permit {
     }
     for (std::size_t i = 0; node != nullptr && i < body.checks.size(); ++i) {
       const Check& check = body.checks[i];
-      if (check.service_id.empty() || catalog_.instance(node->id, check.service_id) != nullptr) MESH_TRY_STATUS(write_on(*node, check.service_id));
+      const auto is_its = [&check](const ServiceInstance& one) { return same_name(one.id.empty() ? one.name : one.id, check.service_id); };
+      if (std::none_of(body.services.begin(), body.services.end(), is_its)) MESH_TRY_STATUS(write_on(*node, check.service_id));
+      if (!check_type(check.definition).empty()) MESH_TRY_STATUS(write(AclResource::Node, node->name));  // agents connect where it says
       if (const Check* present = catalog_.check(node->id, check.check_id)) MESH_TRY_STATUS(write_on(*node, present->service_id));
     }
     return {};
@@ -48,7 +50,11 @@ class Permit {
   // Every operation is decided by the state before the first: what an earlier one makes was permitted by that one.
   Status operator()(const TxnCommand& body) {
     MESH_TRY_STATUS(check_shape(body));
+    const auto of_catalog = std::count_if(body.ops.begin(), body.ops.end(), [](const TxnOp& op) { return op.row.node.has_value(); });
     for (const TxnOp& op : body.ops) {
+      const Node* known = op.row.node && (op.verb == TxnVerb::Set || op.verb == TxnVerb::Cas) ? catalog_.node(op.row.node->id) : nullptr;
+      if (known != nullptr && !same_name(known->name, op.row.node->name) && of_catalog > 1)
+        return error(Code::Invalid, "a transaction that renames a node may do nothing else in the catalog");
       const auto command = write_of(op);
       MESH_TRY_STATUS(command ? permit(rights_, catalog_, *command) : read(op));
     }
@@ -89,7 +95,7 @@ class Permit {
   }
 
   Status operator()(const MemberRevokeCommand&) { return rights_.require(by_rule(to_write(AclResource::Operator))); }
-  Status operator()(const AclPutCommand& body) { return body.bootstrap ? Status() : manage(); }
+  Status operator()(const AclPutCommand& body) { return body.bootstrap ? check_bootstrap(catalog_) : manage(); }
 
   // Whoever has logged in may log out.
   Status operator()(const AclDeleteCommand& body) {
@@ -104,7 +110,7 @@ class Permit {
 
  private:
   static bool is_same(const Node& present, const Node& given) {
-    return std::tie(present.name, present.address, present.tagged_addresses, present.meta, present.mesh_port, present.version) ==
+    return (given.datacenter.empty() || given.datacenter == present.datacenter) && std::tie(present.name, present.address, present.tagged_addresses, present.meta, present.mesh_port, present.version) ==
            std::tie(given.name, given.address, given.tagged_addresses, given.meta, given.mesh_port, given.version);
   }
 
@@ -140,6 +146,12 @@ Status permit(Rights& rights, const Catalog& catalog, const KvReadRequest& reque
   if (request.subject == KvSubject::Txn) return Permit(rights, catalog)(request.txn);
   if (request.subject != KvSubject::Keys) return rights.require({AclResource::Session, AclAccess::Read, {}, Need::Of::Some});
   return rights.require({AclResource::Key, AclAccess::Read, request.key, request.recurse || request.keys_only ? Need::Of::Some : Need::Of::Name});
+}
+
+Status check_bootstrap(const Catalog& catalog) {
+  if (catalog.cluster() != nullptr && catalog.cluster()->bootstrap_open) return {};
+  return error(Code::Denied, "Permission denied: ACL bootstrap no longer allowed; root on a server makes another such token: "
+                             "meshctl acl token create --policy global-management");
 }
 
 Need need_of(ConfigKind kind, std::string_view name, AclAccess access) {

@@ -13,6 +13,8 @@ namespace mesh::model {
 // Denied: a key that may not be read, or a list of which nothing may. Each row of a list is decided by itself.
 [[nodiscard]] Status permit(Rights& rights, const Catalog& catalog, const KvReadRequest& request);
 
+// Denied, in Consul's words: the cluster has had a token.
+[[nodiscard]] Status check_bootstrap(const Catalog& catalog);
 // To see or change an entry: that of its service, or of the mesh.
 [[nodiscard]] Need need_of(ConfigKind kind, std::string_view name, AclAccess access);
 

@@ -276,7 +276,7 @@ struct TokenCheckResponse {
   MESH_MESSAGE(TokenCheckResponse, MESH_TOKEN_CHECK_RESPONSE_FIELDS)
 };
 
-// Makes a join token. Needs a management token, or a caller in the server's own process. To delete one: Apply.
+// Makes a join token. Needs acl:write, or a caller in the server's own process. To delete one: Apply.
 inline constexpr std::uint32_t kJoinTokenUsesMax = 10'000;
 inline constexpr Duration kJoinTokenLifeDefault = hours(24);
 inline constexpr Duration kJoinTokenLifeMax = hours(365 * 24);
@@ -323,7 +323,7 @@ struct GossipKeysResponse {
   MESH_MESSAGE(GossipKeysResponse, MESH_GOSSIP_KEYS_RESPONSE_FIELDS)
 };
 
-// Looks at or changes the pool's keys; needs a management token, or a caller in the server's own process. Answered when every
+// Looks at or changes the pool's keys; needs a rule for the keyring, or a caller in the server's own process. Answered when every
 // host that lives has done its part, or some seconds later. Use and Remove are refused (Precondition) while a host that lives
 // would be cut off by them: one without the key that is to be used, one that still seals with the key that is to go.
 // Other errors: Invalid (no key), NotFound (not installed), Overloaded (no room), Conflict (changed by somebody else).
@@ -361,7 +361,7 @@ struct KeyringResponse {
 
 // ---- the certificate authority
 
-// Looks at roots, or replaces or revokes them, which needs a management token or a caller in the server's own process. Rotate: a new
+// Looks at roots, or replaces or revokes them, which needs acl:write or a caller in the server's own process. Rotate: a new
 // root signs from now on. Drill: the same in a trust domain of its own, which changes nothing. Revoke: one that was replaced is trusted no longer; refused (Precondition) while hosts live by it. Other errors: NotFound,
 // Invalid (a beginning of several ids), Conflict (changed by somebody else), Unsupported (servers of an older release), Overloaded.
 // Request: a new key, sealed, and a certificate request for it; changes nothing. Adopt: Rotate, to a given certificate and key.

@@ -15,7 +15,8 @@ bool name_begins(AclResource resource, std::string_view name, std::string_view p
 
 // The anonymous token begins with it in every mode.
 bool is_of_discovery(const AclRule* rule) {
-  const std::vector<AclRule>& rules = built_in_acl().back()->rules;
+  const auto all = built_in_acl();
+  const std::vector<AclRule>& rules = (*std::find_if(all.begin(), all.end(), [](const AclObjectPtr& one) { return one->id == kDiscoveryPolicyId; }))->rules;
   return std::any_of(rules.begin(), rules.end(), [rule](const AclRule& one) { return &one == rule; });
 }
 
@@ -35,7 +36,7 @@ Need intentions_to(std::string_view destination, AclAccess access) {
 
 Rights::Rights(const Catalog& catalog, std::string_view accessor, WallTime now) : all_(false) {
   const AclObjectPtr own = catalog.acl_object(AclKind::Token, accessor);
-  if (own == nullptr || own->expires_at.value_or(WallTime::max()) <= now) return;
+  if (own == nullptr || own->has_expired(now)) return;
   mode_ = catalog.acl_mode();
   never_had_tokens_ = catalog.cluster() != nullptr && catalog.cluster()->bootstrap_open;
   add(own);

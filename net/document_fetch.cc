@@ -12,7 +12,7 @@ DocumentFetch::DocumentFetch(Loop& loop, HandshakePool& pool, DocumentFetchOptio
       options_(std::move(options)),
       on_done_(std::move(on_done)),
       deadline_(loop, [this] { finish(error(Code::Timeout, "no answer in time")); }),
-      reach_(loop, HostPort{options_.url.host, options_.url.port}, ReachOptions{.deadline = options_.deadline, .prove = Prove::IfSeveral},
+      reach_(loop, HostPort{options_.url.host, options_.url.port}, options_.deadline,
              [this](Result<Endpoint> reached) {
                if (!reached.ok()) return finish(std::move(reached).error());
                connect(*reached);

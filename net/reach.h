@@ -26,21 +26,12 @@ struct HostPort {
   std::uint16_t port = 0;
 };
 
-enum class Prove : std::uint8_t {
-  Always,     // the endpoint has just taken a connection (which is closed again)
-  IfSeveral,  // a single address is handed out untried, for callers that connect anyway
-};
-
-struct ReachOptions {
-  MonoTime deadline = kNever;  // REQUIRES a real time
-  Prove prove = Prove::Always;
-};
-
 class Reach {
  public:
   using OnDone = UniqueFunction<void(Result<Endpoint>)>;
 
-  Reach(Loop& loop, const HostPort& where, const ReachOptions& options, OnDone on_done);
+  // A single address is handed out untried: the caller connects anyway. REQUIRES a real deadline.
+  Reach(Loop& loop, const HostPort& where, MonoTime deadline, OnDone on_done);
   Reach(const Reach&) = delete;
   Reach& operator=(const Reach&) = delete;
 
@@ -52,7 +43,7 @@ class Reach {
 
   Loop& loop_;
   std::uint16_t port_;
-  ReachOptions options_;
+  MonoTime deadline_;
   OnDone on_done_;
   std::vector<IpAddress> addresses_;
   std::size_t next_ = 0;

@@ -1,6 +1,7 @@
 // Tokens, policies and roles, and the mode of the API.
 #include "base/time_text.h"
 #include "model/names.h"
+#include "model/permit.h"
 #include "server/apply.h"
 
 namespace mesh::server {
@@ -46,7 +47,7 @@ Status keep_of_token(const model::AclObject& existing, model::AclObject& token) 
 
 void drop_expired_tokens(Transaction& tx) {
   for (const model::AclObjectPtr& token : tx.catalog().acl_objects(model::AclKind::Token))
-    if (token->expires_at.value_or(WallTime::max()) <= tx.time()) tx.erase(model::kTableAcl, model::acl_key(token->kind, token->id));
+    if (token->has_expired(tx.time())) tx.erase(model::kTableAcl, model::acl_key(token->kind, token->id));
 }
 
 void erase_of_method(Transaction& tx, std::string_view name) {
@@ -67,9 +68,7 @@ Status change_cluster(Transaction& tx, Change change) {
 
 Status check_acl_place(const model::Catalog& catalog, const model::AclPutCommand& body, const model::AclObject* existing) {
   const model::AclObject& object = body.object;
-  if (body.bootstrap && (catalog.cluster() == nullptr || !catalog.cluster()->bootstrap_open))  // the first words are Consul's
-    return error(Code::Denied, "Permission denied: ACL bootstrap no longer allowed; root on a server makes another such token: "
-                               "meshctl acl token create --policy global-management");
+  if (body.bootstrap) MESH_TRY_STATUS(model::check_bootstrap(catalog));
   if (body.replace && existing == nullptr) return error(Code::NotFound, "there is no {} {}", enum_text(object.kind), object.id);
   if (!body.replace && existing != nullptr) return error(Code::Conflict, "the ID {} is already in use", object.id);
   if (!object.auth_method.empty() && catalog.acl_named(model::AclKind::AuthMethod, object.auth_method) == nullptr)

@@ -29,12 +29,19 @@ void put_node(Transaction& tx, const model::RegisterCommand& body, const model::
   tx.upsert(model::kTableNodes, id.text(), std::move(node), existing);
 }
 
+// Rows of a node without an agent are none's, whatever they say: they are older than owners.
+template <class Row>
+bool is_of_agent(const Transaction& tx, const Row& row) {
+  return row.owner == model::Owner::Agent && !tx.catalog().node(row.node_id)->version.empty();
+}
+
 // Adds the names of services that changed.
 void put_instance(Transaction& tx, model::ServiceInstance instance, const model::NodeId& node_id,
                   std::set<std::string>& services) {
   instance.node_id = node_id;
   if (instance.id.empty()) instance.id = instance.name;
   const model::ServiceInstance* existing = tx.catalog().instance(node_id, instance.id);
+  if (existing != nullptr && is_of_agent(tx, *existing)) instance.owner = model::Owner::Agent;  // whoever overrides its tags
   if (existing != nullptr) services.insert(model::fold_name(existing->name));
   services.insert(model::fold_name(instance.name));
   Bytes key = model::key_on_node(node_id, instance.id);
@@ -54,6 +61,7 @@ Status put_check(Transaction& tx, model::Check check, const model::NodeId& node_
     check.service_name = checked->name;
   }
   const model::Check* existing = tx.catalog().check(node_id, check.check_id);
+  if (existing != nullptr && is_of_agent(tx, *existing)) check.owner = model::Owner::Agent;
   Bytes key = model::key_on_node(node_id, check.check_id);
   tx.upsert(model::kTableChecks, std::move(key), std::move(check), existing);
   return {};
@@ -83,7 +91,7 @@ void erase_instance(Transaction& tx, const model::NodeId& node_id, std::string_v
 void note_withdrawal(Transaction& tx, const model::NodeId& node_id, const model::DeregisterCommand& body) {
   const model::Node before = *tx.catalog().node(node_id);
   const model::ServiceInstance* instance = tx.catalog().instance(node_id, body.service_id);
-  const bool of_agent = instance != nullptr && instance->owner == model::Owner::Agent && !before.version.empty();
+  const bool of_agent = instance != nullptr && is_of_agent(tx, *instance);
   model::Node node = before;
   if (!body.withdraw) node.withdrawn.erase(model::fold_name(body.service_id));
   else if (of_agent && node.withdrawn.size() < model::kWithdrawnMax) node.withdrawn[model::fold_name(body.service_id)] = tx.time();
@@ -121,7 +129,8 @@ Result<Applied> apply(Transaction& tx, const model::DeregisterCommand& body) {
   const model::NodeId id = node->id;
   if (!body.service_id.empty()) {
     note_withdrawal(tx, id, body);
-    erase_instance(tx, id, body.service_id);
+    const model::ServiceInstance* instance = tx.catalog().instance(id, body.service_id);
+    if (instance != nullptr && (body.withdraw || instance->owner == model::Owner::Agent)) erase_instance(tx, id, body.service_id);
   } else if (!body.check_id.empty()) {
     const model::Catalog before = tx.catalog();
     if (const model::Check* check = before.check(id, body.check_id)) erase_check(tx, *check);

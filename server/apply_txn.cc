@@ -76,12 +76,14 @@ class TxnRun {
     const model::TxnRow& asked = op.row;
     const std::string_view what = asked.service ? "service" : asked.check ? "check" : "node";
     const std::string& name = asked.service ? asked.service->id : asked.check ? asked.check->check_id : asked.node->name;
+    if (bytes_ > model::kTxnRowsBytesMax) return error(Code::Invalid, "the results are over {} bytes", model::kTxnRowsBytesMax);
     const bool sets = op.verb == TxnVerb::Set || op.verb == TxnVerb::Cas;
     if (sets && what != "node" && node_of(asked) == nullptr) return error(Code::Conflict, "Missing node registration: there is no node \"{}\"", asked.node->name);
     if ((op.verb == TxnVerb::Cas || op.verb == TxnVerb::DeleteCas) && index_of(find(asked)) != op.index)
       return error(Code::Conflict, "failed to {} {} \"{}\", index is stale", sets ? "set" : "delete", what, name);
     if (const auto command = model::write_of(op)) MESH_TRY_STATUS(sets ? apply(tx_, *command->registration) : apply(tx_, *command->deregistration));
-    auto found = find(asked);
+    auto found = sets || op.verb == TxnVerb::Get ? find(asked) : std::nullopt;
+    if (found) bytes_ += encode(*found).size();
     if (found) outcome_.rows.push_back(std::move(*found));
     return found || op.verb != TxnVerb::Get ? Status() : error(Code::Conflict, "{} \"{}\" doesn't exist", what, name);
   }
@@ -107,7 +109,7 @@ class TxnRun {
 
   Transaction& tx_;
   model::TxnOutcome outcome_;
-  std::size_t bytes_ = 0;  // of the keys got
+  std::size_t bytes_ = 0;  // of the keys got, and of all rows of the catalog
 };
 
 }  // namespace

@@ -34,8 +34,8 @@ Status check_own_registration(const model::Member& member, const model::Register
                  member.node_id.text(), member.name, body.node.name);
   }
   for (const model::ServiceInstance& service : body.services) {
-    if (model::service_allowed(member.services, service.name)) continue;
-    return error(Code::Denied, "the join token of node {} does not allow service {}", member.name, service.name);
+    for (const std::string& name : {service.name, service.proxy.service})
+      if (!name.empty() && !model::service_allowed(member.services, name)) return error(Code::Denied, "the join token of node {} does not allow service {}", member.name, name);
   }
   return {};
 }
@@ -86,7 +86,7 @@ bool repeats_leave(const Caller& caller, const model::Command& command) {
 std::optional<model::TokenCheckResponse> find_token(const State& state, std::string_view secret) {
   const Bytes hash = net::sha256(secret);
   const model::AclObject* token = state.catalog().token_with(hash);
-  if (token != nullptr && token->expires_at.value_or(WallTime::max()) > wall_now()) return {{.accessor_id = token->id, .index = token->modify_index}};
+  if (token != nullptr && !token->has_expired(wall_now())) return {{.accessor_id = token->id, .index = token->modify_index}};
   std::optional<model::TokenCheckResponse> found;
   state.management_tokens().each({}, [&](const Bytes&, const model::ManagementToken& old) {
     if (net::equal_constant_time(old.secret_hash, hash)) found = {.accessor_id = old.id, .management = true};
@@ -143,6 +143,12 @@ Status authorize(Caller caller, Wish wish) {
       break;
   }
   return caller.kind == Kind::Server ? Status() : error(Code::Denied, "only servers pass calls on");
+}
+
+Result<Caller> authorized(const State& state, const net::RpcPeer& peer, std::string_view token, Wish wish) {
+  MESH_TRY(caller, caller_of(state, peer, token));
+  MESH_TRY_STATUS(authorize(caller, wish));
+  return caller;
 }
 
 Status authorize(Caller caller, const State& state, const model::Command& command) {

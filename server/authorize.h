@@ -65,6 +65,8 @@ enum class Wish : std::uint8_t {
 
 // Errors: Denied, with what would help.
 [[nodiscard]] Status authorize(Caller caller, Wish wish);
+// caller_of(), if that one may.
+[[nodiscard]] Result<Caller> authorized(const State& state, const net::RpcPeer& peer, std::string_view token, Wish wish);
 // REQUIRES is_whole().
 [[nodiscard]] Status authorize(Caller caller, const State& state, const model::Command& command);
 

@@ -36,8 +36,7 @@ void CaService::serve(net::RpcServer& server, LeaderCalls& calls) {
 
 Result<model::CaRequest> CaService::read(const net::RpcRequest& request) const {
   MESH_TRY(message, read_request<model::CaRequest>(request, {.size_max = kRequestBytesMax, .memory_max = 16 * kRequestBytesMax}));
-  MESH_TRY(caller, caller_of(parts_.state(), request.peer, message.token));
-  MESH_TRY_STATUS(authorize(caller, message.op == model::CaOp::Status ? Wish::ReadCatalog : Wish::ManageRoots));
+  MESH_TRY_STATUS(authorized(parts_.state(), request.peer, message.token, message.op == model::CaOp::Status ? Wish::ReadCatalog : Wish::ManageRoots));
   if (parts_.host.serves() && parts_.state().catalog().cluster() != nullptr) return message;
   return error(Code::Unavailable, "this server is not the leader");
 }

@@ -40,8 +40,7 @@ void CanaryDuty::serve(net::RpcServer& server, LeaderCalls& calls) {
 
 Status CanaryDuty::take(const net::RpcRequest& request) {
   const State& state = parts_.state();
-  MESH_TRY(caller, caller_of(state, request.peer, {}));
-  MESH_TRY_STATUS(authorize(caller, Wish::ReportTraffic));
+  MESH_TRY_STATUS(authorized(state, request.peer, {}, Wish::ReportTraffic));
   MESH_TRY(report, read_request<model::CanaryReport>(request, kReportMax));
   if (report.counts.size() > model::kCanariesToldMax) return error(Code::Invalid, "{} canaries in one report, at most {}", report.counts.size(), model::kCanariesToldMax);
   for (const model::CanaryCounts& counts : report.counts) {

@@ -49,8 +49,7 @@ void FlowService::on_role() {
 
 Result<model::FlowReportResponse> FlowService::take(const net::RpcRequest& request) {
   const State& state = parts_.state();
-  MESH_TRY(caller, caller_of(state, request.peer, {}));
-  MESH_TRY_STATUS(authorize(caller, Wish::ReportTraffic));
+  MESH_TRY(caller, authorized(state, request.peer, {}, Wish::ReportTraffic));
   MESH_TRY(report, read_request<model::FlowReport>(request, {.size_max = kFlowReportBytesMax, .memory_max = 4 * kFlowReportBytesMax}));
   if (report.flows.size() > model::kFlowsOfAgentMax) return error(Code::Invalid, "{} rows in one report, at most {}", report.flows.size(), model::kFlowsOfAgentMax);
   model::FlowReportResponse response;
@@ -118,8 +117,7 @@ model::Flow FlowService::sum_of(const model::FlowKey& key, const std::map<Node, 
 
 Result<model::FlowsResponse> FlowService::read(const net::RpcRequest& request) {
   const State& state = parts_.state();
-  MESH_TRY(caller, caller_of(state, request.peer, {}));
-  MESH_TRY_STATUS(authorize(caller, Wish::ReadCatalog));
+  MESH_TRY_STATUS(authorized(state, request.peer, {}, Wish::ReadCatalog));
   MESH_TRY(asked, read_request<model::FlowsRequest>(request, {.size_max = kFlowReportBytesMax}));
   const WallTime since = asked.since == Duration{} ? WallTime{} : wall_now() - asked.since;
   model::FlowsResponse response;

@@ -127,8 +127,7 @@ void IdentityService::sign(net::RpcRequest request, net::RpcReply reply) {
   const auto wanted = [&]() -> Result<std::pair<Wanted, Bytes>> {
     MESH_TRY(message, read_request<model::SignRequest>(request, kJoinMax));
     MESH_TRY_STATUS(check_serving());
-    MESH_TRY(caller, caller_of(state(), request.peer, {}));
-    MESH_TRY_STATUS(authorize(caller, Wish::Sign));
+    MESH_TRY(caller, authorized(state(), request.peer, {}, Wish::Sign));
     const bool local = caller.kind == net::RpcPeer::Kind::Local;
     if (!local && !message.node_id.empty() && message.node_id.text() != caller.node_id) {
       return error(Code::Denied, "a node asks for its own certificates only");
@@ -182,8 +181,7 @@ void IdentityService::token_check(net::RpcRequest request, net::RpcReply reply) 
   const auto allowed = [&]() -> Result<model::TokenCheckRequest> {
     MESH_TRY(message, read_request<model::TokenCheckRequest>(request, kJoinMax));
     MESH_TRY_STATUS(check_serving());
-    MESH_TRY(caller, caller_of(state(), request.peer, {}));
-    MESH_TRY_STATUS(authorize(caller, Wish::CheckToken));
+    MESH_TRY_STATUS(authorized(state(), request.peer, {}, Wish::CheckToken));
     return message;
   };
   const Result<model::TokenCheckRequest> message = allowed();
@@ -219,8 +217,7 @@ void IdentityService::join_token_create(net::RpcRequest request, net::RpcReply r
   const auto make = [&]() -> Result<Made> {
     MESH_TRY(message, read_request<model::JoinTokenCreateRequest>(request, kJoinMax));
     MESH_TRY_STATUS(check_serving());
-    MESH_TRY(caller, caller_of(state(), request.peer, message.token));
-    MESH_TRY_STATUS(authorize(caller, Wish::ManageTokens));
+    MESH_TRY_STATUS(authorized(state(), request.peer, message.token, Wish::ManageTokens));
     if (message.life < Duration::zero() || message.life > model::kJoinTokenLifeMax) {
       return error(Code::Invalid, "a join token lives at most {} days", model::kJoinTokenLifeMax / hours(24));
     }
@@ -257,8 +254,7 @@ void IdentityService::join_token_list(net::RpcRequest request, net::RpcReply rep
   const auto list = [&]() -> Result<model::JoinTokenListResponse> {
     MESH_TRY(message, read_request<model::JoinTokenListRequest>(request, kJoinMax));
     MESH_TRY_STATUS(check_serving());
-    MESH_TRY(caller, caller_of(state(), request.peer, message.token));
-    MESH_TRY_STATUS(authorize(caller, Wish::ManageTokens));
+    MESH_TRY_STATUS(authorized(state(), request.peer, message.token, Wish::ManageTokens));
     model::JoinTokenListResponse response;
     state().join_tokens().each({}, [&](const Bytes&, const model::JoinToken& token) {
       response.tokens.push_back(token);

@@ -75,8 +75,7 @@ Result<Bytes> KeyringService::keys() const {
 void KeyringService::gossip_keys(const net::RpcRequest& request, net::RpcReply reply) {
   const auto handle = [&]() -> Result<model::GossipKeysResponse> {
     MESH_TRY(message, read_request<model::GossipKeysRequest>(request, kKeyringMax));
-    MESH_TRY(caller, caller_of(parts_.state(), request.peer, {}));
-    MESH_TRY_STATUS(authorize(caller, Wish::HaveGossipKeys));
+    MESH_TRY(caller, authorized(parts_.state(), request.peer, {}, Wish::HaveGossipKeys));
     MESH_TRY(all, keys());
     const std::string node = caller.kind == net::RpcPeer::Kind::Local ? message.node_id.text() : caller.node_id;
     message.held.resize(std::min(message.held.size(), model::kGossipKeysMax));
@@ -138,8 +137,7 @@ std::vector<std::string> KeyringService::behind() const {
 void KeyringService::keyring(const net::RpcRequest& request, net::RpcReply reply) {
   const auto check = [&]() -> Result<model::KeyringRequest> {
     MESH_TRY(message, read_request<model::KeyringRequest>(request, kKeyringMax));
-    MESH_TRY(caller, caller_of(parts_.state(), request.peer, message.token));
-    MESH_TRY_STATUS(authorize(caller, message.op == model::KeyringOp::List ? Wish::ReadKeyring : Wish::ManageKeyring));
+    MESH_TRY_STATUS(authorized(parts_.state(), request.peer, message.token, message.op == model::KeyringOp::List ? Wish::ReadKeyring : Wish::ManageKeyring));
     MESH_TRY(all, keys());
     if (message.op != model::KeyringOp::List) {
       MESH_TRY(after, changed(message, all));  // what is impossible is told at once

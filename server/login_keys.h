@@ -39,7 +39,7 @@ class LoginKeys {
   LoginKeys(net::Loop& loop, std::optional<LoginFetching>& fetching, model::AclObjectPtr method);
 
   [[nodiscard]] const model::AclObjectPtr& method() const { return method_; }
-  // `done` fires once, perhaps at once; the token lives until then. Unauthenticated; Precondition: there are no keys.
+  // `done` fires once, at once where the keys are there (an RPC may be answered so); the token lives until then. Unauthenticated; Precondition: there are no keys.
   void check_signature(const JsonWebToken& token, Done done);
 
  private:

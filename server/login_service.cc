@@ -28,8 +28,7 @@ void LoginService::serve(net::RpcServer& server, LeaderCalls& calls) {
 
 // What costs least comes first.
 Status LoginService::read(const net::RpcRequest& request, Login& login) {
-  MESH_TRY(caller, caller_of(parts_.state(), request.peer, {}));
-  MESH_TRY_STATUS(authorize(caller, Wish::CheckToken));
+  MESH_TRY(caller, authorized(parts_.state(), request.peer, {}, Wish::CheckToken));
   if (const model::Member* member = parts_.state().member(caller.node_id.empty() ? parts_.node_id : caller.node_id)) login.node = member->name;
   MESH_TRY(asked, read_request<model::LoginRequest>(request, {.size_max = 2 * kJwtBytesMax}));
   login.asked = std::move(asked);

@@ -37,8 +37,7 @@ void RateDuty::on_role() {
 
 Result<model::RateGrants> RateDuty::take(const net::RpcRequest& request) {
   const State& state = parts_.state();
-  MESH_TRY(caller, caller_of(state, request.peer, {}));
-  MESH_TRY_STATUS(authorize(caller, Wish::ShareRates));
+  MESH_TRY(caller, authorized(state, request.peer, {}, Wish::ShareRates));
   MESH_TRY(report, read_request<model::RateReport>(request, kNeedsMax));
   if (report.needs.size() > model::kRateNeedsMax) return error(Code::Invalid, "{} limits in one report, at most {}", report.needs.size(), model::kRateNeedsMax);
   const MonoTime now = parts_.loop.now();

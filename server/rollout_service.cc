@@ -14,8 +14,7 @@ void RolloutService::serve(net::RpcServer& server, LeaderCalls& calls) {
 }
 
 Result<Bytes> RolloutService::take(const net::RpcRequest& request) {
-  MESH_TRY(caller, caller_of(parts_.state(), request.peer, {}));
-  MESH_TRY_STATUS(authorize(caller, Wish::ReadCatalog));
+  MESH_TRY(caller, authorized(parts_.state(), request.peer, {}, Wish::ReadCatalog));
   MESH_TRY(report, read_request<model::RolloutReport>(request, {}));
   told_.insert_or_assign(caller.node_id.empty() ? parts_.node_id : caller.node_id, Told{report, parts_.loop.now()});
   return Bytes();
@@ -23,8 +22,7 @@ Result<Bytes> RolloutService::take(const net::RpcRequest& request) {
 
 Result<model::Rollout> RolloutService::read(const net::RpcRequest& request) const {
   const State& state = parts_.state();
-  MESH_TRY(caller, caller_of(state, request.peer, {}));
-  MESH_TRY_STATUS(authorize(caller, Wish::ReadCatalog));
+  MESH_TRY_STATUS(authorized(state, request.peer, {}, Wish::ReadCatalog));
   const std::uint64_t hash = policy_hash(state.catalog());
   model::Rollout rollout;
   state.members().each({}, [&](const Bytes& id, const model::Member& member) {

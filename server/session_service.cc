@@ -38,8 +38,7 @@ void SessionService::renew(net::RpcRequest request, net::RpcReply reply) {
 Result<model::SessionRenewResponse> SessionService::renew_now(const net::RpcRequest& request) {
   MESH_TRY(asked, read_request<model::SessionRenewRequest>(request, kRenewMax));
   const State& state = parts_.state();
-  MESH_TRY(caller, caller_of(state, request.peer, asked.token));
-  MESH_TRY_STATUS(authorize(caller, Wish::ReadCatalog));
+  MESH_TRY(caller, authorized(state, request.peer, asked.token, Wish::ReadCatalog));
   const MonoTime now = parts_.loop.now();
   if (!leads_) return error(Code::Unavailable, "this server does not lead any more");
   const model::Session* session = state.sessions().find(asked.id);

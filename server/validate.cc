@@ -54,6 +54,9 @@ Status check_node(const model::Node& node) {
   if (!node.id.empty() && !Uuid::parse(node.id).ok()) return error(Code::Invalid, "the node id is no UUID");
   MESH_TRY_STATUS(check_name("the node name", node.name));
   MESH_TRY_STATUS(check_text("the node's address", node.address, kAddressBytesMax));
+  MESH_TRY_STATUS(check_text("the node's datacenter", node.datacenter, kIdBytesMax));
+  MESH_TRY_STATUS(check_text("the node's version", node.version, kIdBytesMax));
+  MESH_TRY_STATUS(check_meta("the node's tagged addresses", node.tagged_addresses));
   return check_meta("the node's meta", node.meta);
 }
 
@@ -72,6 +75,7 @@ Status check_service(const model::ServiceInstance& service) {
 
 Status check_check(const model::Check& check) {
   MESH_TRY_STATUS(check_id("the check id", check.check_id));
+  if (model::same_name(check.check_id, model::kSerfHealth) && !check.service_id.empty()) return error(Code::Invalid, "{} is a node's check", model::kSerfHealth);
   if (check.output.size() > model::kCheckOutputMax) {
     return error(Code::Invalid, "the output of check {} is longer than {} bytes", check.check_id,
                  model::kCheckOutputMax);

@@ -9,7 +9,7 @@ net::HandshakePool& CheckTls::pool() { return pool_ ? *pool_ : pool_.emplace(net
 
 Result<net::TlsClientOptions> CheckTls::options(const model::CheckDefinition& check, const std::string& host) {
   if (roots_ == nullptr && !check.tls_skip_verify) {
-    MESH_TRY(roots, net::load_system_roots());
+    MESH_TRY(roots, net::load_system_roots());  // holds the agent loop up, once
     roots_ = std::move(roots);
   }
   const std::string& name = check.tls_server_name.empty() ? host : check.tls_server_name;
@@ -27,7 +27,7 @@ Dial::Dial(net::Loop& loop, const Result<net::HostPort>& where, DialOptions opti
   }
   client_->alpn = std::move(options.alpn);
   client_->deadline = deadline_;
-  reach_.emplace(loop, *where, net::ReachOptions{.deadline = deadline_, .prove = net::Prove::IfSeveral}, [this](const Result<net::Endpoint>& reached) { connect(reached); });
+  reach_.emplace(loop, *where, deadline_, [this](const Result<net::Endpoint>& reached) { connect(reached); });
 }
 
 void Dial::connect(const Result<net::Endpoint>& reached) {

@@ -105,7 +105,7 @@ std::optional<model::Need> need_of(Access access, std::string_view node) {
 std::optional<Bearer> bearer_of(const AgentView& view, std::string_view secret) {
   if (secret.empty() || secret == model::kAnonymousSecret) return Bearer{};
   const model::AclObject* token = view.catalog.token_with(net::sha256(secret));
-  if (token == nullptr || (token->expires_at && *token->expires_at <= wall_now() - view.clock_ahead.value_or(Duration{}))) return std::nullopt;
+  if (token == nullptr || token->has_expired(wall_now() - view.clock_ahead.value_or(Duration{}))) return std::nullopt;
   return Bearer{.accessor = token->id};
 }
 

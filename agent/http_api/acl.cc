@@ -84,11 +84,9 @@ void write_expansion(JsonWriter& out, const model::Catalog& catalog, const AclOb
 
 Error no_such_acl(AclKind kind) { return error(Code::NotFound, "Requested {} does not exist: ACL not found", enum_text(kind)); }
 
-bool has_expired(const Reading& reading, const AclObject& object) { return object.expires_at.value_or(WallTime::max()) <= reading.view().made_at; }
-
 Status show_acl(Reading& reading, AclKind kind, const model::AclObjectPtr& object) {
   if (!reading.newer(reading.catalog().acl_index())) return {};
-  if (object == nullptr || has_expired(reading, *object)) return no_such_acl(kind);
+  if (object == nullptr || object->has_expired(reading.view().made_at)) return no_such_acl(kind);
   reading.json().begin_object();
   write_acl_members(reading.json(), reading.catalog(), *object);
   if (kind == AclKind::Token && reading.target().flag("expanded")) write_expansion(reading.json(), reading.catalog(), *object);
@@ -107,7 +105,7 @@ Status list_acl(Reading& reading, AclKind kind) {
     const bool wanted = has("policy", one->policies, &model::AclLink::id) && has("role", one->roles, &model::AclLink::id) &&
                         has("servicename", one->services, &model::AclServiceIdentity::name);
     const std::string_view method = reading.target().query.get("authmethod").value_or("");
-    if (wanted && (method.empty() || model::same_name(method, one->auth_method)) && !has_expired(reading, *one)) write_acl(reading.json(), reading.catalog(), *one);
+    if (wanted && (method.empty() || model::same_name(method, one->auth_method)) && !one->has_expired(reading.view().made_at)) write_acl(reading.json(), reading.catalog(), *one);
   }
   reading.json().end_list();
   return {};

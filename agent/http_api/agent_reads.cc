@@ -43,12 +43,20 @@ void write_stats(JsonWriter& out, const AgentView& view) {
   write_text(out, "checks", std::to_string(view.local.checks().size()));
   write_text(out, "services", std::to_string(view.local.services().size()));
   out.end_object();
+  const std::vector<const model::Server*> servers = view.catalog.servers();
+  const auto own = std::find_if(servers.begin(), servers.end(), [&view](const model::Server* one) { return one->node_id == view.local.node().id; });
+  out.key("consul");
+  out.begin_object();
+  write_text(out, "known_servers", std::to_string(servers.size()));
+  write_text(out, "leader", own != servers.end() && (*own)->address == view.leader ? "true" : "false");
+  write_text(out, "leader_addr", view.leader);
+  write_text(out, "server", own != servers.end() ? "true" : "false");
+  out.end_object();
   out.key("mesh");
   out.begin_object();
   write_text(out, "catalog_index", std::to_string(view.catalog.index()));
   write_text(out, "connected", view.connected ? "true" : "false");
   write_text(out, "domain", view.domain);
-  write_text(out, "leader_addr", view.leader);
   out.end_object();
   out.end_object();
 }

@@ -11,7 +11,8 @@ bool may_change(Call& call, std::string_view service_id) {
   const LocalState& local = call.view().local;
   if (service_id.empty()) return call.permits(to_write(model::AclResource::Node, local.node().name));
   const LocalService* service = local.services().find(service_id);
-  if (service != nullptr) return call.permits(to_write(model::AclResource::Service, service->instance.name));
+  const model::ServiceInstance* instance = service != nullptr ? &service->instance : call.view().catalog.instance(local.node().id, service_id);
+  if (instance != nullptr) return call.permits(to_write(model::AclResource::Service, instance->name));
   return call.permits({model::AclResource::Service, model::AclAccess::Write, {}, model::Need::Of::Some});
 }
 
@@ -19,6 +20,18 @@ bool may_change_check(Call& call, std::string_view check_id) {
   const LocalCheck* check = call.view().local.checks().find(check_id);
   if (check != nullptr) return may_change(call, check->row.service_id);
   return call.rights().allows(to_write(model::AclResource::Node, call.view().local.node().name)) || may_change(call, check_id);
+}
+
+// What it takes the place of in the catalog, and what an alias tells of.
+bool may_add_check(Call& call, const model::CheckDefinition& check) {
+  const AgentView& view = call.view();
+  const model::Check* present = view.catalog.check(view.local.node().id, check.check_id.empty() ? check.name : check.check_id);
+  if (present != nullptr && !may_change(call, present->service_id)) return false;
+  if (!check.alias_node.empty() && !call.permits(to_read(model::AclResource::Node, check.alias_node))) return false;
+  if (check.alias_service.empty()) return true;
+  const model::Node* node = view.catalog.find_node(check.alias_node.empty() ? view.local.node().name : check.alias_node);
+  const model::ServiceInstance* other = node == nullptr ? nullptr : view.catalog.instance(node->id, check.alias_service);
+  return call.permits(other != nullptr ? to_read(model::AclResource::Service, other->name) : model::Need{model::AclResource::Service, model::AclAccess::Read, {}, model::Need::Of::All});
 }
 
 void report(std::unique_ptr<Call> call, model::CheckStatus status) {
@@ -53,6 +66,8 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
   if (const std::string& behind = definition->proxy.service; !behind.empty() && !call->permits(to_write(model::AclResource::Service, behind))) return;
   if (definition->check == model::CheckDefinition{}) definition->check.reset();  // some clients always send one
   if (!may_change(*call, definition->id.empty() ? definition->name : definition->id)) return;
+  for (const model::CheckDefinition& check : model::checks_of(*definition))
+    if (!may_add_check(*call, check)) return;
   const std::string_view warning = model::connect_warning(*definition);
   AgentControl::ServiceRegistration registration{
       .definition = std::move(*definition), .replace_existing_checks = call->target().flag("replace-existing-checks")};
@@ -75,7 +90,7 @@ void handlers::agent_service_deregister(std::unique_ptr<Call> call) {
 void handlers::agent_check_register(std::unique_ptr<Call> call) {
   auto definition = call->body_as<model::CheckDefinition>();
   if (!definition.ok()) return call->fail(definition.error());
-  if (!may_change(*call, definition->service_id)) return;
+  if (!may_change(*call, definition->service_id) || !may_add_check(*call, *definition)) return;
   AgentControl& control = call->parts().control;
   control.register_check(std::move(*definition), answer_with_ok(std::move(call)));
 }

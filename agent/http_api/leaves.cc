@@ -30,11 +30,12 @@ Leaves::Leaves(net::Loop& loop, ServerClient& servers) : loop_(loop), servers_(s
 
 void Leaves::get(const std::string& service, std::uint64_t seen, MonoTime deadline, Done done) {
   const std::string name = model::fold_name(service);
-  if (waiting_ >= kLeafWaitersMax || (entries_.size() >= kLeavesMax && !entries_.contains(name)))
-    return done(error(Code::Overloaded, "{} requests wait for the certificates of {} services already", waiting_, entries_.size()), *view_);
-  entries_[name].waiters.push_back({seen, deadline, std::move(done)});
-  ++waiting_;
-  work();
+  const bool full = entries_.size() >= kLeavesMax && !entries_.contains(name);
+  Entry& entry = entries_[name];
+  if (full) take(entry, error(Code::Overloaded, "this agent holds the certificates of {} services already", kLeavesMax));
+  if (entry.waiters.size() >= kLeafWaitersMax) std::prev(entry.waiters.end(), kLeafWaitersMax)->deadline = {};
+  entry.waiters.push_back({seen, deadline, std::move(done)});
+  timer_.start_after({});
 }
 
 void Leaves::on_view(AgentViewPtr view) {
@@ -46,9 +47,9 @@ void Leaves::on_view(AgentViewPtr view) {
 void Leaves::work() {
   MonoTime next = kNever;
   for (auto& [service, entry] : entries_) {
-    if (entry.roots_index != view_->catalog.roots_index()) entry.renew_at = {};
+    if (entry.leaf.ok() && entry.roots_index != view_->catalog.roots_index()) entry.renew_at = {};
     if (!entry.asking && !entry.waiters.empty() && entry.renew_at <= loop_.now()) ask(service, entry);
-    waiting_ -= entry.waiters.remove_if([this, &same = entry](Waiter& waiter) {
+    entry.waiters.remove_if([this, &same = entry](Waiter& waiter) {
       const bool news = !same.asking && (!same.leaf.ok() || same.leaf->modify_index != waiter.seen);
       if (news || waiter.deadline <= loop_.now()) return waiter.done(same.leaf, *view_), true;
       return false;

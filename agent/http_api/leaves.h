@@ -1,7 +1,7 @@
 // Leaves: certificates with their keys for programs that speak the mesh's TLS themselves (Connect.Native). One for each service that was
 // asked for, in memory alone. A new one is made when two thirds of its life are over or another root signs, and somebody asks or waits.
 //
-// API loop; the client outlives this. Limits: kLeavesMax services, kLeafWaitersMax requests that wait; more: Overloaded.
+// API loop; the client outlives this. Limits: kLeavesMax services, else Overloaded; kLeafWaitersMax wait for one, then the oldest is answered.
 #pragma once
 
 #include <list>
@@ -17,7 +17,7 @@
 namespace mesh::agent {
 
 inline constexpr std::size_t kLeavesMax = 1024;
-inline constexpr std::size_t kLeafWaitersMax = 4096;
+inline constexpr std::size_t kLeafWaitersMax = 256;
 
 #define MESH_ISSUED_LEAF_FIELDS(F)                              \
   F(1, std::string, serial, "SerialNumber", "hex, with colons") \
@@ -39,7 +39,7 @@ class Leaves {
 
   Leaves(net::Loop& loop, ServerClient& servers);
 
-  // `done` fires once, perhaps at once: with a leaf of another index than `seen`, or at the deadline with the one that there is. Errors: the
+  // `done` fires once, later: with a leaf of another index than `seen`, or at the deadline with the one that there is. Errors: the
   // servers', unless the last leaf is still valid. REQUIRES a view.
   void get(const std::string& service, std::uint64_t seen, MonoTime deadline, Done done);
   void on_view(AgentViewPtr view);
@@ -66,7 +66,6 @@ class Leaves {
   ServerClient& servers_;
   AgentViewPtr view_;
   std::map<std::string, Entry> entries_;  // by folded name
-  std::size_t waiting_ = 0;
   net::Timer timer_;
 };
 

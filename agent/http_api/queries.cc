@@ -27,7 +27,7 @@ Result<model::Command> query_command(const Call& call, std::string id) {
   const JsonValue* given = json.find("Token") != nullptr ? json.find("Token") : json.find("token");
   const std::string_view token = given == nullptr ? "" : given->string().value_or("");
   const model::PreparedQuery* present = call.view().catalog.queries().find(id);
-  if (token == kHiddenToken && (present == nullptr || present->selection != query.selection || present->pattern != query.pattern))
+  if (token == kHiddenToken && (present == nullptr || present->selection != query.selection || present->pattern != query.pattern || (query.is_template() && present->name != query.name)))
     return error(Code::Invalid, "Token: a query that selects something else needs its secret again");
   if (!token.empty()) query.token_hash = token == kHiddenToken ? present->token_hash : net::sha256(token);
   query.id = std::move(id);

@@ -76,12 +76,19 @@ std::string why_too_large(const model::TxnCommand& txn) {
   return {};
 }
 
-void write_txn_row(JsonWriter& out, const model::Catalog& catalog, const model::TxnRow& row) {
+// As the transaction has it, or else this agent.
+const model::ServiceInstance* instance_checked(const model::Catalog& catalog, const model::TxnOutcome& outcome, const model::Check& check) {
+  for (const model::TxnRow& row : outcome.rows)
+    if (row.service && row.service->key() == model::InstanceKey{check.node_id, check.service_id}) return &*row.service;
+  return catalog.instance(check.node_id, check.service_id);
+}
+
+void write_txn_row(JsonWriter& out, const model::Catalog& catalog, const model::TxnOutcome& outcome, const model::TxnRow& row) {
   out.begin_object();
   out.key(row.kv ? "KV" : row.service ? "Service" : row.check ? "Check" : "Node");
   if (row.kv) write_json(out, *row.kv);
   else if (row.service) write_json(out, *row.service);
-  else if (row.check) write_check(out, *row.check, row.node.value_or(model::Node{}).name, catalog.instance(row.check->node_id, row.check->service_id));
+  else if (row.check) write_check(out, *row.check, row.node.value_or(model::Node{}).name, instance_checked(catalog, outcome, *row.check));
   else write_json(out, row.node.value_or(model::Node{}));
   out.end_object();
 }
@@ -95,7 +102,7 @@ net::HttpResponse txn_response(const Call& call, const model::TxnOutcome& outcom
     out.key(failed ? "Errors" : "Results");
     out.begin_list();
     for (const model::TxnError& one : outcome.errors) write_json(out, one);
-    for (const model::TxnRow& row : outcome.rows) write_txn_row(out, call.view().catalog, row);
+    for (const model::TxnRow& row : outcome.rows) write_txn_row(out, call.view().catalog, outcome, row);
     out.end_list();
     out.end_object();
   });

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/utf8.h"
 #include "model/names.h"
 
 namespace mesh::proxy {
@@ -38,9 +39,7 @@ Status check_text(std::string_view field, std::string_view text, std::size_t byt
 // Without control characters, cut between UTF-8 sequences.
 void tame(std::string& text, std::size_t bytes_max) {
   std::replace_if(text.begin(), text.end(), [](char c) { return static_cast<std::uint8_t>(c) < 0x20 || c == 0x7f; }, '?');
-  if (text.size() <= bytes_max) return;
-  while (bytes_max != 0 && (static_cast<std::uint8_t>(text[bytes_max]) & 0xc0) == 0x80) --bytes_max;
-  text.resize(bytes_max);
+  text.resize(cut_text(text, bytes_max).size());
 }
 
 }  // namespace

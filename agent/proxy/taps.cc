@@ -7,6 +7,7 @@
 #include "agent/proxy/connection.h"
 #include "agent/proxy/http_call.h"
 #include "base/clock.h"
+#include "base/utf8.h"
 #include "model/names.h"
 
 namespace mesh::proxy {
@@ -17,13 +18,7 @@ namespace {
 // no other place for a token of a WebSocket than Sec-WebSocket-Protocol.
 constexpr auto kSecretNames = std::to_array<std::string_view>({"auth", "cookie", "key", "token", "secret", "passw", "credential", "session", "signature", "jwt", "assertion", "websocket-protocol"});
 
-// Where a character begins.
-std::string_view cut(std::string_view text) {
-  if (text.size() <= kTapTextBytesMax) return text;
-  std::size_t end = kTapTextBytesMax;
-  while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xC0) == 0x80) --end;
-  return text.substr(0, end);
-}
+std::string_view cut(std::string_view text) { return cut_text(text, kTapTextBytesMax); }
 
 bool is_secret(std::string_view name) {
   const std::string folded = model::fold_name(name);

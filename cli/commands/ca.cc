@@ -97,7 +97,7 @@ std::vector<Command> ca_commands() {
            .run = ca_status},
           {.path = "ca rotate",
            .summary = "Replace the key and certificate of the mesh's authority, under load",
-           .details = "Needs root or group mesh on a server, or a management token. A new root signs at once, and both are trusted: no connection\n"
+           .details = "Needs root or group mesh on a server, or a token with acl:write. A new root signs at once, and both are trusted: no connection\n"
                       "ends. All hosts renew their certificates within minutes. The old root goes by itself when the last certificate of it\n"
                       "has run out, after eight days, or by 'ca revoke'. Without --certificate the mesh makes a self-signed root,\n"
                       "also if the present one was issued by an outside CA.",

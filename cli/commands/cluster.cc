@@ -211,7 +211,7 @@ std::vector<Command> cluster_commands() {
 std::vector<Command> token_commands() {
   return {{.path = "token join",
            .summary = "Make a join token, which lets further hosts in",
-           .details = "Needs root or group mesh on a server, or a management token. The output is the token and nothing else,\n"
+           .details = "Needs root or group mesh on a server, or a token with acl:write. The output is the token and nothing else,\n"
                       "so that it can be piped; it is a secret and is shown this once.",
            .flags = {{.name = "server", .help = "the host becomes a server"},
                      {.name = "services", .value = "PATTERNS", .help = "what the host may run: web,api-* (default: all)"},

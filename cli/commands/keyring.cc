@@ -102,7 +102,7 @@ std::vector<Command> keyring_commands() {
   const Flag force{.name = "force", .help = "also if a host that lives is cut off by it until it reaches a server"};
   return {{.path = "keyring list",
            .summary = "The keys that gossip is encrypted with, and which hosts have them",
-           .details = "All of 'keyring' needs root or group mesh on a server, or a management token. Below the table stands each host whose\n"
+           .details = "All of 'keyring' needs root or group mesh on a server, or a token for the keyring. Below the table stands each host whose\n"
                       "keys are not these, and why. With --json the keys themselves are shown.",
            .examples = {{"meshctl keyring list", "one line for each key"}},
            .run = list_gossip_keys},

@@ -35,7 +35,7 @@ server::State first_state() {
   set_log_level(LogLevel::Error);
   model::InitCommand init = first_init();
   init.level = model::kCommandLevel;
-  init.default_action = model::IntentionAction::Allow;
+  init.default_allow = true;
   init.bootstrap_open = true;
   server::State state;
   server::Transaction tx(state, {1, kNow, Bytes(32, 'r')});

@@ -120,4 +120,27 @@ TEST_CASE("a registration needs the rights to what it replaces, too") {
   EXPECT_FALSE(may(TxnCommand{{{.verb = TxnVerb::GetTree, .row = {.kv = KvEntry{}}}}}));
 }
 
+TEST_CASE("no registration is free, and no renaming in a transaction leads past a rule") {
+  Site site;
+  const Node node{.id = NodeId("n"), .name = "m1", .address = "10.0.0.1", .datacenter = "dc1"};
+  site.put(kTableNodes, "n", encode(node));
+  const auto may = [&site](const char* rules, auto body) {
+    Rights rights = site.rights({rules});
+    return permit(rights, site.catalog, make_command(std::move(body))).ok();
+  };
+  const char* web = R"(service "web" { policy = "write" })";
+  RegisterCommand body{.node = node, .services = {{.name = "web"}}, .checks = {{.check_id = "c", .service_id = "web"}}};
+  EXPECT(may(web, body));
+  EXPECT_FALSE(may(web, RegisterCommand{.node = node}));
+  EXPECT_FALSE(may(web, RegisterCommand{.node = node, .checks = body.checks}));
+  body.node.datacenter = "other";
+  EXPECT_FALSE(may(web, body));
+  body.skip_node_update = true;
+  body.checks[0].definition.http = "http://127.0.0.1:8500/";
+  EXPECT_FALSE(may(web, body));
+  const TxnOp rename{TxnVerb::Set, {.node = Node{.id = node.id, .name = "m2"}}}, look{TxnVerb::Get, {.node = Node{.name = "m2"}, .service = ServiceInstance{.id = "db"}}};
+  EXPECT(may(R"(node_prefix "m" { policy = "write" })", TxnCommand{{rename}}));
+  EXPECT_FALSE(may(R"(node_prefix "m" { policy = "write" })", TxnCommand{{rename, look}}));
+}
+
 }  // namespace mesh::model::rights_test

@@ -26,7 +26,7 @@ TEST_CASE("a check is written as Consul's HealthCheck") {
   EXPECT_EQ(to_json(check),
             R"({"CheckID":"service:web","Name":"web","Status":"passing","Notes":"","Output":"","ServiceID":"",)"
             R"("ServiceName":"","Type":"","Definition":{"HTTP":"http://x/","Header":{"x-a":["1"]}},)"
-            R"("CreateIndex":0,"ModifyIndex":0})");
+            R"("Owner":"agent","CreateIndex":0,"ModifyIndex":0})");
   EXPECT(decode<Check>(encode(check)).value() == check);
 }
 

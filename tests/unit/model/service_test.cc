@@ -34,7 +34,7 @@ TEST_CASE("an instance is written as Consul's NodeService") {
   EXPECT_EQ(to_json(instance),
             R"({"ID":"web-1","Service":"web","Tags":["v2"],"Address":"","Port":80,"Meta":{},)"
             R"("Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,)"
-            R"("Ports":[{"Name":"main","Port":80,"Protocol":"tcp","MeshPort":80}],"CreateIndex":3,"ModifyIndex":9})");
+            R"("Ports":[{"Name":"main","Port":80,"Protocol":"tcp","MeshPort":80}],"Owner":"agent","CreateIndex":3,"ModifyIndex":9})");
 }
 
 TEST_CASE("exposure and its networks are read and shown; a word or network that is wrong is refused") {
@@ -126,6 +126,7 @@ TEST_CASE("checks get Consul's ids, with a number when there are several") {
 
 TEST_CASE("what cannot be registered is told in words") {
   EXPECT_EQ(first_fault("{}"), "name is empty");
+  EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"CheckID":"SerfHealth","TTL":"1s"}})"), "check: check_id is that of a check of the mesh's own");
   EXPECT_EQ(first_fault(R"({"Name":"a/b"})"), "name holds a slash");
   EXPECT_EQ(first_fault(R"({"Name":"Query"})"), "name Query is reserved by DNS");
   EXPECT_EQ(first_fault(R"({"Name":"a","Port":1,"Ports":[{"Port":2}]})"),

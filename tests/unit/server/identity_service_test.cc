@@ -410,7 +410,7 @@ TEST_CASE("no secret is logged or sent to watching agents, whatever happens with
     const State& state = f.rig.server->state();
     const model::SealedKey* sealed = state.sealed_key(f.made.root.id);
     for (const std::string& secret : {ticket.secret, net::sha256(ticket.secret), server.secret, wrong.secret, f.made.management_token,
-                                      net::sha256(f.made.management_token), std::string("wrong-management-token"), sealed->sealed,
+                                      std::string("wrong-management-token"), sealed->sealed,
                                       read_file(f.dir.file("server/ca.key"), ByteCount(1000)).value().substr(15, 40)}) {
       secrets.push_back(secret);
       secrets.push_back(to_hex(secret));

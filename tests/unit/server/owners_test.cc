@@ -33,4 +33,18 @@ TEST_CASE("nothing is noted for a node without an agent") {
   EXPECT(a.catalog().node_by_name("host")->withdrawn.empty());
 }
 
+TEST_CASE("an instance stays its agent's when it is overridden, and an agent takes away no other") {
+  Applier a;
+  a.run(first_init());
+  const auto instance = [&a] { return a.catalog().instance(a.catalog().node_by_name("host")->id, "web"); };
+  a.run(on_agent("web"));
+  a.run(on_agent("web", model::Owner::Catalog));
+  EXPECT(instance()->owner == model::Owner::Agent);
+  a.run(model::DeregisterCommand{.node = "host", .service_id = "web", .withdraw = true});
+  a.run(on_agent("web", model::Owner::Catalog));
+  a.run(model::DeregisterCommand{.node = "host", .service_id = "web"});  // the agent's answer
+  REQUIRE(instance() != nullptr);
+  EXPECT(instance()->owner == model::Owner::Catalog);
+}
+
 }  // namespace mesh::server::owners_test

@@ -1,3 +1,4 @@
+#include "model/txn.h"
 #include "server/state_machine.h"
 
 #include "tests/test.h"
@@ -456,7 +457,7 @@ TEST_CASE("a row of a later release or without sense is refused when loading") {
   StateMachine machine;
   machine.begin_load();
   EXPECT(outcome_of(machine.load({99, "k", "v"})) == Code::Unsupported);
-  EXPECT(outcome_of(machine.load({12, "k", "v"})) == Code::Unsupported);
+  EXPECT(outcome_of(machine.load({15, "k", "v"})) == Code::Unsupported);
   EXPECT(outcome_of(machine.load({16, "k", "\x0f"})) == Code::Corrupt);
 }
 
@@ -479,6 +480,9 @@ struct Naive {
       }
     } else if (c.kv) {
       apply_kv(*c.kv, index);
+    } else if (c.txn) {
+      for (const model::TxnOp& op : c.txn->ops)
+        if (const auto write = model::write_of(op)) apply(*write, index, false);
     }
   }
   void apply_kv(const model::KvCommand& c, std::uint64_t index) {
@@ -525,7 +529,7 @@ TEST_CASE("random commands agree with a naive model") {
     for (int i = 0; i < 150; ++i) {
       const model::Command command = random_command(rng);
       const model::CommandResult result = a.run(command);
-      naive.apply(command, a.index, result.code != 0);
+      naive.apply(command, a.index, result.code != 0 || (command.txn && !result.applied));
       expect_equal(a.state(), naive);
     }
   }

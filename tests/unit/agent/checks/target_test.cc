@@ -22,7 +22,7 @@ TEST_CASE("the target of a TCP check is a host and a port") {
 }
 
 std::string redirect(std::string_view from, std::string_view location) {
-  const auto target = redirect_target(net::HttpUrl::parse(from).value(), location);
+  const auto target = redirect_target(parse_check_url(from).value(), location);
   if (!target.ok()) return std::string(code_name(target.error().code));
   return (target->tls ? "https://" : "http://") + target->host_header() + target->target;
 }
