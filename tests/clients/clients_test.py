@@ -1,0 +1,112 @@
+#!/usr/bin/env python3
+"""Programs that were written for Consul or for any DNS server, unchanged, against `meshd dev` (root).
+
+    clients_test.py BUILD-FOLDER [NAME...]     by default all; NAME: one of FAMILIES below
+
+Each name runs in namespaces of its own: ports are fixed, nothing leaves the machine, and no process outlives it.
+"""
+
+import importlib
+import os
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [HERE, os.path.join(HERE, "..", "e2e")]
+from harness import PYTHON, Failed, Steps, run  # noqa: E402
+
+FAMILIES = {
+    "patroni": "patroni_cluster.Patroni",
+    "vmagent": "scrapers.Vmagent",
+    "prometheus": "scrapers.Prometheus",
+    "python-consul": "python_libraries.PythonConsul",
+    "python-consul2": "python_libraries.PythonConsul2",
+    "tooz": "tooz_groups.Tooz",
+    "node-consul": "node_library.NodeConsul",
+    "haproxy": "balancers.Haproxy",
+    "nginx": "balancers.Nginx",
+    "caddy": "balancers.Caddy",
+    "traefik": "balancers.Traefik",
+    "dnsmasq": "resolvers.Dnsmasq",
+    "unbound": "resolvers.Unbound",
+    "bind": "resolvers.Bind",
+    "pdns-recursor": "resolvers.PdnsRecursor",
+    "dig": "lookups.Dig",
+    "kdig": "lookups.Kdig",
+    "drill": "lookups.Drill",
+    "ansible": "ansible_modules.Ansible",
+    "consul": "consul_cli.ConsulCli",
+    "consul-lock": "consul_lock.ConsulLock",
+    "vault": "vault_pair.Vault",
+    "nomad": "nomad_job.Nomad",
+}
+# The shell is the first process there: it reaps orphans, and its end ends all others.
+APART = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", "bash", "-c", '"$@"; exit $?', "-"]
+
+
+def as_step(function):
+    """What a client library raises fails the step, as Failed does."""
+    def step():
+        try:
+            return function()
+        except Failed:
+            raise
+        except Exception:
+            raise Failed(traceback.format_exc(limit=-6)) from None
+    return step
+
+
+def run_family(build, name):
+    """Inside the namespaces."""
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # the folder goes, too
+    run(["ip", "link", "set", "lo", "up"], timeout=60)
+    module, kind = FAMILIES[name].split(".")
+    steps = Steps()
+    with tempfile.TemporaryDirectory(prefix="clients-", ignore_cleanup_errors=True) as folder:
+        family = getattr(importlib.import_module(module), kind)(build, folder)
+        steps.daemons = family.running
+        try:
+            for step in [family.begin, *family.steps()]:
+                held = steps.step(f"{name}, {step.__name__.replace('_', ' ')}", as_step(step))
+                if not held and (family.chained or step == family.begin):
+                    break
+        finally:
+            steps.step(f"{name}, end", as_step(family.end))
+    steps.finish()
+
+
+def run_apart(build, name):
+    """Returns (passed, failed); a family that ends without its counts has failed once."""
+    started, counts = time.monotonic(), (0, 1)
+    with subprocess.Popen([*APART, PYTHON, "-B", __file__, "--inside", build, name], stdout=subprocess.PIPE, text=True) as child:
+        for line in child.stdout:
+            if found := re.fullmatch(r"(\d+) passed, (\d+) failed\n", line):
+                counts = int(found[1]), int(found[2])
+            else:
+                print(line, end="", flush=True)
+    print(f"== {name}: {'failed' if counts[1] else 'passed'} in {time.monotonic() - started:.0f} s", flush=True)
+    return counts
+
+
+def main(build, *names):
+    total = Steps()
+    for name in names or FAMILIES:
+        passed, failed = run_apart(os.path.abspath(build), name)
+        total.passed += passed
+        total.failed += failed
+    total.finish()
+
+
+if __name__ == "__main__":
+    if sys.argv[1:2] == ["--inside"]:
+        run_family(*sys.argv[2:])
+    elif len(sys.argv) < 2 or sys.argv[1].startswith("-") or not set(sys.argv[2:]) <= set(FAMILIES):
+        print(f"{__doc__}\nNames: {' '.join(FAMILIES)}", file=sys.stderr)
+        sys.exit(2)
+    else:
+        main(*sys.argv[1:])

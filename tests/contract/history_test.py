@@ -1,0 +1,112 @@
+#!/usr/bin/env python3
+"""What changed and who did it, how things were at a time, and the way back."""
+
+import datetime
+
+from cases import Case, Suite, ctl, delete, get, post, put, soon, story, wait_until
+from patterns import All, AnyOrder, Has, Keep, Not, Text
+
+RULE = "connect/intentions/exact?source=web&destination=db"
+HISTORY = "mesh/history"
+
+
+def now():
+    return datetime.datetime.now(datetime.timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def moment(kept):
+    """A time behind all changes so far and before all that follow; the history counts in milliseconds."""
+    def keep(agent):
+        first = now()
+        agent.kept[kept] = wait_until("the next millisecond", lambda: (later := now()) > first and later, pause=0.001)
+        return wait_until("one more", lambda: now() > agent.kept[kept], pause=0.001)
+    return Case(f"the time is kept as {kept}", keep)
+
+
+def last(kind, **entry):
+    return get(f"the last change of a {kind}", f"{HISTORY}?kind={kind}&limit=1", {"Entries": [{"Kind": kind, **entry}]})
+
+
+def back(change, undo=True, status=200, **how):
+    return post("", f"{HISTORY}/rollback?change=@{change}&reason=by mistake{'&undo' if undo else ''}", status=status, **how)
+
+
+def defaults(protocol):
+    return put("", "config", {"Kind": "service-defaults", "Name": "db", "Protocol": protocol})
+
+
+CHANGES = [
+    moment("empty"),
+    story("an instance is in it", put("", "agent/service/register", {"Name": "db", "Port": 1, "Check": {"TTL": "1h"}}),
+          soon(last("service", Name="db", Node="n1", Before=None, After={"Port": 1}, Index=Keep("instance"), By=Text("n1")))),
+    story("an intention is", put("", RULE, {"Action": "allow"}), last("intention", Before=None, After={"Action": "allow"}, Index=Keep("allowed"))),
+    moment("early"),
+    story("with what it was before", put("", RULE, {"Action": "deny"}),
+          last("intention", Before={"Action": "allow"}, After={"Action": "deny"}, Index=Keep("denied"), Time=Text("Z$"))),
+    story("the status of a check is", put("", "agent/check/pass/service:db?note=a"),
+          soon(last("check", Before={"Status": "critical"}, After={"Status": "passing"}))),
+    story("its output alone is not", *[put("", "catalog/register", {"Node": "lab", "Address": "10.0.0.3", "Check": {"Name": "heat", "Output": output}})
+                                       for output in ("40", "41")], last("check", Before=None, After={"Output": "40"})),
+    story("an entry is", defaults("http"), last("service-defaults", Index=Keep("entry")), defaults("grpc"), last("service-defaults", Index=Keep("grpc"))),
+    story("a grant is", put("", "mesh/grants?source=ops&destination=cache", {"For": "1h", "Why": "repair"}), last("grant", After=dict)),
+    story("keys are not", put("", "kv/unseen", "1"), get("", HISTORY, lambda history: "unseen" not in str(history))),
+    story("what came and went is", put("", "catalog/register", {"Node": "far", "Address": "10.0.0.2", "Service": {"Service": "brief"}}),
+          put("", "catalog/deregister", {"Node": "far"}),
+          get("", f"{HISTORY}?service=brief", {"Entries": [{"Node": "far", "Before": None}, {"Node": "far", "After": None}]})),
+    get("", f"{HISTORY}?node=far", {"Entries": [{"Node": "far"}] * 4}),
+    get("", f"{HISTORY}?service=web", {"Entries": [{"Index": "@allowed"}, {"Index": "@denied"}]}),
+    get("", f"{HISTORY}?since=@early&kind=intention", {"Entries": [{"Index": "@denied"}]}),
+    get("", f"{HISTORY}?since=1h&change=@denied", {"Entries": [{"Index": "@denied"}]}),
+    get("", f"{HISTORY}?since=yesterday", Text("since"), 400),
+]
+
+TIMES = [
+    get("at first there was nothing", f"{HISTORY}/state?at=@empty&service=db", {"Entries": []}),
+    get("", f"{HISTORY}/state?at=@early&service=db", {"Entries": AnyOrder(
+        {"Kind": "service"}, {"Kind": "check", "After": {"Status": "critical"}}, {"Kind": "intention", "After": {"Action": "allow"}})}),
+    get("", f"{HISTORY}/state?at=0s&kind=intention", {"Entries": [{"After": {"Action": "deny"}}]}),
+    get("a time before the oldest change is refused", f"{HISTORY}/state?at=2001-01-01T00:00:00Z", Text("reaches back"), 404),
+    get("a diff has each thing once", f"{HISTORY}/diff?from=@empty&kind=intention", {"Entries": [{"Before": None, "After": {"Action": "deny"}}]}),
+    get("", f"{HISTORY}/diff?from=@empty&to=@early&kind=intention", {"Entries": [{"After": {"Action": "allow"}}]}),
+    get("and not what came and went", f"{HISTORY}/diff?from=@empty&node=far", {"Entries": []}),
+    get("", f"{HISTORY}/diff?from=@early&to=@empty", status=400),
+    ctl("", "history --service web", Text(r"@allowed .*made: allow", r"@denied .*allow -> deny")),
+    ctl("", "history show @denied", Text('Action: "allow" -> "deny"')),
+    ctl("", "history show 999999", status=3),
+    ctl("", "history at @early", All(Text("intention.*allow"), Not(Text("service-defaults")))),
+    ctl("", "history diff @early --kind intention", Text("allow.* -> .*deny")),
+]
+
+WAY_BACK = [
+    story("undo brings back what was before", back("denied"), get("", RULE, {"Action": "allow"}), last("intention", By=Text("by mistake", "@denied"))),
+    story("rollback what was after", back("denied", undo=False), get("", RULE, {"Action": "deny"})),
+    story("undoing the making deletes", back("allowed"), get("", RULE, status=404), last("intention", After=None, Index=Keep("deleted"))),
+    story("undoing that makes it again", back("deleted"), get("", RULE, {"Action": "deny"})),
+    story("meshctl undoes", ctl("", "history undo @grpc --why broken"), get("", "config/service-defaults/db", {"Protocol": "http"})),
+    story("meshctl rolls back", ctl("", "history rollback @grpc --why mended"), get("", "config/service-defaults/db", {"Protocol": "grpc"})),
+    story("an entry that was deleted comes back", put("", "config", {"Kind": "service-router", "Name": "db", "Routes": [{"Match": {"HTTP": {"PathPrefix": "/a"}}}]}),
+          delete("", "config/service-router/db"), last("service-router", After=None, Index=Keep("router")), back("router"),
+          get("", "config/service-router/db", {"Routes": [{"Match": {"HTTP": {"PathPrefix": "/a"}}}]})),
+    Case("an instance is not brought back", back("instance", status=400)),
+    post("a reason is needed", f"{HISTORY}/rollback?change=@denied", status=400),
+    post("a change has to be there", f"{HISTORY}/rollback?change=999999&reason=x", status=404),
+]
+
+READS = 'operator = "read" service_prefix "" { policy = "read" } acl = "read"'
+RIGHTS = [
+    put("the mesh gets a token", "acl/bootstrap", None, {"SecretID": Keep("root"), "AccessorID": Keep("root_id")}),
+    put("a policy is made", "acl/policy", {"Name": "reads", "Rules": READS}, {"ID": Keep("policy")}, token="@root"),
+    put("a role is made", "acl/role", {"Name": "reader", "Policies": [{"Name": "reads"}]}, {"ID": Keep("role")}, token="@root"),
+    put("a token is made", "acl/token", {"Roles": [{"Name": "reader"}]}, {"SecretID": Keep("reader"), "ModifyIndex": Keep("token")}, token="@root"),
+    get("who asked is in it", f"{HISTORY}?kind=policy", {"Entries": [{"Name": "reads", "By": Text("@root_id")}]}, token="@root"),
+    get("without acl:read none of this is", HISTORY, {"Entries": All(Has({"Kind": "intention"}), *[Not(Has({"Kind": kind})) for kind in ("policy", "role", "token")])}),
+    *[story(f"a {kind} that was deleted comes back, also for who had it", delete("", f"acl/{kind}/@{kind}", token="@root"),
+            get("", "acl/roles", status=403, token="@reader"),
+            get("", f"{HISTORY}?kind={kind}&limit=1", {"Entries": [{"Index": Keep("gone")}]}, token="@root"), back("gone", token="@root"),
+            get("", "acl/roles", token="@reader")) for kind in ("policy", "role")],
+    Case("a token is not brought back", back("token", status=400, token="@root")),
+    *[Case(f"going back to {change} needs the right to write", back(change, status=403, token="@reader")) for change in ("gone", "denied", "grpc")],
+]
+
+with Suite() as suite:
+    suite.run(suite.dev(), [*CHANGES, *TIMES, *WAY_BACK, *RIGHTS])
