@@ -323,7 +323,8 @@ void Agent::told_removed() {
 // slow one says nothing.
 void Agent::take_clock(WallTime servers, Duration took) {
   if (servers == WallTime{} || took > kClockCallMax) return;
-  clock_ahead_ = wall_now() - took / 2 - servers;
+  const Duration ahead = wall_now() - took / 2 - servers;
+  clock_ahead_ = std::chrono::abs(ahead) <= took / 2 ? Duration{} : ahead;  // most clocks are better than this measure
   const std::string warning = clock_warning(*clock_ahead_);
   if (!warning.empty() && !clock_told_) LOG_WARN("this host's clock is off", {"what", warning});
   clock_told_ = !warning.empty();

@@ -150,7 +150,7 @@ Result<net::HttpResponse> Client::send(net::HttpMethod method, std::string_view 
                           [&answer](Result<net::HttpResponse> result) { answer = std::move(result); });
   loop_->run_until([&answer] { return answer.has_value(); }, timeout_ + seconds(1));
   answered_ = answer && answer->ok();
-  if (method == net::HttpMethod::Get) last_read_ = path, last_index_ = answered_ ? (*answer)->headers.get("X-Consul-Index").value_or("") : "";
+  if (method == net::HttpMethod::Get) ++reads_, last_read_ = path, last_index_ = answered_ ? (*answer)->headers.get("X-Consul-Index").value_or("") : "";
   if (!answer) return slow(agent_, timeout_);
   if (!answer->ok() && answer->error().code == Code::Timeout) return slow(agent_, timeout_);
   if (!answer->ok()) return unreachable(std::move(*answer).error(), agent_);
@@ -172,7 +172,7 @@ Result<pid_t> Client::agent_process() const {
 void Client::await_change() {
   constexpr Duration kWait = minutes(5), kWithJitter = minutes(6), kWithoutIndex = seconds(1);
   std::optional<bool> waited;
-  if (!last_index_.empty()) {
+  if (std::exchange(reads_, 0) == 1 && !last_index_.empty()) {
     const std::string path = fmt::format("{}{}index={}&wait={}", last_read_, last_read_.find('?') == std::string::npos ? '?' : '&', last_index_, format_duration(kWait));
     const auto call = start(net::HttpMethod::Get, path, {}, kWithJitter, [](ByteView) {},
                             [&waited](const Result<net::HttpResponse>& answer) { waited = answer.ok() && answer->headers.get("X-Consul-Index").has_value(); });

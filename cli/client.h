@@ -64,7 +64,7 @@ class Client {
   [[nodiscard]] Result<pid_t> agent_process() const;
 
   [[nodiscard]] Duration timeout() const { return timeout_; }
-  // Returns when the answer to the last GET may have changed; without an index to wait for, or an agent, after a second.
+  // Returns when the answer to the last GET may have changed; after a second without an index, without an agent, or if there were several.
   void await_change();
   // X-Consul-Index of that answer; empty: none.
   [[nodiscard]] const std::string& last_index() const { return last_index_; }
@@ -88,6 +88,7 @@ class Client {
   bool answered_ = false;
   std::string last_read_;  // path of the last GET
   std::string last_index_;
+  std::size_t reads_ = 0;  // since await_change()
   std::unique_ptr<net::Loop> loop_;
   std::unique_ptr<net::Http1Client> http_;
 };

@@ -71,7 +71,7 @@ namespace mesh::cli {
 // Run of 'rollout', and the end of 'apply --wait'.
 [[nodiscard]] Status show_rollout(Invocation& run);
 [[nodiscard]] Flag wait_flag();
-// For a command that shows the answer to one reading; with it, main() runs the command by keep_showing(), which ends by an error alone.
+// For a command that only reads; with it, main() runs the command by keep_showing(), which ends by an error alone.
 [[nodiscard]] Flag watch_flag();
 [[nodiscard]] Status keep_showing(const Command& command, Invocation& run);
 

@@ -1,5 +1,6 @@
 #include "net/tls/session.h"
 
+#include <arpa/inet.h>
 #include <mbedtls/oid.h>
 #include <mbedtls/platform_util.h>
 #include <mbedtls/ssl.h>
@@ -466,6 +467,15 @@ int HandshakeSession::Machine::on_read_ticket(void* self, mbedtls_ssl_session* i
   return 0;
 }
 
+// RFC 5280 section 4.2.1.6, iPAddress, which mbedTLS 2.28 does not compare.
+static bool is_for_address(const mbedtls_x509_crt& certificate, const std::string& name) {
+  char address[sizeof(in6_addr)];
+  const std::size_t size = inet_pton(AF_INET, name.c_str(), address) == 1 ? sizeof(in_addr) : inet_pton(AF_INET6, name.c_str(), address) == 1 ? sizeof address : 0;
+  for (const mbedtls_x509_sequence* one = &certificate.subject_alt_names; one != nullptr && size != 0; one = one->next)
+    if (one->buf.tag == (MBEDTLS_ASN1_CONTEXT_SPECIFIC | MBEDTLS_X509_SAN_IP_ADDRESS) && ByteView(reinterpret_cast<const char*>(one->buf.p), one->buf.len) == ByteView(address, size)) return true;
+  return false;
+}
+
 // Called for each certificate of the peer's chain, the leaf last (depth 0). A flag makes mbedTLS refuse with the alert that
 // belongs to it.
 int HandshakeSession::Machine::on_verify(void* self, mbedtls_x509_crt* certificate, int depth, std::uint32_t* flags) {
@@ -482,6 +492,7 @@ int HandshakeSession::Machine::on_verify(void* self, mbedtls_x509_crt* certifica
   }
   const Grace& grace = machine.is_client_ ? machine.client_.grace : machine.server_.grace;
   if (grace.covers(to_wall_time(certificate->valid_to), wall_now())) *flags &= ~std::uint32_t{MBEDTLS_X509_BADCERT_EXPIRED};
+  if (machine.is_client_ && is_for_address(*certificate, machine.client_.server_name)) *flags &= ~std::uint32_t{MBEDTLS_X509_BADCERT_CN_MISMATCH};
   if (pinned)
     *flags = (*flags & MBEDTLS_X509_BADCERT_CN_MISMATCH) | machine.judge_pinned(*certificate);
   else

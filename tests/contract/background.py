@@ -9,6 +9,8 @@ import subprocess
 
 from cases import MESHCTL, Case, soon
 
+PRINT_SECONDS = 20
+
 
 class Background:
     """Each method returns a row. What still runs is ended with the suite, and so are its children."""
@@ -26,14 +28,14 @@ class Background:
         return Case(f"meshctl {self.words}", start)
 
     def prints(self, want):
-        return soon(Case("it prints", lambda agent: agent.require(want, self.out.read_text(), "its output")), 30)
+        return soon(Case("it prints", lambda agent: agent.require(want, self.out.read_text(), "its output")), PRINT_SECONDS)
 
     def tells(self, *want):
         """These lines of JSON, from its start."""
-        return soon(Case("it tells", lambda agent: agent.require(list(want), [json.loads(line) for line in self.out.read_text().split("\n")[:-1]], "its output")), 30)
+        return soon(Case("it tells", lambda agent: agent.require(list(want), [json.loads(line) for line in self.out.read_text().split("\n")[:-1]], "its output")), PRINT_SECONDS)
 
     def complains(self, want):
-        return soon(Case("it complains", lambda agent: agent.require(want, self.err.read_text(), "its complaint")), 30)
+        return soon(Case("it complains", lambda agent: agent.require(want, self.err.read_text(), "its complaint")), PRINT_SECONDS)
 
     def runs(self):
         return Case("it goes on", lambda agent: agent.require(None, self.process.poll(), "its exit status"))

@@ -50,7 +50,8 @@ class Issuer:
 
     def __init__(self, keys, pair=None):
         self.keys, self.down, self.asked = keys, False, 0
-        self.url = f"{'https' if pair else 'http'}://{serve(type('Own', (Documents,), {'issuer': self}), pair)}"
+        self.address = serve(type("Own", (Documents,), {"issuer": self}), pair)
+        self.url = f"https://localhost:{self.address.split(':')[1]}" if pair else f"http://{self.address}"
         self.keys_url = self.url + "/keys"
 
     def document(self, path):

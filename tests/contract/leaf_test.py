@@ -48,7 +48,7 @@ ISSUING = [
     get("one with an older index gets it at once", LEAF + "web?index=1&wait=10m", SAME),
     story("a service has it as soon as it is registered", put("", "agent/service/register", {"Name": "db", "Port": 81}),
           get("", LEAF + "db", {"SerialNumber": Not("@serial"), "PrivateKeyPEM": Not("@key")}), sound("db")),
-    get("an unknown service has none", LEAF + "none", Text("none"), 403),
+    get("an unknown service has none", LEAF + "none", Text("none is not registered"), 404),
     story("until it is registered", registered("none"), soon(sound("none"))),
 ]
 RIGHTS = [
@@ -60,22 +60,22 @@ RIGHTS = [
 
 
 def elsewhere(server):
-    return [on(server, get("another node has none for it", LEAF + "web", Text("web"), 403))]
+    return [on(server, get("another node has none for it", LEAF + "web", Text("web is not registered"), 404))]
 
 
 def rotation(server):
-    rotate = on(server, ctl("", "ca rotate"))
+    rotates = story("a second query waits", token("lost", ServiceIdentities=[{"ServiceName": "web"}]),
+                    blocks("", LEAF + "web", [delete("", "acl/token/@lost_id"), on(server, ctl("", "ca rotate"))], Text("ACL not found"), 403, token="@lost"))
     return [
         get("", "connect/ca/configuration", {"Provider": "consul", "Config": {"PrivateKeyType": "ec", "PrivateKeyBits": 256}, "CreateIndex": int, "ModifyIndex": Keep("ca")}),
         story("that needs a right", put("", "mesh/acl", {"Mode": "deny"}), get("", "connect/ca/configuration", DENIED, 403, token="@web")),
-        put("it is not written by the API", "connect/ca/configuration", {"Provider": "vault"}, Text("meshctl ca"), 501),
-        blocks("a query that waits gets a new leaf when the root is replaced", LEAF + "web", [registered("meanwhile"), rotate],
+        put("it is not written by the API", "connect/ca/configuration", {"Provider": "vault"}, status=405),
+        blocks("when the root is replaced, a query that waits gets a new leaf; one whose token has gone does not", LEAF + "web", [registered("meanwhile"), rotates],
                {"SerialNumber": Not("@serial"), "PrivateKeyPEM": Not("@key"), "ModifyIndex": Not("@index")}, token="@web"),
         get("there are two roots then", "agent/connect/ca/roots", {"Roots": [dict, dict]}),
         sound("web"),
-        story("a leaf that nobody waited for is new, too", sound("db")),
+        Case("a leaf that nobody waited for is of the new root, too", sound("db")),
         get("the configuration has a new index", "connect/ca/configuration", {"ModifyIndex": All(int, Not("@ca"))}),
-        blocks("a query whose token has gone meanwhile gets no key", LEAF + "web", [delete("", "acl/token/@web_id"), rotate], Text("ACL not found"), 403, token="@web"),
     ]
 
 

@@ -229,8 +229,9 @@ def discovery(suite, key):
         refused("the token has to be of that issuer", "http", key.sign(claims(iss=secure.url)), "issuer"),
         works("they are discovered by https, with an own CA", "https", secure.url, OIDCDiscoveryURL=secure.url, OIDCDiscoveryCACert=own),
         works("a JWKSURL has a CA, too", "jwks-tls", secure.url, JWKSURL=secure.keys_url, JWKSCACert=own),
-        fails("another CA does not do", "other-ca", secure.url, "certificate", OIDCDiscoveryCACert=other),
-        fails("nor do those of the host", "no-ca", secure.url, "certificate|roots"),
+        works("its certificate may be for an address", "by-address", secure.url, JWKSURL=f"https://{secure.address}/keys", JWKSCACert=own),
+        fails("another CA does not do", "other-ca", secure.url, "not trusted", OIDCDiscoveryCACert=other),
+        fails("nor do those of the host", "no-ca", secure.url, "not trusted|roots"),
         fails("https does not lead to http", "mixed", mixed.url, "jwks_uri", OIDCDiscoveryCACert=own),
         fails("an issuer that is not there is named so", "absent", "http://" + refusing(suite), "refused"),
     ]

@@ -67,12 +67,13 @@ def frozen(suite, host):
 
 def dead(suite, host):
     apply = Background(suite, applying(suite, "three"))
+    lacked = [{"Name": name, "Applied": 1} for name in ("service-defaults/db", "four -> web", "three -> web")]
     return [
         story("waiting ends when an agent is found dead", does("it is killed", host.kill), apply.starts(), apply.ends(0, FAILURE_SECONDS),
               apply.prints(Text("applied on 1 of 2", r"\na +down")), is_rated("critical")),
         ctl("one that is dead is not waited for", applying(suite, "four"), Text("applied on 1 of 2", r"\na +down", r"four -> web +\d+ +1 of 2")),
         story("it is listed with what it lacks", put("", "config", {"Kind": "service-defaults", "Name": "db"}),
-              ctl("", "rollout --wait --json", {"Applied": 1, "Behind": [{"Name": "a", "Alive": False}], "Entries": [{"Name": "service-defaults/db", "Applied": 1}, {"Name": "four -> web"}]})),
+              ctl("", "rollout --wait --json", {"Applied": 1, "Behind": [{"Name": "a", "Alive": False}], "Entries": lacked})),
         story("it catches up when it is back", does("it starts", host.start, "agent"), ctl("", "rollout --wait --json", EVERYWHERE), holds(host, "four")),
     ]
 
