@@ -28,7 +28,8 @@ Error not_joined() { return error(Code::Precondition, "this host has joined no m
 }  // namespace
 
 AgentPart::AgentPart(net::Loop& loop, MetricRegistry& metrics, UniqueFunction<void()> on_serving)
-    : loop_(loop), metrics_(metrics), on_serving_(std::move(on_serving)), api_(metrics), doctor_(loop, [this] { return facts(); }), rng_(0) {}
+    : loop_(loop), metrics_(metrics), on_serving_(std::move(on_serving)), api_(metrics), doctor_(loop, [this] { return facts(); }), rng_(0),
+      mesh_later_(loop, [this] { update_mesh(agent_->view()); }) {}
 
 Status AgentPart::open(Options options, Connect connect, Rng rng) {
   options_ = std::move(options);
@@ -236,12 +237,24 @@ void AgentPart::hand_over(MonoTime deadline, UniqueFunction<void(std::vector<pro
   mesh_->hand_over(deadline, std::move(done));
 }
 
+// It walks all instances of a service that has changed. In a large catalog that may take a fifth of the loop's time: changes that come
+// faster are taken together.
+void AgentPart::update_mesh(const agent::AgentViewPtr& view) {
+  constexpr std::size_t kInstancesUnpaced = 500;
+  constexpr int kRestFactor = 4;
+  if (mesh_ == nullptr) return;
+  const MonoTime begun = loop_.now();
+  if (begun < mesh_rests_until_) return mesh_later_.start_at(mesh_rests_until_);
+  mesh_->update(view);
+  if (view->catalog.instance_count() > kInstancesUnpaced) mesh_rests_until_ = loop_.now() + kRestFactor * (loop_.now() - begun);
+}
+
 // The first views come from the agent's constructor, before there is an API to show them.
 void AgentPart::on_view(agent::AgentViewPtr view) {
   if (!api_open_) return;
   const bool serves =
       view->replica_ready && !view->leader.empty() && view->catalog.node(options_.agent.node.id) != nullptr;
-  if (mesh_ != nullptr) mesh_->update(view);
+  update_mesh(view);
   if (gossip_keys_ != nullptr) gossip_keys_->update(*view);
   api_.publish(std::move(view));
   if (!serves || !on_serving_) return;
@@ -250,6 +263,7 @@ void AgentPart::on_view(agent::AgentViewPtr view) {
 }
 
 void AgentPart::stop() {
+  mesh_later_.stop();
   mesh_.reset();  // before the sockets that it has handed over
   gossip_keys_.reset();
   gossip_.reset();

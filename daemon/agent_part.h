@@ -80,6 +80,7 @@ class AgentPart {
   void servers_seen(const std::vector<std::string>& servers);
   void tell_servers();
   void on_view(agent::AgentViewPtr view);
+  void update_mesh(const agent::AgentViewPtr& view);
   [[nodiscard]] agent::DoctorFacts facts();
   [[nodiscard]] agent::Examine examine();
   [[nodiscard]] agent::FireEvent fire_event();
@@ -108,6 +109,8 @@ class AgentPart {
   bool server_ = false;
   Doctor doctor_;
   Rng rng_;
+  MonoTime mesh_rests_until_{};
+  net::Timer mesh_later_;
   bool api_open_ = false;
 };
 

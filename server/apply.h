@@ -52,6 +52,8 @@ void erase_node(Transaction& tx, const model::NodeId& node_id);
 // releases it. Mesh addresses are the lowest free of kMeshAddressFirst .. kMeshAddressLast; a released one
 // stays with its name for kQuarantine of command time. When none is free the service has no mesh name.
 void update_mesh_name(Transaction& tx, std::string_view service);
+// Whether that would change nothing if this instance came as well; it spares a walk over all the others.
+[[nodiscard]] bool fits_mesh_name(const model::Catalog& catalog, const model::ServiceInstance& instance);
 
 inline constexpr std::uint32_t kMeshAddressFirst = 0x7f800005;  // 127.128.0.5
 inline constexpr std::uint32_t kMeshAddressLast = 0x7fbffffe;   // 127.191.255.254

@@ -35,15 +35,16 @@ bool is_of_agent(const Transaction& tx, const Row& row) {
   return row.owner == model::Owner::Agent && !tx.catalog().node(row.node_id)->version.empty();
 }
 
-// Adds the names of services that changed.
+// Adds the services whose mesh name may have to change.
 void put_instance(Transaction& tx, model::ServiceInstance instance, const model::NodeId& node_id,
                   std::set<std::string>& services) {
   instance.node_id = node_id;
   if (instance.id.empty()) instance.id = instance.name;
   const model::ServiceInstance* existing = tx.catalog().instance(node_id, instance.id);
   if (existing != nullptr && is_of_agent(tx, *existing)) instance.owner = model::Owner::Agent;  // whoever overrides its tags
-  if (existing != nullptr) services.insert(model::fold_name(existing->name));
-  services.insert(model::fold_name(instance.name));
+  const bool as_before = existing == nullptr || (existing->name == instance.name && existing->ports == instance.ports);
+  if (!as_before) services.insert(model::fold_name(existing->name));
+  if (!as_before || !fits_mesh_name(tx.catalog(), instance)) services.insert(model::fold_name(instance.name));
   Bytes key = model::key_on_node(node_id, instance.id);
   tx.upsert(model::kTableInstances, std::move(key), std::move(instance), existing);
 }

@@ -1,4 +1,5 @@
 // Mesh names: the stable address of each service.
+#include <algorithm>
 #include <map>
 #include <optional>
 
@@ -57,6 +58,13 @@ bool is_routed(const model::Catalog& catalog, std::string_view service) {
 }
 
 }  // namespace
+
+bool fits_mesh_name(const model::Catalog& catalog, const model::ServiceInstance& instance) {
+  const model::Name* name = catalog.name_rows().find(model::fold_name(instance.name));
+  if (name == nullptr || !catalog.has_service(instance.name)) return false;
+  const std::vector<model::NamePort> own = ports_of({{.node = nullptr, .instance = &instance, .checks = {}}});
+  return std::all_of(own.begin(), own.end(), [name](const model::NamePort& port) { return std::find(name->ports.begin(), name->ports.end(), port) != name->ports.end(); });
+}
 
 void update_mesh_name(Transaction& tx, std::string_view service) {
   if (!model::is_mesh_name(service)) return;

@@ -28,6 +28,15 @@ std::uint16_t weight_of(const model::InstanceView& view) {
 std::uint32_t CatalogZone::serial() const { return static_cast<std::uint32_t>(catalog_.index()); }
 
 std::optional<Duration> CatalogZone::instances(const Asked& asked, std::vector<Instance>& out) const {
+  if (asked.listing != Listing::Service || !asked.port.empty()) return find_instances(asked, out);
+  const auto [known, is_new] = services_.try_emplace(model::fold_name(asked.name));
+  if (is_new) find_instances(asked, known->second);
+  out.insert(out.end(), known->second.begin(), known->second.end());
+  if (known->second.empty()) services_.erase(known);  // there is no end of such names
+  return std::nullopt;
+}
+
+std::optional<Duration> CatalogZone::find_instances(const Asked& asked, std::vector<Instance>& out) const {
   std::vector<model::InstanceView> views;
   std::string near = viewpoint_.near ? "_agent" : "";
   std::optional<Duration> ttl;

@@ -1,5 +1,5 @@
-// The Zone over one version of the replicated catalog. Belongs to the loop that answers DNS: the index for reverse names
-// and distances are made by the first question that needs them.
+// The Zone over one version of the replicated catalog. Belongs to the loop that answers DNS: the instances of a service, the index for
+// reverse names and distances are made by the first question that needs them.
 #pragma once
 
 #include <cstdint>
@@ -36,6 +36,7 @@ class CatalogZone final : public Zone {
 
  private:
   using Names = std::unordered_multimap<std::string_view, std::string>;
+  std::optional<Duration> find_instances(const Asked& asked, std::vector<Instance>& out) const;
   [[nodiscard]] const Names& reverse_names() const;
 
   [[nodiscard]] bool may_read(model::AclResource resource, std::string_view name) const { return viewpoint_.rights.allows(to_read(resource, name)); }
@@ -45,6 +46,7 @@ class CatalogZone final : public Zone {
   Viewpoint viewpoint_;
   mutable std::optional<std::pair<std::string, agent::Nearness>> nearness_;  // the last one
   mutable std::optional<Names> reverse_names_;
+  mutable std::unordered_map<std::string, std::vector<Instance>> services_;  // by folded name
 };
 
 }  // namespace mesh::dns

@@ -93,6 +93,7 @@ Status handlers::query_execute(Reading& reading) {
   if (!reading.newer(std::max(catalog.queries_index(), catalog.service_health_index(query.selection.service)))) return {};
   query.selection.connect = query.selection.connect || reading.target().flag("connect");
   std::vector<model::InstanceView> views = model::run_query(catalog, query, reading.rights(), reading.view().made_at);
+  reading.vary();
   Rng(read_be32(net::random_bytes(4))).shuffle(std::span(views));
   reading.nearness(query.selection.near).sort(views, [](const model::InstanceView& view) { return std::string_view(view.node->id); });
   const std::string_view near = reading.target().query.get("near").value_or(query.selection.near);

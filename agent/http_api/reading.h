@@ -53,6 +53,11 @@ class Reading {
   [[nodiscard]] bool shows(const model::Node& node, const model::Check& check);
   [[nodiscard]] bool filtered() const { return rights_ && rights_->filtered(); }
 
+  // The answer is not the same each time: it is shuffled.
+  void vary() { varies_ = true; }
+  // Another reading of the same view would write the same, and log nothing.
+  [[nodiscard]] bool repeats() const { return !varies_ && (!rights_ || rights_->refusal().empty()); }
+
   [[nodiscard]] JsonWriter& json() { return json_; }
   [[nodiscard]] std::string take_body() { return std::move(body_); }
 
@@ -63,6 +68,7 @@ class Reading {
   std::uint64_t index_ = 0;
   bool wanted_ = true;
   bool ordered_ = true;
+  bool varies_ = false;
   std::optional<model::Rights> rights_;  // once they are asked for
   Bearer bearer_;                        // likewise: the target may go before this
   std::string body_;

@@ -14,13 +14,14 @@
 namespace mesh::agent {
 namespace {
 
+constexpr std::size_t kKeptOverheadBytes = 128;
 constexpr std::int64_t kWaitJitterDivisor = 16;  // Consul's: up to a sixteenth of the wait is added
 
-// What makes two waiting queries the same: everything but how long and from when they wait. A client may put any byte into a part, so each
+// What makes two queries the same: everything but how long and from when they wait. A client may put any byte into a part, so each
 // has its length before it: nobody is to wait for, or get, what another one asked for.
 std::string group_of(const Route& route, const Target& target) {
   std::string key(route.path);
-  const auto add = [&key](std::string_view part) { key += fmt::format(":{}:{}", part.size(), part); };
+  const auto add = [&key](std::string_view part) { key.append(":").append(std::to_string(part.size())).append(":").append(part); };
   add(target.bearer.may_do_all ? "all" : target.bearer.accessor);
   for (const std::string& argument : target.arguments) add(argument);
   for (const auto& [name, value] : target.query.items()) {
@@ -63,7 +64,7 @@ std::optional<SharedReads::ReadId> SharedReads::start(const Route& route, Target
   Read read;
   read.id = next_id_++;
   read.route = &route;
-  read.group = options->min_index != 0 ? group_of(route, target) : std::string();
+  read.group = group_of(route, target);
   read.target = std::move(target);
   read.options = *options;
   read.deadline = loop_.now() + kReadTime;
@@ -119,12 +120,16 @@ void SharedReads::advance(ReadId id) {
 // Answers unless the client has seen that already.
 void SharedReads::answer(ReadId id, std::uint64_t min_index) {
   Read& read = reads_.at(id);
+  if (kept_of_ != view_) kept_.clear(), kept_bytes_ = 0, kept_of_ = view_;
+  if (const auto kept = min_index == 0 ? kept_.find(read.group) : kept_.end(); kept != kept_.end()) return reply(take(id), kept->second);
   Reading reading(*view_, read.target, min_index);
   const Status status = read.route->read(reading);
   if (!status.ok()) return fail(id, status.error());
   if (!reading.wanted()) return wait_for_change(read);
-  Read done = take(id);
-  reply(done, reading, reading.take_body());
+  const Rendered rendered{reading.take_body(), reading.index(), reading.filtered()};
+  const std::size_t bytes = read.group.size() + rendered.body.size() + kKeptOverheadBytes;
+  if (min_index == 0 && reading.repeats() && kept_bytes_ + bytes <= kKeptAnswersBytesMax) kept_.emplace(read.group, rendered), kept_bytes_ += bytes;
+  reply(take(id), rendered);
 }
 
 void SharedReads::wait_for_change(Read& read) {
@@ -138,10 +143,10 @@ void SharedReads::wait_for_change(Read& read) {
   groups_[read.group].insert(read.id);
 }
 
-void SharedReads::reply(Read& read, const Reading& reading, const std::string& body) {
-  net::HttpResponse response = json_response(body, read.target);
-  add_headers(read, reading.index(), response);
-  add_filtered_header(response, reading.filtered(), read.target.bearer);
+void SharedReads::reply(Read read, const Rendered& rendered) {
+  net::HttpResponse response = json_response(rendered.body, read.target);
+  add_headers(read, rendered.index, response);
+  add_filtered_header(response, rendered.filtered, read.target.bearer);
   add_policy_header(response, view_->catalog);
   read.answer(std::move(response));
 }
@@ -188,7 +193,7 @@ void SharedReads::wake_group(const std::string& group) {
   Reading reading(*view_, reads_.at(*found->second.begin()).target, oldest);
   const Status status = reads_.at(*found->second.begin()).route->read(reading);
   if (status.ok() && !reading.wanted()) return;
-  const std::string body = reading.take_body();
+  const Rendered rendered{reading.take_body(), reading.index(), reading.filtered()};
   const std::vector<ReadId> ids(found->second.begin(), found->second.end());
   for (ReadId id : ids) {
     const auto read = reads_.find(id);
@@ -198,8 +203,7 @@ void SharedReads::wake_group(const std::string& group) {
       continue;
     }
     woken_.add();
-    Read done = take(id);
-    reply(done, reading, body);
+    reply(take(id), rendered);
   }
 }
 

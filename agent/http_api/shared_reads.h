@@ -4,7 +4,8 @@
 // answer as it is.
 //
 // Equal waiting queries (same path, parameters and token) form a group: a new view asks the handler once per group, and one
-// rendered body goes to all of them; a group whose object did not change costs one index lookup and wakes nobody.
+// rendered body goes to all of them; a group whose object did not change costs one index lookup and wakes nobody. Equal
+// queries that do not wait get the body that was rendered for the first of them, until the next view.
 //
 // Belongs to the API loop. Limit: kWaitingReadsMax at a time; more are refused with Overloaded.
 #pragma once
@@ -32,6 +33,7 @@
 namespace mesh::agent {
 
 inline constexpr std::size_t kWaitingReadsMax = 20000;
+inline constexpr std::size_t kKeptAnswersBytesMax = 1024 * 1024;  // further ones are rendered each time
 
 class SharedReads {
  public:
@@ -64,8 +66,14 @@ class SharedReads {
     std::uint64_t fresh_from = 0;  // an answer of this index or later
     bool barrier_done = false;
     MonoTime deadline{};
-    std::string group;             // not empty while it waits for a change
+    std::string group;             // equal for equal queries
     Answer answer;
+  };
+
+  struct Rendered {
+    std::string body;
+    std::uint64_t index;
+    bool filtered;
   };
 
   void admit(Read read);
@@ -74,7 +82,7 @@ class SharedReads {
   void advance(ReadId id);
   void wait_for_change(Read& read);
   void answer(ReadId id, std::uint64_t min_index);
-  void reply(Read& read, const Reading& reading, const std::string& body);
+  void reply(Read read, const Rendered& rendered);
   void add_headers(const Read& read, std::uint64_t index, net::HttpResponse& response) const;
   void fail(ReadId id, const Error& error);
   void wake_group(const std::string& group);
@@ -92,6 +100,9 @@ class SharedReads {
   std::unordered_set<ReadId> behind_;                     // wait for the view to reach fresh_from
   std::map<std::string, std::unordered_set<ReadId>> groups_;
   std::multimap<MonoTime, ReadId> deadlines_;
+  std::unordered_map<std::string, Rendered> kept_;  // by group
+  std::size_t kept_bytes_ = 0;
+  AgentViewPtr kept_of_;
   net::Timer timer_;
   Gauge waiting_;
   Counter woken_;

@@ -118,7 +118,7 @@ SERVICES = [
         ("move a node", "PUT catalog/register", {**WEB_ON_SEEN, "SkipNodeUpdate": False, "Address": "10.6.6.6"}),
         ("say who may call it", "PUT connect/intentions/exact?source=y&destination=web", {"Action": "allow"}),
         ("say it by an entry", "PUT config", {"Kind": "service-intentions", "Name": "web", "Sources": [{"Name": "y", "Action": "allow"}]}))],
-    holder(rule("service", "web", "write"), "PUT agent/service/register", {"Name": "web", "Check": {"CheckID": "service:db", "TTL": "1h"}}, str, 409),
+    holder(rule("service", "web", "write"), "PUT agent/service/register", {"Name": "web", "Check": {"CheckID": "service:db", "TTL": "1h"}}, str, 403),
 ]
 
 CALLS = rule("service", "web", "read", 'intentions = "write"')

@@ -122,7 +122,7 @@ TEST_CASE("a registration needs the rights to what it replaces, too") {
 
 TEST_CASE("no registration is free, and no renaming in a transaction leads past a rule") {
   Site site;
-  const Node node{.id = NodeId("n"), .name = "m1", .address = "10.0.0.1", .datacenter = "dc1"};
+  const model::Node node{.id = NodeId("n"), .name = "m1", .address = "10.0.0.1", .datacenter = "dc1"};
   site.put(kTableNodes, "n", encode(node));
   const auto may = [&site](const char* rules, auto body) {
     Rights rights = site.rights({rules});
@@ -138,7 +138,7 @@ TEST_CASE("no registration is free, and no renaming in a transaction leads past 
   body.skip_node_update = true;
   body.checks[0].definition.http = "http://127.0.0.1:8500/";
   EXPECT_FALSE(may(web, body));
-  const TxnOp rename{TxnVerb::Set, {.node = Node{.id = node.id, .name = "m2"}}}, look{TxnVerb::Get, {.node = Node{.name = "m2"}, .service = ServiceInstance{.id = "db"}}};
+  const TxnOp rename{TxnVerb::Set, {.node = model::Node{.id = node.id, .name = "m2"}}}, look{TxnVerb::Get, {.node = model::Node{.name = "m2"}, .service = ServiceInstance{.id = "db"}}};
   EXPECT(may(R"(node_prefix "m" { policy = "write" })", TxnCommand{{rename}}));
   EXPECT_FALSE(may(R"(node_prefix "m" { policy = "write" })", TxnCommand{{rename, look}}));
 }

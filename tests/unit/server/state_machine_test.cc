@@ -521,6 +521,23 @@ void expect_equal(const State& state, const Naive& naive) {
     REQUIRE_EQ(state.catalog().instances_of(service).size(), count);
 }
 
+TEST_CASE("the ports of a mesh name do not depend on the order in which its instances came") {
+  Rng rng(1);
+  for (int round = 0; round < 100; ++round) {
+    std::vector<model::RegisterCommand> bodies;
+    for (int i = 0; i < 4; ++i) {
+      model::ServiceInstance& instance = bodies.emplace_back(registration("host", "web", std::to_string(i))).services.front();
+      const auto port = static_cast<std::uint16_t>(80 + rng.below(2));
+      instance.ports = {{.name = rng.below(2) == 0 ? "a" : "b", .port = port, .protocol = rng.below(2) == 0 ? model::Protocol::Http : model::Protocol::Tcp}};
+    }
+    Applier ordered, shuffled;
+    for (const auto& body : bodies) ordered.run(body);
+    rng.shuffle(std::span(bodies));
+    for (const auto& body : bodies) shuffled.run(body);
+    REQUIRE(ordered.catalog().mesh_name("web")->ports == shuffled.catalog().mesh_name("web")->ports);
+  }
+}
+
 TEST_CASE("random commands agree with a naive model") {
   for (std::uint64_t seed = 1; seed <= 30; ++seed) {
     Rng rng(seed);
