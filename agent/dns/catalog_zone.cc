@@ -4,6 +4,7 @@
 
 #include "base/time_text.h"
 #include "model/discovery.h"
+#include "model/names.h"
 
 namespace mesh::dns {
 namespace {
