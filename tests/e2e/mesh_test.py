@@ -131,7 +131,7 @@ class TwoHosts:
         expect("extra" in self.services() and "more" not in self.services(), "a refused configuration had effect")
         self.b.add_service_file("worse", "dns: {service_ttl: 7s}\n")
         self.hang_up("needs a restart")
-        expect("dns.service_ttl" in self.b.daemon.log_tail(5), self.b.daemon.log_tail(5))
+        expect("keys=dns" in self.b.daemon.log_tail(5), self.b.daemon.log_tail(5))
         for name in ("extra", "worse"):
             self.b.remove_service_file(name)
         self.hang_up(taken)

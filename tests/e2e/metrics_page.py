@@ -13,7 +13,7 @@ HEAD = """# Metrics
 
 Series of the data plane with the name of a service expire: one that no connection has used for one to three hours is gone, and starts at 0 when it comes again.
 
-Not in the list because they come with what they count: with `recursors`, meshd_dns_forwards_total, meshd_dns_forwards_shared_total, meshd_dns_forward_loops_total, meshd_dns_forward_failures_total, meshd_dns_forward_seconds.
+Not in the list because they come with what they count: with `recursors`, meshd_dns_forwards_total, meshd_dns_forwards_shared_total, meshd_dns_forwards_cached_total, meshd_dns_forward_loops_total, meshd_dns_forward_failures_total, meshd_dns_forward_seconds.
 
 Made from a running server's answer; tests/e2e/members_test.py compares it. After a change: `MESH_WRITE_METRICS=1 tests/e2e/members_test.py BUILD-FOLDER`.
 

@@ -100,7 +100,7 @@ class Operator(Servers):
 
     def save_while_writes_go_on(self):
         status, _, err = self.agent.host.run([self.agent.programs.meshctl, "snapshot", "save", self.file, "--address", self.agent.socket], check=False)
-        expect(status == 4 and "management token" in err and not os.path.exists(self.file), f"without a token: {status} {err}")
+        expect(status == 4 and "acl:write" in err and not os.path.exists(self.file), f"without a token: {status} {err}")
         self.put("color", "blue")
         writers = Writers(Http(self.agent.socket))
         wait_until("some writes", lambda: writers.done > 20, 20)

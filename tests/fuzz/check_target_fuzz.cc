@@ -13,7 +13,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const auto from = net::HttpUrl::parse("http://[fd00::1]:81/a/b/c?q");
   if (const auto url = agent::redirect_target(*from, text); url.ok()) {
     CHECK(!url->host.empty() && url->target.starts_with('/'));
-    const auto again = net::HttpUrl::parse("http://" + url->host_header() + url->target);
+    const auto again = agent::parse_check_url((url->tls ? "https://" : "http://") + url->host_header() + url->target);
     CHECK(again.ok() && again->host == url->host && again->port == url->port && again->target == url->target);
     // Dot segments are gone from what was made of a path: reading it again changes nothing.
     const auto same = agent::redirect_target(*url, url->target);

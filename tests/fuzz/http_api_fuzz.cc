@@ -23,9 +23,9 @@ Result<Bytes> carry_out(server::State& state, model::Command command) {
   MESH_TRY_STATUS(server::validate(command));
   if (command.acl_put) command.acl_put->object.rules = model::rules_of(command.acl_put->object, "dc1").value();
   const std::uint64_t index = state.catalog().index() + 1;
-  Bytes random(24, 'r');
-  append_be64(random, index);
-  server::Transaction tx(state, {index, kNow, random});
+  Bytes drawn(24, 'r');
+  append_be64(drawn, index);
+  server::Transaction tx(state, {index, kNow, drawn});
   MESH_TRY(applied, model::visit_body(command, [&tx](const auto& body) { return server::apply(tx, body); }));
   state = std::move(tx).finish().state;
   return encode(model::CommandResult{.index = index, .applied = applied.applied, .id = applied.id, .txn = applied.txn});
