@@ -49,8 +49,9 @@ test('e2e_connections', find_program('e2e/connections_test.py'), args: [meson.pr
   depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
 test('e2e_onboarding', find_program('e2e/onboarding_test.py'), args: [meson.project_build_root()],
   depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
+# Alone: its floods take all processors, and the calls beside them have the product's own deadlines.
 test('e2e_attack', find_program('e2e/attack_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 300)
+  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 300, is_parallel: false, priority: -1)
 test('e2e_http', find_program('e2e/http_test.py'), args: [meson.project_build_root()],
   depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
 test('e2e_traces', find_program('e2e/traces_test.py'), args: [meson.project_build_root()],

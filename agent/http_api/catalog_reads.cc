@@ -66,7 +66,7 @@ Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonW
   out.begin_list();
   std::vector<model::InstanceView> instances = find(reading.catalog(), reading.argument(0));
   reading.nearness().sort(instances, [](const model::InstanceView& view) { return std::string_view(view.node->id); });
-  if (reading.target().query.get("near") == "_agent")  // with or without a coordinate
+  if (reading.view().members == nullptr && reading.target().query.get("near") == "_agent")  // without gossip nobody has a coordinate
     std::stable_partition(instances.begin(), instances.end(), [&reading](const model::InstanceView& view) { return view.node->id == reading.view().local.node().id; });
   for (const model::InstanceView& view : instances) {
     if (selection.has(view) && shows(reading.rights(), view)) selection.write(out, [&](JsonWriter& json) { write(json, view); });
