@@ -70,6 +70,8 @@ class Patroni(Family):
         self.second = self.start_member("pg2")
         self.wait_for_roles("pg1", ["pg2"])
         self.wait_for_rows("pg2", 1)
+        # Else it is promoted without pg1's last records, and pg1 cannot follow it.
+        becomes("the stream to pg2", lambda: self.sql("pg1", "select state from pg_stat_replication where application_name = 'pg2'"), "streaming\n")
         return "pg1 is master.shop.service.consul, pg2 has copied it and is replica.shop.service.consul"
 
     def switchover(self):
