@@ -2,7 +2,10 @@
 
 #include <uv.h>
 
+#include <algorithm>
+#include <array>
 #include <cstring>
+#include <utility>
 
 #include "net/loop.h"
 #include "net/sockets.h"
@@ -13,6 +16,8 @@ namespace {
 
 constexpr std::size_t kDatagramSlotBytes = 64 * 1024;  // libuv's slot for one message of a batch
 constexpr std::size_t kBatchMax = 16;                  // pages of slots that small datagrams do not touch stay unused
+
+constexpr std::size_t kHeldBytesMax = 1500;            // a longer datagram is not worth its copy
 
 struct SendRequest {
   uv_udp_send_t uv;
@@ -25,8 +30,11 @@ struct UdpSocket::Block {
   uv_udp_t handle;
   UdpSocket* owner;
   std::unique_ptr<char[]> buffer;
+  bool in_batch = false;
+  std::size_t held_count = 0;
+  std::array<std::pair<Address, Bytes>, kBatchMax> held{};
 
-  void receive(ssize_t count, const uv_buf_t* data, const sockaddr* from, unsigned flags) const;
+  void receive(ssize_t count, const uv_buf_t* data, const sockaddr* from, unsigned flags);
 };
 
 UdpSocket::UdpSocket(OnDatagram on_datagram, Counter dropped) : on_datagram_(std::move(on_datagram)), dropped_(dropped) {}
@@ -59,14 +67,17 @@ Result<std::unique_ptr<UdpSocket>> UdpSocket::bind(Loop& loop, const Address& wh
 
 UdpSocket::~UdpSocket() {
   if (block_ == nullptr) return;
+  send_held();
   block_->owner = nullptr;
   uv_close(reinterpret_cast<uv_handle_t*>(&block_->handle),
            [](uv_handle_t* handle) { delete static_cast<Block*>(handle->data); });
 }
 
 // Called for each datagram of a batch, and without an address when there is no more.
-void UdpSocket::Block::receive(ssize_t count, const uv_buf_t* data, const sockaddr* from, unsigned flags) const {
-  if (owner == nullptr || from == nullptr || count < 0) return;
+void UdpSocket::Block::receive(ssize_t count, const uv_buf_t* data, const sockaddr* from, unsigned flags) {
+  if (owner == nullptr) return;
+  in_batch = (flags & UV_UDP_MMSG_CHUNK) != 0;
+  if (from == nullptr || count < 0) return owner->send_held();
   if ((flags & UV_UDP_PARTIAL) != 0) {
     owner->dropped_.add();
     return;
@@ -81,6 +92,38 @@ void UdpSocket::Block::receive(ssize_t count, const uv_buf_t* data, const sockad
 }
 
 bool UdpSocket::send(const Address& to, ByteView data) {
+  const bool holds = block_->in_batch && !raw_ && data.size() <= kHeldBytesMax;
+  if (!holds || block_->held_count == kBatchMax) send_held();
+  if (!holds) return send_now(to, data);
+  auto& [address, bytes] = block_->held[block_->held_count++];
+  address = to;
+  bytes.assign(data);
+  return true;
+}
+
+// What the kernel does not take in one call goes the usual way, which queues or counts it.
+void UdpSocket::send_held() {
+  const std::size_t count = std::exchange(block_->held_count, 0);
+  if (count == 0) return;
+  std::array<SocketName, kBatchMax> names;
+  std::array<iovec, kBatchMax> pieces;
+  std::array<mmsghdr, kBatchMax> messages{};
+  for (std::size_t i = 0; i < count; ++i) {
+    auto& [to, data] = block_->held[i];
+    names[i] = to_socket_name(to);
+    pieces[i] = {data.data(), data.size()};
+    msghdr& message = messages[i].msg_hdr;
+    message.msg_name = &names[i].storage;
+    message.msg_namelen = names[i].size;
+    message.msg_iov = &pieces[i];
+    message.msg_iovlen = 1;
+  }
+  const bool others_wait = uv_udp_get_send_queue_count(&block_->handle) != 0;
+  const int sent = others_wait ? 0 : std::max(sendmmsg(descriptor(), messages.data(), static_cast<unsigned>(count), MSG_DONTWAIT | MSG_NOSIGNAL), 0);
+  for (auto i = static_cast<std::size_t>(sent); i < count; ++i) (void)send_now(block_->held[i].first, block_->held[i].second);
+}
+
+bool UdpSocket::send_now(const Address& to, ByteView data) {
   const auto refuse = [this] {
     dropped_.add();
     return false;

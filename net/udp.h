@@ -1,4 +1,5 @@
-// A UDP socket on a loop. Loop thread only. Datagrams are read in batches (recvmmsg) into one buffer per socket.
+// A UDP socket on a loop. Loop thread only. Datagrams are read in batches (recvmmsg) into one buffer per socket; what is sent
+// while a batch is handed out leaves together behind it (sendmmsg).
 #pragma once
 
 #include <cstdint>
@@ -37,7 +38,7 @@ class UdpSocket {
   UdpSocket& operator=(const UdpSocket&) = delete;
 
   // Best effort like UDP itself: false if the datagram was dropped here (too large, queue full, the system refused).
-  // Dropped ones are counted.
+  // Dropped ones are counted, also those of a batch, for which it is too late to say so.
   bool send(const Address& to, ByteView data);
 
   // What send() is given leaves by `raw` from now on (IPv4 only), with `source_port`: for a socket that receives what was
@@ -52,6 +53,8 @@ class UdpSocket {
  private:
   struct Block;
   UdpSocket(OnDatagram on_datagram, Counter dropped);
+  bool send_now(const Address& to, ByteView data);
+  void send_held();
   [[nodiscard]] bool send_raw(const Address& to, ByteView data) const;
 
   OnDatagram on_datagram_;

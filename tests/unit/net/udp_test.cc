@@ -29,6 +29,21 @@ TEST_CASE("datagrams arrive whole with their sender") {
   }
 }
 
+TEST_CASE("answers to a batch arrive in order, short and long ones, and more than the batch has") {
+  Loop loop("test");
+  const auto answer = [](int n) { return std::to_string(n) + Bytes(n % 23 == 22 ? 2000 : 0, ' '); };
+  int answered = 0;
+  std::unique_ptr<UdpSocket> server;
+  server = UdpSocket::bind(loop, Address{IpAddress::loopback(), 0}, {}, [&](const Address& from, ByteView) {
+             for (int twice = 0; twice < 2; ++twice) EXPECT(server->send(from, answer(answered++)));
+           }).value();
+  std::vector<std::string> got;
+  const auto client = UdpSocket::bind(loop, Address{IpAddress::loopback(), 0}, {}, [&got](const Address&, ByteView data) { got.emplace_back(data); }).value();
+  for (int n = 0; n < 30; ++n) EXPECT(client->send(server->local(), "?"));
+  REQUIRE(wait_for(loop, [&] { return got.size() == 60; }));
+  for (int n = 0; n < 60; ++n) EXPECT_EQ(got[static_cast<std::size_t>(n)], answer(n));
+}
+
 TEST_CASE("a datagram that is too large is dropped and counted") {
   Loop loop("test");
   MetricRegistry metrics;
