@@ -12,7 +12,12 @@ namespace {
 // The outcome of an attempt with these is "not done, or done and recognised by its request id": try again.
 bool may_retry(Code code) { return code == Code::Unavailable || code == Code::Overloaded; }
 
-constexpr std::size_t kReadModes = 3;
+constexpr std::size_t kSharersOfKeyMax = 64;  // each has a copy of the value made, all in one turn of the loop
+
+template <class Response>
+ServerClient::Done<Bytes> decoding(ServerClient::Done<Response> done) {
+  return [done = std::move(done)](Result<Bytes> reply) mutable { reply.ok() ? done(decode<Response>(*reply)) : done(std::move(reply).error()); };
+}
 
 }  // namespace
 
@@ -71,20 +76,7 @@ class ServerClient::Operation {
   std::unique_ptr<net::RpcCall> call_;
 };
 
-// Those who wait for the running barrier, and those who came after it began and need a later one.
-struct ServerClient::BarrierBatch {
-  struct Waiter {
-    MonoTime deadline;
-    Done<std::uint64_t> done;
-  };
-  bool running = false;
-  std::vector<Waiter> waiting;
-};
-
-ServerClient::ServerClient(net::Loop& loop, net::RpcChannel& channel, Rng rng)
-    : loop_(loop), channel_(channel), rng_(std::move(rng)) {
-  for (std::size_t i = 0; i < kReadModes; ++i) barriers_.push_back(std::make_unique<BarrierBatch>());
-}
+ServerClient::ServerClient(net::Loop& loop, net::RpcChannel& channel, Rng rng) : loop_(loop), channel_(channel), rng_(std::move(rng)) {}
 
 ServerClient::~ServerClient() = default;
 
@@ -110,9 +102,24 @@ void ServerClient::remove(Operation* operation) {
 
 template <class Response>
 void ServerClient::start_typed(net::RpcMethod method, Bytes request, MonoTime deadline, Done<Response> done) {
-  start(method, std::move(request), deadline, [done = std::move(done)](Result<Bytes> reply) mutable {
-    if (!reply.ok()) return done(std::move(reply).error());
-    done(decode<Response>(reply.value()));
+  start(method, std::move(request), deadline, decoding(std::move(done)));
+}
+
+// The call that is under way began before this one was asked for, so its answer may be too old: it is the next one that is shared.
+void ServerClient::share(Question question, std::size_t sharers_max, MonoTime deadline, Done<Bytes> done) {
+  const auto [next, is_first] = next_calls_.try_emplace(std::move(question));
+  if (next->second.sharers.size() >= sharers_max) return start({next->first.first}, next->first.second, deadline, std::move(done));
+  next->second.sharers.push_back(std::move(done));
+  next->second.deadline = std::max(next->second.deadline, deadline);
+  if (is_first) start_shared(next);
+}
+
+void ServerClient::start_shared(NextCalls::iterator next) {
+  if (next->second.sharers.empty()) return (void)next_calls_.erase(next);
+  SharedCall call = std::exchange(next->second, {});
+  start({next->first.first}, next->first.second, call.deadline, [this, next, sharers = std::move(call.sharers)](const Result<Bytes>& reply) mutable {
+    start_shared(next);
+    for (Done<Bytes>& done : sharers) done(reply);
   });
 }
 
@@ -132,34 +139,15 @@ void ServerClient::apply(model::Command command, std::string token, MonoTime dea
 }
 
 void ServerClient::barrier(model::ReadMode mode, MonoTime deadline, Done<std::uint64_t> done) {
-  const auto slot = static_cast<std::size_t>(mode);
-  CHECK(slot < barriers_.size());
-  barriers_[slot]->waiting.push_back({deadline, std::move(done)});
-  if (!barriers_[slot]->running) run_barrier(slot);
-}
-
-void ServerClient::run_barrier(std::size_t slot) {
-  BarrierBatch& batch = *barriers_[slot];
-  auto waiters = std::move(batch.waiting);
-  batch.waiting.clear();
-  batch.running = !waiters.empty();
-  if (waiters.empty()) return;
-  MonoTime deadline{};
-  for (const auto& waiter : waiters) deadline = std::max(deadline, waiter.deadline);
-  model::BarrierRequest request;
-  request.mode = static_cast<model::ReadMode>(slot);
-  start_typed<model::BarrierResponse>(
-      {model::kBarrierPath}, encode(request), deadline,
-      [this, slot, waiters = std::move(waiters)](Result<model::BarrierResponse> response) mutable {
-        run_barrier(slot);
-        for (auto& waiter : waiters) {
-          if (response.ok()) waiter.done(response.value().index);
-          else waiter.done(response.error());
-        }
-      });
+  share({model::kBarrierPath, encode(model::BarrierRequest{.mode = mode})}, SIZE_MAX, deadline,
+        decoding<model::BarrierResponse>([done = std::move(done)](const Result<model::BarrierResponse>& response) mutable {
+          response.ok() ? done(response->index) : done(response.error());
+        }));
 }
 
 void ServerClient::kv_read(model::KvReadRequest request, MonoTime deadline, Done<model::KvReadResponse> done) {
+  const bool is_one_key_now = request.subject == model::KvSubject::Keys && !request.recurse && !request.keys_only && request.min_index == 0;
+  if (is_one_key_now) return share({model::kKvReadPath, encode(request)}, kSharersOfKeyMax, deadline, decoding(std::move(done)));
   start_typed<model::KvReadResponse>({model::kKvReadPath}, encode(request), deadline, std::move(done));
 }
 

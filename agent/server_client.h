@@ -1,5 +1,6 @@
 // Writes and reads that need a server, over one RpcChannel. Retries what may be retried until the caller's deadline:
-// each write carries a request id, so a retry is applied once. Barriers of many callers share one call.
+// each write carries a request id, so a retry is applied once. Equal barriers, and equal reads of one key, that come while one is
+// under way share the next call, and the latest of their deadlines.
 //
 // Thread and ownership: one loop, that of the channel; each loop that asks has a client of its own. Completions fire
 // once, later, on that loop; destroying the client cancels all of them without a call. The channel must outlive it.
@@ -10,7 +11,9 @@
 
 #include <cstdint>
 #include <list>
+#include <map>
 #include <memory>
+#include <utility>
 #include <vector>
 
 #include "base/function.h"
@@ -93,11 +96,17 @@ class ServerClient {
 
  private:
   class Operation;
-  struct BarrierBatch;
+  using Question = std::pair<std::string_view, Bytes>;  // path and request, which has the caller's token
+  struct SharedCall {
+    MonoTime deadline{};
+    std::vector<Done<Bytes>> sharers;
+  };
+  using NextCalls = std::map<Question, SharedCall>;
 
   void start(net::RpcMethod method, Bytes request, MonoTime deadline, Done<Bytes> done);
   void remove(Operation* operation);
-  void run_barrier(std::size_t slot);
+  void share(Question question, std::size_t sharers_max, MonoTime deadline, Done<Bytes> done);
+  void start_shared(NextCalls::iterator next);
 
   template <class Response>
   void start_typed(net::RpcMethod method, Bytes request, MonoTime deadline, Done<Response> done);
@@ -107,7 +116,7 @@ class ServerClient {
   Rng rng_;
   std::shared_ptr<char> alive_ = std::make_shared<char>();
   std::list<std::unique_ptr<Operation>> operations_;
-  std::vector<std::unique_ptr<BarrierBatch>> barriers_;  // one per ReadMode
+  NextCalls next_calls_;  // has a question for as long as a call of it is under way
 };
 
 }  // namespace mesh::agent

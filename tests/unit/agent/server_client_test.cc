@@ -27,4 +27,31 @@ TEST_CASE("a command that is tried again is the same one, and says for how long 
   EXPECT_EQ(result->index, 7U);
 }
 
+TEST_CASE("reads of one key share a call, but never one that began before them, nor one with another token") {
+  net::Loop loop{"test"};
+  FakeChannel channel;
+  ServerClient servers{loop, channel, Rng(1)};
+  std::vector<std::uint64_t> told;
+  const auto read = [&](std::string token) {
+    model::KvReadRequest request;
+    request.key = "a";
+    request.token = std::move(token);
+    servers.kv_read(request, loop.now() + net::kTestPatience, [&told](const Result<model::KvReadResponse>& answer) { told.push_back(answer.ok() ? answer->index : 0); });
+  };
+  const auto answer = [&channel](std::size_t call, std::uint64_t index) {
+    model::KvReadResponse response;
+    response.index = index;
+    FakeChannel::answer(*channel.calls(model::kKvReadPath).at(call), encode(response));
+  };
+  for (const char* token : {"one", "one", "one", "other"}) read(token);
+  REQUIRE_EQ(channel.calls(model::kKvReadPath).size(), 2U);
+  answer(0, 5);
+  answer(1, 6);
+  answer(2, 7);
+  EXPECT(told == std::vector<std::uint64_t>({5, 6, 7, 7}));
+  EXPECT_EQ(servers.calls(), 0U);
+  read("one");
+  EXPECT_EQ(servers.calls(), 1U);
+}
+
 }  // namespace mesh::agent::server_client_test
