@@ -124,6 +124,12 @@ class Differ {
   std::size_t bytes_ = 0;  // of the rows in the registration
 };
 
+// Most versions come by a heartbeat, or by a change of another node.
+bool has_same_rows(const model::Catalog& before, const model::Catalog& now, const model::NodeId& node) {
+  if (now.index() <= before.index()) return now.hash() == before.hash();
+  return now.node_index(node) == before.node_index(node) && now.node_checks_index(node) == before.node_checks_index(node);
+}
+
 std::vector<model::Command> commands_of(SyncPlan plan) {
   std::vector<model::Command> commands;
   for (auto& removal : plan.removals) commands.push_back(model::make_command(std::move(removal)));
@@ -141,10 +147,11 @@ std::vector<model::Command> Sync::on_local(MonoTime now, LocalState local) {
 }
 
 std::vector<model::Command> Sync::on_replica(MonoTime now, model::Catalog catalog) {
+  const bool same_rows = catalog_ && has_same_rows(*catalog_, catalog, local_.node().id);
   catalog_ = std::move(catalog);
   const bool settled = state_ == State::Settling && catalog_->index() >= written_index_;
   const bool servers_back = state_ == State::Backoff && catalog_->index() > failed_index_ && last_error_->code == Code::Unavailable;
-  const bool rests = state_ == State::Resting && !MESH_MUTANT(SyncRestsForEver);
+  const bool rests = state_ == State::Resting && !same_rows && !MESH_MUTANT(SyncRestsForEver);
   if (state_ == State::Waiting || rests || settled || servers_back) return compare(now);
   return {};
 }

@@ -36,9 +36,8 @@ void HealthDuty::on_member(const gossip::MemberEvent& event) {
 }
 
 void HealthDuty::on_changes(const model::ChangeSet& changes) {
-  const bool nodes = std::any_of(changes.rows.begin(), changes.rows.end(),
-                                 [](const model::RowChange& row) { return row.table_id == model::kTableNodes; });
-  if (nodes) wake();
+  const auto is_of_member = [this](const model::RowChange& row) { return row.table_id == model::kTableNodes && parts_.state().member(row.key) != nullptr; };
+  if (std::any_of(changes.rows.begin(), changes.rows.end(), is_of_member)) wake();
 }
 
 // While a command is under way its result wakes.
