@@ -25,6 +25,7 @@ Agent::Agent(net::Loop& loop, net::RpcChannel& channel, Rng rng, const AgentOpti
                                    std::string_view output) { check_result(id, status, output); },
                .on_expired = [this](const model::CheckDefinition& check) { check_expired(check); },
                .scripts = options.scripts,
+               .script_socket = options.script_socket,
                .may_hold = [this](const model::CheckDefinition& check) { return may_hold(check); }}),
       external_(loop, servers_, rng.fork(), options.node),
       rollout_(loop, servers_),

@@ -49,6 +49,7 @@ struct AgentOptions {
   std::vector<std::string> services_allowed = {};  // name patterns of the node's join token; none: not known, all
   MetricRegistry* metrics = nullptr;
   model::ScriptChecks scripts = model::ScriptChecks::Off;
+  std::string script_socket{};  // see CheckRunner
 };
 
 class Agent {

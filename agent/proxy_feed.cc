@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "base/message_json.h"
 #include "model/names.h"
+#include "model/selectors.h"
 
 namespace mesh::agent {
 
@@ -87,7 +88,7 @@ class Instances {
 
   [[nodiscard]] const std::vector<model::InstanceView>& all() const { return all_; }
   [[nodiscard]] std::vector<model::InstanceView> in(const model::ServiceSubset& subset) {
-    const auto filter = Filter::compile(subset.filter);  // checked when it was written
+    const auto filter = Filter::compile(subset.filter, model::what_selector_names);  // checked when it was written
     std::vector<model::InstanceView> out;
     for (std::size_t i = 0; i < all_.size(); ++i) {
       const bool passes = !subset.only_passing || all_[i].status == model::CheckStatus::Passing;
@@ -124,7 +125,7 @@ class Instances {
 
 // instances: those of the service, or of a subset of it.
 std::shared_ptr<const ServiceEndpoints> endpoints_of(const std::string& service, const std::vector<model::InstanceView>& instances,
-                                                     std::shared_ptr<const model::ServiceHttp> http, const model::ConfigEntry* defaults, bool in_panic,
+                                                     std::shared_ptr<const model::ServiceHttp> http, model::Protocol by_default, bool in_panic,
                                                      const model::Node& own) {
   auto made = std::make_shared<ServiceEndpoints>();
   made->service = service;
@@ -146,8 +147,8 @@ std::shared_ptr<const ServiceEndpoints> endpoints_of(const std::string& service,
     here += endpoint->local && endpoint->usable() ? 1 : 0;
     for (const model::ServicePort& port : view.instance->ports) made->ports[port.name].push_back(*endpoint);
     auto& by_port = endpoint->usable() ? spoken : spoken_by_others;
-    by_port[{}].insert(protocol_of(*view.instance, view.instance->ports.front(), defaults));
-    for (const model::ServicePort& port : view.instance->ports) by_port[port.name].insert(protocol_of(*view.instance, port, defaults));
+    by_port[{}].insert(protocol_of(*view.instance, view.instance->ports.front(), by_default));
+    for (const model::ServicePort& port : view.instance->ports) by_port[port.name].insert(protocol_of(*view.instance, port, by_default));
   }
   spoken.merge(spoken_by_others);  // an instance that gets no requests does not end the rules for those of the others
   for (const auto& [port, protocols] : spoken) {
@@ -185,9 +186,10 @@ LocalInstance instance_of(const model::ServiceInstance& row, const ProxyFeedInpu
   instance.is_told_caller = row.http.client_cert_header;
   std::vector<net::IpAddress> ips = addresses_of(row.address, input.names.get());
   if (ips.empty()) return instance;
+  const model::Protocol by_default = model::default_protocol(input.catalog, row.name);
   for (const model::ServicePort& port : row.ports) {
     instance.dial.emplace(port.name, net::Endpoint(ips.front(), port.port));
-    const model::Protocol protocol = protocol_of(row, port, defaults);
+    const model::Protocol protocol = protocol_of(row, port, by_default);
     if (protocol != model::Protocol::Tcp) instance.protocols.emplace(port.name, protocol);
   }
   ips.erase(ips.begin());
@@ -387,8 +389,8 @@ void ProxyFeed::take_endpoints(const ProxyFeedInput& input, proxy::ProxySnapshot
   for (const model::Name* name : input.catalog.mesh_names()) {
     const std::string service = model::fold_name(name->service);
     const model::ConfigEntry* resolver = input.catalog.config_entry(model::ConfigKind::ServiceResolver, service);
-    const model::ConfigEntry* defaults = input.catalog.config_entry(model::ConfigKind::ServiceDefaults, service);
-    const ServiceMark mark{input.catalog.service_health_index(service), resolver == nullptr ? 0 : resolver->modify_index, defaults == nullptr ? 0 : defaults->modify_index};
+    const model::Protocol by_default = model::default_protocol(input.catalog, service);
+    const ServiceMark mark{input.catalog.service_health_index(service), resolver == nullptr ? 0 : resolver->modify_index, by_default};
     const auto known = service_marks_.find(service);
     marks[service] = mark;
     const std::map<std::string, model::ServiceSubset> subsets = resolver == nullptr ? std::map<std::string, model::ServiceSubset>() : resolver->subsets;
@@ -401,7 +403,7 @@ void ProxyFeed::take_endpoints(const ProxyFeedInput& input, proxy::ProxySnapshot
     Instances instances(input.catalog, service);
     const auto http = http_of(instances.all());
     const auto make = [&](const std::vector<model::InstanceView>& those, const std::string& subset) {
-      table[model::RouteTarget{service, subset}.text()] = endpoints_of(service, those, http, defaults, is_panic(those, resolver, subset), input.local.node());
+      table[model::RouteTarget{service, subset}.text()] = endpoints_of(service, those, http, by_default, is_panic(those, resolver, subset), input.local.node());
     };
     make(instances.all(), {});
     for (const auto& [subset, what] : subsets) make(instances.in(what), subset);

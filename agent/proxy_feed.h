@@ -105,7 +105,7 @@ class ProxyFeed {
   struct ServiceMark {
     std::uint64_t health = 0;
     std::uint64_t resolver = 0;
-    std::uint64_t defaults = 0;
+    model::Protocol by_default = model::Protocol::Tcp;
     friend bool operator==(const ServiceMark&, const ServiceMark&) = default;
   };
   std::unordered_map<std::string, ServiceMark> service_marks_;  // by folded name

@@ -6,12 +6,14 @@
 #include <vector>
 
 #include "base/regex.h"
+#include "base/regex_size.h"
 
 namespace mesh {
 namespace {
 
 using Predicate = std::function<bool(const JsonValue&)>;
 
+constexpr std::size_t kSmallRegexSize = 32;  // costs about what it does to write the text
 constexpr std::string_view kSpaces = " \t\r\n";
 constexpr std::string_view kNameBytes = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-/";
 
@@ -65,7 +67,9 @@ struct Operand {
 // Recursive descent: each method takes what it is named after from the front of rest_.
 class Parser {
  public:
-  explicit Parser(std::string_view expression) : expression_(expression), rest_(expression) {}
+  Parser(std::string_view expression, Filter::Schema schema) : expression_(expression), rest_(expression), schema_(schema) {}
+
+  [[nodiscard]] const std::shared_ptr<std::size_t>& steps() const { return steps_; }
 
   Result<Predicate> whole() {
     MESH_TRY(found, alternatives(0));
@@ -122,7 +126,10 @@ class Parser {
       rest_ = selector.begin;
       return expected("a selector such as Service.Meta.version");
     }
+    MESH_TRY(named, schema_ == nullptr ? Filter::Named::Key : schema_(selector.path));
+    const bool asks_for_empty = named == Filter::Named::Field && how.test == Test::Equals && (value.text.empty() || value.text == "false" || value.text == "0");
     MESH_TRY(found, test(how.test, std::move(value.text)));
+    if (asks_for_empty) found = [written = std::move(found)](const JsonValue& field) { return field.is_null() || written(field); };
     if (how.negated) found = opposite(std::move(found));
     return Predicate([path = std::move(selector.path), test = std::move(found)](const JsonValue& root) { return holds_at(root, path, test); });
   }
@@ -189,7 +196,13 @@ class Parser {
     if (test != Test::Matches) return Predicate([text = std::move(text)](const JsonValue& value) { return contains(value, text); });
     if (++regexes_ > kFilterRegexesMax) return error(Code::Invalid, "more than {} regular expressions", kFilterRegexesMax);
     MESH_TRY(regex, Regex::compile(text));
-    return Predicate([regex = std::move(regex)](const JsonValue& value) { return value.is_string() && regex.found_in(*value.string()); });
+    const std::size_t size = regex_size(text);
+    const std::size_t steps_of_byte = size > kSmallRegexSize ? size : 0;
+    return Predicate([regex = std::move(regex), steps_of_byte, steps = steps_](const JsonValue& value) {
+      if (!value.is_string() || *steps > kFilterStepsMax) return false;
+      *steps += steps_of_byte * value.string()->size();
+      return *steps <= kFilterStepsMax && regex.found_in(*value.string());
+    });
   }
 
   // A sign, or a whole word, with the spaces before it. Takes nothing if it is not there.
@@ -215,15 +228,18 @@ class Parser {
 
   std::string_view expression_;
   std::string_view rest_;
+  Filter::Schema schema_;
+  std::shared_ptr<std::size_t> steps_ = std::make_shared<std::size_t>(0);
   int regexes_ = 0;
 };
 
 }  // namespace
 
-Result<Filter> Filter::compile(std::string_view expression) {
+Result<Filter> Filter::compile(std::string_view expression, Schema schema) {
   if (expression.size() > kFilterBytesMax) return error(Code::Invalid, "{} bytes, the limit is {}", expression.size(), kFilterBytesMax);
-  MESH_TRY(holds, Parser(expression).whole());
-  return Filter(std::move(holds));
+  Parser parser(expression, schema);
+  MESH_TRY(holds, parser.whole());
+  return Filter(std::move(holds), parser.steps());
 }
 
 }  // namespace mesh

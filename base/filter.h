@@ -14,11 +14,15 @@
 //
 // What a selector does not find is empty, and no other test holds for it: == is false, != is true. Where its path meets a list,
 // one element for which the test holds is enough, for an opposite, too: Checks.Status != passing is "some check does not pass".
-// Immutable; any thread.
+// With a Schema that is so of keys only. One thread; it is compiled for one list.
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
+#include <memory>
+#include <span>
+#include <string>
 #include <string_view>
 #include <utility>
 
@@ -30,16 +34,24 @@ namespace mesh {
 inline constexpr std::size_t kFilterBytesMax = 4096;
 inline constexpr int kFilterDepthMax = 32;  // parentheses and `not` within each other
 inline constexpr int kFilterRegexesMax = 16;
+inline constexpr std::size_t kFilterStepsMax = 10'000'000;  // bytes of text x size of the expression: 0.2 s at worst
 
 class Filter {
  public:
+  // What a selector names. A Field that the JSON leaves out has its empty value: it equals "", false and 0. Its error is that of compile().
+  enum class Named : std::uint8_t { Field, Key };
+  using Schema = Result<Named> (*)(std::span<const std::string> selector);
+
   // Error Invalid: where, what was expected and what is there; or the limit that was passed.
-  [[nodiscard]] static Result<Filter> compile(std::string_view expression);
+  [[nodiscard]] static Result<Filter> compile(std::string_view expression, Schema schema = nullptr);
   [[nodiscard]] bool matches(const JsonValue& value) const { return holds_(value); }
+  // Its large regular expressions have taken kFilterStepsMax, those of its copies included, and find nothing any more.
+  [[nodiscard]] bool is_spent() const { return *steps_ > kFilterStepsMax; }
 
  private:
-  explicit Filter(std::function<bool(const JsonValue&)> holds) : holds_(std::move(holds)) {}
+  Filter(std::function<bool(const JsonValue&)> holds, std::shared_ptr<std::size_t> steps) : holds_(std::move(holds)), steps_(std::move(steps)) {}
   std::function<bool(const JsonValue&)> holds_;
+  std::shared_ptr<std::size_t> steps_;
 };
 
 }  // namespace mesh

@@ -130,8 +130,9 @@ class TreeReader {
     fault(view.mark(), view.describe() + " where named fields are expected");
   }
 
+  // Clients in Go send "" for a choice that they do not make.
   void field(const FieldRow& row, void* member, View view) {
-    if (view.is_null()) return;
+    if (view.is_null() || (row.kind == FieldKind::Enum && view.text() == "")) return;
     switch (row.shape) {
       case FieldShape::One: return value(row, member, view);
       case FieldShape::Optional: return value(row, row.container->add(member, {}), view);

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "base/regex_size.h"
+
 namespace mesh {
 
 namespace {
@@ -12,15 +14,21 @@ constexpr std::int64_t kCompiledBytesMax = 256 * 1024;
 
 re2::StringPiece piece(std::string_view text) { return {text.data(), text.size()}; }
 
-}  // namespace
-
-Result<Regex> Regex::compile(std::string_view expression) {
-  if (expression.size() > kRegexBytesMax) return error(Code::Invalid, "a regular expression of {} bytes, the limit is {}", expression.size(), kRegexBytesMax);
+re2::RE2::Options regex_options() {
   re2::RE2::Options options;
   options.set_log_errors(false);
   options.set_max_mem(kCompiledBytesMax);
   options.set_encoding(re2::RE2::Options::EncodingLatin1);  // so that '.' is any byte: what is no UTF-8 hides from no rule
-  auto compiled = std::make_shared<const re2::RE2>(piece(expression), options);
+  return options;
+}
+
+}  // namespace
+
+std::size_t regex_size(std::string_view expression) { return static_cast<std::size_t>(re2::RE2(piece(expression), regex_options()).ProgramSize()); }
+
+Result<Regex> Regex::compile(std::string_view expression) {
+  if (expression.size() > kRegexBytesMax) return error(Code::Invalid, "a regular expression of {} bytes, the limit is {}", expression.size(), kRegexBytesMax);
+  auto compiled = std::make_shared<const re2::RE2>(piece(expression), regex_options());
   if (!compiled->ok()) return error(Code::Invalid, "'{}' is no regular expression (RE2 syntax): {}", expression, compiled->error());
   return Regex(std::move(compiled));
 }

@@ -1,6 +1,5 @@
 #include "cli/child.h"
 
-#include <spawn.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -9,34 +8,9 @@
 #include <csignal>
 
 #include "base/check.h"
-
-extern char** environ;
+#include "base/spawn.h"
 
 namespace mesh::cli {
-namespace {
-
-// This process ignores SIGPIPE and catches others; the program begins with all as usual.
-Result<pid_t> spawn(const std::vector<std::string>& words) {
-  std::vector<char*> arguments;
-  for (const std::string& word : words) arguments.push_back(const_cast<char*>(word.c_str()));
-  arguments.push_back(nullptr);
-  posix_spawnattr_t attributes;
-  posix_spawnattr_init(&attributes);
-  sigset_t all, none;
-  sigfillset(&all);
-  sigemptyset(&none);
-  posix_spawnattr_setsigdefault(&attributes, &all);
-  posix_spawnattr_setsigmask(&attributes, &none);
-  posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK);
-  pid_t pid = -1;
-  const int fault = posix_spawnp(&pid, arguments.front(), nullptr, &attributes, arguments.data(), environ);
-  posix_spawnattr_destroy(&attributes);
-  if (fault == ENOENT) return error(Code::NotFound, "there is no program '{}'", words.front());
-  if (fault != 0) return io_error(fmt::format("while starting '{}'", words.front()), fault);
-  return pid;
-}
-
-}  // namespace
 
 Result<std::unique_ptr<Child>> Child::start(net::Loop& loop, const std::vector<std::string>& words) {
   MESH_TRY(pid, spawn(words));

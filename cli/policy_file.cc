@@ -33,7 +33,7 @@ class PolicyReader {
 
   void entry(const YamlNode& node) {
     const auto kind = std::find_if(node.entries.begin(), node.entries.end(), [](const YamlNode::Entry& one) { return model::same_name(one.name, "kind"); });
-    if (kind == node.entries.end()) return add(node.mark, "an entry begins with its kind, such as `kind: service-router`; the short form is a document with `services:` alone");
+    if (kind == node.entries.end()) return add(node.mark, "an entry begins with its kind, such as `kind: service-router`; the short form is a document with `services:` alone; HCL is not read, but the JSON of `consul config read` is");
     if (kind->value.scalar == model::kServiceIntentions) {
       if (const auto made = message<model::ServiceIntentions>(node)) take(node.mark, *made);
     } else if (const auto known = model::config_kind(kind->value.scalar); !known.ok()) {

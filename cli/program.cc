@@ -32,7 +32,7 @@ Result<Pipe> make_pipe() {
   return Pipe{UniqueFd(ends[0]), UniqueFd(ends[1])};
 }
 
-Result<pid_t> spawn(const std::string& path, const std::vector<std::string>& words, int out, int err) {
+Result<pid_t> spawn_piped(const std::string& path, const std::vector<std::string>& words, int out, int err) {
   std::vector<char*> arguments{const_cast<char*>(path.c_str())};
   for (const std::string& word : words) arguments.push_back(const_cast<char*>(word.c_str()));
   arguments.push_back(nullptr);
@@ -101,7 +101,7 @@ std::string complaint_of(const std::string& err) {
 Result<ProgramOutput> run(const std::string& path, const std::vector<std::string>& words, Relay* relay) {
   MESH_TRY(out, make_pipe());
   MESH_TRY(err, make_pipe());
-  MESH_TRY(pid, spawn(path, words, out.write.get(), err.write.get()));
+  MESH_TRY(pid, spawn_piped(path, words, out.write.get(), err.write.get()));
   out.write.reset();
   err.write.reset();
   ProgramOutput output;

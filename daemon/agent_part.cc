@@ -36,6 +36,7 @@ Status AgentPart::open(Options options, Connect connect, Rng rng) {
   warn_of(options_.config);
   options_.agent.metrics = &metrics_;
   options_.agent.scripts = options_.config.script_checks;
+  options_.agent.script_socket = options_.config.script_socket;
   options_.agent.node.meta.insert(options_.config.meta.begin(), options_.config.meta.end());
   for (const char* tag : {"lan", "wan"}) options_.agent.node.tagged_addresses.emplace(tag, options_.agent.node.address);  // templates read them
   rng_ = rng.fork();
@@ -237,11 +238,11 @@ void AgentPart::hand_over(MonoTime deadline, UniqueFunction<void(std::vector<pro
   mesh_->hand_over(deadline, std::move(done));
 }
 
-// It walks all instances of a service that has changed. In a large catalog that may take a fifth of the loop's time: changes that come
+// It walks all instances of a service that has changed. In a large catalog that may take a tenth of the loop's time: changes that come
 // faster are taken together.
 void AgentPart::update_mesh(const agent::AgentViewPtr& view) {
   constexpr std::size_t kInstancesUnpaced = 500;
-  constexpr int kRestFactor = 4;
+  constexpr int kRestFactor = 9;
   if (mesh_ == nullptr) return;
   const MonoTime begun = loop_.now();
   if (begun < mesh_rests_until_) return mesh_later_.start_at(mesh_rests_until_);

@@ -1,4 +1,4 @@
-// The verbs that both programs have: agent, join, leave.
+// The verbs that both programs have: agent, check, join, leave.
 #pragma once
 
 #include <optional>

@@ -80,15 +80,19 @@ ApiLoop::~ApiLoop() { stop(); }
 
 Status ApiLoop::open(const model::Config& config, std::unique_ptr<net::RpcChannel> servers, agent::Agent& agent,
                      net::Loop& agent_loop, agent::HostParts host, Rng rng) {
+  if (config.io_uring) (void)loop().batch_sends();  // the proxy's loops tell if the kernel does not let them
   channel_ = std::move(servers);
   servers_ = std::make_unique<agent::ServerClient>(loop(), *channel_, rng.fork());
   control_ = std::make_unique<agent::AgentHandle>(loop(), agent_loop, agent);
   host.on_dns_token = [this] { show_zone(); };
+  const bool audits = !config.log_audit_to.empty();
+  if (audits && config.log_audit_to != model::kAuditToLog) audit_ = std::make_unique<LineLog>("audit", config.log_audit_to);
   api_ = std::make_unique<agent::HttpApi>(
       loop(), *control_, *servers_, rng.fork(),
       agent::ApiOptions{.metrics = &metrics_,
                         .access = {.trusted_group = trusted_group(), .domain = config.domain, .tokens = config.tokens},
-                        .host = std::move(host)});
+                        .host = std::move(host),
+                        .audit = {.on = audits, .sink = audit_.get()}});
   MESH_TRY_STATUS(open_http(config));
   MESH_TRY_STATUS(open_https(config).context("while opening HTTPS (ports.https, https)"));
   return open_dns(config, rng.next());

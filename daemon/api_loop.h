@@ -12,6 +12,7 @@
 #include "agent/http_api/api.h"
 #include "agent/server_client.h"
 #include "base/metrics.h"
+#include "daemon/line_log.h"
 #include "daemon/loop_thread.h"
 #include "model/config.h"
 #include "net/http1/server.h"
@@ -61,6 +62,7 @@ class ApiLoop {
 
   MetricRegistry& metrics_;
   LoopThread thread_;
+  std::unique_ptr<LineLog> audit_;  // null: no file or socket
   std::unique_ptr<net::RpcChannel> channel_;
   std::unique_ptr<agent::ServerClient> servers_;
   std::unique_ptr<agent::AgentHandle> control_;

@@ -9,10 +9,10 @@
 #include "base/result.h"
 #include "base/rng.h"
 #include "daemon/agent_part.h"
+#include "daemon/line_log.h"
 #include "daemon/node.h"
 #include "daemon/parcel.h"
 #include "daemon/process.h"
-#include "daemon/request_log.h"
 #include "net/tls/handshake.h"
 
 namespace mesh::daemon {

@@ -97,7 +97,7 @@ std::uint32_t level_of(const Command& command) {
     case CommandKind::QueryDelete:
       return 2;
     case CommandKind::IntentionUpsert:
-      return is_new(command.intention_upsert->intention) ? 2 : 1;
+      return is_new(command.intention_upsert->intention) || command.intention_upsert->only_new ? 2 : 1;
     case CommandKind::Kv:
       if (command.kv->op == KvOp::DeleteTree) return command.kv->index == 0 ? 1 : 2;
       return command.kv->op == KvOp::Lock || command.kv->op == KvOp::Unlock ? 2 : 1;

@@ -181,7 +181,8 @@ struct TxnOutcome {
 // what it knows, and keeps it in the row.
 #define MESH_INTENTION_UPSERT_FIELDS(F)                                         \
   F(1, Intention, intention, "Intention", "the new value")                      \
-  F(2, std::string, by, "By", "see above")
+  F(2, std::string, by, "By", "see above")                                      \
+  F(3, bool, only_new, "OnlyNew", "refused if the pair has one", kOmitEmpty)
 struct IntentionUpsertCommand {
   MESH_MESSAGE(IntentionUpsertCommand, MESH_INTENTION_UPSERT_FIELDS)
 };

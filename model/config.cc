@@ -129,6 +129,7 @@ class Checker {
     if (file.log) log(*file.log);
     if (file.traces) traces(*file.traces);
     folder("http_socket", file.http_socket);
+    folder("script_socket", file.script_socket);
     if (file.dns) recursors(*file.dns);
     if (file.dns) dns(*file.dns);
     node_parts(file);
@@ -199,10 +200,14 @@ class Checker {
       find(at("log", "format"), fmt::format("log.format: \"{}\" is no format", *log.format), "text or json");
     if (log.requests && !(*log.requests >= 0 && *log.requests <= 1))
       find(at("log", "requests"), fmt::format("log.requests: {} is no share of requests", *log.requests), "0.01: one in a hundred; 1: all");
+    lines_to("requests", log.requests_to.value_or(""));
+    if (log.audit_to != kAuditToLog) lines_to("audit", log.audit_to.value_or(""));
+  }
+
+  void lines_to(std::string_view what, const std::string& to) {
     constexpr std::size_t kSocketBytesMax = 5 + 107;  // unix: and what the kernel takes
-    const std::string to = log.requests_to.value_or("");
-    if (!to.empty() && !to.starts_with('/') && !(to.starts_with("unix:/") && to.size() <= kSocketBytesMax))
-      find(at("log", "requests_to"), fmt::format("log.requests_to: \"{}\" is no absolute path of a file or socket", to), "/var/log/meshd/requests.log, or unix:/run/collector.sock");
+    if (to.empty() || to.starts_with('/') || (to.starts_with("unix:/") && to.size() <= kSocketBytesMax)) return;
+    find(at("log", fmt::format("{}_to", what)), fmt::format("log.{}_to: \"{}\" is no absolute path of a file or socket", what, to), fmt::format("/var/log/meshd/{}.log, or unix:/run/collector.sock", what));
   }
 
   void traces(const ConfigTraces& wanted) {
@@ -441,6 +446,7 @@ Config effective(const ConfigFile& file) {
   config.meta = file.meta;
   config.checks = file.checks;
   take(config.script_checks, file.script_checks);
+  take(config.script_socket, file.script_socket);
   config.https = file.https;
   take(config.http_socket, file.http_socket);
   config.tokens = file.tokens;
@@ -455,6 +461,7 @@ Config effective(const ConfigFile& file) {
   take(config.log_format, log.format);
   take(config.log_requests, log.requests);
   take(config.log_requests_to, log.requests_to);
+  take(config.log_audit_to, log.audit_to);
   const ConfigTraces traces = file.traces.value_or(ConfigTraces{});
   take(config.traces.to, traces.to);
   take(config.traces.ratio, traces.ratio);

@@ -63,9 +63,10 @@ struct ConfigDns {
 
 #define MESH_CONFIG_LOG_FIELDS(F)                                                                          \
   F(1, std::optional<std::string>, level, "Level", "debug, info, warn, error; default info")               \
-  F(2, std::optional<std::string>, format, "Format", "text, json; default text")           \
+  F(2, std::optional<std::string>, format, "Format", "text, json; default text")                           \
   F(3, std::optional<double>, requests, "Requests", "share of HTTP requests that get a line, 0 to 1; default 0") \
-  F(4, std::optional<std::string>, requests_to, "RequestsTo", "a file for these lines, or unix: and a socket; default: the log itself")
+  F(4, std::optional<std::string>, requests_to, "RequestsTo", "a file for these lines, or unix: and a socket; default: the log itself") \
+  F(5, std::optional<std::string>, audit_to, "AuditTo", "of writes and refusals of the API: a file, unix: and a socket, or log; default: none")
 struct ConfigLog {
   MESH_MESSAGE(ConfigLog, MESH_CONFIG_LOG_FIELDS)
 };
@@ -82,7 +83,7 @@ struct ConfigTraces {
   F(2, std::optional<std::uint32_t>, kv_mib, "KVMiB", "what keys may take in each server's memory; default 512") \
   F(3, std::optional<std::uint32_t>, proxy_threads, "ProxyThreads", "default: one for each core, 4 at most") \
   F(4, std::optional<std::uint32_t>, busy_poll_us, "BusyPollUs", "microseconds for which the proxy's threads stay awake after bytes came; default 0") \
-  F(5, std::optional<bool>, io_uring, "IOUring", "the proxy's threads send through it where the kernel lets them; default true")
+  F(5, std::optional<bool>, io_uring, "IOUring", "the threads of proxy and API send through it where the kernel lets them; default true")
 struct ConfigLimits {
   MESH_MESSAGE(ConfigLimits, MESH_CONFIG_LIMITS_FIELDS)
 };
@@ -154,12 +155,14 @@ struct AgentTokens {
   F(23, std::optional<ScriptChecks>, script_checks, "ScriptChecks", "off, local or all; default off")      \
   F(24, ConfigHttps, https, "HTTPS", "files for ports.https")                                              \
   F(25, std::optional<std::string>, http_socket, "HTTPSocket", "a further unix socket of the HTTP API")    \
-  F(26, AgentTokens, tokens, "Tokens", "that stand for callers without one")
+  F(26, AgentTokens, tokens, "Tokens", "that stand for callers without one")                               \
+  F(27, std::optional<std::string>, script_socket, "ScriptSocket", "of the unit that runs scripts; default: the agent does")
 struct ConfigFile {
   MESH_MESSAGE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
 };
 
 inline constexpr std::int32_t kPortOff = -1;
+inline constexpr std::string_view kAuditToLog = "log";  // the lines go where those of requests do
 
 inline constexpr Duration kSnapshotIntervalMin = minutes(1);
 inline constexpr Duration kTlsGraceMax = hours(30 * 24);
@@ -196,6 +199,7 @@ struct Config {
   MapOf<std::string> meta{};
   std::vector<CheckDefinition> checks{};
   ScriptChecks script_checks = ScriptChecks::Off;
+  std::string script_socket{};  // empty: none
   ConfigHttps https{};
   std::string http_socket{};  // empty: none
   AgentTokens tokens{};
@@ -209,6 +213,7 @@ struct Config {
   std::string log_format = "text";
   double log_requests = 0;
   std::string log_requests_to;  // empty: the log itself
+  std::string log_audit_to;     // empty: nowhere; kAuditToLog
   struct Traces {
     std::string to;  // empty: none
     double ratio = 0.01;

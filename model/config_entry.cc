@@ -12,6 +12,7 @@
 #include "model/authorize.h"
 #include "model/faults.h"
 #include "model/http_match.h"
+#include "model/selectors.h"
 
 namespace mesh::model {
 
@@ -41,9 +42,21 @@ MESH_MESSAGE_TABLE(UpstreamLimits, MESH_UPSTREAM_LIMITS_FIELDS)
 MESH_MESSAGE_TABLE(PassiveHealthCheck, MESH_PASSIVE_HEALTH_CHECK_FIELDS)
 MESH_MESSAGE_TABLE(UpstreamSettings, MESH_UPSTREAM_SETTINGS_FIELDS)
 MESH_MESSAGE_TABLE(UpstreamConfig, MESH_UPSTREAM_CONFIG_FIELDS)
+MESH_MESSAGE_TABLE(ProxyConfig, MESH_PROXY_CONFIG_FIELDS)
 MESH_MESSAGE_TABLE(ConfigEntry, MESH_CONFIG_ENTRY_FIELDS)
 
 namespace {
+
+// With what does the same here.
+constexpr std::pair<std::string_view, std::string_view> kOtherKinds[] = {
+    {"service-intentions", "who may call whom is written to /v1/connect/intentions, or by meshctl intentions"},
+    {"inline-certificate", "every agent would have its key; the gateway's host names the files, in `certificates:` of its `ingress:`"},
+    {"file-system-certificate", "the gateway's host names the files, in `certificates:` of its `ingress:`"},
+    {"terminating-gateway", "a service outside the mesh is registered with its `address:`"},
+    {"mesh", "TLS between hosts has no settings, X-Forwarded-Client-Cert is always cleaned, and `meshctl capture` limits where a unit may connect"},
+    {"exported-services", "a mesh is one datacenter: it has no peers"},
+    {"sameness-group", "a mesh is one datacenter: it has no peers"},
+};
 
 constexpr double kPercent = 100;
 constexpr double kWeightStep = 0.01;  // the smallest weight, as with Consul
@@ -52,6 +65,7 @@ constexpr double kLatencyRatioMax = 100;
 void fields_of_other_kinds(const ConfigEntry& entry, Faults& faults) {
   const std::tuple<std::string_view, ConfigKind, bool> fields[] = {
       {"Protocol", ConfigKind::ServiceDefaults, entry.protocol.has_value()},
+      {"Config", ConfigKind::ProxyDefaults, entry.config != ProxyConfig{}},
       {"RateLimits", ConfigKind::ServiceDefaults, entry.rate_limits != RateLimits{}},
       {"EnvoyExtensions", ConfigKind::ServiceDefaults, !entry.envoy_extensions.empty()},
       {"Routes", ConfigKind::ServiceRouter, !entry.routes.empty()},
@@ -273,7 +287,7 @@ void resolver_faults(const ConfigEntry& entry, Faults& faults) {
   if (entry.subsets.size() > kSubsetsMax) return;
   for (const auto& [name, subset] : entry.subsets)
     if (!is_dns_label(name)) faults.add("Subsets: {} is no DNS label", name.substr(0, 64));
-    else if (const auto filter = Filter::compile(subset.filter); !subset.filter.empty() && !filter.ok()) faults.add("Subsets.{}.Filter: {}", name, filter.error().message);
+    else if (const auto filter = Filter::compile(subset.filter, what_selector_names); !subset.filter.empty() && !filter.ok()) faults.add("Subsets.{}.Filter: {}", name, filter.error().message);
   const bool known = entry.default_subset.empty() || entry.subsets.contains(entry.default_subset);
   if (!known) faults.add("DefaultSubset {} is not in Subsets", entry.default_subset);
   const ServiceTarget& redirect = entry.redirect;
@@ -332,19 +346,16 @@ void host_faults(std::string_view at, const ListOf<std::string>& hosts, Faults& 
 }
 
 Result<ConfigKind> config_kind(std::string_view text) {
-  static constexpr std::pair<std::string_view, std::string_view> kOthers[] = {
-      {"service-intentions", "who may call whom is written to /v1/connect/intentions, or by meshctl intentions"},
-      {"inline-certificate", "every agent would have its key; the gateway's host names the files, in `certificates:` of its `ingress:`"},
-      {"file-system-certificate", "the gateway's host names the files, in `certificates:` of its `ingress:`"},
-      {"terminating-gateway", "a service outside the mesh is registered with its `address:`"},
-      {"proxy-defaults", "what a service speaks and how long its requests may last stands in its own definition"},
-  };
   const auto kind = enum_from_text<ConfigKind>(text);
   if (kind && *kind != ConfigKind::None) return *kind;
   std::string message = fmt::format("there are no entries of the kind '{}', only {}", text.substr(0, 64), fmt::join(config_kinds(), ", "));
-  for (const auto& [other, instead] : kOthers)
+  for (const auto& [other, instead] : kOtherKinds)
     if (other == text) message += fmt::format("; {}", instead);
   return Error(Code::Invalid, std::move(message));
+}
+
+bool is_foreign_kind(std::string_view text) {
+  return std::any_of(std::begin(kOtherKinds), std::end(kOtherKinds), [text](const auto& other) { return other.first == text; });
 }
 
 std::vector<std::string> config_kinds() {
@@ -362,6 +373,7 @@ std::vector<std::string> config_entry_faults(const ConfigEntry& entry) {
   Faults faults;
   if (entry.kind == ConfigKind::None) faults.add("Kind is missing: one of {}", fmt::join(config_kinds(), ", "));
   faults.name("Name", entry.name);
+  if (entry.kind == ConfigKind::ProxyDefaults && entry.name != kProxyDefaultsName) faults.add("Name of proxy-defaults is {}", kProxyDefaultsName);
   faults.meta("Meta", entry.meta);
   fields_of_other_kinds(entry, faults);
   if (const std::size_t bytes = encode(entry).size(); bytes > kConfigEntryBytesMax) {
@@ -383,9 +395,8 @@ std::vector<std::string> config_entry_faults(const ConfigEntry& entry) {
   return faults.take();
 }
 
-Protocol protocol_of(const ServiceInstance& instance, const ServicePort& port, const ConfigEntry* defaults) {
-  const bool open = port.protocol == Protocol::Tcp && defaults != nullptr && &port == &instance.ports.front();
-  return open ? defaults->protocol.value_or(Protocol::Tcp) : port.protocol;
+Protocol protocol_of(const ServiceInstance& instance, const ServicePort& port, Protocol by_default) {
+  return port.protocol == Protocol::Tcp && &port == &instance.ports.front() ? by_default : port.protocol;
 }
 
 HttpMatch match_of(const RouteRateLimit& limit) {

@@ -7,6 +7,7 @@
 //   service-splitter   shares of the requests that no route sends to a subset
 //   service-resolver   subsets of its instances; another service instead of it, always (redirect) or while it has no healthy instance
 //
+//   proxy-defaults     no service, but "global": what one speaks where neither its definition nor its service-defaults say
 //   jwt-provider       no service: who signs the tokens that intentions may ask for, or who has an API key (model/jwt_provider.h)
 //   api-gateway, http-route, tcp-route, ingress-gateway   where clients from outside get in, and to whom (model/gateway_entry.h)
 //
@@ -41,7 +42,8 @@ namespace mesh::model {
   E(6, IngressGateway, "ingress-gateway")     \
   E(7, ApiGateway, "api-gateway")             \
   E(8, HttpRoute, "http-route")               \
-  E(9, TcpRoute, "tcp-route")
+  E(9, TcpRoute, "tcp-route")                 \
+  E(10, ProxyDefaults, "proxy-defaults")
 MESH_ENUM(ConfigKind, std::uint8_t, MESH_CONFIG_KIND_VALUES)
 
 // Failures on purpose, to see what callers make of them. A percentage is of the route's requests; none: all.
@@ -268,12 +270,17 @@ struct UpstreamConfig {
   MESH_MESSAGE(UpstreamConfig, MESH_UPSTREAM_CONFIG_FIELDS)
 };
 
+#define MESH_PROXY_CONFIG_FIELDS(F) F(1, std::optional<Protocol>, protocol, "protocol", "", kOmitEmpty)
+struct ProxyConfig {
+  MESH_MESSAGE(ProxyConfig, MESH_PROXY_CONFIG_FIELDS)
+};
+
 #define MESH_CONFIG_ENTRY_FIELDS(F)                                                                          \
   F(1, ConfigKind, kind, "Kind", "")                                                                         \
   F(2, std::string, name, "Name", "of the service")                                                          \
   F(3, MapOf<std::string>, meta, "Meta", "free pairs", kOmitEmpty)                                           \
   F(4, std::string, updated_by, "UpdatedBy", "as of an intention", kOutput | kOmitEmpty)                     \
-  F(10, std::optional<Protocol>, protocol, "Protocol", "of service-defaults", kOmitEmpty)                                 \
+  F(10, std::optional<Protocol>, protocol, "Protocol", "of service-defaults", kOmitEmpty)                    \
   F(20, ListOf<ServiceRoute>, routes, "Routes", "of a service-router", kOmitEmpty)                           \
   F(30, ListOf<ServiceSplit>, splits, "Splits", "of a service-splitter", kOmitEmpty)                         \
   F(40, std::string, default_subset, "DefaultSubset", "of a service-resolver, as all that follow", kOmitEmpty) \
@@ -291,7 +298,7 @@ struct UpstreamConfig {
   F(71, std::optional<CanaryStatus>, canary_status, "CanaryStatus", "what has become of it", kOutput | kOmitEmpty) \
   F(80, std::string, issuer, "Issuer", "of a jwt-provider, as all that follow: the claim iss; empty: any", kOmitEmpty) \
   F(81, ListOf<std::string>, audiences, "Audiences", "the claim aud holds one of them; none: any", kOmitEmpty) \
-  F(82, std::optional<JsonWebKeySet>, json_web_key_set, "JSONWebKeySet", "who signs", kOmitEmpty)             \
+  F(82, std::optional<JsonWebKeySet>, json_web_key_set, "JSONWebKeySet", "who signs", kOmitEmpty)            \
   F(83, ListOf<JwtLocation>, locations, "Locations", "of the token in a request; none: Authorization, access_token", kOmitEmpty) \
   F(84, std::optional<JwtForwarding>, forwarding, "Forwarding", "of the claims to the program", kOmitEmpty)  \
   F(85, std::uint32_t, clock_skew_seconds, "ClockSkewSeconds", "for exp and nbf; 0: 30", kOmitEmpty)         \
@@ -303,10 +310,13 @@ struct UpstreamConfig {
   F(93, ListOf<std::string>, hostnames, "Hostnames", "of an http-route: names, or *.DOMAIN; none: those of its listeners", kOmitEmpty) \
   F(94, ListOf<GatewayRule>, rules, "Rules", "of an http-route", kOmitEmpty)                                 \
   F(95, ListOf<GatewayBackend>, services, "Services", "of a tcp-route: one", kOmitEmpty)                     \
+  F(96, ProxyConfig, config, "Config", "of proxy-defaults", kOmitEmpty)                                      \
   MESH_ROW_FIELDS(F)
 struct ConfigEntry {
   MESH_MESSAGE(ConfigEntry, MESH_CONFIG_ENTRY_FIELDS)
 };
+
+inline constexpr std::string_view kProxyDefaultsName = "global";
 
 inline constexpr std::size_t kConfigEntriesMax = 4096;
 inline constexpr std::size_t kConfigEntryBytesMax = 256 * 1024;  // every agent has them all
@@ -328,6 +338,8 @@ inline constexpr Duration kPassiveTimeMax = hours(1);
 // The kind that people call so. Errors Invalid, of Consul's other kinds too: which there are, and what does here what was asked for.
 [[nodiscard]] Result<ConfigKind> config_kind(std::string_view text);
 [[nodiscard]] std::vector<std::string> config_kinds();
+// Of Consul's, but not here: there is never an entry of it.
+[[nodiscard]] bool is_foreign_kind(std::string_view text);
 
 // "service-router/web": for people, and in paths.
 [[nodiscard]] std::string config_name(ConfigKind kind, std::string_view name);
@@ -344,8 +356,8 @@ void time_faults(const std::string& at, const RouteDestination& to, Faults& faul
 void retry_faults(const std::string& at, const RouteDestination& to, Faults& faults);
 void host_faults(std::string_view at, const ListOf<std::string>& hosts, Faults& faults);
 
-// What is spoken at a port of the instance: as its definition says, else, at the main one, as service-defaults do (null: there are none).
-[[nodiscard]] Protocol protocol_of(const ServiceInstance& instance, const ServicePort& port, const ConfigEntry* defaults);
+// What is spoken at a port of the instance: as its definition says, else, at the main one, as the entries do (default_protocol in route_chain.h).
+[[nodiscard]] Protocol protocol_of(const ServiceInstance& instance, const ServicePort& port, Protocol by_default);
 
 // The requests that the limit is for.
 [[nodiscard]] HttpMatch match_of(const RouteRateLimit& limit);

@@ -48,7 +48,8 @@ class Permit {
   }
 
   // Every operation is decided by the state before the first: what an earlier one makes was permitted by that one.
-  Status operator()(const TxnCommand& body) {
+  // tree: of which keys below it get-tree needs the right; the results of a command are not filtered.
+  Status operator()(const TxnCommand& body, Need::Of tree = Need::Of::All) {
     MESH_TRY_STATUS(check_shape(body));
     const auto of_catalog = std::count_if(body.ops.begin(), body.ops.end(), [](const TxnOp& op) { return op.row.node.has_value(); });
     for (const TxnOp& op : body.ops) {
@@ -56,7 +57,7 @@ class Permit {
       if (known != nullptr && !same_name(known->name, op.row.node->name) && of_catalog > 1)
         return error(Code::Invalid, "a transaction that renames a node may do nothing else in the catalog");
       const auto command = write_of(op);
-      MESH_TRY_STATUS(command ? permit(rights_, catalog_, *command) : read(op));
+      MESH_TRY_STATUS(command ? permit(rights_, catalog_, *command) : read(op, tree));
     }
     return {};
   }
@@ -114,9 +115,9 @@ class Permit {
            std::tie(given.name, given.address, given.tagged_addresses, given.meta, given.mesh_port, given.version);
   }
 
-  Status read(const TxnOp& op) {
+  Status read(const TxnOp& op, Need::Of tree) {
     const TxnRow& row = op.row;
-    if (row.kv) return rights_.require({AclResource::Key, AclAccess::Read, row.kv->key, op.verb == TxnVerb::GetTree ? Need::Of::All : Need::Of::Name});
+    if (row.kv) return rights_.require({AclResource::Key, AclAccess::Read, row.kv->key, op.verb == TxnVerb::GetTree ? tree : Need::Of::Name});
     const Node* node = row.node->id.empty() ? catalog_.node_by_name(row.node->name) : catalog_.node(row.node->id);
     MESH_TRY_STATUS(rights_.require(to_read(AclResource::Node, node != nullptr ? node->name : row.node->name)));
     const Check* check = node != nullptr && row.check ? catalog_.check(node->id, row.check->check_id) : nullptr;
@@ -143,7 +144,7 @@ class Permit {
 Status permit(Rights& rights, const Catalog& catalog, const Command& command) { return visit_body(command, Permit(rights, catalog)); }
 
 Status permit(Rights& rights, const Catalog& catalog, const KvReadRequest& request) {
-  if (request.subject == KvSubject::Txn) return Permit(rights, catalog)(request.txn);
+  if (request.subject == KvSubject::Txn) return Permit(rights, catalog)(request.txn, Need::Of::Some);
   if (request.subject != KvSubject::Keys) return rights.require({AclResource::Session, AclAccess::Read, {}, Need::Of::Some});
   return rights.require({AclResource::Key, AclAccess::Read, request.key, request.recurse || request.keys_only ? Need::Of::Some : Need::Of::Name});
 }

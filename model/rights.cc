@@ -107,6 +107,7 @@ std::string Rights::explain(const Need& need) const {
   text += fmt::format(" lacks permission '{}'", permission);
   if (named) text += fmt::format(" on \"{}\"{}", need.name, prefix ? " and what begins so" : "");
   if (anonymous) text += "; send a token (X-Consul-Token, meshctl --secret-file), or be root or of group mesh on a server";
+  if (anonymous && need.by_rule) return text;  // to grant it to everybody is never the way
   const std::string_view who = anonymous ? kAnonymousSecret : std::string_view(own->id);
   const AclRule* rule = rule_for(need.resource, need.name, prefix);
   if (rule != nullptr && rule->access == AclAccess::Deny) return fmt::format("{}; a rule denies it: meshctl acl token show {}", text, who);

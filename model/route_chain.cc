@@ -386,4 +386,11 @@ Status check_chains(const Catalog& catalog) {
   return {};
 }
 
+Protocol default_protocol(const Catalog& catalog, std::string_view service) {
+  const ConfigEntry* own = catalog.config_entry(ConfigKind::ServiceDefaults, service);
+  if (own != nullptr && own->protocol) return *own->protocol;
+  const ConfigEntry* all = catalog.config_entry(ConfigKind::ProxyDefaults, kProxyDefaultsName);
+  return all == nullptr ? Protocol::Tcp : all->config.protocol.value_or(Protocol::Tcp);
+}
+
 }  // namespace mesh::model

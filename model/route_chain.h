@@ -130,4 +130,7 @@ class RouteChain {
 // server: no regular expression is looked at.
 [[nodiscard]] Status check_chains(const Catalog& catalog);
 
+// What a service speaks where its definition does not say: by its service-defaults, else by proxy-defaults, else Tcp.
+[[nodiscard]] Protocol default_protocol(const Catalog& catalog, std::string_view service);
+
 }  // namespace mesh::model

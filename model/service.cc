@@ -129,7 +129,7 @@ std::vector<Upstream> upstreams_of(const ServiceDefinition& definition) {
   for (const ProxyUpstream& one : definition.connect.sidecar->proxy.upstreams) {
     if (!one.type.empty() && one.type != "service") continue;
     const std::string ip = one.address.empty() ? "127.0.0.1" : one.address.find(':') == std::string::npos ? one.address : "[" + one.address + "]";
-    all.push_back({.name = one.name, .bind = one.port == 0 ? one.socket : fmt::format("{}:{}", ip, one.port)});
+    all.push_back({.name = one.name, .bind = one.port == 0 ? one.socket : fmt::format("{}:{}", ip, one.port), .datacenter = one.datacenter});
   }
   return all;
 }

@@ -165,7 +165,8 @@ struct ServiceHttp {
   F(2, std::string, name, "DestinationName", "")                                                            \
   F(3, std::string, address, "LocalBindAddress", "default 127.0.0.1", kOmitEmpty)                           \
   F(4, std::uint16_t, port, "LocalBindPort", "", kOmitEmpty)                                                \
-  F(5, std::string, socket, "LocalBindSocketPath", "instead of these two", kOmitEmpty)
+  F(5, std::string, socket, "LocalBindSocketPath", "instead of these two", kOmitEmpty)                      \
+  F(6, std::string, datacenter, "Datacenter", "default: the own one", kOmitEmpty)
 struct ProxyUpstream {
   MESH_MESSAGE(ProxyUpstream, MESH_PROXY_UPSTREAM_FIELDS)
 };

@@ -3,18 +3,25 @@
 
 #include "model/names.h"
 #include "server/apply.h"
+#include "server/levels.h"
 
 namespace mesh::server {
 
 namespace {
 
+// Its name stays its own while its row is deleted, until its agent has written that again.
+const model::NodeId* member_without_row(const Transaction& tx, std::string_view name) {
+  const model::NodeId* id = tx.state().member_named(name);
+  const bool holds = id != nullptr && level_in_force(tx.state()) >= 2 && !tx.state().member(*id)->revoked_at && tx.catalog().node(*id) == nullptr;
+  return holds ? id : nullptr;
+}
+
 // The id under which the node is registered. Conflict if its name belongs to another node.
 Result<model::NodeId> node_id_of(Transaction& tx, const model::Node& node) {
   const model::Node* named = tx.catalog().node_by_name(node.name);
-  if (node.id.empty()) return named != nullptr ? named->id : model::NodeId(tx.next_uuid().to_string());
-  if (named != nullptr && named->id != node.id) {
-    return error(Code::Conflict, "the node name {} belongs to node {}", named->name, named->id.text());
-  }
+  const model::NodeId* holder = named != nullptr ? &named->id : member_without_row(tx, node.name);
+  if (node.id.empty()) return holder != nullptr ? *holder : model::NodeId(tx.next_uuid().to_string());
+  if (holder != nullptr && *holder != node.id) return error(Code::Conflict, "the node name {} belongs to node {}", node.name, holder->text());
   return node.id;
 }
 

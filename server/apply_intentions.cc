@@ -9,8 +9,8 @@ Result<Applied> apply(Transaction& tx, const model::IntentionUpsertCommand& body
   const model::Intention* paired = before.intention_between(next.source, next.destination);
   const model::Intention* existing = next.id.empty() ? paired : before.intention(next.id);
   if (!next.id.empty() && existing == nullptr) return error(Code::NotFound, "no intention {}", next.id);
-  if (paired != nullptr && paired != existing) {
-    return error(Code::Conflict, "intention {} has this source and destination", paired->id);
+  if (paired != nullptr && (paired != existing || body.only_new)) {
+    return error(Code::Conflict, "duplicate intention found: {} has this source and destination", paired->id);
   }
   next.id = existing != nullptr ? existing->id : tx.next_uuid().to_string();
   next.precedence = model::intention_precedence(next.source, next.destination);

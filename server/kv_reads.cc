@@ -130,6 +130,7 @@ Result<model::KvReadResponse> KvReads::answer(const model::KvReadRequest& reques
     if (!model::only_reads(request.txn)) return error(Code::Invalid, "a transaction that writes is a command");
     Transaction dropped(state_(), {.index = state_().catalog().index(), .time = {}, .random = {}});
     response.txn = *apply(dropped, request.txn)->txn;
+    std::erase_if(response.txn.rows, [&](const model::TxnRow& row) { return row.kv && hidden(row.kv->key); });
   } else if (is_of_sessions(request)) {
     MESH_TRY(sessions, sessions_of(state_(), request, rights));
     response.sessions = std::move(sessions);

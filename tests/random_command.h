@@ -157,6 +157,7 @@ inline model::Command random_command(Rng& rng) {
     case 2: {
       if (rng.below(2) == 0) return random_config_change(rng);
       model::IntentionUpsertCommand body;
+      body.only_new = service == "s0";
       body.intention.source = service;
       body.intention.destination = fmt::format("s{}", rng.below(4));
       return model::make_command(body);

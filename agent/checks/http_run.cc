@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "agent/checks/target.h"
+#include "base/base64.h"
 
 namespace mesh::agent {
 
@@ -22,13 +23,25 @@ bool is_redirect(int http_status) {
   return std::find(std::begin(kRedirects), std::end(kRedirects), http_status) != std::end(kRedirects);
 }
 
+// http://user:password@host is sent as Basic (RFC 7617), and so stays out of the output.
+model::CheckDefinition with_user_as_header(model::CheckDefinition check) {
+  const std::size_t begin = check.http.find("://") + 3;
+  const std::size_t at = check.http.substr(0, check.http.find_first_of("/?#", begin)).rfind('@');
+  if (at == std::string::npos || at < begin) return check;
+  const std::string written = check.http.substr(begin, at - begin);
+  const auto user = net::percent_decode(written.find(':') == written.npos ? written + ':' : written);
+  check.header.try_emplace("Authorization", model::TextList{{"Basic " + base64_encode(user.ok() ? *user : written)}});
+  check.http.erase(begin, at + 1 - begin);
+  return check;
+}
+
 }  // namespace
 
 HttpRun::HttpRun(const RunParts& parts, OnDone on_done)
     : loop_(parts.loop),
       client_(parts.http),
       tls_(parts.tls),
-      definition_(parts.check),
+      definition_(with_user_as_header(parts.check)),
       deadline_(parts.deadline),
       on_done_(std::move(on_done)),
       method_(definition_.method.empty() ? "GET" : definition_.method),

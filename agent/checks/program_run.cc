@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <signal.h>
-#include <spawn.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -11,6 +10,7 @@
 #include <cerrno>
 
 #include "base/file.h"
+#include "base/spawn.h"
 
 namespace mesh::agent {
 namespace {
@@ -33,45 +33,17 @@ std::vector<char*> environment_of_checks() {
   return variables;
 }
 
-// With no descriptor but its three, and all signals as usual.
-Result<pid_t> spawn_check(const std::vector<std::string>& words, int output) {
-  std::vector<char*> arguments;
-  for (const std::string& word : words) arguments.push_back(const_cast<char*>(word.c_str()));
-  arguments.push_back(nullptr);
-  posix_spawn_file_actions_t files;
-  posix_spawn_file_actions_init(&files);
-  posix_spawn_file_actions_adddup2(&files, output, STDOUT_FILENO);
-  posix_spawn_file_actions_adddup2(&files, output, STDERR_FILENO);
-  posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-  posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
-  posix_spawnattr_t attributes;
-  posix_spawnattr_init(&attributes);
-  sigset_t all, none;
-  sigfillset(&all);
-  sigemptyset(&none);
-  posix_spawnattr_setsigdefault(&attributes, &all);
-  posix_spawnattr_setsigmask(&attributes, &none);
-  posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETPGROUP);
-  pid_t process = -1;
-  const int fault = posix_spawnp(&process, arguments.front(), &files, &attributes, arguments.data(), environment_of_checks().data());
-  posix_spawnattr_destroy(&attributes);
-  posix_spawn_file_actions_destroy(&files);
-  if (fault == ENOENT) return error(Code::NotFound, "this host has no program '{}', or the agent's unit hides it", words.front());
-  if (fault != 0) return io_error(fmt::format("while starting '{}'", words.front()), fault);
-  return process;
-}
-
 }  // namespace
 
 void Killed::reap() {
   std::erase_if(processes_, [](pid_t process) { return waitpid(process, nullptr, WNOHANG) != 0; });
 }
 
-ProgramRun::ProgramRun(const RunParts& parts, Killed& killed, const Status& allowed, OnDone on_done)
-    : killed_(killed), type_(model::check_type(parts.check)), on_done_(std::move(on_done)), timer_(parts.loop, [this] { finish(model::CheckStatus::Critical, failure_); }) {
-  const Status started = allowed.ok() ? start(parts.loop, words_of(parts.check)) : allowed;
+ProgramRun::ProgramRun(net::Loop& loop, const model::CheckDefinition& check, MonoTime deadline, Killed& killed, const Status& allowed, OnDone on_done)
+    : killed_(killed), type_(model::check_type(check)), on_done_(std::move(on_done)), timer_(loop, [this] { finish(model::CheckStatus::Critical, failure_); }) {
+  const Status started = allowed.ok() ? start(loop, words_of(check)) : allowed;
   if (!started.ok()) failure_ = started.error().message;
-  started.ok() ? timer_.start_at(parts.deadline) : timer_.start_after({});
+  started.ok() ? timer_.start_at(deadline) : timer_.start_after({});
 }
 
 Status ProgramRun::start(net::Loop& loop, const std::vector<std::string>& words) {
@@ -80,8 +52,9 @@ Status ProgramRun::start(net::Loop& loop, const std::vector<std::string>& words)
   pipe_ = UniqueFd(ends[0]);
   const UniqueFd theirs(ends[1]);
   fcntl(pipe_.get(), F_SETFL, O_NONBLOCK);
-  MESH_TRY(process, spawn_check(words, theirs.get()));
-  process_ = process;
+  const Result<pid_t> process = spawn(words, {.output = theirs.get(), .environment = environment_of_checks().data()});
+  if (!process.ok()) return process.error().code == Code::NotFound ? error(Code::NotFound, "this host has no program '{}', or the unit hides it", words.front()) : process.error();
+  process_ = *process;
   process_descriptor_ = UniqueFd(static_cast<int>(syscall(SYS_pidfd_open, process_, 0)));
   if (!process_descriptor_) return io_error("while watching its process", errno);
   MESH_TRY(has_output, net::Readable::watch(loop, pipe_.get(), [this] { read_output(); }));

@@ -1,4 +1,4 @@
-// Checks that run a program, as the agent's user, in a process group of its own, which is killed when the run ends. Its output and errors
+// Checks that run a program, as the user of this process, in a process group of its own, which is killed when the run ends. Its output and errors
 // are the check's output.
 //
 //   script       exit status 0 is passing, 1 warning, anything else critical, as is no end by the deadline
@@ -33,7 +33,7 @@ class Killed {
 class ProgramRun final : public CheckRun {
  public:
   // `killed` outlives the run. `allowed`: else its error is the result.
-  ProgramRun(const RunParts& parts, Killed& killed, const Status& allowed, OnDone on_done);
+  ProgramRun(net::Loop& loop, const model::CheckDefinition& check, MonoTime deadline, Killed& killed, const Status& allowed, OnDone on_done);
   ~ProgramRun() override { end_group(); }
 
  private:

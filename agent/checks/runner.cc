@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "agent/checks/delegated_run.h"
 #include "agent/checks/grpc_run.h"
 #include "agent/checks/http_run.h"
 #include "agent/checks/status.h"
@@ -20,6 +21,13 @@ namespace {
 bool is_scheduled(const model::CheckDefinition& definition) {
   const std::string_view type = model::check_type(definition);
   return !type.empty() && type != "alias";
+}
+
+// Checks that are due at about the same time run together: to wake costs more than a check does.
+MonoTime next_run_at(MonoTime started, Duration interval) {
+  using Tick = std::chrono::duration<std::int64_t, std::ratio<1, 5>>;
+  constexpr Duration kOnTicksFrom = seconds(5);
+  return interval < kOnTicksFrom ? started + interval : MonoTime(std::chrono::round<Tick>(started + interval));
 }
 
 Duration run_time_of(const model::CheckDefinition& definition) {
@@ -114,7 +122,7 @@ void CheckRunner::Scheduled::run() {
 void CheckRunner::Scheduled::finished(const CheckResult& result) {
   const MonoTime now = runner_.loop_.now();
   runner_.loop_.destroy_later(std::move(run_));
-  timer_.start_after(interval_of(definition_) - (now - started_));
+  timer_.start_at(next_run_at(started_, interval_of(definition_)));
   ++runner_.counts_.runs_total;
   if (result.status == model::CheckStatus::Critical) ++runner_.counts_.failures_total;
   runner_.run_ended();
@@ -134,7 +142,7 @@ void CheckRunner::Scheduled::expired() {
 Status check_script(const model::CheckDefinition& definition, Source source, model::ScriptChecks allowed) {
   const auto needed = source == Source::File ? model::ScriptChecks::Local : model::ScriptChecks::All;
   if (definition.args.empty() || allowed >= needed) return {};
-  return error(Code::Denied, "Scripts are disabled on this agent: they would run as its user, who has its keys; 'script_checks: {}' in meshd.yaml allows this one", enum_text(needed));
+  return error(Code::Denied, "Scripts are disabled on this agent: without script_socket they would run as its user, who has its keys; 'script_checks: {}' in meshd.yaml allows this one", enum_text(needed));
 }
 
 CheckRunner::CheckRunner(net::Loop& loop, Rng rng, Options options)
@@ -174,7 +182,9 @@ std::unique_ptr<CheckRun> CheckRunner::start_run(const model::CheckDefinition& d
   if (!definition.tcp.empty() || !definition.h2ping.empty()) return std::make_unique<TcpRun>(parts, std::move(on_done));
   if (!definition.grpc.empty()) return std::make_unique<GrpcRun>(parts, std::move(on_done));
   if (!definition.udp.empty()) return std::make_unique<UdpRun>(parts, std::move(on_done));
-  return std::make_unique<ProgramRun>(parts, killed_, check_script(definition, source, options_.scripts), std::move(on_done));
+  const Status allowed = check_script(definition, source, options_.scripts);
+  if (allowed.ok() && !definition.args.empty() && !options_.script_socket.empty()) return std::make_unique<DelegatedRun>(parts, options_.script_socket, std::move(on_done));
+  return std::make_unique<ProgramRun>(loop_, definition, parts.deadline, killed_, allowed, std::move(on_done));
 }
 
 void CheckRunner::due(Scheduled& check) {

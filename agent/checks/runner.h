@@ -64,6 +64,7 @@ class CheckRunner {
     OnExpired on_expired;
     std::size_t runs_max = kCheckRunsMax;  // REQUIRES > 0
     model::ScriptChecks scripts = model::ScriptChecks::Off;
+    std::string script_socket{};  // of who runs them (delegated_run.h); empty: this process
     // Whether the instance of a check that flaps may be kept out. Null: yes.
     std::function<bool(const model::CheckDefinition&)> may_hold = nullptr;
   };

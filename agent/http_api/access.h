@@ -54,7 +54,7 @@ struct AccessRules {
 [[nodiscard]] std::optional<Bearer> bearer_of(const AgentView& view, std::string_view secret);
 [[nodiscard]] model::Rights rights_of(const AgentView& view, const Bearer& bearer);
 
-// The audit log has a line for each request that was refused, or would have been but for the mode migrating.
+// The log has a line for each request that was refused, or would have been but for the mode migrating.
 void log_refusal(const model::Rights& rights, const Bearer& bearer);
 
 }  // namespace mesh::agent

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "agent/http_api/call.h"
+#include "agent/http_api/read_headers.h"
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/shapes.h"
@@ -80,6 +81,7 @@ void write_expansion(JsonWriter& out, const model::Catalog& catalog, const AclOb
   out.key("ExpandedRoles");
   write_linked(out, catalog, AclKind::Role, token.roles);
   write_text(out, "AgentACLDefaultPolicy", enum_text(catalog.acl_mode()));
+  write_text(out, "AgentACLDownPolicy", "extend-cache");
 }
 
 Error no_such_acl(AclKind kind) { return error(Code::NotFound, "Requested {} does not exist: ACL not found", enum_text(kind)); }
@@ -165,6 +167,10 @@ Result<model::AclPutCommand> acl_put_of(const Call& call, AclKind kind) {
   if (!object.id.empty() && !model::same_name(object.id, id)) return error(Code::Invalid, "the ID in the URL and that in the body differ");
   object.id = id;
   if (object.method && object.name.empty()) object.name = call.argument(0);
+  if (const model::AclObjectPtr present = call.view().catalog.acl_object(kind, id)) {  // what cannot change need not be said again
+    if (object.method && object.method->type.empty()) object.method->type = present->method->type;
+    if (object.binding && object.auth_method.empty()) object.auth_method = present->auth_method;
+  }
   return model::AclPutCommand{.object = std::move(object), .replace = true};
 }
 
@@ -174,7 +180,6 @@ void put_acl(std::unique_ptr<Call> call, AclKind kind) {
 }
 
 void confirm_acl_write(std::unique_ptr<Call> call, model::Command command) {
-  if (const Status known = call->check_datacenter(); !known.ok()) return call->fail(known.error());
   apply_and_show(std::move(call), std::move(command), [](Call& done, const AgentView&, const model::CommandResult&) { done.reply_bool(true); });
 }
 
@@ -254,7 +259,9 @@ void handlers::acl_token_self(std::unique_ptr<Call> call) {
   if (own == nullptr && call->caller().trusted) return call->fail(error(Code::NotFound, "the caller has no token: the kernel vouches for it"));
   if (own == nullptr || stands_in) return call->fail(model::acl_not_found());
   const bool is_agents = call->caller().token == call->parts().access.tokens.for_anybody;  // which the caller need not know
-  call->reply(call->json([&](JsonWriter& out) { write_acl(out, call->view().catalog, *own, is_agents ? kHiddenSecret : std::string_view(call->caller().token)); }));
+  net::HttpResponse response = call->json([&](JsonWriter& out) { write_acl(out, call->view().catalog, *own, is_agents ? kHiddenSecret : std::string_view(call->caller().token)); });
+  add_read_headers(response, {.index = call->view().catalog.acl_index(), .known_leader = !call->view().leader.empty()});
+  call->reply(std::move(response));
 }
 
 void handlers::acl_token_clone(std::unique_ptr<Call> call) {

@@ -106,7 +106,7 @@ Status handlers::agent_version(Reading& reading) {
 }
 
 Status handlers::agent_members(Reading& reading) {
-  MESH_TRY(selection, Selection::of(reading.target()));
+  MESH_TRY(selection, Selection::of(reading));
   const AgentView& view = reading.view();
   JsonWriter& out = reading.json();
   const auto write = [&](const Member& member) {
@@ -129,7 +129,7 @@ Status handlers::agent_members(Reading& reading) {
 }
 
 Status handlers::agent_services(Reading& reading) {
-  MESH_TRY(selection, Selection::of(reading.target()));
+  MESH_TRY(selection, Selection::of(reading));
   JsonWriter& out = reading.json();
   out.begin_object();
   for (const auto& [id, service] : reading.view().local.services()) {
@@ -157,7 +157,7 @@ Status handlers::agent_service(Reading& reading) {
 }
 
 Status handlers::agent_checks(Reading& reading) {
-  MESH_TRY(selection, Selection::of(reading.target()));
+  MESH_TRY(selection, Selection::of(reading));
   const LocalState& local = reading.view().local;
   JsonWriter& out = reading.json();
   out.begin_object();

@@ -46,7 +46,7 @@ void report(std::unique_ptr<Call> call, model::CheckStatus status) {
 void maintain(std::unique_ptr<Call> call, std::string service_id) {
   if (!may_change(*call, service_id)) return;
   const net::QueryParameters& query = call->target().query;
-  const std::string_view enable = query.get("enable").value_or("");
+  const std::string enable = model::fold_name(query.get("enable").value_or(""));
   if (enable.empty()) return call->fail(error(Code::Invalid, "Missing value for enable"));
   const bool begins = enable == "true" || enable == "1" || enable == "t";
   if (!begins && enable != "false" && enable != "0" && enable != "f")

@@ -59,6 +59,7 @@ bool must_be_known(const Route& route, const model::Catalog& catalog) {
 
 HttpApi::HttpApi(net::Loop& loop, AgentControl& control, ServerClient& servers, Rng rng, ApiOptions options)
     : parts_{loop, control, servers, options.metrics, std::move(options.host), Transfers(loop), Transfers(loop), CatchUp(loop), Leaves(loop, servers), std::move(options.access)},
+      audit_(options.audit),
       reads_(loop, servers, std::move(rng), options.metrics) {
   if (options.metrics == nullptr) return;
   requests_ = options.metrics->counter({.name = "meshd_http_requests_total", .help = "Requests to the HTTP API."});
@@ -86,11 +87,12 @@ void HttpApi::handle(net::HttpRequest request, const net::HttpPeer& peer,
   if (own.ok()) own = check_origin(request);
   if (!own.ok()) {
     refusals_.with({"403"}).add();
+    audit_.follow(nullptr, request, {.arguments = {}, .query = {}, .bearer = {.from = peer.remote}}, {}, *exchange);
     return exchange->reply(error_response(own.error()));
   }
   auto routed = find_route(request.method, request.path());
   auto query = net::QueryParameters::parse(request.query());
-  const Status place = query.ok() ? check_place(*query) : Status(query.error());
+  const Status place = query.ok() ? check_place(*query, request.headers) : Status(query.error());
   if (!routed.ok() || !place.ok()) {
     refusals_.with({"400"}).add();
     return exchange->reply(error_response(!routed.ok() ? routed.error() : place.error()));
@@ -128,6 +130,7 @@ void HttpApi::identify(Request request) {
 void HttpApi::on_token(Request request, const Result<model::TokenCheckResponse>& known) {
   if (!known.ok()) {
     if (known.error().code == Code::Denied) LOG_INFO("request refused", {"from", request.target.bearer.from.to_string()}, {"why", "its token is unknown"});
+    audit_.follow(request.route, request.http, request.target, request.caller, *request.exchange);
     return request.exchange->reply(error_response(known.error()));
   }
   request.target.bearer.accessor = known->accessor_id;
@@ -139,6 +142,7 @@ void HttpApi::on_token(Request request, const Result<model::TokenCheckResponse>&
 
 void HttpApi::route(Request request) {
   const Route& route = *request.route;
+  audit_.follow(request.route, request.http, request.target, request.caller, *request.exchange);
   if (const ActHandler* handler = std::get_if<ActHandler>(&route.handler)) {
     auto call = std::make_unique<Call>(parts_, std::move(request.http), std::move(request.target), std::move(request.caller), view_, std::move(request.exchange));
     const auto need = need_of(route.access, view_->local.node().name);

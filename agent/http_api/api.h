@@ -9,6 +9,7 @@
 
 #include <memory>
 
+#include "agent/http_api/audit.h"
 #include "agent/http_api/call.h"
 #include "agent/http_api/shared_reads.h"
 #include "base/metrics.h"
@@ -21,6 +22,7 @@ struct ApiOptions {
   MetricRegistry* metrics = nullptr;  // what /metrics shows and where the API counts
   AccessRules access{};
   HostParts host{};
+  AuditLog audit{};
 };
 
 class HttpApi final : public net::HttpHandler {
@@ -59,6 +61,7 @@ class HttpApi final : public net::HttpHandler {
   void read_own(const Request& request) const;
 
   ApiParts parts_;
+  AuditLog audit_;
   AgentViewPtr view_;
   SharedReads reads_;
   Counter requests_;

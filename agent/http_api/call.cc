@@ -116,6 +116,7 @@ std::string user_of(const Call& call) {
 void answer_applied(Call& call, const model::CommandResult& result) { call.reply_bool(result.applied); }
 
 void apply_then(std::unique_ptr<Call> call, model::Command command, Then then) {
+  if (const Status here = call->check_datacenter(); !here.ok()) return call->fail(here.error());
   if (const Status may = model::permit(call->rights(), call->view().catalog, command); !may.ok()) return call->fail(may.error());
   if (!command.kv && command.by.empty()) command.by = user_of(*call);
   ServerClient& servers = call->parts().servers;

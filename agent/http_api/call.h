@@ -169,7 +169,7 @@ class Call {
 
 // "true", or "false" for a compare-and-set that lost.
 void answer_applied(Call& call, const model::CommandResult& result);
-// Sends a command to the servers under the caller's token, unless that is known to lack the rights. An error ends the call; else it goes
+// Sends a command to the servers under the caller's token, unless that is known to lack the rights, or `dc` is another. An error ends the call; else it goes
 // on with `then`.
 using Then = UniqueFunction<void(std::unique_ptr<Call>, const model::CommandResult&)>;
 void apply_then(std::unique_ptr<Call> call, model::Command command, Then then);

@@ -61,7 +61,7 @@ std::uint64_t any_instance_index(const model::Catalog& catalog) { return std::ma
 // Those of the service that is asked for. index: of what `write` shows of them.
 Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonWriter&, const model::InstanceView&), InstancesOf find = own_instances) {
   if (!reading.newer(index)) return {};
-  MESH_TRY(selection, Selection::of(reading.target()));
+  MESH_TRY(selection, Selection::of(reading));
   JsonWriter& out = reading.json();
   out.begin_list();
   std::vector<model::InstanceView> instances = find(reading.catalog(), reading.argument(0));
@@ -79,7 +79,7 @@ Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonW
 
 Status handlers::catalog_nodes(Reading& reading) {
   if (!reading.newer(reading.catalog().nodes_index())) return {};
-  MESH_TRY(selection, Selection::of(reading.target()));
+  MESH_TRY(selection, Selection::of(reading));
   JsonWriter& out = reading.json();
   out.begin_list();
   std::vector<const model::Node*> nodes = reading.catalog().nodes();
@@ -95,7 +95,7 @@ Status handlers::catalog_services(Reading& reading) {
   const bool by_instance = reading.target().query.has("node-meta") || reading.target().query.has("filter");
   const model::Catalog& catalog = reading.catalog();
   if (!reading.newer(by_instance ? catalog.instances_index() : catalog.services_index())) return {};
-  MESH_TRY(selection, Selection::of(reading.target()));
+  MESH_TRY(selection, Selection::of(reading));
   JsonWriter& out = reading.json();
   out.begin_object();
   if (by_instance) {
@@ -136,7 +136,7 @@ Status handlers::catalog_gateway_services(Reading& reading) {
 // An unknown node is null, not an error. A filter is for the services.
 Status handlers::catalog_node(Reading& reading) {
   if (!reading.newer(reading.catalog().node_index(reading.argument(0)))) return {};
-  MESH_TRY(selection, Selection::of(reading.target()));
+  MESH_TRY(selection, Selection::of(reading));
   JsonWriter& out = reading.json();
   const model::Node* node = reading.catalog().find_node(reading.argument(0));
   if (node == nullptr || !reading.shows(*node)) {
@@ -158,7 +158,7 @@ Status handlers::catalog_node(Reading& reading) {
 
 Status handlers::catalog_node_services(Reading& reading) {
   if (!reading.newer(reading.catalog().node_index(reading.argument(0)))) return {};
-  MESH_TRY(selection, Selection::of(reading.target()));
+  MESH_TRY(selection, Selection::of(reading));
   JsonWriter& out = reading.json();
   const model::Node* node = reading.catalog().find_node(reading.argument(0));
   if (node != nullptr && !reading.shows(*node)) node = nullptr;

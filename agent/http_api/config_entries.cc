@@ -21,7 +21,6 @@ Result<std::string> kind_in(const Call& call) {
 
 // A name that is not known is refused: who sets a field is not to believe that it does something.
 Result<model::ConfigPutCommand> put_command(const Call& call, const std::string& kind) {
-  MESH_TRY_STATUS(call.check_datacenter());
   MESH_TRY(cas, call.target().number("cas"));
   MESH_TRY_STATUS(model::config_kind(kind));
   MESH_TRY(json, call.json_body());
@@ -35,7 +34,6 @@ Result<model::ConfigPutCommand> put_command(const Call& call, const std::string&
 }
 
 Result<model::ConfigDeleteCommand> delete_command(const Call& call) {
-  MESH_TRY_STATUS(call.check_datacenter());
   MESH_TRY(cas, call.target().number("cas"));
   MESH_TRY(kind, model::config_kind(call.argument(0)));
   model::ConfigDeleteCommand command;
@@ -47,6 +45,9 @@ Result<model::ConfigDeleteCommand> delete_command(const Call& call) {
   return command;
 }
 
+// Who goes through all of Consul's kinds finds no entry of those that are not here.
+Result<model::ConfigKind> kind_to_read(std::string_view text) { return model::is_foreign_kind(text) ? model::ConfigKind::None : model::config_kind(text); }
+
 // Without a compare-and-set Consul answers an empty object.
 void answer_deleted(Call& call, const model::CommandResult&) { call.reply_json("{}"); }
 
@@ -54,11 +55,11 @@ void answer_deleted(Call& call, const model::CommandResult&) { call.reply_json("
 
 Status handlers::config_list(Reading& reading) {
   if (reading.argument(0) == model::kServiceIntentions) return list_service_intentions(reading);
-  MESH_TRY(kind, model::config_kind(reading.argument(0)));
+  MESH_TRY(kind, kind_to_read(reading.argument(0)));
   if (!reading.newer(reading.catalog().config_index())) return {};
-  MESH_TRY(selection, Selection::of(reading.target()));
+  MESH_TRY(selection, Selection::of(reading));
   reading.json().begin_list();
-  for (const model::ConfigEntry* entry : reading.catalog().config_entries(kind))
+  for (const model::ConfigEntry* entry : kind == model::ConfigKind::None ? std::vector<const model::ConfigEntry*>() : reading.catalog().config_entries(kind))
     if (reading.rights().shows(need_of(kind, entry->name, model::AclAccess::Read))) selection.write(reading.json(), [entry](JsonWriter& json) { write_json(json, *entry); });
   reading.json().end_list();
   return {};
@@ -66,7 +67,7 @@ Status handlers::config_list(Reading& reading) {
 
 Status handlers::config_show(Reading& reading) {
   if (reading.argument(0) == model::kServiceIntentions) return show_service_intentions(reading);
-  MESH_TRY(kind, model::config_kind(reading.argument(0)));
+  MESH_TRY(kind, kind_to_read(reading.argument(0)));
   MESH_TRY_STATUS(reading.rights().require(need_of(kind, reading.argument(1), model::AclAccess::Read)));
   if (!reading.newer(reading.catalog().config_index())) return {};
   const model::ConfigEntry* entry = reading.catalog().config_entry(kind, reading.argument(1));

@@ -41,7 +41,16 @@ Status handlers::connect_ca_roots(Reading& reading) {
   write_text(out, "TrustDomain", model::trust_domain(cluster->id, cluster->domain));
   out.key("Roots");
   out.begin_list();
-  for (const model::CaRoot* root : roots) write_json(out, *root);
+  for (const model::CaRoot* root : roots) {
+    out.begin_object();
+    write_members(out, *root);
+    out.key("IntermediateCerts");
+    out.null();
+    write_text(out, "PrivateKeyType", "ec");
+    out.key("PrivateKeyBits");
+    out.integer(256);
+    out.end_object();
+  }
   out.end_list();
   out.end_object();
   return {};

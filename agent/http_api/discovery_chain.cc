@@ -144,9 +144,9 @@ class Graph {
 
   [[nodiscard]] model::Protocol protocol() const {
     const auto instances = catalog_.instances_of(service_);
-    const model::ConfigEntry* defaults = catalog_.config_entry(model::ConfigKind::ServiceDefaults, service_);
-    if (instances.empty() || instances.front().instance->ports.empty()) return defaults == nullptr ? model::Protocol::Tcp : defaults->protocol.value_or(model::Protocol::Tcp);
-    return protocol_of(*instances.front().instance, instances.front().instance->ports.front(), defaults);
+    const model::Protocol by_default = model::default_protocol(catalog_, service_);
+    if (instances.empty() || instances.front().instance->ports.empty()) return by_default;
+    return protocol_of(*instances.front().instance, instances.front().instance->ports.front(), by_default);
   }
 
   const model::Catalog& catalog_;
@@ -162,6 +162,7 @@ Status handlers::discovery_chain(Reading& reading) {
   const model::Catalog& catalog = reading.catalog();
   const std::string service = model::fold_name(reading.argument(0));
   MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Service, service)));
+  MESH_TRY_STATUS(check_datacenter(reading.target().query.get("compile-dc").value_or(""), reading.view().datacenter));
   if (!reading.newer(std::max(catalog.config_index(), catalog.service_index(service)))) return {};
   MESH_TRY(chain, model::RouteChain::compile(catalog, service));
   reading.json().begin_object();

@@ -31,7 +31,7 @@ Result<std::optional<model::CheckStatus>> state_of(const std::string& text) {
 Status handlers::health_node(Reading& reading) {
   const std::string& name = reading.argument(0);
   if (!reading.newer(std::max(reading.catalog().node_checks_index(name), reading.target().query.has("filter") ? reading.catalog().node_index(name) : 0))) return {};
-  MESH_TRY(selection, Selection::of(reading.target()));
+  MESH_TRY(selection, Selection::of(reading));
   const model::Node* node = reading.catalog().find_node(name);
   write_checks(reading, selection,
                node != nullptr ? reading.catalog().checks_on(node->id) : std::vector<const model::Check*>());
@@ -41,7 +41,7 @@ Status handlers::health_node(Reading& reading) {
 Status handlers::health_checks(Reading& reading) {
   const std::string& service = reading.argument(0);
   if (!reading.newer(reading.catalog().service_health_index(service))) return {};
-  MESH_TRY(selection, Selection::of(reading.target()));
+  MESH_TRY(selection, Selection::of(reading));
   write_checks(reading, selection, reading.catalog().checks_of_service(service));
   return {};
 }
@@ -52,7 +52,7 @@ Status handlers::health_state(Reading& reading) {
   const bool selects = reading.target().query.has("filter") || reading.target().query.has("node-meta");
   const std::uint64_t checks = reading.catalog().checks_index();
   if (!reading.newer(selects ? std::max(checks, reading.catalog().instances_index()) : checks)) return {};
-  MESH_TRY(selection, Selection::of(reading.target()));
+  MESH_TRY(selection, Selection::of(reading));
   write_checks(reading, selection, reading.catalog().checks_in(state));
   return {};
 }

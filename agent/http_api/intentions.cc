@@ -7,6 +7,7 @@
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/shapes.h"
+#include "base/ascii.h"
 #include "base/message_json.h"
 #include "model/authorize.h"
 #include "model/names.h"
@@ -34,10 +35,22 @@ Result<Pair> pair_of(const Target& target) {
   return pair;
 }
 
+// Who looks at Action first would take one with permissions for a plain denial.
+void write_without_action(JsonWriter& out, const model::Intention& intention) {
+  const JsonValue all = parse_json(to_json(intention)).value();
+  for (const auto& [name, value] : all.members()) {
+    if (name == "Action") continue;
+    out.key(name);
+    write_json(out, value);
+  }
+}
+
 // With what Consul's clients expect beside: there is one namespace, and every source is one of ours.
 void write_intention(JsonWriter& out, const model::Intention& intention) {
   out.begin_object();
-  write_members(out, intention);
+  if (intention.permissions.empty() || intention.action != model::IntentionAction::Deny) write_members(out, intention);
+  else write_without_action(out, intention);
+  if (intention.description.empty()) write_text(out, "Description", "");
   write_text(out, "SourceNS", "default");
   write_text(out, "DestinationNS", "default");
   write_text(out, "SourceType", "consul");
@@ -77,9 +90,14 @@ std::vector<const model::Intention*> rules_for(const model::Catalog& catalog, st
   return out;
 }
 
+bool has_action(const JsonValue& body) {
+  return std::any_of(body.members().begin(), body.members().end(), [](const auto& member) { return same_text(member.first, "Action") && member.second.string().value_or("") != ""; });
+}
+
 Result<model::IntentionUpsertCommand> upsert_of(Call& call, const Pair* pair) {
-  MESH_TRY_STATUS(call.check_datacenter());
-  MESH_TRY(intention, call.body_as<model::Intention>());
+  MESH_TRY(json, call.json_body());
+  MESH_TRY(intention, from_json<model::Intention>(json));
+  if (intention.permissions.empty() && !has_action(json)) return error(Code::Invalid, "Action: required, allow or deny, unless there are Permissions");
   if (intention.action == model::IntentionAction::Audit) {
     intention.action = model::IntentionAction::Allow;
     intention.audit = true;
@@ -97,9 +115,11 @@ Result<model::IntentionUpsertCommand> upsert_of(Call& call, const Pair* pair) {
   return command;
 }
 
+// Without a pair it makes a new one.
 void put(std::unique_ptr<Call> call, const Pair* pair, void (*answer)(Call&, const model::CommandResult&)) {
   auto command = upsert_of(*call, pair);
   if (!command.ok()) return call->fail(command.error());
+  command->only_new = pair == nullptr;
   apply(std::move(call), model::make_command(std::move(command).value()), answer);
 }
 
@@ -107,7 +127,7 @@ void put(std::unique_ptr<Call> call, const Pair* pair, void (*answer)(Call&, con
 
 Status handlers::intentions_list(Reading& reading) {
   if (!reading.newer(reading.catalog().intentions_index())) return {};
-  MESH_TRY(selection, Selection::of(reading.target()));
+  MESH_TRY(selection, Selection::of(reading));
   reading.json().begin_list();
   for (const model::Intention* intention : reading.catalog().intentions()) {
     if (shows_pair(reading, intention->source, intention->destination)) selection.write(reading.json(), [&](JsonWriter& json) { write_intention(json, *intention); });

@@ -67,7 +67,7 @@ void answer_read(Call& call, model::KvReadResponse answer) {
   net::HttpResponse response;
   if (answer.entries.empty() && answer.keys.empty()) {
     response.status = 404;
-  } else if (call.target().flag("raw") && !answer.entries.empty()) {
+  } else if (call.target().flag("raw") && !call.target().flag("recurse") && !answer.entries.empty()) {
     response = raw_value(answer);
   } else {
     response = call.json([&answer](JsonWriter& out) { write_entries_or_keys(out, answer); });
@@ -81,7 +81,6 @@ Status check_one_of(const net::QueryParameters& query) {
 }
 
 Result<model::KvCommand> put_command(Call& call) {
-  MESH_TRY_STATUS(call.check_datacenter());
   MESH_TRY_STATUS(check_key(call.argument(0)));
   MESH_TRY_STATUS(check_one_of(call.target().query));
   MESH_TRY(flags, call.target().number("flags"));
@@ -109,7 +108,6 @@ Result<model::KvCommand> delete_command(Call& call) {
   if (cas && recurse) return error(Code::Invalid, "cas, recurse: cannot be had at once, give one of them");
   if (!recurse) MESH_TRY_STATUS(check_key(call.argument(0)));
   MESH_TRY_STATUS(check_key_text(call.argument(0)));
-  if (cas && *cas == 0) return error(Code::Invalid, "cas: a delete needs an index above 0");
   model::KvCommand command;
   command.op = recurse ? model::KvOp::DeleteTree : cas ? model::KvOp::DeleteCas : model::KvOp::Delete;
   command.key = call.argument(0);
@@ -148,6 +146,10 @@ void handlers::kv_put(std::unique_ptr<Call> call) {
 void handlers::kv_delete(std::unique_ptr<Call> call) {
   auto command = delete_command(*call);
   if (!command.ok()) return call->fail(command.error());
+  if (command->op == model::KvOp::DeleteCas && command->index == 0) {  // no entry has that index
+    if (call->permits(to_write(model::AclResource::Key, command->key))) call->reply_bool(false);
+    return;
+  }
   if (command->op == model::KvOp::DeleteTree) return delete_tree(std::move(call), std::move(command).value());
   apply(std::move(call), model::make_command(std::move(command).value()));
 }

@@ -21,7 +21,6 @@ void write_query(JsonWriter& out, const model::PreparedQuery& query) {
 
 // A token that comes back as it was shown stays.
 Result<model::Command> query_command(const Call& call, std::string id) {
-  MESH_TRY_STATUS(call.check_datacenter());
   MESH_TRY(json, call.json_body());
   MESH_TRY(query, from_json<model::PreparedQuery>(json));
   const JsonValue* given = json.find("Token") != nullptr ? json.find("Token") : json.find("token");

@@ -10,6 +10,7 @@
 #include "agent/http_api/target.h"
 #include "agent/nearness.h"
 #include "agent/view.h"
+#include "base/filter.h"
 #include "base/json.h"
 #include "base/result.h"
 #include "model/rights.h"
@@ -53,6 +54,9 @@ class Reading {
   [[nodiscard]] bool shows(const model::Node& node, const model::Check& check);
   [[nodiscard]] bool filtered() const { return rights_ && rights_->filtered(); }
 
+  void use_filter(std::optional<Filter> filter) { filter_ = std::move(filter); }
+  [[nodiscard]] bool filter_is_spent() const { return filter_ && filter_->is_spent(); }
+
   // The answer is not the same each time: it is shuffled.
   void vary() { varies_ = true; }
   // Another reading of the same view would write the same, and log nothing.
@@ -71,6 +75,7 @@ class Reading {
   bool varies_ = false;
   std::optional<model::Rights> rights_;  // once they are asked for
   Bearer bearer_;                        // likewise: the target may go before this
+  std::optional<Filter> filter_;
   std::string body_;
   JsonWriter json_;
 };

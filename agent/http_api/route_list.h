@@ -129,7 +129,7 @@
       "Lets a service call another `For` a time, and says `Why`; answers its ID")                                      \
   ACT(Named, Delete, "/v1/mesh/grants", grant_end, "source destination", "Ends that sooner")                           \
   READ(Shared, Rows, Get, "/v1/config/:kind", config_list, "filter",                                                   \
-      "Configuration entries of a kind: service-defaults, service-router, service-splitter, service-resolver, service-intentions, jwt-provider, ingress-gateway, api-gateway, http-route, tcp-route") \
+      "Configuration entries of a kind: service-defaults, service-router, service-splitter, service-resolver, service-intentions, proxy-defaults, jwt-provider, ingress-gateway, api-gateway, http-route, tcp-route") \
   READ(Shared, Named, Get, "/v1/config/:kind/:name", config_show, "", "One of them")                                   \
   ACT(Named, Put, "/v1/config", config_put, "cas dc",                                                                  \
       "Writes one; true, or false if `cas` is another index. Refused: what would lead nowhere or in a circle")         \

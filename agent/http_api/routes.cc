@@ -1,6 +1,7 @@
 #include "agent/http_api/routes.h"
 
 #include <algorithm>
+#include <unordered_map>
 
 #include "agent/http_api/reading.h"
 #include "net/url.h"
@@ -24,10 +25,21 @@ std::string_view take_segment(std::string_view& path) {
   return segment;
 }
 
-// Most routes differ from a path before their first argument.
-bool begins_alike(std::string_view pattern, std::string_view path) {
-  const auto differs = std::mismatch(pattern.begin(), pattern.end(), path.begin(), path.end()).first;
-  return differs == pattern.end() || *differs == ':' || *differs == '*' || *differs == '+';
+// "health" of /v1/health/...; empty: it is not below /v1.
+std::string_view topic_of(std::string_view path) {
+  constexpr std::string_view kVersion = "/v1/";
+  return path.starts_with(kVersion) ? path.substr(kVersion.size(), path.find('/', kVersion.size()) - kVersion.size()) : std::string_view();
+}
+
+// Those that a path may fit, in the order of the table.
+std::span<const Route* const> routes_like(std::string_view path) {
+  static const auto by_topic = [] {
+    std::unordered_map<std::string_view, std::vector<const Route*>> all;
+    for (const Route& route : kRoutes) all[topic_of(route.path)].push_back(&route);
+    return all;
+  }();
+  const auto found = by_topic.find(topic_of(path));
+  return found == by_topic.end() ? std::span<const Route* const>() : found->second;
 }
 
 // Whether the path fits; its arguments are appended as they are.
@@ -61,6 +73,7 @@ constexpr NotOffered kNotOffered[] = {
     {"/v1/acl/destroy/*", kLegacyAcl},
     {"/v1/acl/info/*", kLegacyAcl},
     {"/v1/acl/list", kLegacyAcl},
+    {"/v1/acl/oidc/*", kPaid},
     {"/v1/acl/update", kLegacyAcl},
     {"/v1/agent/metrics/certificates", "/metrics has meshd_certificate_expires_seconds"},
     {"/v1/coordinate/update", "coordinates come from gossip alone"},
@@ -89,7 +102,8 @@ Status Route::read(Reading& reading) const {
   const Bearer& bearer = reading.target().bearer;
   if (access != Access::Free && !bearer.may_do_all && !bearer.accessor.empty() && reading.rights().token() == nullptr) return model::acl_not_found();
   if (const auto need = need_of(access, reading.view().local.node().name)) MESH_TRY_STATUS(reading.rights().require(*need));
-  return std::get<ReadHandler>(handler)(reading);
+  MESH_TRY_STATUS(std::get<ReadHandler>(handler)(reading));
+  return reading.filter_is_spent() ? error(Code::Invalid, "filter: its regular expressions are too large for so much text; use smaller ones, or a cheaper test before them") : Status();
 }
 
 std::span<const Route> routes() { return kRoutes; }
@@ -109,17 +123,17 @@ Result<Routed> find_route(net::HttpMethod method, std::string_view path) {
   if (method == net::HttpMethod::Head) method = net::HttpMethod::Get;
   std::vector<std::string_view> arguments;
   std::size_t longest = 0;  // before its first argument, of the routes that fit: the others do not count
-  for (const Route& route : kRoutes) {
-    if (!begins_alike(route.path, path)) continue;
-    const std::size_t fixed = std::min(route.path.find_first_of(":*+"), route.path.size());
+  for (const Route* route : routes_like(path)) {
     arguments.clear();
-    if (fixed < longest || !fits(route.path, path, arguments)) continue;
+    if (!fits(route->path, path, arguments)) continue;
+    const std::size_t fixed = std::min(route->path.find_first_of(":*+"), route->path.size());
+    if (fixed < longest) continue;
     if (std::exchange(longest, fixed) < fixed) routed = {};
-    if (route.method != method) {
-      routed.allowed.push_back(route.method);
+    if (route->method != method) {
+      routed.allowed.push_back(route->method);
       continue;
     }
-    routed.route = &route;
+    routed.route = route;
     for (std::string_view argument : arguments) {
       MESH_TRY(decoded, net::percent_decode(argument));
       routed.arguments.push_back(std::move(decoded));

@@ -107,7 +107,7 @@ void write_all(std::unique_ptr<Call> call, std::vector<model::Command> commands,
 
 Status list_service_intentions(Reading& reading) {
   if (!reading.newer(reading.catalog().intentions_index())) return {};
-  MESH_TRY(selection, Selection::of(reading.target()));
+  MESH_TRY(selection, Selection::of(reading));
   reading.json().begin_list();
   for (const auto& [destination, rules] : rules_by_destination(reading.catalog())) {
     if (!reading.rights().shows(model::intentions_to(destination, model::AclAccess::Read))) continue;

@@ -29,7 +29,6 @@ std::vector<std::string> node_checks_of(const SessionBody& body) {
 }
 
 Result<model::SessionCreateCommand> session_of(const Call& call) {
-  MESH_TRY_STATUS(call.check_datacenter());
   SessionBody body;
   if (!call.body().empty()) {
     MESH_TRY(given, call.body_as<SessionBody>());
@@ -81,7 +80,6 @@ void handlers::session_create(std::unique_ptr<Call> call) {
 }
 
 void handlers::session_destroy(std::unique_ptr<Call> call) {
-  if (const Status known = call->check_datacenter(); !known.ok()) return call->fail(known.error());
   model::SessionEndCommand command;
   command.ids = {call->argument(0)};
   apply(std::move(call), model::make_command(std::move(command)));

@@ -2,9 +2,11 @@
 
 #include <algorithm>
 
+#include "agent/http_api/reading.h"
 #include "base/message_json.h"
 #include "base/version.h"
 #include "model/names.h"
+#include "model/selectors.h"
 
 namespace mesh::agent {
 namespace {
@@ -148,7 +150,7 @@ Member member_of(const model::Catalog& catalog, const model::Node& node) {
 Result<Selection> Selection::of(const Target& target) {
   Selection selection;
   if (const auto filter = target.query.get("filter"); filter && !filter->empty()) {
-    MESH_TRY(compiled, Filter::compile(*filter).context("filter"));
+    MESH_TRY(compiled, Filter::compile(*filter, model::what_selector_names).context("filter"));
     selection.filter_ = std::move(compiled);
   }
   for (std::string_view pair : target.query.all("node-meta")) {
@@ -164,6 +166,12 @@ Result<Selection> Selection::of(const Target& target) {
   const std::string passing = model::fold_name(target.query.get("passing").value_or("false"));
   selection.passing_ = passing.empty() || passing == "1" || passing == "t" || passing == "true";
   if (!selection.passing_ && passing != "0" && passing != "f" && passing != "false") return error(Code::Invalid, "Invalid value for ?passing");
+  return selection;
+}
+
+Result<Selection> Selection::of(Reading& reading) {
+  MESH_TRY(selection, of(reading.target()));
+  reading.use_filter(selection.filter_);
   return selection;
 }
 

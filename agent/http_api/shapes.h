@@ -16,6 +16,8 @@
 
 namespace mesh::agent {
 
+class Reading;
+
 // "key": "value"
 inline void write_text(JsonWriter& out, std::string_view key, std::string_view value) {
   out.key(key);
@@ -42,6 +44,8 @@ class Selection {
  public:
   // Invalid: a node-meta without its colon, or a filter that is none.
   [[nodiscard]] static Result<Selection> of(const Target& target);
+  // The reading fails if the filter costs too much.
+  [[nodiscard]] static Result<Selection> of(Reading& reading);
 
   [[nodiscard]] bool has(const model::Node& node) const;
   [[nodiscard]] bool has(const model::InstanceView& view) const;

@@ -10,7 +10,7 @@ namespace mesh::agent {
 
 bool Target::flag(std::string_view name) const {
   const auto value = query.get(name);
-  return value && *value != "0" && *value != "false";
+  return value && *value != "0" && !model::same_name(*value, "false");
 }
 
 Result<std::optional<std::uint64_t>> Target::number(std::string_view name) const {
@@ -46,14 +46,14 @@ Result<ReadOptions> read_options(const Target& target) {
   return options;
 }
 
-Status check_place(const net::QueryParameters& query) {
-  for (const auto& [name, value] : query.items()) {
-    const bool place = name == "ns" || name == "partition" || name == "peer" || name == "sg";
-    if (!place || value.empty() || value == "default" || value == "*") continue;
-    return error(Code::Invalid,
-                 "{}: \"{}\" is not there: a mesh has one namespace and partition, \"default\", and no peers", name,
-                 value);
-  }
+Status check_place(const net::QueryParameters& query, const net::HttpHeaders& headers) {
+  const auto check = [](std::string_view name, std::string_view value) -> Status {
+    if (value.empty() || value == "default" || value == "*") return {};
+    return error(Code::Invalid, "{}: \"{}\" is not there: a mesh has one namespace and partition, \"default\", and no peers", name, value);
+  };
+  for (const auto& [name, value] : query.items())
+    if (name == "ns" || name == "partition" || name == "peer" || name == "sg") MESH_TRY_STATUS(check(name, value));
+  for (const std::string_view name : {"X-Consul-Namespace", "X-Consul-Partition"}) MESH_TRY_STATUS(check(name, headers.get(name).value_or("")));
   return {};
 }
 

@@ -12,6 +12,7 @@
 #include "base/time.h"
 #include "model/protocol.h"
 #include "net/address.h"
+#include "net/http1/message.h"
 #include "net/url.h"
 
 namespace mesh::agent {
@@ -46,8 +47,8 @@ struct ReadOptions {
 };
 [[nodiscard]] Result<ReadOptions> read_options(const Target& target);
 
-// Invalid if a namespace, partition, peer or sameness group is asked for by the query: there is but the default one.
-[[nodiscard]] Status check_place(const net::QueryParameters& query);
+// Invalid if a namespace, partition, peer or sameness group is asked for: there is but the default one.
+[[nodiscard]] Status check_place(const net::QueryParameters& query, const net::HttpHeaders& headers);
 
 // Precondition with Consul's words if `dc` names another datacenter than `own`.
 [[nodiscard]] Status check_datacenter(std::string_view dc, std::string_view own);

@@ -9,6 +9,7 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/acl.h"
+#include "model/names.h"
 
 namespace mesh::cli {
 namespace {
@@ -164,6 +165,8 @@ Result<std::string> granted_rule(const Invocation& run) {
 Status grant_acl(Invocation& run) {
   MESH_TRY(rule, granted_rule(run));
   MESH_TRY(token, read_acl(run, AclKind::Token, run.argument(0)));
+  if (token.id == model::kAnonymousAccessor && model::same_name(run.argument(1), "acl:write"))
+    return error(Code::Invalid, "with acl:write anybody could make a management token; make one for who needs it: meshctl acl token create --policy global-management");
   MESH_TRY(policy, named_or_new(run, AclKind::Policy, "granted-" + token.id));
   if (("\n" + policy.text).find("\n" + rule) == std::string::npos) policy.text += policy.text.empty() || policy.text.ends_with('\n') ? rule : "\n" + rule;
   MESH_TRY(written, write_acl(run, AclKind::Policy, policy));

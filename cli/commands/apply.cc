@@ -1,6 +1,7 @@
 #include <fmt/ranges.h>
 
 #include "cli/commands/commands.h"
+#include "cli/commands/effects.h"
 #include "cli/commands/policy.h"
 #include "cli/config_entries.h"
 #include "cli/intention_file.h"
@@ -17,46 +18,61 @@ class Applying {
   // Intentions before all that may open a way, but after the providers that they name.
   Status write(const PolicyFile& file) {
     MESH_TRY(present, present_entries(client_));
-    MESH_TRY(changes, plan_changes(present.catalog, whole_entries(file, present.entries)));
+    const std::vector<model::ConfigEntry> wanted = whole_entries(file, present.entries);
+    MESH_TRY(after, run_.has("diff") ? catalog_with(present.catalog, wanted) : model::Catalog());
+    MESH_TRY(changes, plan_changes(present.catalog, wanted));
     MESH_TRY(intentions, file.intentions.empty() ? std::vector<model::Intention>() : present_intentions(client_));
     MESH_TRY_STATUS(check_plain_allows(file, intentions));
     const auto others = std::stable_partition(changes.begin(), changes.end(), [](const EntryChange& one) { return one.entry.kind == model::ConfigKind::JwtProvider; });
-    MESH_TRY_STATUS(write_entries({changes.begin(), others}));
+    MESH_TRY_STATUS(write_entries({changes.begin(), others}, after));
+    const std::vector<model::Intention> all = laid_over(intentions, file.intentions);
     for (const model::Intention& one : to_write(file.intentions, intentions)) {
       const PolicyChange change = change_of(one, intentions);
       if (is_written(change)) MESH_TRY_STATUS(write_intention(client_, one));
-      tell(pair_name(one), change);
+      tell(pair_name(one), change, effects(change, one, all));
     }
-    return write_entries({others, changes.end()});
+    return write_entries({others, changes.end()}, after);
   }
 
   JsonList take_told() { return std::move(told_); }
 
  private:
-  Status write_entries(std::span<const EntryChange> changes) {
+  Status write_entries(std::span<const EntryChange> changes, const model::Catalog& after) {
     for (const EntryChange& change : changes) {
       if (is_written(change)) MESH_TRY_STATUS(write_entry(client_, change.entry));
-      tell(model::config_name(change.entry.kind, change.entry.name), change);
+      tell(model::config_name(change.entry.kind, change.entry.name), change, effects(change, change.entry, after));
     }
     return {};
   }
 
   [[nodiscard]] bool is_written(const PolicyChange& change) const { return !run_.has("diff") && change.kind != PolicyChange::Kind::Same; }
 
-  void tell(const std::string& name, const PolicyChange& change) {
+  // Who may not read calls or instances still sees what would change.
+  template <class Subject, class All>
+  [[nodiscard]] std::vector<std::string> effects(const PolicyChange& change, const Subject& subject, const All& all) {
+    if (!run_.has("diff") || change.kind == PolicyChange::Kind::Same) return {};
+    if (!seen_) seen_ = read_flows(run_, {});
+    const auto lines = seen_->ok() ? effects_of(client_, subject, all, (*seen_)->flows) : seen_->error();
+    return lines.ok() ? *lines : std::vector{fmt::format("what it would do is not known: {}", lines.error().message)};
+  }
+
+  void tell(const std::string& name, const PolicyChange& change, const std::vector<std::string>& effects) {
     const std::string_view what = change.word();
     const std::vector<std::string>& lines = change.lines;
-    told_.push_back(JsonValue(JsonMembers{{"Name", JsonValue(name)}, {"Change", JsonValue(std::string(what))}, {"Lines", JsonValue(JsonList(lines.begin(), lines.end()))}}));
+    told_.push_back(JsonValue(JsonMembers{{"Name", JsonValue(name)}, {"Change", JsonValue(std::string(what))}, {"Lines", JsonValue(JsonList(lines.begin(), lines.end()))},
+                                          {"Effects", JsonValue(JsonList(effects.begin(), effects.end()))}}));
     if (run_.json()) return;
     const std::vector<std::string>& gone = change.fields_gone;
     run_.print(fmt::format("{}: {}{}\n", printable(name), what, gone.empty() ? "" : fmt::format(", and without {} now", fmt::join(gone, ", "))));
     for (const std::string& line : lines)
       if (run_.has("diff")) run_.print(fmt::format("  {}\n", printable(line)));
+    for (const std::string& line : effects) run_.print(fmt::format("  > {}\n", printable(line)));
   }
 
   Invocation& run_;
   Client& client_;
   JsonList told_;
+  std::optional<Result<model::FlowsResponse>> seen_;
 };
 
 Status apply_file(Invocation& run) {
@@ -90,7 +106,7 @@ std::vector<Command> apply_commands() {
                       "Intentions are written before routes, and entries in an order in which each finds what it names. Those that are not in the file stay;\n"
                       "one that is takes the place of the present one of its kind and name, as a whole.",
            .flags = {{.name = "file", .value = "FILE", .help = "YAML or JSON, - for standard input (also -f)", .letter = "f"},
-                     {.name = "diff", .help = "only show what would change"},
+                     {.name = "diff", .help = "only show what would change, and what that would do to instances and callers"},
                      wait_flag()},
            .examples = {{"meshctl apply -f web.yaml", "says of each entry and intention whether it is new, changed or the same"},
                         {"meshctl apply -f web.yaml --diff", "field by field, and nothing is written"}},

@@ -106,7 +106,7 @@ Status import_config(Invocation& run) {
 }
 
 std::vector<Argument> entry_arguments() {
-  return {{.name = "KIND", .help = "service-defaults, -resolver, -splitter, -router, jwt-provider, ingress-gateway, api-gateway, http-route or tcp-route"}, {.name = "NAME", .help = "of the service, provider or route"}};
+  return {{.name = "KIND", .help = "service-defaults, -resolver, -splitter, -router, proxy-defaults, jwt-provider, ingress-gateway, api-gateway, http-route or tcp-route"}, {.name = "NAME", .help = "of the service, provider or route"}};
 }
 
 }  // namespace

@@ -2,6 +2,7 @@
 #include "base/message_json.h"
 #include "base/time_text.h"
 #include "cli/commands/commands.h"
+#include "cli/commands/effects.h"
 #include "cli/commands/policy.h"
 #include "cli/intention_file.h"
 #include "cli/invocation.h"
@@ -42,16 +43,6 @@ Status suggest(Invocation& run) {
   return {};
 }
 
-std::string_view word_for(model::FlowFate fate) {
-  return fate == model::FlowFate::Denied ? "denied" : fate == model::FlowFate::PartDenied ? "partly denied" : "newly allowed";
-}
-
-model::IntentionRules rules_of(const std::vector<model::Intention>& all, const JsonValue& cluster) {
-  std::vector<const model::Intention*> rules;
-  for (const model::Intention& one : all) rules.push_back(&one);
-  return {rules, enum_from_text<model::IntentionAction>(cell(cluster, "DefaultAction")).value_or(model::IntentionAction::Deny)};
-}
-
 // Pairs of the file whose requests need a token now, and would not.
 std::vector<std::string> tokens_gone(const std::vector<model::Intention>& present, const std::vector<model::Intention>& file) {
   std::vector<std::string> out;
@@ -71,18 +62,12 @@ Status test(Invocation& run) {
   MESH_TRY(flows, calls_of(run));
   MESH_TRY(client, run.client());
   MESH_TRY(present, present_intentions(*client));
-  MESH_TRY(cluster, client->get_json("/v1/mesh/cluster"));
-  std::vector<model::Intention> all = laid_over(present, file);
+  MESH_TRY(changed_flows, changed_by(*client, laid_over(present, file), flows));
   const std::vector<std::string> gone = tokens_gone(present, file);
-  const model::IntentionRules rules = rules_of(all, cluster);
-  std::transform(all.begin(), all.end(), all.begin(), without_tokens);
-  const model::IntentionRules with_tokens = rules_of(all, cluster);
   Table table({"RESULT", "SOURCE", "DESTINATION", "METHOD", "PATH", "COUNT", "LAST"});
   JsonList list;
   std::size_t denied = 0;
-  for (const model::Flow& flow : flows) {
-    const model::FlowFate fate = fate_of(flow, flow.refused != 0 ? rules : with_tokens);
-    if (fate == model::FlowFate::Same) continue;
+  for (const auto& [flow, fate] : changed_flows) {
     denied += fate == model::FlowFate::Allowed ? 0 : 1;
     const std::string word(word_for(fate));
     table.add({word, flow.source, flow.destination, flow.method, flow.path, std::to_string(flow.count), format_time(floor<seconds>(flow.last_seen))});

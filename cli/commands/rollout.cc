@@ -17,7 +17,7 @@ namespace {
 constexpr Duration kRolloutLookAgain = milliseconds(50);
 
 std::string rollout_text(const model::Rollout& rollout) {
-  Table nodes({"BEHIND", "STATE", "HAS THE POLICY OF"}), entries({"NOT EVERYWHERE", "CHANGE", "APPLIED ON"});
+  Table nodes({"BEHIND", "STATE", "CURRENT AS OF"}), entries({"NOT EVERYWHERE", "CHANGE", "APPLIED ON"});
   for (const model::RolloutNode& node : rollout.behind)
     nodes.add({node.name, node.alive ? "alive" : "down", node.age ? format_duration(std::chrono::floor<milliseconds>(*node.age)) + " ago" : "not known"});
   for (const model::RolloutEntry& entry : rollout.entries) entries.add({entry.name, std::to_string(entry.index), fmt::format("{} of {}", entry.applied, rollout.nodes)});

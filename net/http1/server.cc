@@ -21,6 +21,7 @@ HttpExchange::~HttpExchange() {
 }
 
 void HttpExchange::reply(HttpResponse response) {
+  if (on_answer_) on_answer_(response);
   if (connection_ != nullptr) connection_->reply(std::move(response));
 }
 
@@ -31,6 +32,7 @@ bool HttpExchange::refuse_if_full(std::size_t body_bytes) {
 }
 
 void HttpExchange::start(HttpResponse response, std::optional<std::uint64_t> length) {
+  if (on_answer_) on_answer_(response);
   if (connection_ != nullptr) connection_->start_answer(std::move(response), length);
 }
 

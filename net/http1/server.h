@@ -96,6 +96,9 @@ class HttpExchange {
   // still read an answer.
   void set_on_closed(UniqueFunction<void()> fn);
 
+  // fn sees the answer when it is given or begun, also if the peer is gone by then.
+  void set_on_answer(UniqueFunction<void(const HttpResponse&)> fn) { on_answer_ = std::move(fn); }
+
   // The request body goes to the sink as it arrives (only if the handler chose Stream). The sink must outlive the
   // exchange. Pausing stops reading from the connection.
   void set_body_sink(HttpBodySink* sink);
@@ -109,6 +112,7 @@ class HttpExchange {
   Http1Connection* connection_;  // null once the connection is gone or the answer is complete
   UniqueFunction<void()> on_writable_;
   UniqueFunction<void()> on_closed_;
+  UniqueFunction<void(const HttpResponse&)> on_answer_;
   HttpBodySink* sink_ = nullptr;
 };
 

@@ -31,6 +31,7 @@ KINDS = [
     ("http does not follow", {"HTTP": "http://@web/302", "DisableRedirects": True}, "critical", "302 Found"),
     ("http with method, header and body", {"HTTP": "http://@web/200", "Method": "POST", "Body": "ping",
                                            "Header": {"X-Probe": ["yes"], "Host": ["web.example"]}}, "passing", "POST web.example yes ping"),
+    ("http with a user", {"HTTP": "http://ann:secret@@web/200"}, "passing", "(?s)^(?!.*secret).*200 OK"),
     ("http that is silent", {"HTTP": "http://@web/silent", "Timeout": "100ms"}, "critical", "(?i)time|no answer"),
     ("http that is refused", {"HTTP": "http://@closed/"}, "critical", "(?i)refused"),
     ("https", {"HTTP": "https://@secure/200", "TLSSkipVerify": True}, "passing", "200 OK"),

@@ -28,6 +28,8 @@ KEYS = [
     get("", "kv/none?keys", status=404),
     put("cas 0 does not replace", "kv/app/color?cas=0", "red", False),
     put("cas 0 makes", "kv/app/new?cas=0", "1", True),
+    delete("and deletes nothing", "kv/app/new?cas=0", False),
+    get("a tree is never raw", "kv/app/new?recurse&raw", [{"Key": "app/new"}]),
     put("cas with the index wins", "kv/app/color?cas=@made", "red", True),
     put("cas with an old index loses", "kv/app/color?cas=@made", "green", False),
     get("a write sets the flags anew", "kv/app/color", [{"Value": b64("red"), "Flags": 0, "CreateIndex": "@made", "ModifyIndex": Keep("changed")}]),

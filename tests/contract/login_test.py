@@ -79,6 +79,7 @@ def methods(key):
         put("a name is taken once", "acl/auth-method", made, Text("crud"), 409),
         story("it is written back as it was read", get("", "acl/auth-method/crud", Keep("read")), put("", "acl/auth-method/crud", "@read", made)),
         put("it is replaced", "acl/auth-method/crud", {**made, "Description": "new"}, {"Description": "new", "MaxTokenTTL": nothing, "CreateIndex": "@made", "ModifyIndex": Not("@made")}),
+        put("its type need not be said", "acl/auth-method/crud", {"Config": made["Config"]}, {"Type": "jwt"}),
         put("it keeps its name", "acl/auth-method/crud", {**made, "Name": "other"}, Text("name"), 400),
         put("none is made by replacing", "acl/auth-method/none", {**made, "Name": "none"}, status=404),
         *[put(f"a method with {what} is refused", "acl/auth-method", method_of("bad", config, **fields), Text(why), 400) for what, config, fields, why in faulty],
@@ -95,6 +96,7 @@ RULES = [
     get("", "acl/binding-rules?authmethod=crud", [{**RULE, "ID": "@rule"}]),
     get("", "acl/binding-rules?authmethod=other", []),
     story("it is written back as it was read", get("", "acl/binding-rule/@rule", Keep("read")), put("", "acl/binding-rule/@rule", "@read", RULE)),
+    put("its method need not be said", "acl/binding-rule/@rule", {**RULE, "AuthMethod": ""}, RULE),
     put("it is replaced", "acl/binding-rule/@rule", {**RULE, "BindName": "s"}, {"ID": "@rule", "BindName": "s"}),
     *[put(f"a rule with the {field} {value!r} is refused", "acl/binding-rule", {**RULE, field: value}, Text(why), 400) for field, value, why in (
         ("AuthMethod", "none", "none"), ("AuthMethod", "", "AuthMethod"), ("BindType", "king", "BindType"), ("BindName", "", "BindName"),

@@ -80,7 +80,8 @@ LISTS = [
     holder(SOME, "GET coordinate/nodes", None, []),
     holder(SOME, "GET query/db/execute", None, {"Nodes": nothing}),
     holder(SOME, "PUT txn", [kv("get-tree", "web/")], {"Results": [{"KV": {"Key": "web/a"}}]}),
-    denied(SOME, "PUT txn", [kv("get-tree", "")]),
+    holder(SOME, "PUT txn", [kv("get-tree", "")], {"Results": [{"KV": {"Key": "web/a"}}]}),
+    denied(SOME, "PUT txn", [kv("get-tree", ""), kv("set", "web/a")]),
     holder(SOME + rule("operator", None, "read"), "GET mesh/history?limit=1000", None,
            {"Entries": lambda rows: {"web", "seen"} <= {row["Name"] for row in rows} and not any(
                word in str(rows) for word in ("'db'", "'hidden'", "Rules", "global-management"))}),

@@ -40,6 +40,16 @@ def well(suite, host):
     ]
 
 
+def preview(suite):
+    subsets = {version: {"Filter": f"{version} in Service.Tags"} for version in ("v1", "v2")}
+    entries = [{"Kind": "service-resolver", "Name": "api", "Subsets": subsets},
+               {"Kind": "service-splitter", "Name": "api", "Splits": [{"Weight": 50, "ServiceSubset": version} for version in subsets]}]
+    return story("--diff tells where requests would go", put("", "agent/service/register", {"Name": "api", "Port": 80, "Tags": ["v1"]}),
+                 ctl("", f"apply --diff -f {write(suite.path('api.json'), json.dumps(entries))}",
+                     Text("> goes to v1.api: 1 of 1 instances are healthy\n", r"> goes to v2.api: 0 of 0 instances are healthy \(NONE\)")),
+                 get("", "config/service-splitter", []))
+
+
 def while_frozen(suite, host):
     source = f"frozen{next(ATTEMPTS)}"
     apply = Background(suite, applying(suite, source))
@@ -81,5 +91,5 @@ def dead(suite, host):
 with Suite() as suite:
     server = Host(suite, "s", 1).be_first("allow")
     host = Host(suite, "a", 2).join(server)
-    suite.run(server.socket, [*well(suite, host), frozen(suite, host), *dead(suite, host),
+    suite.run(server.socket, [*well(suite, host), preview(suite), frozen(suite, host), *dead(suite, host),
                               story("a leader that starts anew is told again", does("it stops", server.stop), does("it starts", server.start, "server"), soon(get("", "mesh/rollout", EVERYWHERE), 30))])

@@ -153,6 +153,10 @@ class HttpMesh:
         told += open(rules).read() + self.a.ctl("intentions", "test", rules) + self.a.ctl("apply", "-f", rules)
         wait_until("what was never seen is refused", lambda: all("DENIED" in self.ask("never-seen") for _ in range(4)), 10)
         expect(all("GET /items/" in self.ask(f"items/{n}") for n in range(10, 14)), "what was seen is refused")
+        with open(rules, "w") as out:
+            out.write(f"services: [{{name: api, protocol: grpc, deny: [node/{self.a.name}]}}]")
+        preview = self.a.ctl("apply", "-f", rules, "--diff")
+        expect(f"> denied: node/{self.a.name} -> api, " in preview and "> called by " in preview, preview)
         self.a.ctl("intentions", "allow", f"node/{self.a.name}", "api", "--replace")
         wait_until("everything is allowed again", lambda: all("DENIED" not in self.ask("never-seen") for _ in range(4)), 10)
         return told

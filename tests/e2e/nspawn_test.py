@@ -134,6 +134,20 @@ class Units:
         expect(self.a.unit(SERVER)["StatusText"] == "serving", f"status {self.a.unit(SERVER)['StatusText']}")
         return f"a service comes and goes; a bad file is refused with all its faults at priority err, status \"{text}\""
 
+    def scripts(self):
+        """A script that looks for the node's keys."""
+        look = "id -un; ls /var/lib/meshd"
+        self.a.write("/etc/meshd/conf.d/look.yaml", json.dumps({"script_checks": "local", "script_socket": "/run/meshd-check.sock",
+                                                                "checks": [{"name": "look", "args": ["sh", "-c", look], "interval": "1s"}]}))
+        self.a.run(["systemctl", "enable", "--now", "meshd-check.socket"])
+        self.a.run(["systemctl", "restart", SERVER])
+        output = wait_until("its result", lambda: json.loads(self.a.run(["curl", "-s", "localhost:8500/v1/agent/checks"])[1])["look"]["Output"], 30)
+        expect(output.startswith("meshd-check\n") and "Permission denied" in output, output)
+        os.remove(self.a.path("/etc/meshd/conf.d/look.yaml"))
+        self.a.run(["systemctl", "restart", SERVER])
+        self.a.run(["systemctl", "disable", "--now", "meshd-check.socket"])
+        return "; ".join(output.splitlines())
+
     def restart(self):
         before = self.a.unit(SERVER)["MainPID"]
         started = time.monotonic()
@@ -246,7 +260,7 @@ def main():
             units = Units(network, tree, folders, int(restart_count))
             try:
                 for step in (units.boot, units.install, units.security, units.not_joined, units.init, units.one_of_two, units.owners, units.unprivileged,
-                             units.journal_levels, units.reload, units.restart, units.join, units.steering, units.reboot,
+                             units.journal_levels, units.reload, units.scripts, units.restart, units.join, units.steering, units.reboot,
                              units.watchdog, units.upgrade, units.restarts, units.leave, *units.legacy.steps(), units.stop, units.purge):
                     if not steps.step(step.__name__.replace("_", " "), step):
                         for host in units.hosts:

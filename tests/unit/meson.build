@@ -149,6 +149,6 @@ unit_cli = executable('unit_cli', 'cli/adopt_test.cc', 'cli/cli_test.cc', 'cli/c
 test('unit_cli', unit_cli)
 
 unit_daemon = executable('unit_daemon',
-  'daemon/burst_memory_test.cc', 'daemon/capture_list_test.cc', 'daemon/descriptors_test.cc', 'daemon/egress_log_test.cc', 'daemon/gossip_part_test.cc', 'daemon/gossip_peers_test.cc', 'daemon/parcel_test.cc', 'daemon/request_log_test.cc', 'daemon/steer_checks_test.cc', 'daemon/steer_client_test.cc', 'daemon/steer_protocol_test.cc', 'daemon/steering_test.cc',
+  'daemon/burst_memory_test.cc', 'daemon/capture_list_test.cc', 'daemon/descriptors_test.cc', 'daemon/egress_log_test.cc', 'daemon/gossip_part_test.cc', 'daemon/gossip_peers_test.cc', 'daemon/parcel_test.cc', 'daemon/line_log_test.cc', 'daemon/steer_checks_test.cc', 'daemon/steer_client_test.cc', 'daemon/steer_protocol_test.cc', 'daemon/steering_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [daemon, steer, steering, unit_test_dep])
 test('unit_daemon', unit_daemon)

@@ -211,6 +211,17 @@ TEST_CASE("subsets are the instances that a filter names, and follow their chang
   EXPECT(proxy::find_chain(*world.update(), "db") == nullptr);
 }
 
+TEST_CASE("proxy-defaults say what is spoken where service-defaults do not") {
+  World world;
+  (void)world.update();
+  world.apply({row_of(model::ConfigEntry{.kind = model::ConfigKind::ProxyDefaults, .name = "global", .config = {model::Protocol::Http}})});
+  const auto snapshot = world.update();
+  EXPECT(proxy::leads_to_http(*snapshot, {"db", "main", model::Protocol::Tcp}));
+  EXPECT_EQ(proxy::protocol_of(*proxy::find_instance(*snapshot, "db-1"), {}), model::Protocol::Http);
+  world.apply({row_of(model::ConfigEntry{.kind = model::ConfigKind::ServiceDefaults, .name = "db", .protocol = model::Protocol::Tcp})});
+  EXPECT_FALSE(proxy::leads_to_http(*world.update(), {"db", "main", model::Protocol::Tcp}));
+}
+
 TEST_CASE("service-defaults say what a main port speaks whose definition does not") {
   World world;
   EXPECT_FALSE(proxy::leads_to_http(*world.update(), {"db", "main", model::Protocol::Tcp}));

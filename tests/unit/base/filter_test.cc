@@ -87,4 +87,15 @@ TEST_CASE("length, nesting and regular expressions have limits") {
   EXPECT_EQ(outcome_of(Filter::compile("A == " + std::string(kFilterBytesMax, 'a'))), Code::Invalid);
 }
 
+TEST_CASE("large regular expressions have so many steps for all values together, small ones any number") {
+  const JsonValue value = parse_json(fmt::format(R"({{"A": "{}b"}})", std::string(1000, 'a'))).value();
+  const Filter large = Filter::compile("A matches `(a*){200}b`").value(), small = Filter::compile("A matches `a*b`").value();
+  EXPECT(large.matches(value));
+  for (int row = 0; row < 100; ++row) (void)large.matches(value);
+  EXPECT(large.is_spent());
+  EXPECT_FALSE(large.matches(value));
+  for (int row = 0; row < 3000; ++row) (void)small.matches(value);
+  EXPECT(small.matches(value));
+}
+
 }  // namespace mesh::filter_test

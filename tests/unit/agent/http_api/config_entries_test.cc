@@ -44,7 +44,8 @@ TEST_CASE("what Consul's clients send along is no matter while it says nothing")
 
 TEST_CASE("other kinds than there are: what to use instead") {
   ApiFixture at;
-  EXPECT(line(at.get("/v1/config/terminating-gateway")).find("`address:`") != std::string::npos);
+  EXPECT_EQ(line(at.get("/v1/config/terminating-gateway")), "200 []");
+  EXPECT(line(at.put("/v1/config", R"({"Kind":"terminating-gateway"})")).find("`address:`") != std::string::npos);
   EXPECT(line(at.get("/v1/config/nonsense/web")).starts_with("400 there are no entries of the kind 'nonsense', only service-defaults"));
   EXPECT_EQ(at.del("/v1/config/mesh/mesh").status, 400);
   EXPECT_EQ(line(at.put("/v1/config", R"({"Name":"web"})")), "400 Kind: required");

@@ -1,4 +1,4 @@
-#include "daemon/request_log.h"
+#include "daemon/line_log.h"
 
 #include <fcntl.h>
 #include <poll.h>
@@ -29,21 +29,14 @@ Error failed_to(std::string_view what) {
 
 }  // namespace
 
-RequestLog::RequestLog(std::string to, std::uint64_t file_bytes_max)
-    : to_(std::move(to)), file_bytes_max_(file_bytes_max), thread_("requests", [this] { run(); }) {
-  set_log_event_sink(this);
-}
+LineLog::LineLog(const char* kind, std::string to, std::uint64_t file_bytes_max)
+    : kind_(kind), to_(std::move(to)), file_bytes_max_(file_bytes_max), thread_(kind, [this] { run(); }) {}
 
-RequestLog::~RequestLog() {
-  set_log_event_sink(nullptr);
-  lines_.close();
-}
-
-void RequestLog::write(LogLevel, std::string_view line) {
+void LineLog::write(LogLevel, std::string_view line) {
   if (!lines_.push(std::string(line))) log_detail::count_dropped();
 }
 
-void RequestLog::run() {
+void LineLog::run() {
   note(put({}));  // whoever starts it hears at once what is wrong
   std::vector<std::string> batch;
   while (lines_.wait(batch)) {
@@ -57,7 +50,7 @@ void RequestLog::run() {
 }
 
 // Half a line is never continued by another one: a socket that has failed is closed, in a file the next one has a line of its own.
-Status RequestLog::put(std::string_view text) {
+Status LineLog::put(std::string_view text) {
   const bool socket = to_.starts_with(kSocketScheme);
   MESH_TRY_STATUS(socket ? open_socket() : open_file());
   if (torn_ && !socket && ::write(fd_.get(), "\n", 1) != 1) return failed_to("write to");
@@ -79,11 +72,11 @@ Status RequestLog::put(std::string_view text) {
 }
 
 // For each write: so it is the file that has the name now. A pipe without a reader is not waited for.
-Status RequestLog::open_file() {
+Status LineLog::open_file() {
   const auto numbered = [this](int number) { return number == 0 ? to_ : fmt::format("{}.{}", to_, number); };
   struct stat found{};
   if (::stat(to_.c_str(), &found) == 0 && S_ISREG(found.st_mode) && static_cast<std::uint64_t>(found.st_size) >= file_bytes_max_) {
-    for (int number = kRequestLogFilesKept; number > 0; --number)
+    for (int number = kLineLogFilesKept; number > 0; --number)
       if (std::rename(numbered(number - 1).c_str(), numbered(number).c_str()) != 0 && errno != ENOENT) return failed_to("rotate");
   }
   UniqueFd fd(::open(to_.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK, 0640));
@@ -93,7 +86,7 @@ Status RequestLog::open_file() {
 }
 
 // Anew if its reader has gone meanwhile.
-Status RequestLog::open_socket() {
+Status LineLog::open_socket() {
   pollfd ended{.fd = fd_.get(), .events = 0, .revents = 0};
   if (fd_ && ::poll(&ended, 1, 0) <= 0) return {};
   fd_.reset();
@@ -106,11 +99,11 @@ Status RequestLog::open_socket() {
   return {};
 }
 
-void RequestLog::note(const Status& written) {
+void LineLog::note(const Status& written) {
   if (std::exchange(failing_, !written.ok()) == !written.ok()) return;
-  if (written.ok()) LOG_INFO("lines of requests are written again", {"to", to_});
-  else LOG_WARN("lines of requests are dropped", {"to", to_}, {"why", written.error()},
-                {"try", "log.requests_to; the unit may write to /var/log/meshd with LogsDirectory=meshd, elsewhere with ReadWritePaths="});
+  if (written.ok()) LOG_INFO("lines are written again", {"of", kind_}, {"to", to_});
+  else LOG_WARN("lines are dropped", {"of", kind_}, {"to", to_}, {"why", written.error()},
+                {"try", "the unit may write to /var/log/meshd with LogsDirectory=meshd, elsewhere with ReadWritePaths="});
 }
 
 std::unique_ptr<RequestLog> request_log_of(const model::Config& config) {

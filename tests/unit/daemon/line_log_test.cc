@@ -1,4 +1,4 @@
-#include "daemon/request_log.h"
+#include "daemon/line_log.h"
 
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -7,10 +7,10 @@
 #include "base/file.h"
 #include "tests/test.h"
 
-namespace mesh::daemon::request_log_test {
+namespace mesh::daemon::line_log_test {
 
 // By a log of its own, whose end waits for them.
-void log_requests(const std::string& to, int first, int count, std::uint64_t file_bytes_max = kRequestLogFileBytesMax) {
+void log_requests(const std::string& to, int first, int count, std::uint64_t file_bytes_max = kLineLogFileBytesMax) {
   const RequestLog log(to, file_bytes_max);
   for (int number = first; number < first + count; ++number) LOG_EVENT("request", {"number", number});
 }
@@ -58,4 +58,4 @@ TEST_CASE("lines reach the reader of a socket; without a reader or a folder they
   EXPECT(got.ends_with("\"number\":7}\n"));
 }
 
-}  // namespace mesh::daemon::request_log_test
+}  // namespace mesh::daemon::line_log_test

@@ -1,0 +1,90 @@
+#include "agent/checks/delegated_run.h"
+
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <array>
+#include <cerrno>
+#include <optional>
+
+#include "agent/checks/program_run.h"
+#include "base/file.h"
+#include "base/message_json.h"
+#include "net/loop.h"
+
+namespace mesh::agent {
+namespace {
+
+constexpr Duration kLastWordsTime = seconds(1);  // beyond the deadline: it tells what a script wrote before it was killed
+constexpr std::size_t kDelegatedBytesMax = 2 << 20;  // of a request: a check, as JSON may spell it
+constexpr std::size_t kDelegatedAnswerBytesMax = 2 * model::kCheckOutputMax;
+
+Result<model::CheckDefinition> read_delegated_check() {
+  std::string line;
+  std::array<char, 4096> buffer;
+  while (!line.ends_with('\n')) {
+    const ssize_t size = recv(STDIN_FILENO, buffer.data(), buffer.size(), 0);
+    if (size <= 0 || line.size() > kDelegatedBytesMax) return error(Code::Invalid, "standard input is no connection of an agent: meshd-check.socket starts this");
+    line.append(buffer.data(), static_cast<std::size_t>(size));
+  }
+  MESH_TRY(json, parse_json(line, {.size_max = line.size()}));
+  MESH_TRY(check, from_json<model::CheckDefinition>(json));
+  if (check.args.empty()) return error(Code::Invalid, "the check names no program");
+  return check;
+}
+
+}  // namespace
+
+DelegatedRun::DelegatedRun(const RunParts& parts, const std::string& socket_path, OnDone on_done)
+    : request_(to_json(model::CheckDefinition{.timeout = parts.deadline - parts.loop.now(), .args = parts.check.args, .container = parts.check.container}) + '\n'),
+      on_done_(std::move(on_done)),
+      timer_(parts.loop, [this] { fail("no answer in time"); }),
+      connect_(std::make_unique<net::StreamConnect>(parts.loop, net::Endpoint(net::UnixPath{socket_path}), net::ConnectOptions{.deadline = parts.deadline},
+                                                    [this](Result<std::unique_ptr<net::Stream>> stream) { connected(std::move(stream)); })) {
+  timer_.start_at(parts.deadline + kLastWordsTime);
+}
+
+void DelegatedRun::connected(Result<std::unique_ptr<net::Stream>> stream) {
+  if (!stream.ok()) return fail(stream.error().message);
+  stream_ = std::move(*stream);
+  stream_->set_observer(this);
+  stream_->write(request_);
+  stream_->resume_reading();
+}
+
+void DelegatedRun::on_data(ByteView data) {
+  answer_.append(data);
+  if (answer_.size() > kDelegatedAnswerBytesMax) fail("its answer is too long");
+}
+
+void DelegatedRun::on_end() {
+  const std::size_t end = answer_.find('\n');
+  const auto status = end == answer_.npos ? std::nullopt : enum_from_text<model::CheckStatus>(answer_.substr(0, end));
+  status ? finish({*status, answer_.substr(end + 1)}) : fail("it ended without a result");
+}
+
+void DelegatedRun::fail(std::string_view why) {
+  finish({model::CheckStatus::Critical, fmt::format("script_socket: {}; try: systemctl enable --now meshd-check.socket; journalctl -u 'meshd-check@*'", why)});
+}
+
+void DelegatedRun::finish(CheckResult result) {
+  timer_.stop();
+  stream_.reset();
+  on_done_(std::move(result));
+}
+
+Status serve_delegated_run() {
+  MESH_TRY(check, read_delegated_check());
+  net::Loop loop("check");
+  std::optional<CheckResult> result;
+  bool given_up = false;
+  Killed killed;
+  MESH_TRY(closed, net::Readable::watch(loop, STDIN_FILENO, [&given_up] { given_up = true; }));
+  const ProgramRun run(loop, check, loop.now() + check.timeout, killed, {}, [&result](CheckResult found) { result = std::move(found); });
+  loop.run_until([&] { return result || given_up; }, check.timeout + kLastWordsTime);
+  if (!result) return {};
+  const std::string answer = fmt::format("{}\n{}", enum_text(result->status), result->output);
+  return send(STDIN_FILENO, answer.data(), answer.size(), MSG_NOSIGNAL) >= 0 ? Status() : io_error("while answering the agent", errno);
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,68 @@
+#include "agent/http_api/audit.h"
+
+#include "base/clock.h"
+#include "net/crypto.h"
+
+namespace mesh::agent {
+namespace {
+
+struct AuditLine {
+  bool always;  // else if it is refused
+  bool known;   // who asks
+  std::string method, path, query, from, by, body_hash;
+};
+
+// What the route reads, each once and not too much of it: nothing else can push that out of the line, and a token is never among it.
+std::string audited_query(const Route& route, const net::QueryParameters& query) {
+  constexpr std::size_t kValueBytesMax = 64;
+  std::string text;
+  for (std::string_view names = route.parameters; !names.empty();) {
+    const std::string_view name = names.substr(0, names.find(' '));
+    names.remove_prefix(std::min(name.size() + 1, names.size()));
+    const auto value = query.get(name);
+    if (!value) continue;
+    const std::string_view own = value->substr(0, std::min(value->find_first_of("?;"), kValueBytesMax));  // behind these it is a mistyped parameter
+    text += fmt::format("{}{}{}{}", text.empty() ? "" : "&", name, own.empty() ? "" : "=", net::percent_encode(own, net::Slash::Keep));
+  }
+  return text;
+}
+
+bool tells_secrets(const Route& route) { return route.access == Access::AclWrite || route.access == Access::KeyringRead || route.access == Access::AgentSecrets; }
+
+std::string holder_of(const Bearer& bearer, const ApiCaller& caller) {
+  if (caller.trusted) return "operator";
+  if (!bearer.accessor.empty()) return "token " + bearer.accessor;
+  return caller.token.empty() || caller.token == model::kAnonymousSecret ? "anonymous" : "unknown token";
+}
+
+// Strangers who fail cannot turn the files over: they have kLogBurst lines a second.
+void write_audit_line(LogSink* sink, const AuditLine& line, const net::HttpResponse& response) {
+  static constinit LogSite strangers(__FILE__, __LINE__);
+  if (!line.always && response.status != 403) return;
+  std::uint64_t left_out = 0;
+  if (!line.known && response.status >= 400 && !strangers.admit(duration_cast<seconds>(mono_now().time_since_epoch()).count(), left_out)) return;
+  const std::string_view why = response.status == 403 ? std::string_view(response.body) : "";  // other errors quote the request's body
+#define MESH_AUDIT_FIELDS                                                                                              \
+  {"method", line.method}, {"path", line.path}, {"query", line.query}, {"status", response.status}, {"by", line.by}, {"from", line.from}, \
+  {"body_sha256", line.body_hash}, {"why", why}, {"left_out", left_out}
+  if (sink == nullptr) LOG_EVENT("audit", MESH_AUDIT_FIELDS);
+  else sink->write(LogLevel::Info, format_log_json({.level = LogLevel::Info, .message = "audit", .time = wall_now(), .suppressed = 0}, {MESH_AUDIT_FIELDS}));
+#undef MESH_AUDIT_FIELDS
+}
+
+}  // namespace
+
+void AuditLog::follow(const Route* route, const net::HttpRequest& request, const Target& target, const ApiCaller& caller, net::HttpExchange& exchange) const {
+  if (!on) return;
+  AuditLine line{.always = (request.method != net::HttpMethod::Get && request.method != net::HttpMethod::Head) || (route != nullptr && tells_secrets(*route)),
+                 .known = caller.trusted || !target.bearer.accessor.empty(),
+                 .method = std::string(request.method_text),
+                 .path = std::string(request.path()),
+                 .query = route == nullptr ? std::string() : audited_query(*route, target.query),
+                 .from = caller.uid ? fmt::format("uid {}", *caller.uid) : target.bearer.from.to_string(),
+                 .by = holder_of(target.bearer, caller),
+                 .body_hash = request.body.empty() ? std::string() : to_hex(net::sha256(request.body))};
+  exchange.set_on_answer([to = sink, line = std::move(line)](const net::HttpResponse& response) { write_audit_line(to, line, response); });
+}
+
+}  // namespace mesh::agent

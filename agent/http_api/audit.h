@@ -1,0 +1,18 @@
+// The audit log: a line for each request to this agent's API that writes, reads secrets, or is refused (docs/acl.md). It has no secret and no body, but
+// the body's hash: who has a value can show that it was this one. API loop.
+#pragma once
+
+#include "agent/http_api/routes.h"
+#include "base/log.h"
+
+namespace mesh::agent {
+
+struct AuditLog {
+  bool on = false;
+  LogSink* sink = nullptr;  // outlives the API; null: the lines go where those of LOG_EVENT do
+
+  // Has the line written when the exchange is answered. route: null if it is refused before that is known.
+  void follow(const Route* route, const net::HttpRequest& request, const Target& target, const ApiCaller& caller, net::HttpExchange& exchange) const;
+};
+
+}  // namespace mesh::agent
