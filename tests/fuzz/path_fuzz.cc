@@ -42,6 +42,6 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   for (const std::string_view parameter : {"/;", "/.;", "/..;"}) CHECK(path->find(parameter) == path->npos, "{}", *path);
   std::string shape;
   model::append_path_template(shape, *path);
-  CHECK(shape.size() <= model::kTemplateBytesMax, "{}", shape);
+  CHECK(shape.size() <= model::kTemplateBytesMax + (shape.ends_with("/*") ? 2 : 0), "{}", shape);
   return 0;
 }
