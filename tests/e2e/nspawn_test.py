@@ -136,13 +136,13 @@ class Units:
 
     def scripts(self):
         """A script that looks for the node's keys."""
-        look = "id -un; ls /var/lib/meshd"
+        look = "id -u; ls /var/lib/meshd"
         self.a.write("/etc/meshd/conf.d/look.yaml", json.dumps({"script_checks": "local", "script_socket": "/run/meshd-check.sock",
                                                                 "checks": [{"name": "look", "args": ["sh", "-c", look], "interval": "1s"}]}))
         self.a.run(["systemctl", "enable", "--now", "meshd-check.socket"])
         self.a.run(["systemctl", "restart", SERVER])
         output = wait_until("its result", lambda: json.loads(self.a.run(["curl", "-s", "localhost:8500/v1/agent/checks"])[1])["look"]["Output"], 30)
-        expect(output.startswith("meshd-check\n") and "Permission denied" in output, output)
+        expect(int(output.split()[0]) in range(61184, 65520) and "Permission denied" in output, output)  # a dynamic user
         os.remove(self.a.path("/etc/meshd/conf.d/look.yaml"))
         self.a.run(["systemctl", "restart", SERVER])
         self.a.run(["systemctl", "disable", "--now", "meshd-check.socket"])
