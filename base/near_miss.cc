@@ -17,7 +17,11 @@ char folded(char c) { return c == '-' ? '_' : to_lower(c); }
 
 // Optimal string alignment distance: the classic matrix of prefixes, of which three rows are kept.
 int edit_distance(std::string_view a, std::string_view b, int bound) {
-  if (a.size() > kWordMax || b.size() > kWordMax) return bound + 1;
+  const auto [shorter, longer] = std::minmax({a.size(), b.size()});
+  if (longer > kWordMax || static_cast<int>(longer - shorter) > bound) return bound + 1;
+  const auto [a_rest, b_rest] = std::mismatch(a.begin(), a.end(), b.begin(), b.end());  // paths begin alike
+  a = {a_rest, a.end()};
+  b = {b_rest, b.end()};
   std::array<std::array<int, kWordMax + 1>, 3> rows{};
   for (std::size_t j = 0; j <= b.size(); ++j) rows[0][j] = static_cast<int>(j);
   for (std::size_t i = 1; i <= a.size(); ++i) {
@@ -31,6 +35,7 @@ int edit_distance(std::string_view a, std::string_view b, int bound) {
       const bool swapped = i > 1 && j > 1 && folded(a[i - 1]) == folded(b[j - 2]) && folded(a[i - 2]) == folded(b[j - 1]);
       if (swapped) row[j] = std::min(row[j], above_two[j - 2] + 1);
     }
+    if (*std::min_element(row.begin(), row.begin() + b.size() + 1) > bound) return bound + 1;  // no later row has less
   }
   return std::min(rows[a.size() % 3][b.size()], bound + 1);
 }
