@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "net/ip_network.h"
+#include "net/loop.h"
 
 namespace mesh::net {
 
@@ -37,6 +38,29 @@ void HttpClients::leave(Client& client) {
 void HttpClients::hold(Client& client, std::size_t before, std::size_t now) {
   client.second.bytes = client.second.bytes - before + now;
   total_.bytes = total_.bytes - before + now;
+}
+
+bool HttpClients::count_read(Client& client, std::size_t bytes) {
+  Share& share = client.second;
+  if (std::exchange(share.turn, loop_.turn()) != loop_.turn()) share.read = 0;
+  share.read += bytes + kClientReadBytes;
+  return share.read <= kClientTurnBytes;
+}
+
+void HttpClients::await_turn(const Client& client, std::size_t bytes, UniqueFunction<void()> go_on) {
+  if (queued_.empty()) next_turn_.start_at(loop_.now());
+  queued_[client.first].push({bytes + kClientReadBytes, std::move(go_on)});
+}
+
+void HttpClients::resume_some() {
+  for (auto& [name, queue] : queued_) {
+    for (std::size_t bytes = 0; bytes < kClientTurnBytes && !queue.empty(); queue.pop()) {
+      bytes += queue.front().bytes;
+      queue.front().go_on();
+    }
+  }
+  std::erase_if(queued_, [](const auto& one) { return one.second.empty(); });
+  if (!queued_.empty()) next_turn_.start_at(loop_.now());
 }
 
 std::size_t HttpClients::excess(const Client& client) const {

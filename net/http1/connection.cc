@@ -40,7 +40,7 @@ void Http1Connection::start() {
   stream_->set_observer(this);
   stream_->set_options({.write_bytes_min = server_.limits_.read_bytes_min});
   enter(State::Waiting);
-  stream_->resume_reading();
+  charge(kClientConnectBytes);
   if (const std::size_t excess = server_.clients_->excess(*client_); excess != 0) refuse_connection(excess);
 }
 
@@ -84,7 +84,29 @@ bool Http1Connection::may_read_request() const {
          !stream_->above_high_mark();
 }
 
+void Http1Connection::adjust_reading() {
+  const bool full = state_ != State::Lingering && (body_paused_ || backlog_.size() > server_.limits_.pipelined_bytes_max);
+  full || awaits_turn_ ? stream_->pause_reading() : stream_->resume_reading();
+}
+
+void Http1Connection::await_turn(std::size_t bytes, void (Http1Connection::*go_on)()) {
+  server_.clients_->await_turn(*client_, bytes, [self = self_, go_on] {
+    if (*self != nullptr && (*self)->state_ != State::Gone) (*self->*go_on)();
+  });
+}
+
+void Http1Connection::turn_came() {
+  awaits_turn_ = false;
+  adjust_reading();
+}
+
+void Http1Connection::charge(std::size_t bytes) {
+  if (!server_.clients_->count_read(*client_, bytes) && !std::exchange(awaits_turn_, true)) await_turn(bytes, &Http1Connection::turn_came);
+  adjust_reading();
+}
+
 void Http1Connection::on_data(ByteView data) {
+  charge(data.size());
   if (state_ == State::Lingering) return;
   if (may_read_request() && backlog_.empty()) return process(data);
   if (!server_.clients_->has_room(*client_, data.size())) {
@@ -93,7 +115,7 @@ void Http1Connection::on_data(ByteView data) {
   }
   backlog_.append(data);
   count_held();
-  if (backlog_.size() > server_.limits_.pipelined_bytes_max) stream_->pause_reading();
+  adjust_reading();
 }
 
 void Http1Connection::process(ByteView input) {
@@ -131,8 +153,7 @@ void Http1Connection::process_backlog() {
   if (processing_ || !may_read_request()) return;
   const Bytes input = std::exchange(backlog_, {});
   process(input);
-  if (state_ == State::Gone || state_ == State::Lingering) return;
-  if (!peer_ended_ && !body_paused_ && backlog_.size() <= server_.limits_.pipelined_bytes_max) stream_->resume_reading();
+  if (state_ != State::Gone) adjust_reading();
 }
 
 // In another turn of the loop, so that one connection's queue does not hold up the others.
@@ -200,7 +221,15 @@ void Http1Connection::call_handler() {
 
 // ---- events of the stream ----
 
+void Http1Connection::end_in_turn(void (Http1Connection::*end)()) {
+  server_.clients_->count_read(*client_, kClientConnectBytes) ? (this->*end)() : await_turn(kClientConnectBytes, end);
+}
+
 void Http1Connection::on_end() {
+  end_in_turn(&Http1Connection::end_arrived);
+}
+
+void Http1Connection::end_arrived() {
   peer_ended_ = true;
   if (state_ == State::Lingering) {
     if (stream_->queued_bytes() == 0) remove();
@@ -226,7 +255,7 @@ void Http1Connection::on_write_closed() {
 }
 
 void Http1Connection::on_failed(const Error&) {
-  remove();
+  end_in_turn(&Http1Connection::remove);
 }
 
 void Http1Connection::cut() {
@@ -269,10 +298,12 @@ void Http1Connection::remove() {
 void Http1Connection::linger() {
   if (state_ == State::Lingering || state_ == State::Gone) return;
   enter(State::Lingering);
-  backlog_.clear();
+  // Their memory goes, too, which an assignment would keep: it is counted no longer.
+  (void)std::exchange(backlog_, {});
+  (void)std::exchange(request_, {});
   count_held();
   if (peer_ended_ && stream_->queued_bytes() == 0) return remove();
-  stream_->resume_reading();
+  adjust_reading();
   stream_->shutdown_write();
 }
 
@@ -369,9 +400,8 @@ void Http1Connection::abandoned() {
 void Http1Connection::set_body_paused(bool paused) {
   if (body_paused_ == paused || state_ != State::Body) return;
   body_paused_ = paused;
-  if (paused) return stream_->pause_reading();
-  process_backlog_later();
-  stream_->resume_reading();
+  if (!paused) process_backlog_later();
+  adjust_reading();
 }
 
 // ---- what a client may hold ----

@@ -40,6 +40,12 @@ class Http1Connection final : private StreamObserver {
   void on_failed(const Error& error) override;
 
   // Reading.
+  void await_turn(std::size_t bytes, void (Http1Connection::*go_on)());
+  void turn_came();
+  void charge(std::size_t bytes);
+  void end_in_turn(void (Http1Connection::*end)());
+  void end_arrived();
+  void adjust_reading();
   void process(ByteView input);
   bool step(ByteView& input);
   void process_backlog();
@@ -103,6 +109,7 @@ class Http1Connection final : private StreamObserver {
   bool answer_body_ = false;
   bool answer_chunked_ = false;
   bool body_paused_ = false;
+  bool awaits_turn_ = false;
   bool peer_ended_ = false;
   bool processing_ = false;
 };

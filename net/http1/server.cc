@@ -63,7 +63,7 @@ Http1Server::Http1Server(Loop& loop, HttpHandler& handler, const Http1Limits& li
     : loop_(loop),
       handler_(handler),
       limits_(limits),
-      clients_(std::make_unique<HttpClients>(limits_)),
+      clients_(std::make_unique<HttpClients>(loop, limits_)),
       self_(std::make_shared<Http1Server*>(this)) {}
 
 Http1Server::~Http1Server() {

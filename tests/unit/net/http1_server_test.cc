@@ -323,7 +323,8 @@ TEST_CASE("http server: a client may hold as many connections as are free for ot
 
 TEST_CASE("http clients: a user is one client wherever it comes from, a network of IPv6 likewise, and all share what there is") {
   const Http1Limits limits{.connections_max = 12, .connections_per_client_max = 5};
-  HttpClients clients(limits);
+  Loop loop("test");
+  HttpClients clients(loop, limits);
   const auto peer = [](std::string_view from, std::optional<uid_t> uid = std::nullopt) {
     HttpPeer made{.local = Endpoint::parse("10.0.0.1:8500").value(), .remote = Endpoint::parse(from).value(), .credentials = {}};
     if (uid) made.credentials = PeerCredentials{.pid = 1, .uid = *uid};
@@ -343,6 +344,43 @@ TEST_CASE("http clients: a user is one client wherever it comes from, a network 
   EXPECT_EQ(user.second.connections, 7u);
   clients.leave(user);
   EXPECT_EQ(clients.total().connections, 12u);
+}
+
+TEST_CASE("http clients: each has a queue of its own, in order") {
+  const Http1Limits limits;
+  Loop loop("test");
+  HttpClients clients(loop, limits);
+  const auto enter = [&](std::string_view from) -> auto& { return clients.enter({.local = {}, .remote = Endpoint::parse(from).value(), .credentials = {}}); };
+  HttpClients::Client& greedy = enter("10.0.0.7:1");
+  HttpClients::Client& modest = enter("10.0.0.8:1");
+  EXPECT_FALSE(clients.count_read(greedy, kClientTurnBytes));
+  EXPECT(clients.count_read(modest, 1));
+  std::string order;
+  for (const char name : {'a', 'b', 'c'}) clients.await_turn(greedy, kClientTurnBytes, [&order, name] { order += name; });
+  clients.await_turn(modest, 1, [&order] { order += '-'; });
+  REQUIRE(wait_for(loop, [&] { return order.size() == 4; }));
+  EXPECT_EQ(order, "a-bc");
+  EXPECT(clients.count_read(greedy, 1));
+}
+
+TEST_CASE("http server: a client that sends much on many connections has its part of each turn, and all of it arrives") {
+  constexpr std::size_t kSenders = 48;
+  ServerFixture f;
+  std::list<RawClient> senders;
+  while (senders.size() < kSenders) senders.emplace_back(f.loop, f.server.endpoints().front());
+  const std::string body(512 * 1024, 'b');
+  for (RawClient& one : senders) one.send(fmt::format("PUT /park HTTP/1.1\r\nHost: a\r\nContent-Length: {}\r\n\r\n{}", body.size(), body));
+  std::map<std::uint64_t, std::size_t> held_after;  // by turn
+  REQUIRE(wait_for(f.loop, [&] {
+    held_after[f.loop.turn()] = f.server.held_bytes();
+    return f.handler.parked.size() == kSenders;
+  }));
+  std::size_t before = 0;
+  for (const auto& [turn, held] : held_after) {
+    EXPECT_LE(held - before, kClientTurnBytes + kSenders * Loop::kReadBufferBytes);  // each reads once before it queues
+    before = held;
+  }
+  EXPECT_EQ(before, kSenders * body.size());
 }
 
 TEST_CASE("http server: unread answers of a client are bounded, and it is told so") {
