@@ -34,6 +34,13 @@ std::string group_of(const Route& route, const Target& target) {
   return key;
 }
 
+template <class T>
+T take_last(std::vector<T>& list) {
+  T last = std::move(list.back());
+  list.pop_back();
+  return last;
+}
+
 Error no_catalog() {
   return error(Code::Unavailable,
                "No cluster leader: this agent has not received the catalog yet; is a server running?");
@@ -42,7 +49,7 @@ Error no_catalog() {
 }  // namespace
 
 SharedReads::SharedReads(net::Loop& loop, ServerClient& servers, Rng rng, MetricRegistry* metrics)
-    : loop_(loop), servers_(servers), rng_(std::move(rng)), timer_(loop, [this] { on_deadline(); }) {
+    : loop_(loop), servers_(servers), rng_(std::move(rng)), timer_(loop, [this] { on_timer(); }) {
   if (metrics == nullptr) return;
   waiting_ = metrics->gauge({.name = "meshd_http_waiting_reads", .help = "API reads that wait for a change or a server."});
   woken_ = metrics->counter({.name = "meshd_http_woken_reads_total", .help = "Blocking API reads answered by a change."});
@@ -177,34 +184,47 @@ void SharedReads::on_view(const AgentViewPtr& view) {
   for (ReadId id : behind) {
     if (reads_.contains(id)) advance(id);
   }
-  std::vector<std::string> groups;
-  groups.reserve(groups_.size());
-  for (const auto& [group, ids] : groups_) groups.push_back(group);
-  if (MESH_MUTANT(QueryWakesOneGroup) && !groups.empty()) groups.resize(1);
-  for (const std::string& group : groups) wake_group(group);
+  view_is_new_ = true;
+  wake_some();
   arm();
 }
 
-void SharedReads::wake_group(const std::string& group) {
+// A round through the groups is finished before the next begins: however fast views come, each group has its turn.
+void SharedReads::wake_some() {
+  for (std::size_t steps = 0; steps < kWakeStepsPerTurn && wakes(); ++steps) {
+    if (!woken_reads_.empty()) {
+      answer_woken(take_last(woken_reads_));
+    } else if (!groups_to_ask_.empty()) {
+      ask_group(take_last(groups_to_ask_));
+    } else {
+      view_is_new_ = false;
+      for (const auto& [group, ids] : groups_) groups_to_ask_.push_back(group);
+      if (MESH_MUTANT(QueryWakesOneGroup) && !groups_.empty()) groups_to_ask_.resize(1);
+    }
+  }
+  if (woken_reads_.empty()) news_ = Rendered{};
+}
+
+void SharedReads::ask_group(const std::string& group) {
   const auto found = groups_.find(group);
   if (found == groups_.end()) return;
   std::uint64_t oldest = UINT64_MAX;
   for (ReadId id : found->second) oldest = std::min(oldest, reads_.at(id).options.min_index);
-  Reading reading(*view_, reads_.at(*found->second.begin()).target, oldest);
-  const Status status = reads_.at(*found->second.begin()).route->read(reading);
+  const Read& any = reads_.at(*found->second.begin());
+  Reading reading(*view_, any.target, oldest);
+  const Status status = any.route->read(reading);
   if (status.ok() && !reading.wanted()) return;
-  const Rendered rendered{reading.take_body(), reading.index(), reading.filtered()};
-  const std::vector<ReadId> ids(found->second.begin(), found->second.end());
-  for (ReadId id : ids) {
-    const auto read = reads_.find(id);
-    if (read == reads_.end() || (status.ok() && !reading.is_news_to(read->second.options.min_index))) continue;
-    if (!status.ok()) {
-      fail(id, status.error());
-      continue;
-    }
-    woken_.add();
-    reply(take(id), rendered);
-  }
+  if (status.ok()) news_ = Rendered{reading.take_body(), reading.index(), reading.filtered()};
+  else news_ = status.error();
+  for (ReadId id : found->second)
+    if (!status.ok() || reading.is_news_to(reads_.at(id).options.min_index)) woken_reads_.push_back(id);
+}
+
+void SharedReads::answer_woken(ReadId id) {
+  if (!reads_.contains(id)) return;  // the client has gone, or its wait is over
+  if (!news_.ok()) return fail(id, news_.error());
+  woken_.add();
+  reply(take(id), *news_);
 }
 
 // The read leaves every list.
@@ -241,7 +261,8 @@ void SharedReads::finish_all() {
   arm();
 }
 
-void SharedReads::on_deadline() {
+void SharedReads::on_timer() {
+  wake_some();
   const MonoTime now = loop_.now();
   while (!deadlines_.empty() && deadlines_.begin()->first <= now) {
     const ReadId id = deadlines_.begin()->second;
@@ -259,7 +280,9 @@ void SharedReads::on_deadline() {
 }
 
 void SharedReads::arm() {
-  if (deadlines_.empty()) {
+  if (wakes()) {
+    timer_.start_at(loop_.now());
+  } else if (deadlines_.empty()) {
     timer_.stop();
   } else {
     timer_.start_at(deadlines_.begin()->first);
