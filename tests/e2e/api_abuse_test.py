@@ -12,6 +12,7 @@ import argparse
 import collections
 import contextlib
 import http.client
+import itertools
 import json
 import multiprocessing
 import os
@@ -31,7 +32,9 @@ from mesh import Programs  # noqa: E402
 
 USERS = (4001, 4002, 4003, 4004)
 PATIENCE = 30.0
+SUSTAINED_SECONDS = 10  # with --full, a shorter abuse is repeated: a p99 needs many visits
 MIB = 1 << 20
+IP_BIND_ADDRESS_NO_PORT = 24
 TCP_REPAIR = 19  # a socket in this mode closes without a word
 NOERROR, NXDOMAIN = 0, 3
 
@@ -164,7 +167,7 @@ class Bystander:
 
 
 def p99_ms(seconds):
-    return f"{1000 * sorted(seconds)[int(0.99 * len(seconds))]:.1f}"
+    return f"{1000 * sorted(seconds)[int(0.99 * len(seconds))]:.1f} (worst {1000 * max(seconds):.1f})"
 
 
 class Abuse:
@@ -173,6 +176,7 @@ class Abuse:
         self.sizes = FULL if full else SMALL
         self.resolver = Resolver(dev)
         self.opened = []
+        self.ports = itertools.count(81)
         dev.http.put("/v1/agent/service/register", {"Name": "web", "Port": 80})
         wait_until("web in DNS", lambda: self.resolver.codes(["web"]) == {NOERROR}, PATIENCE)
         self.rest_mib = dev.memory_mib()
@@ -187,7 +191,12 @@ class Abuse:
             peak.write("5")
         bystander = Bystander(self.dev)
         try:
+            began = time.monotonic()
             outcome = step()
+            while self.full and time.monotonic() - began < SUSTAINED_SECONDS:
+                self.close_all()
+                self.wait_until_forgotten()
+                outcome = step()
             visit(self.dev, self.resolver)  # for sure while the abusers still hold on
         finally:
             times = bystander.stop()
@@ -207,6 +216,9 @@ class Abuse:
         self.opened.append(connection)
         os.fchown(connection.fileno(), user, -1)
         connection.settimeout(PATIENCE)
+        # Not the other client's address: its connect would take 10 ms where it draws the port of one that has vanished.
+        connection.setsockopt(socket.IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1)
+        connection.bind(("127.0.0.2", 0))
         connection.connect(endpoint(self.dev.http_address))
         offer(connection, data)
         return connection
@@ -339,9 +351,8 @@ class Abuse:
         for connection in vanishing:
             connection.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)
             connection.close()
-        # Fewer, where the other client has happened to connect from the port of one that vanished: that resets it.
-        self.wait_for_metric("waiting_reads", lambda count: 0 < count <= len(vanishing))
-        self.dev.http.put("/v1/agent/service/register", {"Name": "web", "Port": 81})
+        self.wait_for_metric("waiting_reads", lambda count: count == len(vanishing))
+        self.dev.http.put("/v1/agent/service/register", {"Name": "web", "Port": next(self.ports)})
         self.wait_until_forgotten()
         return f"{len(closing) + len(resetting):,} watchers that closed are dropped at once, {len(vanishing):,} that vanished with their answer"
 
