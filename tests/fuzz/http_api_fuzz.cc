@@ -1,13 +1,16 @@
 // Requests to the HTTP API, through its server, router and handlers into a local state and a state machine, each seeing what those before it
 // wrote. An answer is well-formed, and what it calls JSON is JSON. Input: requests with NUL between them, each "METHOD TARGET", lines of
 // headers, an empty line, the body; the framing is added here.
+//
+// For speed most inputs go from the parser straight to the router, and a site that nothing has changed serves the next input, too.
 #include <cstdint>
 
 #include "agent/http_api/api.h"
 #include "base/log.h"
 #include "net/http1/parser.h"
 #include "net/rpc_local.h"
-#include "server/apply.h"
+#include "server/kv_reads.h"
+#include "server/state_machine.h"
 #include "server/validate.h"
 #include "tests/fuzz/stream_feed.h"
 #include "tests/random_command.h"
@@ -17,49 +20,96 @@ using namespace mesh;
 namespace {
 
 constexpr WallTime kNow{hours(500'000)};
+constexpr std::size_t kByServerEvery = 32;
 
-// As the leader does it, without a log. State and index stay if it is refused.
-Result<Bytes> carry_out(server::State& state, model::Command command) {
+// What there is at first, so that a single short request finds something to read, to change or to collide with.
+constexpr std::string_view kFurniture[] = {
+    R"(PUT /v1/agent/service/register {"Name":"web","Port":80,"Tags":["v1"],"Check":{"CheckID":"c","TTL":"9s"}})",
+    R"(PUT /v1/catalog/register {"Node":"c","Address":"::1","NodeMeta":{"k":"v"},"Service":{"Service":"db","Port":1,"Tags":["v1"],"Meta":{"k":"v"},"Connect":{"Native":true}},)"
+    R"("Check":{"CheckID":"c","Name":"c","ServiceID":"db","Status":"passing"}})",
+    R"(PUT /v1/session/create {"Node":"c","NodeChecks":["c"],"TTL":"10s"})",
+    R"(PUT /v1/kv/k v)",
+    R"(PUT /v1/kv/k/l w)",
+    R"x(POST /v1/query {"Name":"q","Template":{"Type":"name_prefix_match","Regexp":"q(.*)"},"Service":{"Service":"${match(1)}"}})x",
+    R"(PUT /v1/config {"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http"}})",
+    R"(PUT /v1/config {"Kind":"service-resolver","Name":"db","Subsets":{"a":{"Filter":"v1 in Service.Tags"}},"Failover":{"*":{"Service":"web"}}})",
+    R"(PUT /v1/config {"Kind":"service-splitter","Name":"web","Splits":[{"Weight":100,"Service":"db"}]})",
+    R"(PUT /v1/config {"Kind":"ingress-gateway","Name":"a","Listeners":[{"Port":1,"Protocol":"http","Services":[{"Name":"db"}]}]})",
+    R"(PUT /v1/connect/intentions/exact?source=web&destination=db {"Permissions":[{"Action":"deny","HTTP":{"PathPrefix":"/a"}}]})",
+    R"(PUT /v1/acl/policy {"Name":"a","Rules":"key_prefix \"k/\" {policy=\"write\"} service \"db\" {policy=\"deny\"}"})",
+    R"(PUT /v1/acl/role {"Name":"a","Policies":[{"Name":"a"}]})",
+    R"(PUT /v1/acl/auth-method {"Name":"a","Type":"jwt","Config":{"JWKSURL":"https://a/"}})",
+};
+
+// As a leader does it, without a log.
+Result<Bytes> carry_out(server::StateMachine& machine, model::Command command) {
   MESH_TRY_STATUS(server::validate(command));
   if (command.acl_put) command.acl_put->object.rules = model::rules_of(command.acl_put->object, "dc1").value();
-  const std::uint64_t index = state.catalog().index() + 1;
-  Bytes drawn(24, 'r');
-  append_be64(drawn, index);
-  server::Transaction tx(state, {index, kNow, drawn});
-  MESH_TRY(applied, model::visit_body(command, [&tx](const auto& body) { return server::apply(tx, body); }));
-  state = std::move(tx).finish().state;
-  return encode(model::CommandResult{.index = index, .applied = applied.applied, .id = applied.id, .txn = applied.txn});
+  const std::uint64_t index = machine.state().catalog().index() + 1;
+  command.level = model::level_of(command);
+  command.time = kNow;
+  command.random.assign(model::kCommandRandomBytes, static_cast<char>(index));
+  return machine.apply(raft::Index(index), model::encode_command(command)).result;
 }
 
-server::State first_state() {
+struct Holdings {
+  server::StateMachine machine;
+  agent::LocalState local;
+};
+
+Holdings bare_holdings() {
   set_log_level(LogLevel::Error);
   model::InitCommand init = first_init();
   init.level = model::kCommandLevel;
   init.default_allow = true;
   init.bootstrap_open = true;
-  server::State state;
-  server::Transaction tx(state, {1, kNow, Bytes(32, 'r')});
-  CHECK(server::apply(tx, init).ok());
-  state = std::move(tx).finish().state;
-  for (const char* node : {"a", "b"}) CHECK(carry_out(state, model::make_command(registration(node, "web"))).ok());
-  return state;
+  server::StateMachine machine;
+  for (model::Command command : {model::make_command(init), model::make_command(registration("a", "web")), model::make_command(registration("b", "web"))}) {
+    command.request_id = Bytes(model::kRequestIdBytes, static_cast<char>(machine.state().catalog().index()));
+    CHECK(server::status_of(carry_out(machine, std::move(command))).ok());
+  }
+  return {machine, agent::LocalState(*machine.state().catalog().node_by_name("a"))};
 }
 
-class Site final : agent::AgentControl {
+void check_json(const net::HttpHeaders& headers, ByteView body) {
+  const bool is_json = headers.get("Content-Type").value_or("").starts_with("application/json") && !headers.get("Content-Encoding");
+  CHECK(!is_json || body.empty() || parse_json(body).ok(), "no JSON: {}", body);
+}
+
+class Site final : agent::AgentControl, server::StateObserver {
  public:
-  Site(net::Loop& loop, server::State state) : loop_(loop), state_(std::move(state)) {
-    rpc_.handle({model::kApplyPath}, [this](const net::RpcRequest& request, net::RpcReply reply) {
-      const auto asked = decode<model::ApplyRequest>(request.body);
-      reply.finish(asked.ok() ? carry_out(state_, asked->command) : asked.error());
-      publish();
-    });
-    for (const std::string_view path : {model::kBarrierPath, model::kKvReadPath, model::kStatusPath, model::kHistoryPath})
+  Site(net::Loop& loop, const Holdings& first) : loop_(loop), machine_(first.machine), local_(first.local) {
+    machine_.set_observer(this);
+    serve<model::ApplyRequest>(model::kApplyPath, [this](auto asked, net::RpcReply reply) { reply.finish(carry_out(machine_, std::move(asked.command))); });
+    serve<model::KvReadRequest>(model::kKvReadPath, [this](auto asked, net::RpcReply reply) { keys_.read(std::move(asked), std::move(reply)); });
+    serve<model::HistoryRequest>(model::kHistoryPath, [this](auto asked, net::RpcReply reply) { reply.finish(encode(machine_.state().history().page(asked))); });
+    for (const std::string_view path : {model::kBarrierPath, model::kStatusPath})
       rpc_.handle({path}, [](const net::RpcRequest&, net::RpcReply reply) { reply.finish(Bytes()); });
     publish();
   }
 
+  [[nodiscard]] Holdings holdings() const { return {machine_, local_}; }
+  [[nodiscard]] bool as_new() const { return !changed_ && open_ == 0; }
+
+  void ask_router(ByteView wire) {
+    net::Http1RequestParser parser;
+    const auto advance = parser.advance(wire);
+    if (advance.step != net::Http1Parser::Step::Head) return;
+    net::HttpRequest request = parser.take_head();
+    request.body = wire.substr(advance.consumed);
+    auto exchange = std::make_unique<net::HttpExchange>(nullptr);
+    std::unique_ptr<int, void (*)(int*)> open(&++open_, [](int* count) { --*count; });
+    exchange->set_on_answer([this, open = std::move(open), reads = request.method == net::HttpMethod::Get](const net::HttpResponse& answer) {
+      changed_ = changed_ || (!reads && answer.status == 200);
+      check_json(answer.headers, answer.body);
+    });
+    api_.handle(std::move(request), {}, std::move(exchange));
+    for (int turns = 0; turns < 4 && open_ != 0; ++turns) net::turn(loop_);
+  }
+
   // Empty or cut short: it waits, or goes on.
-  Bytes ask(ByteView wire) {
+  Bytes ask_server(ByteView wire) {
+    changed_ = true;
     Bytes output;
     bool gone = false;
     net::Http1Server server(loop_, api_);
@@ -74,12 +124,28 @@ class Site final : agent::AgentControl {
   }
 
  private:
+  template <class Request, class Handler>
+  void serve(std::string_view path, Handler handler) {
+    rpc_.handle({path}, [handler](const net::RpcRequest& request, net::RpcReply reply) {
+      auto asked = decode<Request>(request.body);
+      asked.ok() ? handler(std::move(*asked), std::move(reply)) : reply.finish(asked.error());
+    });
+  }
+  void on_changes(const model::ChangeSet& changes, const server::State&) override {
+    keys_.on_changes(changes);
+    changed();
+  }
+  void on_loaded(const server::State&) override {}
   void publish() {
     api_.publish(std::make_shared<agent::AgentView>(agent::AgentView{
-        .datacenter = "dc1", .domain = "mesh", .local = local_, .catalog = state_.catalog(), .replica_ready = true, .connected = true, .leader = "a", .made_at = kNow}));
+        .datacenter = "dc1", .domain = "mesh", .local = local_, .catalog = machine_.state().catalog(), .replica_ready = true, .connected = true, .leader = "a", .made_at = kNow}));
+  }
+  void changed() {
+    changed_ = true;
+    publish();
   }
   void finish(Status status, Done done) {
-    publish();
+    if (status.ok()) changed();
     loop_.defer([status = std::move(status), done = std::move(done)]() mutable { done(std::move(status)); });
   }
   void register_service(ServiceRegistration one, Done done) override { finish(local_.add_service(one.definition, {.replace_existing_checks = one.replace_existing_checks}), std::move(done)); }
@@ -91,12 +157,15 @@ class Site final : agent::AgentControl {
   void leave(Done done) override { finish({}, std::move(done)); }
 
   net::Loop& loop_;
-  server::State state_;
-  agent::LocalState local_{*state_.catalog().node_by_name("a")};
+  bool changed_ = false;
+  int open_ = 0;  // exchanges
+  server::StateMachine machine_;
+  agent::LocalState local_;
+  server::KvReads keys_{loop_, [this]() -> const server::State& { return machine_.state(); }, [](model::KvReadResponse&) {}};
   net::RpcServer rpc_;
   net::LocalRpcListener listener_{loop_, rpc_};
   std::unique_ptr<net::RpcChannel> channel_ = listener_.connect(loop_);
-  agent::ServerClient servers_{loop_, *channel_, Rng(1)};
+  agent::ServerClient servers_{loop_, *channel_, Rng(machine_.state().catalog().index())};
   agent::HttpApi api_{loop_, *this, servers_, Rng(2), {}};
 };
 
@@ -125,20 +194,58 @@ void check_answer(ByteView output) {
       for (const ByteView piece : parser.pieces()) body.append(piece);
     else if (step != Step::Head && step != Step::End) return;
   }
-  const bool is_json = parser.take_head().headers.get("Content-Type").value_or("").starts_with("application/json");
-  CHECK(!is_json || body.empty() || parse_json(body).ok(), "no JSON: {}", body);
+  check_json(parser.take_head().headers, body);
 }
+
+Holdings furnished(net::Loop& loop) {
+  Site site(loop, bare_holdings());
+  for (const std::string_view one : kFurniture) {
+    const Bytes answer = site.ask_server(on_the_wire(Bytes(one).replace(one.find(' ', one.find('/')), 1, "\n\n")));
+    CHECK(answer.starts_with("HTTP/1.1 200"), "{}: {}", one, answer);
+  }
+  net::turn(loop);
+  return site.holdings();
+}
+
+struct Bench {
+  void clear() {
+    site.reset();
+    net::turn(loop);
+  }
+  ~Bench() { clear(); }
+
+  net::Loop loop{"fuzz"};
+  const Holdings first = furnished(loop);
+  std::optional<Site> site;
+};
 
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
-  static net::Loop loop("fuzz");
-  static const server::State first = first_state();
-  {
-    Site site(loop, first);
-    for (ByteView input(reinterpret_cast<const char*>(data), size); !input.empty();) check_answer(site.ask(on_the_wire(take_until(input, '\0'))));
-    net::turn(loop);
+  static Bench bench;
+  if (!bench.site) bench.site.emplace(bench.loop, bench.first);
+  for (ByteView input(reinterpret_cast<const char*>(data), size); !input.empty();) {
+    const Bytes wire = on_the_wire(take_until(input, '\0'));
+    size % kByServerEvery == 0 ? check_answer(bench.site->ask_server(wire)) : bench.site->ask_router(wire);
   }
-  net::turn(loop);
+  if (!bench.site->as_new()) bench.clear();
   return 0;
+}
+
+extern "C" [[gnu::weak]] std::size_t LLVMFuzzerMutate(std::uint8_t* data, std::size_t size, std::size_t size_max);
+
+// Mostly a single value is changed, or all behind the path: a request with another method or path seldom finds a handler.
+extern "C" std::size_t LLVMFuzzerCustomMutator(std::uint8_t* data, std::size_t size, std::size_t size_max, unsigned seed) {
+  const ByteView input(reinterpret_cast<const char*>(data), size);
+  Rng rng(seed);
+  if (rng.below(8) != 0) size_max = std::min(size_max, size + 16);
+  const std::size_t path_end = std::min(input.find_first_of("?\n"), size);
+  const std::size_t mark = input.find_first_of("\"=:", path_end + rng.below(size - path_end + 1));
+  const bool of_value = mark != input.npos && rng.below(2) == 0;
+  const std::size_t begin = rng.below(32) == 0 ? 0 : of_value ? mark + 1 : path_end < size ? path_end + 1 : input.rfind('/') + 1;
+  const Bytes rest(of_value ? input.substr(std::min(input.find_first_of("\"&,}\n", begin), size)) : ByteView());
+  if (begin + rest.size() >= size_max) return LLVMFuzzerMutate(data, size, size_max);
+  const std::size_t end = begin + LLVMFuzzerMutate(data + begin, size - rest.size() - begin, size_max - rest.size() - begin);
+  std::copy(rest.begin(), rest.end(), data + end);
+  return end + rest.size();
 }
