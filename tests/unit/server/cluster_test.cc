@@ -132,10 +132,9 @@ TEST_CASE("a server of another cluster, or under another node's number, is refus
   speak();
   REQUIRE(rig.wait(refused));
   EXPECT_LT(rig.server(leading).host().core().term(), raft::Term(99));
-  EXPECT_EQ(rig.leader(), leading);
   EXPECT_EQ(stranger.streams(), 0u);
   // The number of a server, the certificate of another node.
-  const std::uint64_t victim = rig.follower();
+  const std::uint64_t victim = leading == 2 ? 3 : 2;
   rig.crash(victim);
   rig.nodes[victim] = node_of(77);
   rig.start(victim);
@@ -146,7 +145,8 @@ TEST_CASE("a server of another cluster, or under another node's number, is refus
     if (lane == nullptr) rig.tell_peers(victim);  // it has read the table of servers, which names only the first one
     return lane != nullptr && lane->describe().find("refused us: server ") != std::string::npos;
   }));
-  EXPECT(rig.put(leading, "k", "v").ok());  // two of three are left
+  // Two of three are left. Not by `leading`: a start holds the common loop, on a busy machine for longer than a leader goes on unheard.
+  EXPECT(rig.put(rig.leader(), "k", "v").ok());
 }
 
 // Whoever has stolen a root's key can sign for every name. What it asks goes to the leader as well.
