@@ -25,16 +25,14 @@ constexpr Inverse kUrlInverse = invert(kUrl);
 
 // Six bits a character, most significant first; the last character is filled up with zero bits.
 std::string encode(ByteView bytes, std::string_view alphabet) {
-  std::string out;
-  out.reserve((bytes.size() + 2) / 3 * 4);
-  std::uint32_t pending = 0;
-  unsigned pending_bits = 0;
-  for (char c : bytes) {
-    pending = pending << 8 | static_cast<std::uint8_t>(c);
-    for (pending_bits += 8; pending_bits >= 6; pending_bits -= 6)
-      out.push_back(alphabet[pending >> (pending_bits - 6) & 63]);
+  std::string out((bytes.size() + 2) / 3 * 4, '\0');
+  const auto at = [bytes](std::size_t i) -> std::uint32_t { return i < bytes.size() ? static_cast<std::uint8_t>(bytes[i]) : 0; };
+  char* next = out.data();
+  for (std::size_t i = 0; i < bytes.size(); i += 3) {
+    const std::uint32_t three = at(i) << 16 | at(i + 1) << 8 | at(i + 2);
+    for (const unsigned shift : {18, 12, 6, 0}) *next++ = alphabet[three >> shift & 63];
   }
-  if (pending_bits > 0) out.push_back(alphabet[pending << (6 - pending_bits) & 63]);
+  out.resize((bytes.size() * 4 + 2) / 3);
   return out;
 }
 

@@ -142,10 +142,14 @@ void append_number(std::string& out, Int value) {
   out.append(buffer.data(), result.ptr);
 }
 
-// Whether a character stands in JSON text as itself. <, > and & are escaped as Consul's answers do.
+// Whether a character stands in JSON text as itself. <, > and & are escaped as Consul's answers do. A table: comparisons are mispredicted.
 bool is_plain(char c) {
-  const auto byte = static_cast<unsigned char>(c);
-  return byte >= 0x20 && byte < 0x80 && c != '"' && c != '\\' && c != '<' && c != '>' && c != '&';
+  static constexpr auto kPlain = [] {
+    std::array<bool, 256> plain{};
+    for (unsigned byte = 0x20; byte < 0x80; ++byte) plain[byte] = byte != '"' && byte != '\\' && byte != '<' && byte != '>' && byte != '&';
+    return plain;
+  }();
+  return kPlain[static_cast<unsigned char>(c)];
 }
 
 void append_escaped(std::string& out, char c) {
