@@ -9,6 +9,15 @@
 #include "base/fd.h"
 
 namespace mesh::daemon {
+namespace {
+
+// Using the highest descriptor once grows the kernel's table for good. Growing it later, with threads, waits for RCU each time: tens of ms.
+void grow_table(std::size_t count) {
+  const UniqueFd any(open("/", O_PATH | O_CLOEXEC));
+  const UniqueFd highest(fcntl(any.get(), F_DUPFD_CLOEXEC, static_cast<int>(count - 1)));
+}
+
+}  // namespace
 
 std::size_t allow_descriptors() {
   rlimit limit{};
@@ -16,9 +25,7 @@ std::size_t allow_descriptors() {
   limit.rlim_cur = limit.rlim_max;
   (void)setrlimit(RLIMIT_NOFILE, &limit);
   (void)getrlimit(RLIMIT_NOFILE, &limit);
-  // Each time that the kernel doubles the table of a process with threads, who asked for a descriptor waits for a grace period of RCU: tens of ms.
-  const UniqueFd any(open("/", O_PATH | O_CLOEXEC));
-  const UniqueFd last(fcntl(any.get(), F_DUPFD_CLOEXEC, static_cast<int>(std::min<rlim_t>(limit.rlim_cur, kDescriptorsPrepared) - 1)));
+  grow_table(std::min<rlim_t>(limit.rlim_cur, kDescriptorsPrepared));
   return limit.rlim_cur;
 }
 
