@@ -40,24 +40,26 @@ void HttpClients::hold(Client& client, std::size_t before, std::size_t now) {
   total_.bytes = total_.bytes - before + now;
 }
 
-bool HttpClients::count_read(Client& client, std::size_t bytes) {
+void HttpClients::spend(Client& client, Duration time) {
   Share& share = client.second;
-  if (std::exchange(share.turn, loop_.turn()) != loop_.turn()) share.read = 0;
-  share.read += bytes + kClientReadBytes;
-  return share.read <= kClientTurnBytes;
+  if (std::exchange(share.turn, loop_.turn()) != loop_.turn()) share.spent = {};
+  share.spent += time;
 }
 
-void HttpClients::await_turn(const Client& client, std::size_t bytes, UniqueFunction<void()> go_on) {
+bool HttpClients::has_time(const Client& client) const { return client.second.turn != loop_.turn() || client.second.spent < kClientTurnTime; }
+
+void HttpClients::await_turn(const Client& client, Duration cost, UniqueFunction<bool()> go_on) {
   if (queued_.empty()) next_turn_.start_at(loop_.now());
-  queued_[client.first].push({bytes + kClientReadBytes, std::move(go_on)});
+  queued_[client.first].push({cost, std::move(go_on)});
 }
 
 void HttpClients::resume_some() {
   for (auto& [name, queue] : queued_) {
-    for (std::size_t bytes = 0; bytes < kClientTurnBytes && !queue.empty(); queue.pop()) {
-      bytes += queue.front().bytes;
-      queue.front().go_on();
-    }
+    MonoTime until = loop_.now() + kClientTurnTime;
+    do {
+      if (queue.front().go_on()) until -= queue.front().cost;
+      queue.pop();
+    } while (!queue.empty() && loop_.now() < until);
   }
   std::erase_if(queued_, [](const auto& one) { return one.second.empty(); });
   if (!queued_.empty()) next_turn_.start_at(loop_.now());
@@ -66,7 +68,7 @@ void HttpClients::resume_some() {
 std::size_t HttpClients::excess(const Client& client) const {
   if (limits_.connections_per_client_max == 0) return 0;
   const auto beyond = [](std::size_t count, std::size_t max) { return count > max ? count - max : 0; };
-  const std::size_t held = client.second.connections;
+  const std::size_t held = client.second.connections - client.second.ending;
   // Before the last one came, it had no fewer than were free.
   return std::max(beyond(held, limits_.connections_per_client_max), beyond(total_.connections + held, limits_.connections_max + 1));
 }

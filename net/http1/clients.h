@@ -1,40 +1,43 @@
-// Who holds how much of an HTTP server: connections, and bytes (requests not answered yet, answers not taken yet).
+// Who holds how much of an HTTP server: connections, bytes (requests not answered yet, answers not taken yet), and time.
 //
 // A client is a user of this host, as the kernel tells it, else an address (IPv6: a network of 64 bits). It may hold as
 // much as is still free: one client half of all, two a third each. So nobody is turned away while there is plenty, and no
 // number of greedy clients leaves nothing to the next one. A user's connections by unix socket are a client of their own,
 // so that an operator gets in when a program of the same user has taken what it may have by TCP.
 //
-// Time is shared, too: a turn of the loop reads kClientTurnBytes of a client, each read counted with kClientReadBytes besides. A connection that
-// reads beyond that, or its end, queues up; a turn takes as much again from each client's queue. So who asks for much delays itself, not the
-// others. Not net/stream_share.h: its streams are asked in each turn while they wait, too dear with thousands of them.
+// A turn of the loop gives each client kClientTurnTime. Beyond that its connections read once more and queue, with what they have read or with
+// their end; each turn works as long again on each client's queue. So who asks for much delays itself, not the others. A request is never
+// interrupted. Not net/stream_share.h: its streams are asked in each turn while they wait, too dear with thousands of them.
 //
 // Belongs to the server's loop. Cost: a question to the kernel for each local TCP connection (about 1.5 us).
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <map>
 #include <optional>
 #include <queue>
 #include <string>
 
+#include "base/function.h"
+#include "base/time.h"
 #include "net/http1/server.h"
 #include "net/socket_owner.h"
+#include "net/timer.h"
 
 namespace mesh::net {
 
-inline constexpr std::size_t kClientTurnBytes = 256 * 1024;
-inline constexpr std::size_t kClientReadBytes = 8 * 1024;  // about what a small request costs
-// Of a connection's beginning, and of its end. They come in crowds, and the kernel's queues serve who came first: emptying those goes before.
-inline constexpr std::size_t kClientConnectBytes = 48 * 1024;
+inline constexpr Duration kClientTurnTime = microseconds(400);
 
 class HttpClients {
  public:
   struct Share {
     std::size_t connections = 0;
     std::size_t bytes = 0;
-    std::uint64_t turn = 0;  // in which it was last read,
-    std::size_t read = 0;    // and how much
+    // Not in total():
+    std::size_t ending = 0;  // connections whose end has come, and queues
+    std::uint64_t turn = 0;
+    Duration spent{};  // in that turn
   };
   using Client = std::pair<const std::string, Share>;  // its name: "uid 33", "uid 33 by socket", "10.0.0.7", "fd00:1::/64"
 
@@ -45,9 +48,12 @@ class HttpClients {
   void leave(Client& client);
   // What one of its connections holds has changed.
   void hold(Client& client, std::size_t before, std::size_t now);
-  // One of its connections has read so much. False: that one is to await_turn() with that much, before it goes on.
-  [[nodiscard]] bool count_read(Client& client, std::size_t bytes);
-  void await_turn(const Client& client, std::size_t bytes, UniqueFunction<void()> go_on);
+
+  void spend(Client& client, Duration time);
+  [[nodiscard]] bool has_time(const Client& client) const;
+  // go_on is called once, in a later turn and in this client's order, also after leave(); false: there was nothing left to do. cost: of what it
+  // sets off, beside the time that it takes itself.
+  void await_turn(const Client& client, Duration cost, UniqueFunction<bool()> go_on);
 
   // How many connections it has beyond what it may.
   [[nodiscard]] std::size_t excess(const Client& client) const;
@@ -58,8 +64,8 @@ class HttpClients {
 
  private:
   struct Queued {
-    std::size_t bytes;
-    UniqueFunction<void()> go_on;
+    Duration cost;
+    UniqueFunction<bool()> go_on;
   };
 
   [[nodiscard]] std::string name_of(const HttpPeer& peer);
@@ -70,7 +76,7 @@ class HttpClients {
   std::map<std::string, Share> clients_;
   Share total_;
   std::optional<SocketOwner> owner_;  // opened when first needed
-  std::map<std::string, std::queue<Queued>> queued_;  // by client; none is empty
+  std::map<std::string, std::queue<Queued>> queued_;  // by client; none is empty. A connection has two places at most
   Timer next_turn_{loop_, [this] { resume_some(); }};
 };
 

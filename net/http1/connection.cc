@@ -9,11 +9,20 @@ namespace mesh::net {
 
 namespace {
 
-constexpr int kRequestsPerTurn = 64;                    // of one connection, then others have their turn
 constexpr std::size_t kOwnedBodyBytes = 64 * 1024;      // from here a body is kept instead of copied
 constexpr std::size_t kBodyReserveBytes = 64 * 1024;    // before any of a body has arrived
 constexpr std::size_t kSmallAnswerBytes = 64 * 1024;    // the kernel takes it at once from who has read the last one
 constexpr std::size_t kRefusalsKept = 128;              // refused connections that may wait until their client has read why
+constexpr std::size_t kGzipBytesMax = 1024 * 1024;      // a larger answer would hold the loop for too long
+constexpr std::size_t kUsualHeadBytes = 2048;           // what a head has more counts as held,
+constexpr std::size_t kHeadCopies = 4;                  // so many times: handlers keep parts of it
+
+// What no clock of ours sees. For a connection's beginning and its end more than it is, so that a crowd of them queues here, by client, and not in
+// the kernel, where others wait behind it.
+constexpr Duration kConnectCost = microseconds(100);
+Duration read_cost(std::size_t bytes) { return microseconds(3) + nanoseconds(bytes); }
+
+std::size_t held_for_head(std::size_t bytes) { return kHeadCopies * (std::max(bytes, kUsualHeadBytes) - kUsualHeadBytes); }
 
 Http1HeadLimits head_limits(const Http1Limits& limits) {
   return Http1HeadLimits{limits.target_bytes_max, limits.headers_bytes_max, limits.headers_count_max};
@@ -40,7 +49,8 @@ void Http1Connection::start() {
   stream_->set_observer(this);
   stream_->set_options({.write_bytes_min = server_.limits_.read_bytes_min});
   enter(State::Waiting);
-  charge(kClientConnectBytes);
+  has_time() ? adjust_reading() : await_turn(kConnectCost);
+  server_.clients_->spend(*client_, kConnectCost);
   if (const std::size_t excess = server_.clients_->excess(*client_); excess != 0) refuse_connection(excess);
 }
 
@@ -77,6 +87,43 @@ void Http1Connection::timed_out() {
   }
 }
 
+// ---- its client's part of a turn ----
+
+bool Http1Connection::has_time() const { return server_.clients_->has_time(*client_); }
+
+void Http1Connection::queue(Duration cost, void (Http1Connection::*go_on)()) {
+  server_.clients_->await_turn(*client_, cost, [self = self_, go_on] {
+    if (*self == nullptr || (*self)->state_ == State::Gone) return false;
+    (*self->*go_on)();
+    return true;
+  });
+}
+
+void Http1Connection::await_turn(Duration cost) {
+  if (!std::exchange(awaits_turn_, true)) queue(cost, &Http1Connection::turn_came);
+  adjust_reading();
+}
+
+void Http1Connection::turn_came() {
+  awaits_turn_ = false;
+  process_backlog();
+}
+
+void Http1Connection::end_in_turn() {
+  if (end_queues_) return;
+  const bool now = has_time();
+  server_.clients_->spend(*client_, kConnectCost);
+  if (now) return finish_end();
+  end_queues_ = true;
+  ++client_->second.ending;
+  queue(kConnectCost, &Http1Connection::finish_end);
+}
+
+void Http1Connection::finish_end() {
+  if (std::exchange(end_queues_, false)) --client_->second.ending;
+  stream_->failed() ? remove() : end_arrived();
+}
+
 // ---- reading ----
 
 bool Http1Connection::may_read_request() const {
@@ -89,27 +136,13 @@ void Http1Connection::adjust_reading() {
   full || awaits_turn_ ? stream_->pause_reading() : stream_->resume_reading();
 }
 
-void Http1Connection::await_turn(std::size_t bytes, void (Http1Connection::*go_on)()) {
-  server_.clients_->await_turn(*client_, bytes, [self = self_, go_on] {
-    if (*self != nullptr && (*self)->state_ != State::Gone) (*self->*go_on)();
-  });
-}
-
-void Http1Connection::turn_came() {
-  awaits_turn_ = false;
-  adjust_reading();
-}
-
-void Http1Connection::charge(std::size_t bytes) {
-  if (!server_.clients_->count_read(*client_, bytes) && !std::exchange(awaits_turn_, true)) await_turn(bytes, &Http1Connection::turn_came);
-  adjust_reading();
-}
-
 void Http1Connection::on_data(ByteView data) {
-  charge(data.size());
+  const bool in_time = has_time(), has_room = server_.clients_->has_room(*client_, data.size());
+  server_.clients_->spend(*client_, read_cost(data.size()));
+  if (!in_time) await_turn(read_cost(data.size()));
   if (state_ == State::Lingering) return;
-  if (may_read_request() && backlog_.empty()) return process(data);
-  if (!server_.clients_->has_room(*client_, data.size())) {
+  if (may_read_request() && backlog_.empty() && (in_time || !has_room)) return process(data);
+  if (!has_room) {
     (void)note_overload();
     return remove();  // its turn to be answered has not come
   }
@@ -118,29 +151,36 @@ void Http1Connection::on_data(ByteView data) {
   adjust_reading();
 }
 
+// One request at least.
 void Http1Connection::process(ByteView input) {
   processing_ = true;
-  int requests = kRequestsPerTurn;
-  while (may_read_request() && step(input) && requests > 0)
-    if (state_ == State::Waiting) --requests;
+  for (MonoTime mark = loop_.now(); may_read_request() && step(input) && state_ != State::Gone;) {
+    const MonoTime before = std::exchange(mark, loop_.now());
+    server_.clients_->spend(*client_, mark - before);
+    if (state_ == State::Waiting && !has_time()) break;
+  }
   processing_ = false;
   if (state_ == State::Gone || state_ == State::Lingering) return;
   backlog_.assign(input);
   count_held();
-  if (!backlog_.empty() && may_read_request()) return process_backlog_later();
+  if (!backlog_.empty() && may_read_request()) return await_turn({});
   if (peer_ended_ && may_read_request() && backlog_.empty()) linger();
 }
 
 // One step of the parser. False: nothing more can be done with the input that is there.
 bool Http1Connection::step(ByteView& input) {
-  const Http1Parser::Advance advance = parser_.advance(input);
+  const Http1Parser::Advance advance = parser_.advance(state_ == State::Body ? input : input.substr(0, kUsualHeadBytes));
   if (state_ == State::Waiting && !parser_.untouched()) {
     head_request_ = http10_ = false;
     enter(State::Head);
   }
   input.remove_prefix(advance.consumed);
+  if (state_ == State::Head && !count_head(advance.consumed)) {
+    refuse(429, note_overload());
+    return false;
+  }
   switch (advance.step) {
-    case Http1Parser::Step::NeedMore: return false;
+    case Http1Parser::Step::NeedMore: return !input.empty();
     case Http1Parser::Step::Head: head_arrived(!input.empty()); break;
     case Http1Parser::Step::Body: body_arrived(); break;
     case Http1Parser::Step::End: request_complete(); break;
@@ -150,17 +190,11 @@ bool Http1Connection::step(ByteView& input) {
 }
 
 void Http1Connection::process_backlog() {
-  if (processing_ || !may_read_request()) return;
-  const Bytes input = std::exchange(backlog_, {});
-  process(input);
+  if (!processing_ && may_read_request()) {
+    const Bytes input = std::exchange(backlog_, {});
+    process(input);
+  }
   if (state_ != State::Gone) adjust_reading();
-}
-
-// In another turn of the loop, so that one connection's queue does not hold up the others.
-void Http1Connection::process_backlog_later() {
-  loop_.post([self = self_] {
-    if (*self != nullptr) (*self)->process_backlog();
-  });
 }
 
 void Http1Connection::head_arrived(bool more_input) {
@@ -221,13 +255,7 @@ void Http1Connection::call_handler() {
 
 // ---- events of the stream ----
 
-void Http1Connection::end_in_turn(void (Http1Connection::*end)()) {
-  server_.clients_->count_read(*client_, kClientConnectBytes) ? (this->*end)() : await_turn(kClientConnectBytes, end);
-}
-
-void Http1Connection::on_end() {
-  end_in_turn(&Http1Connection::end_arrived);
-}
+void Http1Connection::on_end() { end_in_turn(); }
 
 void Http1Connection::end_arrived() {
   peer_ended_ = true;
@@ -235,8 +263,8 @@ void Http1Connection::end_arrived() {
     if (stream_->queued_bytes() == 0) remove();
     return;
   }
-  if (state_ == State::Body) return remove();  // a body that never ends
-  if (exchange_ != nullptr) return tell_closed();
+  if (state_ == State::Body && backlog_.empty()) return remove();  // a body that never ends
+  if (exchange_ != nullptr && state_ != State::Body) return tell_closed();
   if (backlog_.empty()) linger();
 }
 
@@ -247,22 +275,21 @@ void Http1Connection::on_writable() {
     fn();  // may destroy the exchange
     if (exchange_ == exchange && !exchange->on_writable_) exchange->on_writable_ = std::move(fn);
   }
-  process_backlog();
+  if (!awaits_turn_) process_backlog();
 }
 
 void Http1Connection::on_write_closed() {
   if (state_ == State::Lingering && peer_ended_) remove();
 }
 
-void Http1Connection::on_failed(const Error&) {
-  end_in_turn(&Http1Connection::remove);
-}
+void Http1Connection::on_failed(const Error&) { end_in_turn(); }
 
 void Http1Connection::cut() {
   if (state_ == State::Gone) return;
   enter(State::Gone);
   stream_.reset();
   count_held();
+  if (end_queues_) --client_->second.ending;
   server_.clients_->leave(*std::exchange(client_, nullptr));
   if (HttpExchange* exchange = std::exchange(exchange_, nullptr); exchange != nullptr) {
     exchange->connection_ = nullptr;
@@ -328,7 +355,8 @@ bool Http1Connection::sends_body(int status) const {
 }
 
 void Http1Connection::reply(HttpResponse response) {
-  if (takes_gzip_ && response.body.size() >= server_.limits_.gzip_bytes_min && has_room(response.body.size())) {
+  const bool worth_gzip = response.body.size() >= server_.limits_.gzip_bytes_min && response.body.size() <= kGzipBytesMax;
+  if (takes_gzip_ && worth_gzip && has_room(response.body.size())) {
     response.body = server_.gzip_.compress(std::move(response.body));
     response.headers.add("Content-Encoding", "gzip");
     response.headers.add("Vary", "Accept-Encoding");
@@ -377,13 +405,14 @@ void Http1Connection::end_answer() {
 void Http1Connection::answer_complete() {
   if (exchange_ != nullptr) std::exchange(exchange_, nullptr)->connection_ = nullptr;
   answer_left_.reset();
+  if (request_arrived_) head_bytes_ = 0;  // else the parser may still have it
   body_bytes_ = 0;
   count_held();
   if (!keep_alive_ || !request_arrived_ || server_.stopping_) return linger();
   enter(State::Waiting);
   if (processing_) return;
   if (backlog_.empty() && peer_ended_) return linger();
-  if (!backlog_.empty()) process_backlog_later();
+  if (!backlog_.empty()) await_turn({});
 }
 
 // The owner destroyed the exchange too early.
@@ -400,17 +429,24 @@ void Http1Connection::abandoned() {
 void Http1Connection::set_body_paused(bool paused) {
   if (body_paused_ == paused || state_ != State::Body) return;
   body_paused_ = paused;
-  if (!paused) process_backlog_later();
-  adjust_reading();
+  paused ? adjust_reading() : await_turn({});
 }
 
 // ---- what a client may hold ----
 
 void Http1Connection::count_held() {
   const std::size_t request = plan_.how == HttpHandler::BodyPlan::How::Collect ? body_bytes_ : 0;
-  const std::size_t now = state_ == State::Gone ? 0 : request + backlog_.size() + stream_->queued_bytes();
+  const std::size_t now = state_ == State::Gone ? 0 : held_for_head(head_bytes_) + request + backlog_.size() + stream_->queued_bytes();
   if (now != held_) server_.clients_->hold(*client_, held_, now);
   held_ = now;
+}
+
+// False: there is no room for it.
+bool Http1Connection::count_head(std::size_t bytes) {
+  head_bytes_ += bytes;
+  if (held_for_head(head_bytes_) == 0) return true;
+  count_held();
+  return server_.clients_->has_room(*client_, 0);
 }
 
 bool Http1Connection::has_room(std::size_t answer_bytes) const {

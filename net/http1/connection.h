@@ -39,17 +39,20 @@ class Http1Connection final : private StreamObserver {
   void on_write_closed() override;
   void on_failed(const Error& error) override;
 
-  // Reading.
-  void await_turn(std::size_t bytes, void (Http1Connection::*go_on)());
+  // Its client's part of a turn (clients.h).
+  [[nodiscard]] bool has_time() const;
+  void queue(Duration cost, void (Http1Connection::*go_on)());
+  void await_turn(Duration cost);  // reads nothing until then
   void turn_came();
-  void charge(std::size_t bytes);
-  void end_in_turn(void (Http1Connection::*end)());
+  void end_in_turn();
+  void finish_end();
+
+  // Reading.
   void end_arrived();
   void adjust_reading();
   void process(ByteView input);
   bool step(ByteView& input);
   void process_backlog();
-  void process_backlog_later();
   [[nodiscard]] bool may_read_request() const;
   void enter(State state);
   void timed_out();
@@ -73,6 +76,7 @@ class Http1Connection final : private StreamObserver {
 
   // What a client may hold (clients.h).
   void count_held();
+  [[nodiscard]] bool count_head(std::size_t bytes);
   [[nodiscard]] bool has_room(std::size_t answer_bytes) const;
   [[nodiscard]] std::string note_overload();
   void reply_overloaded();
@@ -96,6 +100,7 @@ class Http1Connection final : private StreamObserver {
   HttpExchange* exchange_ = nullptr;  // owned by the handler
   Bytes backlog_;                     // input that waits for the answer in progress
   MonoTime body_deadline_ = kNever;
+  std::size_t head_bytes_ = 0;
   std::uint64_t body_bytes_ = 0;
   std::optional<std::uint64_t> answer_left_;  // of a declared length
   State state_ = State::Waiting;
@@ -110,6 +115,7 @@ class Http1Connection final : private StreamObserver {
   bool answer_chunked_ = false;
   bool body_paused_ = false;
   bool awaits_turn_ = false;
+  bool end_queues_ = false;
   bool peer_ended_ = false;
   bool processing_ = false;
 };

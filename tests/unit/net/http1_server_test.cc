@@ -342,6 +342,8 @@ TEST_CASE("http clients: a user is one client wherever it comes from, a network 
   HttpClients::Client& user = clients.enter(peer("unix:/b", 33));
   EXPECT_EQ(user.first, "uid 33 by socket");
   EXPECT_EQ(user.second.connections, 7u);
+  user.second.ending = 7;
+  EXPECT_EQ(clients.excess(user), 0u);                   // connections that have ended do not count
   clients.leave(user);
   EXPECT_EQ(clients.total().connections, 12u);
 }
@@ -353,14 +355,16 @@ TEST_CASE("http clients: each has a queue of its own, in order") {
   const auto enter = [&](std::string_view from) -> auto& { return clients.enter({.local = {}, .remote = Endpoint::parse(from).value(), .credentials = {}}); };
   HttpClients::Client& greedy = enter("10.0.0.7:1");
   HttpClients::Client& modest = enter("10.0.0.8:1");
-  EXPECT_FALSE(clients.count_read(greedy, kClientTurnBytes));
-  EXPECT(clients.count_read(modest, 1));
+  clients.spend(greedy, kClientTurnTime);
+  EXPECT_FALSE(clients.has_time(greedy));
+  EXPECT(clients.has_time(modest));
   std::string order;
-  for (const char name : {'a', 'b', 'c'}) clients.await_turn(greedy, kClientTurnBytes, [&order, name] { order += name; });
-  clients.await_turn(modest, 1, [&order] { order += '-'; });
+  const auto notes = [&order](char name) { return [&order, name] { return !(order += name).empty(); }; };
+  for (const char name : {'a', 'b', 'c'}) clients.await_turn(greedy, kClientTurnTime, notes(name));
+  clients.await_turn(modest, {}, notes('-'));
   REQUIRE(wait_for(loop, [&] { return order.size() == 4; }));
   EXPECT_EQ(order, "a-bc");
-  EXPECT(clients.count_read(greedy, 1));
+  EXPECT(clients.has_time(greedy));
 }
 
 TEST_CASE("http server: a client that sends much on many connections has its part of each turn, and all of it arrives") {
@@ -377,10 +381,36 @@ TEST_CASE("http server: a client that sends much on many connections has its par
   }));
   std::size_t before = 0;
   for (const auto& [turn, held] : held_after) {
-    EXPECT_LE(held - before, kClientTurnBytes + kSenders * Loop::kReadBufferBytes);  // each reads once before it queues
+    EXPECT_LE(held, before + 2 * kSenders * Loop::kReadBufferBytes);  // its part of a turn, and each reads once before it queues
     before = held;
   }
   EXPECT_EQ(before, kSenders * body.size());
+}
+
+TEST_CASE("http server: pipelined requests are all answered however many there are, also behind the peer's end") {
+  ServerFixture f;
+  for (const std::size_t count : {65, 129, 1000}) {
+    f.handler.paths.clear();
+    RawClient client = f.connect();
+    for (std::size_t n = 0; n < count; ++n) client.send(kGet);
+    client.stream->shutdown_write();
+    client.until_closed();
+    EXPECT_EQ(f.handler.paths.size(), count);
+  }
+}
+
+TEST_CASE("http server: long heads count as held, while they come and while they wait") {
+  ServerFixture f(Http1Limits{.held_bytes_max = 256 * 1024});
+  const std::string beginning = fmt::format("GET /park HTTP/1.1\r\nHost: a\r\nX: {}", std::string(20'000, 'x'));
+  RawClient first = f.connect();
+  first.send(beginning);
+  REQUIRE(wait_for(f.loop, [&] { return f.server.held_bytes() > beginning.size(); }));
+  first.send("\r\n\r\n");
+  REQUIRE(wait_for(f.loop, [&] { return f.handler.parked.size() == 1; }));
+  EXPECT(f.closed_with(beginning).starts_with("HTTP/1.1 429 "));
+  f.connect().until_answered(kGet);
+  f.handler.parked.front()->reply({});
+  REQUIRE(wait_for(f.loop, [&] { return f.server.held_bytes() == 0; }));
 }
 
 TEST_CASE("http server: unread answers of a client are bounded, and it is told so") {
