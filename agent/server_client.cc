@@ -25,13 +25,18 @@ ServerClient::Done<Bytes> decoding(ServerClient::Done<Response> done) {
 // anything, destroying the client included.
 class ServerClient::Operation {
  public:
-  Operation(ServerClient& client, net::RpcMethod method, Bytes request, MonoTime deadline, Done<Bytes> done)
+  Operation(ServerClient& client, CallId id, net::RpcMethod method, Bytes request, MonoTime deadline, bool waits, Done<Bytes> done)
       : client_(client),
+        id_(id),
+        waits_(waits),
         method_(method),
         request_(std::move(request)),
         deadline_(deadline),
         done_(std::move(done)),
         began_(client.loop_.now()) {}
+
+  [[nodiscard]] bool waits() const { return waits_; }
+  [[nodiscard]] std::size_t bytes() const { return request_.size(); }
 
   void attempt() {
     call_ = client_.channel_.call(method_, request(), deadline_, [this](Result<Bytes> reply) { on_reply(std::move(reply)); });
@@ -60,11 +65,13 @@ class ServerClient::Operation {
     if (!reply.ok() && reply.error().code == Code::Timeout && last_refusal_)
       reply = error(Code::Timeout, "no answer in time: {}", last_refusal_->message);
     auto done = std::move(done_);
-    client_.remove(this);
+    client_.loop_.destroy_later(client_.take(id_));
     done(std::move(reply));
   }
 
   ServerClient& client_;
+  CallId id_;
+  bool waits_;
   net::RpcMethod method_;
   Bytes request_;
   MonoTime deadline_;
@@ -81,24 +88,36 @@ ServerClient::ServerClient(net::Loop& loop, net::RpcChannel& channel, Rng rng) :
 ServerClient::~ServerClient() = default;
 
 void ServerClient::start(net::RpcMethod method, Bytes request, MonoTime deadline, Done<Bytes> done) {
-  if (operations_.size() >= kServerCallsMax) {
-    loop_.defer([alive = std::weak_ptr(alive_), done = std::move(done)]() mutable {
-      if (alive.expired()) return;
-      done(error(Code::Overloaded, "this agent has {} requests to the servers under way; try again later", kServerCallsMax));
-    });
-    return;
-  }
-  operations_.push_back(std::make_unique<Operation>(*this, method, std::move(request), deadline, std::move(done)));
-  operations_.back()->attempt();
+  const std::size_t calls = operations_.size() - waits_;
+  if (calls >= kServerCallsMax || call_bytes_ >= kServerCallBytesMax)
+    return refuse(error(Code::Overloaded, "this agent has {} requests of {} bytes to the servers under way; try again later", calls, call_bytes_), std::move(done));
+  begin(method, std::move(request), deadline, false, std::move(done));
 }
 
-void ServerClient::remove(Operation* operation) {
-  const auto found = std::find_if(operations_.begin(), operations_.end(),
-                                  [operation](const auto& owned) { return owned.get() == operation; });
-  CHECK(found != operations_.end());
-  loop_.destroy_later(std::move(*found));
-  operations_.erase(found);
+ServerClient::CallId ServerClient::begin(net::RpcMethod method, Bytes request, MonoTime deadline, bool waits, Done<Bytes> done) {
+  const CallId id = next_id_++;
+  if (waits) ++waits_;
+  else call_bytes_ += request.size();
+  (operations_[id] = std::make_unique<Operation>(*this, id, method, std::move(request), deadline, waits, std::move(done)))->attempt();
+  return id;
 }
+
+void ServerClient::refuse(Error why, Done<Bytes> done) {
+  loop_.defer([alive = std::weak_ptr(alive_), why = std::move(why), done = std::move(done)]() mutable {
+    if (!alive.expired()) done(std::move(why));
+  });
+}
+
+// Null: it is over.
+std::unique_ptr<ServerClient::Operation> ServerClient::take(CallId id) {
+  auto node = operations_.extract(id);
+  if (node.empty()) return nullptr;
+  if (node.mapped()->waits()) --waits_;
+  else call_bytes_ -= node.mapped()->bytes();
+  return std::move(node.mapped());
+}
+
+void ServerClient::cancel(CallId id) { take(id).reset(); }
 
 template <class Response>
 void ServerClient::start_typed(net::RpcMethod method, Bytes request, MonoTime deadline, Done<Response> done) {
@@ -145,10 +164,15 @@ void ServerClient::barrier(model::ReadMode mode, MonoTime deadline, Done<std::ui
         }));
 }
 
-void ServerClient::kv_read(model::KvReadRequest request, MonoTime deadline, Done<model::KvReadResponse> done) {
-  const bool is_one_key_now = request.subject == model::KvSubject::Keys && !request.recurse && !request.keys_only && request.min_index == 0;
-  if (is_one_key_now) return share({model::kKvReadPath, encode(request)}, kSharersOfKeyMax, deadline, decoding(std::move(done)));
-  start_typed<model::KvReadResponse>({model::kKvReadPath}, encode(request), deadline, std::move(done));
+std::optional<ServerClient::CallId> ServerClient::kv_read(model::KvReadRequest request, MonoTime deadline, Done<model::KvReadResponse> done) {
+  const bool waits = request.min_index != 0;
+  const bool of_one_key = request.subject == model::KvSubject::Keys && !request.recurse && !request.keys_only;
+  Done<Bytes> on_reply = decoding(std::move(done));
+  if (waits && waits_ < kServerWaitsMax) return begin({model::kKvReadPath}, encode(request), deadline, true, std::move(on_reply));
+  if (waits) refuse(error(Code::Overloaded, "{} reads of keys and sessions wait at this agent already; try again later", waits_), std::move(on_reply));
+  else if (of_one_key) share({model::kKvReadPath, encode(request)}, kSharersOfKeyMax, deadline, std::move(on_reply));
+  else start({model::kKvReadPath}, encode(request), deadline, std::move(on_reply));
+  return std::nullopt;
 }
 
 void ServerClient::renew_session(const model::SessionRenewRequest& request, MonoTime deadline, Done<model::SessionRenewResponse> done) {

@@ -6,13 +6,14 @@
 // once, later, on that loop; destroying the client cancels all of them without a call. The channel must outlive it.
 // Errors: those of the servers; Unavailable ("no leader", not connected) and Timeout when the deadline ends the tries.
 //
-// Limits: kServerCallsMax operations at a time; more are refused with Overloaded.
+// Limits: kServerWaitsMax reads that wait for a change, and apart from those kServerCallsMax operations with requests of kServerCallBytesMax
+// together; more are refused with Overloaded.
 #pragma once
 
 #include <cstdint>
-#include <list>
 #include <map>
 #include <memory>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -34,7 +35,10 @@ class Loop;
 
 namespace mesh::agent {
 
-inline constexpr std::size_t kServerCallsMax = 8192;
+inline constexpr std::size_t kServerCallsMax = 4096;
+inline constexpr std::size_t kServerWaitsMax = 12'000;
+inline constexpr std::size_t kServerCallBytesMax = 64 * 1024 * 1024;
+static_assert(kServerCallsMax + kServerWaitsMax < net::kRpcCallsPendingMax);
 inline constexpr Duration kServerRetryMin = milliseconds(20);
 inline constexpr Duration kServerRetryMax = seconds(1);
 
@@ -42,6 +46,7 @@ class ServerClient {
  public:
   template <class T>
   using Done = UniqueFunction<void(Result<T>)>;
+  using CallId = std::uint64_t;
 
   ServerClient(net::Loop& loop, net::RpcChannel& channel, Rng rng);
   ~ServerClient();
@@ -58,7 +63,10 @@ class ServerClient {
   // The index that an answer of this mode must not be older than.
   void barrier(model::ReadMode mode, MonoTime deadline, Done<std::uint64_t> done);
 
-  void kv_read(model::KvReadRequest request, MonoTime deadline, Done<model::KvReadResponse> done);
+  // Of a read that waits for a change: what cancel() takes.
+  std::optional<CallId> kv_read(model::KvReadRequest request, MonoTime deadline, Done<model::KvReadResponse> done);
+  // Its completion is destroyed without a call; nothing happens if it has fired.
+  void cancel(CallId id);
   // NotFound: it has ended.
   void renew_session(const model::SessionRenewRequest& request, MonoTime deadline, Done<model::SessionRenewResponse> done);
   void sign(model::SignRequest request, MonoTime deadline, Done<model::SignResponse> done);
@@ -104,7 +112,9 @@ class ServerClient {
   using NextCalls = std::map<Question, SharedCall>;
 
   void start(net::RpcMethod method, Bytes request, MonoTime deadline, Done<Bytes> done);
-  void remove(Operation* operation);
+  CallId begin(net::RpcMethod method, Bytes request, MonoTime deadline, bool waits, Done<Bytes> done);
+  void refuse(Error why, Done<Bytes> done);
+  [[nodiscard]] std::unique_ptr<Operation> take(CallId id);
   void share(Question question, std::size_t sharers_max, MonoTime deadline, Done<Bytes> done);
   void start_shared(NextCalls::iterator next);
 
@@ -115,7 +125,10 @@ class ServerClient {
   net::RpcChannel& channel_;
   Rng rng_;
   std::shared_ptr<char> alive_ = std::make_shared<char>();
-  std::list<std::unique_ptr<Operation>> operations_;
+  std::map<CallId, std::unique_ptr<Operation>> operations_;
+  CallId next_id_ = 1;
+  std::size_t waits_ = 0;       // of these
+  std::size_t call_bytes_ = 0;  // of the others
   NextCalls next_calls_;  // has a question for as long as a call of it is under way
 };
 

@@ -77,7 +77,8 @@ void HttpApi::publish(AgentViewPtr view) {
 
 net::HttpHandler::BodyPlan HttpApi::body_plan(const net::HttpRequest& request) {
   if (is_streamed(request)) return {.how = BodyPlan::How::Stream, .bytes_max = model::kSnapshotBytesMax};
-  return {.how = BodyPlan::How::Collect, .bytes_max = kBodyBytesMax};
+  const bool reads = request.method == net::HttpMethod::Get || request.method == net::HttpMethod::Head;
+  return {.how = BodyPlan::How::Collect, .bytes_max = reads ? kReadBodyBytesMax : kBodyBytesMax};
 }
 
 void HttpApi::handle(net::HttpRequest request, const net::HttpPeer& peer,

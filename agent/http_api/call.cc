@@ -12,6 +12,7 @@ namespace mesh::agent {
 namespace {
 
 constexpr Duration kBlockingSlack = seconds(15);  // beyond the wait, before a blocking read is given up
+constexpr std::size_t kErrorBytesMax = 8192;
 
 // Consul's: clients retry on 500 and on nothing else, so whatever may pass by itself is 500.
 int status_of(Code code) {
@@ -34,6 +35,18 @@ int status_of(Code code) {
   return 500;
 }
 
+// Of JSON, without building them; what is empty counts twice.
+std::size_t values_in(ByteView json) {
+  std::size_t values = 1;
+  bool in_text = false;
+  for (std::size_t i = 0; i < json.size(); ++i) {
+    if (json[i] == '"') in_text = !in_text;
+    else if (in_text) i += json[i] == '\\' ? 1 : 0;
+    else if (json[i] == ',' || json[i] == '[' || json[i] == '{') ++values;
+  }
+  return values;
+}
+
 }  // namespace
 
 net::HttpResponse plain_text(int status, std::string_view text) {
@@ -43,7 +56,7 @@ net::HttpResponse plain_text(int status, std::string_view text) {
 }
 
 net::HttpResponse error_response(const Error& error) {
-  net::HttpResponse response = plain_text(status_of(error.code), error.message);
+  net::HttpResponse response = plain_text(status_of(error.code), std::string_view(error.message).substr(0, kErrorBytesMax));
   response.headers.set("X-Mesh-Error", std::string(code_name(error.code)));
   return response;
 }
@@ -78,11 +91,15 @@ bool Call::permits(const model::Need& need) {
   return permitted.ok();
 }
 
+Result<JsonValue> Call::any_json_body() const {
+  if (values_in(request_.body) > kBodyValuesMax) return error(Code::Invalid, "body: too wide or too deep: more than {} values", kBodyValuesMax);
+  return parse_json(request_.body, {.size_max = kBodyBytesMax}).context("body");
+}
+
 Result<JsonValue> Call::json_body() const {
   if (request_.body.empty()) return error(Code::Invalid, "body: empty, a JSON object is expected");
-  auto json = parse_json(request_.body, {.size_max = kBodyBytesMax});
-  if (!json.ok()) return std::move(json).context("body");
-  if (!json->is_object()) return error(Code::Invalid, "body: {} where a JSON object is expected", json->describe());
+  MESH_TRY(json, any_json_body());
+  if (!json.is_object()) return error(Code::Invalid, "body: {} where a JSON object is expected", json.describe());
   return json;
 }
 
@@ -119,6 +136,7 @@ void apply_then(std::unique_ptr<Call> call, model::Command command, Then then) {
   if (const Status here = call->check_datacenter(); !here.ok()) return call->fail(here.error());
   if (const Status may = model::permit(call->rights(), call->view().catalog, command); !may.ok()) return call->fail(may.error());
   if (!command.kv && command.by.empty()) command.by = user_of(*call);
+  (void)call->take_body();  // the command has it, and is counted also when the client has gone
   ServerClient& servers = call->parts().servers;
   const MonoTime deadline = call->deadline(kWriteTime);
   std::string token = call->caller().token;
@@ -161,9 +179,11 @@ void read_stored(std::unique_ptr<Call> call, model::KvReadRequest request, void 
   if (const Status may = model::permit(call->rights(), call->view().catalog, request); !may.ok()) return call->fail(may.error());
   const MonoTime deadline = call->deadline(request.min_index != 0 ? request.wait + request.wait / 16 + kBlockingSlack : kReadTime);
   ServerClient& servers = call->parts().servers;
-  servers.kv_read(std::move(request), deadline, [call = std::move(call), answer](Result<model::KvReadResponse> result) {
+  Call& open = *call;  // lives as long as the read
+  const auto id = servers.kv_read(std::move(request), deadline, [call = std::move(call), answer](Result<model::KvReadResponse> result) {
     result.ok() ? answer(*call, std::move(result).value()) : call->fail(result.error());
   });
+  if (id) open.set_on_closed([&servers, id] { servers.cancel(*id); });
 }
 
 void reply_stored(Call& call, net::HttpResponse response, const model::KvReadResponse& answer) {

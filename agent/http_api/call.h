@@ -36,6 +36,8 @@ namespace mesh::agent {
 inline constexpr Duration kWriteTime = seconds(10);       // until a write to the servers is given up
 inline constexpr Duration kReadTime = seconds(7);         // until a read that needs a server is given up
 inline constexpr std::size_t kBodyBytesMax = 1024 * 1024; // of registrations and values with their framing
+inline constexpr std::size_t kReadBodyBytesMax = 4096;    // of a GET, which has no use for one but may wait with it
+inline constexpr std::size_t kBodyValuesMax = 16'384;     // of JSON: each may become a message of 2 KiB
 
 using ExamineDone = UniqueFunction<void(Result<model::Diagnosis>)>;
 // Looks at this host (meshctl doctor); the completion fires later on the API loop.
@@ -112,6 +114,8 @@ class Call {
   [[nodiscard]] const net::HttpHeaders& headers() const { return request_.headers; }
   [[nodiscard]] const Bytes& body() const { return request_.body; }
   [[nodiscard]] Bytes take_body() { return std::move(request_.body); }
+  // Invalid also: more than kBodyValuesMax values.
+  [[nodiscard]] Result<JsonValue> any_json_body() const;
   // An object, or Invalid.
   [[nodiscard]] Result<JsonValue> json_body() const;
   // The body as a message. Invalid names the field and the reason.
@@ -127,6 +131,9 @@ class Call {
 
   // False: the caller lacks it and has been told; the call is over.
   [[nodiscard]] bool permits(const model::Need& need);
+
+  // fn is called if the client goes before it is answered; it may destroy the call.
+  void set_on_closed(UniqueFunction<void()> fn) { exchange_->set_on_closed(std::move(fn)); }
 
   // Each ends the call. REQUIRES not yet answered.
   void reply(net::HttpResponse response);
@@ -170,7 +177,7 @@ class Call {
 // "true", or "false" for a compare-and-set that lost.
 void answer_applied(Call& call, const model::CommandResult& result);
 // Sends a command to the servers under the caller's token, unless that is known to lack the rights, or `dc` is another. An error ends the call; else it goes
-// on with `then`.
+// on with `then`, without its body.
 using Then = UniqueFunction<void(std::unique_ptr<Call>, const model::CommandResult&)>;
 void apply_then(std::unique_ptr<Call> call, model::Command command, Then then);
 // The same; `answer` ends the call.

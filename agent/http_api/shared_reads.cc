@@ -34,13 +34,6 @@ std::string group_of(const Route& route, const Target& target) {
   return key;
 }
 
-template <class T>
-T take_last(std::vector<T>& list) {
-  T last = std::move(list.back());
-  list.pop_back();
-  return last;
-}
-
 Error no_catalog() {
   return error(Code::Unavailable,
                "No cluster leader: this agent has not received the catalog yet; is a server running?");
@@ -49,7 +42,7 @@ Error no_catalog() {
 }  // namespace
 
 SharedReads::SharedReads(net::Loop& loop, ServerClient& servers, Rng rng, MetricRegistry* metrics)
-    : loop_(loop), servers_(servers), rng_(std::move(rng)), timer_(loop, [this] { on_timer(); }) {
+    : loop_(loop), servers_(servers), rng_(std::move(rng)), timer_(loop, [this] { work(); }) {
   if (metrics == nullptr) return;
   waiting_ = metrics->gauge({.name = "meshd_http_waiting_reads", .help = "API reads that wait for a change or a server."});
   woken_ = metrics->counter({.name = "meshd_http_woken_reads_total", .help = "Blocking API reads answered by a change."});
@@ -108,7 +101,7 @@ void SharedReads::on_barrier(ReadId id, const Result<std::uint64_t>& index) {
   }
   found->second.barrier_done = true;
   found->second.fresh_from = *index;
-  advance(id);
+  due_.push(id);
   arm();
 }
 
@@ -180,51 +173,66 @@ void SharedReads::fail(ReadId id, const Error& error) {
 
 void SharedReads::on_view(const AgentViewPtr& view) {
   view_ = view;
-  const std::vector<ReadId> behind(behind_.begin(), behind_.end());
-  for (ReadId id : behind) {
-    if (reads_.contains(id)) advance(id);
-  }
+  for (const ReadId id : std::exchange(behind_, {})) due_.push(id);
   view_is_new_ = true;
-  wake_some();
+  work();
+}
+
+void SharedReads::work() {
+  const MonoTime until = loop_.now() + kSliceTimeMax;
+  for (std::size_t steps = 0; steps < kSliceStepsMax && (steps == 0 || loop_.now() < until); ++steps) {
+    const bool advanced = step_due(), woke = step_wake(), ended = step_deadline();
+    if (!advanced && !woke && !ended) break;
+  }
   arm();
 }
 
-// A round through the groups is finished before the next begins: however fast views come, each group has its turn.
-void SharedReads::wake_some() {
-  for (std::size_t steps = 0; steps < kWakeStepsPerTurn && wakes(); ++steps) {
-    if (!woken_reads_.empty()) {
-      answer_woken(take_last(woken_reads_));
-    } else if (!groups_to_ask_.empty()) {
-      ask_group(take_last(groups_to_ask_));
-    } else {
-      view_is_new_ = false;
-      for (const auto& [group, ids] : groups_) groups_to_ask_.push_back(group);
-      if (MESH_MUTANT(QueryWakesOneGroup) && !groups_.empty()) groups_to_ask_.resize(1);
-    }
-  }
-  if (woken_reads_.empty()) news_ = Rendered{};
+bool SharedReads::step_due() {
+  if (due_.empty()) return false;
+  const ReadId id = due_.front();
+  due_.pop();
+  if (reads_.contains(id)) advance(id);
+  return true;
 }
 
-void SharedReads::ask_group(const std::string& group) {
-  const auto found = groups_.find(group);
-  if (found == groups_.end()) return;
+// A round through the groups is finished before the next begins: however fast views come, each group has its turn.
+bool SharedReads::step_wake() {
+  if (!woken_reads_.empty()) {
+    answer_woken();
+    return true;
+  }
+  if (!asked_up_to_ && !std::exchange(view_is_new_, false)) return false;
+  const auto next = asked_up_to_ ? groups_.upper_bound(*asked_up_to_) : groups_.begin();
+  if (next == groups_.end() || (asked_up_to_ && MESH_MUTANT(QueryWakesOneGroup))) {
+    asked_up_to_.reset();
+  } else {
+    asked_up_to_ = next->first;
+    ask_group(next->second);
+  }
+  return true;
+}
+
+void SharedReads::ask_group(const std::unordered_set<ReadId>& ids) {
   std::uint64_t oldest = UINT64_MAX;
-  for (ReadId id : found->second) oldest = std::min(oldest, reads_.at(id).options.min_index);
-  const Read& any = reads_.at(*found->second.begin());
+  for (ReadId id : ids) oldest = std::min(oldest, reads_.at(id).options.min_index);
+  const Read& any = reads_.at(*ids.begin());
   Reading reading(*view_, any.target, oldest);
   const Status status = any.route->read(reading);
   if (status.ok() && !reading.wanted()) return;
-  if (status.ok()) news_ = Rendered{reading.take_body(), reading.index(), reading.filtered()};
-  else news_ = status.error();
-  for (ReadId id : found->second)
+  if (status.ok()) woken_answer_ = Rendered{reading.take_body(), reading.index(), reading.filtered()};
+  else woken_answer_ = status.error();
+  for (ReadId id : ids)
     if (!status.ok() || reading.is_news_to(reads_.at(id).options.min_index)) woken_reads_.push_back(id);
 }
 
-void SharedReads::answer_woken(ReadId id) {
-  if (!reads_.contains(id)) return;  // the client has gone, or its wait is over
-  if (!news_.ok()) return fail(id, news_.error());
-  woken_.add();
-  reply(take(id), *news_);
+void SharedReads::answer_woken() {
+  const ReadId id = woken_reads_.back();
+  woken_reads_.pop_back();
+  if (reads_.contains(id)) {  // else the client has gone, or its wait is over
+    woken_.add();
+    woken_answer_.ok() ? reply(take(id), *woken_answer_) : fail(id, woken_answer_.error());
+  }
+  if (woken_reads_.empty()) (void)std::exchange(woken_answer_, Rendered{});  // lets a large body go
 }
 
 // The read leaves every list.
@@ -261,26 +269,23 @@ void SharedReads::finish_all() {
   arm();
 }
 
-void SharedReads::on_timer() {
-  wake_some();
-  const MonoTime now = loop_.now();
-  while (!deadlines_.empty() && deadlines_.begin()->first <= now) {
-    const ReadId id = deadlines_.begin()->second;
-    const Read& read = reads_.at(id);
-    if (waits_for_change(read)) {
-      answer(id, 0);
-    } else if (!read.barrier_done || !view_->replica_ready) {
-      fail(id, no_catalog());
-    } else {
-      fail(id, error(Code::Timeout, "this agent's catalog is behind the servers (at {}, wanted {}); ?stale answers from it",
-                     view_->catalog.index(), read.fresh_from));
-    }
+bool SharedReads::step_deadline() {
+  if (deadlines_.empty() || deadlines_.begin()->first > loop_.now()) return false;
+  const ReadId id = deadlines_.begin()->second;
+  const Read& read = reads_.at(id);
+  if (waits_for_change(read)) {
+    answer(id, 0);
+  } else if (!read.barrier_done || !view_->replica_ready) {
+    fail(id, no_catalog());
+  } else {
+    fail(id, error(Code::Timeout, "this agent's catalog is behind the servers (at {}, wanted {}); ?stale answers from it",
+                   view_->catalog.index(), read.fresh_from));
   }
-  arm();
+  return true;
 }
 
 void SharedReads::arm() {
-  if (wakes()) {
+  if (!due_.empty() || asked_up_to_ || view_is_new_) {
     timer_.start_at(loop_.now());
   } else if (deadlines_.empty()) {
     timer_.stop();

@@ -5,8 +5,10 @@
 //
 // Equal waiting queries (same path, parameters and token) form a group: a new view asks the handler once per group, and one
 // rendered body goes to all of them; a group whose object did not change costs one index lookup and wakes nobody. Equal
-// queries that do not wait get the body that was rendered for the first of them, until the next view. Asking and
-// answering go on over as many turns of the loop as it takes, so that DNS and other requests do not wait for a crowd of watchers.
+// queries that do not wait get the body that was rendered for the first of them, until the next view.
+//
+// What comes in crowds (a change, a server's word, waits that end) is worked off in slices with a turn of the loop between them, so that DNS
+// does not wait for it.
 //
 // Belongs to the API loop. Limit: kWaitingReadsMax at a time; more are refused with Overloaded.
 #pragma once
@@ -15,6 +17,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <queue>
 #include <string>
 #include <unordered_map>
 #include <unordered_set>
@@ -34,7 +37,8 @@
 namespace mesh::agent {
 
 inline constexpr std::size_t kWaitingReadsMax = 20000;
-inline constexpr std::size_t kWakeStepsPerTurn = 64;  // a step: a group is asked, or a read is answered
+inline constexpr std::size_t kSliceStepsMax = 64;  // in a step each kind of work asks one group, or answers one read
+inline constexpr Duration kSliceTimeMax = milliseconds(1);
 inline constexpr std::size_t kKeptAnswersBytesMax = 1024 * 1024;  // further ones are rendered each time
 
 class SharedReads {
@@ -52,7 +56,7 @@ class SharedReads {
   std::optional<ReadId> start(const Route& route, Target target, AgentViewPtr view, Answer answer);
   // Whoever asked has gone; nothing happens if it was answered.
   void cancel(ReadId id) { (void)take(id); }
-  // A newer view: answers whom it wakes, at once up to kWakeStepsPerTurn.
+  // A newer view: answers whom it wakes, the first slice at once.
   void on_view(const AgentViewPtr& view);
   // Answers everything that waits: blocking reads as if their wait were over, the others with Unavailable.
   void finish_all();
@@ -87,13 +91,15 @@ class SharedReads {
   void reply(Read read, const Rendered& rendered);
   void add_headers(const Read& read, std::uint64_t index, net::HttpResponse& response) const;
   void fail(ReadId id, const Error& error);
-  [[nodiscard]] bool wakes() const { return !woken_reads_.empty() || !groups_to_ask_.empty() || view_is_new_; }
-  void wake_some();
-  void ask_group(const std::string& group);
-  void answer_woken(ReadId id);
+  void work();
+  // Each does one step; false: it had none to do.
+  bool step_due();
+  bool step_wake();
+  bool step_deadline();
+  void ask_group(const std::unordered_set<ReadId>& ids);
+  void answer_woken();
   Read take(ReadId id);
   [[nodiscard]] bool waits_for_change(const Read& read) const;
-  void on_timer();
   void arm();
 
   net::Loop& loop_;
@@ -104,10 +110,11 @@ class SharedReads {
   std::unordered_map<ReadId, Read> reads_;
   std::unordered_set<ReadId> behind_;                     // wait for the view to reach fresh_from
   std::map<std::string, std::unordered_set<ReadId>> groups_;
-  bool view_is_new_ = false;  // all groups are to be asked once more
-  std::vector<std::string> groups_to_ask_;
-  std::vector<ReadId> woken_reads_;  // of the group that was asked last; they wait on until they get
-  Result<Rendered> news_{Rendered{}};  // this
+  std::queue<ReadId> due_;                  // may be past their first or second stage
+  bool view_is_new_ = false;                // all groups are to be asked once more
+  std::optional<std::string> asked_up_to_;  // the group that was asked last; none: no round through them is under way
+  std::vector<ReadId> woken_reads_;         // of that group, not answered yet
+  Result<Rendered> woken_answer_{Rendered{}};  // what each of them gets
   std::multimap<MonoTime, ReadId> deadlines_;
   std::unordered_map<std::string, Rendered> kept_;  // by group
   std::size_t kept_bytes_ = 0;

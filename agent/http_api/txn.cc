@@ -51,7 +51,7 @@ Result<model::TxnOp> txn_op_of(std::string_view kind, const JsonValue& json) {
 
 Result<model::TxnCommand> txn_of(const Call& call) {
   MESH_TRY_STATUS(call.check_datacenter());
-  MESH_TRY(json, parse_json(call.body(), {.size_max = kBodyBytesMax}).context("body"));
+  MESH_TRY(json, call.any_json_body());
   if (!json.is_list()) return error(Code::Invalid, "body: {} where a list of operations is expected", json.describe());
   model::TxnCommand txn;
   for (const JsonValue& item : json.items()) {

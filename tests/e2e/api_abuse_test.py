@@ -34,7 +34,7 @@ USERS = (4001, 4002, 4003, 4004)
 PATIENCE = 30.0
 SUSTAINED_SECONDS = 10  # with --full, a shorter abuse is repeated: a p99 needs many visits
 MIB = 1 << 20
-IP_BIND_ADDRESS_NO_PORT = 24
+IP_BIND_ADDRESS_NO_PORT = 24  # the port is chosen at connect, not at bind
 TCP_REPAIR = 19  # a socket in this mode closes without a word
 NOERROR, NXDOMAIN = 0, 3
 
@@ -43,6 +43,7 @@ CONNECTIONS_MAX = 20_000
 BODY_BYTES_MAX = MIB
 HELD_MIB_MAX = 128
 JSON_DEPTH_MAX = 64
+JSON_VALUES_MAX = 16_384
 HEAD_SECONDS, BODY_SECONDS, IDLE_SECONDS = 10, 60, 75
 
 GROWTH_MIB_MAX = HELD_MIB_MAX + 64  # above the daemon at rest: what it may hold for clients, and their connections
@@ -166,8 +167,8 @@ class Bystander:
         return result
 
 
-def p99_ms(seconds):
-    return f"{1000 * sorted(seconds)[int(0.99 * len(seconds))]:.1f} (worst {1000 * max(seconds):.1f})"
+def p99_and_worst(seconds):
+    return f"{1000 * sorted(seconds)[int(0.99 * len(seconds))]:.1f} ms (worst {1000 * max(seconds):.1f})"
 
 
 class Abuse:
@@ -176,14 +177,14 @@ class Abuse:
         self.sizes = FULL if full else SMALL
         self.resolver = Resolver(dev)
         self.opened = []
-        self.ports = itertools.count(81)
+        self.numbers = itertools.count(81)
         dev.http.put("/v1/agent/service/register", {"Name": "web", "Port": 80})
         wait_until("web in DNS", lambda: self.resolver.codes(["web"]) == {NOERROR}, PATIENCE)
         self.rest_mib = dev.memory_mib()
 
     def steps(self):
         return [self.names_by_dns, self.names_by_blocking_queries, self.idle_connections, self.slow_headers, self.slow_bodies,
-                self.unfinished_large_bodies, self.half_open, self.bodies_of_ten_megabytes, self.deep_json]
+                self.unfinished_large_bodies, self.half_open, self.abandoned_watches_of_keys, self.bodies_of_ten_megabytes, self.deep_json, self.wide_json]
 
     def observed(self, step):
         """Runs it beside the other client; afterwards nothing of it may be left."""
@@ -207,7 +208,7 @@ class Abuse:
         expect(not self.full or peak < self.rest_mib + GROWTH_MIB_MAX, f"{peak:.0f} MiB, at rest it had {self.rest_mib:.0f}")
         by_http, by_dns = zip(*times)
         return (f"{outcome}; RSS {peak:.0f} MiB at most, then {self.dev.memory_mib():.0f}; "
-                f"the other client's p99 of {len(times)}: HTTP {p99_ms(by_http)} ms, DNS {p99_ms(by_dns)} ms")
+                f"the other client's p99 of {len(times)}: HTTP {p99_and_worst(by_http)}, DNS {p99_and_worst(by_dns)}")
 
     # ---- helpers ----
 
@@ -352,9 +353,22 @@ class Abuse:
             connection.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)
             connection.close()
         self.wait_for_metric("waiting_reads", lambda count: count == len(vanishing))
-        self.dev.http.put("/v1/agent/service/register", {"Name": "web", "Port": next(self.ports)})
+        self.dev.http.put("/v1/agent/service/register", {"Name": "web", "Port": next(self.numbers)})
         self.wait_until_forgotten()
         return f"{len(closing) + len(resetting):,} watchers that closed are dropped at once, {len(vanishing):,} that vanished with their answer"
+
+    def abandoned_watches_of_keys(self):
+        """With --full, more than may wait at a time."""
+        self.dev.http.put("/v1/kv/watched", b"v")
+        request = head("GET", f"/v1/kv/watched?index={self.index_of('/v1/kv/watched')}&wait=10m")
+        for _ in range(4):
+            self.crowd(self.sizes.slow, request)
+            self.close_all()
+            self.wait_until_forgotten()
+        watcher = self.connect(USERS[0], request)
+        self.dev.http.put("/v1/kv/watched", b"v%d" % next(self.numbers))
+        expect_statuses([watcher], 200)
+        return f"{4 * self.sizes.slow:,} are forgotten, and one more is served"
 
     def bodies_of_ten_megabytes(self):
         body = b" " * 10_000_000
@@ -378,6 +392,16 @@ class Abuse:
                 text = answer.read()
                 expect(answer.status == 400 and b"deep" in text, f"{path}, {len(body)} bytes of {body[:5]!r}: {answer.status} {text[:200]!r}")
         return f"{len(paths)} routes refuse it with 400, from {JSON_DEPTH_MAX + 1} levels to 500,000"
+
+    def wide_json(self):
+        lists = (("/v1/agent/service/register", b"Checks"), ("/v1/catalog/register", b"Checks"), ("/v1/config", b"Routes"))
+        for path, name in lists:
+            body = b'{"Kind":"service-router","%s":[%s{}]}' % (name, b"{}," * 340_000)
+            answer = http.client.HTTPResponse(self.connect(USERS[0], head("PUT", path, f"Content-Length: {len(body)}") + body))
+            answer.begin()
+            text = answer.read()
+            expect(answer.status == 400 and b"%d values" % JSON_VALUES_MAX in text, f"{path}: {answer.status} {text[:200]!r}")
+        return f"{len(lists)} routes refuse a list of 340,000 with 400"
 
 
 def start(options, folder):

@@ -54,4 +54,41 @@ TEST_CASE("reads of one key share a call, but never one that began before them, 
   EXPECT_EQ(servers.calls(), 1U);
 }
 
+TEST_CASE("reads that wait leave room for all other calls, and one that is cancelled makes room") {
+  net::Loop loop{"test"};
+  FakeChannel channel;
+  ServerClient servers{loop, channel, Rng(1)};
+  const MonoTime deadline = loop.now() + net::kTestPatience;
+  std::vector<Code> told;
+  const auto watch = [&] {
+    model::KvReadRequest request;
+    request.min_index = 1;
+    return servers.kv_read(request, deadline, [&told](const Result<model::KvReadResponse>& answer) { told.push_back(answer.error().code); });
+  };
+  const auto first = watch();
+  REQUIRE(first.has_value());
+  while (watch()) {}
+  EXPECT_EQ(servers.calls(), kServerWaitsMax);
+  servers.status(deadline, [](const auto&) {});
+  EXPECT_EQ(channel.calls(model::kStatusPath).size(), 1U);
+  servers.cancel(*first);
+  EXPECT(channel.calls(model::kKvReadPath).front()->cancelled);
+  EXPECT(watch().has_value());
+  REQUIRE(net::wait_for(loop, [&] { return !told.empty(); }));
+  EXPECT(told == std::vector{Code::Overloaded});
+}
+
+TEST_CASE("commands that no server takes are bounded by their bytes") {
+  net::Loop loop{"test"};
+  FakeChannel channel;
+  ServerClient servers{loop, channel, Rng(1)};
+  model::KvCommand body;
+  body.value.assign(kServerCallBytesMax / 2, 'v');
+  std::optional<Code> told;
+  for (int n = 0; n < 3; ++n) servers.apply(model::make_command(body), loop.now() + net::kTestPatience, [&told](const auto& done) { told = done.error().code; });
+  REQUIRE(net::wait_for(loop, [&] { return told.has_value(); }));
+  EXPECT(told == Code::Overloaded);
+  EXPECT_EQ(servers.calls(), 2U);
+}
+
 }  // namespace mesh::agent::server_client_test

@@ -93,22 +93,22 @@ TEST_CASE("many equal queries are all woken by one change, each only if it has n
   EXPECT_FALSE(ahead->done);
 }
 
-TEST_CASE("a crowd is woken over several turns; who leaves meanwhile is passed over, and a change meanwhile is not lost") {
+TEST_CASE("a crowd is woken over several turns, and a change meanwhile is not lost") {
   ApiFixture at;
   at.put_example();
   const auto index = index_of(at, "/v1/health/service/db");
   std::vector<std::unique_ptr<ApiFixture::Pending>> crowd;
-  for (std::size_t i = 0; i < 2 * kWakeStepsPerTurn; ++i) crowd.push_back(at.start(blocking("/v1/health/service/db", index)));
+  for (std::size_t i = 0; i < 3 * kSliceStepsMax; ++i) crowd.push_back(at.start(blocking("/v1/health/service/db", index)));
   const auto later = at.start(blocking("/v1/health/service/zoo", index_of(at, "/v1/health/service/zoo")));
   REQUIRE(at.wait([&] { return at.waiting() == crowd.size() + 1; }));
   at.put_check(kHostA, "db-check", "db", model::CheckStatus::Warning);
   at.publish();
-  EXPECT_GT(at.waiting(), kWakeStepsPerTurn);
-  crowd.resize(kWakeStepsPerTurn);
+  EXPECT_GT(at.waiting(), kSliceStepsMax);
   at.put_service(kHostA, "zoo", "zoo");
   at.publish();
   REQUIRE(at.wait([&] { return at.waiting() == 0 && later->done; }));
   for (const auto& each : crowd) REQUIRE(at.wait([&] { return each->done; }));
+  for (const auto& each : crowd) EXPECT_EQ(each->response->status, 200);
 }
 
 TEST_CASE("a query does not wait with another one, whatever bytes its parts hold") {
