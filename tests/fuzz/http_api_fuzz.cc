@@ -2,7 +2,8 @@
 // wrote. An answer is well-formed, and what it calls JSON is JSON. Input: requests with NUL between them, each "METHOD TARGET", lines of
 // headers, an empty line, the body; the framing is added here.
 //
-// For speed most inputs go from the parser straight to the router, and a site that nothing has changed serves the next input, too.
+// For speed most inputs go from the parser straight to the router, and a site that nothing has changed serves the next input, too: a crash
+// that its input alone does not repeat needs the inputs before it.
 #include <cstdint>
 
 #include "agent/http_api/api.h"
@@ -17,28 +18,31 @@
 
 using namespace mesh;
 
+// Null in the replay of the corpus, which has no libFuzzer.
+extern "C" [[gnu::weak]] std::size_t LLVMFuzzerMutate(std::uint8_t* data, std::size_t size, std::size_t size_max);
+
 namespace {
 
 constexpr WallTime kNow{hours(500'000)};
-constexpr std::size_t kByServerEvery = 32;
+constexpr std::size_t kByServerEvery = 32;  // inputs whose size is a multiple of this go through the server
 
 // What there is at first, so that a single short request finds something to read, to change or to collide with.
-constexpr std::string_view kFurniture[] = {
-    R"(PUT /v1/agent/service/register {"Name":"web","Port":80,"Tags":["v1"],"Check":{"CheckID":"c","TTL":"9s"}})",
-    R"(PUT /v1/catalog/register {"Node":"c","Address":"::1","NodeMeta":{"k":"v"},"Service":{"Service":"db","Port":1,"Tags":["v1"],"Meta":{"k":"v"},"Connect":{"Native":true}},)"
-    R"("Check":{"CheckID":"c","Name":"c","ServiceID":"db","Status":"passing"}})",
-    R"(PUT /v1/session/create {"Node":"c","NodeChecks":["c"],"TTL":"10s"})",
-    R"(PUT /v1/kv/k v)",
-    R"(PUT /v1/kv/k/l w)",
-    R"x(POST /v1/query {"Name":"q","Template":{"Type":"name_prefix_match","Regexp":"q(.*)"},"Service":{"Service":"${match(1)}"}})x",
-    R"(PUT /v1/config {"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http"}})",
-    R"(PUT /v1/config {"Kind":"service-resolver","Name":"db","Subsets":{"a":{"Filter":"v1 in Service.Tags"}},"Failover":{"*":{"Service":"web"}}})",
-    R"(PUT /v1/config {"Kind":"service-splitter","Name":"web","Splits":[{"Weight":100,"Service":"db"}]})",
-    R"(PUT /v1/config {"Kind":"ingress-gateway","Name":"a","Listeners":[{"Port":1,"Protocol":"http","Services":[{"Name":"db"}]}]})",
-    R"(PUT /v1/connect/intentions/exact?source=web&destination=db {"Permissions":[{"Action":"deny","HTTP":{"PathPrefix":"/a"}}]})",
-    R"(PUT /v1/acl/policy {"Name":"a","Rules":"key_prefix \"k/\" {policy=\"write\"} service \"db\" {policy=\"deny\"}"})",
-    R"(PUT /v1/acl/role {"Name":"a","Policies":[{"Name":"a"}]})",
-    R"(PUT /v1/acl/auth-method {"Name":"a","Type":"jwt","Config":{"JWKSURL":"https://a/"}})",
+constexpr std::pair<std::string_view, std::string_view> kFurniture[] = {
+    {"PUT /v1/agent/service/register", R"({"Name":"web","Port":80,"Tags":["v1"],"Check":{"CheckID":"c","TTL":"9s"}})"},
+    {"PUT /v1/catalog/register", R"({"Node":"c","Address":"::1","NodeMeta":{"k":"v"},"Service":{"Service":"db","Port":1,"Tags":["v1"],"Meta":{"k":"v"},"Connect":{"Native":true}},)"
+     R"("Check":{"CheckID":"c","Name":"c","ServiceID":"db","Status":"passing"}})"},
+    {"PUT /v1/session/create", R"({"Node":"c","NodeChecks":["c"],"TTL":"10s"})"},
+    {"PUT /v1/kv/k", "v"},
+    {"PUT /v1/kv/k/l", "w"},
+    {"POST /v1/query", R"x({"Name":"q","Template":{"Type":"name_prefix_match","Regexp":"q(.*)"},"Service":{"Service":"${match(1)}"}})x"},
+    {"PUT /v1/config", R"({"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http"}})"},
+    {"PUT /v1/config", R"({"Kind":"service-resolver","Name":"db","Subsets":{"a":{"Filter":"v1 in Service.Tags"}},"Failover":{"*":{"Service":"web"}}})"},
+    {"PUT /v1/config", R"({"Kind":"service-splitter","Name":"web","Splits":[{"Weight":100,"Service":"db"}]})"},
+    {"PUT /v1/config", R"({"Kind":"ingress-gateway","Name":"a","Listeners":[{"Port":1,"Protocol":"http","Services":[{"Name":"db"}]}]})"},
+    {"PUT /v1/connect/intentions/exact?source=web&destination=db", R"({"Permissions":[{"Action":"deny","HTTP":{"PathPrefix":"/a"}}]})"},
+    {"PUT /v1/acl/policy", R"({"Name":"a","Rules":"key_prefix \"k/\" {policy=\"write\"} service \"db\" {policy=\"deny\"}"})"},
+    {"PUT /v1/acl/role", R"({"Name":"a","Policies":[{"Name":"a"}]})"},
+    {"PUT /v1/acl/auth-method", R"({"Name":"a","Type":"jwt","Config":{"JWKSURL":"https://a/"}})"},
 };
 
 // As a leader does it, without a log.
@@ -89,7 +93,7 @@ class Site final : agent::AgentControl, server::StateObserver {
   }
 
   [[nodiscard]] Holdings holdings() const { return {machine_, local_}; }
-  [[nodiscard]] bool as_new() const { return !changed_ && open_ == 0; }
+  [[nodiscard]] bool as_new() const { return !changed_ && open_.use_count() == 1; }
 
   void ask_router(ByteView wire) {
     net::Http1RequestParser parser;
@@ -98,13 +102,12 @@ class Site final : agent::AgentControl, server::StateObserver {
     net::HttpRequest request = parser.take_head();
     request.body = wire.substr(advance.consumed);
     auto exchange = std::make_unique<net::HttpExchange>(nullptr);
-    std::unique_ptr<int, void (*)(int*)> open(&++open_, [](int* count) { --*count; });
-    exchange->set_on_answer([this, open = std::move(open), reads = request.method == net::HttpMethod::Get](const net::HttpResponse& answer) {
+    exchange->set_on_answer([this, open = open_, reads = request.method == net::HttpMethod::Get](const net::HttpResponse& answer) {
       changed_ = changed_ || (!reads && answer.status == 200);
       check_json(answer.headers, answer.body);
     });
     api_.handle(std::move(request), {}, std::move(exchange));
-    for (int turns = 0; turns < 4 && open_ != 0; ++turns) net::turn(loop_);
+    for (int turns = 0; turns < 4 && open_.use_count() > 1; ++turns) net::turn(loop_);
   }
 
   // Empty or cut short: it waits, or goes on.
@@ -158,7 +161,7 @@ class Site final : agent::AgentControl, server::StateObserver {
 
   net::Loop& loop_;
   bool changed_ = false;
-  int open_ = 0;  // exchanges
+  std::shared_ptr<char> open_ = std::make_shared<char>();  // each exchange holds it
   server::StateMachine machine_;
   agent::LocalState local_;
   server::KvReads keys_{loop_, [this]() -> const server::State& { return machine_.state(); }, [](model::KvReadResponse&) {}};
@@ -199,12 +202,23 @@ void check_answer(ByteView output) {
 
 Holdings furnished(net::Loop& loop) {
   Site site(loop, bare_holdings());
-  for (const std::string_view one : kFurniture) {
-    const Bytes answer = site.ask_server(on_the_wire(Bytes(one).replace(one.find(' ', one.find('/')), 1, "\n\n")));
-    CHECK(answer.starts_with("HTTP/1.1 200"), "{}: {}", one, answer);
+  for (const auto& [line, body] : kFurniture) {
+    const Bytes answer = site.ask_server(on_the_wire(fmt::format("{}\n\n{}", line, body)));
+    CHECK(answer.starts_with("HTTP/1.1 200"), "{}: {}", line, answer);
   }
   net::turn(loop);
   return site.holdings();
+}
+
+// Begin and end. Mostly a single value, or all behind the path: a request with another method or path seldom finds a handler.
+std::pair<std::size_t, std::size_t> part_to_mutate(ByteView input, Rng& rng) {
+  constexpr std::uint64_t kWholeEvery = 32;
+  if (rng.below(kWholeEvery) == 0) return {0, input.size()};
+  const std::size_t path_end = input.find_first_of("?\n");
+  if (path_end == input.npos) return {input.rfind('/') + 1, input.size()};
+  const std::size_t mark = input.find_first_of("\"=:", path_end + rng.below(input.size() - path_end));
+  if (mark == input.npos || rng.below(2) == 0) return {path_end + 1, input.size()};
+  return {mark + 1, std::min(input.find_first_of("\"&,}\n", mark + 1), input.size())};
 }
 
 struct Bench {
@@ -223,29 +237,25 @@ struct Bench {
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   static Bench bench;
+  const bool by_server = LLVMFuzzerMutate == nullptr || size % kByServerEvery == 0;
   if (!bench.site) bench.site.emplace(bench.loop, bench.first);
   for (ByteView input(reinterpret_cast<const char*>(data), size); !input.empty();) {
     const Bytes wire = on_the_wire(take_until(input, '\0'));
-    size % kByServerEvery == 0 ? check_answer(bench.site->ask_server(wire)) : bench.site->ask_router(wire);
+    by_server ? check_answer(bench.site->ask_server(wire)) : bench.site->ask_router(wire);
   }
   if (!bench.site->as_new()) bench.clear();
   return 0;
 }
 
-extern "C" [[gnu::weak]] std::size_t LLVMFuzzerMutate(std::uint8_t* data, std::size_t size, std::size_t size_max);
-
-// Mostly a single value is changed, or all behind the path: a request with another method or path seldom finds a handler.
 extern "C" std::size_t LLVMFuzzerCustomMutator(std::uint8_t* data, std::size_t size, std::size_t size_max, unsigned seed) {
+  constexpr std::size_t kUsualGrowth = 16, kLeapEvery = 8;
   const ByteView input(reinterpret_cast<const char*>(data), size);
   Rng rng(seed);
-  if (rng.below(8) != 0) size_max = std::min(size_max, size + 16);
-  const std::size_t path_end = std::min(input.find_first_of("?\n"), size);
-  const std::size_t mark = input.find_first_of("\"=:", path_end + rng.below(size - path_end + 1));
-  const bool of_value = mark != input.npos && rng.below(2) == 0;
-  const std::size_t begin = rng.below(32) == 0 ? 0 : of_value ? mark + 1 : path_end < size ? path_end + 1 : input.rfind('/') + 1;
-  const Bytes rest(of_value ? input.substr(std::min(input.find_first_of("\"&,}\n", begin), size)) : ByteView());
+  if (rng.below(kLeapEvery) != 0) size_max = std::min(size_max, size + kUsualGrowth);
+  const auto [begin, end] = part_to_mutate(input, rng);
+  const Bytes rest(input.substr(end));
   if (begin + rest.size() >= size_max) return LLVMFuzzerMutate(data, size, size_max);
-  const std::size_t end = begin + LLVMFuzzerMutate(data + begin, size - rest.size() - begin, size_max - rest.size() - begin);
-  std::copy(rest.begin(), rest.end(), data + end);
-  return end + rest.size();
+  const std::size_t now = begin + LLVMFuzzerMutate(data + begin, end - begin, size_max - rest.size() - begin);
+  std::copy(rest.begin(), rest.end(), data + now);
+  return now + rest.size();
 }
