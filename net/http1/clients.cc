@@ -55,7 +55,7 @@ void HttpClients::await_turn(const Client& client, Duration cost, UniqueFunction
 
 void HttpClients::resume_some() {
   for (auto& [name, queue] : queued_) {
-    MonoTime until = loop_.now() + kClientTurnTime;
+    MonoTime until = loop_.now() + kClientTurnTime / std::ssize(queued_);
     do {
       if (queue.front().go_on()) until -= queue.front().cost;
       queue.pop();

@@ -6,7 +6,7 @@
 // so that an operator gets in when a program of the same user has taken what it may have by TCP.
 //
 // A turn of the loop gives each client kClientTurnTime. Beyond that its connections read once more and queue, with what they have read or with
-// their end; each turn works as long again on each client's queue. So who asks for much delays itself, not the others. A request is never
+// their end; each turn works as long again on the queues, an equal part on each. So who asks for much delays itself, not the others. A request is never
 // interrupted. Not net/stream_share.h: its streams are asked in each turn while they wait, too dear with thousands of them.
 //
 // Belongs to the server's loop. Cost: a question to the kernel for each local TCP connection (about 1.5 us).

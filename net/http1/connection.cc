@@ -19,7 +19,7 @@ constexpr std::size_t kHeadCopies = 4;                  // so many times: handle
 
 // What no clock of ours sees. For a connection's beginning and its end more than it is, so that a crowd of them queues here, by client, and not in
 // the kernel, where others wait behind it.
-constexpr Duration kConnectCost = microseconds(100);
+constexpr Duration kConnectCost = microseconds(150);
 Duration read_cost(std::size_t bytes) { return microseconds(3) + nanoseconds(bytes); }
 
 std::size_t held_for_head(std::size_t bytes) { return kHeadCopies * (std::max(bytes, kUsualHeadBytes) - kUsualHeadBytes); }
