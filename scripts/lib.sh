@@ -146,6 +146,7 @@ fuzz_build=build/clang
 fuzz_one() {
   local name=$1 folder=build/fuzz/$1
   shift
+  [ ! -f "tests/fuzz/$name.dict" ] || set -- "$@" -dict="tests/fuzz/$name.dict"
   mkdir -p "$folder/corpus"
   if $fuzz_build/tests/fuzz/"${name}_fuzz" "$@" -timeout=10 -rss_limit_mb=2048 -print_final_stats=1 \
     -artifact_prefix="$folder/" "$folder/corpus" "tests/fuzz/corpus/$name" >"$folder/log" 2>&1; then
