@@ -136,7 +136,7 @@ void apply_then(std::unique_ptr<Call> call, model::Command command, Then then) {
   if (const Status here = call->check_datacenter(); !here.ok()) return call->fail(here.error());
   if (const Status may = model::permit(call->rights(), call->view().catalog, command); !may.ok()) return call->fail(may.error());
   if (!command.kv && command.by.empty()) command.by = user_of(*call);
-  (void)call->take_body();  // the command has it, and is counted also when the client has gone
+  (void)call->take_body();  // the command has it
   ServerClient& servers = call->parts().servers;
   const MonoTime deadline = call->deadline(kWriteTime);
   std::string token = call->caller().token;

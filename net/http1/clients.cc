@@ -32,12 +32,27 @@ HttpClients::Client& HttpClients::enter(const HttpPeer& peer) {
 
 void HttpClients::leave(Client& client) {
   --total_.connections;
-  if (--client.second.connections == 0) clients_.erase(clients_.find(client.first));
+  --client.second.connections;
+  forget_if_idle(client);
+}
+
+void HttpClients::forget_if_idle(const Client& client) {
+  if (client.second.connections == 0 && client.second.bytes == 0) clients_.erase(clients_.find(client.first));
 }
 
 void HttpClients::hold(Client& client, std::size_t before, std::size_t now) {
   client.second.bytes = client.second.bytes - before + now;
   total_.bytes = total_.bytes - before + now;
+}
+
+std::shared_ptr<void> HttpClients::keep(Client& client, std::size_t bytes) {
+  if (bytes == 0) return nullptr;
+  hold(client, 0, bytes);
+  return {nullptr, [this, &client, bytes, alive = std::weak_ptr(alive_)](void*) {
+            if (alive.expired()) return;
+            hold(client, bytes, 0);
+            forget_if_idle(client);
+          }};
 }
 
 void HttpClients::spend(Client& client, Duration time) {

@@ -15,6 +15,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <queue>
 #include <string>
@@ -48,6 +49,8 @@ class HttpClients {
   void leave(Client& client);
   // What one of its connections holds has changed.
   void hold(Client& client, std::size_t before, std::size_t now);
+  // So many bytes count for it as long as the result lives, also after leave(). The result may outlive this object.
+  [[nodiscard]] std::shared_ptr<void> keep(Client& client, std::size_t bytes);
 
   void spend(Client& client, Duration time);
   [[nodiscard]] bool has_time(const Client& client) const;
@@ -69,6 +72,7 @@ class HttpClients {
   };
 
   [[nodiscard]] std::string name_of(const HttpPeer& peer);
+  void forget_if_idle(const Client& client);
   void resume_some();
 
   Loop& loop_;
@@ -77,6 +81,7 @@ class HttpClients {
   Share total_;
   std::optional<SocketOwner> owner_;  // opened when first needed
   std::map<std::string, std::queue<Queued>> queued_;  // by client; none is empty. A connection has two places at most
+  std::shared_ptr<char> alive_ = std::make_shared<char>();
   Timer next_turn_{loop_, [this] { resume_some(); }};
 };
 

@@ -290,11 +290,17 @@ void Http1Connection::cut() {
   stream_.reset();
   count_held();
   if (end_queues_) --client_->second.ending;
+  leave_exchange();
   server_.clients_->leave(*std::exchange(client_, nullptr));
-  if (HttpExchange* exchange = std::exchange(exchange_, nullptr); exchange != nullptr) {
-    exchange->connection_ = nullptr;
-    if (auto fn = std::exchange(exchange->on_closed_, nullptr); fn) fn();
-  }
+}
+
+// Its owner may go on with the request, but will not reach this connection.
+void Http1Connection::leave_exchange() {
+  HttpExchange* const exchange = std::exchange(exchange_, nullptr);
+  if (exchange == nullptr) return;
+  exchange->connection_ = nullptr;
+  exchange->kept_ = server_.clients_->keep(*client_, request_bytes());
+  if (auto fn = std::exchange(exchange->on_closed_, nullptr); fn) fn();
 }
 
 // The peer has half-closed: an answer could still be read, but most peers are gone.
@@ -434,9 +440,12 @@ void Http1Connection::set_body_paused(bool paused) {
 
 // ---- what a client may hold ----
 
+std::size_t Http1Connection::request_bytes() const {
+  return held_for_head(head_bytes_) + (plan_.how == HttpHandler::BodyPlan::How::Collect ? body_bytes_ : 0);
+}
+
 void Http1Connection::count_held() {
-  const std::size_t request = plan_.how == HttpHandler::BodyPlan::How::Collect ? body_bytes_ : 0;
-  const std::size_t now = state_ == State::Gone ? 0 : held_for_head(head_bytes_) + request + backlog_.size() + stream_->queued_bytes();
+  const std::size_t now = state_ == State::Gone ? 0 : request_bytes() + backlog_.size() + stream_->queued_bytes();
   if (now != held_) server_.clients_->hold(*client_, held_, now);
   held_ = now;
 }
@@ -486,10 +495,7 @@ void Http1Connection::refuse(int status, std::string_view reason) {
   ++server_.refused_;
   keep_alive_ = false;
   const bool started = answer_started_ && exchange_ != nullptr;
-  if (HttpExchange* exchange = std::exchange(exchange_, nullptr); exchange != nullptr) {
-    exchange->connection_ = nullptr;
-    if (auto fn = std::exchange(exchange->on_closed_, nullptr); fn) fn();
-  }
+  leave_exchange();
   if (started) return remove();
   answer_started_ = false;
   request_arrived_ = false;

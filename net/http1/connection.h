@@ -61,6 +61,7 @@ class Http1Connection final : private StreamObserver {
   void request_complete();
   void call_handler();
   void tell_closed();
+  void leave_exchange();
   void closed_is_watched();
 
   // Writing, for HttpExchange.
@@ -75,6 +76,7 @@ class Http1Connection final : private StreamObserver {
   void answer_complete();
 
   // What a client may hold (clients.h).
+  [[nodiscard]] std::size_t request_bytes() const;
   void count_held();
   [[nodiscard]] bool count_head(std::size_t bytes);
   [[nodiscard]] bool has_room(std::size_t answer_bytes) const;

@@ -114,6 +114,7 @@ class HttpExchange {
   UniqueFunction<void()> on_closed_;
   UniqueFunction<void(const HttpResponse&)> on_answer_;
   HttpBodySink* sink_ = nullptr;
+  std::shared_ptr<void> kept_;  // once the connection is gone: the owner has the request still, so it counts for its client
 };
 
 // Who sent a request.

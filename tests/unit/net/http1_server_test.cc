@@ -447,6 +447,25 @@ TEST_CASE("http server: request bodies count for their client until they are ans
   EXPECT_EQ(f.server.held_bytes(), 0u);
 }
 
+TEST_CASE("http server: a request counts for a client that has gone, as long as the handler has it") {
+  ServerFixture f(Http1Limits{.held_bytes_max = 200'000});
+  const std::string put = "PUT /park HTTP/1.1\r\nHost: a\r\nContent-Length: 80000\r\n\r\n" + std::string(80'000, 'b');
+  const auto send_and_reset = [&] {
+    RawClient client = f.connect();
+    client.send(put);
+    REQUIRE(wait_for(f.loop, [&] { return f.handler.parked.size() == 1; }));
+    f.handler.parked.front()->set_on_closed(nullptr);
+    client.stream->reset();
+    REQUIRE(wait_for(f.loop, [&] { return f.server.connections() == 0; }));
+  };
+  send_and_reset();
+  EXPECT_EQ(f.server.held_bytes(), 80'000u);
+  EXPECT(f.closed_with(put).starts_with("HTTP/1.1 429 "));
+  f.handler.parked.clear();
+  REQUIRE(wait_for(f.loop, [&] { return f.server.held_bytes() == 0; }));
+  send_and_reset();  // this one outlives the server
+}
+
 TEST_CASE("http server: who asks on without reading is cut off when it holds too much") {
   ServerFixture f(Http1Limits{.held_bytes_max = 40 << 20});
   RawClient client = f.connect();
