@@ -8,12 +8,12 @@
 #include <csignal>
 
 #include "base/check.h"
-#include "base/spawn.h"
 
 namespace mesh::cli {
 
-Result<std::unique_ptr<Child>> Child::start(net::Loop& loop, const std::vector<std::string>& words) {
-  MESH_TRY(pid, spawn(words));
+int shell_status(int wait_status) { return WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : 128 + WTERMSIG(wait_status); }
+
+Result<std::unique_ptr<Child>> Child::watch(net::Loop& loop, pid_t pid) {
   std::unique_ptr<Child> child(new Child(pid));
   child->descriptor_ = UniqueFd(static_cast<int>(syscall(SYS_pidfd_open, pid, 0)));
   CHECK(child->descriptor_, "pidfd_open of our own child: errno {}", errno);
@@ -27,7 +27,7 @@ Child::~Child() { CHECK(exit_status_.has_value(), "a program is left behind"); }
 void Child::reap() {
   int status = 0;
   if (waitpid(pid_, &status, WNOHANG) != pid_) return;
-  exit_status_ = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+  exit_status_ = shell_status(status);
   ended_.reset();
 }
 

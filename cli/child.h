@@ -5,8 +5,6 @@
 
 #include <memory>
 #include <optional>
-#include <string>
-#include <vector>
 
 #include "base/fd.h"
 #include "base/function.h"
@@ -15,16 +13,19 @@
 
 namespace mesh::cli {
 
+// Of what waitpid() tells: the exit status, or 128 and the signal that ended it.
+[[nodiscard]] int shell_status(int wait_status);
+
 class Child {
  public:
-  // `words`: the program, found as a shell finds it, and its arguments. Errors: NotFound, Io.
-  [[nodiscard]] static Result<std::unique_ptr<Child>> start(net::Loop& loop, const std::vector<std::string>& words);
+  // `pid`: of spawn() or spawn_guarded(). Errors: Io.
+  [[nodiscard]] static Result<std::unique_ptr<Child>> watch(net::Loop& loop, pid_t pid);
   ~Child();  // REQUIRES that it has ended
   Child(const Child&) = delete;
   Child& operator=(const Child&) = delete;
 
   void signal(int number) const;  // nothing once it has ended
-  // As a shell tells it: 128 and the signal that ended it. None: it runs.
+  // By shell_status(). None: it runs.
   [[nodiscard]] const std::optional<int>& exit_status() const { return exit_status_; }
 
  private:

@@ -2,10 +2,12 @@
 // and of Consul's client library, so that theirs and ours exclude each other.
 #include <csignal>
 #include <cstdio>
+#include <cstdlib>
 
 #include "base/time_text.h"
 #include "cli/child.h"
 #include "cli/commands/commands.h"
+#include "cli/guard.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "net/http1/client.h"
@@ -24,7 +26,6 @@ constexpr Duration kAskAgain = seconds(1);                          // after no 
 constexpr Duration kDelayed = seconds(1);                             // between two tries while nobody has the lock: a lock-delay is on it
 constexpr Duration kWaitSlice = seconds(4);                         // so that the session is renewed meanwhile
 constexpr Duration kWatchFor = seconds(60);
-constexpr Duration kKillAfter = seconds(5);                         // a program that was asked to end
 constexpr std::size_t kSessionNameMax = 200;
 
 void tell_holder(std::string_view text) { std::fputs(fmt::format("meshctl: {}\n", text).c_str(), stderr); }
@@ -61,17 +62,17 @@ Result<std::string> make_session(Client& client, std::string_view key, const std
   return cell(made, "ID");
 }
 
-// Returns when somebody gave it up, or after a while.
-Status wait_for_change(Client& client, const std::string& key) {
+// Returns when somebody gave it up, or after a while; `longest` at most.
+Status wait_for_change(Client& client, const std::string& key, Duration longest) {
   const auto now = client.call(net::HttpMethod::Get, lock_path(key));
   MESH_TRY(holder, holder_in(now));
   if (holder.empty()) {
-    client.pause(kDelayed);
+    client.pause(std::min(kDelayed, longest));
     return {};
   }
   if (now->body.find(kLockFlags) == std::string::npos)
     return error(Code::Precondition, "'{}' is held by session {}, and is no lock of this kind", key, holder);
-  const auto later = client.call(net::HttpMethod::Get, fmt::format("{}?index={}&wait={}", lock_path(key), index_of(*now), format_duration(kWaitSlice)));
+  const auto later = client.call(net::HttpMethod::Get, fmt::format("{}?index={}&wait={}", lock_path(key), index_of(*now), format_duration(longest)));
   return later.ok() || later.error().code == Code::NotFound ? Status() : Status(later.error());
 }
 
@@ -93,12 +94,12 @@ Status acquire(Client& client, Lock& lock, std::optional<Duration> patience) {
     }
     if (answer.ok() && answer->body.starts_with("true")) return {};
     if (!answer.ok() && is_final(answer.error())) return answer.error();
-    if (patience && client.loop().now() - begun >= *patience)
-      return error(Code::Timeout, "the lock on '{}' was not free within {}", lock.key, format_duration(*patience));
-    const Status waited = answer.ok() ? wait_for_change(client, lock.key) : Status(answer.error());
+    const Duration left = patience ? *patience - (client.loop().now() - begun) : kWaitSlice;
+    if (left <= Duration::zero()) return error(Code::Timeout, "the lock on '{}' was not free within {}", lock.key, format_duration(*patience));
+    const Status waited = answer.ok() ? wait_for_change(client, lock.key, std::min(kWaitSlice, left)) : Status(answer.error());
     if (waited.ok()) continue;
     if (is_final(waited.error())) return waited;
-    client.pause(kAskAgain);
+    client.pause(std::min(kAskAgain, left));
   }
 }
 
@@ -110,8 +111,7 @@ class Keeper {
   Keeper(Client& client, Lock lock, Child& child)
       : client_(client), lock_(std::move(lock)), child_(child),
         renew_(client.loop(), [this] { renew(); }), watch_(client.loop(), [this] { watch("1"); }),
-        doubt_(client.loop(), [this] { lose("no server has answered for so long that somebody else may have it"); }),
-        kill_(client.loop(), [this] { child_.signal(SIGKILL); }) {
+        doubt_(client.loop(), [this] { lose("no server has answered for so long that somebody else may have it"); }) {
     renew_.start_after(Duration::zero());  // getting the lock may have taken much of the session's time
     watch_.start_after(Duration::zero());
     doubt_.start_at(lock_.sure_until);
@@ -142,15 +142,14 @@ class Keeper {
   void lose(std::string_view why) {
     if (std::exchange(lost_, true)) return;
     tell_holder(fmt::format("the lock on '{}' is lost: {}; the program is asked to end", lock_.key, why));
-    child_.signal(SIGTERM);
-    kill_.start_after(kKillAfter);
+    child_.signal(kGuardEndAll);
   }
 
   Client& client_;
   Lock lock_;
   Child& child_;
   bool lost_ = false;
-  net::Timer renew_, watch_, doubt_, kill_;
+  net::Timer renew_, watch_, doubt_;
   std::unique_ptr<net::Http1Call> renewal_, look_;
 };
 
@@ -158,7 +157,9 @@ class Keeper {
 Result<int> run_under(Client& client, const Lock& lock, const std::vector<std::string>& words, bool& lost) {
   const net::SignalWatcher interrupt(client.loop(), SIGINT, [] {});
   const net::SignalWatcher quit(client.loop(), SIGQUIT, [] {});
-  MESH_TRY(child, Child::start(client.loop(), words));
+  setenv("CONSUL_LOCK_HELD", "true", 1);
+  MESH_TRY(guard, spawn_guarded(words));
+  MESH_TRY(child, Child::watch(client.loop(), guard));
   const net::SignalWatcher terminate(client.loop(), SIGTERM, [&child] { child->signal(SIGTERM); });
   const net::SignalWatcher hang_up(client.loop(), SIGHUP, [&child] { child->signal(SIGHUP); });
   Keeper keeper(client, lock, *child);
@@ -224,9 +225,10 @@ std::vector<Command> lock_commands() {
   return {{.path = "lock",
            .summary = "Run a program while a lock is held, on one host at a time",
            .details = "Waits for the lock, runs the program, gives the lock up. When the lock is lost (the host is cut off from the servers, its\n"
-                      "agent fails, somebody ends the session) the program gets SIGTERM, and SIGKILL 5 s later; nobody else gets the lock before\n"
-                      "15 s have passed. The exit status is the program's, 128 and the signal's number if a signal ended it. 'consul lock' and\n"
-                      "the locks of Consul's client library exclude each other with this one: the key is KEY/.lock.",
+                      "agent fails, somebody ends the session, meshctl is killed) the program and all that it has started get SIGTERM, and SIGKILL\n"
+                      "5 s later; nobody else gets the lock before 15 s have passed. The exit status is the program's, 128 and the signal's number\n"
+                      "if a signal ended it, 127 if it cannot be started. 'consul lock' and the locks of Consul's client library exclude each other\n"
+                      "with this one: the key is KEY/.lock, and $CONSUL_LOCK_HELD is true.",
            .arguments = {{.name = "KEY", .help = "names the lock"},
                          {.name = "COMMAND", .help = "the program and its arguments, behind --", .rest = true}},
            .flags = {{.name = "wait", .value = "TIME", .help = "give up if the lock is not free within this time (default: wait)"}},

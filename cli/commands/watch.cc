@@ -3,14 +3,17 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstdlib>
 
 #include "base/file.h"
+#include "base/spawn.h"
 #include "cli/child.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
+#include "cli/output.h"
 #include "net/loop.h"
 
 namespace mesh::cli {
@@ -52,10 +55,25 @@ Status run_handler(Client& client, const std::vector<std::string>& words, const 
   const UniqueFd input(memfd_create("answer", MFD_CLOEXEC));
   const bool ready = input && pwrite(input.get(), answer.data(), answer.size(), 0) == static_cast<ssize_t>(answer.size()) && dup2(input.get(), STDIN_FILENO) >= 0;
   if (!ready || setenv("CONSUL_INDEX", client.last_index().c_str(), 1) != 0) return io_error("while passing the answer on", errno);
-  MESH_TRY(child, Child::start(client.loop(), words));
+  MESH_TRY(process, spawn(words));
+  MESH_TRY(child, Child::watch(client.loop(), process));
   while (!child->exit_status()) client.loop().run_until([&child] { return child->exit_status().has_value(); }, hours(1));
   if (*child->exit_status() != 0) std::fprintf(stderr, "meshctl: %s ended with %d\n", words.front().c_str(), *child->exit_status());
   return {};
+}
+
+// What handlers of 'consul watch' expect: a key by itself, and of events those behind `last_event`, which is moved on.
+Result<std::string> for_handlers(std::string_view what, const std::string& answer, std::string& last_event) {
+  if (!what.starts_with("key=") && !what.starts_with("events")) return answer;
+  MESH_TRY(all, parse_json(answer));
+  if (!all.is_list() || all.items().empty()) return answer;
+  const JsonList& items = all.items();
+  const auto known = std::find_if(items.rbegin(), items.rend(), [&last_event](const JsonValue& event) { return cell(event, "ID") == last_event; });
+  last_event = cell(items.back(), "ID");
+  std::string text;
+  JsonWriter writer(text);
+  write_json(writer, what.starts_with("key=") ? items.front() : JsonValue(JsonList(known.base(), items.end())));
+  return text + "\n";
 }
 
 Status watch_answer(Invocation& run) {
@@ -70,7 +88,11 @@ Status watch_answer(Invocation& run) {
     if (answer.error().code == Code::NotFound && !client.last_index().empty()) return std::string("null\n");  // a key that may come
     return answer.error();
   };
-  return follow(client, look, [&](const std::string& answer) { return words.empty() ? print_now(answer) : run_handler(client, words, answer); });
+  std::string last_event;
+  return follow(client, look, [&](const std::string& answer) -> Status {
+    MESH_TRY(told, for_handlers(run.argument(0), answer, last_event));
+    return words.empty() ? print_now(told) : run_handler(client, words, told);
+  });
 }
 
 }  // namespace
@@ -94,7 +116,8 @@ std::vector<Command> watch_commands() {
            .summary = "Print something as JSON, or run a command with it, now and whenever it changes",
            .details = "WHAT is services, nodes, checks, events; service=NAME, passing=NAME (its healthy instances), checks=SERVICE, key=KEY,\n"
                       "keyprefix=PREFIX, events=NAME; or any path of the API. The command reads the answer from its input and the index from\n"
-                      "$CONSUL_INDEX; it never runs twice at a time, and changes that come meanwhile are one.",
+                      "$CONSUL_INDEX; it never runs twice at a time, and changes that come meanwhile are one. As with 'consul watch', a key\n"
+                      "comes by itself, not in a list, and each event once.",
            .arguments = {{.name = "WHAT", .help = "see above"}, {.name = "COMMAND", .help = "after --, with its arguments", .optional = true, .rest = true}},
            .examples = {{"meshctl watch key=shop/sale", "one line of JSON for each value"}, {"meshctl watch passing=web -- ./write-upstreams", "whenever web has other healthy instances"}},
            .run = watch_answer}};

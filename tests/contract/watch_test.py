@@ -17,7 +17,7 @@ echo '"done"'
 
 
 def value(text):
-    return [{"Value": b64(text)}]
+    return {"Value": b64(text)}
 
 
 def service(name, **fields):
@@ -46,6 +46,7 @@ def printing(suite):
         follows(suite, "nodes", [{"Node": "s"}], put("", "catalog/register", {"Node": "far", "Address": "10.0.0.9"}), Has({"Node": "far"})),
         follows(suite, "events", [], put("", "event/fire/other", "x"), [{"Name": "other"}]),
         follows(suite, "events=deploy", [], put("", "event/fire/deploy", "v2"), [{"Name": "deploy", "Payload": b64("v2")}]),
+        follows(suite, "events=deploy", [{"Payload": b64("v2")}], put("", "event/fire/deploy", "v3"), [{"Payload": b64("v3")}]),
         follows(suite, "/v1/kv/shop/?keys", ["shop/a b"], put("", "kv/shop/c", "1"), ["shop/a b", "shop/c"]),
         follows(suite, "/v1/agent/services", {"db": dict}, put("", "agent/service/deregister/db"), {"db": ABSENT}),
         ctl("what cannot be watched is refused", "watch weather", Text("weather"), 2),
@@ -58,7 +59,7 @@ def commands(suite):
     gate = write(suite.path("gate"), "")
     slow = Background(suite, f"watch key=job -- {write(suite.path('handler'), HANDLER, 0o755)} {gate}")
     failing = Background(suite, "watch key=job -- sh -c 'cat; exit 3'")
-    first = {"Index": "@index", "Input": [{"Value": b64("1"), "ModifyIndex": "@index"}]}
+    first = {"Index": "@index", "Input": {"Value": b64("1"), "ModifyIndex": "@index"}}
     return [
         story("a command gets the answer, the index and its arguments", put("", "kv/job", "1"), get("", "kv/job", [{"ModifyIndex": Keep("index")}]), slow.starts(), slow.tells(first)),
         story("changes while it runs are one, afterwards", *[put("", "kv/job", text) for text in "234"], does("it may end", os.remove, gate),
