@@ -97,7 +97,7 @@ Status check_loopback(const model::Config& config) {
   MESH_TRY(ip, net::IpAddress::parse(config.client).context("client"));
   if (ip.is_loopback()) return {};
   return error(Code::Invalid,
-               "client: {} is not a loopback address; 'meshd dev' lets everyone write, so it listens on 127.0.0.0/8 or ::1",
+               "client: {} is not a loopback address; 'meshd dev' lets everyone write, so it listens on 127.0.0.0/8 or ::1: add --client 127.0.0.1",
                config.client);
 }
 

@@ -39,11 +39,21 @@ constexpr std::string_view kByCertificate = "the agent is known by its certifica
 constexpr KeyPair kKeysWithoutEffect[] = {
     {"acl.default_policy", "it is one setting of the cluster: meshctl acl mode"}, {"acl.down_policy", "every agent has all tokens and policies"},
     {"acl.enabled", "ACL is always on; 'meshctl acl mode allow' opens the API"}, {"acl.tokens.initial_management", "'meshctl cluster init' prints one"},
-    {"acl.tokens.", kByCertificate}, {"auto_", kAlwaysSecure}, {"bootstrap", kByInit}, {"connect", "the mesh is always on"},
+    {"acl.tokens.", kByCertificate}, {"addresses.", "HTTP, HTTPS and DNS share one address: client_addr"}, {"auto_", kAlwaysSecure}, {"bootstrap", kByInit},
+    {"config_entries", "they are written once, by 'meshctl apply'"}, {"connect", "the mesh is always on"},
     {"data_dir", "Consul's state cannot be read; meshd has a folder of its own"}, {"dns_config.enable_truncate", "an answer that does not fit always says so"},
-    {"dns_config.", "answers come from this agent's own copy of the catalog"}, {"encrypt", kAlwaysSecure}, {"performance", "a leader is replaced within a second"},
+    {"dns_config.", "answers come from this agent's own copy of the catalog"}, {"encrypt", kAlwaysSecure},
+    {"http_config", "no endpoint or address is blocked: tokens decide who may do what, by 'meshctl acl mode deny'"}, {"performance", "a leader is replaced within a second"},
     {"ports.grpc", "no Envoy is served"}, {"retry_", kByToken}, {"server", kByInit}, {"start_join", kByToken}, {"telemetry", "/metrics is always there"},
-    {"tls.", kAlwaysSecure}, {"verify_", kAlwaysSecure}};
+    {"tls.", kAlwaysSecure}, {"ui", "there is no web interface; 'meshctl top' shows the traffic"}, {"verify_", kAlwaysSecure},
+    {"watches", "run 'meshctl watch' in a unit of its own"}};
+
+// Of values that Consul takes and we do not: what stands in their place. Empty: it is none of them.
+std::string_view value_without_effect(std::string_view path, std::string_view value) {
+  if (path == "node_name" && !is_dns_label(value)) return "it is no DNS label; the host's name counts, up to its first dot, or --node";
+  if (path == "datacenter" && !is_dns_label(value)) return "it is no DNS label; the mesh's own counts";
+  return path == "limits.http_max_conns_per_client" && value.starts_with('-') ? "a client gets as many as are still free" : "";
+}
 
 YamlNode scalar_like(const YamlNode& like, std::string text) { return {.kind = YamlNode::Kind::Scalar, .quoted = true, .mark = like.mark, .scalar = std::move(text), .items = {}, .entries = {}}; }
 
@@ -73,6 +83,7 @@ class ConsulReader {
  private:
   void key(const std::string& path, const YamlNode::Entry& entry) {
     if (std::find(std::begin(kConsulBlocks), std::end(kConsulBlocks), path) != std::end(kConsulBlocks)) return block(entry.value, path + ".");
+    if (const std::string_view why = value_without_effect(path, entry.value.scalar); !why.empty()) return leave_out(path, entry.mark, why);
     for (const auto& [theirs, ours] : kSameKeys)
       if (theirs == path) return put(ours, entry.value);
     if (convert(path, entry.value)) return;

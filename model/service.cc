@@ -334,7 +334,7 @@ std::vector<std::string> service_definition_faults(const ServiceDefinition& defi
 }
 
 std::string_view connect_warning(const ServiceDefinition& definition) {
-  if (definition.connect.sidecar) return "no sidecar is registered or needed: the agent carries this service's traffic, and opens the sidecar's upstreams";
+  if (definition.connect.sidecar) return "no sidecar is registered or needed: the agent carries this service's traffic, and opens the sidecar's upstreams, except those in another datacenter";
   if (definition.kind != ServiceKind::Typical) return "a proxy or gateway of Consul is kept in the catalog only: the agent carries the traffic, and serves no Envoy";
   return definition.connect.native ? "Connect.Native is kept in the catalog only: the agent makes the mutual TLS, and calls the program without" : "";
 }

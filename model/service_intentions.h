@@ -23,7 +23,11 @@ inline constexpr std::string_view kServiceIntentions = "service-intentions";
   F(5, std::optional<JwtRequirement>, jwt, "JWT", "every request needs such a token, too", kOmitEmpty)       \
   F(6, bool, audit, "Audit", "with Action allow: as Action audit", kOmitEmpty)                               \
   F(7, std::uint32_t, precedence, "Precedence", "as of the intention", kOutput | kOmitEmpty)                 \
-  F(8, std::string, type, "Type", "consul", kOmitEmpty)
+  F(8, std::string, type, "Type", "consul", kOmitEmpty)                                                      \
+  F(9, std::string, legacy_id, "LegacyID", "Consul prints these four; not kept", kOutput | kOmitEmpty)       \
+  F(10, MapOf<std::string>, legacy_meta, "LegacyMeta", "", kOutput | kOmitEmpty)                             \
+  F(11, std::string, legacy_create_time, "LegacyCreateTime", "", kOutput | kOmitEmpty)                       \
+  F(12, std::string, legacy_update_time, "LegacyUpdateTime", "", kOutput | kOmitEmpty)
 struct IntentionSource {
   MESH_MESSAGE(IntentionSource, MESH_INTENTION_SOURCE_FIELDS)
 };

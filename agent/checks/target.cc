@@ -60,7 +60,7 @@ Result<net::HostPort> parse_host_port(std::string_view text) {
   } else if (host.find(':') != host.npos) {
     return bad("has more than one colon: write [address]:port for IPv6");
   }
-  if (host.empty()) return bad("has no host");
+  if (host.empty()) host = "localhost";  // as in Go, and so in Consul's files
   MESH_TRY(port, net::parse_port(text.substr(colon + 1)));
   if (port == 0) return bad("has port 0, to which nothing connects");
   return net::HostPort{std::string(host), port};

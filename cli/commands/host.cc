@@ -84,7 +84,7 @@ Result<JsonValue> ask_daemon(const std::vector<std::string>& words) {
 }
 
 Status cluster_init(Invocation& run) {
-  MESH_TRY(made, ask_daemon(daemon_words(run, "init", {"default"})));
+  MESH_TRY(made, ask_daemon(daemon_words(run, "init", {"default", "datacenter"})));
   MESH_TRY(unit, start_unit(run, kServerUnit));
   run.show(made, fmt::format("cluster            {}\nthis server        {} at {}\ndefault action     {}\n"
                              "management token   {}\n\nKeep the token: it may do everything and is shown this once.\n"
@@ -166,7 +166,8 @@ Command cluster_init_command() {
        .flags = with_place({{.name = "default",
                              .value = "ACTION",
                              .help = "what holds where no intention decides, by default deny",
-                             .choices = {"deny", "allow"}}}),
+                             .choices = {"deny", "allow"}},
+                            {.name = "datacenter", .value = "NAME", .help = "of the mesh, for good (default: that of the configuration, else dc1)"}}),
        .examples = {{"meshctl cluster init", "on the first server, as root"}},
        .run = cluster_init};
 }

@@ -18,6 +18,13 @@ bool tells(const Config& config, std::string_view text) {
   return std::any_of(config.without_effect.begin(), config.without_effect.end(), [text](const std::string& one) { return one.find(text) != one.npos; });
 }
 
+TEST_CASE("values that only Consul takes are told, and do not keep the agent from starting") {
+  const auto config = load({{"a.hcl", R"(node_name = "app.example.com", datacenter = "us_east", limits { http_max_conns_per_client = -1 })"}});
+  REQUIRE_EQ(error_text(config), "(success)");
+  EXPECT((config->node.empty() && config->datacenter == "dc1" && config->http_max_conns_per_client == 0));
+  for (const auto* key : {"node_name has no effect", "datacenter has no effect", "per_client has no effect"}) EXPECT(tells(*config, key));
+}
+
 TEST_CASE("Consul's agent configuration gives ours, and what has no effect is told by name") {
   const auto config = load({{"consul.hcl", R"(
     node_name = "host-a"

@@ -59,7 +59,8 @@ TEST_CASE("an entry of service-intentions is the rules of one destination: writt
   EXPECT_EQ(
       line(at.put(
           "/v1/config",
-          R"({"Kind":"service-intentions","Name":"db","Sources":[{"Name":"web","Action":"allow","Precedence":9,"Type":"consul"},
+          R"({"Kind":"service-intentions","Name":"db","Sources":[{"Name":"web","Action":"allow","Precedence":9,"Type":"consul",
+      "LegacyID":"7c5e","LegacyMeta":{"a":"b"},"LegacyCreateTime":"2020-10-06T13:31:41Z","LegacyUpdateTime":"2020-10-06T13:31:41Z"},
       {"Name":"*","Permissions":[{"Action":"deny","HTTP":{"PathPrefix":"/admin"}}]}]})")),
       "200 true");
   REQUIRE_EQ(at.commands.size(), 3U);
