@@ -13,13 +13,9 @@ namespace mesh::cli {
 
 int shell_status(int wait_status) { return WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : 128 + WTERMSIG(wait_status); }
 
-Result<std::unique_ptr<Child>> Child::watch(net::Loop& loop, pid_t pid) {
-  std::unique_ptr<Child> child(new Child(pid));
-  child->descriptor_ = UniqueFd(static_cast<int>(syscall(SYS_pidfd_open, pid, 0)));
-  CHECK(child->descriptor_, "pidfd_open of our own child: errno {}", errno);
-  MESH_TRY(ended, net::Readable::watch(loop, child->descriptor_.get(), [self = child.get()] { self->reap(); }));
-  child->ended_ = std::move(ended);
-  return child;
+Child::Child(net::Loop& loop, pid_t pid) : pid_(pid), descriptor_(static_cast<int>(syscall(SYS_pidfd_open, pid, 0))) {
+  CHECK(descriptor_, "pidfd_open of our own child: errno {}", errno);
+  ended_ = net::Readable::watch(loop, descriptor_.get(), [this] { reap(); }).value();
 }
 
 Child::~Child() { CHECK(exit_status_.has_value(), "a program is left behind"); }

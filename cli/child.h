@@ -7,8 +7,6 @@
 #include <optional>
 
 #include "base/fd.h"
-#include "base/function.h"
-#include "base/result.h"
 #include "net/readable.h"
 
 namespace mesh::cli {
@@ -18,18 +16,18 @@ namespace mesh::cli {
 
 class Child {
  public:
-  // `pid`: of spawn() or spawn_guarded(). Errors: Io.
-  [[nodiscard]] static Result<std::unique_ptr<Child>> watch(net::Loop& loop, pid_t pid);
+  // `pid`: of spawn() or spawn_guarded().
+  Child(net::Loop& loop, pid_t pid);
   ~Child();  // REQUIRES that it has ended
   Child(const Child&) = delete;
   Child& operator=(const Child&) = delete;
 
-  void signal(int number) const;  // nothing once it has ended
+  [[nodiscard]] pid_t pid() const { return pid_; }  // somebody else's once it has ended
+  void signal(int number) const;                    // nothing then
   // By shell_status(). None: it runs.
   [[nodiscard]] const std::optional<int>& exit_status() const { return exit_status_; }
 
  private:
-  explicit Child(pid_t pid) : pid_(pid) {}
   void reap();
 
   pid_t pid_;

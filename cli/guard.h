@@ -1,10 +1,10 @@
-// Starts a program below a guard: a process between it and meshctl, which can end all that the program has started, and does so when meshctl
-// dies. It is their subreaper, not the leader of a process group: the program keeps the terminal, and setsid() is no way out. Main thread.
+// A process between meshctl and a program, which ends all that the program has started when its lease runs out: also if meshctl has been
+// stopped or killed. It is their subreaper, not the leader of their process group: the program keeps the terminal, and setsid() is no way out.
+// Main thread.
 #pragma once
 
 #include <sys/types.h>
 
-#include <csignal>
 #include <string>
 #include <vector>
 
@@ -13,14 +13,15 @@
 
 namespace mesh::cli {
 
-inline constexpr int kGuardEndAll = SIGUSR1;
-inline constexpr Duration kGuardKillAfter = seconds(5);
-
-// The guard, which the caller reaps. It ends with the program, and with its status as a shell tells it (127: it cannot be started).
-//   SIGHUP         goes to the program
-//   SIGTERM        goes to all processes below; the guard ends only when they have
-//   kGuardEndAll   the same, and SIGKILL after kGuardKillAfter
+// The guard, which the caller reaps. It passes SIGTERM and SIGHUP on to the program, and ends with its shell_status() (127: it cannot be
+// started). At `lease_end`, at the end of this process, and when the program fails, all below it gets SIGTERM, and SIGKILL 5 s later.
 // Errors: Io.
-[[nodiscard]] Result<pid_t> spawn_guarded(const std::vector<std::string>& words);
+[[nodiscard]] Result<pid_t> spawn_guarded(const std::vector<std::string>& words, MonoTime lease_end);
+
+// Later or earlier; too late once it has run out. REQUIRES that the guard has not been reaped.
+void set_lease_end(pid_t guard, MonoTime lease_end);
+
+// To all descendants of this process, which has those of a guard that was killed.
+void signal_all_below(int number);
 
 }  // namespace mesh::cli

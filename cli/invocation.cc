@@ -71,14 +71,18 @@ Status confirm(const Invocation& run, std::string_view question) {
   return error(Code::Cancelled, "nothing was changed");
 }
 
+std::string json_text(const JsonValue& value) {
+  std::string text;
+  JsonWriter writer(text);
+  write_json(writer, value);
+  return text;
+}
+
 std::string cell(const JsonValue& object, std::string_view name) {
   const JsonValue* value = object.find(name);
   if (value == nullptr || value->is_null()) return {};
   if (const auto text = value->string()) return std::string(*text);
-  std::string out;
-  JsonWriter writer(out);
-  write_json(writer, *value);
-  return out;
+  return json_text(*value);
 }
 
 }  // namespace mesh::cli

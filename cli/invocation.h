@@ -55,6 +55,9 @@ class Invocation {
 // input has ended.
 [[nodiscard]] Status confirm(const Invocation& run, std::string_view question);
 
+// On one line.
+[[nodiscard]] std::string json_text(const JsonValue& value);
+
 // Text of a member of a JSON object as a table cell: "" for what is missing, numbers and booleans as they read.
 [[nodiscard]] std::string cell(const JsonValue& object, std::string_view name);
 

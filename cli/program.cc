@@ -11,6 +11,7 @@
 #include <span>
 
 #include "base/fd.h"
+#include "cli/child.h"
 
 extern char** environ;
 
@@ -86,7 +87,7 @@ void collect(const Pipe& out, const Pipe& err, ProgramOutput& output, Relay* rel
 int wait_for(pid_t pid) {
   int status = 0;
   while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {}
-  return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+  return shell_status(status);
 }
 
 // "meshd: what went wrong" of the last line that has it.

@@ -19,8 +19,7 @@ void collect_leaves(const JsonValue& value, const std::string& path, Leaves& lea
     if (!kNoise.contains(name)) collect_leaves(member, path.empty() ? name : path + "." + name, leaves);
   for (std::size_t i = 0; i < value.items().size(); ++i) collect_leaves(value.items()[i], fmt::format("{}[{}]", path, i), leaves);
   if (value.is_object() || value.is_list() || value.is_null() || value.string() == "") return;
-  JsonWriter out(leaves[path]);
-  write_json(out, value);
+  leaves[path] = json_text(value);
 }
 
 Leaves leaves_of(const JsonValue& entry, std::string_view side) {

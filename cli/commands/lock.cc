@@ -54,10 +54,7 @@ struct Lock {
 Result<std::string> make_session(Client& client, std::string_view key, const std::string& command) {
   const std::string name = printable(fmt::format("meshctl lock {}: {}", key, command)).substr(0, kSessionNameMax);
   const JsonValue body(JsonMembers{{"Name", JsonValue(name)}, {"TTL", JsonValue(format_duration(kTtl))}});
-  std::string text;
-  JsonWriter writer(text);
-  write_json(writer, body);
-  MESH_TRY(answer, client.call(net::HttpMethod::Put, "/v1/session/create", std::move(text)));
+  MESH_TRY(answer, client.call(net::HttpMethod::Put, "/v1/session/create", json_text(body)));
   MESH_TRY(made, parse_json(answer.body));
   return cell(made, "ID");
 }
@@ -114,18 +111,23 @@ class Keeper {
         doubt_(client.loop(), [this] { lose("no server has answered for so long that somebody else may have it"); }) {
     renew_.start_after(Duration::zero());  // getting the lock may have taken much of the session's time
     watch_.start_after(Duration::zero());
-    doubt_.start_at(lock_.sure_until);
+    hold_until(lock_.sure_until);
   }
 
   [[nodiscard]] bool lost() const { return lost_; }
 
  private:
+  void hold_until(MonoTime end) {
+    doubt_.start_at(end);
+    if (!child_.exit_status()) set_lease_end(child_.pid(), end);
+  }
+
   void renew() {
     const MonoTime asked = client_.loop().now();
     renewal_ = client_.begin(net::HttpMethod::Put, "/v1/session/renew/" + lock_.session, kRenewEvery, [this, asked](const Result<net::HttpResponse>& answer) {
       if (!answer.ok() && answer.error().code == Code::NotFound) return lose("its session has ended");
       renew_.start_after(answer.ok() ? kRenewEvery : kAskAgain);
-      if (answer.ok()) doubt_.start_at(asked + kTtl);
+      if (answer.ok() && !lost_) hold_until(asked + kTtl);
     });
   }
 
@@ -141,8 +143,8 @@ class Keeper {
 
   void lose(std::string_view why) {
     if (std::exchange(lost_, true)) return;
+    hold_until(client_.loop().now());  // first: a terminal may not take the message
     tell_holder(fmt::format("the lock on '{}' is lost: {}; the program is asked to end", lock_.key, why));
-    child_.signal(kGuardEndAll);
   }
 
   Client& client_;
@@ -158,14 +160,15 @@ Result<int> run_under(Client& client, const Lock& lock, const std::vector<std::s
   const net::SignalWatcher interrupt(client.loop(), SIGINT, [] {});
   const net::SignalWatcher quit(client.loop(), SIGQUIT, [] {});
   setenv("CONSUL_LOCK_HELD", "true", 1);
-  MESH_TRY(guard, spawn_guarded(words));
-  MESH_TRY(child, Child::watch(client.loop(), guard));
-  const net::SignalWatcher terminate(client.loop(), SIGTERM, [&child] { child->signal(SIGTERM); });
-  const net::SignalWatcher hang_up(client.loop(), SIGHUP, [&child] { child->signal(SIGHUP); });
-  Keeper keeper(client, lock, *child);
-  while (!child->exit_status()) client.loop().run_until([&child] { return child->exit_status().has_value(); }, hours(1));
+  MESH_TRY(guard, spawn_guarded(words, lock.sure_until));
+  Child child(client.loop(), guard);
+  const net::SignalWatcher terminate(client.loop(), SIGTERM, [&child] { child.signal(SIGTERM); });
+  const net::SignalWatcher hang_up(client.loop(), SIGHUP, [&child] { child.signal(SIGHUP); });
+  Keeper keeper(client, lock, child);
+  while (!child.exit_status()) client.loop().run_until([&child] { return child.exit_status().has_value(); }, hours(1));
+  if (child.exit_status() == 128 + SIGKILL) signal_all_below(SIGKILL);  // it may have hit the guard
   lost = keeper.lost();
-  return *child->exit_status();
+  return *child.exit_status();
 }
 
 // --- giving it up
@@ -225,10 +228,11 @@ std::vector<Command> lock_commands() {
   return {{.path = "lock",
            .summary = "Run a program while a lock is held, on one host at a time",
            .details = "Waits for the lock, runs the program, gives the lock up. When the lock is lost (the host is cut off from the servers, its\n"
-                      "agent fails, somebody ends the session, meshctl is killed) the program and all that it has started get SIGTERM, and SIGKILL\n"
-                      "5 s later; nobody else gets the lock before 15 s have passed. The exit status is the program's, 128 and the signal's number\n"
-                      "if a signal ended it, 127 if it cannot be started. 'consul lock' and the locks of Consul's client library exclude each other\n"
-                      "with this one: the key is KEY/.lock, and $CONSUL_LOCK_HELD is true.",
+                      "agent fails, somebody ends the session, meshctl is stopped or killed) the program and all that it has started get SIGTERM, and\n"
+                      "SIGKILL 5 s later; nobody else gets the lock before 15 s have passed. So does what a program that fails leaves behind; what one\n"
+                      "that succeeds leaves behind runs on, without the lock. The exit status is the program's, 128 and the signal's number if a\n"
+                      "signal ended it, 127 if it cannot be started. 'consul lock' and the locks of Consul's client library exclude each other with\n"
+                      "this one: the key is KEY/.lock, and $CONSUL_LOCK_HELD is true.",
            .arguments = {{.name = "KEY", .help = "names the lock"},
                          {.name = "COMMAND", .help = "the program and its arguments, behind --", .rest = true}},
            .flags = {{.name = "wait", .value = "TIME", .help = "give up if the lock is not free within this time (default: wait)"}},

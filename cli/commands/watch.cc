@@ -13,7 +13,6 @@
 #include "cli/child.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
-#include "cli/output.h"
 #include "net/loop.h"
 
 namespace mesh::cli {
@@ -22,7 +21,7 @@ namespace {
 
 // Errors: those of the first look, and what does not pass by itself.
 template <class Look, class Tell>
-Status follow(Client& client, const Look& look, const Tell& tell) {
+Status follow(Client& client, const Look& look, Tell tell) {
   std::optional<std::string> shown;
   for (bool away = false;; client.await_change()) {
     const Result<std::string> now = look();
@@ -56,24 +55,17 @@ Status run_handler(Client& client, const std::vector<std::string>& words, const 
   const bool ready = input && pwrite(input.get(), answer.data(), answer.size(), 0) == static_cast<ssize_t>(answer.size()) && dup2(input.get(), STDIN_FILENO) >= 0;
   if (!ready || setenv("CONSUL_INDEX", client.last_index().c_str(), 1) != 0) return io_error("while passing the answer on", errno);
   MESH_TRY(process, spawn(words));
-  MESH_TRY(child, Child::watch(client.loop(), process));
-  while (!child->exit_status()) client.loop().run_until([&child] { return child->exit_status().has_value(); }, hours(1));
-  if (*child->exit_status() != 0) std::fprintf(stderr, "meshctl: %s ended with %d\n", words.front().c_str(), *child->exit_status());
+  Child child(client.loop(), process);
+  while (!child.exit_status()) client.loop().run_until([&child] { return child.exit_status().has_value(); }, hours(1));
+  if (*child.exit_status() != 0) std::fprintf(stderr, "meshctl: %s ended with %d\n", words.front().c_str(), *child.exit_status());
   return {};
 }
 
-// What handlers of 'consul watch' expect: a key by itself, and of events those behind `last_event`, which is moved on.
-Result<std::string> for_handlers(std::string_view what, const std::string& answer, std::string& last_event) {
-  if (!what.starts_with("key=") && !what.starts_with("events")) return answer;
-  MESH_TRY(all, parse_json(answer));
-  if (!all.is_list() || all.items().empty()) return answer;
-  const JsonList& items = all.items();
-  const auto known = std::find_if(items.rbegin(), items.rend(), [&last_event](const JsonValue& event) { return cell(event, "ID") == last_event; });
-  last_event = cell(items.back(), "ID");
-  std::string text;
-  JsonWriter writer(text);
-  write_json(writer, what.starts_with("key=") ? items.front() : JsonValue(JsonList(known.base(), items.end())));
-  return text + "\n";
+// Those behind the one with the ID `last`, which is moved on.
+JsonList events_after(const JsonList& events, std::string& last) {
+  const auto known = std::find_if(events.rbegin(), events.rend(), [&last](const JsonValue& event) { return cell(event, "ID") == last; });
+  if (!events.empty()) last = cell(events.back(), "ID");
+  return {known.base(), events.end()};
 }
 
 Status watch_answer(Invocation& run) {
@@ -88,11 +80,19 @@ Status watch_answer(Invocation& run) {
     if (answer.error().code == Code::NotFound && !client.last_index().empty()) return std::string("null\n");  // a key that may come
     return answer.error();
   };
-  std::string last_event;
-  return follow(client, look, [&](const std::string& answer) -> Status {
-    MESH_TRY(told, for_handlers(run.argument(0), answer, last_event));
-    return words.empty() ? print_now(told) : run_handler(client, words, told);
-  });
+  const auto tell = [&](const std::string& answer) { return words.empty() ? print_now(answer) : run_handler(client, words, answer); };
+  // Handlers of 'consul watch' expect a key by itself, and each event once.
+  const auto tell_key = [&](const std::string& answer) -> Status {
+    MESH_TRY(entries, parse_json(answer));
+    return tell(entries.items().empty() ? answer : json_text(entries.items().front()) + "\n");
+  };
+  const auto tell_events = [&tell, last = std::string(), first = true](const std::string& answer) mutable -> Status {
+    MESH_TRY(events, parse_json(answer));
+    JsonList fresh = events_after(events.items(), last);
+    return std::exchange(first, false) || !fresh.empty() ? tell(json_text(JsonValue(std::move(fresh))) + "\n") : Status();
+  };
+  if (run.argument(0).starts_with("key=")) return follow(client, look, tell_key);
+  return run.argument(0).starts_with("events") ? follow(client, look, tell_events) : follow(client, look, tell);
 }
 
 }  // namespace
