@@ -51,7 +51,7 @@ Status NodeProcess::prepare() {
              {"try", "'meshctl leave', then join under the new name"});
     config_.node = identity_->record.name;
   }
-  if (config_.datacenter != identity_->record.datacenter && config_.datacenter != model::Config().datacenter)
+  if (!model::same_name(config_.datacenter, identity_->record.datacenter) && config_.datacenter != model::Config().datacenter)
     LOG_WARN("this node is in the datacenter of its mesh", {"datacenter", identity_->record.datacenter}, {"configured", config_.datacenter},
              {"try", "a mesh gets its datacenter when it is made: 'meshctl cluster init --datacenter NAME'"});
   config_.datacenter = identity_->record.datacenter;

@@ -12,6 +12,7 @@ namespace mesh::agent {
 namespace {
 
 constexpr std::size_t kShownBytesMax = 128;
+constexpr std::string_view kNoHostMeans = "127.0.0.1";  // in ":80" and "http://:80", as in Go, and so in Consul's files
 
 bool has_scheme(std::string_view text, std::string_view scheme) {
   return text.size() > scheme.size() && net::equals_ignore_case(text.substr(0, scheme.size()), scheme);
@@ -60,13 +61,17 @@ Result<net::HostPort> parse_host_port(std::string_view text) {
   } else if (host.find(':') != host.npos) {
     return bad("has more than one colon: write [address]:port for IPv6");
   }
-  if (host.empty()) host = "localhost";  // as in Go, and so in Consul's files
+  if (host.empty()) host = kNoHostMeans;
   MESH_TRY(port, net::parse_port(text.substr(colon + 1)));
   if (port == 0) return bad("has port 0, to which nothing connects");
   return net::HostPort{std::string(host), port};
 }
 
-Result<net::HttpUrl> parse_check_url(std::string_view text) { return net::HttpUrl::parse(text, net::HttpUrl::Schemes::HttpAndHttps); }
+Result<net::HttpUrl> parse_check_url(std::string_view text) {
+  std::string url(text);
+  if (const std::size_t colon = text.find(':'); colon != text.npos && text.substr(colon).starts_with("://:")) url.insert(colon + 3, kNoHostMeans);
+  return net::HttpUrl::parse(url, net::HttpUrl::Schemes::HttpAndHttps);
+}
 
 Result<net::HttpUrl> redirect_target(const net::HttpUrl& from, std::string_view location) {
   location = location.substr(0, location.find('#'));

@@ -13,7 +13,8 @@ TEST_CASE("the target of a TCP check is a host and a port") {
   EXPECT_EQ(host_port("127.0.0.1:80"), "127.0.0.1|80");
   EXPECT_EQ(host_port("db.internal:5432"), "db.internal|5432");
   EXPECT_EQ(host_port("[fd00::1]:65535"), "fd00::1|65535");
-  EXPECT_EQ(host_port(":80"), "localhost|80");
+  EXPECT_EQ(host_port(":80"), "127.0.0.1|80");
+  EXPECT_EQ(parse_check_url("http://:8080/up").value().host_header(), "127.0.0.1:8080");
   const std::string invalid(code_name(Code::Invalid));
   for (const auto* text : {"", "localhost", ":", "host:", "host:0", "host:65536", "host:8a", "fd00::1:80", "[host]:80",
                            "[]:80", "[fd00::1:80", "host:80:80"}) {
