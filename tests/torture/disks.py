@@ -83,7 +83,7 @@ def full(torture, rng):
         fill(victim)
     http = SocketHttp(cluster.socket(cluster.agent))
     try:
-        told = all_full(cluster, http, victims) if every else one_full(cluster, http, victims[0])
+        told = all_full(cluster, http, victims, torture.timed) if every else one_full(cluster, http, victims[0])
     finally:
         http.close()
     for victim, pid in zip(victims, pids):
@@ -105,7 +105,7 @@ def one_full(cluster, http, victim):
     return f"writes went on elsewhere, its reads, too; fit again {time.monotonic() - began:.2f} s after there was space"
 
 
-def all_full(cluster, http, victims):
+def all_full(cluster, http, victims, timed):
     text = ""
 
     def refused():
@@ -123,7 +123,7 @@ def all_full(cluster, http, victims):
     began = time.monotonic()
     wait_until("writes are back", lambda: put_big(http)[0], 10)
     back = time.monotonic() - began
-    expect(back < BACK_SECONDS_MAX, f"writes were back {back:.2f} s after there was space")
+    expect(not timed or back < BACK_SECONDS_MAX, f"writes were back {back:.2f} s after there was space")
     return f"refused in {took * 1000:.0f} ms ({text[:60]}), reads went on; writes back after {back:.2f} s"
 
 
@@ -158,7 +158,7 @@ def bad_sync(torture, rng):
     os.remove(switch_of(victim))
     said = victim.daemon.log_text()[log_before:]
     expect(victim.daemon.process.returncode == 1, f"{victim.name} ended with {victim.daemon.process.returncode}")
-    expect(left < LEFT_SECONDS_MAX, f"{victim.name} left only after {left:.2f} s")
+    expect(not torture.timed or left < LEFT_SECONDS_MAX, f"{victim.name} left only after {left:.2f} s")
     expect("cannot sync" in said and "Input/output error" in said, f"{victim.name} does not say why it ended: {said[-500:]}")
     time.sleep(RESTART_SECONDS)
     cluster.restart(victim)

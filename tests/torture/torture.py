@@ -120,6 +120,7 @@ class Torture:
         self.counts = {}
         self.longest = 0.0
         self.seed = options.seed
+        self.timed = not options.untimed
         self.books = []
         self.waits = failover.Waits()
 
@@ -247,6 +248,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=20)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--previous", help="build folder of the release before; the cluster begins with it")
+    parser.add_argument("--untimed", action="store_true", help="what is promised within a second may take longer: under sanitizers, beside other tests")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # nothing stays behind
     sys.exit(run(parser.parse_args()))
 
