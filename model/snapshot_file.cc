@@ -80,6 +80,7 @@ void SnapshotReader::feed(ByteView bytes) {
 
 Status SnapshotReader::read_magic() {
   const ByteView front(buffer_);
+  if (front.starts_with("\x1f\x8b")) return error(Code::Invalid, "this is an archive; if a mesh has made it, 'tar -xzOf FILE state.bin > STATE' gives its saved state");
   if (!front.starts_with(kSnapshotMagic)) return error(Code::Invalid, "this is no saved state of a mesh (no MESHSNAP at its begin)");
   const auto version = static_cast<std::uint8_t>(front[kSnapshotMagic.size()]);
   if (version != kSnapshotVersion)

@@ -34,13 +34,13 @@ if get_option('p256') == 'nettle'
   endforeach
 endif
 
-crypto_sources = files('crypto.cc', 'gcm.cc', 'gcm_ipsec_mb.cc', 'gcm_nettle.cc', 'key_set.cc', 'mbedtls.cc', 'p256.cc', 'sha256.cc', 'signature.cc',
+crypto_sources = files('crypto.cc', 'digest.cc', 'gcm.cc', 'gcm_ipsec_mb.cc', 'gcm_nettle.cc', 'key_set.cc', 'mbedtls.cc', 'p256.cc', 'sha256.cc', 'signature.cc',
   'tls/alert.cc', 'tls/certificate.cc', 'tls/client_hello.cc', 'tls/handshake.cc', 'tls/handshake_pool.cc', 'tls/handshake_schedule.cc', 'tls/identity.cc', 'tls/record.cc', 'tls/session.cc',
   'tls/signer.cc', 'tls/given_authority.cc', 'tls/system_roots.cc', 'tls/tickets.cc', 'tls/tls_objects.cc', 'tls/tls_stream.cc')
 
 net_lib = static_library('net',
   crypto_sources,
-  'address.cc', 'cgroup_tree.cc', 'connect.cc', 'document_fetch.cc', 'gzip.cc', 'handed_stream.cc', 'ip_network.cc', 'kept_sockets.cc', 'listener.cc', 'loop.cc', 'original_destination.cc', 'own_address.cc', 'port_owner.cc', 'reach.cc', 'readable.cc', 'resolv_conf.cc', 'resolver.cc',
+  'address.cc', 'cgroup_tree.cc', 'connect.cc', 'document_fetch.cc', 'gunzip.cc', 'gzip.cc', 'handed_stream.cc', 'ip_network.cc', 'kept_sockets.cc', 'listener.cc', 'loop.cc', 'original_destination.cc', 'own_address.cc', 'port_owner.cc', 'reach.cc', 'readable.cc', 'resolv_conf.cc', 'resolver.cc',
   'rpc.cc', 'rpc_dial.cc', 'rpc_grpc.cc', 'rpc_half.cc', 'rpc_http2_channel.cc', 'rpc_http2_listener.cc', 'rpc_local.cc',
   'rpc_metrics.cc', 'rpc_redial.cc', 'rpc_tls.cc',
   'send_batch.cc', 'signal.cc', 'socket_access.cc', 'socket_owner.cc', 'sockets.cc', 'stream.cc', 'stream_share.cc', 'tcp_limits.cc',

@@ -3,7 +3,7 @@ agent_http_api_lib = static_library('agent_http_api',
   'catalog_reads.cc', 'catalog_writes.cc', 'catch_up.cc', 'config_entries.cc', 'connect.cc', 'coordinates.cc', 'discovery_chain.cc',
   'events.cc', 'health_reads.cc', 'history.cc', 'host.cc', 'intentions.cc', 'keyring.cc', 'kv.cc', 'leaves.cc', 'line_stream.cc',
   'membership.cc', 'mesh.cc', 'metrics.cc', 'parameters.cc', 'queries.cc', 'read_headers.cc', 'reading.cc',
-  'routes.cc', 'service_intentions.cc', 'sessions.cc', 'shapes.cc', 'shared_reads.cc', 'snapshot.cc', 'status.cc',
+  'routes.cc', 'service_intentions.cc', 'sessions.cc', 'shapes.cc', 'shared_reads.cc', 'snapshot.cc', 'snapshot_archive.cc', 'status.cc',
   'tap.cc', 'target.cc', 'txn.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h',
   dependencies: [agent, base, gossip, model, net])

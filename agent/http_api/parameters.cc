@@ -53,7 +53,7 @@ constexpr std::array kParameters = {
     Parameter{"policy", "only those with the policy of this ID"},
     Parameter{"pretty", "indented JSON"},
     Parameter{"prune", "no effect: it is gone anyway"},
-    Parameter{"raw", "the bare value"},
+    Parameter{"raw", "the bare value; a saved state without its archive"},
     Parameter{"reason", "why, for people"},
     Parameter{"recurse", "everything with the key as prefix"},
     Parameter{"relay-factor", "nodes answer the servers directly: no effect"},

@@ -205,7 +205,7 @@
       "By what the two judge: fixed")                                                                                  \
   READ(Shared, OperatorRead, Get, "/v1/operator/usage", operator_usage, "global",                                      \
       "How many nodes, services and instances there are")                                                              \
-  ACT(AclWrite, Get, "/v1/snapshot", snapshot_save, "stale dc",                                                        \
+  ACT(AclWrite, Get, "/v1/snapshot", snapshot_save, "stale raw dc",                                                    \
       "The whole state as a file ([format](formats/snapshot.md))")                                                     \
   ACT(AclWrite, Put, "/v1/snapshot", snapshot_restore, "dc", "Brings a saved state back, in one step or not at all")   \
   ACT(AgentWrite, Put, "/v1/agent/join/:address", agent_join, "wan",                                                   \

@@ -3,6 +3,7 @@
 #include "agent/http_api/call.h"
 #include "agent/http_api/read_headers.h"
 #include "agent/http_api/routes.h"
+#include "agent/http_api/snapshot_archive.h"
 #include "model/snapshot_file.h"
 #include "net/crypto.h"
 
@@ -12,7 +13,9 @@ namespace {
 // servers -> here -> the client, as fast as the client reads.
 class SaveTransfer final : public Transfer, private net::RpcStreamObserver {
  public:
-  explicit SaveTransfer(std::unique_ptr<Call> call) : call_(std::move(call)) {}
+  explicit SaveTransfer(std::unique_ptr<Call> call) : call_(std::move(call)) {
+    if (!call_->target().flag("raw")) archive_.emplace();
+  }
 
   void start(model::ReadMode mode) {
     exchange_ = call_->take_exchange();
@@ -27,7 +30,7 @@ class SaveTransfer final : public Transfer, private net::RpcStreamObserver {
  private:
   void on_message(ByteView message) override {
     if (!opened_) return open(message);
-    if (!exchange_->write(message)) stream_->pause();
+    if (!(archive_ ? exchange_->write(archive_->add(message)) : exchange_->write(message))) stream_->pause();
   }
 
   void open(ByteView message) {
@@ -38,12 +41,14 @@ class SaveTransfer final : public Transfer, private net::RpcStreamObserver {
     response.headers.add("Content-Type", "application/octet-stream");
     response.headers.add("Content-Disposition", "attachment; filename=\"mesh.snapshot\"");
     add_read_headers(response, {.index = opening->index, .known_leader = opening->known_leader, .last_contact = opening->last_contact});
+    if (archive_) response.body = archive_->begin(opening->index);
     exchange_->start(std::move(response));
     started_ = true;
   }
 
   void on_end(Status status) override {
     if (!status.ok()) return fail(status.error());
+    if (started_ && archive_) exchange_->write(archive_->end());
     if (started_) exchange_->end();
     over();
   }
@@ -58,6 +63,7 @@ class SaveTransfer final : public Transfer, private net::RpcStreamObserver {
   std::unique_ptr<Call> call_;
   std::unique_ptr<net::HttpExchange> exchange_;
   std::unique_ptr<net::RpcStream> stream_;
+  std::optional<ArchiveWriter> archive_;
   bool opened_ = false;
   bool started_ = false;
 };
@@ -84,8 +90,9 @@ class RestoreTransfer final : public Transfer, private net::HttpBodySink {
 
  private:
   void on_body(ByteView piece) override {
-    if (answered_) return;
-    reader_.feed(piece);
+    if (answered_ || piece.empty()) return;
+    if (!std::exchange(begun_, true) && begins_archive(piece)) archive_.emplace();
+    archive_ ? archive_->feed(piece) : reader_.feed(piece);
     if (!waits_) go_on();
   }
 
@@ -97,7 +104,7 @@ class RestoreTransfer final : public Transfer, private net::HttpBodySink {
   // Until something is to be waited for: the servers, or more of the file.
   void go_on() {
     while (true) {
-      auto record = reader_.next();
+      auto record = next_record();
       if (!record.ok()) return refuse(record.error());
       if (!*record) break;
       if ((*record)->kind == model::SnapshotKind::Rows) return send_rows(std::move((*record)->payload));
@@ -105,6 +112,16 @@ class RestoreTransfer final : public Transfer, private net::HttpBodySink {
     if (!arrived_) return exchange_->resume_body();
     if (const Status whole = reader_.finish(); !whole.ok()) return refuse(whole.error());
     commit();
+  }
+
+  Result<std::optional<model::SnapshotReader::Record>> next_record() {
+    while (true) {
+      MESH_TRY(record, reader_.next());
+      if (record || !archive_) return record;
+      MESH_TRY(piece, archive_->next());
+      if (piece.empty()) return record;
+      reader_.feed(piece);
+    }
   }
 
   void send_rows(Bytes rows) {
@@ -168,9 +185,11 @@ class RestoreTransfer final : public Transfer, private net::HttpBodySink {
 
   std::unique_ptr<Call> call_;
   std::unique_ptr<net::HttpExchange> exchange_;
+  std::optional<ArchiveReader> archive_;
   model::SnapshotReader reader_;
   Bytes id_;
   std::uint64_t sent_ = 0;
+  bool begun_ = false;     // the file
   bool waits_ = false;     // for the servers
   bool arrived_ = false;   // the whole file
   bool answered_ = false;

@@ -100,7 +100,7 @@ Status save(Invocation& run) {
     MESH_TRY_STATUS(file->write(piece));
     return check_piece(reader, piece);
   };
-  MESH_TRY_STATUS(client->fetch(run.has("stale") ? "/v1/snapshot?stale" : "/v1/snapshot", take));
+  MESH_TRY_STATUS(client->fetch(run.has("stale") ? "/v1/snapshot?raw&stale" : "/v1/snapshot?raw", take));
   MESH_TRY_STATUS(reader.finish());
   MESH_TRY_STATUS(file->finish());
   run.show(describe(reader, path, bytes), fmt::format("{}: the state at index {}, {} bytes, read back and whole\n", path, reader.head().index, bytes));
@@ -160,14 +160,14 @@ std::vector<Command> snapshot_commands() {
            .run = save},
           {.path = "snapshot inspect",
            .summary = "Say what is in a saved state, and whether it is whole",
-           .arguments = {{.name = "FILE", .help = "made by 'snapshot save', by servers or by GET /v1/snapshot"}},
+           .arguments = {{.name = "FILE", .help = "made by 'snapshot save', by servers or by GET /v1/snapshot?raw"}},
            .examples = {{"meshctl snapshot inspect mesh.snapshot", "needs no agent"}},
            .run = inspect},
           {.path = "snapshot restore",
            .summary = "Bring a saved state back into its mesh",
            .details = "In one step, or not at all: a damaged or cut file is refused. The mesh keeps its identity, its servers and its members;\n"
                       "catalog, intentions, key-value store and tokens are as they were. Writes since then are lost.",
-           .arguments = {{.name = "FILE", .help = "made by 'snapshot save', by servers or by GET /v1/snapshot"}},
+           .arguments = {{.name = "FILE", .help = "made by 'snapshot save', by servers or by GET /v1/snapshot?raw"}},
            .flags = {{.name = "as-new-cluster", .help = "not offered: says what to do instead"}},
            .examples = {{"meshctl snapshot restore mesh.snapshot", "on any host of the mesh"}},
            .run = restore_snapshot}};

@@ -1,6 +1,7 @@
 """Consul's own command line, and with it the Go client that most programs are built on."""
 
 import json
+import os
 import re
 
 from family import NODE, Family, becomes, fetched, has, same
@@ -110,5 +111,15 @@ class ConsulCli(WithConsul):
         becomes("the token's end", lambda: "ACL not found" in self.consul(f"kv put -token {secret} shop/open no", status=None), True)
         return "bootstrap; policies, roles and tokens are made, changed, listed and deleted, and count"
 
+    def snapshots(self):
+        self.consul("kv put shop/saved before")
+        has(self.consul("snapshot save backup.snap"), "Saved and verified")
+        self.consul("kv put shop/saved after")
+        self.consul("snapshot restore backup.snap")
+        same(self.consul("kv get shop/saved"), "before\n")
+        self.run("sh", "-c", "tar -xzOf backup.snap state.bin > state")
+        has(self.run(os.path.join(self.build, "cli", "meshctl"), "snapshot", "inspect", "state"), "whole")
+        return "save, restore; tar gives the state for meshctl"
+
     def steps(self):
-        return [self.keys, self.catalog, self.watches, self.intentions_and_entries, self.operators, self.acl]
+        return [self.keys, self.catalog, self.watches, self.intentions_and_entries, self.operators, self.acl, self.snapshots]

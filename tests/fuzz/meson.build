@@ -26,6 +26,7 @@ fuzz_targets = {
   'rpc_frame': [net],
   'registered': [agent],
   'record_files': [agent],
+  'snapshot_archive': [agent_http_api],
   'snapshot_file': [model],
   'steer_frame': [steer_protocol],
   'text_forms': [base],

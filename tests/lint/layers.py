@@ -30,7 +30,7 @@ WALLS = [
     (r"uv\.h|uv/.*", ["net/*"]),
     (r"(mbedtls|psa|nettle)/.*|(intel-)?ipsec-mb\.h|gmp\.h", ["net/*"]),
     (r"liburing\.h", ["net/send_batch.cc"]),
-    (r"zlib\.h", ["net/gzip.cc"]),
+    (r"zlib\.h", ["net/gzip.cc", "net/gunzip.cc"]),
     (r"llhttp\.h", ["net/*"]),
     (r"nghttp2/.*", ["net/*"]),
     (r"rocksdb/.*", ["storage/*"]),

@@ -1,5 +1,6 @@
 // The whole state out and in over HTTP, and who leads.
 #include "agent/http_api/bodies.h"
+#include "agent/http_api/snapshot_archive.h"
 #include "model/snapshot_file.h"
 #include "tests/unit/agent/http_api/api_fixture.h"
 
@@ -29,12 +30,33 @@ TEST_CASE("a saved state is what the servers stream, with Consul's headers") {
   ApiFixture at;
   at.open_like_dev();
   at.saved = some_state(20);
-  const net::HttpResponse answer = at.get("/v1/snapshot");
+  const net::HttpResponse answer = at.get("/v1/snapshot?raw");
   EXPECT_EQ(answer.status, 200);
   EXPECT(answer.body == joined(at.saved));
   EXPECT_EQ(header_of(answer, "X-Consul-Index"), "42");
   EXPECT_EQ(header_of(answer, "X-Consul-KnownLeader"), "true");
   EXPECT_EQ(header_of(answer, "X-Consul-LastContact"), "0");
+}
+
+TEST_CASE("a saved state comes in an archive, and goes back in it only whole") {
+  ApiFixture at;
+  at.open_like_dev();
+  at.saved = some_state(3);
+  const Bytes archive = at.get("/v1/snapshot").body;
+  ArchiveReader reader;
+  Bytes state;
+  for (const char& byte : archive) {
+    reader.feed({&byte, 1});
+    for (Bytes piece; !(piece = reader.next().value()).empty();) state += piece;
+  }
+  EXPECT(state == joined(at.saved));
+  EXPECT_EQ(restore(at, archive).status, 200);
+  EXPECT_EQ(at.commands.size(), 4);
+  Bytes flipped = archive;
+  flipped[archive.size() - 6] ^= 1;  // of the last CRC
+  net::Gzip gzip;
+  for (const Bytes& bad : {flipped, archive.substr(0, archive.size() / 2), archive + "more", gzip.compress(Bytes(1 << 20, '\0'))}) EXPECT_EQ(restore(at, bad).status, 400);
+  EXPECT_EQ(std::ranges::count_if(at.commands, [](const model::Command& one) { return one.restore->op == model::RestoreOp::Commit; }), 1);
 }
 
 TEST_CASE("a save that is refused says why; one that breaks off is no whole answer") {
