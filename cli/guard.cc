@@ -28,6 +28,7 @@ constexpr Duration kKillAgainAfter = milliseconds(100);  // for what was started
 std::multimap<pid_t, pid_t> process_tree() {
   std::multimap<pid_t, pid_t> tree;
   std::error_code failure;
+  if (std::filesystem::read_symlink("/proc/self", failure) != std::to_string(getpid())) return tree;  // the numbers of another namespace
   for (std::filesystem::directory_iterator entry("/proc", failure), end; !failure && entry != end; entry.increment(failure)) {
     const pid_t process = std::atoi(entry->path().filename().c_str());
     const auto stat = read_file(entry->path() / "stat", ByteCount(4096));
@@ -73,8 +74,11 @@ std::optional<int> await_program(pid_t program, MonoTime lease_end) {
 void end_all(pid_t program, std::optional<int>& exit_status) {
   signal_all_below(SIGTERM);
   const MonoTime kill_at = mono_now() + kKillAfter;
-  for (siginfo_t info{}; reap(program, exit_status); await_signal(std::max(kill_at, mono_now() + kKillAgainAfter), info))
-    if (mono_now() >= kill_at) signal_all_below(SIGKILL);
+  for (siginfo_t info{}; reap(program, exit_status); await_signal(std::max(kill_at, mono_now() + kKillAgainAfter), info)) {
+    if (mono_now() < kill_at) continue;
+    signal_all_below(SIGKILL);
+    if (!exit_status) kill(program, SIGKILL);  // also without /proc
+  }
 }
 
 // REQUIRES that all signals are blocked. SIGRTMIN brings what is left of the lease, in milliseconds.
