@@ -28,6 +28,7 @@ Result<pid_t> spawn(const std::vector<std::string>& words, const SpawnOptions& o
   posix_spawnattr_init(&attributes);
   sigset_t all, none;
   sigfillset(&all);
+  sigdelset(&all, SIGHUP);
   sigemptyset(&none);
   posix_spawnattr_setsigdefault(&attributes, &all);
   posix_spawnattr_setsigmask(&attributes, &none);

@@ -1,4 +1,5 @@
-// Starts a program, with all signals as usual whatever this process has made of them. Any thread.
+// Starts a program, with all signals as usual whatever this process has made of them; but SIGHUP stays ignored (nohup).
+// Any thread.
 #pragma once
 
 #include <sys/types.h>

@@ -24,6 +24,7 @@ void Child::reap() {
   int status = 0;
   if (waitpid(pid_, &status, WNOHANG) != pid_) return;
   exit_status_ = shell_status(status);
+  killed_ = WIFSIGNALED(status);
   ended_.reset();
 }
 

@@ -16,16 +16,16 @@ namespace mesh::cli {
 
 class Child {
  public:
-  // `pid`: of spawn() or spawn_guarded().
+  // `pid`: of spawn() or of a Guard.
   Child(net::Loop& loop, pid_t pid);
   ~Child();  // REQUIRES that it has ended
   Child(const Child&) = delete;
   Child& operator=(const Child&) = delete;
 
-  [[nodiscard]] pid_t pid() const { return pid_; }  // somebody else's once it has ended
-  void signal(int number) const;                    // nothing then
+  void signal(int number) const;  // nothing once it has ended
   // By shell_status(). None: it runs.
   [[nodiscard]] const std::optional<int>& exit_status() const { return exit_status_; }
+  [[nodiscard]] bool killed() const { return killed_; }  // a signal has ended it
 
  private:
   void reap();
@@ -34,6 +34,7 @@ class Child {
   UniqueFd descriptor_;  // readable when it has ended
   std::unique_ptr<net::Readable> ended_;
   std::optional<int> exit_status_;
+  bool killed_ = false;
 };
 
 }  // namespace mesh::cli

@@ -1,5 +1,6 @@
 #include "cli/guard.h"
 
+#include <fcntl.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -11,6 +12,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <map>
+#include <tuple>
 
 #include "base/clock.h"
 #include "base/file.h"
@@ -23,6 +25,8 @@ namespace {
 constexpr int kNotStarted = 127;
 constexpr Duration kKillAfter = seconds(5);
 constexpr Duration kKillAgainAfter = milliseconds(100);  // for what was started meanwhile
+constexpr Duration kKilledWithin = seconds(5);            // else it cannot be seen or killed, and is left
+constexpr int kLeaseFd = STDERR_FILENO + 1;
 
 // Children by their parent, of all processes that can be seen.
 std::multimap<pid_t, pid_t> process_tree() {
@@ -40,91 +44,132 @@ std::multimap<pid_t, pid_t> process_tree() {
   return tree;
 }
 
+// Descendants of this process but the `spared` ones and theirs. Parents first: a script is not to go on with its next line.
+std::vector<pid_t> all_below(const std::set<pid_t>& spared = {}) {
+  std::multimap<pid_t, pid_t> tree = process_tree();
+  std::vector<pid_t> found{getpid()};
+  for (std::size_t i = 0; i < found.size(); ++i)
+    while (const auto child = tree.extract(found[i]))
+      if (!spared.contains(child.mapped())) found.push_back(child.mapped());
+  found.erase(found.begin());
+  return found;
+}
+
 // As sigwaitinfo(); -1 at the deadline.
-int await_signal(MonoTime deadline, siginfo_t& info) {
+int await_signal(MonoTime deadline) {
   sigset_t all;
   sigfillset(&all);
   const Duration left = std::max(deadline - mono_now(), Duration::zero());
   const timespec time{left / seconds(1), left % seconds(1) / std::chrono::nanoseconds(1)};
-  return sigtimedwait(&all, &info, &time);
+  return sigtimedwait(&all, nullptr, &time);
 }
 
-// False: no child is left.
-bool reap(pid_t program, std::optional<int>& exit_status) {
-  int status = 0;
-  pid_t ended = 0;
-  while ((ended = waitpid(-1, &status, WNOHANG)) > 0)
-    if (ended == program) exit_status = shell_status(status);
-  return ended == 0;
-}
-
-// The program's status; none: the lease has run out first.
-std::optional<int> await_program(pid_t program, MonoTime lease_end) {
-  std::optional<int> exit_status;
-  while (!exit_status && mono_now() < lease_end) {
-    siginfo_t info{};
-    const int number = await_signal(lease_end, info);
-    if (number == SIGTERM || number == SIGHUP) kill(program, number);
-    if (number == SIGRTMIN) lease_end = mono_now() + milliseconds(info.si_code == SI_QUEUE ? info.si_value.sival_int : 0);
-    reap(program, exit_status);
+// The guard's own process. All signals are blocked; SIGIO tells that the pipe of the lease has news.
+class Guarding {
+ public:
+  int run(int lease_fd, const std::vector<std::string>& words) {
+    prctl(PR_SET_NAME, "mesh-guard");  // 'killall -9 meshctl' leaves it
+    prctl(PR_SET_CHILD_SUBREAPER, 1);
+    fcntl(lease_fd, F_SETOWN, getpid());
+    fcntl(lease_fd, F_SETFL, O_NONBLOCK | O_ASYNC);
+    const Result<pid_t> program = lease_holds(lease_fd) ? spawn(words) : error(Code::Timeout, "the lock has run out before '{}' was started", words.front());
+    if (!program.ok()) {
+      std::fprintf(stderr, "meshctl: %s\n", program.error().message.c_str());
+      return kNotStarted;
+    }
+    program_ = *program;
+    setsid();  // and so does a signal to the group; within its session the guard would change what job control does to that group
+    dup2(lease_fd, kLeaseFd);
+    closefrom(kLeaseFd + 1);  // connections of meshctl
+    await_program();
+    const bool succeeded = exit_status_ == 0;
+    if (!succeeded) end_all();
+    return exit_status_.value_or(128 + SIGKILL);
   }
-  return exit_status;
-}
 
-void end_all(pid_t program, std::optional<int>& exit_status) {
-  signal_all_below(SIGTERM);
-  const MonoTime kill_at = mono_now() + kKillAfter;
-  for (siginfo_t info{}; reap(program, exit_status); await_signal(std::max(kill_at, mono_now() + kKillAgainAfter), info)) {
-    if (mono_now() < kill_at) continue;
-    signal_all_below(SIGKILL);
-    if (!exit_status) kill(program, SIGKILL);  // also without /proc
+ private:
+  bool lease_holds(int lease_fd) {
+    ssize_t got = 0;
+    while ((got = read(lease_fd, &lease_end_, sizeof lease_end_)) > 0) continue;
+    return got != 0 && mono_now() < lease_end_;
   }
-}
 
-// REQUIRES that all signals are blocked. SIGRTMIN brings what is left of the lease, in milliseconds.
-int guard(pid_t parent, const std::vector<std::string>& words, MonoTime lease_end) {
-  prctl(PR_SET_NAME, "mesh-guard");  // 'killall -9 meshctl' leaves it
-  prctl(PR_SET_CHILD_SUBREAPER, 1);
-  prctl(PR_SET_PDEATHSIG, SIGRTMIN);
-  if (getppid() != parent) return kNotStarted;
-  const Result<pid_t> program = spawn(words);
-  if (!program.ok()) {
-    std::fprintf(stderr, "meshctl: %s\n", program.error().message.c_str());
-    return kNotStarted;
+  void await_program() {
+    while (!exit_status_ && lease_holds(kLeaseFd)) {
+      const int number = await_signal(lease_end_);
+      if (number == SIGTERM || number == SIGHUP) kill(program_, number);
+      reap();
+    }
   }
-  setpgid(0, 0);                 // and so does a signal to the group
-  closefrom(STDERR_FILENO + 1);  // connections of meshctl
-  std::optional<int> exit_status = await_program(*program, lease_end);
-  if (exit_status != 0) end_all(*program, exit_status);
-  return *exit_status;
-}
+
+  void end_all() {
+    signal_all(SIGTERM);
+    const MonoTime kill_at = mono_now() + kKillAfter;
+    while (reap()) {
+      if (mono_now() >= kill_at + kKilledWithin) return (void)std::fputs("meshctl: something that the program has started could not be ended\n", stderr);
+      if (mono_now() >= kill_at) signal_all(SIGKILL);
+      await_signal(std::max(kill_at, mono_now() + kKillAgainAfter));
+    }
+  }
+
+  void signal_all(int number) const {
+    const std::vector<pid_t> below = all_below();
+    if (below.empty() && !exit_status_) kill(program_, number);  // without /proc
+    for (const pid_t process : below) kill(process, number);
+  }
+
+  // False: no child is left.
+  bool reap() {
+    int status = 0;
+    pid_t ended = 0;
+    while ((ended = waitpid(-1, &status, WNOHANG)) > 0)
+      if (ended == program_) exit_status_ = shell_status(status);
+    return ended == 0;
+  }
+
+  pid_t program_ = -1;
+  MonoTime lease_end_{};
+  std::optional<int> exit_status_;  // of the program
+};
 
 }  // namespace
 
-Result<pid_t> spawn_guarded(const std::vector<std::string>& words, MonoTime lease_end) {
+Result<Guard> Guard::start(const std::vector<std::string>& words, MonoTime lease_end) {
+  const auto failed = [&words](int fault) { return io_error(fmt::format("while starting '{}'", words.front()), fault); };
+  int ends[2];
+  if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0) return failed(errno);
+  Guard guard;
+  guard.lease_read_ = UniqueFd(ends[0]);
+  guard.lease_write_ = UniqueFd(ends[1]);
+  guard.set_lease_end(lease_end);
+  for (const pid_t process : all_below()) guard.earlier_.insert(process);
   prctl(PR_SET_CHILD_SUBREAPER, 1);
   std::signal(SIGCHLD, SIG_DFL);  // if it is ignored, nobody is told of an end
   sigset_t all, before;
   sigfillset(&all);
   pthread_sigmask(SIG_SETMASK, &all, &before);
-  const pid_t parent = getpid(), process = fork();
-  if (process == 0) _exit(guard(parent, words, lease_end));
+  guard.pid_ = fork();
+  if (guard.pid_ == 0) {
+    guard.lease_write_.reset();
+    _exit(Guarding().run(guard.lease_read_.get(), words));
+  }
   const int fault = errno;
   pthread_sigmask(SIG_SETMASK, &before, nullptr);
-  if (process < 0) return io_error(fmt::format("while starting '{}'", words.front()), fault);
-  return process;
+  if (guard.pid_ < 0) return failed(fault);
+  return guard;
 }
 
-void set_lease_end(pid_t guard, MonoTime lease_end) {
-  sigqueue(guard, SIGRTMIN, {.sival_int = static_cast<int>((lease_end - mono_now()) / milliseconds(1))});
-}
+// A pipe that is full is one that nobody reads.
+void Guard::set_lease_end(MonoTime lease_end) const { std::ignore = write(lease_write_.get(), &lease_end, sizeof lease_end); }
 
-// Parents first: a script is not to go on with its next line.
-void signal_all_below(int number) {
-  std::multimap<pid_t, pid_t> tree = process_tree();
-  std::vector<pid_t> found{getpid()};
-  for (std::size_t i = 0; i < found.size(); ++i)
-    while (const auto child = tree.extract(found[i])) kill(found.emplace_back(child.mapped()), number);
+void Guard::kill_orphans() const {
+  const MonoTime deadline = mono_now() + kKilledWithin;
+  while (mono_now() < deadline) {
+    std::vector<pid_t> killed = all_below(earlier_);
+    std::erase_if(killed, [](pid_t process) { return kill(process, SIGKILL) != 0; });
+    if (killed.empty()) return;
+    for (const pid_t process : killed) waitpid(process, nullptr, 0);  // each is a child once its parent has ended
+  }
 }
 
 }  // namespace mesh::cli

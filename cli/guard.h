@@ -5,23 +5,35 @@
 
 #include <sys/types.h>
 
+#include <set>
 #include <string>
 #include <vector>
 
+#include "base/fd.h"
 #include "base/result.h"
 #include "base/time.h"
 
 namespace mesh::cli {
 
-// The guard, which the caller reaps. It passes SIGTERM and SIGHUP on to the program, and ends with its shell_status() (127: it cannot be
-// started). At `lease_end`, at the end of this process, and when the program fails, all below it gets SIGTERM, and SIGKILL 5 s later.
-// Errors: Io.
-[[nodiscard]] Result<pid_t> spawn_guarded(const std::vector<std::string>& words, MonoTime lease_end);
+class Guard {
+ public:
+  // The guard passes SIGTERM and SIGHUP on to the program, and ends with its shell_status() (127: it cannot be started, or not in time). At
+  // `lease_end`, at the end of this object or process, and when the program fails, all below it gets SIGTERM, and SIGKILL 5 s later.
+  // Errors: Io.
+  [[nodiscard]] static Result<Guard> start(const std::vector<std::string>& words, MonoTime lease_end);
 
-// Later or earlier; too late once it has run out. REQUIRES that the guard has not been reaped.
-void set_lease_end(pid_t guard, MonoTime lease_end);
+  [[nodiscard]] pid_t pid() const { return pid_; }  // which the caller reaps
+  // Later or earlier; too late once it has run out.
+  void set_lease_end(MonoTime lease_end) const;
+  // After the guard was killed, what was below it is below this process. Blocks until that has ended; chases what forks for 5 s at most.
+  void kill_orphans() const;
 
-// To all descendants of this process, which has those of a guard that was killed.
-void signal_all_below(int number);
+ private:
+  Guard() = default;
+
+  pid_t pid_ = -1;
+  UniqueFd lease_read_, lease_write_;  // a pipe of MonoTime; with a reader here it never raises SIGPIPE
+  std::set<pid_t> earlier_;            // children that this process has inherited by exec
+};
 
 }  // namespace mesh::cli

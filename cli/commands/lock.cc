@@ -105,8 +105,8 @@ Status acquire(Client& client, Lock& lock, std::optional<Duration> patience) {
 // Renews the session, watches the key, and ends the program when the lock is not surely ours any more.
 class Keeper {
  public:
-  Keeper(Client& client, Lock lock, Child& child)
-      : client_(client), lock_(std::move(lock)), child_(child),
+  Keeper(Client& client, Lock lock, const Guard& guard, const Child& child)
+      : client_(client), lock_(std::move(lock)), guard_(guard), child_(child),
         renew_(client.loop(), [this] { renew(); }), watch_(client.loop(), [this] { watch("1"); }),
         doubt_(client.loop(), [this] { lose("no server has answered for so long that somebody else may have it"); }) {
     renew_.start_after(Duration::zero());  // getting the lock may have taken much of the session's time
@@ -119,7 +119,8 @@ class Keeper {
  private:
   void hold_until(MonoTime end) {
     doubt_.start_at(end);
-    if (!child_.exit_status()) set_lease_end(child_.pid(), end);
+    guard_.set_lease_end(end);
+    child_.signal(SIGCONT);  // a guard that was stopped ends nothing
   }
 
   void renew() {
@@ -149,7 +150,8 @@ class Keeper {
 
   Client& client_;
   Lock lock_;
-  Child& child_;
+  const Guard& guard_;
+  const Child& child_;  // its process
   bool lost_ = false;
   net::Timer renew_, watch_, doubt_;
   std::unique_ptr<net::Http1Call> renewal_, look_;
@@ -160,15 +162,15 @@ Result<int> run_under(Client& client, const Lock& lock, const std::vector<std::s
   const net::SignalWatcher interrupt(client.loop(), SIGINT, [] {});
   const net::SignalWatcher quit(client.loop(), SIGQUIT, [] {});
   setenv("CONSUL_LOCK_HELD", "true", 1);
-  MESH_TRY(guard, spawn_guarded(words, lock.sure_until));
-  Child child(client.loop(), guard);
+  MESH_TRY(guard, Guard::start(words, lock.sure_until));
+  Child child(client.loop(), guard.pid());
   const net::SignalWatcher terminate(client.loop(), SIGTERM, [&child] { child.signal(SIGTERM); });
   const net::SignalWatcher hang_up(client.loop(), SIGHUP, [&child] { child.signal(SIGHUP); });
-  Keeper keeper(client, lock, child);
+  Keeper keeper(client, lock, guard, child);
   while (!child.exit_status()) client.loop().run_until([&child] { return child.exit_status().has_value(); }, hours(1));
-  if (child.exit_status() == 128 + SIGKILL) signal_all_below(SIGKILL);  // it may have hit the guard
-  lost = keeper.lost();
-  return *child.exit_status();
+  if (child.killed()) guard.kill_orphans();
+  lost = keeper.lost() || child.killed();  // the lock-delay is for what may have escaped
+  return lost && child.exit_status() == 0 ? static_cast<int>(Exit::Error) : *child.exit_status();
 }
 
 // --- giving it up
@@ -231,8 +233,8 @@ std::vector<Command> lock_commands() {
                       "agent fails, somebody ends the session, meshctl is stopped or killed) the program and all that it has started get SIGTERM, and\n"
                       "SIGKILL 5 s later; nobody else gets the lock before 15 s have passed. So does what a program that fails leaves behind; what one\n"
                       "that succeeds leaves behind runs on, without the lock. The exit status is the program's, 128 and the signal's number if a\n"
-                      "signal ended it, 127 if it cannot be started. 'consul lock' and the locks of Consul's client library exclude each other with\n"
-                      "this one: the key is KEY/.lock, and $CONSUL_LOCK_HELD is true.",
+                      "signal ended it, 127 if it cannot be started, 1 instead of 0 if the lock was lost. 'consul lock' and the locks of Consul's\n"
+                      "client library exclude each other with this one: the key is KEY/.lock, and $CONSUL_LOCK_HELD is true.",
            .arguments = {{.name = "KEY", .help = "names the lock"},
                          {.name = "COMMAND", .help = "the program and its arguments, behind --", .rest = true}},
            .flags = {{.name = "wait", .value = "TIME", .help = "give up if the lock is not free within this time (default: wait)"}},

@@ -142,10 +142,16 @@ def a_program_runs_under_a_lock(dev):
     expect((holder.returncode, out) == (128 + signal.SIGTERM, "") and "is lost" in err, f"a lost lock gave {holder.returncode}: {out!r} {err!r}")
     missing = lock("jobs/b", "--", "/no/such/program")
     expect("no program" in missing.communicate(timeout=10)[1] and missing.returncode == 127, f"a program that is not there gave {missing.returncode}")
-    for words, status in (("sleep 60 & exit 3", 3), ("sleep 60 & kill -KILL $PPID; wait", 128 + signal.SIGKILL)):  # its parent is the guard
-        leaving = lock("jobs/b", "--", "sh", "-c", words)
-        leaving.communicate(timeout=10)
+    for key, words, status in (  # the parent is the guard
+            ("jobs/b", "sleep 60 & exit 3", 3),
+            ("jobs/b", "for i in $(seq 100); do sleep 60 & [ $i = 5 ] && kill -KILL $PPID; done; wait", 128 + signal.SIGKILL),
+            ("jobs/f", f"trap 'exit 0' TERM; sleep 0.2; kill -STOP $PPID; {meshctl} kv delete jobs/f/.lock --address {dev.http_address}; sleep 60 & wait", 1)):
+        leaving = lock(key, "--", "sh", "-c", words)
+        leaving.communicate(timeout=20)
         expect(leaving.returncode == status, f"'{words}' gave {leaving.returncode}")
+    for key, before, words, said in (("jobs/g", "(sleep 1; echo spared) &", "kill -KILL $PPID", "spared\n"), ("jobs/h", "trap '' HUP;", "kill -HUP $$; echo on", "on\n")):
+        out = subprocess.run(["sh", "-c", f"{before} exec {meshctl} lock {key} --address {dev.http_address} -- sh -c '{words}'"], capture_output=True, text=True, timeout=20).stdout
+        expect(out == said, f"'{words}' behind '{before}' gave {out!r}")
     expect(ctl(dev, "sessions", "list").count("\n") == 1, "sessions are left")
     kept = lock("jobs/e", "--", "sh", "-c", "echo in; exec sleep 100")
     expect(kept.stdout.readline() == "in\n", "a program did not run")
