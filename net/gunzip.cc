@@ -28,4 +28,6 @@ Result<Bytes> Gunzip::read(std::size_t max) {
   return text;
 }
 
+bool Gunzip::is_whole() const { return fed_.empty() && stream_->total_in == 0; }
+
 }  // namespace mesh::net

@@ -18,6 +18,8 @@ class Gunzip {
   void feed(ByteView bytes) { fed_.append(bytes); }
   // The next 1 to `max` bytes of the text; empty: more must be fed. REQUIRES 0 < max < 2 GiB. Invalid: it is no gzip, or damaged.
   [[nodiscard]] Result<Bytes> read(std::size_t max);
+  // What was read ends with a member, whose checksum has held.
+  [[nodiscard]] bool is_whole() const;
 
  private:
   std::unique_ptr<z_stream_s> stream_;

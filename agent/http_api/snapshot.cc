@@ -92,7 +92,8 @@ class RestoreTransfer final : public Transfer, private net::HttpBodySink {
   void on_body(ByteView piece) override {
     if (answered_ || piece.empty()) return;
     if (!std::exchange(begun_, true) && begins_archive(piece)) archive_.emplace();
-    archive_ ? archive_->feed(piece) : reader_.feed(piece);
+    if (archive_) archive_->feed(piece);
+    else reader_.feed(piece);
     if (!waits_) go_on();
   }
 
@@ -111,6 +112,7 @@ class RestoreTransfer final : public Transfer, private net::HttpBodySink {
     }
     if (!arrived_) return exchange_->resume_body();
     if (const Status whole = reader_.finish(); !whole.ok()) return refuse(whole.error());
+    if (const Status whole = archive_ ? archive_->finish() : Status(); !whole.ok()) return refuse(whole.error());
     commit();
   }
 

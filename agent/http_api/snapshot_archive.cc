@@ -17,7 +17,10 @@ constexpr std::size_t kTarBlock = 512;
 constexpr std::size_t kTarModeAt = 100, kTarSizeAt = 124, kTarTimeAt = 136, kTarSumAt = 148, kTarTypeAt = 156, kTarMagicAt = 257;
 constexpr std::size_t kStatePieceBytes = 64 * 1024;
 constexpr std::size_t kOtherMemberBytesMax = 4096;
-constexpr int kOtherMembersMax = 32;  // each block of zeros counts, of which tar writes up to 21
+// So many members, and one more for each kStateBytesOfMember: the work stays in proportion to the state. Each block of zeros counts,
+// of which tar writes up to 21.
+constexpr std::uint64_t kMembersMax = 64;
+constexpr std::uint64_t kStateBytesOfMember = 16 * 1024;
 
 std::size_t tar_padding(std::uint64_t size) { return (kTarBlock - size % kTarBlock) % kTarBlock; }
 
@@ -53,23 +56,32 @@ Bytes ArchiveWriter::end() {
 
 Result<Bytes> ArchiveReader::next() {
   while (state_left_ == 0) {
-    MESH_TRY(more, gunzip_.read(skip_ + kTarBlock - between_.size()));
+    MESH_TRY(more, gunzip_.read(skip_ != 0 ? skip_ : kTarBlock - header_.size()));
     if (more.empty()) return more;
-    between_ += more;
-    if (between_.size() == skip_ + kTarBlock) MESH_TRY_STATUS(enter(std::exchange(between_, {}).substr(skip_)));
+    if (skip_ != 0) skip_ -= more.size();
+    else header_ += more;
+    if (header_.size() == kTarBlock) MESH_TRY_STATUS(enter(std::exchange(header_, {})));
   }
   MESH_TRY(piece, gunzip_.read(std::min<std::uint64_t>(state_left_, kStatePieceBytes)));
   state_left_ -= piece.size();
+  state_bytes_ += piece.size();
   return piece;
+}
+
+Status ArchiveReader::finish() const {
+  return ended_ && header_.empty() && gunzip_.is_whole() ? Status() : error(Code::Invalid, "this archive is cut off, or has something behind its end");
 }
 
 Status ArchiveReader::enter(ByteView header) {
   std::uint64_t size = 0;
   std::from_chars(header.data() + kTarSizeAt, header.data() + kTarTimeAt, size, 8);  // none in a block of zeros
-  state_left_ = header.substr(0, header.find('\0')) == kStateMember ? size : 0;
-  skip_ = size - state_left_ + tar_padding(size);
-  if (state_left_ != 0 || (size <= kOtherMemberBytesMax && ++other_members_ <= kOtherMembersMax)) return {};
-  return error(Code::Invalid, "this archive is no saved state: it has other things than meta.json, state.bin and SHA256SUMS");
+  const bool of_state = header.substr(0, header.find('\0')) == kStateMember;
+  if (++members_ > kMembersMax + state_bytes_ / kStateBytesOfMember || (!of_state && size > kOtherMemberBytesMax))
+    return error(Code::Invalid, "this archive is no saved state: it has too many members, or others than meta.json, state.bin and SHA256SUMS");
+  ended_ = header.find_first_not_of('\0') == ByteView::npos;
+  state_left_ = of_state ? size : 0;
+  skip_ = (of_state ? 0 : size) + tar_padding(size);
+  return {};
 }
 
 }  // namespace mesh::agent

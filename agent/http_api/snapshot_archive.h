@@ -28,12 +28,14 @@ class ArchiveWriter {
 
 [[nodiscard]] inline bool begins_archive(ByteView file) { return file.starts_with('\x1f'); }
 
-// Gives the state, which has checksums and an end of its own; those of the archive are not looked at.
+// Gives the state, which has checksums and an end of its own; gzip's are checked, too, SHA256SUMS is not.
 class ArchiveReader {
  public:
   void feed(ByteView bytes) { gunzip_.feed(bytes); }
   // At most 64 KiB; empty: more must be fed. Invalid: it is damaged, or has much else than a state.
   [[nodiscard]] Result<Bytes> next();
+  // When all was fed and next() gives no more. Invalid: the archive is cut off.
+  [[nodiscard]] Status finish() const;
 
  private:
   [[nodiscard]] Status enter(ByteView header);
@@ -41,8 +43,10 @@ class ArchiveReader {
   net::Gunzip gunzip_;
   std::uint64_t state_left_ = 0;  // of this member
   std::uint64_t skip_ = 0;        // behind that, up to the next header
-  Bytes between_;                 // what has come of these, and of that header
-  int other_members_ = 0;
+  Bytes header_;                  // what has come of that
+  std::uint64_t state_bytes_ = 0;
+  std::uint64_t members_ = 0;
+  bool ended_ = false;  // the last header was a block of zeros
 };
 
 }  // namespace mesh::agent

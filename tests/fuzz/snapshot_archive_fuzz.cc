@@ -19,6 +19,7 @@ Result<Bytes> state_in(ByteView archive, std::size_t cut) {
       state += piece;
     }
   }
+  MESH_TRY_STATUS(reader.finish());
   return state;
 }
 
