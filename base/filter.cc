@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "base/regex.h"
-#include "base/regex_size.h"
 
 namespace mesh {
 namespace {
@@ -196,7 +195,7 @@ class Parser {
     if (test != Test::Matches) return Predicate([text = std::move(text)](const JsonValue& value) { return contains(value, text); });
     if (++regexes_ > kFilterRegexesMax) return error(Code::Invalid, "more than {} regular expressions", kFilterRegexesMax);
     MESH_TRY(regex, Regex::compile(text));
-    const std::size_t size = regex_size(text);
+    const std::size_t size = regex.program_size();
     const std::size_t steps_of_byte = size > kSmallRegexSize ? size : 0;
     return Predicate([regex = std::move(regex), steps_of_byte, steps = steps_](const JsonValue& value) {
       if (!value.is_string() || *steps > kFilterStepsMax) return false;

@@ -8,6 +8,7 @@
 #include <array>
 #include <charconv>
 #include <cmath>
+#include <utility>
 
 #include "base/check.h"
 #include "base/utf8.h"
@@ -51,7 +52,7 @@ std::optional<Number> number(const char* text, std::size_t size) {
 // Builds the tree from RapidJSON's events; the names of the handlers are its own.
 class TreeBuilder {
  public:
-  explicit TreeBuilder(const JsonLimits& limits) : depth_max_(static_cast<std::size_t>(limits.depth_max)), unique_names_(limits.unique_names) {}
+  explicit TreeBuilder(const JsonLimits& limits) : limits_(limits) {}
 
   bool Null() { return put(JsonValue()); }
   bool Bool(bool value) { return put(JsonValue(value)); }
@@ -77,7 +78,7 @@ class TreeBuilder {
   bool StartArray() { return open(true); }
   bool EndObject(rapidjson::SizeType) {
     JsonMembers members = std::move(open_.back().members);
-    if (drop_overwritten(members) && unique_names_) {
+    if (drop_overwritten(members) && limits_.unique_names) {
       fault_ = "a name comes twice in one object";
       return false;
     }
@@ -102,8 +103,8 @@ class TreeBuilder {
   };
 
   bool open(bool is_list) {
-    if (open_.size() >= depth_max_) {
-      fault_ = fmt::format("nested over {} deep", depth_max_);
+    if (std::cmp_greater_equal(open_.size(), limits_.depth_max)) {
+      fault_ = fmt::format("nested over {} deep", limits_.depth_max);
       return false;
     }
     open_.push_back({is_list, {}, {}});
@@ -111,6 +112,10 @@ class TreeBuilder {
   }
 
   bool put(JsonValue value) {
+    if (++values_ > limits_.values_max) {
+      fault_ = fmt::format("more than {} values", limits_.values_max);
+      return false;
+    }
     if (open_.empty()) {
       root_ = std::move(value);
     } else if (open_.back().is_list) {
@@ -121,8 +126,8 @@ class TreeBuilder {
     return true;
   }
 
-  std::size_t depth_max_;
-  bool unique_names_;
+  JsonLimits limits_;
+  std::size_t values_ = 0;
   std::vector<Open> open_;
   JsonValue root_;
   std::string fault_;

@@ -64,6 +64,7 @@ struct JsonLimits {
   std::size_t size_max = std::size_t{1} << 20;  // bytes of text
   int depth_max = 64;                           // nested lists and objects
   bool unique_names = false;                    // a name that comes twice in an object is a fault
+  std::size_t values_max = SIZE_MAX;            // lists and objects are values, too
 };
 
 // One JSON text, UTF-8 checked, no comments, nothing after it but white space. A name that comes twice: the last wins, unless the limits

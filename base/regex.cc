@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "base/regex_size.h"
 
 namespace mesh {
 
@@ -23,8 +22,6 @@ re2::RE2::Options regex_options() {
 }
 
 }  // namespace
-
-std::size_t regex_size(std::string_view expression) { return static_cast<std::size_t>(re2::RE2(piece(expression), regex_options()).ProgramSize()); }
 
 Result<Regex> Regex::compile(std::string_view expression) {
   if (expression.size() > kRegexBytesMax) return error(Code::Invalid, "a regular expression of {} bytes, the limit is {}", expression.size(), kRegexBytesMax);
@@ -45,5 +42,7 @@ std::vector<std::string_view> Regex::groups_in(std::string_view text) const {
   for (const re2::StringPiece& group : found) groups.emplace_back(group.data(), group.size());
   return groups;
 }
+
+std::size_t Regex::program_size() const { return static_cast<std::size_t>(compiled_->ProgramSize()); }
 
 }  // namespace mesh

@@ -24,6 +24,8 @@ class Regex {
   [[nodiscard]] bool found_in(std::string_view text) const;  // some part of it
   // Of the first part that matches: itself, then its first nine groups; borrowed from the text. Empty: there is none.
   [[nodiscard]] std::vector<std::string_view> groups_in(std::string_view text) const;
+  // At worst each byte of a text takes so many steps.
+  [[nodiscard]] std::size_t program_size() const;
 
  private:
   explicit Regex(std::shared_ptr<const re2::RE2> compiled) : compiled_(std::move(compiled)) {}

@@ -11,7 +11,7 @@
 
 namespace mesh::agent {
 
-// "host:80", "10.0.0.1:80" or "[fd00::1]:80"; the port is required and not 0. Invalid says what is wrong.
+// "host:80", "10.0.0.1:80" or "[fd00::1]:80"; ":80" is this host. The port is required and not 0. Invalid says what is wrong.
 [[nodiscard]] Result<net::HostPort> parse_host_port(std::string_view text);
 
 // The URL that a Location header means when `from` has answered with it (RFC 3986 section 5.2; a fragment is dropped).

@@ -35,18 +35,6 @@ int status_of(Code code) {
   return 500;
 }
 
-// Of JSON, without building them; what is empty counts twice.
-std::size_t values_in(ByteView json) {
-  std::size_t values = 1;
-  bool in_text = false;
-  for (std::size_t i = 0; i < json.size(); ++i) {
-    if (json[i] == '"') in_text = !in_text;
-    else if (in_text) i += json[i] == '\\' ? 1 : 0;
-    else if (json[i] == ',' || json[i] == '[' || json[i] == '{') ++values;
-  }
-  return values;
-}
-
 }  // namespace
 
 net::HttpResponse plain_text(int status, std::string_view text) {
@@ -92,8 +80,7 @@ bool Call::permits(const model::Need& need) {
 }
 
 Result<JsonValue> Call::any_json_body() const {
-  if (values_in(request_.body) > kBodyValuesMax) return error(Code::Invalid, "body: too wide or too deep: more than {} values", kBodyValuesMax);
-  return parse_json(request_.body, {.size_max = kBodyBytesMax}).context("body");
+  return parse_json(request_.body, {.size_max = kBodyBytesMax, .values_max = kBodyValuesMax}).context("body");
 }
 
 Result<JsonValue> Call::json_body() const {
