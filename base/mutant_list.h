@@ -57,6 +57,8 @@
   M(MemberQuorumNotAsked, "members: a removal does not ask whether the others are a majority") \
   M(MemberLiveUnheard, "members: the beginning of a leadership is a sign of life of everybody") \
   M(MemberRetiresLive, "members: the vote is taken from servers that answer") \
+  M(MemberAutopilotUnheard, "members: a leader goes by its own configuration, whatever was set for the cluster") \
+  M(MemberUnderMinQuorum, "members: the dead lose their vote however few voters are left") \
   M(RestoreTakesServers, "members: a restore brings back the saved table of servers") \
   M(LockTakenFromHolder, "locks: who asks for a lock gets it, whoever has it") \
   M(LockDelayForgotten, "locks: a lock is free as soon as its session has ended") \

@@ -72,9 +72,7 @@ std::vector<std::string_view> keys_for_restart(const model::Config& before, cons
               {"limits.busy_poll_us", before.busy_poll_us == after.busy_poll_us},
               {"limits.io_uring", before.io_uring == after.io_uring},
               {"snapshots", before.snapshots == after.snapshots},
-              {"autopilot", before.cleanup_dead_servers == after.cleanup_dead_servers &&
-                                before.server_stabilization_time == after.server_stabilization_time &&
-                                before.command_level_max == after.command_level_max}};
+              {"autopilot", before.autopilot == after.autopilot && before.command_level_max == after.command_level_max}};
   std::vector<std::string_view> changed;
   for (const auto& [key, same] : keys)
     if (!same) changed.push_back(key);

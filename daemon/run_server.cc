@@ -21,8 +21,7 @@ Status open_server(NodeProcess& node, ServerPart& server) {
   options.snapshots.interval = snapshots.interval;
   options.snapshots.folder.path = snapshots.dir.empty() ? server::snapshot_folder(options.data_dir) : snapshots.dir;
   options.snapshots.folder.keep = snapshots.keep;
-  options.membership.cleans_up = node.config().cleanup_dead_servers;
-  options.membership.stable_time = node.config().server_stabilization_time;
+  options.membership.autopilot = node.config().autopilot;
   options.membership.command_level_max = node.config().command_level_max;
   options.kv_bytes_max = std::uint64_t{node.config().kv_mib} << 20;
   MESH_TRY_STATUS(server.open(options, [&node](const Error& reason) { node.process().fail(reason); }));

@@ -4,6 +4,7 @@
 
 #include "base/message.h"
 #include "model/acl.h"
+#include "model/autopilot.h"
 #include "model/ids.h"
 #include "model/intention.h"
 #include "model/row.h"
@@ -16,7 +17,7 @@ namespace mesh::model {
   F(2, std::string, datacenter, "Datacenter", "")                                                            \
   F(3, std::string, domain, "Domain", "last label of the trust domain and of DNS names")                     \
   F(4, std::uint64_t, generation, "Generation", "raised by recover and restore")                             \
-  F(5, IntentionAction, default_action, "DefaultAction", "for traffic that no intention names")                  \
+  F(5, IntentionAction, default_action, "DefaultAction", "for traffic that no intention names")              \
   F(6, WallTime, created_at, "CreatedAt", "time of the leader", kOutput)                                     \
   F(7, std::uint64_t, last_server_id, "LastServerID", "the highest that any server ever had", kOutput)       \
   F(8, std::uint64_t, gossip_keys, "GossipKeys", "Raft index at which the gossip pool last got other keys; 0: never", kOutput) \
@@ -24,6 +25,7 @@ namespace mesh::model {
   F(10, std::uint32_t, level, "Level", "of the commands that it uses (model/command.h); 0: 1", kOutput)      \
   F(11, std::optional<AclMode>, acl_mode, "ACLMode", "of the API; absent: as the default action")            \
   F(12, bool, bootstrap_open, "BootstrapOpen", "it has never had a token: anybody may have the first", kOmitEmpty) \
+  F(13, std::optional<Autopilot>, autopilot, "Autopilot", "absent: as the leader is configured")             \
   MESH_ROW_FIELDS(F)
 struct Cluster {
   MESH_MESSAGE(Cluster, MESH_CLUSTER_FIELDS)

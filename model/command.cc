@@ -39,6 +39,7 @@ MESH_MESSAGE_TABLE(ConfigDeleteCommand, MESH_CONFIG_DELETE_FIELDS)
 MESH_MESSAGE_TABLE(AclPutCommand, MESH_ACL_PUT_FIELDS)
 MESH_MESSAGE_TABLE(AclDeleteCommand, MESH_ACL_DELETE_FIELDS)
 MESH_MESSAGE_TABLE(AclModeCommand, MESH_ACL_MODE_FIELDS)
+MESH_MESSAGE_TABLE(AutopilotPutCommand, MESH_AUTOPILOT_PUT_FIELDS)
 MESH_ENUM_TABLE(TxnVerb, MESH_TXN_VERB_VALUES)
 MESH_MESSAGE_TABLE(TxnRow, MESH_TXN_ROW_FIELDS)
 MESH_MESSAGE_TABLE(TxnOp, MESH_TXN_OP_FIELDS)
@@ -95,6 +96,7 @@ std::uint32_t level_of(const Command& command) {
     case CommandKind::Txn:
     case CommandKind::QueryPut:
     case CommandKind::QueryDelete:
+    case CommandKind::AutopilotPut:
       return 2;
     case CommandKind::IntentionUpsert:
       return is_new(command.intention_upsert->intention) || command.intention_upsert->only_new ? 2 : 1;

@@ -74,7 +74,8 @@ inline constexpr std::size_t kCommandRandomBytes = 32;
   E(29, AclMode, "acl-mode")                 \
   E(30, Txn, "txn")                          \
   E(31, QueryPut, "query-put")               \
-  E(32, QueryDelete, "query-delete")
+  E(32, QueryDelete, "query-delete")         \
+  E(33, AutopilotPut, "autopilot-put")
 MESH_ENUM(CommandKind, std::uint8_t, MESH_COMMAND_KIND_VALUES)
 
 // A node with any number of its instances and checks, in one step (Consul's catalog/register). An empty node id: the
@@ -433,6 +434,14 @@ struct QueryDeleteCommand {
   MESH_MESSAGE(QueryDeleteCommand, MESH_QUERY_DELETE_FIELDS)
 };
 
+#define MESH_AUTOPILOT_PUT_FIELDS(F)                                    \
+  F(1, Autopilot, autopilot, "Autopilot", "of the cluster from now on") \
+  F(2, bool, cas, "Cas", "compare the index")                           \
+  F(3, std::uint64_t, index, "Index", "expected modify index; 0: it was never set")
+struct AutopilotPutCommand {
+  MESH_MESSAGE(AutopilotPutCommand, MESH_AUTOPILOT_PUT_FIELDS)
+};
+
 #define MESH_COMMAND_FIELDS(F)                                                                              \
   F(1, std::uint32_t, level, "Level", "level_of() it; a server that knows only lower ones stops")           \
   F(2, CommandKind, kind, "Kind", "which body is set")                                                      \
@@ -471,7 +480,8 @@ struct QueryDeleteCommand {
   F(44, std::optional<AclModeCommand>, acl_mode, "AclMode", "body")                                         \
   F(45, std::optional<TxnCommand>, txn, "Txn", "body")                                                      \
   F(46, std::optional<QueryPutCommand>, query_put, "QueryPut", "body")                                      \
-  F(47, std::optional<QueryDeleteCommand>, query_delete, "QueryDelete", "body")
+  F(47, std::optional<QueryDeleteCommand>, query_delete, "QueryDelete", "body")                             \
+  F(48, std::optional<AutopilotPutCommand>, autopilot_put, "AutopilotPut", "body")
 struct Command {
   MESH_MESSAGE(Command, MESH_COMMAND_FIELDS)
 };
@@ -512,7 +522,8 @@ void set_owner(RegisterCommand& body, Owner owner);
   B(AclMode, acl_mode)                  \
   B(Txn, txn)                           \
   B(QueryPut, query_put)                \
-  B(QueryDelete, query_delete)
+  B(QueryDelete, query_delete)          \
+  B(AutopilotPut, autopilot_put)
 
 // What a command came to; replicated with its request id.
 #define MESH_COMMAND_RESULT_FIELDS(F)                                                              \

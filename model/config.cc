@@ -220,6 +220,8 @@ class Checker {
   void autopilot(const ConfigAutopilot& wanted) {
     if (wanted.server_stabilization_time.value_or(Duration{}) < Duration{})
       find(at("autopilot", "server_stabilization_time"), "autopilot.server_stabilization_time: is below zero", "500ms, 10s");
+    if (wanted.last_contact_threshold && *wanted.last_contact_threshold <= Duration{})
+      find(at("autopilot", "last_contact_threshold"), "autopilot.last_contact_threshold: is not above zero", "200ms, 2s");
     if (wanted.command_level_max == 0u) find(at("autopilot", "command_level_max"), "autopilot.command_level_max: levels begin at 1", "leave it out for no limit");
   }
 
@@ -471,8 +473,11 @@ Config effective(const ConfigFile& file) {
   take(config.snapshots.keep, snapshots.keep);
   take(config.snapshots.dir, snapshots.dir);
   const ConfigAutopilot autopilot = file.autopilot.value_or(ConfigAutopilot{});
-  take(config.cleanup_dead_servers, autopilot.cleanup_dead_servers);
-  take(config.server_stabilization_time, autopilot.server_stabilization_time);
+  take(config.autopilot.cleanup_dead_servers, autopilot.cleanup_dead_servers);
+  take(config.autopilot.last_contact_threshold, autopilot.last_contact_threshold);
+  take(config.autopilot.max_trailing_logs, autopilot.max_trailing_logs);
+  take(config.autopilot.min_quorum, autopilot.min_quorum);
+  take(config.autopilot.server_stabilization_time, autopilot.server_stabilization_time);
   take(config.command_level_max, autopilot.command_level_max);
   return config;
 }

@@ -19,6 +19,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "base/yaml.h"
+#include "model/autopilot.h"
 #include "model/service.h"
 
 namespace mesh::model {
@@ -99,7 +100,10 @@ struct ConfigSnapshots {
 #define MESH_CONFIG_AUTOPILOT_FIELDS(F)                                                                    \
   F(1, std::optional<bool>, cleanup_dead_servers, "CleanupDeadServers", "a dead server loses its vote where that helps the others; default true") \
   F(2, std::optional<Duration>, server_stabilization_time, "ServerStabilizationTime", "a new server keeps up for so long before it votes; default 500ms") \
-  F(3, std::optional<std::uint32_t>, command_level_max, "CommandLevelMax", "the servers use nothing that needs a higher command level; default: what all of them know")
+  F(3, std::optional<std::uint32_t>, command_level_max, "CommandLevelMax", "the servers use nothing that needs a higher command level; default: what all of them know") \
+  F(4, std::optional<std::uint64_t>, min_quorum, "MinQuorum", "so many servers keep their vote, dead or not; default 0") \
+  F(5, std::optional<Duration>, last_contact_threshold, "LastContactThreshold", "a server that was not heard for longer is not well; default 2s") \
+  F(6, std::optional<std::uint64_t>, max_trailing_logs, "MaxTrailingLogs", "nor is one that lacks more entries; default 250")
 struct ConfigAutopilot {
   MESH_MESSAGE(ConfigAutopilot, MESH_CONFIG_AUTOPILOT_FIELDS)
 };
@@ -227,8 +231,7 @@ struct Config {
     friend bool operator==(const Snapshots&, const Snapshots&) = default;
   };
   Snapshots snapshots{};
-  bool cleanup_dead_servers = true;
-  Duration server_stabilization_time = milliseconds(500);
+  Autopilot autopilot = kDefaultAutopilot;
   std::uint32_t command_level_max = UINT32_MAX;
 };
 

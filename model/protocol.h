@@ -139,11 +139,12 @@ struct ServerStatus {
   F(5, std::uint64_t, commit_index, "CommitIndex", "")                                            \
   F(6, std::uint64_t, applied_index, "AppliedIndex", "")                                          \
   F(7, ListOf<ServerStatus>, servers, "Servers", "in order of id; contact and lag only from the leader") \
-  F(8, std::string, state_hash, "StateHash", "hex; equal on servers that applied the same")        \
-  F(9, WallTime, time, "Time", "of the clock of the server that answers")                          \
+  F(8, std::string, state_hash, "StateHash", "hex; equal on servers that applied the same")       \
+  F(9, WallTime, time, "Time", "of the clock of the server that answers")                         \
   F(10, bool, removed, "Removed", "the node that asks was taken out of the cluster, for good; nothing else is told") \
-  F(11, std::uint64_t, kv_bytes, "KVBytes", "what the keys take in memory")                        \
-  F(12, std::uint64_t, kv_bytes_max, "KVBytesMax", "from which on this server, if it leads, refuses new ones")
+  F(11, std::uint64_t, kv_bytes, "KVBytes", "what the keys take in memory")                       \
+  F(12, std::uint64_t, kv_bytes_max, "KVBytesMax", "from which on this server, if it leads, refuses new ones") \
+  F(13, std::optional<Autopilot>, autopilot, "Autopilot", "in force, if this server leads; absent: an older release")
 struct StatusResponse {
   MESH_MESSAGE(StatusResponse, MESH_STATUS_RESPONSE_FIELDS)
 };

@@ -4,7 +4,6 @@
 
 #include "base/bytes.h"
 #include "base/message.h"
-#include "base/time.h"
 #include "model/ids.h"
 #include "model/row.h"
 
@@ -19,8 +18,6 @@ namespace mesh::model {
 struct Server {
   MESH_MESSAGE(Server, MESH_SERVER_FIELDS)
 };
-
-inline constexpr Duration kServerStableTime = milliseconds(500);  // that a new one has kept up before it votes
 
 // Key of its row: the id, 8 bytes big-endian, so the rows are in order of id.
 [[nodiscard]] Bytes server_key(std::uint64_t server_id);

@@ -24,6 +24,17 @@ struct Applied {
 MESH_COMMAND_BODIES(MESH_DECLARE_APPLY)
 #undef MESH_DECLARE_APPLY
 
+// change(model::Cluster&) makes of the cluster's row the next one. Precondition: there is none yet.
+template <class Change>
+[[nodiscard]] Status change_cluster(Transaction& tx, Change change) {
+  if (tx.catalog().cluster() == nullptr) return error(Code::Precondition, "there is no cluster yet");
+  const model::Cluster before = *tx.catalog().cluster();
+  model::Cluster cluster = before;
+  change(cluster);
+  tx.upsert(model::kTableCluster, {}, std::move(cluster), &before);
+  return {};
+}
+
 // From command level 2 on they are tokens of the catalog like others, with the policy global-management.
 void move_management_tokens(Transaction& tx);
 

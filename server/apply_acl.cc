@@ -56,16 +56,6 @@ void erase_of_method(Transaction& tx, std::string_view name) {
       if (model::same_name(one->auth_method, name)) tx.erase(model::kTableAcl, model::acl_key(kind, one->id));
 }
 
-template <class Change>
-Status change_cluster(Transaction& tx, Change change) {
-  if (tx.catalog().cluster() == nullptr) return error(Code::Precondition, "there is no cluster yet");
-  const model::Cluster before = *tx.catalog().cluster();
-  model::Cluster cluster = before;
-  change(cluster);
-  tx.upsert(model::kTableCluster, {}, std::move(cluster), &before);
-  return {};
-}
-
 Status check_acl_place(const model::Catalog& catalog, const model::AclPutCommand& body, const model::AclObject* existing) {
   const model::AclObject& object = body.object;
   if (body.bootstrap) MESH_TRY_STATUS(model::check_bootstrap(catalog));

@@ -1,4 +1,4 @@
-// The row that says what the cluster is, with its first root, token and member; the keys of its gossip pool; its command level.
+// The row that says what the cluster is, with its first root, token and member; the keys of its gossip pool; its command level and autopilot.
 #include "base/mutant.h"
 #include "server/apply.h"
 
@@ -63,24 +63,34 @@ Result<Applied> apply(Transaction& tx, const model::GossipKeysCommand& body) {
   const model::SealedKey existing = *row;
   if (existing.modify_index != body.made_from) return error(Code::Conflict, "the gossip keys were changed meanwhile: look, and try again");
   tx.upsert(model::kTableSealedKeys, Bytes(model::kGossipKeyId), body.sealed, &existing);
-  const model::Cluster before = *tx.catalog().cluster();
-  model::Cluster cluster = before;
-  cluster.gossip_keys = tx.index();
-  tx.upsert(model::kTableCluster, {}, std::move(cluster), &before);
+  MESH_TRY_STATUS(change_cluster(tx, [&tx](model::Cluster& cluster) { cluster.gossip_keys = tx.index(); }));
   return Applied{};
 }
 
 Result<Applied> apply(Transaction& tx, const model::LevelRaiseCommand& body) {
   if (tx.catalog().cluster() == nullptr) return error(Code::Precondition, "there is no cluster yet");
-  const model::Cluster before = *tx.catalog().cluster();
+  const model::Cluster& before = *tx.catalog().cluster();
   if (body.last_server_id != before.last_server_id && !MESH_MUTANT(LateServerKnows))
     return error(Code::Conflict, "a server joined meanwhile, and has not told what it knows");
   if (body.level <= before.level) return Applied{};
-  model::Cluster cluster = before;
-  cluster.level = body.level;
-  tx.upsert(model::kTableCluster, {}, std::move(cluster), &before);
+  MESH_TRY_STATUS(change_cluster(tx, [&body](model::Cluster& cluster) { cluster.level = body.level; }));
   move_management_tokens(tx);
   return Applied{};
+}
+
+Result<Applied> apply(Transaction& tx, const model::AutopilotPutCommand& body) {
+  Applied outcome;
+  MESH_TRY_STATUS(change_cluster(tx, [&](model::Cluster& cluster) {
+    const model::Autopilot present = cluster.autopilot.value_or(model::Autopilot{});
+    outcome.applied = !body.cas || body.index == present.modify_index;
+    model::Autopilot wanted = body.autopilot;
+    wanted.create_index = cluster.autopilot ? present.create_index : tx.index();
+    wanted.modify_index = present.modify_index;
+    if (!outcome.applied || wanted == present) return;
+    wanted.modify_index = tx.index();
+    cluster.autopilot = wanted;
+  }));
+  return outcome;
 }
 
 }  // namespace mesh::server

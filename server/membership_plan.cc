@@ -57,6 +57,7 @@ MembershipView membership_view(const raft::Core& core, const State& state, const
   view.followers = core.followers();
   view.command_level = core.command_level();
   view.leaving = leadership.leaving;
+  if (state.catalog().cluster() != nullptr && !MESH_MUTANT(MemberAutopilotUnheard)) view.autopilot = state.catalog().cluster()->autopilot;
   state.servers().each({}, [&](const Bytes&, const model::Server& row) {
     view.servers.emplace(raft::ServerId(row.server_id), !row.address.empty());
   });
@@ -111,8 +112,8 @@ void MembershipPlan::observe(const MembershipView& view) {
 }
 
 // It gets its vote back by coming back.
-MembershipStep MembershipPlan::retire_dead(const MembershipView& view) const {
-  if (!options_.cleans_up) return {};
+MembershipStep MembershipPlan::retire_dead(const MembershipView& view, const model::Autopilot& autopilot) const {
+  if (!autopilot.cleanup_dead_servers) return {};
   const std::vector<raft::ServerId>& voters = view.configuration.voters;
   std::vector<raft::ServerId> dead;
   std::copy_if(voters.begin(), voters.end(), std::back_inserter(dead), [&](raft::ServerId each) {
@@ -124,7 +125,8 @@ MembershipStep MembershipPlan::retire_dead(const MembershipView& view) const {
   const std::size_t live = voters.size() - dead.size();
   // How many of the live ones are more than a majority needs.
   const auto spare = [live](std::size_t count) { return static_cast<std::ptrdiff_t>(live) - static_cast<std::ptrdiff_t>(count / 2 + 1); };
-  const bool helps = spare(voters.size()) >= 0 && spare(live) > spare(voters.size());
+  const std::size_t kept = MESH_MUTANT(MemberUnderMinQuorum) ? live : std::clamp<std::uint64_t>(autopilot.min_quorum, live, voters.size());
+  const bool helps = spare(voters.size()) >= 0 && spare(kept) > spare(voters.size());
   if (dead.empty() || (!helps && !MESH_MUTANT(MemberRetiresLive))) return {};
   return check_dispensable(view, dead.front()).ok() ? change(Change::Demote, dead.front()) : MembershipStep{};
 }
@@ -134,10 +136,11 @@ MembershipStep MembershipPlan::next(const MembershipView& view) {
   if (!view.settled || view.servers.empty()) return {};  // no row at all: the cluster is still being made
   MembershipStep removal = remove_gone(view);
   if (removal.kind != MembershipStep::Kind::None) return removal;
+  const model::Autopilot autopilot = view.autopilot.value_or(options_.autopilot);
   for (const auto& [learner, since] : caught_up_since_) {
-    if (view.belongs(learner) && view.now - since >= options_.stable_time) return change(Change::Promote, learner);
+    if (view.belongs(learner) && view.now - since >= autopilot.server_stabilization_time) return change(Change::Promote, learner);
   }
-  if (const MembershipStep retired = retire_dead(view); retired.kind != MembershipStep::Kind::None) return retired;
+  if (const MembershipStep retired = retire_dead(view, autopilot); retired.kind != MembershipStep::Kind::None) return retired;
   for (const auto& [server, has_address] : view.servers) {
     if (has_address && view.belongs(server) && !view.configuration.contains(server)) return change(Change::AddLearner, server);
   }

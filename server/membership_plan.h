@@ -1,10 +1,11 @@
 // MembershipPlan: which change of Raft's configuration brings it closer to the servers of the catalog (model::Server).
 //
 //   a row that is no member of Raft, with an address -> learner
-//   a learner that has caught up and stayed so for kStableTime -> voter
+//   a learner that has caught up and stayed so for the stabilization time (model::Autopilot) -> voter
 //   a member of Raft that is leaving, or without a row -> removed; if that is the leader itself, it hands over first
 //   a voter that was not heard of for MembershipOptions::dead_after -> learner, if the others can then lose one server more.
-//     Of three servers the dead one keeps its vote: without it no further failure could be borne either, and its return helps
+//     Of three servers the dead one keeps its vote: without it no further failure could be borne either, and its return helps.
+//     The autopilot may forbid it, or name how many keep their vote
 //
 // One change at a time, and none that would leave less than a majority of voters that were heard of lately. The removals
 // come first, then promotions, votes of the dead, learners.
@@ -26,6 +27,7 @@
 
 #include "base/result.h"
 #include "base/time.h"
+#include "model/autopilot.h"
 #include "model/server.h"
 #include "raft/core.h"
 #include "raft/event.h"
@@ -52,6 +54,7 @@ struct MembershipView {
   std::uint32_t command_level = 0;  // that this server applies
   std::map<raft::ServerId, bool> servers;  // the rows; true: its address is known
   std::optional<raft::ServerId> leaving{};
+  std::optional<model::Autopilot> autopilot{};  // that was set for the cluster
 
   // Has a row, and is to stay.
   [[nodiscard]] bool belongs(raft::ServerId server) const;
@@ -83,8 +86,7 @@ struct MembershipStep {
 };
 
 struct MembershipOptions {
-  Duration stable_time = model::kServerStableTime;  // that a learner has kept up before it votes
-  bool cleans_up = true;                     // takes the vote of the dead
+  model::Autopilot autopilot = model::kDefaultAutopilot;  // until one is set for the cluster
   Duration dead_after = seconds(10);
   std::uint32_t command_level_max = UINT32_MAX;  // the cluster's level is not raised beyond it (server/levels.h)
 };
@@ -92,7 +94,6 @@ struct MembershipOptions {
 class MembershipPlan {
  public:
   static constexpr Duration kLiveWindow = seconds(2);
-  static constexpr Duration kStableTime = MembershipOptions{}.stable_time;
   static constexpr std::uint64_t kCaughtUpLag = 64;  // entries
 
   explicit MembershipPlan(const MembershipOptions& options = {}) : options_(options) {}
@@ -103,7 +104,7 @@ class MembershipPlan {
 
  private:
   void observe(const MembershipView& view);
-  [[nodiscard]] MembershipStep retire_dead(const MembershipView& view) const;
+  [[nodiscard]] MembershipStep retire_dead(const MembershipView& view, const model::Autopilot& autopilot) const;
 
   MembershipOptions options_;
   std::map<raft::ServerId, MonoTime> caught_up_since_;

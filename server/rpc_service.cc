@@ -322,7 +322,9 @@ void RpcService::status(net::RpcRequest request, net::RpcReply reply) {
   if (response.leader.empty()) response.leader = parts_.transport.address_of(core.leader());  // not told yet, or no rows yet
   response.peers = voter_addresses(state, core.configuration());
   response.servers = server_statuses(state, core, parts_.loop.now());
-  if (const model::Cluster* cluster = state.catalog().cluster()) response.cluster_id = cluster->id;
+  const model::Cluster* cluster = state.catalog().cluster();
+  if (cluster != nullptr) response.cluster_id = cluster->id;
+  response.autopilot = cluster != nullptr && cluster->autopilot ? *cluster->autopilot : options_.membership.autopilot;
   response.term = core.term().value();
   response.commit_index = core.commit().value();
   response.applied_index = core.applied().value();

@@ -311,6 +311,12 @@ Status validate_body(const model::LevelRaiseCommand&) { return {}; }
 Status validate_body(const model::RootRevokeCommand&) { return {}; }
 Status validate_body(const model::RecoverCommand&) { return error(Code::Invalid, "a recovery is no command for a log"); }
 
+Status validate_body(const model::AutopilotPutCommand& body) {
+  if (body.autopilot.last_contact_threshold <= Duration{}) return error(Code::Invalid, "LastContactThreshold: is not above zero; try 200ms or 2s");
+  if (body.autopilot.server_stabilization_time < Duration{}) return error(Code::Invalid, "ServerStabilizationTime: is below zero; try 500ms or 10s");
+  return {};
+}
+
 Status validate_body(const model::ServerUpdateCommand& body) {
   if (!Uuid::parse(body.node_id).ok()) return error(Code::Invalid, "the node id is no UUID");
   return check_server_address(body.address);

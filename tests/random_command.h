@@ -130,6 +130,12 @@ inline model::Command random_acl_change(Rng& rng) {
   return model::make_command(body);
 }
 
+inline model::Command random_autopilot(Rng& rng) {
+  model::AutopilotPutCommand body{.autopilot = model::kDefaultAutopilot, .cas = rng.below(2) == 0};
+  body.autopilot.min_quorum = rng.below(3);
+  return model::make_command(body);
+}
+
 // Of few nodes, services and keys, so that commands meet each other's rows. Without request id, time and random bytes.
 inline model::Command random_command(Rng& rng) {
   const std::string node = fmt::format("n{}", rng.below(3));
@@ -137,7 +143,7 @@ inline model::Command random_command(Rng& rng) {
   const std::string key = fmt::format("{}/{}", rng.below(3), rng.below(3));
   switch (rng.below(13)) {
     case 11:
-      return random_txn(rng);
+      return rng.below(8) != 0 ? random_txn(rng) : random_autopilot(rng);
     case 12:
       return rng.below(4) != 0 ? random_acl_change(rng) : model::make_command(model::QueryPutCommand{{.name = service, .selection = {.service = service}}});
     case 0: {

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "model/server.h"
-
 namespace mesh::agent {
 
 MESH_MESSAGE_TABLE(CatalogRegistration, MESH_CATALOG_REGISTRATION_FIELDS)
@@ -20,7 +18,6 @@ MESH_MESSAGE_TABLE(ServerHealth, MESH_SERVER_HEALTH_FIELDS)
 MESH_MESSAGE_TABLE(AutopilotHealth, MESH_AUTOPILOT_HEALTH_FIELDS)
 MESH_MESSAGE_TABLE(AutopilotServer, MESH_AUTOPILOT_SERVER_FIELDS)
 MESH_MESSAGE_TABLE(AutopilotState, MESH_AUTOPILOT_STATE_FIELDS)
-MESH_MESSAGE_TABLE(AutopilotConfiguration, MESH_AUTOPILOT_CONFIGURATION_FIELDS)
 MESH_MESSAGE_TABLE(AuthorizeBody, MESH_AUTHORIZE_BODY_FIELDS)
 MESH_MESSAGE_TABLE(AuthorizeAnswer, MESH_AUTHORIZE_ANSWER_FIELDS)
 MESH_MESSAGE_TABLE(RaftServer, MESH_RAFT_SERVER_FIELDS)
@@ -30,9 +27,6 @@ MESH_MESSAGE_TABLE(KeyringAnswer, MESH_KEYRING_ANSWER_FIELDS)
 
 namespace {
 
-constexpr Duration kContactMax = seconds(2);      // a leader hears everybody twenty times a second
-constexpr std::uint64_t kLagMax = 250;            // entries, as Consul's default is
-
 ServerHealth health_of(const model::ServerStatus& server, const model::StatusResponse& status) {
   ServerHealth out;
   out.id = server.node_id;
@@ -41,11 +35,12 @@ ServerHealth health_of(const model::ServerStatus& server, const model::StatusRes
   out.leader = server.role == model::ServerRole::Leader;
   out.voter = server.role >= model::ServerRole::Voter;
   out.last_contact = server.last_contact.value_or(Duration{});
-  const bool heard = out.leader || (server.last_contact && *server.last_contact <= kContactMax);
-  out.serf_status = heard ? "alive" : "failed";
+  const auto heard_within = [&](Duration time) { return out.leader || (server.last_contact && *server.last_contact <= time); };
+  const model::Autopilot autopilot = autopilot_of(status);
+  out.serf_status = heard_within(std::max(autopilot.last_contact_threshold, model::kDefaultAutopilot.last_contact_threshold)) ? "alive" : "failed";
   out.last_term = status.term;
   out.last_index = status.commit_index - std::min(server.lag, status.commit_index);
-  out.healthy = heard && server.lag <= kLagMax;
+  out.healthy = heard_within(autopilot.last_contact_threshold) && server.lag <= autopilot.max_trailing_logs;
   return out;
 }
 
@@ -89,13 +84,6 @@ AutopilotState autopilot_state(const model::StatusResponse& status) {
   return out;
 }
 
-AutopilotConfiguration autopilot_configuration() {
-  AutopilotConfiguration out;
-  out.cleanup_dead_servers = true;
-  out.last_contact_threshold = kContactMax;
-  out.max_trailing_logs = kLagMax;
-  out.server_stabilization_time = model::kServerStableTime;
-  return out;
-}
+model::Autopilot autopilot_of(const model::StatusResponse& status) { return status.autopilot.value_or(model::kDefaultAutopilot); }
 
 }  // namespace mesh::agent

@@ -181,23 +181,11 @@ struct AutopilotState {
   MESH_MESSAGE(AutopilotState, MESH_AUTOPILOT_STATE_FIELDS)
 };
 
-// Consul's /v1/operator/autopilot/configuration.
-#define MESH_AUTOPILOT_CONFIGURATION_FIELDS(F)                          \
-  F(1, bool, cleanup_dead_servers, "CleanupDeadServers",                \
-    "one that has failed loses its vote, if the others can do without") \
-  F(2, Duration, last_contact_threshold, "LastContactThreshold", "")    \
-  F(3, std::uint64_t, max_trailing_logs, "MaxTrailingLogs", "")         \
-  F(4, std::uint64_t, min_quorum, "MinQuorum", "")                      \
-  F(5, Duration, server_stabilization_time, "ServerStabilizationTime", "until a new one votes")
-struct AutopilotConfiguration {
-  MESH_MESSAGE(AutopilotConfiguration, MESH_AUTOPILOT_CONFIGURATION_FIELDS)
-};
-
 // By what the leader tells, all but the versions. Pure.
 [[nodiscard]] AutopilotHealth autopilot_health(const model::StatusResponse& status);
 [[nodiscard]] AutopilotState autopilot_state(const model::StatusResponse& status);
 // By what they judge.
-[[nodiscard]] AutopilotConfiguration autopilot_configuration();
+[[nodiscard]] model::Autopilot autopilot_of(const model::StatusResponse& status);
 
 // Consul's /v1/operator/raft/configuration.
 #define MESH_RAFT_SERVER_FIELDS(F)                                                                      \

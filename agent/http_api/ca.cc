@@ -1,9 +1,37 @@
-// Handlers of the certificate authority: /v1/mesh/ca.
+// Handlers of the certificate authority: /v1/mesh/ca, and what Consul's clients change of it.
 #include "agent/http_api/call.h"
 #include "agent/http_api/routes.h"
 
 namespace mesh::agent {
 namespace {
+
+// The Config of Consul's built-in provider, as far as it means something here.
+#define MESH_CA_SETTINGS_FIELDS(F)                           \
+  F(1, std::string, certificate, "RootCert", "of a CA, PEM") \
+  F(2, std::string, key, "PrivateKey", "its key, PEM")       \
+  F(3, std::string, key_type, "PrivateKeyType", "ec")        \
+  F(4, std::uint32_t, key_bits, "PrivateKeyBits", "256")
+struct CaSettings {
+  MESH_MESSAGE(CaSettings, MESH_CA_SETTINGS_FIELDS)
+};
+MESH_MESSAGE_TABLE(CaSettings, MESH_CA_SETTINGS_FIELDS)
+
+// A name that is not known is refused: who sets a lifetime is not to believe that it counts.
+Result<CaSettings> ca_settings(const Call& call) {
+  MESH_TRY_STATUS(call.check_datacenter());
+  MESH_TRY(json, call.json_body());
+  const JsonValue* provider = json.find("Provider");
+  if (provider == nullptr || !provider->is_string() || *provider->string() != "consul")
+    return error(Code::Invalid, "Provider: only \"consul\", the mesh's own authority; it may sign below another one: 'meshctl ca request'");
+  const JsonValue* config = json.find("Config");
+  if (config == nullptr || config->is_null()) return CaSettings();
+  MESH_TRY(settings, from_json<CaSettings>(*config, {.refuse_unknown = true, .allow_idle = true}).context("Config"));
+  if ((!settings.key_type.empty() && settings.key_type != "ec") || (settings.key_bits != 0 && settings.key_bits != 256))
+    return error(Code::Invalid, "Config: PrivateKeyType, PrivateKeyBits: only ec with 256");
+  if (settings.certificate.empty() != settings.key.empty())
+    return error(Code::Invalid, "Config: RootCert, PrivateKey: give both; 'meshctl ca rotate' makes a root without either");
+  return settings;
+}
 
 void ask(std::unique_ptr<Call> call, model::CaRequest request) {
   request.token = call->caller().token;
@@ -27,6 +55,13 @@ void handlers::mesh_ca_adopt(std::unique_ptr<Call> call) {
   if (!request.ok()) return call->fail(request.error());
   request->op = model::CaOp::Adopt;
   ask(std::move(call), std::move(*request));
+}
+
+void handlers::connect_ca_configuration_put(std::unique_ptr<Call> call) {
+  Result<CaSettings> settings = ca_settings(*call);
+  if (!settings.ok()) return call->fail(settings.error());
+  if (settings->certificate.empty()) return call->ok();
+  ask(std::move(call), {.op = model::CaOp::Adopt, .certificate = std::move(settings->certificate), .key = std::move(settings->key)});
 }
 
 void handlers::mesh_ca_request(std::unique_ptr<Call> call) {

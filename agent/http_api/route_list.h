@@ -120,7 +120,9 @@
   ACT(Named, Get, "/v1/agent/connect/ca/leaf/:service", connect_ca_leaf, "index wait",                                 \
       "A certificate with its key for a service of this node; needs a rule that lets write it")                        \
   READ(Shared, OperatorRead, Get, "/v1/connect/ca/configuration", connect_ca_configuration, "",                        \
-      "What kind of authority it is; `meshctl ca` changes it")                                                         \
+      "What kind of authority it is")                                                                                  \
+  ACT(AclWrite, Put, "/v1/connect/ca/configuration", connect_ca_configuration_put, "dc",                               \
+      "Has a given CA sign: `RootCert` and `PrivateKey` in `Config`")                                                  \
   ACT(Named, Post, "/v1/agent/connect/authorize", connect_authorize, "",                                               \
       "Whether the holder of a certificate of the mesh may call `Target`")                                             \
   READ(Shared, Rows, Get, "/v1/mesh/grants", grants_list, "",                                                          \
@@ -201,8 +203,10 @@
       "How the servers are, and how many may fail; 429 when one is not well")                                          \
   ACT(OperatorRead, Get, "/v1/operator/autopilot/state", autopilot_state, "dc",                                        \
       "The same by server, with its part in Raft")                                                                     \
-  ACT(OperatorRead, Get, "/v1/operator/autopilot/configuration", autopilot_configuration, "dc",                        \
-      "By what the two judge: fixed")                                                                                  \
+  ACT(OperatorRead, Get, "/v1/operator/autopilot/configuration", autopilot_configuration, "stale dc",                  \
+      "By what the two judge, and servers get and lose their vote")                                                    \
+  ACT(OperatorWrite, Put, "/v1/operator/autopilot/configuration", autopilot_configuration_put, "cas dc",               \
+      "Sets it for the cluster, in the place of what the servers' files say")                                          \
   READ(Shared, OperatorRead, Get, "/v1/operator/usage", operator_usage, "global",                                      \
       "How many nodes, services and instances there are")                                                              \
   ACT(AclWrite, Get, "/v1/snapshot", snapshot_save, "stale raw dc",                                                    \

@@ -33,6 +33,15 @@ std::string version_of(const model::Catalog& catalog, const std::string& node_id
   return node == nullptr ? std::string() : node->version;
 }
 
+// What the body leaves out is the default.
+Result<model::AutopilotPutCommand> autopilot_command(const Call& call) {
+  MESH_TRY(cas, call.target().number("cas"));
+  MESH_TRY(json, call.json_body());
+  model::AutopilotPutCommand command{.autopilot = model::kDefaultAutopilot, .cas = cas.has_value(), .index = cas.value_or(0)};
+  MESH_TRY_STATUS(read_json_message(json, model::Autopilot::table(), &command.autopilot, {}));
+  return command;
+}
+
 }  // namespace
 
 void handlers::status_leader(std::unique_ptr<Call> call) {
@@ -86,8 +95,14 @@ void handlers::autopilot_state(std::unique_ptr<Call> call) {
 }
 
 void handlers::autopilot_configuration(std::unique_ptr<Call> call) {
-  if (const Status known = call->check_datacenter(); !known.ok()) return call->fail(known.error());
-  call->reply_message(agent::autopilot_configuration());
+  if (call->target().flag("stale"))
+    return ask_status(std::move(call), [](JsonWriter& out, const model::StatusResponse& status) { write_json(out, autopilot_of(status)); });
+  ask_leader(std::move(call), [](Call& done, const model::StatusResponse& status) { done.reply_message(autopilot_of(status)); });
+}
+
+void handlers::autopilot_configuration_put(std::unique_ptr<Call> call) {
+  const auto command = autopilot_command(*call);
+  command.ok() ? apply(std::move(call), model::make_command(*command)) : call->fail(command.error());
 }
 
 void handlers::raft_transfer_leader(std::unique_ptr<Call> call) {

@@ -91,8 +91,22 @@ class ConsulCli(WithConsul):
         has(field(self.consul("members"), NODE), "alive", "server", "dc1")
         has(field(self.consul("operator raft list-peers"), NODE), "leader", "true")
         has(self.consul("operator autopilot get-config"), "CleanupDeadServers = true")
+        has(self.consul("operator autopilot set-config -cleanup-dead-servers=false -min-quorum=3"), "Configuration updated")
+        has(self.consul("operator autopilot get-config"), "CleanupDeadServers = false", "MinQuorum = 3", "MaxTrailingLogs = 250")
         has(self.consul("info"), "agent:", "leader = true")
         return "members, operator, info"
+
+    def authority(self):
+        def roots():
+            return self.api("GET", "/v1/connect/ca/roots")["Roots"]
+        config = json.loads(self.consul("connect ca get-config"))
+        self.consul("connect ca set-config -config-file", self.write("ca.json", json.dumps(config)))
+        same(len(roots()), 1)
+        self.run(*"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout ca.key -out ca.crt -subj /CN=ours -days 400".split())
+        config["Config"].update(RootCert="\n".join(self.lines("ca.crt")), PrivateKey="\n".join(self.lines("ca.key")))
+        self.consul("connect ca set-config -config-file", self.write("ca.json", json.dumps(config)))
+        becomes("the root that signs", lambda: ["CN=ours" in root["Name"] for root in roots() if root["Active"]], [True])
+        return "get-config; set-config leaves all as it is, or has a given root sign"
 
     def acl(self):
         self.deny_by_default(field(self.consul("acl bootstrap"), "SecretID"))
@@ -122,4 +136,4 @@ class ConsulCli(WithConsul):
         return "save, restore; tar gives the state for meshctl"
 
     def steps(self):
-        return [self.keys, self.catalog, self.watches, self.intentions_and_entries, self.operators, self.acl, self.snapshots]
+        return [self.keys, self.catalog, self.watches, self.intentions_and_entries, self.operators, self.authority, self.acl, self.snapshots]

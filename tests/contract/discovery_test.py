@@ -2,10 +2,11 @@
 """Finding and registering services, and what holds for every request: headers, blocking, filters, errors."""
 
 from cases import Suite, ask, blocks, delete, get, post, put, soon, story
-from patterns import ABSENT, UUID, AnyOrder, Has, Keep, Names, Not, Text, nothing
+from patterns import ABSENT, UUID, All, AnyOrder, Has, Keep, Names, Not, Text, nothing
 
 QUERY_META = {"x-consul-index": Text(r"^[1-9]\d*$"), "x-consul-knownleader": "true", "x-consul-lastcontact": Text(r"^\d+$")}
 REGISTER = "agent/service/register"
+AUTOPILOT = "operator/autopilot/configuration"
 WEB = {"ID": "web-1", "Name": "web", "Tags": ["v1", "blue"], "Address": "10.0.0.1", "Port": 80, "Meta": {"team": "shop"},
        "Weights": {"Passing": 10, "Warning": 2}, "TaggedAddresses": {"wan": {"Address": "198.51.100.1", "Port": 8080}},
        "Check": {"TTL": "10m", "Status": "passing", "Notes": "by hand"}}
@@ -205,7 +206,16 @@ EXTRAS = [
     get("", "coordinate/datacenters", [{"Datacenter": "dc1", "Coordinates": list}]),
     get("", "coordinate/node/none", status=404),
     get("", "operator/raft/configuration", {"Servers": [{"Node": "n1", "Leader": True, "Voter": True}], "Index": int}),
-    get("", "operator/autopilot/configuration", {"CleanupDeadServers": bool, "LastContactThreshold": str}),
+    get("", AUTOPILOT, {"CleanupDeadServers": True, "LastContactThreshold": "2s", "ModifyIndex": 0}),
+    story("the autopilot is set; what is left out is the default, what is paid for is ignored",
+          put("", AUTOPILOT + "?cas=0", {"CleanupDeadServers": False, "MinQuorum": 3, "RedundancyZoneTag": "", "ModifyIndex": 7000}, True),
+          get("", AUTOPILOT, {"CleanupDeadServers": False, "MinQuorum": 3, "MaxTrailingLogs": 250, "CreateIndex": Keep("made"), "ModifyIndex": Keep("set")})),
+    story("it is set by its index", put("", AUTOPILOT + "?cas=0", {}, False), put("", AUTOPILOT + "?cas=@set", {"ServerStabilizationTime": "10s"}, True),
+          put("", AUTOPILOT + "?cas=@set", {}, False),
+          get("", AUTOPILOT + "?stale", {"ServerStabilizationTime": "10s", "MinQuorum": 0, "CreateIndex": "@made", "ModifyIndex": All(Not("@set"), Keep("again"))})),
+    story("the same again changes nothing", put("", AUTOPILOT, {"ServerStabilizationTime": "10s"}, True), get("", AUTOPILOT, {"ModifyIndex": "@again"})),
+    *[put(f"{name} is not {value}", AUTOPILOT, {name: value}, Text(name), 400)
+      for name, value in (("LastContactThreshold", "0s"), ("ServerStabilizationTime", "-1s"), ("MinQuorum", -1))],
     get("", "operator/autopilot/health", {"Healthy": True, "FailureTolerance": 0, "Servers": [{"Name": "n1", "LastContact": str}]}),
     get("", "snapshot", str, headers={"x-consul-index": Text(r"^[1-9]")}),
     post("a login needs an auth method", "acl/login", {"AuthMethod": "none", "BearerToken": "x"}, Text("auth method"), 403),

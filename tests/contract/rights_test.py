@@ -170,12 +170,14 @@ OTHERS = [
     denied(rule("operator", None, "write") + rule("mesh", None, "read"), "PUT config", INGRESS),
     *[needs("operator", None, "read", f"GET {path}") for path in ("operator/raft/configuration", "operator/autopilot/health", "operator/usage", "mesh/flows", "mesh/history")],
     needs("operator", None, "write", "PUT agent/force-leave/none", status=404),
+    needs("operator", None, "write", "PUT operator/autopilot/configuration", {}),
     denied(rule("operator", None, "read"), "POST operator/raft/transfer-leader"),
     needs("keyring", None, "read", "GET operator/keyring"),
     needs("keyring", None, "write", "POST operator/keyring", {"Key": b64("k" * 32)}),
     *[needs("acl", None, "read", f"GET acl/{path}") for path in ("tokens", "policies", "roles", "templated-policies")],
     *[needs("acl", None, "write", request, body) for request, body in (
-        ("PUT acl/token", {}), ("PUT acl/role", {"Name": "r"}), ("POST mesh/join-tokens", {}), ("POST mesh/ca?drill", None), ("GET snapshot", None))],
+        ("PUT acl/token", {}), ("PUT acl/role", {"Name": "r"}), ("POST mesh/join-tokens", {}), ("POST mesh/ca?drill", None),
+        ("PUT connect/ca/configuration", {"Provider": "consul"}), ("GET snapshot", None))],
 ]
 
 ALL_KEYS = rule("key_prefix", "", "write")

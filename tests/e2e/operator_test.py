@@ -17,10 +17,13 @@ import re
 import signal
 import sys
 import threading
+import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import Failed, Http, expect, wait_until  # noqa: E402
 from mesh import MeshHost, Servers, run_steps  # noqa: E402
+
+AUTOPILOT = "/v1/operator/autopilot/configuration"
 
 
 class Writers:
@@ -182,6 +185,16 @@ class Operator(Servers):
         expect(status == 3 and self.servers[0].name in err, f"{status} {err}")
         return f"{before.name} handed over to {target.name}; an unknown server: {err.strip()}"
 
+    def set_autopilot(self, **values):
+        status, _, body = self.agent.http.call("PUT", AUTOPILOT, json.dumps(values).encode(), {"X-Consul-Token": self.token})
+        expect((status, body) == (200, b"true"), f"{status} {body}")
+
+    def autopilot_of_the_cluster(self):
+        self.set_autopilot(ServerStabilizationTime="1h")
+        self.admin("cluster", "transfer")
+        expect(self.agent.http.json(AUTOPILOT)["ServerStabilizationTime"] == "1h0m0s", "the next leader goes by its own file")
+        return "what was set holds for the next leader"
+
     def replace_a_server(self):
         old = self.servers[0]
         words = ("cluster", "replace", old.name, self.spare.name)
@@ -191,6 +204,10 @@ class Operator(Servers):
         expect(status == 1 and f"on another server, for example {self.spare.name}" in err, f"on the one that goes: {status} {err}")
         self.spare.join(self.server_token)
         self.spare.start_daemon("server")
+        wait_until("it learns", lambda: self.roles().get(self.spare.name) == "learner", 30)
+        time.sleep(2)  # four times what the servers' files ask for
+        expect(self.roles()[self.spare.name] == "learner", "it votes before the autopilot lets it")
+        self.set_autopilot()
         out = self.admin(*words)[1]
         roles = self.voters(3)
         expect(old.name not in roles and self.spare.name in roles, f"{roles}")
@@ -269,8 +286,8 @@ class Operator(Servers):
 
     def steps(self):
         return [self.three_servers_and_an_agent, self.save_while_writes_go_on, self.no_key_in_clear, self.damaged_files_are_refused,
-                self.restore, self.leadership_by_wish, self.replace_a_server, self.quorum_lost_for_good, self.recover,
-                self.the_lost_are_refused, self.states_are_kept]
+                self.restore, self.leadership_by_wish, self.autopilot_of_the_cluster, self.replace_a_server, self.quorum_lost_for_good,
+                self.recover, self.the_lost_are_refused, self.states_are_kept]
 
 
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)

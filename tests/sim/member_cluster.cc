@@ -265,6 +265,7 @@ void MemberCluster::act() {
   change_agent();
   if (!up(at) || servers_[at]->process().paused()) return;
   register_nodes(at);
+  if (rng_.below(8) == 0) set_autopilot(at);
   if (joining_) return ask_to_join(at);
   if (leaving_) return ask_to_leave(at);
   const std::uint64_t what = rng_.below(8);
@@ -282,6 +283,16 @@ void MemberCluster::save_or_restore(HostId at) {
     return;
   }
   for (const model::Command& command : std::exchange(saved_, {})) servers_[at]->propose(command);
+}
+
+void MemberCluster::set_autopilot(HostId at) {
+  model::Autopilot wanted = model::kDefaultAutopilot;
+  wanted.cleanup_dead_servers = rng_.below(4) != 0;
+  wanted.min_quorum = rng_.below(2) * rng_.below(kHosts + 1);
+  wanted.server_stabilization_time = rng_.between(Duration(0), seconds(1));
+  TRACE(queue_, "operators: the dead {} their vote, {} servers keep it", wanted.cleanup_dead_servers ? "lose" : "keep", wanted.min_quorum);
+  const model::Command command = model::make_command(model::AutopilotPutCommand{.autopilot = wanted});
+  if (server::check_level(state_of(at), command).ok()) servers_[at]->propose(command);
 }
 
 // Again until it is done; the numbers of the servers are those of the hosts because one joins at a time.
@@ -440,6 +451,9 @@ void MemberCluster::check_change(HostId host, const server::MembershipView& view
   if (!core.configuration_committed()) violation("server {} makes a change before the last one is committed", host);
   const bool demoted = change.kind == raft::MembershipChange::Kind::Demote;
   if (demoted && server::is_live(view, change.server)) violation("server {} takes the vote of {}, which it hears", host, host_of(change.server));
+  const model::Autopilot autopilot = state_of(host).catalog().cluster()->autopilot.value_or(model::kDefaultAutopilot);
+  if (demoted && (!autopilot.cleanup_dead_servers || view.configuration.voters.size() <= autopilot.min_quorum))
+    violation("server {} takes the vote of {}, which the autopilot forbids", host, host_of(change.server));
   if ((change.kind != raft::MembershipChange::Kind::Remove && !demoted) || !view.configuration.is_voter(change.server)) return;
   std::size_t others = 0, dead = 0;
   for (const raft::ServerId voter : view.configuration.voters) {

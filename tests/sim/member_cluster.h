@@ -4,9 +4,9 @@
 // gossip itself is a script here: late, and sometimes wrong for a while. In most runs the servers begin with the release before,
 // and each gets the new one at some restart.
 //
-// Always: one change at a time, none that leaves too few voters that live; a server that is in Raft's configuration has not
-// lost its row; who was removed leads no more. In the end the rows and the voters are the same servers, each node's health is
-// what is true, and a server that leaves is gone soon. One thread.
+// Always: one change at a time, none that leaves too few voters that live, or that the autopilot forbids;
+// a server that is in Raft's configuration has not lost its row; who was removed leads no more. In the end the rows and
+// the voters are the same servers, each node's health is what is true, and a server that leaves is gone soon. One thread.
 #pragma once
 
 #include <map>
@@ -89,6 +89,7 @@ class MemberCluster final : public FaultTarget {
   void register_nodes(HostId at);
   void kill(HostId host);
   void save_or_restore(HostId at);
+  void set_autopilot(HostId at);
   void change_agent();
 
   // What gossip tells. Nodes: the hosts, then the agents.

@@ -48,6 +48,8 @@ struct Cluster {
   MembershipPlan plan;
 };
 
+constexpr Duration kStableTime = model::kDefaultAutopilot.server_stabilization_time;
+
 void expect_change(const MembershipStep& step, Kind kind, std::uint64_t server) {
   REQUIRE(step.kind == Step::Change);
   EXPECT(step.change.kind == kind);
@@ -86,7 +88,7 @@ TEST_CASE("a learner is promoted once it has been close to the end for a while w
   EXPECT(c.next().kind == Step::None);
   c.follower(2).match = raft::Index(1000 - MembershipPlan::kCaughtUpLag);
   EXPECT(c.next().kind == Step::None);  // from now
-  c.wait(MembershipPlan::kStableTime - milliseconds(1));
+  c.wait(kStableTime - milliseconds(1));
   EXPECT(c.next().kind == Step::None);
   SUBCASE("and stayed so") {
     c.wait(milliseconds(1));
@@ -150,7 +152,7 @@ TEST_CASE("a server that leaves goes out of Raft while its row stands, and is no
   }
   SUBCASE("a learner, which is not promoted meanwhile") {
     c.next();
-    c.wait(MembershipPlan::kStableTime);
+    c.wait(kStableTime);
     c.view.leaving = s(4);
     expect_change(c.next(), Kind::Remove, 4);
   }
@@ -188,7 +190,7 @@ TEST_CASE("what waits does not hold up a learner that could mend it") {
   c.silence(2);
   c.view.servers.erase(s(3));
   c.next();
-  c.wait(MembershipPlan::kStableTime);
+  c.wait(kStableTime);
   c.silence(2);
   expect_change(c.next(), Kind::Promote, 4);
 }
@@ -224,6 +226,7 @@ TEST_CASE("the dead lose their vote where the others can bear one failure more f
   const struct {
     std::vector<std::uint64_t> voters, dead;
     bool retired;
+    std::uint64_t min_quorum = 0;
   } cases[] = {
       {{1, 2, 3}, {3}, false},           // two of two would be no safer than two of three
       {{1, 2, 3, 4}, {4}, true},         // a server has been added for the dead one
@@ -231,16 +234,21 @@ TEST_CASE("the dead lose their vote where the others can bear one failure more f
       {{1, 2, 3, 4, 5}, {4, 5}, true},
       {{1, 2, 3, 4, 5}, {3, 4, 5}, false},  // no majority is left that could decide it
       {{1, 2}, {2}, false},
+      {{1, 2, 3, 4}, {4}, true, 3},
+      {{1, 2, 3, 4}, {4}, false, 4},
+      {{1, 2, 3, 4}, {4}, false, UINT64_MAX},
+      {{1, 2, 3, 4, 5}, {4, 5}, false, 4},  // three of four would be no safer than three of five
   };
   for (const auto& row : cases) {
     Cluster c(row.voters);
     c.view.led_since = c.view.now - minutes(1);
     for (const std::uint64_t id : row.dead) c.follower(id).heard = c.view.now - seconds(30);
-    const MembershipStep step = c.next();
+    MembershipPlan off({.autopilot = {.cleanup_dead_servers = false}});
+    EXPECT(off.next(c.view).kind == Step::None);
+    c.view.autopilot = {.cleanup_dead_servers = true, .min_quorum = row.min_quorum};  // the cluster's counts before the leader's own
+    const MembershipStep step = off.next(c.view);
     if (row.retired) expect_change(step, Kind::Demote, row.dead.front());
     else EXPECT(step.kind == Step::None);
-    MembershipPlan off({.cleans_up = false});
-    EXPECT(off.next(c.view).kind == Step::None);
   }
 }
 
@@ -249,6 +257,16 @@ TEST_CASE("a leader that has only begun takes nobody for dead") {
   c.view.led_since = c.view.now - seconds(3);
   c.follower(4).heard = c.view.now - minutes(5);
   EXPECT(c.next().kind == Step::None);
+}
+
+TEST_CASE("a learner waits for as long as was set for the cluster") {
+  Cluster c({1}, {2});
+  c.view.autopilot = {.server_stabilization_time = seconds(10)};
+  EXPECT(c.next().kind == Step::None);
+  c.wait(seconds(9));
+  EXPECT(c.next().kind == Step::None);
+  c.wait(seconds(1));
+  expect_change(c.next(), Kind::Promote, 2);
 }
 
 }  // namespace mesh::server::membership_plan_test

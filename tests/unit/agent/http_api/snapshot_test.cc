@@ -55,7 +55,18 @@ TEST_CASE("a saved state comes in an archive, and goes back in it only whole") {
   Bytes flipped = archive;
   flipped[archive.size() - 6] ^= 1;  // of the last CRC
   net::Gzip gzip;
-  for (const Bytes& bad : {flipped, archive.substr(0, archive.size() / 2), archive + "more", gzip.compress(Bytes(1 << 20, '\0'))}) EXPECT_EQ(restore(at, bad).status, 400);
+  ArchiveWriter writer;
+  Bytes crumbs = writer.begin(1);
+  for (const char& byte : ByteView(state).substr(0, 100)) crumbs += writer.add({&byte, 1});
+  crumbs += writer.add(state.substr(100));
+  for (const Bytes& bad : {flipped, archive + "m", archive + "more", gzip.compress(Bytes(1 << 20, '\0')), crumbs + writer.end()}) EXPECT_EQ(restore(at, bad).status, 400);
+  for (std::size_t size = 1; size < archive.size(); ++size) {
+    ArchiveReader of_a_part;
+    of_a_part.feed(ByteView(archive).substr(0, size));
+    while (!of_a_part.next().value().empty()) continue;
+    EXPECT_FALSE(of_a_part.finish().ok());
+  }
+  EXPECT_EQ(restore(at, archive.substr(0, archive.size() - 1)).status, 400);
   EXPECT_EQ(std::ranges::count_if(at.commands, [](const model::Command& one) { return one.restore->op == model::RestoreOp::Commit; }), 1);
 }
 
@@ -156,6 +167,11 @@ TEST_CASE("how many servers may fail follows from those that are well") {
   EXPECT_EQ(autopilot_health(status).failure_tolerance, 0);
   EXPECT_EQ(autopilot_health(status).servers[3].last_index, 100);
   EXPECT_EQ(autopilot_health(status).servers[4].serf_status, "failed");
+  status.autopilot = {.last_contact_threshold = minutes(2), .max_trailing_logs = 900};
+  EXPECT(autopilot_health(status).healthy);
+  status.autopilot->last_contact_threshold = milliseconds(10);
+  EXPECT_FALSE(autopilot_health(status).servers[1].healthy);
+  EXPECT_EQ(autopilot_health(status).servers[1].serf_status, "alive");
 }
 
 }  // namespace mesh::agent::snapshot_test
