@@ -303,6 +303,13 @@ void MemberCluster::ask_to_join(HostId at) {
   servers_[at]->propose(admit_command(*joining_, model::JoinKind::Server, outdated_[*joining_] ? 1 : model::kCommandLevel));
 }
 
+// Chance alone seldom puts the two into the log side by side.
+void MemberCluster::join_at_the_raise(HostId at) {
+  if (!stormy_ || joining_ || leaving_ || next_ == kHosts || !hosts_[at]->is_about_to_raise_level() || rng_.below(2) == 0) return;
+  joining_ = next_++;
+  ask_to_join(at);
+}
+
 // The one who leaves, or the leader, may die in the middle of it.
 void MemberCluster::begin_leave(HostId at) {
   const std::vector<raft::ServerId> members = voters(at);
@@ -410,6 +417,7 @@ void MemberCluster::look_now_and_then() {
     for (HostId host = 0; host < kHosts; ++host) {
       const bool due = (static_cast<std::uint64_t>(number) + host) % kLooksBetweenDuties == 0;
       if (!due || !up(host) || servers_[host]->process().paused()) continue;
+      join_at_the_raise(host);
       hosts_[host]->look();
       if (locks_) locks_->look(host);
     }

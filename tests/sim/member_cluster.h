@@ -83,6 +83,7 @@ class MemberCluster final : public FaultTarget {
   void operate();
   void act();
   void ask_to_join(HostId at);
+  void join_at_the_raise(HostId at);
   void ask_to_leave(HostId at);
   void upgrade(HostId host);
   void begin_leave(HostId at);

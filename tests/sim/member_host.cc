@@ -90,6 +90,8 @@ void MemberHost::keep_members() {
   server_.change_membership(step.change);
 }
 
+bool MemberHost::is_about_to_raise_level() const { return leads() && server::next_level(view(), state(), UINT32_MAX); }
+
 void MemberHost::keep_level() {
   if (!leads()) return;
   const auto raise = server::next_level(view(), state(), UINT32_MAX);

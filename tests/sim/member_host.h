@@ -29,6 +29,7 @@ class MemberHost {
   void on_member(const gossip::MemberEvent& event) { health_->on_member(event); }  // REQUIRES that the process is up
   // Now and then, while the process is up and not paused.
   void look();
+  [[nodiscard]] bool is_about_to_raise_level() const;  // at its next look
   // Somebody asks it to remove the server of this node; refused if the product would refuse it.
   void remove(const std::string& node_id);
 

@@ -101,7 +101,7 @@ void RaftCluster::await_elected(RunReport& report) {
   const raft::Term before = highest_term();
   while (latest_leader() == nullptr || latest_leader()->term() < highest_term()) {
     queue_.run_until(queue_.now() + kLook);
-    const std::uint64_t begun = highest_term() - before;
+    const std::uint64_t begun = std::max(highest_term(), before) - before;  // it falls when a server is removed
     report.elections_lost = begun > 0 ? begun - 1 : 0;
     const Duration elections = kTimeout * 4 + kTimeout * 2 * static_cast<std::int64_t>(report.elections_lost);
     if (queue_.now() - healed_at_ > stalled + elections + kLastLeg)
