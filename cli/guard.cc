@@ -78,12 +78,11 @@ class Guarding {
       return kNotStarted;
     }
     program_ = *program;
-    setsid();  // and so does a signal to the group; within its session the guard would change what job control does to that group
+    setsid();  // out of reach of signals to the program's group; a group in the same session would disturb its job control
     dup2(lease_fd, kLeaseFd);
     closefrom(kLeaseFd + 1);  // connections of meshctl
     await_program();
-    const bool succeeded = exit_status_ == 0;
-    if (!succeeded) end_all();
+    if (!exit_status_ || *exit_status_ != 0) end_all();
     return exit_status_.value_or(128 + SIGKILL);
   }
 

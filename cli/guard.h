@@ -26,6 +26,7 @@ class Guard {
   // Later or earlier; too late once it has run out.
   void set_lease_end(MonoTime lease_end) const;
   // After the guard was killed, what was below it is below this process. Blocks until that has ended; chases what forks for 5 s at most.
+  // Processes that were below this one before the guard are spared; orphans that they have left since cannot be told apart, and are not.
   void kill_orphans() const;
 
  private:

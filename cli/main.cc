@@ -1,3 +1,4 @@
+#include <fcntl.h>
 #include <unistd.h>
 
 #include <cstdio>
@@ -44,6 +45,8 @@ Exit run(std::span<const std::string> words) {
 }  // namespace mesh::cli
 
 int main(int argc, char** argv) {
+  for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; ++fd)  // else a socket gets the number of one that the caller has closed
+    if (fcntl(fd, F_GETFD) < 0 && open("/dev/null", O_RDWR) < 0) return static_cast<int>(mesh::cli::Exit::Error);
   const std::vector<std::string> words(argv + 1, argv + argc);
   const auto exit = mesh::cli::run(words);
   std::fflush(stdout);

@@ -99,11 +99,8 @@ void put_server(Transaction& tx, model::Server server, const model::Server* exis
 
 // The next number, which no server ever had.
 std::uint64_t take_server_id(Transaction& tx) {
-  const model::Cluster existing = *tx.catalog().cluster();
-  model::Cluster cluster = existing;
-  ++cluster.last_server_id;
-  tx.upsert(model::kTableCluster, {}, cluster, &existing);
-  return cluster.last_server_id;
+  CHECK(change_cluster(tx, [](model::Cluster& cluster) { ++cluster.last_server_id; }).ok(), "a server joins no cluster");
+  return tx.catalog().cluster()->last_server_id;
 }
 
 void admit_server(Transaction& tx, const model::AdmitCommand& body) {

@@ -125,12 +125,11 @@ void keep_locks(const State& now, std::vector<model::RowChange>& saved) {
   }
 }
 
-void raise_generation(Transaction& tx, std::uint64_t at_least = 0) {
-  const model::Cluster existing = *tx.catalog().cluster();
-  model::Cluster cluster = existing;
-  cluster.generation = std::max(cluster.generation + 1, at_least);
-  cluster.restored_index = tx.index();
-  tx.upsert(model::kTableCluster, {}, std::move(cluster), &existing);
+Status raise_generation(Transaction& tx, std::uint64_t at_least = 0) {
+  return change_cluster(tx, [&](model::Cluster& cluster) {
+    cluster.generation = std::max(cluster.generation + 1, at_least);
+    cluster.restored_index = tx.index();
+  });
 }
 
 // Nodes that were removed from the mesh since the state was saved.
@@ -150,7 +149,7 @@ Status commit(Transaction& tx, const model::RestoreCommand& body) {
   keep_locks(tx.state(), saved);
   MESH_TRY_STATUS(exchange_rows(tx, std::move(saved)));
   erase_removed_nodes(tx);
-  raise_generation(tx);
+  MESH_TRY_STATUS(raise_generation(tx));
   drop_staged(tx);
   return {};
 }
@@ -187,7 +186,7 @@ Result<Applied> apply(Transaction& tx, const model::RecoverCommand& body) {
     if (server->node_id != body.node_id) lost.push_back(server->node_id);
   for (const model::NodeId& node : lost) revoke_member(tx, node);
   // The state may be an old one, and agents may have seen later generations: no clock has seen the present.
-  raise_generation(tx, static_cast<std::uint64_t>(std::chrono::floor<seconds>(tx.time().time_since_epoch()).count()));
+  MESH_TRY_STATUS(raise_generation(tx, static_cast<std::uint64_t>(std::chrono::floor<seconds>(tx.time().time_since_epoch()).count())));
   drop_staged(tx);
   return Applied{true, body.node_id.text()};
 }

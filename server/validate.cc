@@ -312,8 +312,9 @@ Status validate_body(const model::RootRevokeCommand&) { return {}; }
 Status validate_body(const model::RecoverCommand&) { return error(Code::Invalid, "a recovery is no command for a log"); }
 
 Status validate_body(const model::AutopilotPutCommand& body) {
-  if (body.autopilot.last_contact_threshold <= Duration{}) return error(Code::Invalid, "LastContactThreshold: is not above zero; try 200ms or 2s");
-  if (body.autopilot.server_stabilization_time < Duration{}) return error(Code::Invalid, "ServerStabilizationTime: is below zero; try 500ms or 10s");
+  const Duration contact = body.autopilot.last_contact_threshold, stable = body.autopilot.server_stabilization_time;
+  if (contact < milliseconds(1) || contact > hours(24)) return error(Code::Invalid, "LastContactThreshold: 1ms to 24h, for example 2s");
+  if (stable < Duration{} || stable > hours(24)) return error(Code::Invalid, "ServerStabilizationTime: 0s to 24h, for example 10s");
   return {};
 }
 

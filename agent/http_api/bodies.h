@@ -184,7 +184,7 @@ struct AutopilotState {
 // By what the leader tells, all but the versions. Pure.
 [[nodiscard]] AutopilotHealth autopilot_health(const model::StatusResponse& status);
 [[nodiscard]] AutopilotState autopilot_state(const model::StatusResponse& status);
-// By what they judge.
+// The default, if the leader is of a release that does not tell it.
 [[nodiscard]] model::Autopilot autopilot_of(const model::StatusResponse& status);
 
 // Consul's /v1/operator/raft/configuration.

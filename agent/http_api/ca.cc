@@ -16,16 +16,25 @@ struct CaSettings {
 };
 MESH_MESSAGE_TABLE(CaSettings, MESH_CA_SETTINGS_FIELDS)
 
+#define MESH_CA_CONFIGURATION_FIELDS(F)             \
+  F(1, std::string, provider, "Provider", "consul") \
+  F(2, CaSettings, settings, "Config", "")          \
+  MESH_ROW_FIELDS(F)
+struct CaConfiguration {
+  MESH_MESSAGE(CaConfiguration, MESH_CA_CONFIGURATION_FIELDS)
+};
+MESH_MESSAGE_TABLE(CaConfiguration, MESH_CA_CONFIGURATION_FIELDS)
+
 // A name that is not known is refused: who sets a lifetime is not to believe that it counts.
 Result<CaSettings> ca_settings(const Call& call) {
   MESH_TRY_STATUS(call.check_datacenter());
   MESH_TRY(json, call.json_body());
-  const JsonValue* provider = json.find("Provider");
-  if (provider == nullptr || !provider->is_string() || *provider->string() != "consul")
+  MESH_TRY(loose, from_json<CaConfiguration>(json));
+  if (loose.provider != "consul")
     return error(Code::Invalid, "Provider: only \"consul\", the mesh's own authority; it may sign below another one: 'meshctl ca request'");
-  const JsonValue* config = json.find("Config");
-  if (config == nullptr || config->is_null()) return CaSettings();
-  MESH_TRY(settings, from_json<CaSettings>(*config, {.refuse_unknown = true, .allow_idle = true}).context("Config"));
+  const auto strict = from_json<CaConfiguration>(json, {.refuse_unknown = true, .allow_idle = true});
+  if (!strict.ok()) return error(Code::Invalid, "{}; only RootCert and PrivateKey of Config can be set, no lifetimes or rates", strict.error().message);
+  const CaSettings& settings = strict->settings;
   if ((!settings.key_type.empty() && settings.key_type != "ec") || (settings.key_bits != 0 && settings.key_bits != 256))
     return error(Code::Invalid, "Config: PrivateKeyType, PrivateKeyBits: only ec with 256");
   if (settings.certificate.empty() != settings.key.empty())

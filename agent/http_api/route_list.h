@@ -204,7 +204,7 @@
   ACT(OperatorRead, Get, "/v1/operator/autopilot/state", autopilot_state, "dc",                                        \
       "The same by server, with its part in Raft")                                                                     \
   ACT(OperatorRead, Get, "/v1/operator/autopilot/configuration", autopilot_configuration, "stale dc",                  \
-      "By what the two judge, and servers get and lose their vote")                                                    \
+      "When a server is well, and when it gets and loses its vote")                                                    \
   ACT(OperatorWrite, Put, "/v1/operator/autopilot/configuration", autopilot_configuration_put, "cas dc",               \
       "Sets it for the cluster, in the place of what the servers' files say")                                          \
   READ(Shared, OperatorRead, Get, "/v1/operator/usage", operator_usage, "global",                                      \

@@ -33,12 +33,12 @@ std::string version_of(const model::Catalog& catalog, const std::string& node_id
   return node == nullptr ? std::string() : node->version;
 }
 
-// What the body leaves out is the default.
+// What the body leaves out is the default, so a misspelled name is refused.
 Result<model::AutopilotPutCommand> autopilot_command(const Call& call) {
   MESH_TRY(cas, call.target().number("cas"));
   MESH_TRY(json, call.json_body());
   model::AutopilotPutCommand command{.autopilot = model::kDefaultAutopilot, .cas = cas.has_value(), .index = cas.value_or(0)};
-  MESH_TRY_STATUS(read_json_message(json, model::Autopilot::table(), &command.autopilot, {}));
+  MESH_TRY_STATUS(read_json_message(json, model::Autopilot::table(), &command.autopilot, {.refuse_unknown = true, .allow_idle = true}));
   return command;
 }
 

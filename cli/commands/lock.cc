@@ -231,10 +231,11 @@ std::vector<Command> lock_commands() {
            .summary = "Run a program while a lock is held, on one host at a time",
            .details = "Waits for the lock, runs the program, gives the lock up. When the lock is lost (the host is cut off from the servers, its\n"
                       "agent fails, somebody ends the session, meshctl is stopped or killed) the program and all that it has started get SIGTERM, and\n"
-                      "SIGKILL 5 s later; nobody else gets the lock before 15 s have passed. So does what a program that fails leaves behind; what one\n"
-                      "that succeeds leaves behind runs on, without the lock. The exit status is the program's, 128 and the signal's number if a\n"
-                      "signal ended it, 127 if it cannot be started, 1 instead of 0 if the lock was lost. 'consul lock' and the locks of Consul's\n"
-                      "client library exclude each other with this one: the key is KEY/.lock, and $CONSUL_LOCK_HELD is true.",
+                      "SIGKILL 5 s later; nobody else gets the lock before 15 s have passed, unless its key was deleted or released by hand. What a\n"
+                      "failing program leaves behind is ended in the same way; what one that succeeds leaves behind runs on, without the lock.\n"
+                      "The exit status is the program's, 128 and the signal's number if a signal ended it, 127 if it cannot be started, 1 instead\n"
+                      "of 0 if the lock was lost. 'consul lock' and the locks of Consul's client library exclude each other with this one: the key\n"
+                      "is KEY/.lock, and $CONSUL_LOCK_HELD is true.",
            .arguments = {{.name = "KEY", .help = "names the lock"},
                          {.name = "COMMAND", .help = "the program and its arguments, behind --", .rest = true}},
            .flags = {{.name = "wait", .value = "TIME", .help = "give up if the lock is not free within this time (default: wait)"}},

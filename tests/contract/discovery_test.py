@@ -207,7 +207,7 @@ EXTRAS = [
     get("", "coordinate/node/none", status=404),
     get("", "operator/raft/configuration", {"Servers": [{"Node": "n1", "Leader": True, "Voter": True}], "Index": int}),
     get("", AUTOPILOT, {"CleanupDeadServers": True, "LastContactThreshold": "2s", "ModifyIndex": 0}),
-    story("the autopilot is set; what is left out is the default, what is paid for is ignored",
+    story("the autopilot is set; what is left out is the default, an empty name of the paid edition is ignored",
           put("", AUTOPILOT + "?cas=0", {"CleanupDeadServers": False, "MinQuorum": 3, "RedundancyZoneTag": "", "ModifyIndex": 7000}, True),
           get("", AUTOPILOT, {"CleanupDeadServers": False, "MinQuorum": 3, "MaxTrailingLogs": 250, "CreateIndex": Keep("made"), "ModifyIndex": Keep("set")})),
     story("it is set by its index", put("", AUTOPILOT + "?cas=0", {}, False), put("", AUTOPILOT + "?cas=@set", {"ServerStabilizationTime": "10s"}, True),
@@ -215,7 +215,7 @@ EXTRAS = [
           get("", AUTOPILOT + "?stale", {"ServerStabilizationTime": "10s", "MinQuorum": 0, "CreateIndex": "@made", "ModifyIndex": All(Not("@set"), Keep("again"))})),
     story("the same again changes nothing", put("", AUTOPILOT, {"ServerStabilizationTime": "10s"}, True), get("", AUTOPILOT, {"ModifyIndex": "@again"})),
     *[put(f"{name} is not {value}", AUTOPILOT, {name: value}, Text(name), 400)
-      for name, value in (("LastContactThreshold", "0s"), ("ServerStabilizationTime", "-1s"), ("MinQuorum", -1))],
+      for name, value in (("LastContactThreshold", 200), ("ServerStabilizationTime", "-1s"), ("ServerStabilizationTime", "25h"), ("MinQuorum", -1), ("MinQourum", 3))],
     get("", "operator/autopilot/health", {"Healthy": True, "FailureTolerance": 0, "Servers": [{"Name": "n1", "LastContact": str}]}),
     get("", "snapshot", str, headers={"x-consul-index": Text(r"^[1-9]")}),
     post("a login needs an auth method", "acl/login", {"AuthMethod": "none", "BearerToken": "x"}, Text("auth method"), 403),

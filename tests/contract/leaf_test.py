@@ -70,7 +70,8 @@ def rotation(server):
         get("", "connect/ca/configuration", {"Provider": "consul", "Config": {"PrivateKeyType": "ec", "PrivateKeyBits": 256}, "CreateIndex": int, "ModifyIndex": Keep("ca")}),
         story("that needs a right", put("", "mesh/acl", {"Mode": "deny"}), get("", "connect/ca/configuration", DENIED, 403, token="@web")),
         *[put(f"what cannot be had is refused: {name}", "connect/ca/configuration", {"Provider": "consul", **body}, Text(name), 400) for name, body in (
-            ("Provider", {"Provider": "vault"}), ("LeafCertTTL", {"Config": {"LeafCertTTL": "72h"}}), ("PrivateKeyType", {"Config": {"PrivateKeyType": "rsa"}}),
+            ("Provider", {"Provider": "vault", "Config": {"Token": "t"}}), ("Confg", {"Confg": {"RootCert": "c"}}),
+            ("LeafCertTTL", {"Config": {"LeafCertTTL": "72h"}}), ("PrivateKeyType", {"Config": {"PrivateKeyType": "rsa"}}),
             ("give both", {"Config": {"PrivateKey": "k"}}), ("certificate", {"Config": {"PrivateKey": "k", "RootCert": "c"}}))],
         blocks("when the root is replaced, a query that waits gets a new leaf; one whose token has gone does not", LEAF + "web", [registered("meanwhile"), rotates],
                {"SerialNumber": Not("@serial"), "PrivateKeyPEM": Not("@key"), "ModifyIndex": Not("@index")}, token="@web"),

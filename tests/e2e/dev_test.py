@@ -152,6 +152,7 @@ def a_program_runs_under_a_lock(dev):
     for key, before, words, said in (("jobs/g", "(sleep 1; echo spared) &", "kill -KILL $PPID", "spared\n"), ("jobs/h", "trap '' HUP;", "kill -HUP $$; echo on", "on\n")):
         out = subprocess.run(["sh", "-c", f"{before} exec {meshctl} lock {key} --address {dev.http_address} -- sh -c '{words}'"], capture_output=True, text=True, timeout=20).stdout
         expect(out == said, f"'{words}' behind '{before}' gave {out!r}")
+    expect(subprocess.run(["sh", "-c", f"{meshctl} lock jobs/i --address {dev.http_address} -- echo <&- >&- 2>&-"], timeout=20).returncode == 0, "it needs its input and output")
     expect(ctl(dev, "sessions", "list").count("\n") == 1, "sessions are left")
     kept = lock("jobs/e", "--", "sh", "-c", "echo in; exec sleep 100")
     expect(kept.stdout.readline() == "in\n", "a program did not run")
