@@ -49,6 +49,14 @@ std::optional<Number> number(const char* text, std::size_t size) {
   return fault == std::errc{} && end == text + size ? std::optional<Number>(value) : std::nullopt;
 }
 
+// RapidJSON lets an escaped low surrogate without its high one pass, which is no UTF-8 then. It becomes U+FFFD, as in Go.
+std::string text_of(const char* bytes, std::size_t size) {
+  std::string text(bytes, size);
+  for (std::size_t at = text.find('\xed'); at != std::string::npos; at = text.find('\xed', at + 1))
+    if (static_cast<unsigned char>(text[at + 1]) >= 0xa0) text.replace(at, 3, "\xef\xbf\xbd");
+  return text;
+}
+
 // Builds the tree from RapidJSON's events; the names of the handlers are its own.
 class TreeBuilder {
  public:
@@ -69,9 +77,9 @@ class TreeBuilder {
     fault_ = "number out of range";
     return false;
   }
-  bool String(const char* text, rapidjson::SizeType size, bool) { return put(JsonValue(std::string(text, size))); }
+  bool String(const char* text, rapidjson::SizeType size, bool) { return put(JsonValue(text_of(text, size))); }
   bool Key(const char* text, rapidjson::SizeType size, bool) {
-    open_.back().members.emplace_back(std::string(text, size), JsonValue());
+    open_.back().members.emplace_back(text_of(text, size), JsonValue());
     return true;
   }
   bool StartObject() { return open(false); }

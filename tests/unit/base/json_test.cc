@@ -24,6 +24,11 @@ TEST_CASE("JSON read and written again is the same but for white space") {
   EXPECT_EQ(round_trip("\"<a&b>\""), R"("\u003ca\u0026b\u003e")");
 }
 
+TEST_CASE("half a surrogate pair does not make a text that is no UTF-8") {
+  EXPECT_EQ(*parse_json(R"("a\udeec\ud7ff")").value().string(), "a\xef\xbf\xbd\xed\x9f\xbf");
+  EXPECT_EQ(round_trip(R"({"\udc00":1,"\udc01":2})"), "{\"\xef\xbf\xbd\":2}");
+}
+
 TEST_CASE("of names that come twice the last wins") {
   EXPECT_EQ(round_trip(R"({"a":1,"b":2,"a":3,"c":4,"b":5})"), R"({"a":3,"c":4,"b":5})");
 }
