@@ -1,5 +1,6 @@
 """Steps with traffic: real clients reach real programs by name, on hosts that run none of them."""
 
+import collections
 import json
 import re
 import sys
@@ -112,13 +113,18 @@ class TrafficSteps:
             lines = w.a.curl("http://127.0.0.1:8500/metrics")[1].splitlines()
             return sum(float(line.split()[-1]) for line in lines if line.startswith('meshd_proxy_http_retries_total{destination="web",granted="yes"'))
         before = retries()
-        answers = w.pages(w.a, times=12)
+        answers = collections.Counter()
+
+        def retried():  # the instance was away a moment ago, and has its share by and by
+            answers.update(w.pages(w.a, times=12))
+            return retries() > before
+        wait_until("a request is made again", retried, 15)
         made = retries() - before
         w.programs["web on e"].heal_page()
         w.a.ctl("config", "delete", "service-router", "web")
-        expect(set(answers) == {w.d.name} and made > 0, f"{made} requests were made again, pages came from {answers}")
+        expect(set(answers) == {w.d.name}, f"pages came from {answers}")
         w.both_pages(w.a)
-        return f"pages of {w.e.name} fail: 12 of 12 calls get one from {w.d.name}, {made:.0f} of them at the second try"
+        return f"pages of {w.e.name} fail: all {answers.total()} calls get one from {w.d.name}, {made:.0f} of them at the second try"
 
     def canary(self):
         """The instance of one host is the new version. It does well at first; then its pages fail, and nobody is there to notice."""
