@@ -71,8 +71,9 @@ endif
 
 root = include_directories('.')
 pch = '../base/pch/pch.h'
-# For folders whose sources share much: compiled two dozen at a time they take a quarter of the time. Their file-local names must differ.
-together = ['unity=on', 'unity_size=24']
+# Most compile time goes into the headers and templates that a folder's sources share, so they are compiled as one unit.
+# File-local names must therefore be unique within a target.
+together = get_option('batch') > 1 ? ['unity=on', 'unity_size=@0@'.format(get_option('batch'))] : []
 
 subdir('base')
 subdir('model')

@@ -13,8 +13,8 @@ MESH_MESSAGE_TABLE(LocalRecord, MESH_LOCAL_RECORD_FIELDS)
 
 namespace {
 
-constexpr RecordFileKind kKind{.magic = "meshlocl", .version = 1};
-constexpr mode_t kFileMode = 0600;
+constexpr RecordFileKind kStoreKind{.magic = "meshlocl", .version = 1};
+constexpr mode_t kStoreFileMode = 0600;
 
 #define MESH_LOCAL_STORE_HEADER_FIELDS(F)                        \
   F(1, model::NodeId, node_id, "NodeID", "whose services")       \
@@ -93,13 +93,13 @@ Status write_store(const LocalState& local, const std::string& path) {
     return error(Code::Overloaded, "this node's services take {} MiB, at most {} are kept", bytes.size() >> 20,
                  kLocalStoreBytesMax >> 20);
   MESH_TRY_STATUS(make_dirs(path.substr(0, path.rfind('/'))));
-  return write_file_atomic(path, bytes, {.mode = kFileMode});
+  return write_file_atomic(path, bytes, {.mode = kStoreFileMode});
 }
 
 }  // namespace
 
 Bytes encode_local_store(const LocalState& local, WallTime saved_at) {
-  RecordFileWriter writer(kKind);
+  RecordFileWriter writer(kStoreKind);
   LocalStoreHeader header;
   header.node_id = local.node().id;
   header.saved_at = saved_at;
@@ -124,7 +124,7 @@ Bytes encode_local_store(const LocalState& local, WallTime saved_at) {
 }
 
 Result<StoredLocal> parse_local_store(ByteView file, const model::NodeId& node_id) {
-  MESH_TRY(reader, RecordFileReader::open(kKind, file));
+  MESH_TRY(reader, RecordFileReader::open(kStoreKind, file));
   MESH_TRY(first, reader.next());
   if (!first) return error(Code::Corrupt, "there is no header");
   MESH_TRY(header, decode<LocalStoreHeader>(*first));

@@ -26,11 +26,11 @@ char journal_priority(LogLevel level) {
   return '6';
 }
 
-constexpr auto is_plain = [](char c) { return c >= ' ' && c < 0x7f && c != '"' && c != '\\'; };
+constexpr auto is_plain_log_text = [](char c) { return c >= ' ' && c < 0x7f && c != '"' && c != '\\'; };
 
 // Each request may have a line: no format is read when it is written.
 template <class Number>
-void append_number(std::string& out, Number value) {
+void append_log_number(std::string& out, Number value) {
   char text[32];
   out.append(text, fmt::format_to(text, FMT_COMPILE("{}"), value));
 }
@@ -40,7 +40,7 @@ void append_number(std::string& out, Number value) {
 void append_escaped(std::string& out, std::string_view text) {
   std::string_view rest = text.substr(0, kLogValueBytesMax);
   while (!rest.empty()) {
-    const auto plain = static_cast<std::size_t>(std::find_if_not(rest.begin(), rest.end(), is_plain) - rest.begin());
+    const auto plain = static_cast<std::size_t>(std::find_if_not(rest.begin(), rest.end(), is_plain_log_text) - rest.begin());
     out.append(rest.substr(0, plain));
     rest.remove_prefix(plain);
     if (rest.empty()) break;
@@ -66,7 +66,7 @@ void append_escaped(std::string& out, std::string_view text) {
   if (text.size() > kLogValueBytesMax) out += kCut;
 }
 
-void append_quoted(std::string& out, std::string_view text) {
+void append_log_string(std::string& out, std::string_view text) {
   out.push_back('"');
   append_escaped(out, text);
   out.push_back('"');
@@ -84,7 +84,7 @@ double to_seconds(Duration d) { return static_cast<double>(d.count()) / 1e9; }
 
 // JSON has no NaN and no infinity.
 void append_json_number(std::string& out, double value) {
-  if (std::isfinite(value)) append_number(out, value);
+  if (std::isfinite(value)) append_log_number(out, value);
   else out += "null";
 }
 
@@ -92,25 +92,25 @@ struct AppendTextValue {
   std::string& out;
   void operator()(std::string_view text) const {
     if (is_bare(text)) out += text;
-    else append_quoted(out, text);
+    else append_log_string(out, text);
   }
   void operator()(bool value) const { out += value ? "true" : "false"; }
   void operator()(Duration d) const { fmt::format_to(std::back_inserter(out), "{:.3f}s", to_seconds(d)); }
   template <class Number>
   void operator()(Number value) const {
-    append_number(out, value);
+    append_log_number(out, value);
   }
 };
 
 struct AppendJsonValue {
   std::string& out;
-  void operator()(std::string_view text) const { append_quoted(out, text); }
+  void operator()(std::string_view text) const { append_log_string(out, text); }
   void operator()(bool value) const { out += value ? "true" : "false"; }
   void operator()(double value) const { append_json_number(out, value); }
   void operator()(Duration d) const { append_json_number(out, to_seconds(d)); }
   template <class Integer>
   void operator()(Integer value) const {
-    append_number(out, value);
+    append_log_number(out, value);
   }
 };
 
@@ -175,11 +175,11 @@ std::string format_log_json(const LogLine& line, std::initializer_list<LogField>
   out += R"({"ts":")";
   append_timestamp(out, line.time);
   out.append(R"(","level":")").append(log_level_name(line.level)).append(R"(","msg":)");
-  append_quoted(out, line.message);
+  append_log_string(out, line.message);
   for (const LogField& field : fields) {
     const bool fits = append_bounded(out, [&] {
       out.push_back(',');
-      append_quoted(out, field.key());
+      append_log_string(out, field.key());
       out.push_back(':');
       std::visit(AppendJsonValue{out}, field.value());
     });

@@ -37,6 +37,6 @@ base_lib = static_library('base',
   'version.cc',
   'wire.cc',
   'yaml.cc',
-  include_directories: root, implicit_include_directories: false, cpp_pch: 'pch/pch.h',
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: 'pch/pch.h',
   cpp_args: '-DMESH_VERSION="@0@"'.format(meson.project_version()), dependencies: [fmt, threads, xxhash, rapidjson, re2, yaml_cpp])
 base = declare_dependency(link_with: base_lib, include_directories: root, dependencies: [fmt, threads])

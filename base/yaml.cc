@@ -17,7 +17,7 @@
 namespace mesh {
 namespace {
 
-constexpr std::size_t kDescribedTextMax = 40;  // bytes of a value shown in a message
+constexpr std::size_t kDescribedScalarMax = 40;  // bytes of a value shown in a message
 
 YamlMark mark_of(const YAML::Mark& mark) { return {mark.line + 1, mark.column + 1}; }
 
@@ -48,9 +48,9 @@ bool is_closed(std::string_view text) {
 
 // Builds the tree from yaml-cpp's events; the names of the handlers are its own. What cannot be used becomes a finding
 // and a Null, so the reading goes on.
-class TreeBuilder final : public YAML::EventHandler {
+class YamlTreeBuilder final : public YAML::EventHandler {
  public:
-  TreeBuilder(std::string_view text, std::string_view file, std::vector<YamlFinding>& findings,
+  YamlTreeBuilder(std::string_view text, std::string_view file, std::vector<YamlFinding>& findings,
               const YamlLimits& limits)
       : text_(text), file_(file), findings_(findings), depth_max_(static_cast<std::size_t>(limits.depth_max)) {}
 
@@ -181,7 +181,7 @@ class TreeBuilder final : public YAML::EventHandler {
 
 // yaml-cpp reports faults by exceptions; none leaves here.
 // One document more than `documents_max` at most: yaml-cpp may find the same one for ever.
-std::vector<YamlNode> read_documents(std::string_view text, TreeBuilder& builder, std::size_t documents_max) {
+std::vector<YamlNode> read_documents(std::string_view text, YamlTreeBuilder& builder, std::size_t documents_max) {
   std::vector<YamlNode> documents;
   try {
     std::istringstream stream{std::string(text)};
@@ -198,7 +198,7 @@ std::vector<YamlNode> read_documents(std::string_view text, TreeBuilder& builder
 std::vector<YamlNode> read_text(std::string_view text, std::string_view file, std::vector<YamlFinding>& findings, const YamlLimits& limits,
                                 std::size_t documents_max) {
   if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);  // byte order mark
-  TreeBuilder builder(text, file, findings, limits);
+  YamlTreeBuilder builder(text, file, findings, limits);
   if (text.size() > limits.size_max) {
     builder.finding({}, fmt::format("{} bytes are over the limit of {}", text.size(), limits.size_max));
     return {};
@@ -263,8 +263,8 @@ std::string YamlNode::describe() const {
     case Kind::Map: return "a map";
     case Kind::Scalar: break;
   }
-  const bool cut = scalar.size() > kDescribedTextMax;
-  const std::string shown = cut ? scalar.substr(0, kDescribedTextMax) + "..." : scalar;
+  const bool cut = scalar.size() > kDescribedScalarMax;
+  const std::string shown = cut ? scalar.substr(0, kDescribedScalarMax) + "..." : scalar;
   return quoted ? "text \"" + shown + "\"" : "\"" + shown + "\"";
 }
 

@@ -2,7 +2,7 @@ daemon_args = {'include_directories': root, 'implicit_include_directories': fals
 
 subdir('steer')
 steering_lib = static_library('steering', 'egress_log.cc', 'steer_client.cc', 'steering.cc',
-  include_directories: root, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h',
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h',
   dependencies: [base, net, steer_protocol])
 steering = declare_dependency(link_with: steering_lib, include_directories: root, dependencies: [base, net, steer_protocol])
 
@@ -17,5 +17,5 @@ daemon = declare_dependency(link_with: daemon_lib, dependencies: daemon_deps)
 meshd = executable('meshd', 'meshd_main.cc', dependencies: daemon, install_dir: get_option('sbindir'), kwargs: daemon_args)
 
 meshd_server = executable('meshd-server', 'dev.cc', 'init.cc', 'meshd_server_main.cc', 'recover.cc', 'run_server.cc', 'server_folder.cc', 'server_part.cc',
-  dependencies: [daemon, server],
+  dependencies: [daemon, server], override_options: together,
   install_dir: get_option('sbindir'), kwargs: daemon_args)

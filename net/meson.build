@@ -38,16 +38,24 @@ crypto_sources = files('crypto.cc', 'digest.cc', 'gcm.cc', 'gcm_ipsec_mb.cc', 'g
   'tls/alert.cc', 'tls/certificate.cc', 'tls/client_hello.cc', 'tls/handshake.cc', 'tls/handshake_pool.cc', 'tls/handshake_schedule.cc', 'tls/identity.cc', 'tls/record.cc', 'tls/session.cc',
   'tls/signer.cc', 'tls/given_authority.cc', 'tls/system_roots.cc', 'tls/tickets.cc', 'tls/tls_objects.cc', 'tls/tls_stream.cc')
 
+net_kwargs = {'include_directories': root, 'implicit_include_directories': false, 'override_options': together,
+  'cpp_pch': pch, 'cpp_args': net_args, 'dependencies': [base, libuv, liburing, llhttp, nghttp2, dependency('zlib')] + net_crypto}
+# A separate unit, because the simulator links its own loop instead.
+net_loop_lib = static_library('net_loop', 'loop.cc', 'timer_uv.cc', kwargs: net_kwargs)
+net_crypto_lib = static_library('net_crypto', crypto_sources, kwargs: net_kwargs)
 net_lib = static_library('net',
-  crypto_sources,
-  'address.cc', 'cgroup_tree.cc', 'connect.cc', 'document_fetch.cc', 'gunzip.cc', 'gzip.cc', 'handed_stream.cc', 'ip_network.cc', 'kept_sockets.cc', 'listener.cc', 'loop.cc', 'original_destination.cc', 'own_address.cc', 'port_owner.cc', 'reach.cc', 'readable.cc', 'resolv_conf.cc', 'resolver.cc',
+  'address.cc', 'cgroup_tree.cc', 'connect.cc', 'document_fetch.cc', 'gunzip.cc', 'gzip.cc', 'handed_stream.cc', 'ip_network.cc', 'kept_sockets.cc', 'listener.cc', 'original_destination.cc', 'own_address.cc', 'port_owner.cc', 'reach.cc', 'readable.cc', 'resolv_conf.cc', 'resolver.cc',
   'rpc.cc', 'rpc_dial.cc', 'rpc_grpc.cc', 'rpc_half.cc', 'rpc_http2_channel.cc', 'rpc_http2_listener.cc', 'rpc_local.cc',
   'rpc_metrics.cc', 'rpc_redial.cc', 'rpc_tls.cc',
   'send_batch.cc', 'signal.cc', 'socket_access.cc', 'socket_owner.cc', 'sockets.cc', 'stream.cc', 'stream_share.cc', 'tcp_limits.cc',
-  'timer.cc', 'timer_uv.cc', 'udp.cc', 'url.cc',
+  'timer.cc', 'udp.cc', 'url.cc',
+  kwargs: net_kwargs)
+net_http_lib = static_library('net_http',
   'http/grpc_web.cc', 'http/headers.cc', 'http/http_any.cc', 'http/http1_client.cc', 'http/http1_server.cc', 'http/http1_stream.cc', 'http/http2.cc', 'http/pool.cc', 'http/websocket.cc',
+  kwargs: net_kwargs)
+net_protocols_lib = static_library('net_protocols',
   'http1/client.cc', 'http1/clients.cc', 'http1/connection.cc', 'http1/message.cc', 'http1/parser.cc', 'http1/server.cc', 'http1/writer.cc',
   'http2/callbacks.cc', 'http2/output.cc', 'http2/session.cc',
-  include_directories: root, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h',
-  cpp_args: net_args, dependencies: [base, libuv, liburing, llhttp, nghttp2, dependency('zlib')] + net_crypto)
-net = declare_dependency(link_with: net_lib, link_args: net_link_args, include_directories: root, dependencies: [base, libuv])
+  kwargs: net_kwargs)
+net = declare_dependency(link_with: [net_lib, net_http_lib, net_protocols_lib, net_crypto_lib, net_loop_lib], link_args: net_link_args,
+  include_directories: root, dependencies: [base, libuv])

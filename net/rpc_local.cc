@@ -21,7 +21,7 @@ std::size_t cost_of(ByteView message) { return message.size() + kMessageCostByte
 
 Error server_gone() { return error(Code::Unavailable, "the server is not running"); }
 
-Error too_large(std::size_t bytes) {
+Error local_too_large(std::size_t bytes) {
   return error(Code::Invalid, "a message of {} bytes is over the limit of {}", bytes, kRpcMessageBytesMax);
 }
 
@@ -30,7 +30,7 @@ class Window {
  public:
   // Error: the message must not be sent; the stream ends with it. Else whether there is room for more.
   Result<bool> take(ByteView message) {
-    if (message.size() > kRpcMessageBytesMax) return too_large(message.size());
+    if (message.size() > kRpcMessageBytesMax) return local_too_large(message.size());
     outstanding_ += cost_of(message);
     if (outstanding_ > kRpcStreamQueueBytesMax)
       return error(Code::Overloaded, "the other side is {} bytes behind, the limit is {}", outstanding_,
@@ -84,7 +84,7 @@ struct LocalRpcListener::Core {
 
 namespace {
 
-using Core = LocalRpcListener::Core;
+using ListenerCore = LocalRpcListener::Core;
 
 // ---- client's ends ----
 
@@ -132,7 +132,7 @@ struct ClientCall : std::enable_shared_from_this<ClientCall> {
   }
   void tell_server();
 
-  std::shared_ptr<Core> core;
+  std::shared_ptr<ListenerCore> core;
   std::uint64_t id = 0;
   std::shared_ptr<ClientCalls> calls;
   std::size_t place = 0;  // among those that wait
@@ -194,7 +194,7 @@ struct ClientStream : std::enable_shared_from_this<ClientStream> {
   void at_server(Fn fn);
 
   Loop& loop;
-  std::shared_ptr<Core> core;
+  std::shared_ptr<ListenerCore> core;
   std::uint64_t id = 0;
   std::shared_ptr<std::size_t> pending;
   RpcStreamObserver* observer;  // null: ended or cancelled
@@ -214,7 +214,7 @@ class ReplySink final : public RpcReplySink {
       : client_(std::move(client)), call_(std::move(call)), id_(id), on_the_way_(std::move(on_the_way)) {}
   ~ReplySink() override { finish(server_gone()); }
 
-  void entered(Core& core) {
+  void entered(ListenerCore& core) {
     core_ = &core;
     core.calls.emplace(id_, this);
   }
@@ -257,7 +257,7 @@ class ReplySink final : public RpcReplySink {
   std::weak_ptr<ClientCall> call_;  // locked on the client's loop only
   std::uint64_t id_;
   OnTheWay on_the_way_;
-  Core* core_ = nullptr;  // while registered there
+  ListenerCore* core_ = nullptr;  // while registered there
   UniqueFunction<void()> on_cancelled_;
   bool finished_ = false;
 };
@@ -271,7 +271,7 @@ class StreamSink final : public RpcStreamSink {
     end(server_gone());
   }
 
-  void entered(Core& core) {
+  void entered(ListenerCore& core) {
     core_ = &core;
     core.streams.emplace(id_, this);
   }
@@ -349,7 +349,7 @@ class StreamSink final : public RpcStreamSink {
   LoopRef client_;
   std::weak_ptr<ClientStream> stream_;  // locked on the client's loop only
   std::uint64_t id_;
-  Core* core_ = nullptr;
+  ListenerCore* core_ = nullptr;
   RpcServerStreamObserver* observer_ = nullptr;
   std::shared_ptr<StreamSink*> self_ = std::make_shared<StreamSink*>(this);
   Window window_;
@@ -471,7 +471,7 @@ class LocalStream final : public RpcStream {
 
 class LocalChannel final : public RpcChannel {
  public:
-  LocalChannel(std::shared_ptr<Core> core, Loop& loop, RpcPeer peer)
+  LocalChannel(std::shared_ptr<ListenerCore> core, Loop& loop, RpcPeer peer)
       : core_(std::move(core)), loop_(loop), peer_(std::move(peer)), calls_(std::make_shared<ClientCalls>(loop)) {}
 
   std::unique_ptr<RpcCall> call(RpcMethod method, Bytes request, MonoTime deadline, OnReply on_reply) override {
@@ -513,13 +513,13 @@ class LocalChannel final : public RpcChannel {
 
  private:
   Status admit(const Bytes& request) const {
-    if (request.size() > kRpcMessageBytesMax) return too_large(request.size());
+    if (request.size() > kRpcMessageBytesMax) return local_too_large(request.size());
     if (calls_->pending > kRpcCallsPendingMax)
       return error(Code::Overloaded, "{} calls are pending, the limit is {}", calls_->pending, kRpcCallsPendingMax);
     return {};
   }
 
-  std::shared_ptr<Core> core_;
+  std::shared_ptr<ListenerCore> core_;
   Loop& loop_;
   RpcPeer peer_;
   std::shared_ptr<ClientCalls> calls_;

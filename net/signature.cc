@@ -49,15 +49,15 @@ Bytes digest_info(SignatureKind kind, ByteView message) {
   return Bytes(kSha512) + sha512_of(message, SHA512_DIGEST_SIZE);
 }
 
-class Number {
+class BigNumber {
  public:
-  explicit Number(ByteView bytes) {
+  explicit BigNumber(ByteView bytes) {
     mpz_init(value_);
     set(value_, bytes);
   }
-  ~Number() { mpz_clear(value_); }
-  Number(const Number&) = delete;
-  Number& operator=(const Number&) = delete;
+  ~BigNumber() { mpz_clear(value_); }
+  BigNumber(const BigNumber&) = delete;
+  BigNumber& operator=(const BigNumber&) = delete;
   [[nodiscard]] mpz_srcptr get() const { return value_; }
   [[nodiscard]] std::size_t bits() const { return mpz_sgn(value_) == 0 ? 0 : mpz_sizeinbase(value_, 2); }
   [[nodiscard]] bool is_odd() const { return mpz_odd_p(value_) != 0; }
@@ -68,7 +68,7 @@ class Number {
 
 class RsaKey final : public PublicKey {
  public:
-  RsaKey(const Number& modulus, const Number& exponent) {
+  RsaKey(const BigNumber& modulus, const BigNumber& exponent) {
     rsa_public_key_init(&key_);
     mpz_set(key_.n, modulus.get());
     mpz_set(key_.e, exponent.get());
@@ -79,7 +79,7 @@ class RsaKey final : public PublicKey {
 
   [[nodiscard]] bool has_signed(SignatureKind kind, ByteView message, ByteView signature) const override {
     if (signature.size() != key_.size) return false;  // RFC 8017 section 8.2.2, step 1
-    const Number given(signature);
+    const BigNumber given(signature);
     switch (kind) {
       case SignatureKind::RsaSha256:
       case SignatureKind::RsaSha384:
@@ -99,7 +99,7 @@ class RsaKey final : public PublicKey {
 
 class EllipticKey final : public PublicKey {
  public:
-  EllipticKey(EllipticCurve curve, const Number& x, const Number& y) : curve_(curve) {
+  EllipticKey(EllipticCurve curve, const BigNumber& x, const BigNumber& y) : curve_(curve) {
     ecc_point_init(&point_, curve == EllipticCurve::P256 ? nettle_get_secp_256r1() : nettle_get_secp_384r1());
     good_ = ecc_point_set(&point_, x.get(), y.get()) == 1;
   }
@@ -146,7 +146,7 @@ class Ed25519Key final : public PublicKey {
 Result<std::shared_ptr<const PublicKey>> rsa_key(ByteView modulus, ByteView exponent) {
   constexpr std::size_t kBytesMax = kRsaBitsMax / 8 + 1;  // with a zero in front, as some write them
   if (modulus.size() > kBytesMax || exponent.size() > kBytesMax) return error(Code::Invalid, "a number of an RSA key is too long");
-  const Number n(modulus), e(exponent);
+  const BigNumber n(modulus), e(exponent);
   if (n.bits() < kRsaBitsMin || n.bits() > kRsaBitsMax) return error(Code::Invalid, "an RSA key has {} bits; from {} to {}", n.bits(), kRsaBitsMin, kRsaBitsMax);
   if (e.bits() < 2 || e.bits() > kRsaExponentBitsMax || !e.is_odd() || !n.is_odd()) return error(Code::Invalid, "the numbers are of no RSA key that is in use");
   auto key = std::make_shared<const RsaKey>(n, e);
@@ -157,7 +157,7 @@ Result<std::shared_ptr<const PublicKey>> rsa_key(ByteView modulus, ByteView expo
 Result<std::shared_ptr<const PublicKey>> elliptic_key(EllipticCurve curve, ByteView x, ByteView y) {
   const std::size_t size = EllipticKey::coordinate_bytes(curve);
   if (x.size() != size || y.size() != size) return error(Code::Invalid, "a coordinate of this curve has {} bytes", size);
-  auto key = std::make_shared<const EllipticKey>(curve, Number(x), Number(y));
+  auto key = std::make_shared<const EllipticKey>(curve, BigNumber(x), BigNumber(y));
   if (!key->good()) return error(Code::Invalid, "the point is not on the curve");
   return std::shared_ptr<const PublicKey>(std::move(key));
 }

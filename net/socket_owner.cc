@@ -21,7 +21,7 @@ namespace {
 constexpr std::size_t kAnswerBytesMax = 8192;  // one socket with its attributes takes some 300
 constexpr int kStaleAnswersMax = 16;
 
-struct Request {
+struct DiagRequest {
   nlmsghdr head;
   inet_diag_req_v2 body;
 };
@@ -96,8 +96,8 @@ struct SocketOwner::Question {
     return listening ? fmt::format("a listener at {}", near.to_string())
                      : fmt::format("a socket from {} to {}", near.to_string(), far.to_string());
   }
-  [[nodiscard]] Request request(std::uint32_t sequence) const {
-    Request out{};
+  [[nodiscard]] DiagRequest request(std::uint32_t sequence) const {
+    DiagRequest out{};
     out.head.nlmsg_len = sizeof out;
     out.head.nlmsg_type = SOCK_DIAG_BY_FAMILY;
     out.head.nlmsg_flags = NLM_F_REQUEST;
@@ -141,7 +141,7 @@ Result<SocketFacts> SocketOwner::listener_at(const Address& where) {
 }
 
 Result<SocketFacts> SocketOwner::ask(const Question& question) {
-  const Request request = question.request(++sequence_);
+  const DiagRequest request = question.request(++sequence_);
   if (::send(fd_.get(), &request, sizeof request, MSG_DONTWAIT | MSG_NOSIGNAL) < 0) return socket_error("sock_diag", errno);
   alignas(nlmsghdr) std::array<char, kAnswerBytesMax> answer;
   for (int n = 0; n < kStaleAnswersMax; ++n) {
@@ -178,7 +178,7 @@ Result<std::vector<SocketEntry>> SocketOwner::sockets() {
 
 // The kernel makes the next part of the list while this one is read, so nothing is waited for.
 Status SocketOwner::list(std::uint8_t family, std::vector<SocketEntry>& into) {
-  Request request{};
+  DiagRequest request{};
   request.head.nlmsg_len = sizeof request;
   request.head.nlmsg_type = SOCK_DIAG_BY_FAMILY;
   request.head.nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;

@@ -17,7 +17,7 @@ namespace mesh::server {
 namespace {
 
 constexpr DecodeLimits kKeyringMax{.size_max = 16 * 1024, .memory_max = 256 * 1024};
-constexpr std::size_t kNamesTold = 5;
+constexpr std::size_t kHostsListedMax = 5;
 
 std::uint32_t id_of_key(const Bytes& key) { return gossip::key_id(key).value(); }
 
@@ -191,7 +191,7 @@ void KeyringService::change(Work work) {
     if (after == before) return command;
     std::vector<std::string> late = behind();
     if (work.asked.op != model::KeyringOp::Install && !work.asked.force && !late.empty()) {
-      late.resize(std::min(late.size(), kNamesTold));
+      late.resize(std::min(late.size(), kHostsListedMax));
       return error(Code::Precondition, "this would cut hosts off that live: {}; wait, see 'meshctl keyring list', or use --force: they come back when they reach a server",
                    fmt::join(late, ", "));
     }

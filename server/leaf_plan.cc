@@ -11,21 +11,21 @@ namespace mesh::server {
 
 namespace {
 
-using Kind = model::SpiffeId::Kind;
+using IdentityKind = model::SpiffeId::Kind;
 
-Kind kind_of(const LeafSubject& subject) {
-  if (!subject.service.empty()) return Kind::Service;
-  return subject.kind == model::JoinKind::Server ? Kind::Server : Kind::Agent;
+IdentityKind kind_of(const LeafSubject& subject) {
+  if (!subject.service.empty()) return IdentityKind::Service;
+  return subject.kind == model::JoinKind::Server ? IdentityKind::Server : IdentityKind::Agent;
 }
 
 std::vector<std::string> names_of(const model::SpiffeId& id, const LeafSubject& subject) {
   switch (id.kind) {
-    case Kind::Service:
+    case IdentityKind::Service:
       return {model::service_sni(id.name, id.datacenter, id.trust_domain),
               model::node_dns_name(subject.node_id.text(), id.datacenter, id.trust_domain)};
-    case Kind::Server:
+    case IdentityKind::Server:
       return {model::server_sni(id.datacenter, id.trust_domain)};
-    case Kind::Agent:
+    case IdentityKind::Agent:
       break;
   }
   return {};
@@ -43,9 +43,9 @@ Bytes serial_from(ByteView random) {
 
 LeafPlan plan_leaf(const model::Cluster& cluster, const model::CaRoot& root, const LeafSubject& subject, ByteView random,
                    WallTime now) {
-  const Kind kind = kind_of(subject);
+  const IdentityKind kind = kind_of(subject);
   const model::SpiffeId id{kind, model::trust_domain(cluster.id, cluster.domain), cluster.datacenter,
-                           kind == Kind::Service ? subject.service : subject.node_id.text()};
+                           kind == IdentityKind::Service ? subject.service : subject.node_id.text()};
   LeafPlan plan;
   plan.serial = serial_from(random);
   plan.row.serial = to_hex(plan.serial);
@@ -71,7 +71,7 @@ net::LeafSpec leaf_spec(const LeafPlan& plan, const net::CsrInfo& request) {
 
 std::string chain_above(const std::vector<const model::CaRoot*>& roots, const LeafSubject& subject) {
   const model::CaRoot& root = *active_root(roots);
-  if (kind_of(subject) == Kind::Server) return root.earlier + root.certificate;  // in this order: see lineage()
+  if (kind_of(subject) == IdentityKind::Server) return root.earlier + root.certificate;  // in this order: see lineage()
   const std::vector<std::string> earlier = split_certificates(root.earlier);
   return roots.size() > 1 && !earlier.empty() ? earlier.front() : std::string();
 }

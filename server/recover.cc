@@ -23,7 +23,7 @@ MESH_MESSAGE_TABLE(Recovery, MESH_RECOVERY_FIELDS)
 
 namespace {
 
-constexpr std::size_t kPieceBytes = 1024 * 1024;
+constexpr std::size_t kRecoverChunkBytes = 1024 * 1024;
 
 Status load_record(StateMachine& machine, model::SnapshotReader::Record record) {
   for (model::RowChange& row : record.rows)
@@ -36,8 +36,8 @@ Result<raft::Index> load_snapshot(StateMachine& machine, const std::string& path
   MESH_TRY(content, read_file(path, ByteCount(model::kSnapshotBytesMax)));
   model::SnapshotReader reader;
   machine.begin_load();
-  for (std::size_t at = 0; at < content.size(); at += kPieceBytes) {
-    reader.feed(ByteView(content).substr(at, kPieceBytes));
+  for (std::size_t at = 0; at < content.size(); at += kRecoverChunkBytes) {
+    reader.feed(ByteView(content).substr(at, kRecoverChunkBytes));
     while (true) {
       MESH_TRY(record, reader.next());
       if (!record) break;
@@ -154,7 +154,7 @@ Status Recoverer::Parts::exchange(const raft::LogBase& base) {
   MESH_TRY(replacement, tables.replace());
   for (model::RowCursor cursor; !cursor.done;) {
     std::vector<raft::Row> rows;
-    for (model::RowChange& row : machine.state().next_rows(cursor, kPieceBytes))
+    for (model::RowChange& row : machine.state().next_rows(cursor, kRecoverChunkBytes))
       rows.push_back({row.table_id.value(), std::move(row.key), std::move(*row.value)});
     if (!rows.empty()) MESH_TRY_STATUS(replacement->add(std::move(rows)));
   }

@@ -39,18 +39,18 @@ struct WaitingStream final : net::RpcServerStreamObserver {
 
 // through: the server that passes the call on.
 net::RpcPeer caller_in(const model::ForwardRequest& request, const std::string& through) {
-  using Kind = net::RpcPeer::Kind;
+  using PeerKind = net::RpcPeer::Kind;
   switch (request.caller_kind) {
     case model::ForwardKind::Local:
-      return {Kind::Local, through};
+      return {PeerKind::Local, through};
     case model::ForwardKind::Agent:
-      return {Kind::Agent, request.caller_id, request.caller_key};
+      return {PeerKind::Agent, request.caller_id, request.caller_key};
     case model::ForwardKind::Server:
-      return {Kind::Server, request.caller_id, request.caller_key};
+      return {PeerKind::Server, request.caller_id, request.caller_key};
     case model::ForwardKind::Joining:
       break;
   }
-  return {Kind::Joining, ""};
+  return {PeerKind::Joining, ""};
 }
 
 }  // namespace

@@ -8,13 +8,13 @@ namespace mesh::server {
 
 namespace {
 
-constexpr ByteCount kFileBytesMax{256 * 1024};
+constexpr ByteCount kServerFileBytesMax{256 * 1024};
 
 // Present while a server is being made: what lies beside it, without server.json, never served anybody.
 std::string marker_file(const std::string& data_dir) { return data_dir + "/creating"; }
 
 Result<bool> exists(const std::string& path) {
-  const Result<Bytes> content = read_file(path, kFileBytesMax);
+  const Result<Bytes> content = read_file(path, kServerFileBytesMax);
   if (content.ok() || content.error().code == Code::Overloaded) return true;
   if (content.error().code == Code::NotFound) return false;
   return content.error();

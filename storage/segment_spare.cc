@@ -6,7 +6,7 @@
 
 namespace mesh::storage {
 namespace {
-constexpr std::uint64_t kZeroChunkBytes = 256u << 10;
+constexpr std::uint64_t kSpareChunkBytes = 256u << 10;
 constexpr std::uint64_t kSyncStepBytes = 1u << 20;  // bounds what finish() may have to wait for
 }  // namespace
 
@@ -25,7 +25,7 @@ Status SegmentSpare::begin() {
 }
 
 Status SegmentSpare::zero_to(std::uint64_t end) {
-  const Bytes zeros(static_cast<std::size_t>(std::min(kZeroChunkBytes, end > zeroed_ ? end - zeroed_ : 0)), '\0');
+  const Bytes zeros(static_cast<std::size_t>(std::min(kSpareChunkBytes, end > zeroed_ ? end - zeroed_ : 0)), '\0');
   while (zeroed_ < end) {
     const std::uint64_t chunk = std::min<std::uint64_t>(zeros.size(), end - zeroed_);
     MESH_TRY_STATUS(file_->write_at(zeroed_, ByteView(zeros).substr(0, static_cast<std::size_t>(chunk))));

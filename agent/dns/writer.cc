@@ -9,7 +9,7 @@ constexpr std::size_t kPointerMax = 0x3fff;
 constexpr std::size_t kTxtStringMax = 255;
 constexpr std::size_t kTxtMax = 16 * kTxtStringMax;
 
-void store16(Bytes& out, std::size_t at, std::size_t value) {
+void write16_at(Bytes& out, std::size_t at, std::size_t value) {
   out[at] = static_cast<char>(value >> 8 & 0xff);
   out[at + 1] = static_cast<char>(value & 0xff);
 }
@@ -104,12 +104,12 @@ void Writer::finish(const Header& query, const ReplyFlags& flags, std::uint16_t 
   if (flags.authoritative) word |= 0x0400U;
   if (flags.truncated) word |= 0x0200U;
   if (flags.recursion_available) word |= 0x0080U;
-  store16(out_, 0, query.id);
-  store16(out_, 2, word);
-  store16(out_, 4, question_count_);
-  store16(out_, 6, counts_[0]);
-  store16(out_, 8, counts_[1]);
-  store16(out_, 10, counts_[2] + (with_edns_ ? 1 : 0));
+  write16_at(out_, 0, query.id);
+  write16_at(out_, 2, word);
+  write16_at(out_, 4, question_count_);
+  write16_at(out_, 6, counts_[0]);
+  write16_at(out_, 8, counts_[1]);
+  write16_at(out_, 10, counts_[2] + (with_edns_ ? 1 : 0));
 }
 
 void Writer::begin(Owner owner, Type type, std::uint32_t ttl_s) {
@@ -136,7 +136,7 @@ bool Writer::end(const Mark& start, Section section, std::size_t data_start) {
     target_count_ = start.targets;
     return false;
   }
-  store16(out_, data_start - 2, out_.size() - data_start);
+  write16_at(out_, data_start - 2, out_.size() - data_start);
   ++count;
   return true;
 }

@@ -29,7 +29,7 @@ Leaves leaves_of(const JsonValue& entry, std::string_view side) {
 }
 
 // "Path: before -> after" for each that differs.
-std::vector<std::string> differences(const JsonValue& entry) {
+std::vector<std::string> entry_differences(const JsonValue& entry) {
   Leaves before = leaves_of(entry, "Before"), after = leaves_of(entry, "After");
   for (const auto& [path, text] : before) after.try_emplace(path);
   std::vector<std::string> lines;
@@ -51,7 +51,7 @@ std::string change_cell(const JsonValue& entry) {
   if (after.is_null()) return "deleted";
   if (before.is_null()) return gist_of(after).empty() ? "made" : "made: " + gist_of(after);
   if (gist_of(before) != gist_of(after)) return fmt::format("{} -> {}", gist_of(before), gist_of(after));
-  const std::vector<std::string> lines = differences(entry);
+  const std::vector<std::string> lines = entry_differences(entry);
   if (lines.empty()) return "as before";
   const std::string first = lines.front().size() > kShownBytes ? lines.front().substr(0, lines.front().find(':')) : lines.front();
   return lines.size() == 1 ? first : fmt::format("{}, and {} more", first, lines.size() - 1);
@@ -79,7 +79,7 @@ std::string changes_text(const JsonValue& history) {
   std::string text;
   for (const JsonValue& entry : history.find("Entries")->items()) {
     text += printable(fmt::format("{} {}: change {} at {} by {}", cell(entry, "Kind"), name_cell(entry), cell(entry, "Index"), time_cell(entry), by_cell(entry))) + "\n";
-    for (const std::string& line : differences(entry)) text += fmt::format("  {}\n", printable(line));
+    for (const std::string& line : entry_differences(entry)) text += fmt::format("  {}\n", printable(line));
   }
   return text;
 }

@@ -11,7 +11,7 @@ namespace mesh::cli {
 namespace {
 
 constexpr Duration kPatience = minutes(10);  // a large state takes its time
-constexpr Duration kLookEvery = milliseconds(300);
+constexpr Duration kReplacePollInterval = milliseconds(300);
 constexpr Duration kCallTime = seconds(15);
 
 enum class Stage { Joining, CatchingUp, Removing, Done };
@@ -70,7 +70,7 @@ Status replace(Invocation& run) {
   MESH_TRY(at_first, client->get_json("/v1/mesh/cluster"));
   MESH_TRY_STATUS(check_was_member(*client, at_first, before));
   std::string told;
-  for (Duration waited{}; waited < kPatience; waited += kLookEvery) {
+  for (Duration waited{}; waited < kPatience; waited += kReplacePollInterval) {
     const auto cluster = client->get_json("/v1/mesh/cluster");
     if (!cluster.ok() && !may_pass(cluster.error())) return cluster.error();
     const Look look = cluster.ok() ? look_at(*cluster, before, after) : Look{Stage::CatchingUp, cluster.error().message};
@@ -85,7 +85,7 @@ Status replace(Invocation& run) {
       const auto removed = client->call(net::HttpMethod::Delete, "/v1/mesh/members/" + url_escape(look.goes));
       if (!removed.ok() && !may_pass(removed.error()) && removed.error().code != Code::NotFound) return removed.error();
     }
-    client->pause(kLookEvery);
+    client->pause(kReplacePollInterval);
   }
   return error(Code::Timeout, "{}; nothing is lost: repeat this command to go on", told);
 }

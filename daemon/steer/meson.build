@@ -19,7 +19,7 @@ steer_protocol = declare_dependency(link_with: steer_protocol_lib, include_direc
 steer_lib = static_library('steer', 'backend.cc', 'bpf_object.cc', 'capture.cc', 'capture_list.cc', 'capture_programs.cc', 'capture_verbs.cc', 'capture_watch.cc',
   'checks.cc', 'egress_guard.cc', 'egress_watch.cc', 'exposure_guard.cc', 'network_key.cc',
   'nft_capture.cc', 'nftables.cc', 'service.cc', 'sk_lookup.cc', 'trouble.cc', steer_built_in,
-  include_directories: root, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h',
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h',
   dependencies: [agent, base, cli, net, libbpf, steer_protocol])
 steer = declare_dependency(link_with: steer_lib, include_directories: root, dependencies: [agent, base, cli, net, libbpf, steer_protocol])
 

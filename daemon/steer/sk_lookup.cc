@@ -37,7 +37,7 @@ constexpr std::uint32_t kSlotDnsTcp = 129;
 constexpr std::size_t kCounters = 3;
 static_assert(2 * kSetSlots == kSlotDnsUdp);
 
-Trouble load_trouble(int errno_value) {
+Trouble steer_load_trouble(int errno_value) {
   if (errno_value != EPERM && libbpf_probe_bpf_prog_type(BPF_PROG_TYPE_SK_LOOKUP, nullptr) == 0)
     return Trouble{Fault::KernelTooOld, fmt::format("kernel {} has no sk_lookup programs", kernel_release()),
                    "a kernel from 5.9, built with CONFIG_BPF_SYSCALL"};
@@ -56,7 +56,7 @@ int map_fd(const bpf_object* object, const char* name) { return bpf_object__find
 // Loads the program over the pinned maps; makes and pins those that are missing.
 Trouble load(const std::string& map_folder, Loaded& out) {
   BpfObject object;
-  if (const int cause = load_over_pins(built_in_program(), map_folder, object); cause != 0) return load_trouble(cause);
+  if (const int cause = load_over_pins(built_in_program(), map_folder, object); cause != 0) return steer_load_trouble(cause);
   const bpf_program* program = bpf_object__find_program_by_name(object.get(), "steer");
   if (program == nullptr) return Trouble{Fault::Failed, "the built-in program has no function steer", ""};
   out.program = bpf_program__fd(program);

@@ -435,10 +435,10 @@ void ServerCore::finish(Status why) {
   });
 }
 
-class Session final : public HttpServerSession {
+class Http1ServerSession final : public HttpServerSession {
  public:
-  explicit Session(std::shared_ptr<ServerCore> core) : core_(std::move(core)) {}
-  ~Session() override {
+  explicit Http1ServerSession(std::shared_ptr<ServerCore> core) : core_(std::move(core)) {}
+  ~Http1ServerSession() override {
     core_->observer = nullptr;
     const bool busy = core_->state != ServerCore::State::Waiting && core_->state < ServerCore::State::Lingering;
     core_->finish(busy ? Status(error(Code::Cancelled, "the connection was given up")) : Status());
@@ -467,7 +467,7 @@ std::unique_ptr<HttpServerSession> serve_http1(std::unique_ptr<ByteStream> strea
                                                HttpServerObserver& observer, Bytes early) {
   auto core = std::make_shared<ServerCore>(std::move(stream), options, observer);
   core->start(std::move(early));
-  return std::make_unique<Session>(std::move(core));
+  return std::make_unique<Http1ServerSession>(std::move(core));
 }
 
 }  // namespace mesh::net

@@ -2,7 +2,7 @@
 sim_parts_lib = static_library('sim_parts',
   'client.cc', 'cuts.cc', 'event_queue.cc', 'faults.cc', 'linearize.cc', 'network.cc', 'outcome.cc', 'plays.cc', 'process.cc', 'profile.cc',
   'raft_checker.cc', 'kv.cc', 'sim_tables.cc',
-  include_directories: root, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [raft])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [raft])
 sim_parts = declare_dependency(link_with: sim_parts_lib, include_directories: root, dependencies: [raft])
 
 # The simulated disk, for the tests of storage/ and for the simulator.
@@ -23,7 +23,7 @@ sim_member = declare_dependency(link_with: sim_member_lib, include_directories: 
 
 sim_gossip_lib = static_library('sim_gossip',
   'gossip_checker.cc', 'gossip_host.cc', 'gossip_pool.cc', 'gossip_profile.cc',
-  include_directories: root, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [sim_parts, gossip])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [sim_parts, gossip])
 sim_gossip = declare_dependency(link_with: sim_gossip_lib, include_directories: root, dependencies: [sim_parts, gossip])
 
 sim_mesh_lib = static_library('sim_mesh',
@@ -34,7 +34,7 @@ sim_mesh = declare_dependency(link_with: sim_mesh_lib, include_directories: root
 
 # mesh/virtual_loop.cc stands in for net/loop.cc and net/timer_uv.cc, so it belongs to the program: the linker meets it first.
 sim = executable('sim', 'main.cc', 'minimise.cc', 'mesh/virtual_loop.cc',
-  include_directories: root, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [sim_raft, sim_member, sim_gossip, sim_mesh])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [sim_raft, sim_member, sim_gossip, sim_mesh])
 test('sim_raft', sim, args: ['--seeds', '15', '--stop-at-failure'], suite: 'sim', timeout: 300)
 test('sim_raft_is_deterministic', sim, args: ['--first', '1000', '--seeds', '4', '--twice'], suite: 'sim', timeout: 300)
 test('sim_members', sim, args: ['--what', 'members', '--seeds', '12', '--stop-at-failure'], suite: 'sim', timeout: 300)
@@ -49,7 +49,7 @@ test('sim_gossip_is_deterministic', sim, args: ['--what', 'gossip', '--first', '
 # What the data plane's protections are worth (docs/resilience.md); scripts/bench resilience prints the table.
 sim_calls_lib = static_library('sim_calls',
   'calls/calls.cc', 'calls/shared_rate.cc',
-  include_directories: root, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [sim_parts, agent_proxy, rate_shares])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [sim_parts, agent_proxy, rate_shares])
 sim_calls = declare_dependency(link_with: sim_calls_lib, include_directories: root, dependencies: [sim_parts, agent_proxy, rate_shares])
 executable('calls', 'calls/main.cc',
   include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [sim_calls])

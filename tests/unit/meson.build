@@ -28,7 +28,7 @@ test('unit_base', unit_base)
 
 unit_sim = executable('unit_sim',
   'sim/calls_test.cc', 'sim/linearize_test.cc', 'sim/parts_test.cc',
-  include_directories: root, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [sim_parts, sim_calls, unit_test_dep])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [sim_parts, sim_calls, unit_test_dep])
 test('unit_sim', unit_sim)
 subdir('agent/dns')
 subdir('agent/http_api')
