@@ -40,17 +40,22 @@ fuzz_targets = {
 # libFuzzer reads every counter after each input: those of code that a target cannot reach go. mold 1.10 keeps them.
 reachable_only = ['-fuse-ld=bfd', '-Wl,--gc-sections', '-Wl,-z,start-stop-gc']
 
-if not get_option('fuzz')
-  replay = static_library('replay', 'replay_main.cc', include_directories: root, implicit_include_directories: false, dependencies: base)
+fuzz_kwargs = {'include_directories': root, 'implicit_include_directories': false, 'cpp_pch': '../../base/pch/pch.h'}
+if get_option('fuzz')
+  foreach name, dependencies : fuzz_targets
+    executable(name + '_fuzz', name + '_fuzz.cc', link_args: ['-fsanitize=fuzzer'] + reachable_only, dependencies: dependencies,
+      kwargs: fuzz_kwargs)
+  endforeach
+else
+  replay_sources = []
+  replay_dependencies = []
+  foreach name, dependencies : fuzz_targets
+    replay_sources += name + '_fuzz.cc'
+    replay_dependencies += dependencies
+  endforeach
+  all_targets = custom_target(input: replay_sources, output: 'all_targets.cc', command: [find_program('combine.py'), '@OUTPUT@', '@INPUT@'])
+  replay = executable('replay', 'replay_main.cc', all_targets, dependencies: replay_dependencies, kwargs: fuzz_kwargs)
+  foreach name : fuzz_targets.keys()
+    test('fuzz_corpus_' + name, replay, args: [name, meson.current_source_dir() / 'corpus' / name], suite: 'fuzz')
+  endforeach
 endif
-
-foreach name, dependencies : fuzz_targets
-  if get_option('fuzz')
-    executable(name + '_fuzz', name + '_fuzz.cc', include_directories: root, implicit_include_directories: false,
-      link_args: ['-fsanitize=fuzzer'] + reachable_only, dependencies: dependencies)
-  else
-    over_corpus = executable(name + '_fuzz', name + '_fuzz.cc', include_directories: root, implicit_include_directories: false,
-      link_with: replay, dependencies: [base] + dependencies)
-    test('fuzz_corpus_' + name, over_corpus, args: meson.current_source_dir() / 'corpus' / name, suite: 'fuzz')
-  endif
-endforeach

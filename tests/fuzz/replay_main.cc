@@ -1,45 +1,55 @@
-// Runs a fuzz target once over the files of the folders given, in builds without libFuzzer. Exit status 1 if a folder
-// cannot be read or holds nothing: a target without seeds tests nothing.
+// replay TARGET CORPUS: runs a fuzz target once over the files in the folder CORPUS and the inputs in
+// CORPUS.pack, in builds without libFuzzer. A target without inputs tests nothing, so that is an error.
 #include <cstdint>
 #include <cstdio>
 #include <filesystem>
+#include <sstream>
 #include <string>
 #include <system_error>
+#include <vector>
 
+#include "base/base64.h"
 #include "base/file.h"
-
-extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size);
+#include "tests/fuzz/replay.h"
 
 namespace {
 
-constexpr mesh::ByteCount kInputMax{1 << 20};
+using namespace mesh;
 
-// Inputs run, or -1 after a message.
-int replay(const std::string& folder) {
-  int inputs = 0;
+constexpr ByteCount kFileMax{16 << 20};
+
+Result<std::vector<Bytes>> read_corpus(const std::string& folder) {
+  std::vector<Bytes> inputs;
   std::error_code cause;
   for (const auto& entry : std::filesystem::directory_iterator(folder, cause)) {
-    const auto input = mesh::read_file(entry.path().string(), kInputMax);
-    if (!input.ok()) {
-      std::fprintf(stderr, "%s\n", input.error().message.c_str());
-      return -1;
-    }
-    LLVMFuzzerTestOneInput(reinterpret_cast<const std::uint8_t*>(input->data()), input->size());
-    ++inputs;
+    MESH_TRY(input, read_file(entry.path().string(), kFileMax));
+    inputs.push_back(std::move(input));
   }
-  if (cause) std::fprintf(stderr, "%s: %s\n", folder.c_str(), cause.message().c_str());
-  return cause ? -1 : inputs;
+  if (cause) return io_error(folder, cause.value());
+  if (!std::filesystem::exists(folder + ".pack")) return inputs;
+  MESH_TRY(pack, read_file(folder + ".pack", kFileMax));
+  std::istringstream lines(pack);
+  for (std::string line; std::getline(lines, line);) {
+    MESH_TRY(input, base64_decode(line).context("in {}.pack", folder));
+    inputs.push_back(std::move(input));
+  }
+  return inputs;
 }
 
 }  // namespace
 
 int main(int argc, char** argv) {
-  int inputs = 0;
-  for (int i = 1; i < argc; ++i) {
-    const int run = replay(argv[i]);
-    if (run < 0) return 1;
-    inputs += run;
+  const FuzzTarget target = argc == 3 ? find_fuzz_target(argv[1]) : nullptr;
+  if (target == nullptr) {
+    std::fprintf(stderr, "usage: replay TARGET CORPUS\n");
+    return 2;
   }
-  std::printf("%d inputs\n", inputs);
-  return inputs > 0 ? 0 : 1;
+  const auto inputs = read_corpus(argv[2]);
+  if (!inputs.ok()) {
+    std::fprintf(stderr, "%s\n", inputs.error().message.c_str());
+    return 1;
+  }
+  for (const Bytes& input : *inputs) target(reinterpret_cast<const std::uint8_t*>(input.data()), input.size());
+  std::printf("%zu inputs\n", inputs->size());
+  return inputs->empty() ? 1 : 0;
 }
