@@ -35,6 +35,12 @@ if get_option('b_sanitize') != 'none'
   # Stack traces do not need it; to watch variables in gdb, build with -Doptimization=0 -Db_sanitize=none.
   add_project_arguments(cpp.get_supported_arguments('-fno-var-tracking'), language: 'cpp')
 endif
+if get_option('b_sanitize') == 'none' and get_option('optimization') not in ['0', 'plain']
+  # Debian's compilers enable no hardening by default. tests/lint/hardening.sh checks the result.
+  add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2', cpp.get_supported_arguments(
+    '-fstack-protector-strong', '-fstack-clash-protection', '-fcf-protection', '-mbranch-protection=standard'), language: ['c', 'cpp'])
+  add_project_link_arguments('-Wl,-z,relro,-z,now', language: ['c', 'cpp'])
+endif
 if get_option('fuzz')
   # Every object is instrumented; the fuzz targets alone link libFuzzer's main.
   add_project_arguments('-fsanitize=fuzzer-no-link', language: ['c', 'cpp'])
