@@ -61,11 +61,13 @@ packages_of() {
 
 installed() { dpkg-query -W -f '${db:Status-Status} ${Package}\n' 2>/dev/null | sed -n 's/^installed //p' | sort -u; }
 
+missing_packages() { comm -13 <(installed) <(for section in "$@"; do packages_of "$section"; done | sort -u); }
+
 # packages SECTION...: installs what is missing of these sections, without questions, without starting services, and without removing
 # another mail or FTP server that the machine has.
 packages() {
-  local missing section
-  mapfile -t missing < <(comm -13 <(installed) <(for section in "$@"; do packages_of "$section"; done | sort -u))
+  local missing
+  mapfile -t missing < <(missing_packages "$@")
   [ ${#missing[@]} -eq 0 ] && return 0
   command -v apt-get >/dev/null || die "no apt-get here; install by hand: ${missing[*]}"
   [ "$(id -u)" -eq 0 ] || die "packages are missing; run as root: apt-get install ${missing[*]}"
@@ -130,7 +132,8 @@ release() {
 build() {
   local folder=$1
   shift
-  ninja -k 0 -j "$jobs" -C "$folder" "$@" >"$folder.build.log" 2>&1 && return 0
+  # Huge pages save the compiler most of its page faults.
+  GLIBC_TUNABLES=glibc.malloc.hugetlb=1 ninja -k 0 -j "$jobs" -C "$folder" "$@" >"$folder.build.log" 2>&1 && return 0
   grep -m 20 -A 6 -E 'error:|FAILED:|undefined reference' "$folder.build.log" >&2 || tail -n 30 "$folder.build.log" >&2
   return 1
 }
@@ -147,7 +150,7 @@ fuzz_one() {
   local name=$1 folder=build/fuzz/$1
   shift
   [ ! -f "tests/fuzz/$name.dict" ] || set -- "$@" -dict="tests/fuzz/$name.dict"
-  mkdir -p "$folder/corpus"
+  tests/fuzz/pack.py unpack "tests/fuzz/corpus/$name.pack" "$folder/corpus" || return 1
   if $fuzz_build/tests/fuzz/"${name}_fuzz" "$@" -timeout=10 -rss_limit_mb=2048 -print_final_stats=1 \
     -artifact_prefix="$folder/" "$folder/corpus" "tests/fuzz/corpus/$name" >"$folder/log" 2>&1; then
     fuzz_runs=$(sed -n 's/^stat::number_of_executed_units: *//p' "$folder/log")

@@ -1,3 +1,9 @@
+# Suites: 'e2e' tests run the real programs. 'full' tests are slow, so only scripts/test --full and plain meson test run them.
+requires = find_program('requires')
+programs = [meshd, meshd_server, meshctl, meshd_steer]
+needs_hosts = ['root', 'namespaces']
+needs_bpf = needs_hosts + ['bpf']
+
 subdir('sim')
 subdir('fuzz')
 subdir('lint')
@@ -9,77 +15,60 @@ if get_option('unit_tests')
   doctest = declare_dependency()
   subdir('unit')
 endif
-
-# Real programs end to end. The longest ones first: they wait, mostly.
-test('e2e_dev', find_program('e2e/dev_test.py'), args: [meshd, meshctl], depends: meshd_server, timeout: 120)
-
-# Needs root: network namespaces, a bpf file system of its own. Without root it fails and says so.
-steer_agent = executable('steer_agent', 'e2e/steer_agent.cc', include_directories: root, implicit_include_directories: false,
-  dependencies: [base, net, steering])
-test('e2e_steer', find_program('e2e/steer_test.py'), args: [meshd_steer, steer_agent], timeout: 120)
-test('e2e_capture_kernel', find_program('e2e/capture_kernel_test.py'), args: [meshd_steer, steer_agent], timeout: 120)
-test('e2e_capture', find_program('e2e/capture_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
-test('e2e_capture_nftables', find_program('e2e/capture_test.py'), args: [meson.project_build_root(), 'nftables'],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
-test('e2e_exposure', find_program('e2e/exposure_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
-test('e2e_upstream_socket', find_program('e2e/upstream_socket_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 120)
-test('e2e_mesh', find_program('e2e/mesh_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
-test('e2e_dns', find_program('e2e/dns_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 120)
-test('e2e_members', find_program('e2e/members_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl], timeout: 120)
-test('e2e_pool', find_program('e2e/pool_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl], timeout: 240)
-
-join_flood = executable('join_flood', 'e2e/join_flood.cc', include_directories: root, implicit_include_directories: false,
-  dependencies: [base, model, net])
-test('e2e_cluster', find_program('e2e/cluster_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer, join_flood], timeout: 240)
-test('e2e_operator', find_program('e2e/operator_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl], timeout: 300)
-test('e2e_policy', find_program('e2e/policy_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
-test('e2e_programs', find_program('e2e/programs_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240, priority: 1)
-test('e2e_connections', find_program('e2e/connections_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
-test('e2e_onboarding', find_program('e2e/onboarding_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
-# Alone: its floods take all processors, and the calls beside them have the product's own deadlines.
-test('e2e_attack', find_program('e2e/attack_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 300, is_parallel: false, priority: -1)
-test('e2e_http', find_program('e2e/http_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
-test('e2e_traces', find_program('e2e/traces_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
-test('e2e_smuggling', find_program('e2e/smuggling_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 120)
-test('e2e_http_clients', find_program('e2e/http_clients_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 120)
-test('e2e_gateway', find_program('e2e/gateway_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
-test('e2e_gateway_entries', find_program('e2e/gateway_entries_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 120)
-test('e2e_adopt', find_program('e2e/adopt_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
-test('e2e_ca', find_program('e2e/ca_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 300, priority: 1)
-test('e2e_successor', find_program('e2e/successor_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
-test('e2e_outage', find_program('e2e/outage_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, meshd_steer], timeout: 240)
-
-test('monitoring', find_program('e2e/monitoring_test.py'), timeout: 60)
-
 subdir('torture')
-test('e2e_watch_lock', find_program('e2e/watch_lock_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server, meshctl, judge], timeout: 300)
-test('e2e_api_abuse', find_program('e2e/api_abuse_test.py'), args: [meson.project_build_root()],
-  depends: [meshd, meshd_server], timeout: 120)
+
+steer_agent = executable('steer_agent', 'e2e/steer_agent.cc', include_directories: root, implicit_include_directories: false,
+  cpp_pch: pch, dependencies: [base, net, steering])
+join_flood = executable('join_flood', 'e2e/join_flood.cc', include_directories: root, implicit_include_directories: false,
+  cpp_pch: pch, dependencies: [base, model, net])
+e2e_programs = programs + [steer_agent, join_flood, judge]
+alias_target('e2e_programs', e2e_programs)
+
+# The test e2e_NAME runs e2e/NAME_test.py with the build folder. Keep the list sorted. Optional keys:
+#   script   another NAME for the file        args      replaces the build folder
+#   needs    see ./requires; default: BPF     priority  higher ones start first
+#   full     true: in the suite 'full'        alone     true: no other test runs meanwhile
+build_root = meson.project_build_root()
+e2e_tests = {
+  'adopt': {'needs': needs_bpf + ['[http]', '[programs]']},
+  'api_abuse': {'needs': ['root']},
+  # Its floods use all processors, while the calls beside them have the product's own timeouts.
+  'attack': {'alone': true, 'priority': -1},
+  'ca': {'priority': 1},
+  'capture': {},
+  'capture_kernel': {'args': [meshd_steer, steer_agent]},
+  'capture_nftables': {'script': 'capture', 'args': [build_root, 'nftables']},
+  'cluster': {},
+  'connections': {},
+  'dev': {'args': [meshd, meshctl], 'needs': []},
+  'dns': {},
+  'exposure': {},
+  'gateway': {'needs': needs_bpf + ['[http]']},
+  'gateway_entries': {},
+  'http': {'needs': needs_bpf + ['[http]']},
+  'http_clients': {'needs': needs_bpf + ['[http]', 'npm']},
+  'members': {},
+  'mesh': {},
+  'monitoring': {'args': [], 'needs': ['[monitoring]']},
+  'onboarding': {},
+  'operator': {},
+  'outage': {},
+  'policy': {},
+  'pool': {},
+  'programs': {'needs': needs_bpf + ['[http]', '[programs]'], 'priority': 1},
+  'smuggling': {'needs': needs_bpf + ['[http]']},
+  'steer': {'args': [meshd_steer, steer_agent]},
+  'successor': {},
+  'traces': {'needs': needs_bpf + ['[monitoring]', 'npm']},
+  'upstream_socket': {},
+  'watch_lock': {},
+}
+foreach name, spec : e2e_tests
+  script = files('e2e' / spec.get('script', name) + '_test.py')
+  test('e2e_' + name, requires, args: [spec.get('needs', needs_bpf), '--', script, spec.get('args', build_root)],
+    depends: e2e_programs, suite: spec.get('full', false) ? ['e2e', 'full'] : 'e2e', timeout: 300,
+    is_parallel: not spec.get('alone', false), priority: spec.get('priority', 0))
+endforeach
 
 subdir('contract')
 subdir('clients')

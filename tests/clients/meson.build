@@ -1,10 +1,11 @@
 # Those that need no more than the section [clients] of scripts/packages; scripts/clients runs all.
-clients_test = find_program('clients_test.py')
+clients_test = files('clients_test.py')
 foreach name, families : {
   'patroni': ['patroni'],
   'libraries': ['python-consul'],
   'balancers': ['haproxy', 'nginx'],
   'dns': ['dnsmasq', 'unbound', 'dig', 'kdig', 'drill'],
 }
-  test('clients_' + name, clients_test, args: [meson.project_build_root()] + families, depends: [meshd, meshd_server, meshctl], timeout: 240)
+  test('clients_' + name, requires, args: [needs_hosts, '[clients]', '--', clients_test, meson.project_build_root(), families],
+    depends: programs, suite: name == 'patroni' ? ['e2e', 'full'] : 'e2e', timeout: 240)
 endforeach

@@ -2,5 +2,5 @@
 foreach name : ['checks', 'acl', 'audit', 'consul_config', 'discovery', 'dns', 'external', 'history', 'hostile', 'keys', 'leaf', 'login', 'owners',
     'query', 'rights', 'rollout', 'transport', 'ttl', 'txn', 'watch']
   test('contract_' + name, find_program(name + '_test.py'), args: [meson.project_build_root()],
-    depends: [meshd, meshd_server, meshctl], timeout: 120)
+    depends: [meshd, meshd_server, meshctl], suite: 'e2e', timeout: 120)
 endforeach

@@ -1,6 +1,13 @@
 python = import('python').find_installation('python3')
 lint = files('lint.py')
 foreach rule : ['layers', 'limits', 'calls', 'texts', 'headers']
-  test('lint_' + rule, python, args: [lint, '--cache', meson.current_build_dir() / 'headers', rule], suite: 'lint', timeout: 600)
+  test('lint_' + rule, python, args: [lint, '--cache', meson.current_build_dir() / 'headers', rule],
+    suite: rule == 'headers' ? ['lint', 'full'] : 'lint', timeout: 600)
 endforeach
 test('lint_finds_bad_examples', python, args: files('test_lint.py'), suite: 'lint', timeout: 120)
+foreach linter : ['clang-format', 'clang-tidy', 'flake8', 'mypy', 'shellcheck']
+  test('lint_' + linter, python, args: [files('standard.py'), '--build', meson.project_build_root(), linter],
+    suite: 'lint', timeout: 600, priority: 2)
+endforeach
+test('lint_finds_planted_errors', requires, args: ['[lint]', '--', files('test_standard.py')], suite: 'lint', timeout: 120)
+test('release_is_hardened', find_program('hardening.sh'), suite: 'lint', timeout: 120)

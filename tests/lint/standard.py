@@ -1,0 +1,127 @@
+#!/usr/bin/env python3
+"""Runs the standard linters on the files added since release 0.1.0. Older files are exempt, even if moved."""
+import argparse
+import collections
+import json
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+RELEASE = "3111cf2a"
+SKIPPED = 77
+CXX_FLAGS = ["-std=c++20", "-w", "-D_FILE_OFFSET_BITS=64", "-include", "base/pch/pch.h"]
+
+
+def git(root, *words):
+    command = ["git", "-c", "safe.directory=*", "-c", "core.quotePath=false", *words]
+    return subprocess.run(command, cwd=root, capture_output=True, text=True, check=True).stdout.splitlines()
+
+
+def new_files(root, release):
+    exempt = set(git(root, "ls-tree", "-r", "--name-only", release))
+    renames = ["--find-renames", "-l0", "--diff-filter=R", "--name-status"]
+    moves = git(root, "log", "--reverse", "--format=", *renames, f"{release}..HEAD")
+    for move in filter(None, moves + git(root, "diff", *renames, "HEAD")):
+        _, old, new = move.split("\t")
+        if old in exempt:
+            exempt = exempt - {old} | {new}
+    listed = git(root, "ls-files", "--cached", "--others", "--exclude-standard")
+    return sorted(path for path in set(listed) - exempt if (root / path).is_file())
+
+
+def language(path):
+    if path.suffix in (".h", ".cc", ".c"):
+        return "c++"
+    with path.open("rb") as file:
+        first_line = file.readline(100)
+    if path.suffix == ".py" or re.match(rb"#!.*\bpython", first_line):
+        return "python"
+    if path.suffix == ".sh" or re.match(rb"#!.*\b(ba)?sh\b", first_line):
+        return "shell"
+    return None
+
+
+def tidy_units(root, files, build):
+    """Groups the files by build target. One run per group parses their shared headers only once."""
+    targets = json.loads((build / "meson-info/intro-targets.json").read_text()) if build else []
+    left = {path for path in files if not path.endswith((".c", ".bpf.h"))}
+    headers = {path for path in left if path.endswith(".h")}
+    left -= headers
+    units = collections.defaultdict(list)
+    for target in targets:
+        for part in target["target_sources"]:
+            sources = {str(source) for source in part.get("sources", [])}
+            for unity in (path for path in part.get("generated_sources", []) if "-unity" in path):
+                included = re.findall(r"#include ?<(.*)>", Path(unity).read_text())
+                sources |= {str(Path(path).resolve()) for path in included}
+            if part.get("language") != "cpp":
+                continue
+            defines = tuple(word for word in part["parameters"] if word.startswith("-D"))
+            for path in sorted(path for path in left if str(root / path) in sources):
+                units[target["id"], defines].append(path)
+                left.remove(path)
+    for path in sorted(left):
+        units[path, ()].append(path)
+    text = "".join((root / path).read_text() for unit in units.values() for path in unit)
+    for header in sorted(path for path in headers if f'#include "{path}"' not in text):
+        units["headers", ()].append(header)
+    return [(defines, unit) for (_, defines), unit in units.items()]
+
+
+def clang_tidy(root, files, build, scratch):
+    only_new = json.dumps([{"name": f"/{path}"} for path in files])
+    for number, (defines, unit) in enumerate(tidy_units(root, files, build)):
+        source = scratch / f"unit{number}.cc"
+        source.write_text("".join(f'#include "{path}"\n' for path in unit))
+        yield ["clang-tidy", "--quiet", "--config-file=.clang-tidy", f"--line-filter={only_new}", source,
+               "--", f"-I{root}", *CXX_FLAGS, *defines]
+
+
+def mypy(root, files, build, scratch):
+    # One file per run, because scripts without a suffix all have the module name __main__.
+    return [["mypy", f"--cache-dir={scratch}", path] for path in files if not path.startswith("tests/")]
+
+
+def over_files(*command):
+    return lambda root, files, build, scratch: [[*command, *files]]
+
+
+LINTERS = {
+    "clang-format": ("c++", over_files("clang-format", "--dry-run", "--Werror")),
+    "clang-tidy": ("c++", clang_tidy),
+    "flake8": ("python", over_files("flake8")),
+    "mypy": ("python", mypy),
+    "shellcheck": ("shell", over_files("shellcheck")),
+}
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--root", type=Path, default=Path(__file__).resolve().parents[2])
+    parser.add_argument("--release", default=RELEASE, help="the commit whose files are exempt")
+    parser.add_argument("--build", type=Path, help="a meson build folder, for clang-tidy")
+    parser.add_argument("linters", nargs="+", choices=LINTERS)
+    options = parser.parse_args()
+    if missing := [name for name in ["git", *options.linters] if not shutil.which(name)]:
+        print(f"skipped: this test needs {', '.join(missing)}")
+        return SKIPPED
+    try:
+        added = new_files(options.root, options.release)
+    except subprocess.CalledProcessError:
+        print(f"skipped: this test needs the git history back to {options.release}")
+        return SKIPPED
+    failed = False
+    for name in options.linters:
+        wanted, commands = LINTERS[name]
+        files = [path for path in added if language(options.root / path) == wanted]
+        with tempfile.TemporaryDirectory() as scratch:
+            for command in commands(options.root, files, options.build, Path(scratch)) if files else []:
+                failed |= subprocess.run(command, cwd=options.root, check=False).returncode != 0
+    return int(failed)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
