@@ -9,6 +9,7 @@ import shutil
 import signal
 import subprocess
 import time
+import uuid
 
 from harness import expect, run, wait_until
 
@@ -45,6 +46,7 @@ class SystemdHost:
         run(["mount", "-t", "overlay", "overlay", "-o",
              f"lowerdir={tree},upperdir={host.path('upper')},workdir={host.path('work')}", self.root])
         self.write("/etc/hostname", f"{self.name}\n")
+        self.write("/etc/machine-id", f"{uuid.uuid4().hex}\n")
         self.write("/etc/hosts", f"127.0.0.1 localhost {self.name}\n")
         self.process = None
         self.groups = own_cgroups(self.host.namespace)
@@ -80,12 +82,17 @@ class SystemdHost:
         self.options = options
         self.log = open(self.host.path("console.log"), "ab")
         self.process = subprocess.Popen(
-            ["systemd-nspawn", "-D", self.root, f"--machine={self.name}", "--register=no", "--keep-unit", "--quiet",
+            ["systemd-nspawn", "-D", self.root, f"--machine={self.host.namespace}", "--register=no", "--keep-unit", "--quiet",
              "--resolv-conf=off", "--timezone=off", f"--network-namespace-path=/run/netns/{self.host.namespace}",
              *options, "-b"],
             stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log, start_new_session=True,
             preexec_fn=lambda: enter(self.groups))
         return wait_until(f"{self.name} boots", self.booted, BOOT_SECONDS_MAX, 0.2)
+
+    def bpf_options(self):
+        """Options for boot() that let meshd-steer use BPF, as on a real machine."""
+        return ["--capability=CAP_NET_ADMIN,CAP_BPF,CAP_NET_RAW", "--system-call-filter=bpf",
+                f"--bind={self.host.path('bpf')}:/sys/fs/bpf"]
 
     def booted(self):
         expect(self.process.poll() is None, f"systemd-nspawn ended with {self.process.poll()}: {self.console()}")

@@ -139,7 +139,7 @@ class Legacy:
         self.host.write("/usr/local/bin/report", JOB.format(ports=f"{WEB_PORT} {PLAIN_PORT}", address=self.server.host.address))
         os.chmod(self.host.path("/usr/local/bin/report"), 0o755)
         self.host.write("/etc/cron.d/report", f"@reboot {USER} /usr/local/bin/report\n")
-        state = self.host.boot(*self.units.bpf(self.host))
+        state = self.host.boot(*self.host.bpf_options())
         for port, name in ((WEB_PORT, "web"), (PLAIN_PORT, "plain")):
             self.wait_report(port, f"{name} called by {self.host.host.address}")
         for unit in ("nginx.service", "postgresql@15-main.service", "cron.service"):

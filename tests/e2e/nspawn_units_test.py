@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """The packages and their units under a real systemd, on hosts of systemd-nspawn: two of the mesh, and one that runs programs which
 know nothing of it. scripts/nspawn makes what this needs.
-
-    nspawn_test.py TREE RESTARTS PACKAGES NEWER-PACKAGES     folders: a Debian tree, with TREE.legacy for above it; the packages in two versions
 """
 
 import json
@@ -16,6 +14,7 @@ from collections import defaultdict
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import Failed, Steps, expect, run, wait_until  # noqa: E402
 from hosts import Network  # noqa: E402
+from nspawn_fleet import parse_options  # noqa: E402
 from nspawn_host import SystemdHost  # noqa: E402
 from nspawn_legacy import Legacy  # noqa: E402
 from nspawn_packages import Packages  # noqa: E402
@@ -38,15 +37,11 @@ class Units:
     def boot(self):
         told = []
         # Host a may steer by sk_lookup, as a real machine; host b may not, as in an ordinary container.
-        for host, options in ((self.a, self.bpf(self.a)), (self.b, [])):
+        for host, options in ((self.a, self.a.bpf_options()), (self.b, [])):
             host.write("/etc/resolv.conf", "nameserver 127.128.0.53\n")
             told.append(f"{host.name} is {host.boot(*options)}")
         failed = self.a.run(["systemctl", "--failed", "--plain", "--no-legend"])[1].strip()
         return "; ".join(told) + (f"; failed there: {failed}" if failed else "")
-
-    @staticmethod
-    def bpf(host):
-        return ["--capability=CAP_NET_ADMIN,CAP_BPF,CAP_NET_RAW", "--system-call-filter=bpf", f"--bind={host.host.path('bpf')}:/sys/fs/bpf"]
 
     def install(self):
         return self.packages.install({self.a: ["meshctl", "meshd", "meshd-server"], self.b: ["meshctl", "meshd"]})
@@ -253,11 +248,11 @@ class Units:
 
 
 def main():
-    tree, restart_count, *folders = sys.argv[1:5]
+    options = parse_options()
     steps = Steps()
     try:
         with Network("unit", 3) as network:
-            units = Units(network, tree, folders, int(restart_count))
+            units = Units(network, options.tree, [f"{options.packages}/{revision}" for revision in (1, 2)], options.restarts)
             try:
                 for step in (units.boot, units.install, units.security, units.not_joined, units.init, units.one_of_two, units.owners, units.unprivileged,
                              units.journal_levels, units.reload, units.scripts, units.restart, units.join, units.steering, units.reboot,
