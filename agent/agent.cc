@@ -42,25 +42,14 @@ Agent::~Agent() {
 }
 
 Status Agent::start(const std::vector<model::ServiceDefinition>& services, const std::vector<model::CheckDefinition>& checks) {
-  for (const auto& service : services)
-    MESH_TRY_STATUS(local_.add_service(service, {.source = Source::File, .now = servers_now()})
-                        .context("while registering service '{}' of the configuration", service.name));
-  MESH_TRY_STATUS(replace_checks(checks));
+  MESH_TRY(configured, apply_local_config({local_, {}}, services, checks, servers_now()));
+  local_ = std::move(configured.state);
+  own_checks_ = std::move(configured.check_ids);
   if (disk_) restore();
   leave_out_forbidden();
   local_changed();
   link_.start();
   ask_status();
-  return {};
-}
-
-Status Agent::replace_checks(const std::vector<model::CheckDefinition>& checks) {
-  for (const std::string& id : std::exchange(own_checks_, {})) (void)local_.remove_check(id);
-  for (const model::CheckDefinition& check : checks) {
-    const std::string& id = check.check_id.empty() ? check.name : check.check_id;
-    MESH_TRY_STATUS(local_.add_check(check, Source::File).context("while registering check '{}' of the configuration", id));
-    own_checks_.push_back(id);
-  }
   return {};
 }
 
@@ -164,29 +153,19 @@ void Agent::leave(AgentControl::Done done) {
                  });
 }
 
-Status Agent::replace_services(const std::vector<model::ServiceDefinition>& services, const std::vector<model::CheckDefinition>& checks) {
-  std::vector<std::string> gone;
-  for (const auto& [id, service] : local_.services()) {
-    const auto same = [&key = id](const model::ServiceDefinition& s) {
-      return model::fold_name(s.id.empty() ? s.name : s.id) == model::fold_name(key);
-    };
-    if (service.source == Source::File && std::none_of(services.begin(), services.end(), same)) gone.push_back(id);
-  }
-  for (const std::string& id : gone) MESH_TRY_STATUS(local_.remove_service(id));
-  const LocalState before = local_;
-  Status first;
-  for (const auto& service : services) {
-    Status added = local_.add_service(service, {.source = Source::File, .replace_existing_checks = true, .now = servers_now()})
-                       .context("while registering service '{}' of the configuration", service.name);
-    if (first.ok()) first = std::move(added);
-  }
-  if (Status added = replace_checks(checks); first.ok()) first = std::move(added);
-  for (const std::string& id : own_checks_)  // they went with their service's
-    if (const LocalCheck* old = before.checks().find(id)) (void)local_.report_check(id, old->row.status, old->row.output);
+Result<LocalConfig> Agent::prepare_reload(const std::vector<model::ServiceDefinition>& services,
+                                          const std::vector<model::CheckDefinition>& checks) const {
+  return apply_local_config({local_, own_checks_}, services, checks, servers_now());
+}
+
+void Agent::commit_reload(LocalConfig prepared, model::ScriptChecks scripts) {
+  local_ = std::move(prepared.state);
+  own_checks_ = std::move(prepared.check_ids);
+  options_.scripts = scripts;
+  checks_.set_scripts(scripts);
   leave_out_forbidden();
   if (store_) store_->changed(local_);  // a service of the API may have become one of the configuration
   local_changed();
-  return first;
 }
 
 void Agent::check_result(const std::string& check_id, model::CheckStatus status, std::string_view output) {

@@ -22,6 +22,7 @@
 #include "agent/checks/external.h"
 #include "agent/checks/runner.h"
 #include "agent/control.h"
+#include "agent/local_config.h"
 #include "agent/local_state.h"
 #include "agent/local_store.h"
 #include "agent/rollout_reports.h"
@@ -75,9 +76,11 @@ class Agent {
   void maintain(const AgentControl::Maintenance& maintenance, AgentControl::Done done);
   void leave(AgentControl::Done done);
 
-  // The configuration was read again: its services take the place of those it had before. Errors: a service that cannot
-  // be registered, while the others are.
-  Status replace_services(const std::vector<model::ServiceDefinition>& services, const std::vector<model::CheckDefinition>& checks = {});
+  // A reload has two steps, called in the same loop iteration. The first changes nothing, and fails if a
+  // service or check cannot be registered.
+  [[nodiscard]] Result<LocalConfig> prepare_reload(const std::vector<model::ServiceDefinition>& services,
+                                                   const std::vector<model::CheckDefinition>& checks) const;
+  void commit_reload(LocalConfig prepared, model::ScriptChecks scripts);
 
   [[nodiscard]] AgentViewPtr view() const { return view_; }
   // The servers say that this node is no member any more, and nobody ends this process: on the agent loop, once, with what a
@@ -99,7 +102,6 @@ class Agent {
   };
 
   [[nodiscard]] Status check_allowed(const std::string& service, const model::ServiceProxy& proxy) const;
-  [[nodiscard]] Status replace_checks(const std::vector<model::CheckDefinition>& checks);
   void restore();
   void leave_out_forbidden();
   [[nodiscard]] model::Command leave_command() const;

@@ -46,6 +46,12 @@ std::string maintenance_check_id(std::string_view service_id) {
   return service_id.empty() ? "_node_maintenance" : fmt::format("_service_maintenance:{}", service_id);
 }
 
+void LocalState::set_node_meta(MapOf<std::string> meta) {
+  if (meta == node_.meta) return;
+  node_.meta = std::move(meta);
+  ++revision_;
+}
+
 Status LocalState::add_service(const model::ServiceDefinition& definition, const AddServiceOptions& options) {
   const auto faults = model::service_definition_faults(definition);
   if (!faults.empty()) return error(Code::Invalid, "{}", fmt::join(faults, "; "));

@@ -69,6 +69,8 @@ class LocalState {
   // Grows with every change.
   [[nodiscard]] std::uint64_t revision() const { return revision_; }
 
+  void set_node_meta(MapOf<std::string> meta);
+
   // Registers or replaces; a check that is registered again keeps its status and output unless the definition gives a
   // status. Invalid with all faults; Overloaded at a limit.
   Status add_service(const model::ServiceDefinition& definition, const AddServiceOptions& options);

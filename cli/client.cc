@@ -102,8 +102,9 @@ Result<std::unique_ptr<Client>> Client::make(const ClientOptions& options) {
 
 Result<net::HttpResponse> Client::call(net::HttpMethod method, std::string_view path, Bytes body) {
   MESH_TRY(answer, send(method, path, std::move(body), nullptr));
-  if (answer.status / 100 != 2) return refusal(answer, path);
-  return answer;
+  if (answer.status / 100 == 2) return answer;
+  error_body_ = answer.body;
+  return refusal(answer, path);
 }
 
 Result<net::HttpResponse> Client::fetch(std::string_view path, UniqueFunction<Status(ByteView)> take) {

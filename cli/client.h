@@ -52,6 +52,8 @@ class Client {
 
   // To the last of these two: if only by a refusal. An Unavailable of the servers is no sign that the agent is gone.
   [[nodiscard]] bool answered() const { return answered_; }
+  // The complete body of the last error response to call(), whose error holds only the first line.
+  [[nodiscard]] const std::string& error_body() const { return error_body_; }
 
   // For commands that do several things at a time: the same as call(), while somebody runs loop(). `done` fires once, later;
   // destroying the result cancels.
@@ -86,6 +88,7 @@ class Client {
   Duration timeout_;
   std::string token_;
   bool answered_ = false;
+  std::string error_body_;
   std::string last_read_;  // path of the last GET
   std::string last_index_;
   std::size_t reads_ = 0;  // since await_change()

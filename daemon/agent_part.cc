@@ -28,8 +28,7 @@ Error not_joined() { return error(Code::Precondition, "this host has joined no m
 }  // namespace
 
 AgentPart::AgentPart(net::Loop& loop, MetricRegistry& metrics, UniqueFunction<void()> on_serving)
-    : loop_(loop), metrics_(metrics), on_serving_(std::move(on_serving)), api_(metrics), doctor_(loop, [this] { return facts(); }), rng_(0),
-      mesh_later_(loop, [this] { update_mesh(agent_->view()); }) {}
+    : loop_(loop), metrics_(metrics), on_serving_(std::move(on_serving)), api_(metrics), doctor_(loop, [this] { return facts(); }), rng_(0) {}
 
 Status AgentPart::open(Options options, Connect connect, Rng rng) {
   options_ = std::move(options);
@@ -37,6 +36,7 @@ Status AgentPart::open(Options options, Connect connect, Rng rng) {
   options_.agent.metrics = &metrics_;
   options_.agent.scripts = options_.config.script_checks;
   options_.agent.script_socket = options_.config.script_socket;
+  builtin_meta_ = options_.agent.node.meta;
   options_.agent.node.meta.insert(options_.config.meta.begin(), options_.config.meta.end());
   for (const char* tag : {"lan", "wan"}) options_.agent.node.tagged_addresses.emplace(tag, options_.agent.node.address);  // templates read them
   rng_ = rng.fork();
@@ -129,12 +129,35 @@ void AgentPart::suspect(std::string_view node_id) {
   if (gossip_ != nullptr) gossip_->suspect(node_id);
 }
 
-Status AgentPart::reload(const model::Config& config) {
+std::string_view AgentPart::pending_startup() const {
+  if (!agent_->view()->replica_ready) return "the catalog";
+  if (mesh_ == nullptr) return {};
+  if (!mesh_->helper_runs()) return "meshd-steer";
+  return mesh_->snapshot() == nullptr ? "the proxy configuration" : "";
+}
+
+void AgentPart::flush_api(UniqueFunction<void()> done) {
+  api_.loop().post([back = loop_.ref(), done = std::move(done)]() mutable { (void)back.post(std::move(done)); });
+}
+
+Result<AgentPart::PreparedReload> AgentPart::prepare_reload(model::Config config) const {
+  MESH_TRY(local, agent_->prepare_reload(config.services, config.checks));
+  MESH_TRY(api_changes, api_.prepare_reload(options_.config, config));
+  MapOf<std::string> meta = builtin_meta_;
+  meta.insert(config.meta.begin(), config.meta.end());
+  local.state.set_node_meta(std::move(meta));
+  return PreparedReload{std::move(config), std::move(local), std::move(api_changes)};
+}
+
+void AgentPart::commit_reload(PreparedReload prepared) {
+  const model::Config& config = prepared.config;
   warn_of(config);
+  api_.commit_reload(std::move(prepared.api));
+  agent_->commit_reload(std::move(prepared.local), config.script_checks);
   if (mesh_ != nullptr) mesh_->reload(config);
-  const Status files = api_.read_tls_files(config);
-  MESH_TRY_STATUS(agent_->replace_services(config.services, config.checks));
-  return files;
+  // The next reload is compared with these.
+  options_.config.dns = config.dns;
+  options_.config.tokens = config.tokens;
 }
 
 agent::DoctorFacts AgentPart::facts() {
@@ -198,7 +221,7 @@ agent::OpenTap AgentPart::open_tap() {
 
 agent::Reload AgentPart::read_config_again() {
   if (!options_.reload) return {};
-  return [this](UniqueFunction<void(Status)> done) {
+  return [this](UniqueFunction<void(agent::ReloadResult)> done) {
     loop_.post([this, done = std::move(done)]() mutable {
       (void)api_.loop().ref().post(
           [done = std::move(done), status = options_.reload()]() mutable { done(std::move(status)); });
@@ -238,24 +261,12 @@ void AgentPart::hand_over(MonoTime deadline, UniqueFunction<void(std::vector<pro
   mesh_->hand_over(deadline, std::move(done));
 }
 
-// It walks all instances of a service that has changed. In a large catalog that may take a tenth of the loop's time: changes that come
-// faster are taken together.
-void AgentPart::update_mesh(const agent::AgentViewPtr& view) {
-  constexpr std::size_t kInstancesUnpaced = 500;
-  constexpr int kRestFactor = 9;
-  if (mesh_ == nullptr) return;
-  const MonoTime begun = loop_.now();
-  if (begun < mesh_rests_until_) return mesh_later_.start_at(mesh_rests_until_);
-  mesh_->update(view);
-  if (view->catalog.instance_count() > kInstancesUnpaced) mesh_rests_until_ = loop_.now() + kRestFactor * (loop_.now() - begun);
-}
-
 // The first views come from the agent's constructor, before there is an API to show them.
 void AgentPart::on_view(agent::AgentViewPtr view) {
   if (!api_open_) return;
   const bool serves =
       view->replica_ready && !view->leader.empty() && view->catalog.node(options_.agent.node.id) != nullptr;
-  update_mesh(view);
+  if (mesh_ != nullptr) mesh_->update(view);
   if (gossip_keys_ != nullptr) gossip_keys_->update(*view);
   api_.publish(std::move(view));
   if (!serves || !on_serving_) return;
@@ -264,7 +275,6 @@ void AgentPart::on_view(agent::AgentViewPtr view) {
 }
 
 void AgentPart::stop() {
-  mesh_later_.stop();
   mesh_.reset();  // before the sockets that it has handed over
   gossip_keys_.reset();
   gossip_.reset();

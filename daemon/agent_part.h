@@ -43,7 +43,7 @@ class AgentPart {
     model::Config config;         // with the node's name filled in
     agent::AgentOptions agent{};
     std::optional<Membership> membership = {};
-    UniqueFunction<Status()> reload = {};  // reads the configuration again; on the agent loop; may be empty
+    UniqueFunction<agent::ReloadResult()> reload = {};  // reads the configuration again; on the agent loop; may be empty
   };
   // A channel to the servers, for one loop. Called from open(), once for each loop that needs one.
   using Connect = UniqueFunction<std::unique_ptr<net::RpcChannel>(net::Loop&)>;
@@ -59,8 +59,20 @@ class AgentPart {
   // Subscribes, registers the configured services, opens the data plane. Errors: a service that cannot be registered;
   // MeshPart::open's.
   Status start();
-  // The configuration was read again: what may change while running takes effect. Errors: Agent::replace_services'.
-  Status reload(const model::Config& config);
+  // What local applications still need before they can use mesh names; empty if nothing. REQUIRES start().
+  [[nodiscard]] std::string_view pending_startup() const;
+  // Calls `done` on the agent loop once the API loop has processed everything sent to it so far.
+  void flush_api(UniqueFunction<void()> done);
+
+  struct PreparedReload {
+    model::Config config;
+    agent::LocalConfig local;
+    ApiLoop::PreparedReload api;
+  };
+  // Does everything that can fail, and changes nothing. Commit in the same loop iteration.
+  [[nodiscard]] Result<PreparedReload> prepare_reload(model::Config config) const;
+  void commit_reload(PreparedReload prepared);
+
   // Says good-bye to the pool; then new connections are refused, open ones may end until the deadline. on_drained: on the agent
   // loop.
   void drain(MonoTime deadline, UniqueFunction<void()> on_drained);
@@ -80,7 +92,6 @@ class AgentPart {
   void servers_seen(const std::vector<std::string>& servers);
   void tell_servers();
   void on_view(agent::AgentViewPtr view);
-  void update_mesh(const agent::AgentViewPtr& view);
   [[nodiscard]] agent::DoctorFacts facts();
   [[nodiscard]] agent::Examine examine();
   [[nodiscard]] agent::FireEvent fire_event();
@@ -109,8 +120,7 @@ class AgentPart {
   bool server_ = false;
   Doctor doctor_;
   Rng rng_;
-  MonoTime mesh_rests_until_{};
-  net::Timer mesh_later_;
+  MapOf<std::string> builtin_meta_;  // node metadata that the `meta` key cannot override
   bool api_open_ = false;
 };
 

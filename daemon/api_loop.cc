@@ -9,7 +9,6 @@
 #include "base/file.h"
 #include "base/log.h"
 #include "base/mailbox.h"
-#include "net/crypto.h"
 #include "net/resolv_conf.h"
 
 namespace mesh::daemon {
@@ -49,21 +48,6 @@ std::optional<gid_t> trusted_group() {
   std::array<char, 16 * 1024> buffer{};
   if (getgrnam_r("mesh", &entry, buffer.data(), buffer.size(), &found) != 0 || found == nullptr) return std::nullopt;
   return found->gr_gid;
-}
-
-Result<net::TlsServerOptions> https_options(const model::ConfigHttps& files) {
-  constexpr ByteCount kPemBytesMax{net::kOutsidePemBytesMax};
-  MESH_TRY(chain, read_file(files.certificate, kPemBytesMax));
-  MESH_TRY(key, read_file(files.key, kPemBytesMax));
-  auto identity = net::TlsIdentity::from_pem(chain, key, net::TlsWorld::Outside).context("while reading {} and {}", files.certificate, files.key);
-  net::wipe(key);
-  if (!identity.ok()) return identity.error();
-  net::TlsServerOptions tls{.clients = net::TlsWorld::Outside, .select = [identity = *identity](std::string_view) { return identity; }, .alpn = {"http/1.1"}};
-  if (!files.verify_clients) return tls;
-  MESH_TRY(roots, read_file(files.ca, kPemBytesMax));
-  MESH_TRY(trust, net::TrustBundle::from_pem({roots}, net::TlsWorld::Outside).context("while reading {}", files.ca));
-  tls.trust = std::move(trust);
-  return tls;
 }
 
 Result<net::Address> recursor(const std::string& text) {
@@ -116,17 +100,36 @@ Status ApiLoop::open_http(const model::Config& config) {
 Status ApiLoop::open_https(const model::Config& config) {
   if (config.ports.https == model::kPortOff) return {};
   handshakes_ = std::make_unique<net::HandshakePool>(net::HandshakePoolOptions{.threads = 1, .thread_name = "api-tls"});
-  MESH_TRY_STATUS(read_tls_files(config));
+  MESH_TRY(files, HttpsFiles::read(config.https));
+  https_files_ = std::make_unique<HttpsFiles>(loop(), std::move(files));
   MESH_TRY(ip, net::IpAddress::parse(config.client).context("client"));
-  return http_->listen(net::Endpoint(ip, static_cast<std::uint16_t>(config.ports.https)), *handshakes_, [this] { return tls_; });
+  return http_->listen(net::Endpoint(ip, static_cast<std::uint16_t>(config.ports.https)), *handshakes_, [this] { return https_files_->tls(); });
 }
 
-Status ApiLoop::read_tls_files(const model::Config& config) {
-  if (handshakes_ == nullptr || config.ports.https == model::kPortOff) return {};
-  MESH_TRY(tls, https_options(config.https));
-  if (thread_.running()) loop().post([this, tls = std::move(tls)] { tls_ = tls; });
-  else tls_ = std::move(tls);
-  return {};
+Result<ApiLoop::PreparedReload> ApiLoop::prepare_reload(const model::Config& running, const model::Config& next) const {
+  PreparedReload prepared{{}, {}, running.tokens, next.tokens};
+  // Also check the files of a port that only the next restart will open.
+  if (next.ports.https != model::kPortOff) {
+    MESH_TRY(files, HttpsFiles::read(next.https));
+    prepared.https = std::move(files);
+  }
+  // Reconfiguring DNS drops forwarded queries and the cache, so do it only when needed.
+  if (next.dns != running.dns) {
+    model::Config combined = running;
+    combined.dns = next.dns;
+    MESH_TRY(config, prepare_dns(combined));
+    prepared.dns = std::move(config);
+  }
+  return prepared;
+}
+
+void ApiLoop::commit_reload(PreparedReload prepared) {
+  loop().post([this, prepared = std::move(prepared)]() mutable {
+    if (prepared.https && https_files_ != nullptr) https_files_->replace(std::move(*prepared.https));
+    if (prepared.dns) commit_dns(std::move(*prepared.dns));
+    api_->reload_tokens(prepared.tokens_before, prepared.tokens);
+    show_zone();
+  });
 }
 
 // Read by this very server, when it answers /metrics.
@@ -162,19 +165,35 @@ Status ApiLoop::open_dns(const model::Config& config, std::uint64_t seed) {
   MESH_TRY(ip, net::IpAddress::parse(config.client).context("client"));
   MESH_TRY_STATUS(dns_->listen({ip, static_cast<std::uint16_t>(config.ports.dns)})
                       .context("while opening DNS (ports.dns, --dns-port)"));
-  forwarder_.strategy = config.dns.recursor_strategy.value_or(forwarder_.strategy);
-  forwarder_.attempt_time = config.dns.recursor_timeout.value_or(forwarder_.attempt_time);
-  forwarder_.only_this_host = config.dns.recursors.empty();
-  if (config.dns.recursors.empty()) {
-    follow_again_ = std::make_unique<net::Timer>(loop(), [this] { follow_resolv_conf(); });
-    follow_resolv_conf();
-    return {};
-  }
+  dns_addresses_ = dns_->addresses();
+  MESH_TRY(prepared, prepare_dns(config));
+  commit_dns(std::move(prepared));
+  return {};
+}
+
+Result<ApiLoop::DnsConfig> ApiLoop::prepare_dns(const model::Config& config) const {
+  MESH_TRY(settings, dns_settings(config));
+  dns::ForwarderOptions forwarder;
+  if (config.ports.dns == model::kPortOff) return DnsConfig{std::move(settings), std::move(forwarder)};
+  forwarder.strategy = config.dns.recursor_strategy.value_or(forwarder.strategy);
+  forwarder.attempt_time = config.dns.recursor_timeout.value_or(forwarder.attempt_time);
+  forwarder.only_this_host = config.dns.recursors.empty();
   for (const auto& text : config.dns.recursors) {
     MESH_TRY(address, recursor(text));
-    forwarder_.recursors.push_back(address);
+    forwarder.recursors.push_back(address);
   }
-  return dns_->configure(dns_settings_, forwarder_);
+  MESH_TRY_STATUS(dns::Server::check_recursors(forwarder, dns_addresses_));
+  return DnsConfig{std::move(settings), std::move(forwarder)};
+}
+
+void ApiLoop::commit_dns(DnsConfig config) {
+  dns_settings_ = std::move(config.settings);
+  forwarder_ = std::move(config.forwarder);
+  (void)dns_->configure(dns_settings_, forwarder_);  // prepare_dns() has checked the recursors
+  follow_again_.reset();
+  if (!forwarder_.only_this_host) return;
+  follow_again_ = std::make_unique<net::Timer>(loop(), [this] { follow_resolv_conf(); });
+  follow_resolv_conf();
 }
 
 // Who stands in the host's resolv.conf is asked for all names, and finds there whom it asked before. The file may change
@@ -223,6 +242,7 @@ void ApiLoop::stop() {
   follow_again_.reset();
   dns_.reset();
   http_.reset();
+  https_files_.reset();
   api_.reset();
   control_.reset();
   servers_.reset();

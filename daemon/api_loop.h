@@ -5,6 +5,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "agent/agent.h"
@@ -12,6 +13,7 @@
 #include "agent/http_api/api.h"
 #include "agent/server_client.h"
 #include "base/metrics.h"
+#include "daemon/https_files.h"
 #include "daemon/line_log.h"
 #include "daemon/loop_thread.h"
 #include "model/config.h"
@@ -40,8 +42,21 @@ class ApiLoop {
   void stop();
 
   void publish(agent::AgentViewPtr view);
-  // Those of https:, for clients from now on. Blocks; any thread. Errors: they cannot be used, and those before stay.
-  Status read_tls_files(const model::Config& config);
+
+  struct DnsConfig {
+    dns::Settings settings;
+    dns::ForwarderOptions forwarder;
+  };
+  struct PreparedReload {
+    std::optional<HttpsFiles::Contents> https;
+    std::optional<DnsConfig> dns;  // absent if unchanged
+    model::AgentTokens tokens_before;
+    model::AgentTokens tokens;
+  };
+  // Reads the HTTPS files and validates the DNS settings; changes nothing. Blocks; agent loop.
+  [[nodiscard]] Result<PreparedReload> prepare_reload(const model::Config& running, const model::Config& next) const;
+  // Takes effect before anything that is posted to loop() afterwards. Agent loop.
+  void commit_reload(PreparedReload prepared);
 
   // For the questions that meshd-steer brings. REQUIRES open(), before start(); called once.
   [[nodiscard]] Result<dns::Server::SteeredSockets> listen_steered() { return dns_->listen_steered(); }
@@ -49,7 +64,7 @@ class ApiLoop {
 
   // After open().
   [[nodiscard]] std::vector<net::Endpoint> http_endpoints() const { return http_->endpoints(); }
-  [[nodiscard]] std::vector<net::Address> dns_addresses() const { return dns_->addresses(); }
+  [[nodiscard]] std::vector<net::Address> dns_addresses() const { return dns_addresses_; }
 
  private:
   void show_zone();
@@ -58,6 +73,8 @@ class ApiLoop {
   Status open_http_socket(const model::Config& config);
   Status open_https(const model::Config& config);
   Status open_dns(const model::Config& config, std::uint64_t seed);
+  [[nodiscard]] Result<DnsConfig> prepare_dns(const model::Config& config) const;
+  void commit_dns(DnsConfig config);
   void follow_resolv_conf();
 
   MetricRegistry& metrics_;
@@ -69,9 +86,10 @@ class ApiLoop {
   std::unique_ptr<agent::HttpApi> api_;
   agent::AgentViewPtr view_;
   std::unique_ptr<net::HandshakePool> handshakes_;  // null without HTTPS
-  net::TlsServerOptions tls_;
+  std::unique_ptr<HttpsFiles> https_files_;         // likewise
   std::unique_ptr<net::Http1Server> http_;
   std::unique_ptr<dns::Server> dns_;
+  std::vector<net::Address> dns_addresses_;  // constant after open()
   dns::Settings dns_settings_;
   dns::ForwarderOptions forwarder_;  // its recursors are the configured ones, or those of the host's resolv.conf
   std::unique_ptr<net::Timer> follow_again_;

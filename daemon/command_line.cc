@@ -5,6 +5,7 @@
 #include <cstdio>
 
 #include "base/version.h"
+#include "cli/config_files.h"
 #include "cli/help.h"
 
 namespace mesh::daemon {
@@ -95,7 +96,7 @@ void print(std::FILE* to, const std::string& text) { std::fwrite(text.data(), 1,
 
 int validate(const cli::Parsed& parsed) {
   const auto dir = parsed.flags.find("conf-dir");
-  const auto config = model::load_config({.file = parsed.arguments.front(),
+  const auto config = cli::load_config({.file = parsed.arguments.front(),
                                           .directory = dir == parsed.flags.end() ? "" : dir->second.back(),
                                           .environment = {},
                                           .flags = {},
@@ -147,7 +148,7 @@ Result<model::Config> config_of(const cli::Parsed& parsed, char** environment) {
     const auto given = parsed.flags.find(setting.flag);
     if (given != parsed.flags.end()) sources.flags.emplace_back(setting.flag, given->second.back());
   }
-  return model::load_config(sources);
+  return cli::load_config(sources);
 }
 
 CommandLine read_command_line(int argc, char** argv) {

@@ -35,50 +35,6 @@ Status complete(model::Config& config) {
   return {};
 }
 
-std::vector<std::string_view> keys_for_restart(const model::Config& before, const model::Config& after) {
-  const struct {
-    std::string_view key;
-    bool same;
-  } keys[] = {{"node", before.node == after.node},
-              {"datacenter", before.datacenter == after.datacenter},
-              {"zone", before.zone == after.zone},
-              {"domain", before.domain == after.domain},
-              {"data_dir", before.data_dir == after.data_dir},
-              {"run_dir", before.run_dir == after.run_dir},
-              {"bind", before.bind == after.bind},
-              {"advertise", before.advertise == after.advertise},
-              {"client", before.client == after.client},
-              {"ports.http", before.ports.http == after.ports.http},
-              {"ports.dns", before.ports.dns == after.ports.dns},
-              {"ports.rpc", before.ports.rpc == after.ports.rpc},
-              {"ports.gossip", before.ports.gossip == after.ports.gossip},
-              {"ports.mesh", before.ports.mesh == after.ports.mesh},
-              {"server.lease_reads", before.lease_reads == after.lease_reads},
-              {"tls.nettle", before.tls_nettle == after.tls_nettle},
-              {"tls.grace", before.tls_grace == after.tls_grace},
-              {"log.requests_to", before.log_requests_to == after.log_requests_to},
-              {"log.audit_to", before.log_audit_to == after.log_audit_to},
-              {"join", before.join == after.join},
-              {"dns", before.dns == after.dns},
-              {"meta", before.meta == after.meta},
-              {"script_checks", before.script_checks == after.script_checks},
-              {"script_socket", before.script_socket == after.script_socket},
-              {"ports.https", before.ports.https == after.ports.https},
-              {"http_socket", before.http_socket == after.http_socket},
-              {"tokens", before.tokens == after.tokens},
-              {"limits.http_max_conns_per_client", before.http_max_conns_per_client == after.http_max_conns_per_client},
-              {"limits.kv_mib", before.kv_mib == after.kv_mib},
-              {"limits.proxy_threads", before.proxy_threads == after.proxy_threads},
-              {"limits.busy_poll_us", before.busy_poll_us == after.busy_poll_us},
-              {"limits.io_uring", before.io_uring == after.io_uring},
-              {"snapshots", before.snapshots == after.snapshots},
-              {"autopilot", before.autopilot == after.autopilot && before.command_level_max == after.command_level_max}};
-  std::vector<std::string_view> changed;
-  for (const auto& [key, same] : keys)
-    if (!same) changed.push_back(key);
-  return changed;
-}
-
 std::string rpc_address(const model::Config& config) {
   const auto ip = net::IpAddress::parse(config.advertise);
   CHECK(ip.ok(), "advertise: {}", config.advertise);

@@ -15,9 +15,6 @@ namespace mesh::daemon {
 // default route.
 [[nodiscard]] Status complete(model::Config& config);
 
-// The keys that differ and take effect at the next start only; both as read, before complete().
-[[nodiscard]] std::vector<std::string_view> keys_for_restart(const model::Config& before, const model::Config& after);
-
 // ADDRESS:PORT that other hosts dial for server RPC.
 [[nodiscard]] std::string rpc_address(const model::Config& config);
 

@@ -21,10 +21,6 @@ class LastLook final : public proxy::CgroupNow {
 // For spans that have not been delivered when this process ends.
 constexpr Duration kLastSpansTimeMax = milliseconds(1500);
 
-// What the data plane is told takes a fifth of this thread at most, unless it takes less than that time.
-constexpr Duration kCheapPublish = milliseconds(1);
-constexpr int kPublishRest = 5;
-
 std::size_t worker_count(std::uint32_t configured) {
   if (configured != 0) return configured;
   const long cores = sysconf(_SC_NPROCESSORS_ONLN);
@@ -125,6 +121,18 @@ Result<model::ProcessIdentity> MeshPart::identify(const proxy::CallerFacts& fact
 }
 
 void MeshPart::update(const agent::AgentViewPtr& view) {
+  newest_view_ = view;
+  update_when_due();
+}
+
+void MeshPart::update_when_due() {
+  const MonoTime started = loop_.now();
+  if (started < schedule_.next_update()) return update_timer_.start_at(schedule_.next_update());
+  update_sources(newest_view_);
+  schedule_.on_updated(started, loop_.now() - started, view_->catalog.instance_count());
+}
+
+void MeshPart::update_sources(const agent::AgentViewPtr& view) {
   view_ = view;
   if (keeper_ == nullptr) return;
   if (view->replica_ready) registered_->update(*view);
@@ -148,13 +156,12 @@ void MeshPart::refresh_token_keys() {
   if (view_ != nullptr && view_->replica_ready) token_keys_->update(view_->catalog, view_->local, tls_files_->contents());
 }
 
-// Of ten thousand intentions that come one by one, each would have all rules made anew: those that come meanwhile go together.
 void MeshPart::publish() {
-  if (view_ == nullptr || !view_->replica_ready) return;
+  if (view_ == nullptr) return;
+  const bool loading = keeper_->loading() || callers_->first_look() || names_->first_look() || tls_files_->first_look() || token_keys_->first_look();
+  const MonoTime due = schedule_.next_publish({.has_catalog = view_->replica_ready, .loading = loading});
   const MonoTime began = mono_now();
-  if (began < publish_at_) return publish_timer_.start_at(publish_at_);
-  // The first connection, which may have waited since the process before, finds certificates and who is who.
-  if (published_ == nullptr && (keeper_->loading() || callers_->first_look() || names_->first_look() || tls_files_->first_look() || token_keys_->first_look())) return;
+  if (began < due) return publish_timer_.start_at(due);
   const WallTime now = wall_now() - view_->clock_ahead.value_or(Duration{});  // of the servers
   auto next = feed_.update({.catalog = view_->catalog,
                             .local = view_->local,
@@ -169,13 +176,11 @@ void MeshPart::publish() {
                             .tracing = traces_->tracing(),
                             .registered = registered_->addresses(),
                             .accounts = callers_->accounts()});
-  const WallTime until = next->rules->until();
-  publish_timer_.start_at(until == WallTime::max() ? kNever : loop_.now() + (until - now));
+  publish_timer_.start_at(agent::PublishSchedule::rebuild_time(loop_.now(), now, next->rules->until()));
   if (next == published_) return;
   published_ = next;
   proxy_->publish(std::move(next));
-  const Duration took = mono_now() - began;
-  if (took > kCheapPublish) publish_at_ = began + kPublishRest * took;
+  schedule_.on_published(began, mono_now() - began);
 }
 
 void MeshPart::reload(const model::Config& config) {
@@ -211,6 +216,7 @@ void MeshPart::hand_over(MonoTime deadline, UniqueFunction<void(std::vector<prox
 void MeshPart::stop() {
   expiry_timer_.stop();
   publish_timer_.stop();
+  update_timer_.stop();
   registered_.reset();
   burst_memory_.reset();
   flows_.reset();

@@ -16,6 +16,7 @@
 #include "agent/outside_names.h"
 #include "agent/proxy/handed_connection.h"
 #include "agent/proxy/proxy.h"
+#include "agent/proxy_config/publish_schedule.h"
 #include "agent/proxy_feed.h"
 #include "agent/rate_reports.h"
 #include "agent/tls_files.h"
@@ -96,6 +97,8 @@ class MeshPart {
   static constexpr Duration kLastCallsTime = seconds(2);  // of a drain, kept for the second half
 
   void drain_calls(MonoTime deadline, UniqueFunction<void()> on_drained);
+  void update_when_due();
+  void update_sources(const agent::AgentViewPtr& view);
   void publish();
   void expire_series();
   void refresh_token_keys();
@@ -123,7 +126,9 @@ class MeshPart {
   agent::ProxyFeed feed_;
   net::Timer expiry_timer_{loop_, [this] { expire_series(); }};
   net::Timer publish_timer_;  // until a grant is over, or changes have waited long enough
-  MonoTime publish_at_{};    // not before
+  agent::PublishSchedule schedule_;
+  agent::AgentViewPtr newest_view_;  // ahead of view_ while updates are throttled
+  net::Timer update_timer_{loop_, [this] { update_when_due(); }};
   agent::AgentViewPtr view_;
   proxy::ProxySnapshotPtr published_;
   std::unique_ptr<agent::CertificateKeeper> keeper_;

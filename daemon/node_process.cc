@@ -5,10 +5,13 @@
 #include <utility>
 
 #include "base/log.h"
+#include "base/utf8.h"
 #include "base/version.h"
+#include "cli/output.h"
 #include "daemon/host_config.h"
 #include "daemon/process_metrics.h"
 #include "daemon/seed.h"
+#include "model/config_reload.h"
 #include "net/kept_sockets.h"
 #include "net/p256.h"
 
@@ -17,7 +20,7 @@ namespace mesh::daemon {
 NodeProcess::NodeProcess(ConfigReader read_config)
     : read_config_(std::move(read_config)),
       rng_(random_rng()),
-      agent_(process_.loop(), process_.metrics(), [this] { process_.notifier().status("serving"); }),
+      agent_(process_.loop(), process_.metrics(), [this] { on_serving(); }),
       kept_sockets_(process_.loop(), [] {
         for (const net::Endpoint& nobodys : net::drop_kept_sockets()) LOG_INFO("closed what the process before had open", {"address", nobodys.to_string()});
       }),
@@ -28,9 +31,9 @@ NodeProcess::NodeProcess(ConfigReader read_config)
 
 Status NodeProcess::prepare() {
   MESH_TRY(config, read_config_());
-  as_read_ = std::move(config);
-  config_ = as_read_;
+  config_ = std::move(config);
   MESH_TRY_STATUS(set_log(config_));
+  if (process_.notifier().has_manager()) wait_for_address(config_.bind);
   MESH_TRY_STATUS(complete(config_));
   if (!config_.tls_nettle) (void)net::choose_p256(net::P256Code::Mbedtls);  // before the first key is read
   const agent::NodeFiles files(config_.data_dir);
@@ -144,31 +147,52 @@ Status NodeProcess::open(AgentPart::Connect connect, Hooks hooks) {
 
 Status NodeProcess::run() {
   MESH_TRY_STATUS(agent_.start());
-  process_.notifier().ready("waiting for a server");  // ready all the same: it serves what it last knew
+  readiness_.emplace(process_.loop(), [this] { return agent_.pending_startup(); },
+                     [this] { agent_.flush_api([this] { on_ready(); }); });
   if (process_.notifier().has_manager()) prepare_for_crash();
   return process_.run();
 }
 
-Status NodeProcess::reload() {
-  process_.notifier().reloading();
-  auto config = read_config_();
-  Status status = config.ok() ? apply(*config) : Status(config.error());
-  if (!status.ok()) {
-    LOG_ERROR("the configuration was not taken over; what was in force stays", {"why", status.error()});
-    process_.notifier().ready("serving; the last reload was refused");
-    return status;
-  }
-  const std::string later = fmt::format("{}", fmt::join(keys_for_restart(as_read_, *config), ", "));
-  LOG_INFO("configuration read again", {"services", config->services.size()});
-  if (!later.empty()) LOG_WARN("changed, and needs a restart to take effect", {"keys", later});
-  process_.notifier().ready(later.empty() ? "serving" : fmt::format("serving; needs a restart: {}", later));
-  return {};
+// Readiness does not depend on the servers: the agent can serve its cached catalog.
+void NodeProcess::on_ready() {
+  ready_ = true;
+  notify_state();
 }
 
-// Log and services take effect at once.
-Status NodeProcess::apply(const model::Config& config) {
-  MESH_TRY_STATUS(set_log(config));
-  return agent_.reload(config);
+void NodeProcess::on_serving() {
+  serving_ = true;
+  notify_state();
+}
+
+void NodeProcess::notify_state() {
+  if (ready_ && !ending_) process_.notifier().ready((serving_ ? "serving" : "waiting for a server") + reload_status_);
+}
+
+agent::ReloadResult NodeProcess::reload() {
+  if (ready_ && !ending_) process_.notifier().reloading();
+  agent::ReloadResult keys = apply_config_files();
+  if (!keys.ok()) {
+    constexpr std::size_t kStatusBytesMax = 512;
+    const std::string& why = keys.error().message;
+    LOG_ERROR("reload failed; the previous configuration stays in effect", {"why", keys.error()});
+    reload_status_ = "; the last reload was refused: " + cli::printable(cut_text(why.substr(0, why.find('\n')), kStatusBytesMax));
+    notify_state();
+    return Error{Code::Invalid, why};
+  }
+  const std::string later = fmt::format("{}", fmt::join(*keys, ", "));
+  if (!later.empty()) LOG_WARN("changed, and needs a restart to take effect", {"keys", later});
+  reload_status_ = later.empty() ? "" : "; needs a restart: " + later;
+  notify_state();
+  return keys;
+}
+
+agent::ReloadResult NodeProcess::apply_config_files() {
+  MESH_TRY(next, read_config_());
+  MESH_TRY(prepared, agent_.prepare_reload(next));
+  MESH_TRY_STATUS(set_log(next));  // the last step that can fail; it changes nothing if it does
+  agent_.commit_reload(std::move(prepared));
+  LOG_INFO("configuration read again", {"services", next.services.size()});
+  return model::keys_for_restart(config_, next);
 }
 
 void NodeProcess::drain() {

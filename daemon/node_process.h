@@ -13,6 +13,7 @@
 #include "daemon/node.h"
 #include "daemon/parcel.h"
 #include "daemon/process.h"
+#include "daemon/startup.h"
 #include "net/tls/handshake.h"
 
 namespace mesh::daemon {
@@ -54,8 +55,11 @@ class NodeProcess {
 
  private:
   [[nodiscard]] agent::AgentOptions agent_options() const;
-  Status reload();
-  [[nodiscard]] Status apply(const model::Config& config);
+  void on_ready();
+  void on_serving();
+  void notify_state();
+  agent::ReloadResult reload();
+  [[nodiscard]] agent::ReloadResult apply_config_files();
   void drain();
   void take_over();
   void prepare_for_crash();
@@ -64,7 +68,6 @@ class NodeProcess {
 
   std::unique_ptr<RequestLog> request_log_;  // first: it outlives the threads that log
   ConfigReader read_config_;
-  model::Config as_read_;  // at the start
   model::Config config_;
   Rng rng_;
   Process process_;
@@ -73,6 +76,10 @@ class NodeProcess {
   std::optional<FileLock> lock_;
   std::optional<agent::NodeIdentity> identity_;
   AgentPart agent_;
+  std::optional<ReadinessGate> readiness_;
+  bool ready_ = false;
+  bool serving_ = false;
+  std::string reload_status_;  // appended to the unit's status
   std::vector<proxy::HandedConnection> handed_;  // of the process before, until open()
   net::Timer kept_sockets_;
   net::Timer crash_;

@@ -1,13 +1,10 @@
 #include "model/config.h"
 
 #include <arpa/inet.h>
-#include <dirent.h>
-#include <sys/stat.h>
 
 #include <algorithm>
 #include <charconv>
 
-#include "base/file.h"
 #include "base/log.h"
 #include "base/message_yaml.h"
 #include "base/near_miss.h"
@@ -33,8 +30,6 @@ MESH_ENUM_TABLE(RecursorStrategy, MESH_RECURSOR_STRATEGY_VALUES)
 MESH_MESSAGE_TABLE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
 
 namespace {
-
-constexpr ByteCount kConfigBytesMax{4 * 1024 * 1024};
 
 constexpr Setting kSettings[] = {
     {"node", "node", "NAME", "name of this host in the mesh"},
@@ -315,39 +310,12 @@ Source make_source(std::string name, YamlNode root, std::vector<YamlFinding>& fi
   return source;
 }
 
-Result<Source> read_source(const std::string& path, bool may_be_pipe, std::vector<YamlFinding>& findings) {
-  MESH_TRY(text, may_be_pipe ? read_input_file(path, kConfigBytesMax) : read_file(path, kConfigBytesMax));
-  return make_source(path, parse_yaml(text, path, findings), findings);
-}
-
-Result<std::vector<std::string>> files_in(const std::string& directory, std::initializer_list<std::string_view> endings) {
-  std::vector<std::string> files;
-  if (directory.empty()) return files;
-  DIR* dir = opendir(directory.c_str());
-  if (dir == nullptr && errno == ENOENT) return files;
-  if (dir == nullptr) return io_error(fmt::format("while reading {}", directory), errno);
-  while (const dirent* entry = readdir(dir)) {
-    const std::string_view name = entry->d_name;
-    const bool fits = std::any_of(endings.begin(), endings.end(), [name](std::string_view ending) { return name.ends_with(ending); });
-    if (fits && !name.starts_with('.')) files.push_back(fmt::format("{}/{}", directory, name));
-  }
-  closedir(dir);
-  std::sort(files.begin(), files.end());
-  if (files.size() > kConfigFilesMax)
-    return error(Code::Overloaded, "{} holds {} files, more than {}", directory, files.size(), kConfigFilesMax);
-  return files;
-}
-
-Status read_consul_sources(const std::string& path, std::vector<Source>& sources, std::vector<YamlFinding>& findings) {
-  MESH_TRY(files, consul_files(path));
-  for (const std::string& file : files) {
-    MESH_TRY(text, read_file(file, kConfigBytesMax));
-    ConsulConfig config;
-    config.add(text, file, findings);
-    sources.push_back(make_source(file, std::move(config.root), findings));
-    sources.back().without_effect = std::move(config.without_effect);
-  }
-  return {};
+Source consul_source(const ConfigText& file, std::vector<YamlFinding>& findings) {
+  ConsulConfig config;
+  config.add(file.text, file.path, findings);
+  Source source = make_source(file.path, std::move(config.root), findings);
+  source.without_effect = std::move(config.without_effect);
+  return source;
 }
 
 const Setting* setting_of_environment(std::string_view name) {
@@ -368,20 +336,10 @@ void find_unknown_variable(const std::string& name, std::vector<YamlFinding>& fi
                       near ? fmt::format("did you mean {}?", *near) : std::string()});
 }
 
-std::vector<Source> all_sources(const ConfigSources& sources, std::vector<YamlFinding>& findings, Status& status) {
+std::vector<Source> all_sources(const ConfigSources& sources, const ConfigTexts& texts, std::vector<YamlFinding>& findings) {
   std::vector<Source> out;
-  std::vector<std::string> files;
-  if (!sources.file.empty()) files.push_back(sources.file);
-  auto more = files_in(sources.directory, {".yaml"});
-  if (more.ok()) files.insert(files.end(), more->begin(), more->end());
-  else status = std::move(more).error();
-  for (const std::string& path : files) {
-    auto source = read_source(path, path == sources.file && sources.may_be_pipe, findings);
-    if (source.ok()) out.push_back(std::move(source).value());
-    else status = std::move(source).error();
-  }
-  for (const std::string& path : sources.consul)
-    if (Status read = read_consul_sources(path, out, findings); !read.ok()) status = std::move(read);
+  for (const auto& [path, text] : texts.yaml) out.push_back(make_source(path, parse_yaml(text, path, findings), findings));
+  for (const ConfigText& file : texts.consul) out.push_back(consul_source(file, findings));
   for (const auto& [name, value] : sources.environment) {
     if (!name.starts_with("MESHD_") || is_foreign(name)) continue;
     if (const Setting* setting = setting_of_environment(name))
@@ -422,7 +380,9 @@ void take(T& to, const std::optional<T>& from) {
   if (from) to = *from;
 }
 
-Config effective(const ConfigFile& file) {
+}  // namespace
+
+Config effective_config(const ConfigFile& file) {
   Config config;
   take(config.node, file.node);
   take(config.datacenter, file.datacenter);
@@ -482,19 +442,16 @@ Config effective(const ConfigFile& file) {
   return config;
 }
 
-}  // namespace
-
 std::span<const Setting> settings() { return kSettings; }
 
-Result<Config> load_config(const ConfigSources& sources) {
+Result<Config> parse_config(const ConfigSources& sources, const ConfigTexts& texts) {
   std::vector<YamlFinding> findings;
-  Status status;
-  const std::vector<Source> all = all_sources(sources, findings, status);
-  MESH_TRY_STATUS(std::move(status));
+  const std::vector<Source> all = all_sources(sources, texts, findings);
   find_repeated_services(all, findings);
   if (!findings.empty()) return findings_error(findings);
   MESH_TRY(merged, merge(all));
-  Config config = effective(merged);
+  Config config = effective_config(merged);
+  config.written = std::make_shared<const ConfigFile>(std::move(merged));
   for (const Source& source : all) config.without_effect.insert(config.without_effect.end(), source.without_effect.begin(), source.without_effect.end());
   auto& domains = config.dns.alt_domains;
   if (!sources.consul.empty() && std::find(domains.begin(), domains.end(), "consul") == domains.end()) domains.emplace_back("consul");
@@ -502,12 +459,6 @@ Result<Config> load_config(const ConfigSources& sources) {
   if (config.ports.https != kPortOff && (https.certificate.empty() || https.key.empty() || (https.verify_clients && https.ca.empty())))
     return error(Code::Invalid, "ports.https needs the files https.certificate and https.key; https.verify_clients needs https.ca");
   return config;
-}
-
-Result<std::vector<std::string>> consul_files(const std::string& path) {
-  struct stat what {};
-  if (stat(path.c_str(), &what) != 0) return io_error(fmt::format("while reading {}", path), errno);
-  return S_ISDIR(what.st_mode) ? files_in(path, {".hcl", ".json"}) : std::vector{path};
 }
 
 std::vector<std::string> config_warnings(const Config& config) {

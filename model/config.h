@@ -2,12 +2,13 @@
 // (Config, all defaults filled in). Sources, weakest first: the main file, conf.d/*.yaml in order of name, Consul's files, environment
 // variables MESHD_*, flags. Lists of later sources are appended, single values replace.
 //
-// All faults are reported at once, each with file, line, column, the value and a hint. Blocking reads; any thread.
+// All faults are reported at once, each with file, line, column, the value and a hint. No I/O; any thread.
 // To add a key: a field line below, its default in Config, its transfer in config.cc, a row in docs/configuration.md,
 // and, if it may be given as a flag, a row in settings().
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -23,6 +24,9 @@
 #include "model/service.h"
 
 namespace mesh::model {
+
+// Marks a key or section that a reload applies (AgentPart::commit_reload). Any other change needs a restart.
+inline constexpr FieldFlags kReloadable = 128;
 
 #define MESH_CONFIG_PORTS_FIELDS(F)                                                                        \
   F(1, std::optional<std::int32_t>, http, "HTTP", "HTTP API; default 8500")                                \
@@ -63,9 +67,9 @@ struct ConfigDns {
 };
 
 #define MESH_CONFIG_LOG_FIELDS(F)                                                                          \
-  F(1, std::optional<std::string>, level, "Level", "debug, info, warn, error; default info")               \
-  F(2, std::optional<std::string>, format, "Format", "text, json; default text")                           \
-  F(3, std::optional<double>, requests, "Requests", "share of HTTP requests that get a line, 0 to 1; default 0") \
+  F(1, std::optional<std::string>, level, "Level", "debug, info, warn, error; default info", kReloadable)  \
+  F(2, std::optional<std::string>, format, "Format", "text, json; default text", kReloadable)              \
+  F(3, std::optional<double>, requests, "Requests", "share of HTTP requests that get a line, 0 to 1; default 0", kReloadable) \
   F(4, std::optional<std::string>, requests_to, "RequestsTo", "a file for these lines, or unix: and a socket; default: the log itself") \
   F(5, std::optional<std::string>, audit_to, "AuditTo", "of writes and refusals of the API: a file, unix: and a socket, or log; default: none")
 struct ConfigLog {
@@ -145,21 +149,21 @@ struct AgentTokens {
   F(9, std::optional<ConfigPorts>, ports, "Ports", "-1: off, 0: any free one")                             \
   F(10, std::optional<ConfigServer>, server, "Server", "")                                                 \
   F(11, ListOf<std::string>, join, "Join", "servers to join: IP or IP:PORT")                               \
-  F(12, std::optional<ConfigDns>, dns, "DNS", "")                                                          \
+  F(12, std::optional<ConfigDns>, dns, "DNS", "", kReloadable)                                             \
   F(13, std::optional<ConfigLog>, log, "Log", "")                                                          \
-  F(14, ListOf<ServiceDefinition>, services, "Services", "what runs on this host")                         \
+  F(14, ListOf<ServiceDefinition>, services, "Services", "what runs on this host", kReloadable)            \
   F(15, std::optional<ConfigLimits>, limits, "Limits", "")                                                 \
   F(16, std::optional<ConfigSnapshots>, snapshots, "Snapshots", "saved states that a server keeps")        \
   F(17, std::optional<ConfigAutopilot>, autopilot, "Autopilot", "which servers vote")                      \
   F(18, std::optional<std::string>, zone, "Zone", "hosts of one zone are near each other; default: none")  \
   F(19, std::optional<ConfigTls>, tls, "TLS", "")                                                          \
-  F(20, std::optional<ConfigTraces>, traces, "Traces", "spans of HTTP requests")                           \
-  F(21, MapOf<std::string>, meta, "Meta", "free pairs of this node")                                       \
-  F(22, ListOf<CheckDefinition>, checks, "Checks", "of this node, or with service_id of one of its services") \
-  F(23, std::optional<ScriptChecks>, script_checks, "ScriptChecks", "off, local or all; default off")      \
-  F(24, ConfigHttps, https, "HTTPS", "files for ports.https")                                              \
+  F(20, std::optional<ConfigTraces>, traces, "Traces", "spans of HTTP requests", kReloadable)              \
+  F(21, MapOf<std::string>, meta, "Meta", "free pairs of this node", kReloadable)                          \
+  F(22, ListOf<CheckDefinition>, checks, "Checks", "of this node, or with service_id of one of its services", kReloadable) \
+  F(23, std::optional<ScriptChecks>, script_checks, "ScriptChecks", "off, local or all; default off", kReloadable) \
+  F(24, ConfigHttps, https, "HTTPS", "files for ports.https", kReloadable)                                 \
   F(25, std::optional<std::string>, http_socket, "HTTPSocket", "a further unix socket of the HTTP API")    \
-  F(26, AgentTokens, tokens, "Tokens", "that stand for callers without one")                               \
+  F(26, AgentTokens, tokens, "Tokens", "that stand for callers without one", kReloadable)                  \
   F(27, std::optional<std::string>, script_socket, "ScriptSocket", "of the unit that runs scripts; default: the agent does")
 struct ConfigFile {
   MESH_MESSAGE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
@@ -177,6 +181,8 @@ inline constexpr std::uint32_t kBusyPollUsMax = 10'000;
 inline constexpr std::uint32_t kKvMibMax = 768;  // so that a saved state, 1 GiB at most, can come back
 
 struct Config {
+  friend bool operator==(const Config&, const Config&) = default;
+
   struct Ports {
     std::int32_t http = 8500;
     std::int32_t https = kPortOff;
@@ -184,7 +190,9 @@ struct Config {
     std::int32_t rpc = 8300;
     std::int32_t gossip = 8301;
     std::int32_t mesh = 8303;
+    friend bool operator==(const Ports&, const Ports&) = default;
   };
+  std::shared_ptr<const ConfigFile> written{};  // the merged sources, without defaults
   std::string node;  // empty: the host name
   std::string datacenter = "dc1";
   std::string zone;  // empty: none
@@ -221,6 +229,7 @@ struct Config {
   struct Traces {
     std::string to;  // empty: none
     double ratio = 0.01;
+    friend bool operator==(const Traces&, const Traces&) = default;
   };
   Traces traces{};
   std::vector<ServiceDefinition> services;
@@ -253,13 +262,21 @@ struct ConfigSources {
   bool may_be_pipe = false;                                    // the file: a person names it and waits for the answer
 };
 
-inline constexpr std::size_t kConfigFilesMax = 1024;
+struct ConfigText {
+  std::string path;
+  std::string text;
+};
+// The contents of the files that a ConfigSources names, in order. cli/config_files.h reads them.
+struct ConfigTexts {
+  std::vector<ConfigText> yaml;
+  std::vector<ConfigText> consul;
+};
 
-// Errors: NotFound, the main file; Invalid with all findings, a line each; Io.
-[[nodiscard]] Result<Config> load_config(const ConfigSources& sources);
+// Errors: Invalid, with one line per validation error.
+[[nodiscard]] Result<Config> parse_config(const ConfigSources& sources, const ConfigTexts& texts);
 
-// The files that such a path stands for: itself, or the *.hcl and *.json of a folder, in order of name.
-[[nodiscard]] Result<std::vector<std::string>> consul_files(const std::string& path);
+// Fills in the defaults.
+[[nodiscard]] Config effective_config(const ConfigFile& file);
 
 // What is valid and may not be meant, a sentence each.
 [[nodiscard]] std::vector<std::string> config_warnings(const Config& config);

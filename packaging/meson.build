@@ -3,7 +3,7 @@
 fs = import('fs')
 unit_data = configuration_data()
 unit_data.set('sbindir', get_option('prefix') / get_option('sbindir'))
-unit_data.set('common', fs.read('common.service.in'))
+unit_data.set('common', fs.read('common.service.in').replace('@bindir@', get_option('prefix') / get_option('bindir')))
 foreach unit : ['meshd.service', 'meshd-server.service', 'meshd-steer.service', 'meshd-check.socket', 'meshd-check@.service']
   configure_file(input: unit + '.in', output: unit, configuration: unit_data,
     install: true, install_dir: get_option('prefix') / 'lib/systemd/system')
@@ -22,4 +22,7 @@ alias_target('installed', meshctl, meshd, meshd_server, meshd_steer, texts)
 install_emptydir('/etc/meshd/conf.d')
 install_data('firewall/meshd.ufw', rename: 'meshd', install_dir: '/etc/ufw/applications.d')
 install_data('monitoring/README.md', 'monitoring/meshd.dashboard.json', 'monitoring/meshd.rules.yaml', install_dir: get_option('prefix') / get_option('datadir') / 'meshd/monitoring')
+foreach folder : ['cloud-init']
+  install_subdir(folder, install_dir: get_option('prefix') / get_option('datadir') / 'meshd')
+endforeach
 install_data('firewall/meshd.xml', 'firewall/meshd-server.xml', install_dir: get_option('prefix') / 'lib/firewalld/services')

@@ -56,6 +56,7 @@ e2e_tests = {
   'policy': {},
   'pool': {},
   'programs': {'needs': needs_bpf + ['[http]', '[programs]'], 'priority': 1},
+  'reload': {},
   'smuggling': {'needs': needs_bpf + ['[http]']},
   'steer': {'args': [meshd_steer, steer_agent]},
   'successor': {},

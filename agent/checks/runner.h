@@ -77,6 +77,8 @@ class CheckRunner {
   // Starts checks that are new, stops those that are gone, restarts those whose definition changed, and takes over each
   // status. A restarted check keeps its status and the time for which it has been critical.
   void update(const LocalState::Checks& checks);
+  // Applies from each check's next run.
+  void set_scripts(model::ScriptChecks scripts) { options_.scripts = scripts; }
   // A report of a TTL check has come: its time starts anew.
   void ttl_reported(std::string_view check_id);
 

@@ -106,10 +106,7 @@ std::vector<net::Address> Server::addresses() const {
 }
 
 Status Server::configure(const Settings& settings, const ForwarderOptions& forwarder) {
-  for (const net::Address& recursor : forwarder.recursors) {
-    if (!is_ours(recursor)) continue;
-    return error(Code::Invalid, "dns recursor {} is this agent itself: name another resolver", recursor.to_string());
-  }
+  MESH_TRY_STATUS(check_recursors(forwarder, addresses()));
   settings_ = with_recursion(settings, recursion_of(forwarder));
   forwarder_.reset();
   if (settings_->recursion != Recursion::Nobody) {
@@ -118,12 +115,15 @@ Status Server::configure(const Settings& settings, const ForwarderOptions& forwa
   return {};
 }
 
-bool Server::is_ours(const net::Address& address) const {
-  const auto own = addresses();
-  return std::any_of(own.begin(), own.end(), [&](const net::Address& each) {
-    const bool same_ip = each.ip == address.ip || (each.ip.is_any() && address.ip.is_loopback());
-    return same_ip && each.port == address.port;
-  });
+Status Server::check_recursors(const ForwarderOptions& forwarder, const std::vector<net::Address>& own) {
+  for (const net::Address& recursor : forwarder.recursors) {
+    for (const net::Address& each : own) {
+      const bool same_ip = each.ip == recursor.ip || (each.ip.is_any() && recursor.ip.is_loopback());
+      if (same_ip && each.port == recursor.port)
+        return error(Code::Invalid, "dns recursor {} is this agent itself: name another resolver", recursor.to_string());
+    }
+  }
+  return {};
 }
 
 void Server::stop_listening() { listeners_.clear(); }

@@ -76,6 +76,8 @@ class Server {
   // `settings.recursion` is replaced by what the forwarder's options say. A recursor at an address of this server is refused
   // with Invalid, nothing changes then; so call it after listen(). Questions in flight at the old recursors are dropped.
   Status configure(const Settings& settings, const ForwarderOptions& forwarder);
+  // The only check that can fail in configure(), for a server with these addresses(). Any thread.
+  static Status check_recursors(const ForwarderOptions& forwarder, const std::vector<net::Address>& own);
 
   // Listeners close; connections and forwarded questions end at their own limits or with this object.
   void stop_listening();
@@ -109,7 +111,6 @@ class Server {
   // REQUIRES that answer_packet() has just said Step::Forward of it.
   void forward(ByteView packet, bool over_tcp, UniqueFunction<void(Bytes)> on_reply);
   void count(const Outcome& outcome);
-  [[nodiscard]] bool is_ours(const net::Address& address) const;
 
   net::Loop& loop_;
   std::shared_ptr<const Settings> settings_;

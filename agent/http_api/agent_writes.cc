@@ -129,7 +129,12 @@ void handlers::agent_maintenance(std::unique_ptr<Call> call) { maintain(std::mov
 void handlers::agent_reload(std::unique_ptr<Call> call) {
   Reload& reload = call->parts().host.reload;
   if (!reload) return call->fail(error(Code::Unsupported, "this agent has no configuration to read again"));
-  reload(answer_with_ok(std::move(call)));
+  reload([call = std::move(call)](const ReloadResult& keys) {
+    if (!keys.ok()) return call->fail(keys.error());
+    net::HttpResponse response;
+    if (!keys->empty()) response.headers.set("X-Mesh-Restart-Required", fmt::format("{}", fmt::join(*keys, ",")));
+    call->reply(std::move(response));
+  });
 }
 
 void handlers::agent_leave(std::unique_ptr<Call> call) {

@@ -169,6 +169,16 @@ void HttpApi::read_own(const Request& request) const {
   request.exchange->reply(std::move(response));
 }
 
+void HttpApi::reload_tokens(const model::AgentTokens& before, const model::AgentTokens& after) {
+  using model::AgentTokens;
+  for (const auto token : {&AgentTokens::for_anybody, &AgentTokens::for_dns, &AgentTokens::for_operators})
+    if (before.*token != after.*token) parts_.access.tokens.*token = after.*token;
+  if (before.for_anybody == after.for_anybody) return;
+  // Blocking queries and streams would otherwise keep the permissions of the previous token.
+  reads_.finish_all("the agent's default token changed; retry the request");
+  parts_.taps.end_all();
+}
+
 // A token that is not known has no rights.
 model::Rights HttpApi::dns_rights() const {
   const model::AgentTokens& tokens = parts_.access.tokens;

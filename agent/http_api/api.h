@@ -41,6 +41,9 @@ class HttpApi final : public net::HttpHandler {
   void handle(net::HttpRequest request, const net::HttpPeer& peer,
               std::unique_ptr<net::HttpExchange> exchange) override;
 
+  // Applies the tokens that changed in the configuration. The others keep any value set through the API.
+  void reload_tokens(const model::AgentTokens& before, const model::AgentTokens& after);
+
   // What DNS may tell. REQUIRES a view.
   [[nodiscard]] model::Rights dns_rights() const;
 

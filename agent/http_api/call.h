@@ -60,7 +60,8 @@ using Identify = UniqueFunction<void(uid_t uid, std::optional<std::uint64_t> cgr
 using OpenTap = UniqueFunction<void(model::TapFilter, UniqueFunction<void(Result<std::unique_ptr<proxy::Taps::Tap>>)>)>;
 
 // Reads the agent's configuration again; the completion fires later on the API loop, with what is wrong with it.
-using Reload = UniqueFunction<void(UniqueFunction<void(Status)>)>;
+using ReloadResult = Result<std::vector<std::string>>;  // the changed keys that need a restart
+using Reload = UniqueFunction<void(UniqueFunction<void(ReloadResult)>)>;
 
 // What the agent's process does for the API; each may be null.
 struct HostParts {

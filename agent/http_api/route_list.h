@@ -217,7 +217,7 @@
   ACT(OperatorWrite, Put, "/v1/agent/force-leave/:node", agent_force_leave, "prune wan",                               \
       "Takes a node that has failed out of the mesh, for good")                                                        \
   ACT(AgentWrite, Put, "/v1/agent/reload", agent_reload, "",                                                           \
-      "Reads the configuration again, as SIGHUP does; answers why not")                                                \
+      "Reloads the configuration atomically; header X-Mesh-Restart-Required lists keys that need a restart")           \
   ACT(AgentSecrets, Get, "/v1/agent/monitor", agent_monitor, "loglevel logjson", "The agent's log from now on")        \
   ACT(AgentRead, Get, "/v1/agent/metrics", agent_metrics, "format",                                                    \
       "Metrics as Consul's JSON: totals since the start; `format=prometheus`, or such an Accept: as /metrics")         \

@@ -257,13 +257,13 @@ bool SharedReads::waits_for_change(const Read& read) const {
   return group != groups_.end() && group->second.contains(read.id);
 }
 
-void SharedReads::finish_all() {
+void SharedReads::finish_all(std::string_view reason) {
   while (!deadlines_.empty()) {
     const ReadId id = deadlines_.begin()->second;
     if (waits_for_change(reads_.at(id))) {
       answer(id, 0);
     } else {
-      fail(id, error(Code::Unavailable, "the agent is stopping"));
+      fail(id, error(Code::Unavailable, "{}", reason));
     }
   }
   arm();

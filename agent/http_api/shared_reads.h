@@ -59,7 +59,7 @@ class SharedReads {
   // A newer view: answers whom it wakes, the first slice at once.
   void on_view(const AgentViewPtr& view);
   // Answers everything that waits: blocking reads as if their wait were over, the others with Unavailable.
-  void finish_all();
+  void finish_all(std::string_view reason = "the agent is stopping");
 
   [[nodiscard]] std::size_t waiting() const { return reads_.size(); }
 

@@ -5,6 +5,7 @@
 
 #include "base/file.h"
 #include "base/hash.h"
+#include "cli/config_files.h"
 #include "model/config.h"
 
 namespace mesh::cli {
@@ -25,7 +26,7 @@ Status check_configuration(model::ConfigSources sources, const std::string& name
   std::filesystem::copy(folder, copy.path(), failure);  // its files, not the folders in it
   if (failure) return io_error(fmt::format("while reading {}", folder), failure.value());
   MESH_TRY_STATUS(write_file_atomic(path_of(copy.path(), name), text));
-  const auto config = model::load_config(sources);
+  const auto config = load_config(sources);
   if (config.ok()) return {};
   std::string why = config.error().message;
   for (std::size_t at = 0; (at = why.find(copy.path(), at)) != why.npos; at += folder.size()) why.replace(at, copy.path().size(), folder);

@@ -49,6 +49,7 @@ namespace mesh::cli {
 [[nodiscard]] std::vector<Command> dns_commands();
 [[nodiscard]] std::vector<Command> doctor_commands();
 [[nodiscard]] std::vector<Command> validate_commands();
+[[nodiscard]] std::vector<Command> reload_commands();
 [[nodiscard]] std::vector<Command> version_commands();
 [[nodiscard]] std::vector<Command> completion_commands();
 

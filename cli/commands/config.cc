@@ -5,6 +5,7 @@
 #include "base/message_json.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/policy.h"
+#include "cli/config_files.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/config.h"
@@ -86,8 +87,8 @@ std::string tree_yaml(const YamlNode& node, const std::string& indent) {
 Status import_config(Invocation& run) {
   model::ConfigSources sources;
   sources.consul = {run.argument(0)};
-  MESH_TRY(checked, model::load_config(sources));
-  MESH_TRY(files, model::consul_files(run.argument(0)));
+  MESH_TRY(checked, load_config(sources));
+  MESH_TRY(files, consul_files(run.argument(0)));
   model::ConsulConfig config;
   std::vector<YamlFinding> none;  // they were looked for above
   for (const std::string& file : files) {

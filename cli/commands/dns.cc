@@ -6,6 +6,7 @@
 #include <cstdio>
 
 #include "cli/commands/commands.h"
+#include "cli/config_files.h"
 #include "cli/invocation.h"
 #include "cli/program.h"
 #include "cli/resolver_files.h"
@@ -39,7 +40,7 @@ Result<std::string> find_server(const Invocation& run, Ruler ruler, const std::s
   if (answers({net::kMeshDnsAddress, net::kDnsPort}, domain)) return steered;
   if (ruler != Ruler::Resolved)
     return error(Code::Precondition, "the agent does not answer at {}, and {} knows no other port than 53: 'meshctl doctor' says what is wrong with steering", steered, ruler_name(ruler));
-  MESH_TRY(config, model::load_config(config_sources(run)));
+  MESH_TRY(config, load_config(config_sources(run)));
   MESH_TRY(client, net::IpAddress::parse(config.client));
   const net::Address own{client.is_any() ? net::IpAddress::loopback() : client, static_cast<std::uint16_t>(std::max(config.ports.dns, 0))};
   if (answers(own, domain)) return own.to_string();

@@ -8,6 +8,7 @@
 
 #include "base/message_json.h"
 #include "cli/commands/commands.h"
+#include "cli/config_files.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/config.h"
@@ -91,7 +92,7 @@ void add_taken_ports(std::vector<Finding>& findings, const model::Config& config
 model::Diagnosis look_without_agent(const Invocation& run, const Error& why) {
   model::Diagnosis diagnosis;
   const model::ConfigSources sources = config_sources(run);
-  const auto config = model::load_config(sources);
+  const auto config = load_config(sources);
   if (!config.ok())
     diagnosis.findings.push_back(fault("configuration", sources.file.empty() ? sources.directory : sources.file, config.error().message,
                                        "mend it; 'meshctl validate FILE' checks it again"));

@@ -1,4 +1,5 @@
 #include "cli/commands/commands.h"
+#include "cli/config_files.h"
 #include "cli/invocation.h"
 #include "model/config.h"
 
@@ -7,7 +8,7 @@ namespace {
 
 Status validate(Invocation& run) {
   const std::string& path = run.argument(0);
-  MESH_TRY(config, model::load_config({.file = path, .directory = run.flag("conf-dir"), .environment = {}, .flags = {}, .may_be_pipe = true}));
+  MESH_TRY(config, load_config({.file = path, .directory = run.flag("conf-dir"), .environment = {}, .flags = {}, .may_be_pipe = true}));
   const std::size_t services = config.services.size();
   const std::vector<std::string> warnings = model::config_warnings(config);
   if (run.json()) {

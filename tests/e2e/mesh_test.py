@@ -120,7 +120,7 @@ class TwoHosts:
         return self.b.ctl("services", "list")
 
     def reload(self):
-        taken, refused = "configuration read again", "the configuration was not taken over"
+        taken, refused = "configuration read again", "reload failed"
         self.b.add_service_file("extra", "services:\n  - {name: extra, port: 9000}\n")
         self.hang_up(taken)
         wait_until("extra is registered", lambda: "extra" in self.services())
@@ -129,14 +129,14 @@ class TwoHosts:
         log = self.b.daemon.log_tail(40)
         expect("worse.yaml:4:5" in log and "worse.yaml:5:" in log, f"the log does not name the places: {log}")
         expect("extra" in self.services() and "more" not in self.services(), "a refused configuration had effect")
-        self.b.add_service_file("worse", "dns: {service_ttl: 7s}\n")
+        self.b.add_service_file("worse", "limits: {proxy_threads: 7}\n")
         self.hang_up("needs a restart")
-        expect("keys=dns" in self.b.daemon.log_tail(5), self.b.daemon.log_tail(5))
+        expect("keys=limits.proxy_threads" in self.b.daemon.log_tail(5), self.b.daemon.log_tail(5))
         for name in ("extra", "worse"):
             self.b.remove_service_file(name)
         self.hang_up(taken)
         wait_until("extra is gone", lambda: "extra" not in self.services())
-        return "SIGHUP: a service comes and goes; a bad file is refused whole, with file:line:column; dns.service_ttl needs a restart"
+        return "SIGHUP: a service comes and goes; a bad file is refused whole, with file:line:column; limits.proxy_threads needs a restart"
 
     def doctor_on(self, host, *words):
         status, out, err = host.host.run([host.programs.meshctl, "doctor", *words, "--address",

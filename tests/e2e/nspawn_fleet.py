@@ -70,7 +70,7 @@ class Fleet:
 
     def wait_until_serving(self, host):
         unit = self.unit_of(host)
-        wait_until(f"{unit} serves on {host.name}", lambda: host.unit(unit)["StatusText"] == "serving", 60, 0.2)
+        wait_until(f"{host.name} serves", lambda: host.unit(unit)["StatusText"] == "serving", 60, 0.2)
 
 
 def run_part(name, layers, functions):
@@ -80,7 +80,8 @@ def run_part(name, layers, functions):
     with Network(name, len(layers)) as network, contextlib.ExitStack() as cleanup:
         hosts = []
         for host, layer in zip(network.hosts, layers):
-            hosts.append(SystemdHost(host, f"{options.tree}.{layer}:{options.tree}" if layer else options.tree))
+            tree = f"{options.tree}.{layer}:{options.tree}" if layer else options.tree
+            hosts.append(SystemdHost(host, tree))
             cleanup.callback(hosts[-1].stop)
         fleet = Fleet(options, network, hosts)
         if not all(steps.step(f.__name__.replace("_", " "), lambda: f(fleet)) for f in functions):

@@ -99,6 +99,8 @@ class SystemdHost:
         if self.leader() is None:
             return None
         state = self.run(["systemctl", "is-system-running"], check=False)[1].strip()
+        if state == "starting" and self.run(["systemctl", "is-active", "multi-user.target"], check=False)[0] == 0:
+            return "started"  # a unit that keeps restarting can keep the job queue from ever emptying
         return state if state in ("running", "degraded") else None
 
     def leader(self):
@@ -129,12 +131,21 @@ class SystemdHost:
     def journal(self, unit, *options):
         return self.run(["journalctl", "-u", unit, "--no-pager", *options])[1]
 
-    def reboot(self):
+    def power_cycle(self, while_down=lambda: None):
+        """Reboots and discards the BPF programs and nftables rules, which would outlive a container."""
+        def reset_kernel():
+            run(["find", self.host.path("bpf"), "-mindepth", "1", "-not", "-name", "*.debug", "-delete"])
+            self.host.run(["nft", "flush", "ruleset"])
+            while_down()
+        return self.reboot(reset_kernel)
+
+    def reboot(self, while_down=lambda: None):
         """systemd-nspawn ends with REBOOT for whoever started it, and is started again."""
         self.run(["systemctl", "reboot"], check=False)
         wait_until(f"{self.name} goes down", lambda: self.process.poll() is not None, BOOT_SECONDS_MAX, 0.2)
         expect(self.process.returncode == REBOOT, f"systemd-nspawn ended with {self.process.returncode}: {self.console()}")
         self.log.close()
+        while_down()
         return self.boot(*self.options)
 
     def console(self):

@@ -116,7 +116,7 @@ class Units:
         self.a.run(["systemctl", "reload", SERVER])
         wait_until("web is registered", lambda: "web" in self.a.run(["meshctl", "services", "list"])[1])
         self.a.write("/etc/meshd/conf.d/bad.yaml", "services:\n  - {name: other, port: 70000}\n  - {nam: x}\n")
-        self.a.run(["systemctl", "reload", SERVER])
+        expect(self.a.run(["systemctl", "reload", SERVER], check=False)[0] != 0, "a failed reload exits with 0")
         text = wait_until("the refusal is told", lambda: self.a.unit(SERVER)["StatusText"] != "serving" and self.a.unit(SERVER)["StatusText"])
         line = wait_until("the refusal is logged", lambda: self.a.journal(SERVER, "-p", "err", "-o", "cat"))
         expect("bad.yaml:2:" in line and "bad.yaml:3:" in line, f"the log says {line}")

@@ -22,11 +22,11 @@ CORES = [
     "agent/proxy/balance*", "agent/proxy/retry*", "agent/proxy/breaker*", "agent/proxy/route*", "agent/proxy/authorize*",
     "agent/proxy/candidates*", "agent/proxy/mesh_tax*", "agent/proxy/peer*", "agent/proxy/preface*", "agent/proxy/trace_context*", "agent/proxy/otlp*",
     "agent/proxy/adaptive_limit*", "agent/proxy/answer_times*", "agent/proxy/cluster_rates*", "server/rate_shares*",
-    "agent/proxy_feed*", "agent/span_delivery*",
+    "agent/local_config*", "agent/proxy_config/publish_schedule*", "agent/proxy_feed*", "agent/span_delivery*",
     "net/http1/parse*", "net/http1/codec*", "net/tls/handshake_schedule*",
 ]
 EXCEPT = ["gossip/driver*", "raft/driver*",
-          "model/config*",       # reads the files of /etc/meshd
+          "model/config.cc",     # includes base/log.h for the names of log levels
           "tests/sim/main.cc"]   # tells how long a run took
 CLOCKLESS = ["storage/*", "tests/sim/*"]
 

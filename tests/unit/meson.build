@@ -74,7 +74,7 @@ unit_model = executable('unit_model',
   'model/catalog_test.cc',
   'model/flow_test.cc',
   'model/path_template_test.cc',
-  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [model, unit_test_dep])
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [model, cli, unit_test_dep])
 test('unit_model', unit_model)
 
 subdir('gossip')
@@ -124,6 +124,7 @@ unit_agent = executable('unit_agent',
   'agent/server_client_test.cc',
   'agent/local_store_test.cc',
   'agent/proxy_feed_test.cc',
+  'agent/publish_schedule_test.cc',
   'agent/registered_test.cc',
   'agent/catalog_link_test.cc',
   'agent/replica_test.cc',

@@ -4,9 +4,12 @@
 #include <unistd.h>
 
 #include "base/file.h"
+#include "cli/config_files.h"
 #include "tests/test.h"
 
 namespace mesh::model::config_test {
+
+using cli::load_config;
 
 class Folder {
  public:

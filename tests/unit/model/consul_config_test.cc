@@ -1,10 +1,13 @@
 #include "model/consul_config.h"
 
 #include "base/file.h"
+#include "cli/config_files.h"
 #include "model/config.h"
 #include "tests/test.h"
 
 namespace mesh::model::consul_config_test {
+
+using cli::load_config;
 
 Result<Config> load(std::vector<std::pair<std::string, std::string>> files) {
   const TempDir folder = TempDir::make().value();

@@ -41,7 +41,7 @@ ApiFixture::ApiFixture() : local(node_of(kHostA, "host-a", "10.0.0.1")) {
                                 });
                               },
                           .reload =
-                              [this](UniqueFunction<void(Status)> done) {
+                              [this](UniqueFunction<void(ReloadResult)> done) {
                                 loop.post([this, done = std::move(done)]() mutable { done(reload_ends); });
                               }}});
   server_ = std::make_unique<net::Http1Server>(loop, *api_);

@@ -96,7 +96,7 @@ class ApiFixture final : public AgentControl {
   std::vector<Bytes> saved;              // pieces of the state that servers save
   Status save_ends;                      // how that stream ends
   model::TransferRequest transfer;       // the last one
-  Status reload_ends;                    // what reading the configuration again answers
+  ReloadResult reload_ends = std::vector<std::string>();  // what reading the configuration again answers
   std::shared_ptr<proxy::Taps> taps = std::make_shared<proxy::Taps>();
   MetricRegistry metrics;
 
