@@ -270,7 +270,7 @@ bool same_parts(const proxy::ProxySnapshot& a, const proxy::ProxySnapshot& b) {
   return a.datacenter == b.datacenter && a.trust_domain == b.trust_domain && a.node_id == b.node_id && a.node_name == b.node_name &&
          a.routes == b.routes && a.endpoints == b.endpoints && a.chains == b.chains && a.request_limits == b.request_limits && a.cluster_limits == b.cluster_limits && a.authorizers == b.authorizers && a.upstreams == b.upstreams &&
          a.instances == b.instances && a.binds == b.binds && a.processes == b.processes && a.rules == b.rules && a.node_names == b.node_names &&
-         a.removed == b.removed && a.identities == b.identities && a.tokens == b.tokens && a.tracing == b.tracing &&
+         a.removed == b.removed && a.revoked == b.revoked && a.identities == b.identities && a.tokens == b.tokens && a.tracing == b.tracing &&
          a.registered == b.registered;
 }
 
@@ -304,6 +304,7 @@ proxy::ProxySnapshotPtr ProxyFeed::update(const ProxyFeedInput& input) {
   take_rules(input, next);
   take_node_names(input, next);
   take_removed(input, next);
+  take_revoked(input, next);
   take_local(input, next);
   if (input.processes != nullptr) next.processes = input.processes;
   if (input.identities != nullptr) next.identities = input.identities;
@@ -441,6 +442,18 @@ void ProxyFeed::take_removed(const ProxyFeedInput& input, proxy::ProxySnapshot& 
   proxy::RemovedNodes removed;
   for (const model::Removal* row : input.catalog.removals()) removed.insert(row->node_id.text());
   assign(next.removed, std::move(removed));
+}
+
+void ProxyFeed::take_revoked(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
+  const std::uint64_t index = input.catalog.revocations_index();
+  if (last_ != nullptr && marks_.revocations == index) return;
+  marks_.revocations = index;
+  proxy::RevokedCertificates revoked;
+  input.catalog.revocations().each({}, [&revoked](const Bytes& serial, const model::Revocation& row) {
+    revoked.serials.insert(serial);
+    revoked.node_ids.insert(row.node_id.text());
+  });
+  assign(next.revoked, std::move(revoked));
 }
 
 void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {

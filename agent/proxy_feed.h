@@ -80,6 +80,7 @@ class ProxyFeed {
   void take_rules(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
   void take_node_names(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
   void take_removed(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
+  void take_revoked(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
   void take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
 
   // What the parts of last_ were made from.
@@ -87,6 +88,7 @@ class ProxyFeed {
     std::uint64_t names = 0;
     std::uint64_t nodes = 0;
     std::uint64_t removals = 0;
+    std::uint64_t revocations = 0;
     std::uint64_t intentions = 0;
     std::uint64_t grants = 0;
     std::uint64_t cluster = 0;

@@ -6,7 +6,7 @@ namespace mesh::agent {
 
 void RolloutReports::update(const Replica& replica) {
   if (!replica.ready()) return;
-  held_ = {replica.catalog().index(), policy_hash(replica.catalog())};
+  held_ = {replica.catalog().index(), policy_hash(replica.catalog()), model::kCommandLevel};
   tell();
 }
 

@@ -230,6 +230,11 @@ void ServerClient::keyring(const model::KeyringRequest& request, MonoTime deadli
   start_typed<model::KeyringResponse>({model::kKeyringPath}, encode(request), deadline, std::move(done));
 }
 
+void ServerClient::certificates(const model::CertificatesRequest& request, MonoTime deadline,
+                                Done<model::CertificatesResponse> done) {
+  start_typed<model::CertificatesResponse>({model::kCertificatesPath}, encode(request), deadline, std::move(done));
+}
+
 void ServerClient::ca(const model::CaRequest& request, MonoTime deadline, Done<model::CaResponse> done) {
   start_typed<model::CaResponse>({model::kCaPath}, encode(request), deadline, std::move(done));
 }

@@ -85,6 +85,7 @@ class ServerClient {
   // Which node has which policy: what this one tells the leader, and what that knows.
   void report_rollout(const model::RolloutReport& report, MonoTime deadline, Done<Bytes> done);
   void rollout(MonoTime deadline, Done<model::Rollout> done);
+  void certificates(const model::CertificatesRequest& request, MonoTime deadline, Done<model::CertificatesResponse> done);
   // Who calls whom, as the leader knows it.
   void flows(const model::FlowsRequest& request, MonoTime deadline, Done<model::FlowsResponse> done);
 

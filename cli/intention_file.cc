@@ -6,6 +6,7 @@
 
 #include "base/message_json.h"
 #include "cli/output.h"
+#include "model/intention_check.h"
 #include "model/names.h"
 
 namespace mesh::cli {
@@ -43,6 +44,15 @@ std::string yaml_of(const std::vector<model::Intention>& intentions) {
     for (const model::Permission& permission : intention.permissions) out += yaml_of(permission);
   }
   return out;
+}
+
+Result<std::vector<model::Intention>> prepared_rules(std::vector<model::Intention> file,
+                                                     const std::vector<model::Intention>& present) {
+  for (model::Intention& rule : file) {
+    const auto stored = std::ranges::find_if(present, [&](const auto& other) { return same_pair(rule, other); });
+    MESH_TRY_STATUS(model::prepare_write(rule, stored == present.end() ? nullptr : &*stored));
+  }
+  return file;
 }
 
 std::vector<model::Intention> laid_over(const std::vector<model::Intention>& present, const std::vector<model::Intention>& file) {

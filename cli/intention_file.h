@@ -26,4 +26,8 @@ namespace mesh::cli {
 
 [[nodiscard]] PolicyChange change_of(const model::Intention& wanted, const std::vector<model::Intention>& present);
 
+// The file's rules after model::prepare_write, whose errors it returns.
+[[nodiscard]] Result<std::vector<model::Intention>> prepared_rules(std::vector<model::Intention> file,
+                                                                   const std::vector<model::Intention>& present);
+
 }  // namespace mesh::cli

@@ -41,12 +41,15 @@ std::string node_source(std::string_view node_name) { return std::string(kNodeSo
 
 bool is_node_source(std::string_view source) { return source.starts_with(kNodeSourcePrefix); }
 
+std::string_view wildcard_for(std::string_view source) { return is_node_source(source) ? kAnyNode : kAnyService; }
+
 IntentionRules::IntentionRules(const std::vector<const Intention*>& intentions, IntentionAction default_action,
                                const std::vector<const Grant*>& grants)
     : default_action_(default_action) {
   std::string key;
   rules_.reserve(intentions.size());
   for (const Intention* intention : intentions) {
+    if (is_inactive(*intention)) continue;
     make_key(key, intention->source, intention->destination);
     const Rule rule{intention->id, intention->audit ? IntentionAction::Audit : intention->action, compile(*intention), intention->jwt};
     // The state machine keeps the pair unique; should it ever not be, the one that denies counts.
@@ -54,6 +57,7 @@ IntentionRules::IntentionRules(const std::vector<const Intention*>& intentions, 
     if (!fresh && rule.action == IntentionAction::Deny) at->second = rule;
   }
   for (const Grant* grant : grants) {
+    if (is_inactive(*grant)) continue;
     make_key(key, grant->source, grant->destination);
     grants_.try_emplace(key, Rule{.id = grant->id});
     until_ = std::min(until_, grant->until);
@@ -77,11 +81,11 @@ const IntentionRules::Rule* IntentionRules::match(const Table& table, std::strin
     const auto found = table.find(key);
     return found == table.end() ? nullptr : &found->second;
   };
-  const bool service = !is_node_source(source);
+  const std::string_view any = wildcard_for(source);
   const Rule* rule = find(source, destination);
-  if (rule == nullptr && service) rule = find(kAnyService, destination);
+  if (rule == nullptr) rule = find(any, destination);
   if (rule == nullptr) rule = find(source, kAnyService);
-  if (rule == nullptr && service) rule = find(kAnyService, kAnyService);
+  if (rule == nullptr) rule = find(any, kAnyService);
   return rule;
 }
 

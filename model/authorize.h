@@ -3,7 +3,7 @@
 //
 // A source is a service name, or "node/NAME" for a process that is no service. Precedence is Consul's: the rule that names
 // source and destination, then "*" to the destination, then the source to "*", then "*" to "*"; the first that exists
-// decides. "*" as a source means services only: a node needs a rule that names it. Names are compared without ASCII case.
+// decides. "*" as a source means services only: for nodes, "node/*" takes its place. Names are compared without ASCII case.
 //
 // Of an intention with HTTP permissions the first that matches a request decides, and the default where none does (as Consul has
 // it). Where the connection is opaque TCP it denies: what it permits cannot be seen there.
@@ -40,6 +40,8 @@ class Catalog;
 inline constexpr std::string_view kNodeSourcePrefix = "node/";
 [[nodiscard]] std::string node_source(std::string_view node_name);
 [[nodiscard]] bool is_node_source(std::string_view source);
+// The wildcard that matches this source: "node/*" or "*".
+[[nodiscard]] std::string_view wildcard_for(std::string_view source);
 
 // What the tokens of one request prove.
 class TokenFacts {

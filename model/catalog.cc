@@ -277,6 +277,7 @@ void Catalog::each_table(Visitor visit) const {
   visit(config_, kTableConfig);
   visit(acl_, kTableAcl);
   visit(queries_, kTableQueries);
+  visit(revocations_, kTableRevocations);
 }
 
 std::optional<Bytes> Catalog::row(TableId table, ByteView key) const {

@@ -43,6 +43,7 @@
 #include "model/node.h"
 #include "model/prepared_query.h"
 #include "model/removal.h"
+#include "model/revocation.h"
 #include "model/row_table.h"
 #include "model/server.h"
 #include "model/service.h"
@@ -180,6 +181,9 @@ class Catalog {
   [[nodiscard]] std::vector<const Removal*> removals() const;  // in order of node id
   [[nodiscard]] const Removal* removal(std::string_view node_id) const { return removals_.find(node_id); }
 
+  // --- revoked certificates, by serial number
+  [[nodiscard]] const RowTable<Revocation>& revocations() const { return revocations_; }
+
   // --- indexes for blocking queries
   [[nodiscard]] std::uint64_t nodes_index() const { return floor(nodes_index_); }
   [[nodiscard]] std::uint64_t node_index(std::string_view name_or_id) const;         // its row and instances
@@ -199,6 +203,7 @@ class Catalog {
   [[nodiscard]] std::uint64_t cluster_index() const { return floor(cluster_index_); }
   [[nodiscard]] std::uint64_t servers_index() const { return floor(servers_index_); }
   [[nodiscard]] std::uint64_t removals_index() const { return floor(removals_index_); }
+  [[nodiscard]] std::uint64_t revocations_index() const { return floor(revocations_index_); }
 
   // --- rows, for snapshots
   // Encoded; none: there is no such row, or no such table.
@@ -230,6 +235,7 @@ class Catalog {
   void on_change(const RowTable<Cluster>::Change& change, std::uint64_t index);
   void on_change(const RowTable<Server>::Change& change, std::uint64_t index);
   void on_change(const RowTable<Removal>::Change& change, std::uint64_t index);
+  void on_change(const RowTable<Revocation>::Change& change, std::uint64_t index);
   void on_change(const RowTable<Grant>::Change& change, std::uint64_t index);
   void on_change(const RowTable<ConfigEntry>::Change& change, std::uint64_t index);
   void on_change(const RowTable<AclObject>::Change& change, std::uint64_t index);
@@ -265,6 +271,7 @@ class Catalog {
   RowTable<ConfigEntry> config_;
   RowTable<AclObject> acl_;
   RowTable<PreparedQuery> queries_;
+  RowTable<Revocation> revocations_;
 
   // Derived from the rows.
   PersistentMap<std::string, NodeId> node_ids_;  // by folded name
@@ -291,6 +298,7 @@ class Catalog {
   std::uint64_t cluster_index_ = 0;
   std::uint64_t servers_index_ = 0;
   std::uint64_t removals_index_ = 0;
+  std::uint64_t revocations_index_ = 0;
   std::uint64_t grants_index_ = 0;
   std::uint64_t config_index_ = 0;
   std::uint64_t acl_index_ = 0;

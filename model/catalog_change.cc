@@ -19,6 +19,7 @@ Bytes key_of(const CaRoot& row) { return row.id; }
 Bytes key_of(const Cluster&) { return {}; }
 Bytes key_of(const Server& row) { return server_key(row.server_id); }
 Bytes key_of(const Removal& row) { return row.node_id.text(); }
+Bytes key_of(const Revocation& row) { return row.serial; }
 Bytes key_of(const Grant& row) { return row.id; }
 Bytes key_of(const ConfigEntry& row) { return config_key(row.kind, row.name); }
 Bytes key_of(const AclObject& row) { return acl_key(row.kind, row.id); }
@@ -115,6 +116,8 @@ Status Catalog::change(const RowChange& row, std::uint64_t index) {
       return change_in(acl_, row, index);
     case kTableQueries.value():
       return change_in(queries_, row, index);
+    case kTableRevocations.value():
+      return change_in(revocations_, row, index);
     default:
       return {};
   }
@@ -283,6 +286,7 @@ void Catalog::on_change(const RowTable<Cluster>::Change&, std::uint64_t index) {
 void Catalog::on_change(const RowTable<Server>::Change&, std::uint64_t index) { servers_index_ = index; }
 
 void Catalog::on_change(const RowTable<Removal>::Change&, std::uint64_t index) { removals_index_ = index; }
+void Catalog::on_change(const RowTable<Revocation>::Change&, std::uint64_t index) { revocations_index_ = index; }
 
 void Catalog::on_change(const RowTable<Grant>::Change&, std::uint64_t index) { grants_index_ = index; }
 void Catalog::on_change(const RowTable<ConfigEntry>::Change&, std::uint64_t index) { config_index_ = index; }

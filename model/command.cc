@@ -13,6 +13,9 @@ MESH_MESSAGE_TABLE(CheckUpdateCommand, MESH_CHECK_UPDATE_FIELDS)
 MESH_MESSAGE_TABLE(KvCommand, MESH_KV_COMMAND_FIELDS)
 MESH_MESSAGE_TABLE(IntentionUpsertCommand, MESH_INTENTION_UPSERT_FIELDS)
 MESH_MESSAGE_TABLE(IntentionDeleteCommand, MESH_INTENTION_DELETE_FIELDS)
+MESH_MESSAGE_TABLE(IntentionDefaultCommand, MESH_INTENTION_DEFAULT_FIELDS)
+MESH_MESSAGE_TABLE(CertificateRevokeCommand, MESH_CERTIFICATE_REVOKE_FIELDS)
+MESH_MESSAGE_TABLE(AgentLevelCommand, MESH_AGENT_LEVEL_FIELDS)
 MESH_MESSAGE_TABLE(InitCommand, MESH_INIT_FIELDS)
 MESH_MESSAGE_TABLE(JoinTokenPutCommand, MESH_JOIN_TOKEN_PUT_FIELDS)
 MESH_MESSAGE_TABLE(JoinTokenDeleteCommand, MESH_JOIN_TOKEN_DELETE_FIELDS)
@@ -84,7 +87,6 @@ std::uint32_t level_of(const Command& command) {
   switch (command.kind) {
     case CommandKind::SessionCreate:
     case CommandKind::SessionEnd:
-    case CommandKind::GrantPut:
     case CommandKind::GrantEnd:
     case CommandKind::RootReplace:
     case CommandKind::RootRevoke:
@@ -99,7 +101,14 @@ std::uint32_t level_of(const Command& command) {
     case CommandKind::AutopilotPut:
       return 2;
     case CommandKind::IntentionUpsert:
+      if (command.intention_upsert->intention.all_nodes.value_or(false)) return 3;
       return is_new(command.intention_upsert->intention) || command.intention_upsert->only_new ? 2 : 1;
+    case CommandKind::IntentionDefault:
+    case CommandKind::CertificateRevoke:
+    case CommandKind::AgentLevel:
+      return 3;
+    case CommandKind::GrantPut:
+      return command.grant_put->grant.all_nodes ? 3 : 2;
     case CommandKind::Kv:
       if (command.kv->op == KvOp::DeleteTree) return command.kv->index == 0 ? 1 : 2;
       return command.kv->op == KvOp::Lock || command.kv->op == KvOp::Unlock ? 2 : 1;

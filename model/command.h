@@ -75,7 +75,10 @@ inline constexpr std::size_t kCommandRandomBytes = 32;
   E(30, Txn, "txn")                          \
   E(31, QueryPut, "query-put")               \
   E(32, QueryDelete, "query-delete")         \
-  E(33, AutopilotPut, "autopilot-put")
+  E(33, AutopilotPut, "autopilot-put")       \
+  E(70, IntentionDefault, "intention-default") \
+  E(71, CertificateRevoke, "certificate-revoke") \
+  E(72, AgentLevel, "agent-level")
 MESH_ENUM(CommandKind, std::uint8_t, MESH_COMMAND_KIND_VALUES)
 
 // A node with any number of its instances and checks, in one step (Consul's catalog/register). An empty node id: the
@@ -195,6 +198,30 @@ struct IntentionUpsertCommand {
   F(4, std::string, by, "By", "as above")
 struct IntentionDeleteCommand {
   MESH_MESSAGE(IntentionDeleteCommand, MESH_INTENTION_DELETE_FIELDS)
+};
+
+// Sets the action for traffic that no intention matches. The ACL mode stays as it is.
+#define MESH_INTENTION_DEFAULT_FIELDS(F) \
+  F(1, std::optional<IntentionAction>, action, "DefaultAction", "required: allow or deny")
+struct IntentionDefaultCommand {
+  MESH_MESSAGE(IntentionDefaultCommand, MESH_INTENTION_DEFAULT_FIELDS)
+};
+
+// Adds a service certificate to the revocation list. Errors: NotFound, Invalid (a node certificate),
+// Unsupported (an agent could not enforce it), Precondition (the list is full).
+#define MESH_CERTIFICATE_REVOKE_FIELDS(F)                                   \
+  F(1, std::string, serial, "SerialNumber", "as parse_serial() returns it") \
+  F(2, std::string, reason, "Reason", "free text")
+struct CertificateRevokeCommand {
+  MESH_MESSAGE(CertificateRevokeCommand, MESH_CERTIFICATE_REVOKE_FIELDS)
+};
+
+// Records the level that a member's agent has reported (server/agent_levels.h).
+#define MESH_AGENT_LEVEL_FIELDS(F)    \
+  F(1, NodeId, node_id, "NodeID", "") \
+  F(2, std::uint32_t, level, "Level", "")
+struct AgentLevelCommand {
+  MESH_MESSAGE(AgentLevelCommand, MESH_AGENT_LEVEL_FIELDS)
 };
 
 // Lets the source call the destination for a time. The leader fills in when that begins and ends. Overloaded: kGrantsMax are in force.
@@ -481,7 +508,10 @@ struct AutopilotPutCommand {
   F(45, std::optional<TxnCommand>, txn, "Txn", "body")                                                      \
   F(46, std::optional<QueryPutCommand>, query_put, "QueryPut", "body")                                      \
   F(47, std::optional<QueryDeleteCommand>, query_delete, "QueryDelete", "body")                             \
-  F(48, std::optional<AutopilotPutCommand>, autopilot_put, "AutopilotPut", "body")
+  F(48, std::optional<AutopilotPutCommand>, autopilot_put, "AutopilotPut", "body")                          \
+  F(70, std::optional<IntentionDefaultCommand>, intention_default, "IntentionDefault", "body")              \
+  F(71, std::optional<CertificateRevokeCommand>, certificate_revoke, "CertificateRevoke", "body")           \
+  F(72, std::optional<AgentLevelCommand>, agent_level, "AgentLevel", "body")
 struct Command {
   MESH_MESSAGE(Command, MESH_COMMAND_FIELDS)
 };
@@ -497,6 +527,9 @@ void set_owner(RegisterCommand& body, Owner owner);
   B(Kv, kv)                             \
   B(IntentionUpsert, intention_upsert)  \
   B(IntentionDelete, intention_delete)  \
+  B(IntentionDefault, intention_default) \
+  B(CertificateRevoke, certificate_revoke) \
+  B(AgentLevel, agent_level)            \
   B(Init, init)                         \
   B(JoinTokenPut, join_token_put)       \
   B(JoinTokenDelete, join_token_delete) \

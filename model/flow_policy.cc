@@ -137,7 +137,8 @@ const Intention* rule_for(const std::vector<Intention>& present, std::string_vie
   const auto names = [](std::string_view pattern, std::string_view name) { return pattern == kAnyService || same_name(pattern, name); };
   const Intention* best = nullptr;
   for (const Intention& one : present) {
-    if (!names(one.source, source) || !names(one.destination, destination)) continue;
+    const bool from_source = one.source == wildcard_for(source) || same_name(one.source, source);
+    if (!from_source || !names(one.destination, destination) || is_inactive(one)) continue;
     if (best == nullptr || intention_precedence(one.source, one.destination) > intention_precedence(best->source, best->destination)) best = &one;
   }
   return best;

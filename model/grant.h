@@ -5,6 +5,7 @@
 
 #include "base/message.h"
 #include "base/time.h"
+#include "model/intention.h"
 #include "model/row.h"
 
 namespace mesh::model {
@@ -19,6 +20,7 @@ namespace mesh::model {
   F(7, WallTime, until, "Until", "by the leader's clock")                                                    \
   F(8, std::optional<WallTime>, ended_at, "EndedAt", "somebody ended it sooner", kOmitEmpty)                 \
   F(9, std::string, ended_by, "EndedBy", "who did", kOmitEmpty)                                              \
+  F(10, bool, all_nodes, "AllNodes", "node/* is a wildcard; set by the leader", kOmitEmpty)                  \
   MESH_ROW_FIELDS(F)
 struct Grant {
   MESH_MESSAGE(Grant, MESH_GRANT_FIELDS)
@@ -31,5 +33,7 @@ inline constexpr std::size_t kGrantsMax = 256;  // with those that are over
 
 // now: by the servers' clock.
 [[nodiscard]] inline bool is_in_force(const Grant& grant, WallTime now) { return !grant.ended_at && now < grant.until; }
+// A grant for node/* that release 0.1 stored. It never matches.
+[[nodiscard]] inline bool is_inactive(const Grant& grant) { return grant.source == kAnyNode && !grant.all_nodes; }
 
 }  // namespace mesh::model

@@ -1,5 +1,5 @@
 // Intentions: who may call whom. JSON is Consul's; source and destination are service names, "*", or as a source
-// "node/NAME" for processes that are no service. Plain values; any thread.
+// "node/NAME" or "node/*" for processes that are no service. Plain values; any thread.
 //
 // The action "audit" (a denial that lets through, and tells) is a word of people and requests. A row has Allow, which is what
 // happens, and `audit` beside: that is what Consul's clients and older agents make sense of.
@@ -77,16 +77,24 @@ struct Permission {
   F(11, bool, audit, "Audit", "with Action allow: it would be denied, and that is counted and logged", kOmitEmpty) \
   F(12, std::string, updated_by, "UpdatedBy", "who made it what it is, as a kernel and the servers know", kOutput | kOmitEmpty) \
   F(13, std::optional<JwtRequirement>, jwt, "JWT", "every request needs such a token, too", kOmitEmpty)      \
+  F(14, std::optional<bool>, all_nodes, "AllNodes", "true: node/* is a wildcard; see is_inactive", kOmitEmpty) \
   MESH_ROW_FIELDS(F)
 struct Intention {
   MESH_MESSAGE(Intention, MESH_INTENTION_FIELDS)
 };
 
 inline constexpr std::string_view kAnyService = "*";
+inline constexpr std::string_view kAnyNode = "node/*";
 inline constexpr std::size_t kPermissionsMax = 64;  // of one intention
 inline constexpr std::size_t kHttpTestsMax = 32;    // of headers and parameters, in one HttpMatch
 
 // Consul's order: exact to exact 9, any to exact 8, exact to any 6, any to any 5.
 [[nodiscard]] std::uint32_t intention_precedence(std::string_view source, std::string_view destination);
+
+[[nodiscard]] bool denies_everything(const Intention& intention);
+
+// Release 0.1 stored rules for node/* but never matched them. Such a rule has no `all_nodes`. Unless it
+// denies everything it is still ignored, so that neither an upgrade nor a restore widens access.
+[[nodiscard]] bool is_inactive(const Intention& intention);
 
 }  // namespace mesh::model

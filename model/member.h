@@ -18,6 +18,7 @@ namespace mesh::model {
   F(6, std::string, token_id, "TokenID", "of the join token that admitted it; empty: the first server", kOmitEmpty) \
   F(7, WallTime, joined_at, "JoinedAt", "command time", kOutput)                                             \
   F(8, std::optional<WallTime>, revoked_at, "RevokedAt", "absent: not revoked")                              \
+  F(70, std::uint32_t, agent_level, "AgentLevel", "see server/agent_levels.h", kOmitEmpty)                   \
   MESH_ROW_FIELDS(F)
 struct Member {
   MESH_MESSAGE(Member, MESH_MEMBER_FIELDS)

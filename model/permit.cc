@@ -78,6 +78,7 @@ class Permit {
   }
   Status operator()(const GrantPutCommand& body) { return write_intentions(body.grant.destination); }
   Status operator()(const GrantEndCommand& body) { return write_intentions(body.destination); }
+  Status operator()(const IntentionDefaultCommand&) { return write_intentions(kAnyService); }
 
   Status operator()(const ConfigPutCommand& body) {
     Need need = need_of(body.entry.kind, body.entry.name, AclAccess::Write);

@@ -15,7 +15,8 @@ inline constexpr std::string_view kRolloutPath = "/mesh.Server/Rollout";        
 
 #define MESH_ROLLOUT_REPORT_FIELDS(F)                           \
   F(1, std::uint64_t, index, "Index", "of the agent's catalog") \
-  F(2, std::uint64_t, hash, "Hash", "policy_hash() of it")
+  F(2, std::uint64_t, hash, "Hash", "policy_hash() of it")      \
+  F(3, std::uint32_t, level, "Level", "kCommandLevel of the agent's release; 0: release 0.1")
 struct RolloutReport {
   MESH_MESSAGE(RolloutReport, MESH_ROLLOUT_REPORT_FIELDS)
 };
@@ -42,7 +43,8 @@ inline constexpr std::size_t kRolloutEntriesMax = 1024;
   F(1, std::uint32_t, nodes, "Nodes", "members of the mesh")                  \
   F(2, std::uint32_t, applied, "Applied", "of these, with all of the policy") \
   F(3, ListOf<RolloutNode>, behind, "Behind", "the others, in order of name") \
-  F(4, ListOf<RolloutEntry>, entries, "Entries", "intentions and configuration entries that some lack, the newest first")
+  F(4, ListOf<RolloutEntry>, entries, "Entries", "intentions and configuration entries that some lack, the newest first") \
+  F(5, ListOf<std::string>, outdated, "Outdated", "members that run an older release than the servers", kOmitEmpty)
 struct Rollout {
   MESH_MESSAGE(Rollout, MESH_ROLLOUT_FIELDS)
 };

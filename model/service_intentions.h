@@ -16,7 +16,7 @@ namespace mesh::model {
 inline constexpr std::string_view kServiceIntentions = "service-intentions";
 
 #define MESH_INTENTION_SOURCE_FIELDS(F)                                                                      \
-  F(1, std::string, name, "Name", "service that calls, * for any, or node/NAME")                             \
+  F(1, std::string, name, "Name", "service that calls, * for any, node/NAME, or node/*")                     \
   F(2, std::optional<IntentionAction>, action, "Action", "allow, deny or audit; none with permissions")      \
   F(3, ListOf<Permission>, permissions, "Permissions", "the first that matches decides", kOmitEmpty)         \
   F(4, std::string, description, "Description", "for people", kOmitEmpty)                                    \

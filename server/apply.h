@@ -40,6 +40,11 @@ void move_management_tokens(Transaction& tx);
 
 // Roots that were replaced and whose last leaf has run out by command time.
 void drop_ended_roots(Transaction& tx);
+// Removes the revocations of certificates that no agent would accept any more.
+void drop_expired_revocations(Transaction& tx);
+
+// Stores the level of a member's agent (server/agent_levels.h). Does nothing below kAgentLevelsSince.
+void set_agent_level(Transaction& tx, const model::NodeId& node_id, std::uint32_t level);
 
 // Ends the sessions whose node or check went, or whose check turned critical, by what this command has changed so far.
 void end_broken_sessions(Transaction& tx);

@@ -3,6 +3,7 @@
 
 #include "base/uuid.h"
 #include "model/names.h"
+#include "server/agent_levels.h"
 #include "server/apply.h"
 
 namespace mesh::server {
@@ -26,6 +27,7 @@ Status make_room(Transaction& tx) {
 }  // namespace
 
 Result<Applied> apply(Transaction& tx, const model::GrantPutCommand& body) {
+  if (body.grant.all_nodes) MESH_TRY_STATUS(check_agents_enforce(tx.state(), kNodeWildcardLevel, "rules for node/*"));
   MESH_TRY_STATUS(make_room(tx));
   model::Grant grant = body.grant;
   grant.id = tx.next_uuid().to_string();

@@ -1,4 +1,5 @@
 // Intentions.
+#include "server/agent_levels.h"
 #include "server/apply.h"
 
 namespace mesh::server {
@@ -13,7 +14,10 @@ Result<Applied> apply(Transaction& tx, const model::IntentionUpsertCommand& body
     return error(Code::Conflict, "duplicate intention found: {} has this source and destination", paired->id);
   }
   next.id = existing != nullptr ? existing->id : tx.next_uuid().to_string();
-  next.precedence = model::intention_precedence(next.source, next.destination);
+  const bool wildcard = next.all_nodes.value_or(false);
+  // Release 0.1 ranks node/* like an exact name, and its commands must still produce the same rows.
+  const bool literal = next.source == model::kAnyNode && !wildcard;
+  next.precedence = model::intention_precedence(literal ? "" : next.source, next.destination);
   next.created_at = existing != nullptr ? existing->created_at : tx.time();
   next.updated_at = existing != nullptr ? existing->updated_at : tx.time();
   next.create_index = existing != nullptr ? existing->create_index : 0;
@@ -21,6 +25,7 @@ Result<Applied> apply(Transaction& tx, const model::IntentionUpsertCommand& body
   next.updated_by = existing != nullptr ? existing->updated_by : std::string();
   const std::string id = next.id;
   if (existing != nullptr && next == *existing) return Applied{true, id};
+  if (wildcard) MESH_TRY_STATUS(check_agents_enforce(tx.state(), kNodeWildcardLevel, "rules for node/*"));
   next.updated_by = body.intention.updated_by;
   next.updated_at = tx.time();
   tx.upsert(model::kTableIntentions, id, std::move(next), existing);
@@ -34,6 +39,15 @@ Result<Applied> apply(Transaction& tx, const model::IntentionDeleteCommand& body
   if (found == nullptr) return error(Code::NotFound, "no such intention");
   tx.erase(model::kTableIntentions, found->id);
   return Applied{true, found->id};
+}
+
+Result<Applied> apply(Transaction& tx, const model::IntentionDefaultCommand& body) {
+  const model::AclMode acl_mode = tx.catalog().acl_mode();  // follows the default action unless it is stored
+  MESH_TRY_STATUS(change_cluster(tx, [&](model::Cluster& cluster) {
+    cluster.acl_mode = acl_mode;
+    cluster.default_action = body.action.value_or(model::IntentionAction::Deny);
+  }));
+  return Applied{true, "default"};
 }
 
 }  // namespace mesh::server

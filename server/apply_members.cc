@@ -26,6 +26,7 @@ void prune_leaves(Transaction& tx) {
 void put_leaf(Transaction& tx, model::Leaf leaf) {
   prune_leaves(tx);
   drop_ended_roots(tx);
+  drop_expired_revocations(tx);
   Bytes key = model::leaf_key(leaf.not_after, leaf.serial);
   const std::shared_ptr<const model::Leaf> existing = tx.state().leaf(key);
   tx.upsert(model::kTableLeaves, std::move(key), std::move(leaf), existing.get());
@@ -145,6 +146,7 @@ Result<Applied> apply(Transaction& tx, const model::AdmitCommand& body) {
   model::Member member = admitted(tx, body);
   if (member.kind == model::JoinKind::Server) admit_server(tx, body);
   put_member(tx, std::move(member));
+  set_agent_level(tx, body.member.node_id, body.command_level);
   if (!repeated) {
     model::JoinToken token = *tx.state().join_token(body.token_id);
     --token.uses_left;

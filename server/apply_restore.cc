@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "base/mutant.h"
+#include "server/agent_levels.h"
 #include "server/apply.h"
 
 namespace mesh::server {
@@ -148,6 +149,7 @@ Status commit(Transaction& tx, const model::RestoreCommand& body) {
   MESH_TRY(saved, staged_rows(tx, body));
   keep_locks(tx.state(), saved);
   MESH_TRY_STATUS(exchange_rows(tx, std::move(saved)));
+  MESH_TRY_STATUS(check_restored_rules(tx.state()));
   erase_removed_nodes(tx);
   MESH_TRY_STATUS(raise_generation(tx));
   drop_staged(tx);

@@ -69,6 +69,7 @@ Status check_own_server(const Caller& caller, const model::ServerUpdateCommand& 
 bool is_internal(const model::Command& command) {
   const model::CommandKind kind = command.kind;
   if (kind == model::CommandKind::SessionEnd) return !command.session_end->delays.empty();
+  if (kind == model::CommandKind::AgentLevel) return true;
   return kind == model::CommandKind::Init || kind == model::CommandKind::Admit ||
          kind == model::CommandKind::LeafIssued || kind == model::CommandKind::JoinTokenPut ||
          kind == model::CommandKind::NodeHealth || kind == model::CommandKind::GossipKeys || kind == model::CommandKind::Recover ||

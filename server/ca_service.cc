@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "model/spiffe.h"
 #include "server/authorize.h"
+#include "server/certificate_list.h"
 #include "server/leaf_plan.h"
 #include "server/levels.h"
 #include "server/root_use.h"
@@ -22,9 +23,19 @@ namespace {
 constexpr std::size_t kRequestBytesMax = 64 * 1024;
 constexpr std::size_t kNamesTold = 5;
 
+Result<Bytes> certificates_response(const State& state, const net::RpcRequest& request) {
+  MESH_TRY_STATUS(authorized(state, request.peer, {}, Wish::ReadCatalog));
+  MESH_TRY(message, read_request<model::CertificatesRequest>(request, {.size_max = kRequestBytesMax}));
+  return encode(list_certificates(state, message, wall_now()));
+}
+
 }  // namespace
 
 void CaService::serve(net::RpcServer& server, LeaderCalls& calls) {
+  calls.handle(
+      server, model::kCertificatesPath,
+      [this](const net::RpcRequest& request, net::RpcReply reply) { reply.finish(certificates_response(parts_.state(), request)); },
+      [](const Bytes&) { return true; });
   calls.handle(
       server, model::kCaPath, [this](const net::RpcRequest& request, net::RpcReply reply) { handle(request, std::move(reply)); },
       [](const Bytes& request) {

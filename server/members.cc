@@ -6,6 +6,7 @@
 #include "model/names.h"
 #include "model/protocol.h"
 #include "net/crypto.h"
+#include "server/agent_levels.h"
 #include "server/levels.h"
 
 namespace mesh::server {
@@ -93,6 +94,7 @@ Status check_admit(const State& state, const model::AdmitCommand& body, WallTime
     MESH_TRY_STATUS(check_room(state, body.member));
   }
   MESH_TRY_STATUS(check_joins_level(state, body.member.kind, body.command_level));
+  MESH_TRY_STATUS(check_agent_level(state, body.member.name, body.command_level, time));
   return replaced_by(state, body) != nullptr ? Status() : check_name_free(state, body.member.name, body.member.node_id);
 }
 
@@ -137,8 +139,9 @@ Status check_may_have_leaf(const State& state, const model::NodeId& node_id, std
 
 Status check_leaf(const State& state, const model::LeafIssuedCommand& body) {
   MESH_TRY_STATUS(check_may_have_leaf(state, body.leaf.node_id, body.leaf.service));
-  if (!body.leaf.service.empty()) return {};
-  return check_own_leaf(state, *state.member(body.leaf.node_id), body);
+  const model::Member& member = *state.member(body.leaf.node_id);
+  if (body.leaf.service.empty()) return check_own_leaf(state, member, body);
+  return check_agent_level(state, member.name, agent_level(state, member), state.time());
 }
 
 }  // namespace mesh::server

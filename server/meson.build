@@ -4,6 +4,7 @@ rate_shares_lib = static_library('rate_shares', 'rate_shares.cc',
 rate_shares = declare_dependency(link_with: rate_shares_lib, include_directories: root, dependencies: [base, model])
 
 server_lib = static_library('server',
+  'agent_levels.cc', 'apply_revocations.cc', 'certificate_list.cc',
   'apply_acl.cc', 'apply_catalog.cc', 'apply_config.cc', 'apply_grants.cc', 'apply_health.cc', 'apply_init.cc', 'apply_intentions.cc', 'apply_kv.cc', 'apply_members.cc',
   'apply_names.cc', 'apply_queries.cc', 'apply_restore.cc', 'apply_roots.cc', 'apply_sessions.cc', 'apply_txn.cc', 'authorize.cc', 'ca.cc', 'ca_key.cc', 'ca_service.cc', 'create_cluster.cc', 'disk_speed.cc',
   'health_duty.cc', 'history_table.cc', 'host_metrics.cc', 'identity.cc', 'identity_service.cc', 'issue.cc', 'join_cluster.cc',

@@ -1,6 +1,7 @@
 #include "server/policy_change.h"
 
 #include "base/log.h"
+#include "model/intention_check.h"
 #include "server/levels.h"
 
 namespace mesh::server {
@@ -42,6 +43,18 @@ PolicyChange change_of(model::ConfigKind kind, std::string_view action, const st
 
 }  // namespace
 
+Status prepare_rule(const State& state, model::Command& command) {
+  if (command.grant_put) {
+    command.grant_put->grant.all_nodes = command.grant_put->grant.source == model::kAnyNode;
+  } else if (command.intention_upsert) {
+    model::Intention& rule = command.intention_upsert->intention;
+    MESH_TRY_STATUS(model::prepare_write(rule, state.catalog().intention_between(rule.source, rule.destination)));
+  } else {
+    return {};
+  }
+  return check_level(state, command);
+}
+
 std::optional<PolicyChange> take_policy_change(const State& state, const Caller& caller, const std::string& own_node,
                                                WallTime now, model::Command& command) {
   const auto who = [&](const std::string& user) { return name_of(state, caller, own_node, user); };
@@ -54,6 +67,10 @@ std::optional<PolicyChange> take_policy_change(const State& state, const Caller&
   } else if (command.intention_delete) {
     change = change_of(state, *command.intention_delete);
     change.by = who(std::exchange(command.intention_delete->by, {}));
+  } else if (command.intention_default) {
+    change = {fmt::format("default {}", enum_text(*command.intention_default->action)), {}, {}, who(command.by), {}};
+  } else if (command.certificate_revoke) {
+    change = {"revoke certificate", {}, {}, who(command.by), {}};
   } else if (command.grant_put) {
     model::GrantPutCommand& body = *command.grant_put;
     change = {"grant", body.grant.source, body.grant.destination, who(std::exchange(body.by, {})), body.grant.why, body.life};

@@ -24,6 +24,10 @@ struct PolicyChange {
   Duration life{};         // likewise
 };
 
+// Checks an authorized intention or grant against the stored rules and settles what node/* means in it.
+// Errors: those of model::prepare_write and check_level.
+[[nodiscard]] Status prepare_rule(const State& state, model::Command& command);
+
 // Completes the command, and says in it who asks; none: it changes no policy. `own_node`: of this server.
 [[nodiscard]] std::optional<PolicyChange> take_policy_change(const State& state, const Caller& caller,
                                                              const std::string& own_node, WallTime now, model::Command& command);

@@ -1,4 +1,5 @@
 // RolloutService: which member has which policy (model/rollout.h), at the leader. In memory alone: agents tell each new one.
+// A report also carries the agent's level, which is replicated (server/agent_levels.h).
 //
 // Thread: the raft loop. Everything that it is given outlives it. Limit: one row for each member.
 #pragma once
@@ -24,7 +25,8 @@ class RolloutService {
     MonoTime at;
   };
 
-  [[nodiscard]] Result<Bytes> take(const net::RpcRequest& request);
+  void take(const net::RpcRequest& request, net::RpcReply reply);
+  void record_level(const std::string& node_id, std::uint32_t level, net::RpcReply reply);
   [[nodiscard]] Result<model::Rollout> read(const net::RpcRequest& request) const;
 
   ServiceParts parts_;

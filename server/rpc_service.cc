@@ -185,6 +185,7 @@ void RpcService::apply(net::RpcRequest request, net::RpcReply reply) {
   lower_to_level(parts_.machine.state(), message->command);
   const Status allowed = allow_write(request, *message);
   if (!allowed.ok()) return reply.finish(allowed.error());
+  if (const Status ready = prepare_rule(parts_.machine.state(), message->command); !ready.ok()) return reply.finish(ready.error());
   if (auto& put = message->command.acl_put) put->object.rules = model::rules_of(put->object, datacenter_of(parts_.machine.state())).value();
   if (message->command.kind == model::CommandKind::MemberRevoke) {
     return revoke(std::move(message->command), request.deadline, std::move(reply));

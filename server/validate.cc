@@ -10,6 +10,7 @@
 #include "model/kv.h"
 #include "model/names.h"
 #include "model/protocol.h"
+#include "model/revocation.h"
 #include "model/txn.h"
 #include "net/address.h"
 #include "server/login_keys.h"
@@ -132,7 +133,7 @@ Status validate_body(const model::IntentionUpsertCommand& body) {
 
 Status validate_body(const model::GrantPutCommand& body) {
   MESH_TRY_STATUS(check_author(body.by));
-  MESH_TRY_STATUS(check_pair(body.grant.source, body.grant.destination));
+  MESH_TRY_STATUS(model::check_can_match(body.grant.source, body.grant.destination));
   if (body.grant.why.empty()) return error(Code::Invalid, "a grant needs a reason (--why TEXT): it is kept with it");
   MESH_TRY_STATUS(check_text("the reason", body.grant.why, model::kGrantWhyBytesMax));
   if (body.life >= model::kGrantLifeMin && body.life <= model::kGrantLifeMax) return {};
@@ -149,6 +150,18 @@ Status validate_body(const model::IntentionDeleteCommand& body) {
   if (!body.id.empty() || (!body.source.empty() && !body.destination.empty())) return check_author(body.by);
   return error(Code::Invalid, "an intention is named by its id, or by source and destination");
 }
+
+Status validate_body(const model::IntentionDefaultCommand& body) {
+  if (body.action == model::IntentionAction::Allow || body.action == model::IntentionAction::Deny) return {};
+  return error(Code::Invalid, "DefaultAction must be allow or deny");
+}
+
+Status validate_body(const model::CertificateRevokeCommand& body) {
+  MESH_TRY_STATUS(model::parse_serial(body.serial));
+  return check_text("the reason", body.reason, model::kRevocationReasonBytesMax);
+}
+
+Status validate_body(const model::AgentLevelCommand&) { return {}; }
 
 Status validate_body(const model::ConfigPutCommand& body) {
   MESH_TRY_STATUS(check_author(body.by));

@@ -119,6 +119,18 @@ std::string user_of(const Call& call) {
 
 void answer_applied(Call& call, const model::CommandResult& result) { call.reply_bool(result.applied); }
 
+namespace {
+
+// A leader of an older release cannot decode a newer command, and does not say what to do about it.
+Error with_level_hint(const Call& call, std::uint32_t level, const Error& failure) {
+  const model::Cluster* cluster = call.view().catalog.cluster();
+  const bool undecoded = failure.message.starts_with("a bad request") || failure.message.starts_with("a command of level");
+  if (!undecoded || cluster == nullptr || level <= std::max(cluster->level, std::uint32_t{1})) return failure;
+  return error(Code::Unsupported, "this needs command level {}; upgrade every server first (see 'meshctl cluster status')", level);
+}
+
+}  // namespace
+
 void apply_then(std::unique_ptr<Call> call, model::Command command, Then then) {
   if (const Status here = call->check_datacenter(); !here.ok()) return call->fail(here.error());
   if (const Status may = model::permit(call->rights(), call->view().catalog, command); !may.ok()) return call->fail(may.error());
@@ -127,9 +139,10 @@ void apply_then(std::unique_ptr<Call> call, model::Command command, Then then) {
   ServerClient& servers = call->parts().servers;
   const MonoTime deadline = call->deadline(kWriteTime);
   std::string token = call->caller().token;
+  const std::uint32_t level = command.level;
   servers.apply(std::move(command), std::move(token), deadline,
-                [call = std::move(call), then = std::move(then)](const Result<model::CommandResult>& result) mutable {
-                  result.ok() ? then(std::move(call), *result) : call->fail(result.error());
+                [call = std::move(call), level, then = std::move(then)](const Result<model::CommandResult>& result) mutable {
+                  result.ok() ? then(std::move(call), *result) : call->fail(with_level_hint(*call, level, result.error()));
                 });
 }
 

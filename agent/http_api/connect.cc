@@ -27,6 +27,15 @@ Result<std::string> caller_in(const model::Catalog& catalog, const std::string& 
   return model::node_source(node->name);
 }
 
+// The serial number is optional, as in Consul.
+Result<std::string> unrevoked_caller(const model::Catalog& catalog, const AuthorizeBody& body) {
+  if (!body.serial.empty() && catalog.revocations().size() != 0) {
+    MESH_TRY(serial, model::parse_serial(body.serial).context("ClientCertSerial"));
+    if (catalog.revocations().find(serial) != nullptr) return error(Code::Denied, "certificate {} was revoked", serial);
+  }
+  return caller_in(catalog, body.uri);
+}
+
 }  // namespace
 
 Status handlers::connect_ca_roots(Reading& reading) {
@@ -86,7 +95,7 @@ void handlers::connect_authorize(std::unique_ptr<Call> call) {
     return call->fail(error(Code::Invalid, "Target, ClientCertURI: both are required"));
   if (!call->permits(model::intentions_to(body->target, model::AclAccess::Read))) return;
   AuthorizeAnswer answer;
-  const auto source = caller_in(call->view().catalog, body->uri);
+  const auto source = unrevoked_caller(call->view().catalog, *body);
   if (!source.ok() && source.error().code != Code::Denied) return call->fail(source.error());
   if (source.ok()) {
     const model::Decision decision =

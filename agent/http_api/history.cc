@@ -162,6 +162,7 @@ Result<model::Command> rollback_of(const model::Catalog& catalog, const HistoryE
     MESH_TRY(rule, rolled_back_row<model::Intention>(entry, undo));
     if (!exists) return model::make_command(model::IntentionDeleteCommand{.source = rule.source, .destination = rule.destination, .by = by});
     if (catalog.intention(rule.id) == nullptr) rule.id.clear();
+    if (is_inactive(rule)) rule.all_nodes = false;
     return model::make_command(model::IntentionUpsertCommand{std::move(rule), by});
   }
   if (entry.table_id == model::kTableConfig) {

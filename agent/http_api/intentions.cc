@@ -84,7 +84,8 @@ std::vector<const model::Intention*> rules_for(const model::Catalog& catalog, st
   std::vector<const model::Intention*> out;
   for (const model::Intention* rule : catalog.intentions()) {
     const std::string& side = by_source ? rule->source : rule->destination;
-    if (side == model::kAnyService || model::same_name(side, name)) out.push_back(rule);
+    const std::string_view any = by_source ? model::wildcard_for(name) : model::kAnyService;
+    if ((side == any && !is_inactive(*rule)) || model::same_name(side, name)) out.push_back(rule);
   }
   std::stable_sort(out.begin(), out.end(), [](const auto* a, const auto* b) { return a->precedence > b->precedence; });
   return out;
@@ -151,7 +152,7 @@ Status handlers::intention_by_id(Reading& reading) {
 Status handlers::intention_check(Reading& reading) {
   MESH_TRY(pair, pair_of(reading.target()));
   MESH_TRY_STATUS(reading.rights().require(to_read_rules(pair.destination)));
-  if (!reading.newer(std::max(reading.catalog().intentions_index(), reading.catalog().grants_index()))) return {};
+  if (!reading.newer(std::max({reading.catalog().intentions_index(), reading.catalog().grants_index(), reading.catalog().cluster_index()}))) return {};
   const model::Decision decision = model::rules_at(reading.catalog(), reading.view().made_at).decide(pair.source, pair.destination);
   JsonWriter& out = reading.json();
   out.begin_object();
@@ -218,6 +219,19 @@ void handlers::intention_delete(std::unique_ptr<Call> call) {
   command.id = call->argument(0);
   command.by = user_of(*call);
   apply(std::move(call), model::make_command(std::move(command)));
+}
+
+Status handlers::intention_default(Reading& reading) {
+  if (reading.newer(reading.catalog().cluster_index()))
+    write_json(reading.json(), model::IntentionDefaultCommand{reading.catalog().default_action()});
+  return {};
+}
+
+void handlers::intention_default_put(std::unique_ptr<Call> call) {
+  const auto body = call->body_as<model::IntentionDefaultCommand>();
+  if (!body.ok()) return call->fail(body.error());
+  apply_and_show(std::move(call), model::make_command(*body),
+                 [](Call& done, const AgentView&, const model::CommandResult& result) { answer_applied(done, result); });
 }
 
 Status handlers::grants_list(Reading& reading) {

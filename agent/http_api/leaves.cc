@@ -24,6 +24,11 @@ Result<IssuedLeaf> issued_leaf(const std::string& service, std::string key, cons
   return leaf;
 }
 
+bool is_revoked(const model::Catalog& catalog, const IssuedLeaf& leaf) {
+  const auto serial = model::parse_serial(leaf.serial);
+  return serial.ok() && catalog.revocations().find(*serial) != nullptr;
+}
+
 }  // namespace
 
 Leaves::Leaves(net::Loop& loop, ServerClient& servers) : loop_(loop), servers_(servers), timer_(loop, [this] { work(); }) {}
@@ -40,14 +45,19 @@ void Leaves::get(const std::string& service, std::uint64_t seen, MonoTime deadli
 
 void Leaves::on_view(AgentViewPtr view) {
   const bool other_roots = view_ != nullptr && view_->catalog.roots_index() != view->catalog.roots_index();
+  const bool revocations = view_ != nullptr && view_->catalog.revocations_index() != view->catalog.revocations_index();
   view_ = std::move(view);
-  if (other_roots) work();
+  if (other_roots || revocations) work();
 }
 
 void Leaves::work() {
   MonoTime next = kNever;
   for (auto& [service, entry] : entries_) {
     if (entry.leaf.ok() && entry.roots_index != view_->catalog.roots_index()) entry.renew_at = {};
+    if (entry.leaf.ok() && is_revoked(view_->catalog, *entry.leaf)) {
+      entry.leaf = error(Code::Unavailable, "the certificate was revoked and its replacement is not ready; retry later");
+      entry.renew_at = {};
+    }
     if (!entry.asking && !entry.waiters.empty() && entry.renew_at <= loop_.now()) ask(service, entry);
     entry.waiters.remove_if([this, &same = entry](Waiter& waiter) {
       const bool news = !same.asking && (!same.leaf.ok() || same.leaf->modify_index != waiter.seen);

@@ -59,6 +59,7 @@ constexpr std::array kParameters = {
     Parameter{"relay-factor", "nodes answer the servers directly: no effect"},
     Parameter{"release", "gives the lock up that the session with this ID has; false: it has none"},
     Parameter{"replace-existing-checks", "checks of the service that are not given are removed"},
+    Parameter{"revoked", "only revoked certificates"},
     Parameter{"role", "only those with the role of this ID"},
     Parameter{"separator", "with keys: cut behind its first occurrence after the prefix"},
     Parameter{"service", "only nodes with a service whose name this pattern matches; of flows and history: only what concerns this service"},

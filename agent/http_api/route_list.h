@@ -125,6 +125,10 @@
       "Has a given CA sign: `RootCert` and `PrivateKey` in `Config`")                                                  \
   ACT(Named, Post, "/v1/agent/connect/authorize", connect_authorize, "",                                               \
       "Whether the holder of a certificate of the mesh may call `Target`")                                             \
+  READ(Shared, Rows, Get, "/v1/mesh/intentions/default", intention_default, "",                                        \
+      "Returns DefaultAction, the action for traffic that no intention matches")                                       \
+  ACT(Named, Put, "/v1/mesh/intentions/default", intention_default_put, "",                                            \
+      "Sets DefaultAction to allow or deny; requires write access to the intentions of all services")                  \
   READ(Shared, Rows, Get, "/v1/mesh/grants", grants_list, "",                                                          \
       "Who may call whom for a time, whatever the intentions say; also the last that are over")                        \
   ACT(Named, Put, "/v1/mesh/grants", grant_make, "source destination",                                                 \
@@ -229,6 +233,10 @@
       "Takes another node out of the mesh: by name or id")                                                             \
   ACT(OperatorRead, Get, "/v1/mesh/cluster", mesh_cluster, "stale",                                                    \
       "The cluster as its leader sees it; `stale`: as the server that this agent uses does")                           \
+  ACT(OperatorRead, Get, "/v1/mesh/certificates", certificates_list, "service node revoked",                           \
+      "Lists unexpired and revoked certificates; service and node are exact names")                                    \
+  ACT(AclWrite, Delete, "/v1/mesh/certificates/:serial", certificate_revoke, "reason",                                 \
+      "Revokes a service certificate")                                                                                 \
   ACT(OperatorRead, Get, "/v1/mesh/ca", mesh_ca, "",                                                                   \
       "The roots that the mesh trusts, and who has not taken up the one that signs")                                   \
   ACT(AclWrite, Post, "/v1/mesh/ca", mesh_ca_rotate, "drill",                                                          \

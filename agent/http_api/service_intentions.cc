@@ -7,6 +7,7 @@
 
 #include "agent/http_api/shapes.h"
 #include "base/message_json.h"
+#include "model/intention_check.h"
 #include "model/names.h"
 #include "model/service_intentions.h"
 
@@ -71,12 +72,14 @@ Result<std::vector<model::Command>> writes_of(Call& call) {
     model::IntentionUpsertCommand command;
     MESH_TRY(rule, model::intention_of(entry, source));
     if (!sources.insert(rule.source).second) return error(Code::Invalid, "Sources: {} is given twice", rule.source);
+    MESH_TRY_STATUS(model::prepare_write(rule, call.view().catalog.intention_between(rule.source, rule.destination)));
     command.intention = std::move(rule);
     command.by = by;
     out.push_back(model::make_command(std::move(command)));
   }
   std::stable_partition(out.begin(), out.end(), [](const model::Command& command) {  // and is written after them
-    return command.intention_upsert->intention.source != model::kAnyService;
+    const std::string& source = command.intention_upsert->intention.source;
+    return source != model::kAnyService && source != model::kAnyNode;
   });
   for (const model::Intention* present : ending_rules(call.view().catalog, entry.name)) {
     if (!sources.contains(present->source)) out.push_back(end_of(*present, by));

@@ -191,6 +191,7 @@ void CertificateKeeper::update(const AgentView& view) {
     take_placement(view);
     take_gateway_hosts(view);
     take_roots(view);
+    take_revocations(view);
     take_server_rows(view);
   }
   look_after_refusal();
@@ -299,6 +300,19 @@ void CertificateKeeper::renew_for_hosts(const std::string& subject, const Entry&
   std::vector<std::string> named = entry.identity->leaf().dns_names;
   std::erase_if(named, [ours = trust_domain_of(options_.node.record)](const std::string& name) { return name.ends_with(ours); });
   if (named != *entry.hosts) entry.hosts == entry.ordered_hosts ? plan_.renew_within(now(), subject, {}) : plan_.renew_now(now(), subject);
+}
+
+void CertificateKeeper::take_revocations(const AgentView& view) {
+  const std::uint64_t index = view.catalog.revocations_index();
+  if (std::exchange(revocations_index_, index) == index) return;
+  revocations_ = view.catalog.revocations();
+  for (const auto& [subject, entry] : entries_) renew_if_revoked(subject, entry);
+}
+
+void CertificateKeeper::renew_if_revoked(const std::string& subject, const Entry& entry) {
+  if (entry.identity == nullptr || revocations_.find(entry.identity->leaf().serial) == nullptr) return;
+  LOG_WARN("certificate revoked; replacing its key", {"service", subject}, {"serial", entry.identity->leaf().serial});
+  plan_.renew_now(now(), subject);
 }
 
 // From a server only: a catalog from the disk may be older than the roots there.
@@ -443,6 +457,7 @@ void CertificateKeeper::hold(const std::string& subject, std::shared_ptr<const n
   Entry& entry = entries_.find(subject)->second;
   entry.failure.clear();
   entry.identity = std::move(identity);
+  renew_if_revoked(subject, entry);
   renew_for_hosts(subject, entry);
   hurry(subject, entry);
 }

@@ -10,7 +10,7 @@
 // A service's key is new with every certificate, the node's is the one it joined with. While no server answers, everything
 // goes on from what is there, and from the disk after a restart. Services whose name is no mesh name get no certificate.
 //
-// The certificate of a gateway is renewed when its entry has other hosts (model/gateway.h).
+// The certificate of a gateway is renewed when its entry has other hosts (model/gateway.h). A revoked one is replaced immediately.
 //
 // When another root signs, certificates of the one before are renewed early, at random within kRootChangePerNode for each node of the mesh:
 // servers have the same to do at a time, however many there are.
@@ -116,6 +116,8 @@ class CertificateKeeper {
   void take_gateway_hosts(const AgentView& view);
   void renew_for_hosts(const std::string& subject, const Entry& entry);
   void take_roots(const AgentView& view);
+  void take_revocations(const AgentView& view);
+  void renew_if_revoked(const std::string& subject, const Entry& entry);
   void take_server_rows(const AgentView& view);
   void add(const std::string& service);
   void drop(const std::string& service);
@@ -163,6 +165,8 @@ class CertificateKeeper {
   std::uint64_t next_mark_ = 1;
   std::uint64_t local_revision_;  // of the services that were taken; the others likewise
   std::uint64_t roots_index_ = 0;
+  std::uint64_t revocations_index_ = 0;
+  model::RowTable<model::Revocation> revocations_;
   std::uint64_t servers_index_ = 0;
   std::optional<std::uint64_t> config_index_;
   bool too_many_told_ = false;

@@ -31,6 +31,7 @@ HostTarget target_for(const ProxySnapshot& snapshot, const std::string& source, 
   target.identity = identity_for(snapshot, source);
   target.trust = snapshot.identities->trust;
   target.grace = snapshot.identities->grace;
+  target.revoked = snapshot.revoked;
   return target;
 }
 
@@ -86,6 +87,8 @@ void HostDial::secured(Result<std::unique_ptr<net::TlsStream>> result) {
   if (target_.grace.covers(certificate->not_after, wall_now()))
     LOG_WARN("an expired certificate is accepted (tls.grace)", {"destination", target_.service}, {"serial", certificate->serial});
   Peer peer = peer_of(*certificate, (*result)->peer_root_key_hash(), {target_.trust_domain, target_.datacenter});
+  if (is_revoked(peer, target_.revoked.get()))  // before any application data is sent
+    return finish(DialFailure{ReasonCode::PeerUntrusted, fmt::format("certificate {} was revoked", peer.serial), {}, true});
   (*result)->forget_handshake();
   finish(SecuredHost{std::move(*result), std::move(peer), connect_time_});
 }

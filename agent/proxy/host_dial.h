@@ -36,6 +36,7 @@ struct HostTarget {
   std::shared_ptr<const net::TlsIdentity> identity;  // the caller's
   std::shared_ptr<const net::TrustBundle> trust;
   net::Grace grace{};
+  std::shared_ptr<const RevokedCertificates> revoked{};
   std::string alpn;       // of net/tls: what is spoken behind the handshake
   MonoTime deadline;      // of all of it, the wait of the handshake for its turn included
   std::string party;      // whose handshakes may hold this one up

@@ -28,6 +28,17 @@ Error error_of(const DialFailure& failure) {
   return Error(code, failure.text);
 }
 
+// A pool that is never idle sees a new certificate every day. Beyond the limit it forgets their serial numbers.
+void remember_peer(std::vector<Peer>& peers, Peer peer) {
+  constexpr std::size_t kSerialsMax = 64;
+  if (peers.size() >= kSerialsMax) {
+    for (Peer& earlier : peers) earlier.serial.clear();
+    peers.erase(std::unique(peers.begin(), peers.end()), peers.end());
+  }
+  std::erase(peers, peer);
+  peers.push_back(std::move(peer));
+}
+
 }  // namespace
 
 HttpPools::HttpPools(Worker& worker) : worker_(worker), timer_(worker.loop(), [this] { forget_idle(); }) {}
@@ -107,10 +118,8 @@ std::shared_ptr<void> HttpPools::dial_agent(const AgentCall& call, net::HttpClie
     auto& secured = std::get<SecuredHost>(result);
     const auto& now = *worker_.snapshot();
     const auto removed = removed_roots(trust.get(), now.identities->trust.get());
-    if (const auto why = why_untrusted(secured.peer, {removed, *now.removed}); !why.empty()) return done(error(Code::Unauthenticated, "{}", why));
-    auto& peers = agents_[call].peers;
-    std::erase(peers, secured.peer);
-    peers.push_back(std::move(secured.peer));
+    if (const auto why = why_untrusted(secured.peer, {removed, *now.removed, now.revoked.get()}); !why.empty()) return done(error(Code::Unauthenticated, "{}", why));
+    remember_peer(agents_[call].peers, std::move(secured.peer));
     done(std::unique_ptr<net::ByteStream>(std::move(secured.stream)));
   });
   return dial;
@@ -134,12 +143,15 @@ net::HttpClientPool& HttpPools::authorizer(std::uint16_t port) {
 
 std::optional<Peer> HttpPools::peer(const AgentCall& call) const {
   const auto found = agents_.find(call);
-  return found == agents_.end() || found->second.peers.empty() ? std::nullopt : std::optional(found->second.peers.back());
+  if (found == agents_.end() || found->second.peers.empty()) return std::nullopt;
+  Peer newest = found->second.peers.back();
+  if (found->second.peers.size() > 1) newest.serial.clear();  // the connection may use any of them
+  return newest;
 }
 
 void HttpPools::recheck_peers(std::span<const Bytes> removed_roots) {
   for (auto& [call, agent] : agents_) {
-    const auto untrusted = [&](const Peer& peer) { return !why_untrusted(peer, {removed_roots, *worker_.snapshot()->removed}).empty(); };
+    const auto untrusted = [&](const Peer& peer) { return !why_untrusted(peer, {removed_roots, *worker_.snapshot()->removed, worker_.snapshot()->revoked.get()}).empty(); };
     if (std::none_of(agent.peers.begin(), agent.peers.end(), untrusted)) continue;
     agent.peers.clear();
     agent.pool->close(error(Code::Unauthenticated, "the other agent's certificate does not count any more"));

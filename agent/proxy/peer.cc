@@ -35,7 +35,7 @@ Result<std::string> service_of(std::string_view server_name, const model::Cluste
 }
 
 Peer peer_of(const net::CertificateInfo& certificate, Bytes root_key_hash, const model::ClusterName& cluster) {
-  Peer peer{std::move(root_key_hash), model::node_in(certificate.dns_names, cluster)};
+  Peer peer{std::move(root_key_hash), model::node_in(certificate.dns_names, cluster), certificate.serial};
   const auto id = model::identity_in(certificate.uris, cluster);
   if (id.ok() && id->kind != SpiffeId::Kind::Service) peer.node_id = id->name;
   return peer;
@@ -43,9 +43,15 @@ Peer peer_of(const net::CertificateInfo& certificate, Bytes root_key_hash, const
 
 std::string_view why_untrusted(const Peer& peer, const TrustNow& now) {
   if (now.removed_nodes.contains(peer.node_id)) return "its node was removed from the mesh";
+  if (is_revoked(peer, now.revoked)) return "its certificate was revoked";
   const auto& roots = now.removed_roots;
   if (std::find(roots.begin(), roots.end(), peer.root_key_hash) != roots.end()) return "its root is not trusted any more";
   return {};
+}
+
+bool is_revoked(const Peer& peer, const RevokedCertificates* revoked) {
+  if (revoked == nullptr) return false;
+  return peer.serial.empty() ? revoked->node_ids.contains(peer.node_id) : revoked->serials.contains(peer.serial);
 }
 
 std::vector<Bytes> removed_roots(const net::TrustBundle* before, const net::TrustBundle* after) {

@@ -34,7 +34,8 @@ namespace mesh::proxy {
 // daily without a new connection, and a database's connections last longer.
 #define MESH_PEER_FIELDS(F)                                                                    \
   F(1, std::string, root_key_hash, "RootKeyHash", "of the root that it was found good by", kBytes) \
-  F(2, std::string, node_id, "NodeID", "empty: it names none")
+  F(2, std::string, node_id, "NodeID", "empty: it names none")                                 \
+  F(3, std::string, serial, "Serial", "empty: not known, as after a handover from release 0.1")
 struct Peer {
   MESH_MESSAGE(Peer, MESH_PEER_FIELDS)
 };
@@ -44,8 +45,11 @@ struct Peer {
 struct TrustNow {
   std::span<const Bytes> removed_roots;  // hashes of their keys
   const RemovedNodes& removed_nodes;
+  const RevokedCertificates* revoked = nullptr;
 };
 [[nodiscard]] std::string_view why_untrusted(const Peer& peer, const TrustNow& now);
+// A peer whose serial number is not known counts as revoked if any certificate of its host is.
+[[nodiscard]] bool is_revoked(const Peer& peer, const RevokedCertificates* revoked);
 
 // The roots that `before` believes and `after` does not, by the hashes of their keys: subjects are text that two roots may
 // share, and a root may be issued anew for the same key. Null: nothing is known, so nothing has changed.

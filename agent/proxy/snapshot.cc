@@ -30,6 +30,7 @@ ProxySnapshot::ProxySnapshot()
       rules(empty<model::IntentionRules>()),
       node_names(empty<NodeNames>()),
       removed(empty<RemovedNodes>()),
+      revoked(empty<RevokedCertificates>()),
       identities(empty<Identities>()),
       tokens(empty<TokenProviders>()) {}
 

@@ -152,6 +152,13 @@ struct Tracing;  // span_box.h
 
 using RemovedNodes = std::unordered_set<std::string>;  // ids of nodes whose certificates do not count any more
 
+struct RevokedCertificates {
+  std::unordered_set<std::string> serials;
+  std::unordered_set<std::string> node_ids;  // the hosts that they were issued to
+
+  friend bool operator==(const RevokedCertificates&, const RevokedCertificates&) = default;
+};
+
 struct ProxySnapshot {
   std::string datacenter;
   std::string trust_domain;
@@ -171,6 +178,7 @@ struct ProxySnapshot {
   std::shared_ptr<const model::IntentionRules> rules;
   std::shared_ptr<const NodeNames> node_names;
   std::shared_ptr<const RemovedNodes> removed;
+  std::shared_ptr<const RevokedCertificates> revoked;
   std::shared_ptr<const Identities> identities;
   std::shared_ptr<const TokenProviders> tokens;
   std::shared_ptr<const Tracing> tracing;  // null: trace headers pass as they are

@@ -85,7 +85,8 @@ void Worker::take(ProxySnapshotPtr snapshot) {
   }
   if (phase_ == Phase::Serving && before->binds != snapshot_->binds) update_binds();
   if (before->rules != snapshot_->rules || before->instances != snapshot_->instances || before->tokens != snapshot_->tokens) recheck_all();
-  if (before->identities->trust != snapshot_->identities->trust || before->removed != snapshot_->removed) recheck_peers(*before);
+  if (before->identities->trust != snapshot_->identities->trust || before->removed != snapshot_->removed || before->revoked != snapshot_->revoked)
+    recheck_peers(*before);
   if (before->endpoints != snapshot_->endpoints) forget_idle_services();
   if (before->endpoints != snapshot_->endpoints && options_.makes_binds) count_panics();
 }

@@ -5,6 +5,7 @@
 #include "cli/commands/policy.h"
 #include "cli/config_entries.h"
 #include "cli/intention_file.h"
+#include "cli/intention_notes.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 
@@ -23,10 +24,12 @@ class Applying {
     MESH_TRY(changes, plan_changes(present.catalog, wanted));
     MESH_TRY(intentions, file.intentions.empty() ? std::vector<model::Intention>() : present_intentions(client_));
     MESH_TRY_STATUS(check_plain_allows(file, intentions));
+    MESH_TRY(rules, prepared_rules(file.intentions, intentions));
+    std::fputs(inactive_rule_notes(rules).c_str(), stderr);
     const auto others = std::stable_partition(changes.begin(), changes.end(), [](const EntryChange& one) { return one.entry.kind == model::ConfigKind::JwtProvider; });
     MESH_TRY_STATUS(write_entries({changes.begin(), others}, after));
-    const std::vector<model::Intention> all = laid_over(intentions, file.intentions);
-    for (const model::Intention& one : to_write(file.intentions, intentions)) {
+    const std::vector<model::Intention> all = laid_over(intentions, rules);
+    for (const model::Intention& one : to_write(rules, intentions)) {
       const PolicyChange change = change_of(one, intentions);
       if (is_written(change)) MESH_TRY_STATUS(write_intention(client_, one));
       tell(pair_name(one), change, effects(change, one, all));

@@ -32,6 +32,7 @@ namespace mesh::cli {
 [[nodiscard]] std::vector<Command> sessions_commands();
 [[nodiscard]] std::vector<Command> intentions_commands();
 [[nodiscard]] std::vector<Command> intention_file_commands();  // of the noun intentions
+[[nodiscard]] Command intention_default_command();             // the same
 [[nodiscard]] std::vector<Command> apply_commands();
 [[nodiscard]] std::vector<Command> config_commands();
 [[nodiscard]] std::vector<Command> history_commands();
@@ -45,6 +46,7 @@ namespace mesh::cli {
 [[nodiscard]] std::vector<Command> capture_commands();
 [[nodiscard]] std::vector<Command> egress_commands();
 [[nodiscard]] std::vector<Command> ca_commands();
+[[nodiscard]] std::vector<Command> certificates_commands();
 [[nodiscard]] std::vector<Command> keyring_commands();
 [[nodiscard]] std::vector<Command> dns_commands();
 [[nodiscard]] std::vector<Command> doctor_commands();

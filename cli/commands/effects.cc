@@ -13,10 +13,10 @@
 namespace mesh::cli {
 namespace {
 
-model::IntentionRules rules_of(const std::vector<model::Intention>& all, const JsonValue& cluster) {
+model::IntentionRules rules_of(const std::vector<model::Intention>& all, model::IntentionAction default_action) {
   std::vector<const model::Intention*> rules;
   for (const model::Intention& one : all) rules.push_back(&one);
-  return {rules, enum_from_text<model::IntentionAction>(cell(cluster, "DefaultAction")).value_or(model::IntentionAction::Deny)};
+  return {rules, default_action};
 }
 
 bool takes_calls(const JsonValue& instance, const model::ServiceSubset& subset) {
@@ -56,12 +56,28 @@ std::vector<model::RouteTarget> targets_of(const model::RouteChain& chain) {
 
 Result<std::vector<ChangedFlow>> changed_by(Client& client, std::vector<model::Intention> all, const std::vector<model::Flow>& flows) {
   MESH_TRY(cluster, client.get_json("/v1/mesh/cluster"));
-  const model::IntentionRules rules = rules_of(all, cluster);
+  const auto default_action = enum_from_text<model::IntentionAction>(cell(cluster, "DefaultAction")).value_or(model::IntentionAction::Deny);
+  const model::IntentionRules rules = rules_of(all, default_action);
   std::transform(all.begin(), all.end(), all.begin(), without_tokens);
-  const model::IntentionRules with_tokens = rules_of(all, cluster);
+  const model::IntentionRules with_tokens = rules_of(all, default_action);
   std::vector<ChangedFlow> changed;
   for (const model::Flow& flow : flows)
     if (const model::FlowFate fate = fate_of(flow, flow.refused != 0 ? rules : with_tokens); fate != model::FlowFate::Same) changed.push_back({flow, fate});
+  return changed;
+}
+
+std::vector<ChangedFlow> changed_by_default(std::vector<model::Intention> all, model::IntentionAction action,
+                                            const std::vector<model::Flow>& flows) {
+  std::transform(all.begin(), all.end(), all.begin(), without_tokens);
+  const model::IntentionRules open = rules_of(all, model::IntentionAction::Allow);
+  const model::IntentionRules closed = rules_of(all, model::IntentionAction::Deny);
+  std::vector<ChangedFlow> changed;
+  for (const model::Flow& flow : flows) {
+    if (closed.decide(flow.source, flow.destination).audited()) continue;  // connects under either default
+    const model::FlowFate if_open = fate_of(flow, open), if_closed = fate_of(flow, closed);
+    const model::FlowFate fate = action == model::IntentionAction::Allow ? if_open : if_closed;
+    if (if_open != if_closed && fate != model::FlowFate::Same) changed.push_back({flow, fate});
+  }
   return changed;
 }
 
@@ -71,6 +87,7 @@ std::string_view word_for(model::FlowFate fate) {
 
 Result<std::vector<std::string>> effects_of(Client& client, const model::Intention& one, const std::vector<model::Intention>& all, const std::vector<model::Flow>& flows) {
   std::vector<model::Flow> own = flows;
+  if (is_inactive(one)) return std::vector<std::string>();
   const model::Intention* const rule = model::rule_for(all, one.source, one.destination);
   std::erase_if(own, [&](const model::Flow& flow) { return model::rule_for(all, flow.source, flow.destination) != rule; });
   if (own.empty()) return std::vector<std::string>();

@@ -17,6 +17,9 @@ struct ChangedFlow {
 };
 // Of these flows, if `all` were the mesh's intentions.
 [[nodiscard]] Result<std::vector<ChangedFlow>> changed_by(Client& client, std::vector<model::Intention> all, const std::vector<model::Flow>& flows);
+// The flows that would be treated differently if the default were `action` instead of its opposite.
+[[nodiscard]] std::vector<ChangedFlow> changed_by_default(std::vector<model::Intention> all, model::IntentionAction action,
+                                                          const std::vector<model::Flow>& flows);
 [[nodiscard]] std::string_view word_for(model::FlowFate fate);
 
 // A line for each caller that fares otherwise by this one of `all`.

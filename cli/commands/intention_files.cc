@@ -62,8 +62,9 @@ Status test(Invocation& run) {
   MESH_TRY(flows, calls_of(run));
   MESH_TRY(client, run.client());
   MESH_TRY(present, present_intentions(*client));
-  MESH_TRY(changed_flows, changed_by(*client, laid_over(present, file), flows));
-  const std::vector<std::string> gone = tokens_gone(present, file);
+  MESH_TRY(rules, prepared_rules(file, present));
+  MESH_TRY(changed_flows, changed_by(*client, laid_over(present, rules), flows));
+  const std::vector<std::string> gone = tokens_gone(present, rules);
   Table table({"RESULT", "SOURCE", "DESTINATION", "METHOD", "PATH", "COUNT", "LAST"});
   JsonList list;
   std::size_t denied = 0;

@@ -5,6 +5,8 @@
 #include "base/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/policy.h"
+#include "cli/intention_file.h"
+#include "cli/intention_notes.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/grant.h"
@@ -40,9 +42,11 @@ Status list_intentions(Invocation& run) {
   MESH_TRY(grants, grants_from(*client));
   Table table({"SOURCE", "DESTINATION", "ACTION", "PRECEDENCE", "ID"});
   for (const model::Grant& one : grants)
-    if (is_in_force(one, wall_now())) table.add({one.source, one.destination, "allow for " + time_left(one), "first", one.id});
+    if (is_in_force(one, wall_now()) && !is_inactive(one)) table.add({one.source, one.destination, "allow for " + time_left(one), "first", one.id});
   for (const JsonValue& one : intentions.items()) {
-    const std::string action = one.find("Audit") != nullptr ? "audit" : one.find("Permissions") != nullptr ? "by request" : cell(one, "Action");
+    MESH_TRY(rule, from_json<model::Intention>(one));
+    std::fputs(inactive_rule_notes({rule}).c_str(), stderr);
+    const std::string action = is_inactive(rule) ? "inactive" : one.find("Audit") != nullptr ? "audit" : one.find("Permissions") != nullptr ? "by request" : cell(one, "Action");
     table.add({cell(one, "SourceName"), cell(one, "DestinationName"), action + (one.find("JWT") == nullptr ? "" : " with a token"), cell(one, "Precedence"), cell(one, "ID")});
   }
   run.print(table.text());
@@ -130,6 +134,7 @@ Status set(Invocation& run, std::string_view action) {
     out.string(action);
   }
   if (run.has("jwt")) MESH_TRY_STATUS(add_tokens(out, run));
+  if (run.argument(0) == model::kAnyNode) out.key("AllNodes"), out.boolean(true);
   out.key("Description");
   out.string(run.flag("description"));
   out.end_object();
@@ -165,7 +170,27 @@ Status allow(Invocation& run) {
   if (run.has("why")) return error(Code::Invalid, "--why goes with --for; a rule that stays has a --description");
   return set(run, "allow");
 }
-Status deny(Invocation& run) { return set(run, "deny"); }
+
+Result<std::string> access_after_denial(Invocation& run) {
+  MESH_TRY(client, run.client());
+  MESH_TRY(present, present_intentions(*client));
+  MESH_TRY(temporary, grants_from(*client));
+  MESH_TRY(default_action, present_default(*client));
+  std::erase_if(temporary, [](const model::Grant& one) { return !is_in_force(one, wall_now()); });
+  const model::Intention denial{.source = run.argument(0), .destination = run.argument(1)};
+  return remaining_access(denial.destination, laid_over(present, {denial}), temporary, default_action);
+}
+
+Status deny(Invocation& run) {
+  MESH_TRY_STATUS(set(run, "deny"));
+  if (run.argument(0) != model::kAnyService || run.has("path") || run.has("method")) return {};
+  const auto access = access_after_denial(run);  // the rule is stored, so a failure here is only a warning
+  const std::string text = access.ok() ? *access : fmt::format("warning: cannot list the remaining callers: {}\n", access.error().message);
+  if (run.json()) std::fputs(text.c_str(), stderr);
+  else run.print(text);
+  return {};
+}
+
 Status audit(Invocation& run) { return set(run, "audit"); }
 
 Status revoke_grant(Invocation& run) {
@@ -214,7 +239,7 @@ Status check(Invocation& run) {
 }
 
 std::vector<Argument> pair_arguments() {
-  return {{.name = "SOURCE", .help = "service that calls, * for any, or node/NAME"},
+  return {{.name = "SOURCE", .help = "calling service, * for any service, or node/NAME or node/* for other processes"},
           {.name = "DESTINATION", .help = "service called, or *"}};
 }
 
@@ -290,6 +315,7 @@ std::vector<Command> rule_commands() {
 
 std::vector<Command> intentions_commands() {
   std::vector<Command> all = rule_commands();
+  all.push_back(intention_default_command());
   auto files = intention_file_commands();
   std::move(files.begin(), files.end(), std::back_inserter(all));
   return all;

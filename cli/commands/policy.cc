@@ -57,6 +57,13 @@ Result<std::vector<model::Intention>> present_intentions(Client& client) {
   return out;
 }
 
+Result<model::IntentionAction> present_default(Client& client) {
+  MESH_TRY(response, client.get_json("/v1/mesh/intentions/default"));
+  const std::string word = cell(response, "DefaultAction");
+  if (const auto action = enum_from_text<model::IntentionAction>(word)) return *action;
+  return error(Code::Corrupt, "the agent reports an unknown default action, \"{}\"", word);
+}
+
 Status write_entry(Client& client, const model::ConfigEntry& entry) {
   const std::string name = model::config_name(entry.kind, entry.name);
   MESH_TRY(answer, client.call(net::HttpMethod::Put, fmt::format("/v1/config?cas={}", entry.modify_index), to_json(entry)).context("while writing {}", name));

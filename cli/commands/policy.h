@@ -23,6 +23,7 @@ struct PresentEntries {
 };
 [[nodiscard]] Result<PresentEntries> present_entries(Client& client);
 [[nodiscard]] Result<std::vector<model::Intention>> present_intentions(Client& client);
+[[nodiscard]] Result<model::IntentionAction> present_default(Client& client);
 
 // Conflict: the present one has another ModifyIndex.
 [[nodiscard]] Status write_entry(Client& client, const model::ConfigEntry& entry);

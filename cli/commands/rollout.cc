@@ -1,6 +1,8 @@
 // meshctl rollout: which nodes have the intentions, entries and policies as they are now.
 #include "model/rollout.h"
 
+#include <fmt/ranges.h>
+
 #include <algorithm>
 
 #include "base/clock.h"
@@ -21,7 +23,9 @@ std::string rollout_text(const model::Rollout& rollout) {
   for (const model::RolloutNode& node : rollout.behind)
     nodes.add({node.name, node.alive ? "alive" : "down", node.age ? format_duration(std::chrono::floor<milliseconds>(*node.age)) + " ago" : "not known"});
   for (const model::RolloutEntry& entry : rollout.entries) entries.add({entry.name, std::to_string(entry.index), fmt::format("{} of {}", entry.applied, rollout.nodes)});
-  return fmt::format("applied on {} of {} nodes\n{}{}", rollout.applied, rollout.nodes, rollout.behind.empty() ? "" : "\n" + nodes.text(), rollout.entries.empty() ? "" : "\n" + entries.text());
+  const std::string outdated = printable(fmt::format("running an older release: {}", fmt::join(rollout.outdated, ", "))) + "\n";
+  return fmt::format("applied on {} of {} nodes\n{}{}{}", rollout.applied, rollout.nodes, rollout.outdated.empty() ? "" : outdated,
+                     rollout.behind.empty() ? "" : "\n" + nodes.text(), rollout.entries.empty() ? "" : "\n" + entries.text());
 }
 
 }  // namespace

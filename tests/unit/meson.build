@@ -90,7 +90,7 @@ test('unit_protobuf', unit_protobuf)
 unit_server = executable('unit_server',
   'server/authorize_test.cc', 'server/config_entries_test.cc', 'server/ca_key_test.cc', 'server/ca_service_test.cc', 'server/canary_duty_test.cc', 'server/canary_plan_test.cc', 'server/create_cluster_test.cc', 'server/identity_service_test.cc',
   'server/disk_speed_test.cc', 'server/join_cluster_test.cc', 'server/keyring_service_test.cc', 'server/kv_limit_test.cc', 'server/kv_reads_test.cc',
-  'server/late_refusals_test.cc', 'server/leaf_plan_test.cc', 'server/levels_test.cc', 'server/members_test.cc', 'server/membership_plan_test.cc',
+  'server/late_refusals_test.cc', 'server/leaf_plan_test.cc', 'server/levels_test.cc', 'server/security_rules_test.cc', 'server/members_test.cc', 'server/membership_plan_test.cc',
   'server/node_health_test.cc', 'server/peer_test.cc', 'server/policy_change_test.cc', 'server/raft_host_test.cc', 'server/rate_shares_test.cc', 'server/raft_lane_test.cc', 'server/restore_test.cc', 'server/roots_test.cc',
   'server/save_streams_test.cc', 'server/server_test.cc', 'server/session_service_test.cc', 'server/sessions_test.cc', 'server/snapshot_folder_test.cc', 'server/snapshot_transfer_test.cc',
   'server/state_machine_test.cc', 'server/watch_hub_test.cc', 'server/flow_service_test.cc', 'server/acl_test.cc', 'server/history_test.cc', 'server/txn_test.cc', 'server/owners_test.cc',

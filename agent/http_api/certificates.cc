@@ -1,0 +1,36 @@
+// Handlers of /v1/mesh/certificates: listing and revoking issued certificates.
+#include "agent/http_api/call.h"
+#include "agent/http_api/routes.h"
+#include "model/revocation.h"
+
+namespace mesh::agent {
+
+void handlers::certificates_list(std::unique_ptr<Call> call) {
+  model::CertificatesRequest request;
+  request.service = call->target().query.get("service").value_or("");
+  request.node = call->target().query.get("node").value_or("");
+  request.revoked_only = call->target().flag("revoked");
+  ServerClient& servers = call->parts().servers;
+  const MonoTime deadline = call->deadline(kReadTime);
+  servers.certificates(request, deadline,
+                       [call = std::move(call)](Result<model::CertificatesResponse> response) {
+                         if (!response.ok()) return call->fail(response.error());
+                         std::erase_if(response->certificates, [&call](const model::ListedCertificate& one) {
+                           return !call->rights().shows(to_read(model::AclResource::Node, one.node)) ||
+                                  (!one.service.empty() &&
+                                   !call->rights().shows(to_read(model::AclResource::Service, one.service)));
+                         });
+                         call->reply_message(*response);
+                       });
+}
+
+void handlers::certificate_revoke(std::unique_ptr<Call> call) {
+  const auto serial = model::parse_serial(call->argument(0));
+  if (!serial.ok()) return call->fail(serial.error());
+  const std::string reason(call->target().query.get("reason").value_or(""));
+  apply_and_show(
+      std::move(call), model::make_command(model::CertificateRevokeCommand{*serial, reason}),
+      [](Call& done, const AgentView&, const model::CommandResult& result) { answer_applied(done, result); });
+}
+
+}  // namespace mesh::agent
