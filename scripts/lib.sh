@@ -138,6 +138,21 @@ build() {
   return 1
 }
 
+# build_previous REF TARGET...: builds programs of another commit with its own scripts; prints their build folder.
+build_previous() {
+  local ref=$1 commit tree=build/previous
+  shift
+  commit=$(git rev-parse --verify --quiet "$ref^{commit}") || die "$ref is not in this repository; fetch its full history"
+  if [ "$(cat $tree/commit 2>/dev/null)" != "$commit" ]; then
+    rm -rf $tree && mkdir -p $tree/source
+    git archive "$commit" | tar -x -C $tree/source || die "cannot unpack $ref"
+    printf '%s' "$commit" >$tree/commit
+  fi
+  bash -c '. "$0" && release build/release && build build/release "$@"' $tree/source/scripts/lib.sh "$@" >&2 ||
+    die "$ref does not build"
+  echo $tree/source/build/release
+}
+
 fuzz_options=(-Dfuzz=true -Db_lundef=false)
 
 fuzz_targets() { sed -n "/^fuzz_targets = {/,/^}/s/^ *'\([a-z0-9_]*\)'.*/\1/p" tests/fuzz/meson.build; }

@@ -47,6 +47,7 @@ e2e_tests = {
   'gateway_entries': {},
   'http': {'needs': needs_bpf + ['[http]']},
   'http_clients': {'needs': needs_bpf + ['[http]', 'npm']},
+  'intention_default': {},
   'members': {},
   'mesh': {},
   'monitoring': {'args': [], 'needs': ['[monitoring]']},
@@ -57,6 +58,7 @@ e2e_tests = {
   'pool': {},
   'programs': {'needs': needs_bpf + ['[http]', '[programs]'], 'priority': 1},
   'reload': {},
+  'revocation': {},
   'smuggling': {'needs': needs_bpf + ['[http]']},
   'steer': {'args': [meshd_steer, steer_agent]},
   'successor': {},
@@ -70,6 +72,9 @@ foreach name, spec : e2e_tests
     depends: e2e_programs, suite: spec.get('full', false) ? ['e2e', 'full'] : 'e2e', timeout: 300,
     is_parallel: not spec.get('alone', false), priority: spec.get('priority', 0))
 endforeach
+
+test('upgrade_fixtures', requires, args: [needs_bpf, '--', files('upgrade/fixtures_test.py'), build_root],
+  depends: e2e_programs, suite: 'e2e', timeout: 300)
 
 subdir('contract')
 subdir('clients')

@@ -1,0 +1,103 @@
+"""Steps of rolling_upgrade.py that use the features added since the release."""
+
+import signal
+
+from echo_clients import connects, eventually, rejected
+from harness import Failed, expect
+
+ECHO_PORT = 7000
+
+
+def mesh_address(host):
+    return [line for line in host.dig("web.mesh") if line.startswith("127.")]
+
+
+def join_error(host, token):
+    try:
+        host.join(token)
+    except Failed as failure:
+        return str(failure)
+    raise Failed(f"{host.name} was allowed to join")
+
+
+class NewFeatures:
+    def __init__(self, mesh):
+        self.mesh = mesh
+        self.server = mesh.server
+        self.upgraded, self.released = mesh.backends
+
+    def with_released_agents(self):
+        return [self.new_rules_name_released_hosts, self.default_action,
+                self.released_host_joins_and_restarts_offline]
+
+    def after_the_upgrade(self):
+        return [self.new_rules_work, self.released_host_cannot_join, self.downgraded_host]
+
+    def serials(self, service):
+        listed = self.server.ctl_json("certificates", "list", "--service", service)["Certificates"]
+        return [row["SerialNumber"] for row in listed]
+
+    def new_rules_name_released_hosts(self):
+        for words in (("intentions", "deny", "node/*", "web"), ("intentions", "allow", "node/*", "vault"),
+                      ("intentions", "allow", "node/*", "web", "--for", "1m", "--why", "test"),
+                      ("certificates", "revoke", self.serials("web")[0])):
+            error = rejected(self.server, *words)
+            expect(f": {self.released.name}, {self.mesh.agent.name};" in error, error)
+        # A released agent rewrites the entry with the inactive rule. The data comparison shows any change.
+        entry = self.server.http.json("/v1/config/service-intentions/vault")
+        response = self.released.http.call("PUT", "/v1/config", entry, {"X-Consul-Token": self.mesh.token})
+        expect(response[0] == 200, response)
+        return error.strip()
+
+    def default_action(self):
+        for action in ("allow", "deny"):
+            self.server.ctl("intentions", "default", action, "--yes")
+            self.server.ctl("rollout", "--wait")
+            eventually(f"the released agent enforces {action}",
+                       lambda: connects(self.released, "vault", ECHO_PORT) == (action == "allow"))
+            expect(self.released.http.call("PUT", "/v1/kv/anonymous", b"x")[0] == 403, "the API was opened")
+        return "released agents follow the default, and the API stays closed"
+
+    def released_host_joins_and_restarts_offline(self):
+        """The release discards its catalog cache if any row has a field that it does not know."""
+        host = self.mesh.spares[0]
+        host.join(self.mesh.secrets["join_token"])
+        host.start_steer()
+        host.start_daemon("agent")
+        address = eventually("the new host resolves names", lambda: mesh_address(host))
+        host.daemon.stop(signal.SIGTERM, 40)
+        self.mesh.network.partition(host.host, True)
+        host.start_daemon("agent")
+        eventually("it resolves names from its cache", lambda: mesh_address(host) == address)
+        host.kill()
+        self.server.ctl("cluster", "remove", host.name)
+        return "the release can use a catalog cache that came from upgraded servers"
+
+    def new_rules_work(self):
+        self.server.ctl("intentions", "allow", "node/*", "vault")
+        eventually("node/* is allowed", lambda: connects(self.mesh.agent, "vault", ECHO_PORT))
+        for serial in self.serials("echo"):
+            self.server.ctl("certificates", "revoke", serial)
+        for connection in self.mesh.connections:
+            eventually("a connection from before the upgrade closes", lambda: not connection.works())
+        eventually("echo has new certificates", lambda: connects(self.mesh.agent, "echo", ECHO_PORT))
+        return "node/* matches; a revocation also closes connections that the release opened"
+
+    def released_host_cannot_join(self):
+        host = self.mesh.spares[1]
+        error = join_error(host, self.mesh.secrets["join_token"])
+        expect("cannot enforce the intention node/*" in error, error)
+        host.programs = self.mesh.new
+        host.join(self.mesh.secrets["join_token"])
+        expect(not self.mesh.outdated(), "a host that joined with the new version counts as outdated")
+        return "it is rejected until it is upgraded"
+
+    def downgraded_host(self):
+        host, path = self.mesh.agent, "/v1/agent/connect/ca/leaf/registered"
+        self.mesh.switch(host, self.mesh.old)
+        eventually("the servers notice", lambda: self.mesh.outdated() == [host.name])
+        response = host.http.call("GET", path)
+        expect(b"older release" in response[2], response[0])
+        self.mesh.switch(host, self.mesh.new)
+        eventually("it gets certificates again", lambda: host.http.call("GET", path)[0] == 200)
+        return "it is listed by rollout and gets no service certificates"
