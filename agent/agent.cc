@@ -295,7 +295,7 @@ void Agent::told_removed() {
   auto tell = std::exchange(on_removed_, {});
   tell(error(Code::Denied,
              "this node ({}) was removed from the mesh, by a 'meshctl leave' that did not come to its end or by 'meshctl cluster remove' "
-             "on another host, and stops; run 'meshctl leave --force' to remove its keys and state from {}, then it may join again",
+             "on another host, or automatically after downtime, and stops; run 'meshctl leave --force' to remove its keys and state from {}, then it may join again",
              options_.node.name, options_.data_dir));
 }
 

@@ -267,6 +267,7 @@ void AgentPart::on_view(agent::AgentViewPtr view) {
   const bool serves =
       view->replica_ready && !view->leader.empty() && view->catalog.node(options_.agent.node.id) != nullptr;
   if (mesh_ != nullptr) mesh_->update(view);
+  if (gossip_ != nullptr) gossip_->update(view);
   if (gossip_keys_ != nullptr) gossip_keys_->update(*view);
   api_.publish(std::move(view));
   if (!serves || !on_serving_) return;

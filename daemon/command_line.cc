@@ -37,6 +37,32 @@ std::vector<cli::Flag> daemon_flags(std::vector<cli::Flag> own = {}) {
   return own;
 }
 
+std::vector<cli::Command> with_backup_commands(std::vector<cli::Command> all) {
+  const cli::Argument file{.name = "FILE", .help = "the backup"};
+  const cli::Flag passphrase{.name = "passphrase-file", .value = "FILE", .help = "file containing the passphrase"};
+  all.push_back({.path = "backup",
+                 .summary = "Write an encrypted backup; see 'meshctl backup save'",
+                 .arguments = {file},
+                 .flags = daemon_flags({passphrase,
+                                        {.name = "stale", .help = "do not require a leader"},
+                                        {.name = "timeout", .value = "TIME", .help = "time limit (default: 10m)"}}),
+                 .examples = {{"meshd backup mesh.backup --passphrase-file passphrase", "on a running server"}}});
+  all.push_back({.path = "inspect-backup",
+                 .summary = "Verify a backup; see 'meshctl backup inspect'",
+                 .arguments = {file},
+                 .flags = {passphrase},
+                 .examples = {{"meshd inspect-backup mesh.backup --passphrase-file passphrase", "prints JSON"}}});
+  all.push_back({.path = "restore",
+                 .summary = "Create a server from a backup; see 'meshctl backup restore'",
+                 .arguments = {file},
+                 .flags = daemon_flags({passphrase,
+                                        {.name = "as-new-cluster", .help = "create an independent copy"},
+                                        {.name = "gossip-key-file", .value = "FILE", .help = "an agent's gossip.key"},
+                                        {.name = "force", .help = "do not check that the old servers are down"}}),
+                 .examples = {{"meshd restore mesh.backup --passphrase-file passphrase", "on a new host"}}});
+  return all;
+}
+
 std::vector<cli::Command> commands() {
   return {
       {.path = "agent",
@@ -125,7 +151,7 @@ const cli::Program& meshd() {
       .summary = "the service mesh of this host",
       .exit_status = "0 ended as asked, 1 error, 2 usage or configuration, 4 not allowed, or removed from the mesh",
       .common = {{.name = "help", .help = "show this command's help"}},
-      .commands = commands(),
+      .commands = with_backup_commands(commands()),
       .manual_section = 8};
   return program;
 }

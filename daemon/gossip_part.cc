@@ -121,6 +121,7 @@ Status GossipPart::start(const model::Config& config, const agent::NodeIdentity&
   MESH_TRY(started, gossip::Driver::start(loop_, std::move(driver), metrics, *this));
   driver_ = std::move(started);
   load_peers();
+  if (record.kind == model::JoinKind::Server) search_timer_.start_after(kMemberSearchInterval);
   return {};
 }
 
@@ -148,6 +149,19 @@ void GossipPart::set_servers(const std::vector<std::string>& servers) {
 void GossipPart::set_keys(ByteView keys) {
   if (const Status taken = driver_->set_keys(model::split_gossip_keys(keys)); !taken.ok())
     LOG_ERROR("other keys of gossip were not taken over", {"why", taken.error()});
+}
+
+void GossipPart::update(agent::AgentViewPtr view) {
+  if (view_ == nullptr || view_->catalog.removals_index() != view->catalog.removals_index())
+    members_timer_.start_at(std::min(members_timer_.deadline(), loop_.now() + kMembersPace));
+  view_ = std::move(view);
+}
+
+void GossipPart::search_members() {
+  search_timer_.start_after(kMemberSearchInterval);
+  if (view_ == nullptr || view_->members == nullptr) return;
+  const std::vector<net::Address> missing = search_.next(view_->catalog, *view_->members, port_);
+  if (!missing.empty()) driver_->announce(missing);
 }
 
 void GossipPart::suspect(std::string_view node_id) {
@@ -179,10 +193,14 @@ void GossipPart::publish() {
   members_timer_.start_after(kPlacesPace);
   auto members = std::make_shared<std::vector<agent::Member>>();
   members->push_back(shown(driver_->self()));
-  const std::vector<gossip::MemberView> others = driver_->members();
+  std::vector<gossip::MemberView> others = driver_->members();
   for (const gossip::MemberView& member : others) members->push_back(shown(member));
   std::sort(members->begin() + 1, members->end(), [](const agent::Member& a, const agent::Member& b) { return a.name < b.name; });
   on_members_(std::move(members));
+  // Servers that a restore has replaced may come back and still gossip.
+  std::erase_if(others, [this](const gossip::MemberView& member) {
+    return view_ != nullptr && view_->catalog.removal(member.id.to_string()) != nullptr;
+  });
   look_for_namesakes(others);
   std::vector<std::string> servers = servers_seen(others);
   if (servers == servers_seen_) return;

@@ -13,9 +13,11 @@
 #include "agent/doctor/facts.h"
 #include "agent/identity/node_files.h"
 #include "agent/member.h"
+#include "agent/view.h"
 #include "base/function.h"
 #include "base/metrics.h"
 #include "base/result.h"
+#include "daemon/member_search.h"
 #include "gossip/driver.h"
 #include "model/config.h"
 #include "net/blocking_worker.h"
@@ -56,6 +58,8 @@ class GossipPart final : private gossip::DriverObserver {
   void set_servers(const std::vector<std::string>& servers);
   // Other keys of the pool (model/gossip_keys.h), at once.
   void set_keys(ByteView keys);
+  // The current view, for finding agents after a restore and for ignoring removed servers.
+  void update(agent::AgentViewPtr view);
   // Tells every member. Errors: Driver::fire's.
   Status fire(gossip::UserEvent event) { return driver_->fire(std::move(event)); }
   // There is reason to think that this node is gone: look at once.
@@ -78,6 +82,7 @@ class GossipPart final : private gossip::DriverObserver {
     if (on_user_event_) on_user_event_(event);
   }
   void publish();
+  void search_members();
   void look_for_namesakes(const std::vector<gossip::MemberView>& others);
   void save_peers();
 
@@ -102,6 +107,9 @@ class GossipPart final : private gossip::DriverObserver {
   net::Timer members_timer_;
   net::Timer peers_timer_;
   net::Timer leave_timer_;
+  agent::AgentViewPtr view_;  // null until the first update()
+  MemberSearch search_;
+  net::Timer search_timer_{loop_, [this] { search_members(); }};
   std::unique_ptr<gossip::Driver> driver_;
 };
 

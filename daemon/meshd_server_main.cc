@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include "daemon/agent_verbs.h"
+#include "daemon/backup.h"
 #include "daemon/command_line.h"
 #include "daemon/dev.h"
 #include "daemon/membership.h"
@@ -13,9 +14,12 @@ namespace {
 
 Status run(const cli::Parsed& parsed) {
   if (parsed.command->path == "server") return run_server([&parsed] { return config_of(parsed, environ); });
+  if (parsed.command->path == "inspect-backup") return run_inspect_backup(parsed);
   MESH_TRY(config, config_of(parsed, environ));
   if (parsed.command->path == "init") return run_init(std::move(config), flag_of(parsed, "default", "deny"));
   if (parsed.command->path == "recover") return run_recover(config, {flag_of(parsed, "snapshot"), parsed.flags.contains("commit")});
+  if (parsed.command->path == "backup") return run_backup(config, parsed);
+  if (parsed.command->path == "restore") return run_restore(std::move(config), parsed);
   CHECK(parsed.command->path == "dev", "no program for {}", parsed.command->path);
   return run_dev(config);
 }

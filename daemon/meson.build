@@ -11,6 +11,7 @@ daemon_deps = [base, model, net, gossip_driver, agent, agent_dns, agent_http_api
 daemon_lib = static_library('daemon', 'agent_part.cc', 'agent_verbs.cc', 'api_loop.cc', 'burst_memory.cc', 'caller_proof.cc', 'command_line.cc', 'descriptors.cc', 'doctor.cc',
   'gossip_keys.cc', 'gossip_part.cc', 'gossip_peers.cc', 'host_config.cc', 'join.cc', 'line_log.cc', 'mesh_part.cc', 'node_process.cc', 'notify.cc', 'parcel.cc', 'process.cc', 'process_metrics.cc',
   'https_files.cc', 'startup.cc',
+  'member_search.cc',
   'registered_writer.cc', 'run_agent.cc', 'server_links.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h', dependencies: daemon_deps)
 daemon = declare_dependency(link_with: daemon_lib, dependencies: daemon_deps)
@@ -18,5 +19,6 @@ daemon = declare_dependency(link_with: daemon_lib, dependencies: daemon_deps)
 meshd = executable('meshd', 'meshd_main.cc', dependencies: daemon, install_dir: get_option('sbindir'), kwargs: daemon_args)
 
 meshd_server = executable('meshd-server', 'dev.cc', 'init.cc', 'meshd_server_main.cc', 'recover.cc', 'run_server.cc', 'server_folder.cc', 'server_part.cc',
+  'backup.cc', 'first_server_files.cc',
   dependencies: [daemon, server], override_options: together,
   install_dir: get_option('sbindir'), kwargs: daemon_args)

@@ -22,6 +22,8 @@ Status open_server(NodeProcess& node, ServerPart& server) {
   options.snapshots.folder.path = snapshots.dir.empty() ? server::snapshot_folder(options.data_dir) : snapshots.dir;
   options.snapshots.folder.keep = snapshots.keep;
   options.membership.autopilot = node.config().autopilot;
+  options.membership.reap = node.config().reap;
+  options.membership.remove_dead_after = node.config().remove_dead_servers_after;
   options.membership.command_level_max = node.config().command_level_max;
   options.kv_bytes_max = std::uint64_t{node.config().kv_mib} << 20;
   MESH_TRY_STATUS(server.open(options, [&node](const Error& reason) { node.process().fail(reason); }));

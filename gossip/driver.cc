@@ -222,6 +222,12 @@ void Driver::report(const std::vector<MemberEvent>& events, const std::vector<Us
   if (left) observer_.on_left();
 }
 
+void Driver::announce(const std::vector<net::Address>& to) {
+  Announce event;
+  for (const net::Address& address : to) event.to.push_back(to_peer(address));
+  happen(std::move(event));
+}
+
 void Driver::join(const std::vector<net::Address>& seeds) {
   Join join;
   for (const net::Address& seed : seeds) {

@@ -57,6 +57,7 @@ class Driver final : private StreamUser {
   Driver& operator=(const Driver&) = delete;
 
   void join(const std::vector<net::Address>& seeds);
+  void announce(const std::vector<net::Address>& to);
   void leave();
   void suspect_now(const NodeId& id);
   // Errors: check_event's; Overloaded while too many are being spread.

@@ -42,6 +42,11 @@ struct Join {
   std::vector<PeerAddress> seeds;
 };
 
+// Sends one datagram that introduces this member to each address. Unlike Join, it does not wait for dead hosts.
+struct Announce {
+  std::vector<PeerAddress> to;
+};
+
 // Say good-bye; Actions::left when it has been spread. Others are answered meanwhile.
 struct Leave {};
 
@@ -65,7 +70,7 @@ struct ReplaceSeal {
   std::shared_ptr<const Seal> seal;
 };
 
-using Event = std::variant<Tick, ReceivePacket, StreamQuestion, StreamAnswer, StreamFailed, Join, Leave, SuspectNow,
+using Event = std::variant<Tick, ReceivePacket, StreamQuestion, StreamAnswer, StreamFailed, Join, Announce, Leave, SuspectNow,
                            SetAttributes, ReplaceSeal, Fire>;
 
 }  // namespace mesh::gossip

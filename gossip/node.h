@@ -89,6 +89,7 @@ class Node {
   void on(StreamAnswer event);
   void on(StreamFailed event);
   void on(Join event);
+  void on(const Announce& event);
   void on(Leave);
   void on(SuspectNow event);
   void on(SetAttributes event);

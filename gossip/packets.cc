@@ -67,6 +67,14 @@ void Node::correct(const NodeId& sender) {
   actions_.packets.push_back({member->address, seal_->seal_packet(plain)});
 }
 
+void Node::on(const Announce& event) {
+  if (life_ != Life::Running) return;
+  Bytes plain = encode(packet());
+  append_news(plain, News::Rumor, encode(brief_rumor(self_, NodeId())));
+  for (const PeerAddress& address : event.to)
+    if (address.valid()) actions_.packets.push_back({address, seal_->seal_packet(plain)});
+}
+
 // `target`, if it is not thought alive, is told so in front of all other rumors.
 void Node::send(const PeerAddress& to, const Packet& packet, const Member* target) {
   Bytes plain = encode(packet);

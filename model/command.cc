@@ -25,6 +25,7 @@ MESH_MESSAGE_TABLE(MemberRevokeCommand, MESH_MEMBER_REVOKE_FIELDS)
 MESH_MESSAGE_TABLE(ServerUpdateCommand, MESH_SERVER_UPDATE_FIELDS)
 MESH_MESSAGE_TABLE(NodeVerdict, MESH_NODE_VERDICT_FIELDS)
 MESH_MESSAGE_TABLE(NodeHealthCommand, MESH_NODE_HEALTH_FIELDS)
+MESH_MESSAGE_TABLE(ReapCommand, MESH_REAP_FIELDS)
 MESH_ENUM_TABLE(RestoreOp, MESH_RESTORE_OP_VALUES)
 MESH_MESSAGE_TABLE(RestoreCommand, MESH_RESTORE_FIELDS)
 MESH_MESSAGE_TABLE(RecoverCommand, MESH_RECOVER_FIELDS)
@@ -124,6 +125,10 @@ std::uint32_t level_of(const Command& command) {
       const auto is_defined = [](const Check& one) { return one.definition != CheckDefinition{} || one.owner != Owner::Agent; };  // perhaps by what is new
       return std::any_of(services.begin(), services.end(), is_new) || std::any_of(checks.begin(), checks.end(), is_defined) ? 2 : 1;
     }
+    case CommandKind::Reap:
+      return kReapLevel;
+    case CommandKind::JoinTokenPut:
+      return command.join_token_put->token.ephemeral ? kReapLevel : 1;
     case CommandKind::Deregister:
       return command.deregistration->withdraw ? 2 : 1;
     case CommandKind::Init:

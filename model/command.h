@@ -78,7 +78,8 @@ inline constexpr std::size_t kCommandRandomBytes = 32;
   E(33, AutopilotPut, "autopilot-put")       \
   E(70, IntentionDefault, "intention-default") \
   E(71, CertificateRevoke, "certificate-revoke") \
-  E(72, AgentLevel, "agent-level")
+  E(72, AgentLevel, "agent-level") \
+  E(82, Reap, "reap")
 MESH_ENUM(CommandKind, std::uint8_t, MESH_COMMAND_KIND_VALUES)
 
 // A node with any number of its instances and checks, in one step (Consul's catalog/register). An empty node id: the
@@ -299,7 +300,9 @@ struct LeafIssuedCommand {
 
 // The host is no member any more: it gets no certificate and no answer, and its node leaves the catalog with all that is on
 // it; so does a server's row. NotFound without such a member; Precondition for the last server.
-#define MESH_MEMBER_REVOKE_FIELDS(F) F(1, NodeId, node_id, "NodeID", "")
+#define MESH_MEMBER_REVOKE_FIELDS(F)  \
+  F(1, NodeId, node_id, "NodeID", "") \
+  F(2, std::string, name, "Name", "of a reaped host; the leader replaces it with the ID before proposing")
 struct MemberRevokeCommand {
   MESH_MESSAGE(MemberRevokeCommand, MESH_MEMBER_REVOKE_FIELDS)
 };
@@ -325,6 +328,13 @@ struct NodeVerdict {
 #define MESH_NODE_HEALTH_FIELDS(F) F(1, ListOf<NodeVerdict>, verdicts, "Verdicts", "at most one for a node")
 struct NodeHealthCommand {
   MESH_MESSAGE(NodeHealthCommand, MESH_NODE_HEALTH_FIELDS)
+};
+
+// Removes vanished agents from the catalog, and revokes those that are ephemeral. Skips any that has recovered.
+inline constexpr std::uint32_t kReapLevel = 3;
+#define MESH_REAP_FIELDS(F) F(1, ListOf<NodeId>, node_ids, "NodeIDs", "")
+struct ReapCommand {
+  MESH_MESSAGE(ReapCommand, MESH_REAP_FIELDS)
 };
 
 // A saved state comes back (docs/formats/snapshot.md): Rows are staged one after the other, Commit exchanges the state for them
@@ -511,7 +521,8 @@ struct AutopilotPutCommand {
   F(48, std::optional<AutopilotPutCommand>, autopilot_put, "AutopilotPut", "body")                          \
   F(70, std::optional<IntentionDefaultCommand>, intention_default, "IntentionDefault", "body")              \
   F(71, std::optional<CertificateRevokeCommand>, certificate_revoke, "CertificateRevoke", "body")           \
-  F(72, std::optional<AgentLevelCommand>, agent_level, "AgentLevel", "body")
+  F(72, std::optional<AgentLevelCommand>, agent_level, "AgentLevel", "body") \
+  F(82, std::optional<ReapCommand>, reap, "Reap", "body")
 struct Command {
   MESH_MESSAGE(Command, MESH_COMMAND_FIELDS)
 };
@@ -538,6 +549,7 @@ void set_owner(RegisterCommand& body, Owner owner);
   B(MemberRevoke, member_revoke)        \
   B(ServerUpdate, server_update)        \
   B(NodeHealth, node_health)            \
+  B(Reap, reap)                         \
   B(Restore, restore)                   \
   B(Recover, recover)                   \
   B(GossipKeys, gossip_keys)            \

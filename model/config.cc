@@ -23,6 +23,7 @@ MESH_MESSAGE_TABLE(ConfigTraces, MESH_CONFIG_TRACES_FIELDS)
 MESH_MESSAGE_TABLE(ConfigLimits, MESH_CONFIG_LIMITS_FIELDS)
 MESH_MESSAGE_TABLE(ConfigSnapshots, MESH_CONFIG_SNAPSHOTS_FIELDS)
 MESH_MESSAGE_TABLE(ConfigAutopilot, MESH_CONFIG_AUTOPILOT_FIELDS)
+MESH_MESSAGE_TABLE(ConfigReap, MESH_CONFIG_REAP_FIELDS)
 MESH_MESSAGE_TABLE(ConfigTls, MESH_CONFIG_TLS_FIELDS)
 MESH_MESSAGE_TABLE(ConfigHttps, MESH_CONFIG_HTTPS_FIELDS)
 MESH_MESSAGE_TABLE(AgentTokens, MESH_CONFIG_TOKENS_FIELDS)
@@ -132,6 +133,8 @@ class Checker {
     if (file.snapshots) snapshots(*file.snapshots);
     if (file.tls) tls(*file.tls);
     if (file.autopilot) autopilot(*file.autopilot);
+    reap_timeout("reap", "after", file.reap.after);
+    reap_timeout("reap", "ephemeral_after", file.reap.ephemeral_after);
     for (std::size_t i = 0; i < file.services.size(); ++i) service(i);
   }
 
@@ -212,7 +215,15 @@ class Checker {
       find(at("traces", "ratio"), fmt::format("traces.ratio: {} is no share of requests", *wanted.ratio), "0.01: one in a hundred; 1: all");
   }
 
+  void reap_timeout(std::string_view section, std::string_view key, std::optional<Duration> timeout) {
+    if (!timeout || *timeout == Duration{} || *timeout >= kReapTimeoutMin) return;
+    find(at(section, key),
+         fmt::format("{}.{}: {} is below the minimum of {}", section, key, format_duration(*timeout), format_duration(kReapTimeoutMin)),
+         "10m, 72h, or 0s for never");
+  }
+
   void autopilot(const ConfigAutopilot& wanted) {
+    reap_timeout("autopilot", "remove_dead_servers_after", wanted.remove_dead_servers_after);
     if (wanted.server_stabilization_time.value_or(Duration{}) < Duration{})
       find(at("autopilot", "server_stabilization_time"), "autopilot.server_stabilization_time: is below zero", "500ms, 10s");
     if (wanted.last_contact_threshold && *wanted.last_contact_threshold <= Duration{})
@@ -437,6 +448,9 @@ Config effective_config(const ConfigFile& file) {
   take(config.autopilot.last_contact_threshold, autopilot.last_contact_threshold);
   take(config.autopilot.max_trailing_logs, autopilot.max_trailing_logs);
   take(config.autopilot.min_quorum, autopilot.min_quorum);
+  take(config.remove_dead_servers_after, autopilot.remove_dead_servers_after);
+  take(config.reap.ordinary, file.reap.after);
+  take(config.reap.ephemeral, file.reap.ephemeral_after);
   take(config.autopilot.server_stabilization_time, autopilot.server_stabilization_time);
   take(config.command_level_max, autopilot.command_level_max);
   return config;

@@ -21,6 +21,7 @@
 #include "base/time.h"
 #include "base/yaml.h"
 #include "model/autopilot.h"
+#include "model/reap.h"
 #include "model/service.h"
 
 namespace mesh::model {
@@ -107,9 +108,17 @@ struct ConfigSnapshots {
   F(3, std::optional<std::uint32_t>, command_level_max, "CommandLevelMax", "the servers use nothing that needs a higher command level; default: what all of them know") \
   F(4, std::optional<std::uint64_t>, min_quorum, "MinQuorum", "so many servers keep their vote, dead or not; default 0") \
   F(5, std::optional<Duration>, last_contact_threshold, "LastContactThreshold", "a server that was not heard for longer is not well; default 2s") \
-  F(6, std::optional<std::uint64_t>, max_trailing_logs, "MaxTrailingLogs", "nor is one that lacks more entries; default 250")
+  F(6, std::optional<std::uint64_t>, max_trailing_logs, "MaxTrailingLogs", "nor is one that lacks more entries; default 250") \
+  F(7, std::optional<Duration>, remove_dead_servers_after, "RemoveDeadServersAfter", "permanently remove a server after this much downtime; default 0s: never")
 struct ConfigAutopilot {
   MESH_MESSAGE(ConfigAutopilot, MESH_CONFIG_AUTOPILOT_FIELDS)
+};
+
+#define MESH_CONFIG_REAP_FIELDS(F)                                                                             \
+  F(1, std::optional<Duration>, after, "After", "downtime before a host leaves the catalog; default 72h")      \
+  F(2, std::optional<Duration>, ephemeral_after, "EphemeralAfter", "downtime before an ephemeral host is removed; default 5m")
+struct ConfigReap {
+  MESH_MESSAGE(ConfigReap, MESH_CONFIG_REAP_FIELDS)
 };
 
 #define MESH_CONFIG_TLS_FIELDS(F) \
@@ -164,7 +173,8 @@ struct AgentTokens {
   F(24, ConfigHttps, https, "HTTPS", "files for ports.https", kReloadable)                                 \
   F(25, std::optional<std::string>, http_socket, "HTTPSocket", "a further unix socket of the HTTP API")    \
   F(26, AgentTokens, tokens, "Tokens", "that stand for callers without one", kReloadable)                  \
-  F(27, std::optional<std::string>, script_socket, "ScriptSocket", "of the unit that runs scripts; default: the agent does")
+  F(27, std::optional<std::string>, script_socket, "ScriptSocket", "of the unit that runs scripts; default: the agent does") \
+  F(82, ConfigReap, reap, "Reap", "removal of vanished hosts")
 struct ConfigFile {
   MESH_MESSAGE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
 };
@@ -241,6 +251,8 @@ struct Config {
   };
   Snapshots snapshots{};
   Autopilot autopilot = kDefaultAutopilot;
+  Duration remove_dead_servers_after{};
+  ReapTimeouts reap{};
   std::uint32_t command_level_max = UINT32_MAX;
 };
 

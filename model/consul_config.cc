@@ -17,7 +17,7 @@ constexpr KeyPair kSameKeys[] = {
     {"acl.tokens.default", "tokens.default"}, {"acl.tokens.dns", "tokens.dns"}, {"acl_token", "tokens.default"},
     {"autopilot.cleanup_dead_servers", "autopilot.cleanup_dead_servers"}, {"autopilot.server_stabilization_time", "autopilot.server_stabilization_time"},
     {"autopilot.last_contact_threshold", "autopilot.last_contact_threshold"}, {"autopilot.max_trailing_logs", "autopilot.max_trailing_logs"},
-    {"autopilot.min_quorum", "autopilot.min_quorum"},
+    {"autopilot.min_quorum", "autopilot.min_quorum"}, {"reconnect_timeout", "reap.after"},
     {"ca_file", "https.ca"}, {"cert_file", "https.certificate"}, {"check", "checks"}, {"checks", "checks"}, {"datacenter", "datacenter"},
     {"dns_config.a_record_limit", "dns.a_record_limit"}, {"dns_config.node_ttl", "dns.node_ttl"}, {"dns_config.only_passing", "dns.only_passing"},
     {"dns_config.recursor_strategy", "dns.recursor_strategy"}, {"dns_config.recursor_timeout", "dns.recursor_timeout"},

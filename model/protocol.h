@@ -288,7 +288,8 @@ inline constexpr std::size_t kJoinTokenServicesMax = 64;
   F(3, ListOf<std::string>, services, "Services", "name patterns; none: every service (*)")       \
   F(4, std::uint32_t, uses, "Uses", "how many hosts may join; 0: one")                            \
   F(5, Duration, life, "Life", "0: a day")                                                        \
-  F(6, std::string, description, "Description", "for people")
+  F(6, std::string, description, "Description", "for people")                                     \
+  F(7, bool, ephemeral, "Ephemeral", "see JoinToken")
 struct JoinTokenCreateRequest {
   MESH_MESSAGE(JoinTokenCreateRequest, MESH_JOIN_TOKEN_CREATE_REQUEST_FIELDS)
 };

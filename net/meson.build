@@ -34,7 +34,7 @@ if get_option('p256') == 'nettle'
   endforeach
 endif
 
-crypto_sources = files('crypto.cc', 'digest.cc', 'gcm.cc', 'gcm_ipsec_mb.cc', 'gcm_nettle.cc', 'key_set.cc', 'mbedtls.cc', 'p256.cc', 'sha256.cc', 'signature.cc',
+crypto_sources = files('crypto.cc', 'digest.cc', 'gcm.cc', 'gcm_ipsec_mb.cc', 'gcm_nettle.cc', 'key_set.cc', 'mbedtls.cc', 'p256.cc', 'passphrase_key.cc', 'sha256.cc', 'signature.cc',
   'tls/alert.cc', 'tls/certificate.cc', 'tls/client_hello.cc', 'tls/handshake.cc', 'tls/handshake_pool.cc', 'tls/handshake_schedule.cc', 'tls/identity.cc', 'tls/record.cc', 'tls/session.cc',
   'tls/signer.cc', 'tls/given_authority.cc', 'tls/system_roots.cc', 'tls/tickets.cc', 'tls/tls_objects.cc', 'tls/tls_stream.cc')
 

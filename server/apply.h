@@ -61,6 +61,9 @@ inline constexpr std::uint64_t kRestoreBytesMax = model::kSnapshotBytesMax;  // 
 // The host is no member of the mesh any more, nor a server, and its node leaves the catalog with all that is on it.
 void revoke_member(Transaction& tx, const model::NodeId& node_id);
 
+// Records when a host went down, or that it is up. No effect below kReapLevel. REQUIRES such a member.
+void set_down_since(Transaction& tx, const model::NodeId& node_id, std::optional<WallTime> since);
+
 // A node goes from the catalog with all that is on it. REQUIRES such a node, or nothing happens.
 void erase_node(Transaction& tx, const model::NodeId& node_id);
 

@@ -15,6 +15,8 @@ Result<Applied> apply(Transaction& tx, const model::NodeHealthCommand& body) {
     check.output = verdict.output;
     Bytes key = model::key_on_node(check.node_id, check.check_id);
     const model::Check* existing = tx.catalog().check(check.node_id, check.check_id);
+    if (verdict.status != model::CheckStatus::Critical) set_down_since(tx, verdict.node_id, std::nullopt);
+    else if (existing == nullptr || existing->status != verdict.status) set_down_since(tx, verdict.node_id, tx.time());
     tx.upsert(model::kTableChecks, std::move(key), std::move(check), existing);
   }
   return Applied{};

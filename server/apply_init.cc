@@ -6,12 +6,6 @@ namespace mesh::server {
 
 namespace {
 
-// A row that nothing can be in the place of: the cluster was not initialised.
-template <Message T>
-void put_first(Transaction& tx, model::TableId table, Bytes key, T row) {
-  tx.upsert(table, std::move(key), std::move(row), static_cast<const T*>(nullptr));
-}
-
 void put_cluster(Transaction& tx, const model::InitCommand& body) {
   model::Cluster cluster;
   cluster.id = body.cluster_id;
@@ -23,7 +17,7 @@ void put_cluster(Transaction& tx, const model::InitCommand& body) {
   if (body.server) cluster.last_server_id = body.server->server_id;
   cluster.level = body.level;
   cluster.bootstrap_open = body.bootstrap_open;
-  put_first(tx, model::kTableCluster, {}, std::move(cluster));
+  tx.insert(model::kTableCluster, {}, std::move(cluster));
 }
 
 }  // namespace
@@ -33,26 +27,26 @@ Result<Applied> apply(Transaction& tx, const model::InitCommand& body) {
     return error(Code::Conflict, "this is cluster {} already", tx.catalog().cluster()->id);
   }
   put_cluster(tx, body);
-  if (body.root) put_first(tx, model::kTableRoots, body.root->id, *body.root);
-  if (body.sealed_key) put_first(tx, model::kTableSealedKeys, body.sealed_key->root_id, *body.sealed_key);
-  if (body.gossip_key) put_first(tx, model::kTableSealedKeys, body.gossip_key->root_id, *body.gossip_key);
+  if (body.root) tx.insert(model::kTableRoots, body.root->id, *body.root);
+  if (body.sealed_key) tx.insert(model::kTableSealedKeys, body.sealed_key->root_id, *body.sealed_key);
+  if (body.gossip_key) tx.insert(model::kTableSealedKeys, body.gossip_key->root_id, *body.gossip_key);
   if (body.management_token) {
     model::ManagementToken token = *body.management_token;
     token.created_at = tx.time();
     Bytes key = token.id;
-    put_first(tx, model::kTableManagementTokens, std::move(key), std::move(token));
+    tx.insert(model::kTableManagementTokens, std::move(key), std::move(token));
     if (body.level >= 2) move_management_tokens(tx);
   }
   if (body.member) {
     model::Member member = *body.member;
     member.joined_at = tx.time();
     Bytes key = member.node_id.text();
-    put_first(tx, model::kTableMembers, std::move(key), std::move(member));
+    tx.insert(model::kTableMembers, std::move(key), std::move(member));
   }
   if (body.leaf) {
-    put_first(tx, model::kTableLeaves, model::leaf_key(body.leaf->not_after, body.leaf->serial), *body.leaf);
+    tx.insert(model::kTableLeaves, model::leaf_key(body.leaf->not_after, body.leaf->serial), *body.leaf);
   }
-  if (body.server) put_first(tx, model::kTableServers, model::server_key(body.server->server_id), *body.server);
+  if (body.server) tx.insert(model::kTableServers, model::server_key(body.server->server_id), *body.server);
   return Applied{true, body.cluster_id};
 }
 

@@ -89,6 +89,7 @@ model::Member admitted(Transaction& tx, const model::AdmitCommand& body) {
   member.key_hash = body.member.key_hash;
   member.services = token.services;
   member.token_id = token.id;
+  member.ephemeral = token.ephemeral;
   member.joined_at = existing != nullptr ? existing->joined_at : tx.time();
   return member;
 }

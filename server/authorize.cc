@@ -19,7 +19,8 @@ Status check_standing(const Caller& caller) {
   if (caller.kind == Kind::Local) return {};
   const auto claimed = caller.kind == Kind::Server ? model::JoinKind::Server : model::JoinKind::Agent;
   if (caller.member == nullptr || caller.member->kind != claimed) {
-    return error(Code::Denied, "node {} is no member of this cluster", caller.node_id);
+    return error(Code::Denied, "node {} is no member of this cluster; if it joined after a restored backup was written, "
+                               "stop its agent, run 'meshctl leave --force' and join again", caller.node_id);
   }
   if (caller.member->revoked_at) {
     return error(Code::Denied, "node {} was removed from the cluster", caller.member->name);
@@ -69,7 +70,7 @@ Status check_own_server(const Caller& caller, const model::ServerUpdateCommand& 
 bool is_internal(const model::Command& command) {
   const model::CommandKind kind = command.kind;
   if (kind == model::CommandKind::SessionEnd) return !command.session_end->delays.empty();
-  if (kind == model::CommandKind::AgentLevel) return true;
+  if (kind == model::CommandKind::AgentLevel || kind == model::CommandKind::Reap) return true;
   return kind == model::CommandKind::Init || kind == model::CommandKind::Admit ||
          kind == model::CommandKind::LeafIssued || kind == model::CommandKind::JoinTokenPut ||
          kind == model::CommandKind::NodeHealth || kind == model::CommandKind::GossipKeys || kind == model::CommandKind::Recover ||

@@ -12,10 +12,9 @@
 #include "model/spiffe.h"
 #include "net/crypto.h"
 #include "net/random_uuid.h"
-#include "net/tls/certificate.h"
 #include "server/ca_key.h"
+#include "server/first_server.h"
 #include "server/identity.h"
-#include "server/leaf_plan.h"
 #include "server/raft_host.h"
 #include "server/root.h"
 #include "server/server_folder.h"
@@ -30,43 +29,11 @@ namespace {
 constexpr ByteCount kInitBytesMax{256 * 1024};
 constexpr raft::ServerId kFirstServer{1};
 
-struct FirstNode {
-  model::Member member;
-  model::Leaf leaf;
-};
-
-// The first server's key and certificate, into `made`.
-Result<FirstNode> make_node(CreatedCluster& made, const NewRoot& root, WallTime now) {
-  made.node_key = net::make_key_pem();
-  MESH_TRY(csr, net::make_csr(made.node_key));
-  MESH_TRY(request, net::read_csr(csr));
-  model::Cluster cluster;
-  cluster.id = made.cluster_id;
-  cluster.datacenter = made.datacenter;
-  cluster.domain = made.domain;
-  LeafSubject subject;
-  subject.node_id = model::NodeId(made.node_id);
-  subject.kind = model::JoinKind::Server;
-  const Bytes random = net::random_bytes(kSerialBytes);
-  const LeafPlan plan = plan_leaf(cluster, root.row, subject, random, now);
-  MESH_TRY(signer, net::Signer::from_pem(root.row.certificate, root.key_pem));
-  MESH_TRY(leaf, signer.sign_leaf(leaf_spec(plan, request)));
-  made.node_certificate = leaf + root.row.certificate;
-  FirstNode out;
-  out.member.node_id = subject.node_id;
-  out.member.kind = model::JoinKind::Server;
-  out.member.name = made.node_name;
-  out.member.key_hash = request.key_hash;
-  out.member.services = {"*"};
-  out.leaf = plan.row;
-  return out;
-}
-
 // Everything that the state begins with; secrets go into `made`.
 Result<model::InitCommand> make_init(const NewCluster& cluster, CreatedCluster& made, const CaKey& ca_key) {
   const WallTime now = wall_now();
   MESH_TRY(root, make_root(made.cluster_id, model::trust_domain(made.cluster_id, made.domain), now));
-  MESH_TRY(node, make_node(made, root, now));
+  MESH_TRY(node, issue_first_server(made, {&root.row}, root.key_pem, now));
   made.root = root.row;
   model::InitCommand init;
   init.cluster_id = made.cluster_id;

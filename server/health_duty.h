@@ -28,6 +28,7 @@ class HealthDuty {
   void gossip_started();
   void on_member(const gossip::MemberEvent& event);
   void on_changes(const model::ChangeSet& changes);
+  [[nodiscard]] const NodeHealth& node_health() const { return health_; }
 
  private:
   void wake();

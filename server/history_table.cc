@@ -29,6 +29,11 @@ HistoryPart part_of(const HistoryEntry& entry) {
 
 bool is_withdrawal(const model::Node* before, const model::Node* now) { return before != nullptr && now != nullptr && before->withdrawn != now->withdrawn; }
 
+// set_down_since() is the only change to a member that keeps its modify index.
+bool is_downtime_update(const model::Member* before, const model::Member* now) {
+  return before != nullptr && now != nullptr && before->modify_index == now->modify_index;
+}
+
 bool is_output_alone(const model::Catalog& before, const model::Catalog& now, ByteView key) {
   const ByteView node = key.substr(0, key.find('\0')), id = key.substr(node.size() + 1);
   const model::Check *old = before.check(node, id), *next = now.check(node, id);
@@ -94,6 +99,7 @@ void record_history(Transaction& tx, const State& before, const std::string& by)
     if (!model::history_part(row.table_id) || entries.size() > kHistoryCommandRowsMax) continue;
     if (row.table_id == model::kTableNodes && is_withdrawal(before.catalog().node(row.key), tx.catalog().node(row.key))) continue;
     if (row.table_id == model::kTableChecks && is_output_alone(before.catalog(), tx.catalog(), row.key)) continue;
+    if (row.table_id == model::kTableMembers && is_downtime_update(before.member(row.key), tx.state().member(row.key))) continue;
     HistoryEntry entry{tx.index(), tx.time(), by, row.table_id, row.key, row_in(before, row.table_id, row.key), row.value,
                        model::node_of_row(row.value ? tx.catalog() : before.catalog(), row.table_id, row.key)};
     if (entry.before != entry.after) entries.push_back(std::move(entry));

@@ -24,7 +24,7 @@ std::string snapshot_folder(const std::string& data_dir) { return data_dir + "/s
 std::string damaged_server_remedy(const std::string& data_dir) {
   return fmt::format("as long as other servers of the cluster run, their state is whole: take this one out there ('meshctl cluster remove NAME'), "
                      "only then remove {} and join it again with a token of 'meshctl token join --server'. If this is the only server, keep "
-                     "the folder and restore it whole from a backup", data_dir);
+                     "the folder elsewhere and restore from a backup ('meshctl backup restore')", data_dir);
 }
 
 namespace {

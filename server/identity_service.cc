@@ -230,6 +230,8 @@ void IdentityService::join_token_create(net::RpcRequest request, net::RpcReply r
     put.token.uses_left = std::max(message.uses, std::uint32_t{1});
     put.token.expires_at = wall_now() + (message.life == Duration::zero() ? model::kJoinTokenLifeDefault : message.life);
     put.token.description = message.description;
+    put.token.ephemeral = message.ephemeral;
+    MESH_TRY_STATUS(check_level(state(), model::make_command(put)));
     MESH_TRY_STATUS(validate(model::make_command(put)));
     return Made{std::move(ticket), std::move(put)};
   };

@@ -104,7 +104,27 @@ const model::Member* replaced_by(const State& state, const model::AdmitCommand& 
   const model::Member* member = state.member(*holder);
   const model::Check* health = state.catalog().check(*holder, model::kSerfHealth);
   const bool dead = health != nullptr && health->status == model::CheckStatus::Critical;
-  return dead && member->kind == model::JoinKind::Agent ? member : nullptr;
+  const bool reaped = member->down_since && state.catalog().node(*holder) == nullptr;
+  return (dead || reaped) && member->kind == model::JoinKind::Agent ? member : nullptr;
+}
+
+bool is_down(const State& state, const model::NodeId& node_id) {
+  if (state.catalog().node(node_id) == nullptr) return true;
+  const model::Check* health = state.catalog().check(node_id, model::kSerfHealth);
+  return health != nullptr && health->status == model::CheckStatus::Critical;
+}
+
+bool is_reapable(const State& state, const model::Member& member) {
+  return member.kind == model::JoinKind::Agent && !member.revoked_at && is_down(state, member.node_id);
+}
+
+Status resolve_member_name(const State& state, model::MemberRevokeCommand& body) {
+  if (body.name.empty()) return {};
+  const model::NodeId* id = state.member_named(body.name);
+  if (id == nullptr) return error(Code::NotFound, "the mesh has no node {}", body.name);
+  body.node_id = *id;
+  body.name.clear();
+  return {};
 }
 
 Status check_not_last_server(const State& state, const model::NodeId& node_id) {

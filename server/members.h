@@ -28,6 +28,14 @@ static_assert(kServersMax < raft::kServersMax);
 // installed anew, and its old key went with the disk. Null: none.
 [[nodiscard]] const model::Member* replaced_by(const State& state, const model::AdmitCommand& body);
 
+// The node's serfHealth check is critical, or the node is not in the catalog.
+[[nodiscard]] bool is_down(const State& state, const model::NodeId& node_id);
+// An agent that is down and not revoked. Servers are never reaped.
+[[nodiscard]] bool is_reapable(const State& state, const model::Member& member);
+
+// Replaces the name in the command, if any, with that member's node ID. Errors: NotFound.
+[[nodiscard]] Status resolve_member_name(const State& state, model::MemberRevokeCommand& body);
+
 // Whether this admission repeats one that was applied: same node, key and token.
 [[nodiscard]] bool is_admitted(const State& state, const model::AdmitCommand& body);
 

@@ -28,6 +28,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "model/autopilot.h"
+#include "model/reap.h"
 #include "model/server.h"
 #include "raft/core.h"
 #include "raft/event.h"
@@ -89,6 +90,8 @@ struct MembershipOptions {
   model::Autopilot autopilot = model::kDefaultAutopilot;  // until one is set for the cluster
   Duration dead_after = seconds(10);
   std::uint32_t command_level_max = UINT32_MAX;  // the cluster's level is not raised beyond it (server/levels.h)
+  model::ReapTimeouts reap{};
+  Duration remove_dead_after{};  // zero: dead servers are never removed (server/reap_plan.h)
 };
 
 class MembershipPlan {

@@ -47,8 +47,11 @@ class NodeHealth {
   [[nodiscard]] MonoTime next_deadline() const { return deadline_; }
   [[nodiscard]] bool doubting() const { return doubt_since_ != kNever; }
 
- private:
+  // What gossip currently reports, before any grace period.
   enum class Standing : std::uint8_t { Well, Failed, Left, Unknown };
+  [[nodiscard]] Standing standing_of(const std::string& node_id) const;
+
+ private:
   struct Node {
     const std::string* id;
     Standing standing;
@@ -56,7 +59,6 @@ class NodeHealth {
   };
 
   [[nodiscard]] std::vector<Node> look(const State& state) const;
-  [[nodiscard]] Standing standing_of(const std::string& node_id) const;
   void note_absent(MonoTime now, const std::vector<Node>& nodes);
   void note_doubt(MonoTime now, const std::vector<Node>& nodes);
   [[nodiscard]] std::optional<model::CheckStatus> verdict(MonoTime now, const Node& node);

@@ -11,6 +11,7 @@
 #include "model/snapshot_file.h"
 #include "net/crypto.h"
 #include "server/identity.h"
+#include "server/offline_state.h"
 #include "server/raft_host.h"
 #include "server/state_machine.h"
 #include "storage/posix_disk.h"
@@ -23,39 +24,12 @@ MESH_MESSAGE_TABLE(Recovery, MESH_RECOVERY_FIELDS)
 
 namespace {
 
-constexpr std::size_t kRecoverChunkBytes = 1024 * 1024;
-
-Status load_record(StateMachine& machine, model::SnapshotReader::Record record) {
-  for (model::RowChange& row : record.rows)
-    MESH_TRY_STATUS(machine.load({row.table_id.value(), std::move(row.key), std::move(*row.value)}));
-  return {};
-}
-
-// The index of the saved state.
-Result<raft::Index> load_snapshot(StateMachine& machine, const std::string& path) {
-  MESH_TRY(content, read_file(path, ByteCount(model::kSnapshotBytesMax)));
-  model::SnapshotReader reader;
-  machine.begin_load();
-  for (std::size_t at = 0; at < content.size(); at += kRecoverChunkBytes) {
-    reader.feed(ByteView(content).substr(at, kRecoverChunkBytes));
-    while (true) {
-      MESH_TRY(record, reader.next());
-      if (!record) break;
-      MESH_TRY_STATUS(load_record(machine, std::move(*record)));
-    }
-  }
-  MESH_TRY_STATUS(reader.finish());
-  const raft::Index index(reader.head().index);
-  MESH_TRY_STATUS(machine.end_load(index));
-  return index;
-}
-
 // A saved state is most often brought to a new host, where joining is no way out.
 Result<ServerIdentity> identity_beside(const std::string& data_dir, const std::string& snapshot) {
   auto identity = read_identity(data_dir);
   if (identity.ok() || snapshot.empty() || identity.error().code != Code::Precondition) return identity;
-  return error(Code::Precondition, "{} is no server's data directory, and a saved state alone makes none: first put the files of a lost server back there "
-                                   "(docs/formats/snapshot.md, \"After a total loss\")", data_dir);
+  return error(Code::Precondition, "{} is not a server's data directory, and a snapshot contains no server identity; use "
+                                   "'meshctl backup restore', or put the files of a lost server back (docs/backup.md)", data_dir);
 }
 
 }  // namespace
@@ -72,7 +46,6 @@ struct Recoverer::Parts {
   [[nodiscard]] Status apply_log(std::vector<raft::Entry> entries);
   [[nodiscard]] Status make_plan();
   [[nodiscard]] Status apply_recovery(WallTime now);
-  [[nodiscard]] Status exchange(const raft::LogBase& base);
 
   std::string data_dir;
   FileLock lock;
@@ -97,7 +70,8 @@ Status Recoverer::Parts::load(const std::string& snapshot) {
   last.index = std::max(last.index, state.applied);
   if (!snapshot.empty()) {
     plan.snapshot = snapshot;
-    MESH_TRY(index, load_snapshot(machine, snapshot).context("while reading {}", snapshot));
+    MESH_TRY(file, read_file(snapshot, ByteCount(model::kSnapshotBytesMax)));
+    MESH_TRY(index, load_snapshot(machine, file).context("while reading {}", snapshot));
     applied = index;
     return {};
   }
@@ -144,28 +118,9 @@ Status Recoverer::Parts::apply_recovery(WallTime now) {
   model::Command command = model::make_command(std::move(body));
   command.time = now;
   command.random = net::random_bytes(model::kCommandRandomBytes);
-  applied = raft::Index(std::max(applied, last.index).value() + kIndexGap);
+  applied = recovery_index(std::max(applied, last.index), now);
   const raft::ApplyResult result = machine.apply(applied, model::encode_command(command));
   return status_of(Result<Bytes>(result.result));
-}
-
-// The tables first: a log that is behind them is begun anew by the next start.
-Status Recoverer::Parts::exchange(const raft::LogBase& base) {
-  MESH_TRY(replacement, tables.replace());
-  for (model::RowCursor cursor; !cursor.done;) {
-    std::vector<raft::Row> rows;
-    for (model::RowChange& row : machine.state().next_rows(cursor, kRecoverChunkBytes))
-      rows.push_back({row.table_id.value(), std::move(row.key), std::move(*row.value)});
-    if (!rows.empty()) MESH_TRY_STATUS(replacement->add(std::move(rows)));
-  }
-  MESH_TRY_STATUS(replacement->commit(base));
-  raft::PersistBatch batch;
-  batch.number = 1;
-  batch.hard_state = raft::HardState{base.position.term, raft::kNoServer};
-  batch.reset = base;
-  batch.clear_damage = damaged;
-  const Result<raft::Durable> written = log.write(batch);
-  return written.ok() ? Status() : Status(written.error());
 }
 
 Recoverer::Recoverer(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
@@ -189,11 +144,9 @@ Status Recoverer::commit(WallTime now) {
   parts.plan.generation = parts.machine.state().catalog().cluster()->generation;
   parts.plan.trail = fmt::format("{}/recovery-{}.json", parts.data_dir, parts.plan.generation);
   MESH_TRY_STATUS(write_file_atomic(parts.plan.trail, to_json(parts.plan) + "\n"));
-  raft::LogBase base;
-  base.position = {parts.applied, raft::Term(std::max(parts.term, parts.last.term).value() + 1)};
-  base.configuration.voters = {raft::ServerId(parts.identity.server_id)};
-  base.configuration_index = parts.applied;
-  return parts.exchange(base).context("while writing the state");
+  const raft::Term term(std::max(parts.term, parts.last.term).value() + 1);
+  const SoleVoter voter{raft::ServerId(parts.identity.server_id), {parts.applied, term}, parts.damaged};
+  return write_sole_voter(parts.log, parts.tables, parts.machine.state(), voter).context("while writing the state");
 }
 
 }  // namespace mesh::server

@@ -1,11 +1,11 @@
 // A cluster that lost its quorum for good goes on with one server: offline, on a server that is left, or, with a saved state,
-// on one whose identity was put back (docs/formats/snapshot.md).
+// on one whose identity was put back (docs/backup.md).
 //
 //   what this server has (tables, then every entry of its log, committed or not), or a saved state
 //   -> the command Recover: the other servers are no members any more, the generation is higher than all before
 //   -> as the base of an empty log in which this server alone votes
 //
-// The index jumps by kIndexGap, beyond all that the lost servers may have told anybody: agents and clients never see an old
+// The index jumps (recovery_index) beyond all that the lost servers may have told anybody: agents and clients never see an old
 // state under a newer index. It is done when the tables are exchanged, in one step; an attempt that ends before changes
 // nothing, one that ends after it is finished by the next start.
 //
@@ -37,8 +37,6 @@ namespace mesh::server {
 struct Recovery {
   MESH_MESSAGE(Recovery, MESH_RECOVERY_FIELDS)
 };
-
-inline constexpr std::uint64_t kIndexGap = 1'000'000'000;
 
 class Recoverer {
  public:

@@ -76,6 +76,7 @@ RpcService::RpcService(Parts parts, Options options)
       calls_({parts_.loop, parts_.host, parts_.transport, options_.metrics, options_.hold_max}),
       duty_(service_parts(), options_.membership),
       health_(service_parts(), options_.health),
+      reaper_(service_parts(), options_.membership, health_.node_health(), duty_),
       sessions_(service_parts()),
       canaries_(service_parts()),
       flows_(service_parts()),
@@ -183,6 +184,10 @@ void RpcService::apply(net::RpcRequest request, net::RpcReply reply) {
   Result<model::ApplyRequest> message = read_member_request<model::ApplyRequest>(request);
   if (!message.ok()) return reply.finish(std::move(message).error());
   lower_to_level(parts_.machine.state(), message->command);
+  if (auto& removal = message->command.member_revoke) {
+    const Status resolved = resolve_member_name(parts_.machine.state(), *removal);
+    if (!resolved.ok()) return reply.finish(resolved.error());
+  }
   const Status allowed = allow_write(request, *message);
   if (!allowed.ok()) return reply.finish(allowed.error());
   if (const Status ready = prepare_rule(parts_.machine.state(), message->command); !ready.ok()) return reply.finish(ready.error());
@@ -247,6 +252,7 @@ void RpcService::on_state_lost() {
 void RpcService::on_role() {
   calls_.on_role();
   health_.on_role();
+  reaper_.on_role();
   sessions_.on_role();
   canaries_.on_role();
   flows_.on_role();

@@ -45,6 +45,7 @@
 #include "server/policy_change.h"
 #include "server/raft_host.h"
 #include "server/rate_duty.h"
+#include "server/reap_duty.h"
 #include "server/rollout_service.h"
 #include "server/rpc_transport.h"
 #include "server/save_streams.h"
@@ -136,6 +137,7 @@ class RpcService final : private StateObserver {
   LeaderCalls calls_;
   MembershipDuty duty_;
   HealthDuty health_;
+  ReapDuty reaper_;
   SessionService sessions_;
   CanaryDuty canaries_;
   FlowService flows_;

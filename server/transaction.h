@@ -47,6 +47,11 @@ class Transaction {
     put(table, std::move(key), encode(row));
     return true;
   }
+  // upsert() for a key that has no row yet.
+  template <Message T>
+  void insert(model::TableId table, Bytes key, T row) {
+    upsert(table, std::move(key), std::move(row), static_cast<const T*>(nullptr));
+  }
   void put(model::TableId table, Bytes key, Bytes value) { write({table, std::move(key), std::move(value)}); }
   // A row from outside. Errors: Corrupt; the transaction is to be dropped then.
   [[nodiscard]] Status put_foreign(model::RowChange row);

@@ -209,6 +209,8 @@ Status validate_body(const model::JoinTokenPutCommand& body) {
     return error(Code::Invalid, "a join token has at most {} uses", model::kJoinTokenUsesMax);
   }
   MESH_TRY_STATUS(check_text("the description", body.token.description, kDescriptionBytesMax));
+  if (body.token.ephemeral && body.token.kind == model::JoinKind::Server)
+    return error(Code::Invalid, "a server token cannot be ephemeral; set autopilot.remove_dead_servers_after instead");
   return check_patterns(body.token.services);
 }
 
@@ -251,6 +253,11 @@ Status validate_body(const model::NodeHealthCommand& body) {
     if (!Uuid::parse(verdict.node_id).ok()) return error(Code::Invalid, "the node id is no UUID");
     MESH_TRY_STATUS(check_text("the output", verdict.output, kVerdictOutputMax));
   }
+  return {};
+}
+
+Status validate_body(const model::ReapCommand& body) {
+  if (body.node_ids.size() > kVerdictsMax) return error(Code::Invalid, "more than {} hosts to reap", kVerdictsMax);
   return {};
 }
 

@@ -34,6 +34,7 @@ e2e_tests = {
   'api_abuse': {'needs': ['root']},
   # Its floods use all processors, while the calls beside them have the product's own timeouts.
   'attack': {'alone': true, 'priority': -1},
+  'backup': {'priority': 1},
   'ca': {'priority': 1},
   'capture': {},
   'capture_kernel': {'args': [meshd_steer, steer_agent]},
@@ -57,6 +58,7 @@ e2e_tests = {
   'policy': {},
   'pool': {},
   'programs': {'needs': needs_bpf + ['[http]', '[programs]'], 'priority': 1},
+  'reap': {'needs': ['root'], 'priority': 1},
   'reload': {},
   'revocation': {},
   'smuggling': {'needs': needs_bpf + ['[http]']},

@@ -117,6 +117,8 @@ Status handlers::agent_members(Reading& reading) {
     if (view.members != nullptr) {
       for (Member member : *view.members) {
         if (view.catalog.removal(member.node_id) != nullptr) member.status = MemberStatus::Left;  // gossip only knows that it failed
+        const bool reaped = member.status == MemberStatus::Failed && view.replica_ready && view.catalog.node(member.node_id) == nullptr;
+        if (reaped) member.status = MemberStatus::Left;
         write(member);
       }
     } else {

@@ -92,7 +92,8 @@ struct GrantBody {
   F(2, ListOf<std::string>, services, "Services", "name patterns that the host may run; none: all")     \
   F(3, std::uint32_t, uses, "Uses", "how many hosts may join; default 1")                               \
   F(4, Duration, life, "Life", "default 24h")                                                           \
-  F(5, std::string, description, "Description", "for people")
+  F(5, std::string, description, "Description", "for people")                                           \
+  F(6, bool, ephemeral, "Ephemeral", "remove the hosts permanently minutes after they go down")
 struct JoinTokenBody {
   MESH_MESSAGE(JoinTokenBody, MESH_JOIN_TOKEN_BODY_FIELDS)
 };

@@ -75,8 +75,12 @@ std::string ip_of(const std::string& address) {
 
 void handlers::mesh_member_delete(std::unique_ptr<Call> call) {
   const Result<model::NodeId> node = node_named(call->view().catalog, call->argument(0));
-  if (!node.ok()) return call->fail(node.error());
-  revoke(std::move(call), *node, [](Call& done, const model::CommandResult&) { done.reply_bool(true); });
+  // Only the servers know the name of a reaped host. Older servers ignore it and report the nil ID as not found.
+  model::MemberRevokeCommand command;
+  command.node_id = node.ok() ? *node : model::NodeId(Uuid().to_string());
+  if (!node.ok()) command.name = call->argument(0);
+  apply(std::move(call), model::make_command(std::move(command)),
+        [](Call& done, const model::CommandResult&) { done.reply_bool(true); });
 }
 
 void handlers::agent_force_leave(std::unique_ptr<Call> call) {

@@ -135,6 +135,7 @@ void handlers::mesh_join_token_create(std::unique_ptr<Call> call) {
   request.services = std::move(body->services);
   request.uses = body->uses;
   request.life = body->life;
+  request.ephemeral = body->ephemeral;
   request.description = std::move(body->description);
   ServerClient& servers = call->parts().servers;
   const MonoTime deadline = call->deadline(kWriteTime);

@@ -158,13 +158,17 @@ Result<NodeRecord> NodeFiles::read_record() const {
 
 Result<std::string> NodeFiles::read_key() const { return read_secret(key_path()); }
 
-Result<Bytes> NodeFiles::read_gossip_keys() const {
-  MESH_TRY(text, read_secret(gossip_key_path()));
-  std::string_view line = text;
-  if (line.ends_with('\n')) line.remove_suffix(1);
+std::optional<Bytes> parse_gossip_key_file(std::string_view text) {
+  const std::string_view line = text.substr(0, text.find_last_not_of(" \t\r\n") + 1);
   const std::size_t space = std::min(line.find(' '), line.size());
   const Result<Bytes> keys = base64url_decode(line.substr(std::min(space + 1, line.size())));
   if (line.substr(0, space) == kGossipKeyWord && keys.ok() && model::check_gossip_keys(*keys).ok()) return *keys;
+  return std::nullopt;
+}
+
+Result<Bytes> NodeFiles::read_gossip_keys() const {
+  MESH_TRY(text, read_secret(gossip_key_path()));
+  if (std::optional<Bytes> keys = parse_gossip_key_file(text)) return std::move(*keys);
   return error(Code::Corrupt, "{} holds no key that this release knows; restore it, or run 'meshctl leave' and join again",
                gossip_key_path());
 }

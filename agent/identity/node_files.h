@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -112,6 +113,9 @@ class NodeFiles {
  private:
   std::string data_dir_;
 };
+
+// The keys in the contents of a gossip.key file, if it is valid.
+[[nodiscard]] std::optional<Bytes> parse_gossip_key_file(std::string_view text);
 
 // Refuses a file that others than its owner may read, or that belongs to neither this process's user nor root.
 [[nodiscard]] Status check_private(const std::string& path);

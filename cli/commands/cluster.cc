@@ -141,6 +141,10 @@ std::string join_token_body(const Invocation& run, std::uint64_t uses) {
     }
     out.end_list();
   }
+  if (run.has("ephemeral")) {
+    out.key("Ephemeral");
+    out.boolean(true);
+  }
   if (uses != 0) {
     out.key("Uses");
     out.unsigned_integer(uses);
@@ -159,6 +163,9 @@ Status token_join(Invocation& run) {
   MESH_TRY(client, run.client());
   MESH_TRY(answer, client->call(net::HttpMethod::Post, "/v1/mesh/join-tokens", join_token_body(run, uses)));
   MESH_TRY(made, parse_json(answer.body).context("while reading the agent's answer"));
+  const JsonValue* token = made.find("Token");
+  if (run.has("ephemeral") && (token == nullptr || cell(*token, "Ephemeral") != "true"))
+    return error(Code::Unsupported, "--ephemeral is not supported by this agent or the servers; upgrade them first");
   run.show(made, cell(made, "Text") + "\n");
   return {};
 }
@@ -214,6 +221,7 @@ std::vector<Command> token_commands() {
            .details = "Needs root or group mesh on a server, or a token with acl:write. The output is the token and nothing else,\n"
                       "so that it can be piped; it is a secret and is shown this once.",
            .flags = {{.name = "server", .help = "the host becomes a server"},
+                     {.name = "ephemeral", .help = "remove the hosts permanently once they are down for reap.ephemeral_after (default: 5m)"},
                      {.name = "services", .value = "PATTERNS", .help = "what the host may run: web,api-* (default: all)"},
                      {.name = "uses", .value = "N", .help = "how many hosts may join with it (default: 1)"},
                      {.name = "life", .value = "TIME", .help = "how long it is good for (default: 24h)"},

@@ -16,6 +16,7 @@ namespace mesh::cli {
 
 [[nodiscard]] std::vector<Command> cluster_commands();
 [[nodiscard]] std::vector<Command> snapshot_commands();
+[[nodiscard]] std::vector<Command> backup_commands();
 [[nodiscard]] std::vector<Command> token_commands();
 [[nodiscard]] std::vector<Command> acl_commands();
 [[nodiscard]] std::vector<Command> host_commands();     // join, leave

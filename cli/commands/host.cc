@@ -1,4 +1,6 @@
 // Making a mesh, and bringing this host into one or out of it. The daemon does it; systemd, where it runs, starts it.
+#include "cli/commands/host.h"
+
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -127,7 +129,7 @@ Status cluster_recover(Invocation& run) {
   const auto unit = start_unit(run, kServerUnit);
   if (!done.ok()) return done.error();
   if (!unit.ok()) return unit.error();
-  run.show(*done, fmt::format("{}generation    {}\nwritten down  {}\n{}\nFurther servers join by 'meshctl token join --server'; agents follow by themselves.\n",
+  run.show(*done, fmt::format("{}generation    {}\nwritten down  {}\n{}\nAgents reconnect automatically. Add servers with 'meshctl token join --server'.\n",
                               text_of_plan(*done), cell(*done, "Generation"), cell(*done, "Trail"), *unit));
   return {};
 }
@@ -158,6 +160,18 @@ Status leave(Invocation& run) {
 
 }  // namespace
 
+std::vector<Flag> with_host_flags(std::vector<Flag> own) { return with_place(std::move(own)); }
+
+Result<JsonValue> run_host_verb(const Invocation& run, std::string_view verb,
+                                std::initializer_list<std::string_view> flags,
+                                const std::vector<std::string>& more) {
+  std::vector<std::string> words = daemon_words(run, verb, flags);
+  words.insert(words.end(), more.begin(), more.end());
+  return ask_daemon(words);
+}
+
+Result<std::string> start_server_unit(const Invocation& run) { return start_unit(run, kServerUnit); }
+
 Command cluster_init_command() {
   return {.path = "cluster init",
        .summary = "Make a new mesh with this host as its first server",
@@ -174,10 +188,10 @@ Command cluster_init_command() {
 
 Command cluster_recover_command() {
   return {.path = "cluster recover",
-          .summary = "Go on with this server alone, after most servers are lost for good",
+          .summary = "Recover from permanent quorum loss by making this the only server",
           .details = "On a server that is left, the one with the latest state. Shows what would be lost and asks. Refused while there is a leader.\n"
-                     "Agents keep serving meanwhile and follow by themselves; the lost servers are refused if they come back.\n"
-                     "With --snapshot on a host that has the identity of a lost server: see docs/formats/snapshot.md.",
+                     "Agents keep serving and reconnect automatically. The lost servers are rejected if they return.\n"
+                     "If no server is left, use 'meshctl backup restore'.",
           .flags = with_place({{.name = "yes", .help = "do not ask"},
                               {.name = "snapshot", .value = "FILE", .help = "a saved state that counts instead of what this server has"}}),
           .examples = {{"meshctl cluster recover", "as root, on the server that is left"}},

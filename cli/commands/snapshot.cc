@@ -132,8 +132,8 @@ Status inspect(Invocation& run) {
 
 Status restore_snapshot(Invocation& run) {
   if (run.has("as-new-cluster"))
-    return error(Code::Unsupported, "a saved state comes back into its own cluster only; a new one begins with 'meshctl cluster init'. After the "
-                                    "loss of all servers 'meshctl cluster recover --snapshot FILE' brings the old one back");
+    return error(Code::Unsupported, "a snapshot can only be restored into its own cluster; to create a copy, use "
+                                    "'meshctl backup save' and 'meshctl backup restore --as-new-cluster'");
   const std::string& path = run.argument(0);
   model::SnapshotReader reader;
   MESH_TRY(content, read_whole(path, reader));
@@ -153,7 +153,7 @@ std::vector<Command> snapshot_commands() {
            .summary = "Save the whole state of the mesh into a file",
            .details = "Catalog, intentions, key-value store, tokens and members at one moment, while writes go on. Needs what writing needs.\n"
                       "No key is in it in clear, but the key-value store is: the file is made for its owner alone.\n"
-                      "It does not replace lost servers by itself: keep some files of a server, too, see docs/formats/snapshot.md.",
+                      "A snapshot cannot replace lost servers; use 'meshctl backup save' for that.",
            .arguments = {{.name = "FILE", .help = "replaced when the new one is whole"}},
            .flags = {{.name = "stale", .help = "as any server knows it: also without a leader"}},
            .examples = {{"meshctl snapshot save mesh.snapshot", "before an upgrade"}},
@@ -168,7 +168,7 @@ std::vector<Command> snapshot_commands() {
            .details = "In one step, or not at all: a damaged or cut file is refused. The mesh keeps its identity, its servers and its members;\n"
                       "catalog, intentions, key-value store and tokens are as they were. Writes since then are lost.",
            .arguments = {{.name = "FILE", .help = "made by 'snapshot save', by servers or by GET /v1/snapshot?raw"}},
-           .flags = {{.name = "as-new-cluster", .help = "not offered: says what to do instead"}},
+           .flags = {{.name = "as-new-cluster", .help = "not supported for snapshots; see 'backup restore'"}},
            .examples = {{"meshctl snapshot restore mesh.snapshot", "on any host of the mesh"}},
            .run = restore_snapshot}};
 }

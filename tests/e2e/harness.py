@@ -228,7 +228,7 @@ class Steps:
         try:
             outcome = function()
             self.passed += 1
-            print(f"ok    {name}: {outcome}", flush=True)
+            print(f"ok    {name}" + ("" if outcome is None else f": {outcome}"), flush=True)
             return True
         except (Failed, subprocess.TimeoutExpired, OSError, AssertionError) as failure:
             self.failed += 1

@@ -15,7 +15,7 @@ CORES = [
     "model/*",
     # The log runs in the simulator on a simulated disk: it reaches the real one through storage/disk.h only.
     "storage/log_*", "storage/segment_*", "storage/hard_state*", "storage/base_format*",
-    "server/apply*", "server/state*", "server/history_table*", "server/kv_row*", "server/kv_table*", "server/transaction*",
+    "server/apply*", "server/state*", "server/history_table*", "server/kv_row*", "server/kv_table*", "server/reap_plan*", "server/transaction*",
     "agent/identity/renewal*", "agent/local_state*", "agent/record_file*", "agent/sync*", "agent/checks/alias*", "agent/checks/status*", "agent/checks/target*",
     "agent/dns/answer*", "agent/dns/locate*", "agent/dns/message*", "agent/dns/name*", "agent/dns/resolve*",
     "agent/dns/reply_cache*", "agent/dns/writer*", "agent/dns/*zone*",

@@ -2,6 +2,7 @@
 #include "server/recover.h"
 
 #include "base/clock.h"
+#include "server/offline_state.h"
 #include "server/saved_state.h"
 #include "tests/unit/server/member_rig.h"
 

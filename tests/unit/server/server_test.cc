@@ -256,7 +256,7 @@ TEST_CASE("a server whose log is gone does not start, nor does one alone whose l
     options.data_dir = data_dir;
     const auto opened = Server::open(loop, options, [](const Error&) {});
     EXPECT_EQ(outcome_of(opened), Code::Corrupt);
-    EXPECT(error_text(opened).find("restore it whole from a backup") != std::string::npos);
+    EXPECT(error_text(opened).find("meshctl backup restore") != std::string::npos);
   }
 }
 

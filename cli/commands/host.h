@@ -1,0 +1,25 @@
+// Shared by the commands that set up this host by running meshd (host.cc, backup.cc).
+#pragma once
+
+#include <initializer_list>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/json.h"
+#include "cli/command.h"
+
+namespace mesh::cli {
+
+// `own`, followed by the flags that name this host's files and address.
+[[nodiscard]] std::vector<Flag> with_host_flags(std::vector<Flag> own);
+
+// Runs `meshd VERB` with the host flags, the given value flags and `more`, and parses its output.
+[[nodiscard]] Result<JsonValue> run_host_verb(const Invocation& run, std::string_view verb,
+                                              std::initializer_list<std::string_view> flags,
+                                              const std::vector<std::string>& more);
+
+// Returns a line for the user: that the server was started, or how to start it.
+[[nodiscard]] Result<std::string> start_server_unit(const Invocation& run);
+
+}  // namespace mesh::cli
