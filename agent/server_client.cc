@@ -222,6 +222,11 @@ void ServerClient::create_join_token(const model::JoinTokenCreateRequest& reques
   start_typed<model::JoinTokenCreateResponse>({model::kJoinTokenCreatePath}, encode(request), deadline, std::move(done));
 }
 
+void ServerClient::list_join_tokens(const model::JoinTokenListRequest& request, MonoTime deadline,
+                                    Done<model::JoinTokenListResponse> done) {
+  start_typed({model::kJoinTokenListPath}, encode(request), deadline, std::move(done));
+}
+
 void ServerClient::gossip_keys(const model::GossipKeysRequest& request, MonoTime deadline, Done<model::GossipKeysResponse> done) {
   start_typed<model::GossipKeysResponse>({model::kGossipKeysPath}, encode(request), deadline, std::move(done));
 }

@@ -95,6 +95,8 @@ class ServerClient {
   void check_token(std::string token, MonoTime deadline, Done<model::TokenCheckResponse> done);
   void create_join_token(const model::JoinTokenCreateRequest& request, MonoTime deadline,
                          Done<model::JoinTokenCreateResponse> done);
+  void list_join_tokens(const model::JoinTokenListRequest& request, MonoTime deadline,
+                        Done<model::JoinTokenListResponse> done);
 
   // Of gossip: what this host is to have; what an operator sees and changes.
   void gossip_keys(const model::GossipKeysRequest& request, MonoTime deadline, Done<model::GossipKeysResponse> done);

@@ -8,6 +8,7 @@
 #include "agent/proxy/explain.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "daemon/readiness.h"
 
 namespace mesh::daemon {
 
@@ -45,7 +46,7 @@ Status AgentPart::open(Options options, Connect connect, Rng rng) {
                                           [this](agent::AgentViewPtr view) { on_view(std::move(view)); });
   MESH_TRY_STATUS(
       api_.open(options_.config, connect(api_.loop()), *agent_, loop_,
-                {examine(), fire_event(), list_connections(), explain(), identify(), open_tap(), read_config_again()},
+                {examine(), fire_event(), list_connections(), explain(), identify(), open_tap(), read_config_again(), readiness()},
                 rng.fork()));
   http_at_ = api_.http_endpoints();
   dns_at_ = api_.dns_addresses();
@@ -85,6 +86,7 @@ Status AgentPart::start() {
   api_.start();  // now it knows the catalog of the last run: nobody is told that there is none
   if (!options_.membership) return {};
   gossip_->join();
+  start_discovery();
   return open_mesh();
 }
 
@@ -115,14 +117,28 @@ void AgentPart::servers_seen(const std::vector<std::string>& servers) {
   tell_servers();
 }
 
+void AgentPart::start_discovery() {
+  agent::DiscoverySources sources{.join = options_.config.join,
+                                  .server_names = options_.membership->node.record.server_names,
+                                  .known = servers_told_,
+                                  .gossip_port = static_cast<std::uint16_t>(options_.config.ports.gossip)};
+  discovery_ = std::make_unique<ServerDiscovery>(loop_, std::move(sources), rng_.fork(), [this](const agent::DiscoveredServers& found) {
+    servers_discovered_ = found.rpc;
+    gossip_->set_discovered(found.gossip);
+    tell_servers();
+  });
+}
+
 // Who a server is, its certificate says: an address more costs a try.
 void AgentPart::tell_servers() {
   if (!options_.membership->on_servers) return;
   std::vector<std::string> all = servers_told_;
-  for (const std::string& server : servers_seen_) {
-    if (std::find(all.begin(), all.end(), server) == all.end()) all.push_back(server);
+  for (const auto* more : {&servers_seen_, &servers_discovered_}) {
+    for (const std::string& server : *more)
+      if (std::find(all.begin(), all.end(), server) == all.end()) all.push_back(server);
   }
   options_.membership->on_servers(all);
+  if (mesh_ != nullptr) mesh_->set_server_candidates({all.rbegin(), all.rend()});  // the latest sources first
 }
 
 void AgentPart::suspect(std::string_view node_id) {
@@ -200,6 +216,15 @@ agent::FireEvent AgentPart::fire_event() {
   };
 }
 
+agent::CheckReady AgentPart::readiness() {
+  return [this, started = loop_.now()](UniqueFunction<void(Status)> done) {
+    loop_.post([this, started, done = std::move(done)]() mutable {
+      const Status ready = check_ready(*agent_->view(), mesh_.get(), loop_.now() - started);
+      (void)api_.loop().ref().post([done = std::move(done), ready]() mutable { done(ready); });
+    });
+  };
+}
+
 agent::ListConnections AgentPart::list_connections() {
   return [this](std::string source, std::string destination, UniqueFunction<void(Result<model::LiveConnections>)> done) {
     loop_.post([this, query = proxy::ConnectionQuery{std::move(source), std::move(destination)}, done = std::move(done)]() mutable {
@@ -269,6 +294,7 @@ void AgentPart::on_view(agent::AgentViewPtr view) {
   if (mesh_ != nullptr) mesh_->update(view);
   if (gossip_ != nullptr) gossip_->update(view);
   if (gossip_keys_ != nullptr) gossip_keys_->update(*view);
+  if (discovery_ != nullptr) discovery_->set_connected(view->connected && !view->leader.empty());
   api_.publish(std::move(view));
   if (!serves || !on_serving_) return;
   auto tell = std::exchange(on_serving_, {});
@@ -278,6 +304,7 @@ void AgentPart::on_view(agent::AgentViewPtr view) {
 void AgentPart::stop() {
   mesh_.reset();  // before the sockets that it has handed over
   gossip_keys_.reset();
+  discovery_.reset();
   gossip_.reset();
   api_.stop();
   agent_.reset();

@@ -19,6 +19,7 @@
 #include "daemon/gossip_keys.h"
 #include "daemon/gossip_part.h"
 #include "daemon/mesh_part.h"
+#include "daemon/server_discovery.h"
 #include "model/config.h"
 #include "net/loop.h"
 #include "net/rpc.h"
@@ -91,10 +92,12 @@ class AgentPart {
   void servers_told(const std::vector<std::string>& servers);
   void servers_seen(const std::vector<std::string>& servers);
   void tell_servers();
+  void start_discovery();
   void on_view(agent::AgentViewPtr view);
   [[nodiscard]] agent::DoctorFacts facts();
   [[nodiscard]] agent::Examine examine();
   [[nodiscard]] agent::FireEvent fire_event();
+  [[nodiscard]] agent::CheckReady readiness();
   [[nodiscard]] agent::ListConnections list_connections();
   [[nodiscard]] agent::Explain explain();
   [[nodiscard]] agent::Identify identify();
@@ -115,6 +118,8 @@ class AgentPart {
   dns::Server::SteeredSockets dns_;
   std::vector<std::string> servers_told_;  // by servers, or at the join
   std::vector<std::string> servers_seen_;  // by gossip
+  std::vector<std::string> servers_discovered_;
+  std::unique_ptr<ServerDiscovery> discovery_;
   std::vector<net::Endpoint> http_at_;
   std::vector<net::Address> dns_at_;
   bool server_ = false;

@@ -7,11 +7,17 @@
 namespace mesh::daemon {
 namespace {
 
+JoinWish join_wish(const cli::Parsed& parsed) {
+  JoinWish wish{flag_of(parsed, "token-file"), flag_of(parsed, "timeout"), {}};
+  if (const auto names = parsed.flags.find("server-address"); names != parsed.flags.end()) wish.server_names = names->second;
+  return wish;
+}
+
 Status run(const cli::Parsed& parsed, char** environment, OpenServerFolder open_folder) {
   if (parsed.command->path == "agent") return run_agent([&] { return config_of(parsed, environment); });
   if (parsed.command->path == "check") return agent::serve_delegated_run();
   MESH_TRY(config, config_of(parsed, environment));
-  if (parsed.command->path == "join") return run_join(std::move(config), {flag_of(parsed, "token-file"), flag_of(parsed, "timeout")}, open_folder);
+  if (parsed.command->path == "join") return run_join(std::move(config), join_wish(parsed), open_folder);
   return run_leave(std::move(config), open_folder);
 }
 

@@ -87,6 +87,7 @@ std::vector<cli::Command> commands() {
       {.path = "join",
        .summary = "Make this host a member of a mesh; see 'meshctl join'",
        .flags = daemon_flags({{.name = "token-file", .value = "FILE", .help = "the join token; -: read it from standard input"},
+                              {.name = "server-address", .value = "HOST[:PORT]", .help = "additional DNS name or address of the servers; repeatable", .repeated = true},
                               {.name = "timeout", .value = "TIME", .help = "ask the servers again for so long (default: 30s)"}}),
        .examples = {{"meshd join --token-file -", "asks one of the token's servers for a certificate"}}},
       {.path = "leave",

@@ -146,6 +146,10 @@ void GossipPart::set_servers(const std::vector<std::string>& servers) {
   if (driver_->self().state == gossip::MemberState::Alive) join();
 }
 
+void GossipPart::set_discovered(const std::vector<std::string>& addresses) {
+  if (std::exchange(join_, addresses) != addresses && driver_->self().state == gossip::MemberState::Alive) join();
+}
+
 void GossipPart::set_keys(ByteView keys) {
   if (const Status taken = driver_->set_keys(model::split_gossip_keys(keys)); !taken.ok())
     LOG_ERROR("other keys of gossip were not taken over", {"why", taken.error()});

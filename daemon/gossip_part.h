@@ -56,6 +56,8 @@ class GossipPart final : private gossip::DriverObserver {
   void join();
   // The servers' RPC addresses, as they are known now.
   void set_servers(const std::vector<std::string>& servers);
+  // Gossip addresses from server discovery. They replace the `join` entries that they were resolved from.
+  void set_discovered(const std::vector<std::string>& addresses);
   // Other keys of the pool (model/gossip_keys.h), at once.
   void set_keys(ByteView keys);
   // The current view, for finding agents after a restore and for ignoring removed servers.

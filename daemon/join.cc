@@ -10,6 +10,7 @@
 #include "base/time_text.h"
 #include "daemon/host_config.h"
 #include "daemon/membership.h"
+#include "model/join_source.h"
 #include "model/join_ticket.h"
 
 namespace mesh::daemon {
@@ -36,13 +37,16 @@ Result<std::string> read_input() {
   }
 }
 
-void print(const agent::NodeRecord& record) {
+enum class Outcome : std::uint8_t { Changed, Unchanged };
+
+void print(const agent::NodeRecord& record, Outcome outcome = Outcome::Changed) {
   std::string text;
   JsonWriter out(text);
   write_json(out, JsonValue(JsonMembers{{"ClusterID", JsonValue(record.cluster_id)},
                                         {"Node", JsonValue(record.name)},
                                         {"NodeID", JsonValue(record.node_id)},
-                                        {"Kind", JsonValue(std::string(enum_text(record.kind)))}}));
+                                        {"Kind", JsonValue(std::string(enum_text(record.kind)))},
+                                        {"Changed", JsonValue(outcome == Outcome::Changed)}}));
   std::printf("%s\n", text.c_str());
 }
 
@@ -89,6 +93,35 @@ Status set_patience(const std::string& timeout, agent::JoinOptions& options) {
   return {};
 }
 
+void set_discovery(const model::Config& config, const model::JoinTicket& ticket, agent::JoinOptions& options) {
+  const agent::DiscoverySources sources{.join = config.join, .server_names = ticket.server_names, .known = ticket.servers};
+  if (sources.empty()) return;
+  options.discover = [sources](Duration timeout) { return agent::discover_servers(sources, timeout); };
+}
+
+// The first join may have been interrupted before its last step. A daemon that has run needs no such repair.
+Status finish_ownership(const agent::NodeFiles& files) {
+  if (access((files.data_dir() + "/agent.lock").c_str(), F_OK) == 0) return {};
+  return give_to_daemon_user(files.data_dir());
+}
+
+// Contacts no server, so it also succeeds with a token that has since been used up or has expired.
+Status repeat_join(const agent::NodeFiles& files, const model::JoinTicket& ticket) {
+  MESH_TRY(node, files.read());
+  const agent::NodeRecord& record = node.record;
+  if (record.cluster_id != ticket.cluster_id) {
+    return error(Code::Conflict, "{} belongs to node {} of cluster {}, but the token is for cluster {}; run 'meshctl leave' first",
+                 files.data_dir(), record.name, record.cluster_id, ticket.cluster_id);
+  }
+  if (record.kind != ticket.kind) {
+    return error(Code::Conflict, "node {} has the role {}, but the token is for the role {}; run 'meshctl leave' first",
+                 record.name, enum_text(record.kind), enum_text(ticket.kind));
+  }
+  MESH_TRY_STATUS(finish_ownership(files));
+  print(record, Outcome::Unchanged);
+  return {};
+}
+
 }  // namespace
 
 Status run_join(model::Config config, const JoinWish& wish, OpenServerFolder open_folder) {
@@ -97,8 +130,14 @@ Status run_join(model::Config config, const JoinWish& wish, OpenServerFolder ope
   if (token_file.empty()) return error(Code::Invalid, "'join' needs --token-file FILE, or - for standard input");
   MESH_TRY(text, token_file == "-" ? read_input() : read_input_file(token_file, kTokenFileBytesMax));
   MESH_TRY(ticket, model::JoinTicket::parse(text));
+  ticket.server_names.insert(ticket.server_names.end(), wish.server_names.begin(), wish.server_names.end());
+  MESH_TRY_STATUS(model::check_server_names(ticket.server_names));
+  const agent::NodeFiles files(config.data_dir);
+  MESH_TRY(state, files.state());
+  if (state == agent::JoinState::Joined) return repeat_join(files, ticket);
   MESH_TRY(options, join_options(config, ticket, open_folder));
   MESH_TRY_STATUS(set_patience(wish.timeout, options));
+  set_discovery(config, ticket, options);
   MESH_TRY(joined, agent::join_cluster(ticket, options));
   if (const std::string warning = agent::clock_warning(joined.clock_ahead); !warning.empty())
     std::fprintf(stderr, "meshd: %s\n", warning.c_str());

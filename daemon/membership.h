@@ -40,6 +40,7 @@ using OpenServerFolder = std::unique_ptr<ServerFolder> (*)(const std::string& da
 struct JoinWish {
   std::string token_file;
   std::string timeout;  // as --timeout has it; empty: the default
+  std::vector<std::string> server_names;  // in addition to those in the token
 };
 [[nodiscard]] Status run_join(model::Config config, const JoinWish& wish, OpenServerFolder open_folder);
 

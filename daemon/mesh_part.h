@@ -92,6 +92,7 @@ class MeshPart {
   [[nodiscard]] std::vector<agent::CertificateFact> certificates() const { return keeper_->certificates(); }
   [[nodiscard]] WallTime authority_ends() const { return keeper_->authority_ends(); }
   [[nodiscard]] const std::vector<std::string>& servers() const { return keeper_->servers(); }
+  void set_server_candidates(std::vector<std::string> servers) { keeper_->set_server_candidates(std::move(servers)); }
 
  private:
   static constexpr Duration kLastCallsTime = seconds(2);  // of a drain, kept for the second half

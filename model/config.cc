@@ -11,6 +11,7 @@
 #include "base/time_text.h"
 #include "model/consul_config.h"
 #include "model/faults.h"
+#include "model/join_source.h"
 #include "model/names.h"
 
 namespace mesh::model {
@@ -477,6 +478,9 @@ Result<Config> parse_config(const ConfigSources& sources, const ConfigTexts& tex
 
 std::vector<std::string> config_warnings(const Config& config) {
   std::vector<std::string> warnings = config.without_effect;
+  for (const std::string& entry : config.join)
+    if (const auto source = parse_join_source(entry); !source.ok()) warnings.push_back("join entry ignored: " + source.error().message);
+  if (config.join.size() > kJoinSourcesMax) warnings.push_back(fmt::format("join: only the first {} entries are used", kJoinSourcesMax));
   for (const ServiceDefinition& service : config.services)
     if (!connect_warning(service).empty()) warnings.push_back(fmt::format("service \"{}\": {}", service.name, connect_warning(service)));
   for (const ServiceDefinition& service : config.services)

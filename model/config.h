@@ -157,7 +157,7 @@ struct AgentTokens {
   F(8, std::optional<std::string>, client, "Client", "address for HTTP API and DNS; default 127.0.0.1")    \
   F(9, std::optional<ConfigPorts>, ports, "Ports", "-1: off, 0: any free one")                             \
   F(10, std::optional<ConfigServer>, server, "Server", "")                                                 \
-  F(11, ListOf<std::string>, join, "Join", "servers to join: IP or IP:PORT")                               \
+  F(11, ListOf<std::string>, join, "Join", "HOST[:PORT], exec=COMMAND or provider=...")                    \
   F(12, std::optional<ConfigDns>, dns, "DNS", "", kReloadable)                                             \
   F(13, std::optional<ConfigLog>, log, "Log", "")                                                          \
   F(14, ListOf<ServiceDefinition>, services, "Services", "what runs on this host", kReloadable)            \

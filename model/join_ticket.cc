@@ -3,6 +3,7 @@
 #include "base/base64.h"
 #include "base/hash.h"
 #include "base/uuid.h"
+#include "model/join_source.h"
 
 namespace mesh::model {
 
@@ -42,6 +43,7 @@ Status check_parts(const JoinTicket& ticket) {
   if (!Uuid::parse(ticket.token_id).ok()) return bad("no token id");
   if (ticket.datacenter.empty() || ticket.domain.empty()) return bad("no datacenter or no domain");
   if (ticket.servers.empty() || ticket.servers.size() > kJoinTicketServersMax) return bad("no usable list of servers");
+  if (!check_server_names(ticket.server_names).ok()) return bad("an invalid server address");
   if (ticket.ca_key_hash.size() != kHashBytes) return bad("no hash of the cluster's key");
   if (ticket.secret.size() != kJoinSecretBytes) return bad("no secret");
   return {};

@@ -24,7 +24,8 @@ inline constexpr std::size_t kJoinSecretBytes = 32;
   F(5, ListOf<std::string>, servers, "Servers", "ADDRESS:PORT of their RPC, at least one")             \
   F(6, Bytes, ca_key_hash, "CaKeyHash", "SHA-256 of the root's public key (SPKI)", kBytes)             \
   F(7, std::string, token_id, "TokenID", "public part")                                                \
-  F(8, Bytes, secret, "Secret", "32 bytes", kBytes | kHidden)
+  F(8, Bytes, secret, "Secret", "32 bytes", kBytes | kHidden)                                          \
+  F(9, ListOf<std::string>, server_names, "ServerNames", "additional RPC addresses: HOST or HOST:PORT")
 struct JoinTicket {
   MESH_MESSAGE(JoinTicket, MESH_JOIN_TICKET_FIELDS)
 

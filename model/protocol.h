@@ -304,8 +304,15 @@ struct JoinTokenCreateResponse {
 struct JoinTokenListRequest {
   MESH_MESSAGE(JoinTokenListRequest, MESH_JOIN_TOKEN_LIST_REQUEST_FIELDS)
 };
+#define MESH_JOIN_TOKEN_HOST_FIELDS(F)      \
+  F(1, std::string, name, "Node", "node name") \
+  F(2, std::string, token_id, "TokenID", "the join token that admitted it")
+struct JoinTokenHost {
+  MESH_MESSAGE(JoinTokenHost, MESH_JOIN_TOKEN_HOST_FIELDS)
+};
 #define MESH_JOIN_TOKEN_LIST_RESPONSE_FIELDS(F) \
-  F(1, ListOf<JoinToken>, tokens, "Tokens", "in order of id, used up and expired ones too; no secrets and no hashes")
+  F(1, ListOf<JoinToken>, tokens, "Tokens", "in order of id, used up and expired ones too; no secrets and no hashes") \
+  F(2, ListOf<JoinTokenHost>, hosts, "Hosts", "current members, including those of revoked tokens")
 struct JoinTokenListResponse {
   MESH_MESSAGE(JoinTokenListResponse, MESH_JOIN_TOKEN_LIST_RESPONSE_FIELDS)
 };

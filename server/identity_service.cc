@@ -262,6 +262,9 @@ void IdentityService::join_token_list(net::RpcRequest request, net::RpcReply rep
       response.tokens.push_back(token);
       response.tokens.back().secret_hash.clear();
     });
+    state().members().each({}, [&](const Bytes&, const model::Member& member) {
+      if (!member.revoked_at && !member.token_id.empty()) response.hosts.push_back({member.name, member.token_id});
+    });
     return response;
   };
   reply.finish(encoded(list()));

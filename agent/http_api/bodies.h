@@ -93,7 +93,8 @@ struct GrantBody {
   F(3, std::uint32_t, uses, "Uses", "how many hosts may join; default 1")                               \
   F(4, Duration, life, "Life", "default 24h")                                                           \
   F(5, std::string, description, "Description", "for people")                                           \
-  F(6, bool, ephemeral, "Ephemeral", "remove the hosts permanently minutes after they go down")
+  F(6, bool, ephemeral, "Ephemeral", "remove the hosts permanently minutes after they go down")        \
+  F(7, ListOf<std::string>, server_names, "ServerAddresses", "additional server addresses: NAME[:PORT]")
 struct JoinTokenBody {
   MESH_MESSAGE(JoinTokenBody, MESH_JOIN_TOKEN_BODY_FIELDS)
 };

@@ -43,6 +43,9 @@ using ExamineDone = UniqueFunction<void(Result<model::Diagnosis>)>;
 // Looks at this host (meshctl doctor); the completion fires later on the API loop.
 using Examine = UniqueFunction<void(ExamineDone)>;
 
+// Whether this host is ready to use the mesh; the completion fires later on the API loop.
+using CheckReady = UniqueFunction<void(UniqueFunction<void(Status)>)>;
+
 // Tells every member of the mesh (gossip/user_event.h); the completion fires later on the API loop, with the event's time.
 using FireEvent = UniqueFunction<void(gossip::UserEvent, UniqueFunction<void(Result<gossip::UserEvent>)>)>;
 
@@ -72,6 +75,7 @@ struct HostParts {
   Identify identify{};
   OpenTap tap{};
   Reload reload{};
+  CheckReady ready{};
   UniqueFunction<void()> on_dns_token{};  // HttpApi::dns_rights() may be others now
 };
 

@@ -7,6 +7,8 @@
 #include "base/clock.h"
 #include "base/time_text.h"
 #include "model/http_match.h"
+#include "model/join_source.h"
+#include "model/join_ticket.h"
 #include "model/names.h"
 
 namespace mesh::agent {
@@ -78,6 +80,15 @@ void handlers::mesh_doctor(std::unique_ptr<Call> call) {
   examine(answer_with_message(std::move(call)));
 }
 
+void handlers::mesh_ready(std::unique_ptr<Call> call) {
+  CheckReady& check = call->parts().host.ready;
+  if (!check) return call->fail(no_data_plane());
+  check([call = std::move(call)](const Status& ready) {
+    if (ready.ok()) return call->reply_bool(true);
+    call->reply(plain_text(503, ready.error().message));
+  });
+}
+
 void handlers::mesh_connections(std::unique_ptr<Call> call) {
   ListConnections& list = call->parts().host.connections;
   if (!list) return call->fail(no_data_plane());
@@ -129,6 +140,7 @@ void handlers::mesh_whoami(std::unique_ptr<Call> call) {
 void handlers::mesh_join_token_create(std::unique_ptr<Call> call) {
   auto body = call->body_as<JoinTokenBody>();
   if (!body.ok()) return call->fail(body.error());
+  if (const Status valid = model::check_server_names(body->server_names); !valid.ok()) return call->fail(valid.error());
   model::JoinTokenCreateRequest request;
   request.token = call->caller().token;
   request.kind = body->kind;
@@ -139,10 +151,16 @@ void handlers::mesh_join_token_create(std::unique_ptr<Call> call) {
   request.description = std::move(body->description);
   ServerClient& servers = call->parts().servers;
   const MonoTime deadline = call->deadline(kWriteTime);
-  servers.create_join_token(request, deadline, [call = std::move(call)](Result<model::JoinTokenCreateResponse> made) {
+  servers.create_join_token(request, deadline, [call = std::move(call), names = body->server_names](Result<model::JoinTokenCreateResponse> made) {
     if (!made.ok()) return call->fail(made.error());
     JoinTokenAnswer out;
     out.text = std::move(made->text);
+    if (!names.empty()) {  // added here, so that it works with servers of any release
+      auto ticket = model::JoinTicket::parse(out.text);
+      if (!ticket.ok()) return call->fail(ticket.error());
+      ticket->server_names = names;
+      out.text = ticket->text();
+    }
     out.token = std::move(made->token);
     call->reply_message(out);
   });

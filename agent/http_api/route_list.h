@@ -269,4 +269,9 @@
       "Who a process of this host with this user and cgroup is when it calls")                                         \
   ACT(AclWrite, Post, "/v1/mesh/join-tokens", mesh_join_token_create, "",                                              \
       "Makes a join token; the answer shows it, once")                                                                 \
+  ACT(AclWrite, Get, "/v1/mesh/join-tokens", mesh_join_token_list, "",                                                 \
+      "Lists join tokens, without secrets, and the hosts that joined with them")                                       \
+  ACT(AclWrite, Delete, "/v1/mesh/join-tokens/:id", mesh_join_token_delete, "", "Revokes a join token")                \
+  ACT(Free, Get, "/v1/mesh/ready", mesh_ready, "",                                                                     \
+      "200 if this host is ready to use the mesh, otherwise 503 with the reason ([hosts.md](hosts.md))")               \
   ACT(AgentRead, Get, "/metrics", metrics, "", "Metrics in the Prometheus text format ([metrics.md](metrics.md))")

@@ -65,7 +65,7 @@ class CertificateKeeper::Order {
   // The channel cannot be used with it: over the Join call, which knows the node by its key. Seldom, so that it may hold
   // the disk thread up for the time of that call.
   void renew_expired() {
-    keeper_.disk_.run([renew = keeper_.options_.renew, files = keeper_.options_.files] { return renew(files); },
+    keeper_.disk_.run([renew = keeper_.options_.renew, files = keeper_.options_.files, more = keeper_.server_candidates_] { return renew(files, more); },
                       [this, alive = std::weak_ptr(alive_)](Loaded renewed) {
                         if (!alive.expired()) finish(std::move(renewed).context("{}", kUselessWords));
                       });
@@ -141,8 +141,8 @@ CertificateKeeper::CertificateKeeper(net::Loop& loop, net::RpcChannel& channel, 
 
 CertificateKeeper::~CertificateKeeper() = default;
 
-Result<std::shared_ptr<const net::TlsIdentity>> renew_by_join(const NodeFiles& files) {
-  MESH_TRY(renewed, renew_node(files, kRenewalServerTimeMax));
+Result<std::shared_ptr<const net::TlsIdentity>> renew_by_join(const NodeFiles& files, const std::vector<std::string>& candidates) {
+  MESH_TRY(renewed, renew_node(files, kRenewalServerTimeMax, candidates));
   MESH_TRY(node, files.read());
   return node.identity;
 }

@@ -58,7 +58,7 @@ inline constexpr Duration kRenewalOverdue = hours(48);  // a node's certificate 
 inline constexpr Duration kGraceAfterRenewal = 3 * kRenewalBackoffMax;  // for other hosts to renew, too
 
 // A new certificate for the node by the Join call (join.h). Blocks.
-[[nodiscard]] Result<std::shared_ptr<const net::TlsIdentity>> renew_by_join(const NodeFiles& files);
+[[nodiscard]] Result<std::shared_ptr<const net::TlsIdentity>> renew_by_join(const NodeFiles& files, const std::vector<std::string>& candidates);
 
 using IdentitiesPtr = std::shared_ptr<const proxy::Identities>;
 
@@ -73,7 +73,7 @@ class CertificateKeeper {
     // The servers have told other addresses than before (they are in node.json already).
     UniqueFunction<void(const std::vector<std::string>&)> on_servers;
     // On the disk thread, when the node's certificate has expired and the channel is of no use.
-    std::function<Loaded(const NodeFiles&)> renew = renew_by_join;
+    std::function<Loaded(const NodeFiles&, const std::vector<std::string>&)> renew = renew_by_join;
     // The channel leads to a server in this process, which asks for no certificate: it is tried first also with an expired
     // one, and `renew` in turn with it. Were there no other server, nobody could serve a Join call.
     bool own_server = false;
@@ -94,6 +94,8 @@ class CertificateKeeper {
   [[nodiscard]] const IdentitiesPtr& identities() const { return published_; }
   // Certificates of services are still being read from the disk, or about to be told: on_change follows.
   [[nodiscard]] bool loading() const { return loading_ != 0 || publish_due_; }
+  // Server addresses from gossip and discovery, for renewing an expired certificate after the servers have moved.
+  void set_server_candidates(std::vector<std::string> servers) { server_candidates_ = std::move(servers); }
   // Of the node, then of each service, with what hinders its renewal.
   [[nodiscard]] std::vector<CertificateFact> certificates() const;
   // Of the root that signs; until a catalog says which that is, of the trusted one that lasts longest.
@@ -155,6 +157,7 @@ class CertificateKeeper {
   std::map<std::string, std::unique_ptr<Order>> orders_;
   std::shared_ptr<const net::TrustBundle> trust_;
   std::string signing_;                   // subject of the root that signs; empty: not told yet
+  std::vector<std::string> server_candidates_;
   Duration renewal_spread_{};             // of certificates that are not of it
   WallTime authority_ends_{};
   net::Grace grace_{};

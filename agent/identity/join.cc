@@ -15,6 +15,7 @@
 namespace mesh::agent {
 namespace {
 
+constexpr Duration kJoinStepMin = seconds(2);  // the shortest timeout for discovery or for one server
 constexpr Duration kBackdated = minutes(10);  // by servers, for clocks that are behind (DESIGN: time)
 
 struct Prepared {
@@ -49,6 +50,7 @@ Result<Prepared> prepare(const NodeFiles& files, const model::JoinTicket& ticket
   node.record.domain = ticket.domain;
   node.record.kind = ticket.kind;
   node.record.servers = ticket.servers;
+  node.record.server_names = ticket.server_names;
   node.record.ca_key_hash = to_hex(ticket.ca_key_hash);
   return node;
 }
@@ -95,6 +97,7 @@ struct Patience {
   Duration server_time_max = kJoinServerTimeMax;
   Duration time_max{};  // 0: one round
   std::function<void(const std::string&, Duration)> on_retry = nullptr;
+  std::function<DiscoveredServers(Duration)> discover = nullptr;
 };
 
 // Asks one server after the other until one decides, and all of them again while there is time: a repeated call takes no
@@ -109,7 +112,8 @@ class Asker {
     for (Duration pause = kJoinPauseMin;; pause = std::min(pause * 2, kJoinPauseMax)) {
       auto answered = round(request, bytes, end);
       if (answered) return std::move(*answered);
-      if (strangers_ == asked_ || ways_.caller.now() + pause >= end) return none_reached();
+      const bool hopeless = strangers_ == asked_ && !patience_.discover;
+      if (hopeless || ways_.caller.now() + pause >= end) return none_reached();
       if (patience_.on_retry) patience_.on_retry(reasons_, pause);
       ways_.caller.pause(pause);
     }
@@ -120,11 +124,11 @@ class Asker {
   std::optional<Result<Answered>> round(const model::JoinRequest& request, const Bytes& bytes, MonoTime end) {
     reasons_.clear();
     strangers_ = asked_ = 0;
-    const std::size_t count = std::min(record_.servers.size(), kJoinServersTried);
-    for (std::size_t i = 0; i < count; ++i) {
-      const std::string& server = record_.servers[i];
+    const std::vector<std::string> servers = candidates(end);
+    for (std::size_t i = 0; i < servers.size(); ++i) {
+      const std::string& server = servers[i];
       if (i != 0 && patience_.time_max > Duration{} && ways_.caller.now() >= end) break;
-      JoinAnswer answer = ways_.caller.call(server, bytes, patience_.server_time_max);
+      JoinAnswer answer = ways_.caller.call(server, bytes, timeout_for(servers.size() - i, end));
       ++asked_;
       if (answer.result.ok()) return read(server, *answer.result);
       const Error& why = answer.result.error();
@@ -133,6 +137,23 @@ class Asker {
       note(server, why);
     }
     return std::nullopt;
+  }
+
+  std::vector<std::string> candidates(MonoTime end) {
+    DiscoveredServers found;
+    if (patience_.discover) found = patience_.discover(std::clamp<Duration>((end - ways_.caller.now()) / 2, kJoinStepMin, kDiscoveryTimeout));
+    for (const std::string& reason : found.errors) note("discovery", Error(Code::Unavailable, reason));
+    std::vector<std::string> servers = std::move(found.rpc);
+    for (std::size_t i = 0; i < std::min(record_.servers.size(), kJoinServersTried); ++i)
+      if (std::find(servers.begin(), servers.end(), record_.servers[i]) == servers.end()) servers.push_back(record_.servers[i]);
+    return servers;
+  }
+
+  // Shares the remaining time, so that a few stale addresses cannot use up all of it.
+  [[nodiscard]] Duration timeout_for(std::size_t servers_left, MonoTime end) const {
+    if (patience_.time_max == Duration{}) return patience_.server_time_max;
+    const Duration share = (end - ways_.caller.now()) / static_cast<std::int64_t>(servers_left);
+    return std::min(patience_.server_time_max, std::max(share, kJoinStepMin));
   }
 
   static Result<Answered> read(const std::string& server, ByteView bytes) {
@@ -231,7 +252,7 @@ Result<JoinedNode> join_cluster(const model::JoinTicket& ticket, const JoinOptio
   request.secret = ticket.secret;
   if (ticket.kind == model::JoinKind::Server) request.server_address = options.rpc_address;
   return obtain(files, std::move(node), std::move(request),
-                {options.server_time_max, options.time_max, options.on_retry}, ways, options.keep);
+                {options.server_time_max, options.time_max, options.on_retry, options.discover}, ways, options.keep);
 }
 
 Result<JoinedNode> join_cluster(const model::JoinTicket& ticket, const JoinOptions& options) {
@@ -241,18 +262,18 @@ Result<JoinedNode> join_cluster(const model::JoinTicket& ticket, const JoinOptio
   return join_cluster(ticket, options, {.caller = *caller, .now = wall_now});
 }
 
-Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max, JoinWays ways) {
+Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max, JoinWays ways, const std::vector<std::string>& candidates) {
   MESH_TRY(node, files.read());
   MESH_TRY(csr, net::make_csr(node.key_pem));
   model::JoinRequest request = request_for(node.record, std::move(csr));
   return obtain(files, {.record = std::move(node.record), .key_pem = std::move(node.key_pem)}, std::move(request),
-                {.server_time_max = server_time_max}, ways);
+                {.server_time_max = server_time_max, .discover = [&](Duration) { return DiscoveredServers{.rpc = candidates}; }}, ways);
 }
 
-Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max) {
+Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max, const std::vector<std::string>& candidates) {
   MESH_TRY(node, files.read());
   const auto caller = make_tls_join_caller(trust_of(node));
-  return renew_node(files, server_time_max, {.caller = *caller, .now = wall_now});
+  return renew_node(files, server_time_max, {.caller = *caller, .now = wall_now}, candidates);
 }
 
 }  // namespace mesh::agent

@@ -16,6 +16,7 @@
 
 #include "agent/identity/join_caller.h"
 #include "agent/identity/node_files.h"
+#include "agent/identity/server_lookup.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "model/authority.h"
@@ -42,6 +43,8 @@ struct JoinOptions {
   Duration time_max = kJoinTimeMax;
   // Before each further round: why the last one failed, for people.
   std::function<void(const std::string& why, Duration pause)> on_retry = nullptr;
+  // Called at the start of each round. Its results are tried before the addresses in the token.
+  std::function<DiscoveredServers(Duration timeout)> discover = nullptr;
 };
 
 struct JoinedNode {
@@ -56,7 +59,9 @@ struct JoinedNode {
 
 [[nodiscard]] Result<JoinedNode> join_cluster(const model::JoinTicket& ticket, const JoinOptions& options);
 // A new certificate for a node whose own has expired, or soon will: for the recorded key, without a token.
-[[nodiscard]] Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max = kJoinServerTimeMax);
+// `candidates` are tried before the stored server addresses.
+[[nodiscard]] Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max = kJoinServerTimeMax,
+                                            const std::vector<std::string>& candidates = {});
 
 // The same over another way to the servers; `now` by the wall clock, when the answer has come.
 struct JoinWays {
@@ -64,6 +69,7 @@ struct JoinWays {
   WallTime (*now)();
 };
 [[nodiscard]] Result<JoinedNode> join_cluster(const model::JoinTicket& ticket, const JoinOptions& options, JoinWays ways);
-[[nodiscard]] Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max, JoinWays ways);
+[[nodiscard]] Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max, JoinWays ways,
+                                            const std::vector<std::string>& candidates = {});
 
 }  // namespace mesh::agent

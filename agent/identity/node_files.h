@@ -35,7 +35,8 @@ inline constexpr std::size_t kIdentityFileBytesMax = std::size_t{256} << 10;
   F(7, model::JoinKind, kind, "kind", "")                                                               \
   F(8, ListOf<std::string>, servers, "servers", "ADDRESS:PORT of their RPC")                            \
   F(9, std::string, ca_key_hash, "ca_key_hash", "of the authority that the join token named, SHA-256 in hex") \
-  F(10, ListOf<std::string>, services, "services", "name patterns that the node may run")
+  F(10, ListOf<std::string>, services, "services", "name patterns that the node may run")               \
+  F(11, ListOf<std::string>, server_names, "server_names", "DNS names of the servers", kOmitEmpty)
 struct NodeRecord {
   MESH_MESSAGE(NodeRecord, MESH_NODE_RECORD_FIELDS)
 };

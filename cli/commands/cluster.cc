@@ -149,6 +149,12 @@ std::string join_token_body(const Invocation& run, std::uint64_t uses) {
     out.key("Uses");
     out.unsigned_integer(uses);
   }
+  if (run.has("server-address")) {
+    out.key("ServerAddresses");
+    out.begin_list();
+    for (const std::string& address : run.flags("server-address")) out.string(address);
+    out.end_list();
+  }
   for (const auto& [flag, name] : {std::pair{"life", "Life"}, std::pair{"description", "Description"}}) {
     if (!run.has(flag)) continue;
     out.key(name);
@@ -224,6 +230,7 @@ std::vector<Command> token_commands() {
                      {.name = "ephemeral", .help = "remove the hosts permanently once they are down for reap.ephemeral_after (default: 5m)"},
                      {.name = "services", .value = "PATTERNS", .help = "what the host may run: web,api-* (default: all)"},
                      {.name = "uses", .value = "N", .help = "how many hosts may join with it (default: 1)"},
+                     {.name = "server-address", .value = "HOST[:PORT]", .help = "additional DNS name or address of the servers; repeatable", .repeated = true},
                      {.name = "life", .value = "TIME", .help = "how long it is good for (default: 24h)"},
                      {.name = "description", .value = "TEXT", .help = "for people"}},
            .examples = {{"meshctl token join", "one host, within a day"},

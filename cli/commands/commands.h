@@ -18,6 +18,8 @@ namespace mesh::cli {
 [[nodiscard]] std::vector<Command> snapshot_commands();
 [[nodiscard]] std::vector<Command> backup_commands();
 [[nodiscard]] std::vector<Command> token_commands();
+[[nodiscard]] std::vector<Command> join_token_commands();  // token list, token revoke
+[[nodiscard]] Command wait_command();
 [[nodiscard]] std::vector<Command> acl_commands();
 [[nodiscard]] std::vector<Command> host_commands();     // join, leave
 [[nodiscard]] Command cluster_init_command();           // of the noun cluster
@@ -55,6 +57,9 @@ namespace mesh::cli {
 [[nodiscard]] std::vector<Command> reload_commands();
 [[nodiscard]] std::vector<Command> version_commands();
 [[nodiscard]] std::vector<Command> completion_commands();
+
+// Polls the agent until this host is ready. Errors: Timeout, with the unmet condition; Unsupported (an older agent).
+[[nodiscard]] Status wait_until_ready(Invocation& run);
 
 // Run of 'members', which 'cluster members' is too.
 [[nodiscard]] Status list_members(Invocation& run);

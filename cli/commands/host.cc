@@ -36,9 +36,10 @@ std::vector<std::string> daemon_words(const Invocation& run, std::string_view ve
                                       std::initializer_list<std::string_view> flags) {
   std::vector<std::string> words{std::string(verb)};
   const auto pass = [&](std::string_view flag) {
-    if (!run.has(flag)) return;
-    words.push_back(fmt::format("--{}", flag));
-    words.push_back(run.flag(flag));
+    for (const std::string& value : run.flags(flag)) {
+      words.push_back(fmt::format("--{}", flag));
+      words.push_back(value);
+    }
   };
   for (const Flag& flag : place_flags())
     if (!flag.value.empty()) pass(flag.name);
@@ -85,15 +86,27 @@ Result<JsonValue> ask_daemon(const std::vector<std::string>& words) {
   return parse_json(text).context("while reading the answer of 'meshd {}'", words.front());
 }
 
+bool manages_units(const Invocation& run) { return !run.has("no-start") && systemd_runs(); }
+
+// Starts the unit and waits until the host is usable. Returns a line for the user.
+Result<std::string> bring_up(Invocation& run, std::string_view unit) {
+  MESH_TRY(text, start_unit(run, unit));
+  const Status ready = manages_units(run) ? wait_until_ready(run) : Status();
+  if (ready.ok() || ready.error().code == Code::Unsupported) return text;
+  return ready.error();
+}
+
+// The management token is printed even if the server fails to start, because it cannot be retrieved later.
 Status cluster_init(Invocation& run) {
   MESH_TRY(made, ask_daemon(daemon_words(run, "init", {"default", "datacenter"})));
-  MESH_TRY(unit, start_unit(run, kServerUnit));
+  const auto started = bring_up(run, kServerUnit);
+  const std::string unit = started.ok() ? *started : "The cluster was created, but its server is not ready.";
   run.show(made, fmt::format("cluster            {}\nthis server        {} at {}\ndefault action     {}\n"
                              "management token   {}\n\nKeep the token: it may do everything and is shown this once.\n"
                              "{}\nThen 'meshctl token join' makes a token for a further host.\n",
                              cell(made, "ClusterID"), cell(made, "Node"), cell(made, "Address"),
                              cell(made, "DefaultAction"), cell(made, "ManagementToken"), unit));
-  return {};
+  return started.ok() ? Status() : Status(started.error());
 }
 
 // With a leader there is a quorum, and nothing to recover from.
@@ -136,10 +149,17 @@ Status cluster_recover(Invocation& run) {
 
 Status join(Invocation& run) {
   if (!run.has("token-file")) return error(Code::Invalid, "'join' needs --token-file FILE, or - for standard input");
-  MESH_TRY(joined, ask_daemon(daemon_words(run, "join", {"token-file", "timeout"})));
-  MESH_TRY(unit, start_unit(run, cell(joined, "Kind") == "server" ? kServerUnit : kAgentUnit));
-  run.show(joined, fmt::format("{} is a member of cluster {} as {}\n{}\n", cell(joined, "Node"),
-                               cell(joined, "ClusterID"), cell(joined, "Kind"), unit));
+  MESH_TRY(joined, ask_daemon(daemon_words(run, "join", {"token-file", "timeout", "server-address"})));
+  const std::string unit(cell(joined, "Kind") == "server" ? kServerUnit : kAgentUnit);
+  const bool starts = manages_units(run) && !(systemctl({"is-enabled", unit}).ok() && systemctl({"is-active", unit}).ok());
+  const bool changed = starts || cell(joined, "Changed") == "true";
+  MESH_TRY(started, bring_up(run, unit).context("after joining as {}", cell(joined, "Node")));
+  JsonMembers result;
+  for (const char* name : {"ClusterID", "Node", "NodeID", "Kind"}) result.push_back({name, JsonValue(cell(joined, name))});
+  result.push_back({"Changed", JsonValue(changed)});
+  run.show(JsonValue(std::move(result)),
+           fmt::format("{} is a member of cluster {} as {}\n{}\n", cell(joined, "Node"), cell(joined, "ClusterID"),
+                       cell(joined, "Kind"), changed ? started : "Nothing changed"));
   return {};
 }
 
@@ -203,10 +223,13 @@ std::vector<Command> host_commands() {
       {.path = "join",
        .summary = "Make this host a member of a mesh",
        .details = "The token decides what it becomes: an agent, or with one of 'meshctl token join --server' a further server.\n"
-                  "Servers that cannot be asked are asked again for 30 s, or for --timeout; that takes no further use of the token.",
-       .flags = with_place({{.name = "token-file", .value = "FILE", .help = "the join token; -: from standard input"}}),
+                  "Servers that cannot be asked are asked again for 30 s, or for --timeout; that takes no further use of the token.\n"
+                  "Under systemd, the command returns when the host is ready (see 'meshctl wait'). Repeating it changes nothing.",
+       .flags = with_place({{.name = "token-file", .value = "FILE", .help = "the join token; -: from standard input"},
+                            {.name = "server-address", .value = "HOST[:PORT]", .help = "additional DNS name or address of the servers; repeatable", .repeated = true}}),
        .examples = {{"meshctl join --token-file -", "paste the output of 'meshctl token join'"}},
        .run = join},
+      wait_command(),
       {.path = "leave",
        .summary = "Take this host out of the mesh, for good",
        .details = "On a server it leaves the cluster first, which is refused if it is the last one, or if too few of the others answer.\n"

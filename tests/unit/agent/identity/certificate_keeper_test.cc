@@ -34,7 +34,7 @@ struct Rig {
     node.name = "host-a";
     return node;
   }
-  void open(std::function<CertificateKeeper::Loaded(const NodeFiles&)> renew = renew_by_join, bool own_server = false) {
+  void open(std::function<CertificateKeeper::Loaded(const NodeFiles&, const std::vector<std::string>&)> renew = renew_by_join, bool own_server = false) {
     auto read = files.read();
     REQUIRE(read.ok());
     keeper = std::make_unique<CertificateKeeper>(
@@ -295,7 +295,7 @@ TEST_CASE("a node whose certificate no server takes any more gets another one by
   Rig rig;
   Authority next;  // signs since this host was last here
   const std::string key = *rig.files.read_key();
-  rig.open([&](const NodeFiles& files) -> CertificateKeeper::Loaded {
+  rig.open([&](const NodeFiles& files, const std::vector<std::string>&) -> CertificateKeeper::Loaded {
     MESH_TRY_STATUS(files.write_certificate(next.sign_key(key, node_spiffe_id(node_record()).uri())));
     MESH_TRY(node, files.read());
     return node.identity;
@@ -315,7 +315,7 @@ TEST_CASE("a node certificate that has expired is renewed by the join call, its 
   rig.keeper.reset();
   const std::string key = *rig.files.read_key();
   REQUIRE(rig.files.write_certificate(rig.authority.sign_key(key, node_spiffe_id(node_record()).uri(), seconds(-1))).ok());
-  rig.open([&](const NodeFiles& files) -> CertificateKeeper::Loaded {
+  rig.open([&](const NodeFiles& files, const std::vector<std::string>&) -> CertificateKeeper::Loaded {
     MESH_TRY_STATUS(files.write_certificate(rig.authority.sign_key(key, node_spiffe_id(node_record()).uri())));
     MESH_TRY(node, files.read());
     return node.identity;
@@ -332,7 +332,7 @@ TEST_CASE("a server whose certificate has expired asks the server in its own pro
   const std::string key = *rig.files.read_key();
   REQUIRE(rig.files.write_certificate(rig.authority.sign_key(key, node_spiffe_id(node_record()).uri(), seconds(-1))).ok());
   int joins = 0;
-  rig.open([&](const NodeFiles& files) -> CertificateKeeper::Loaded {
+  rig.open([&](const NodeFiles& files, const std::vector<std::string>&) -> CertificateKeeper::Loaded {
     ++joins;
     MESH_TRY_STATUS(files.write_certificate(rig.authority.sign_key(key, node_spiffe_id(node_record()).uri())));
     MESH_TRY(node, files.read());
