@@ -140,6 +140,7 @@ model::Command Agent::leave_command() const {
 void Agent::leave(AgentControl::Done done) {
   if (options_.cluster_id.empty())
     return done(error(Code::Precondition, "this agent has joined no mesh ('meshd dev'): it leaves none, Ctrl-C ends it"));
+  if (Status allowed = options_.may_leave ? options_.may_leave() : Status(); !allowed.ok()) return done(std::move(allowed));
   left_ = true;
   left_at_ = loop_.now();
   link_.set_leaving(true);

@@ -11,6 +11,7 @@
 #pragma once
 
 #include <deque>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -51,6 +52,7 @@ struct AgentOptions {
   MetricRegistry* metrics = nullptr;
   model::ScriptChecks scripts = model::ScriptChecks::Off;
   std::string script_socket{};  // see CheckRunner
+  std::function<Status()> may_leave{};  // its error rejects a leave request; may be empty
 };
 
 class Agent {

@@ -67,6 +67,7 @@ Status AgentPart::open_gossip() {
   MESH_TRY(opened, GossipPart::open(loop_, *agent_->disk(), metrics_,
                                     {.config = options_.config,
                                      .node = options_.membership->node,
+                                     .clones = *options_.membership->clones,
                                      .on_members = [this](agent::MembersPtr members) { agent_->set_members(std::move(members)); },
                                      .on_event = std::move(options_.membership->on_member_event),
                                      .on_user_event = [this](const gossip::UserEvent& event) { agent_->hear_event(event); },
@@ -184,7 +185,13 @@ agent::DoctorFacts AgentPart::facts() {
     sources.pool = gossip_->fact();
     sources.link = options_.membership->describe_link();
   }
-  return facts_from(sources, loop_.now());
+  agent::DoctorFacts facts = facts_from(sources, loop_.now());
+  if (mesh_ != nullptr) {
+    facts.clone = options_.membership->clones->fact();
+    facts.lost_address = options_.membership->lost_address();
+    facts.discovery_errors = discovery_->errors();
+  }
+  return facts;
 }
 
 // From the API loop to the doctor on the agent loop, and back.
@@ -294,6 +301,8 @@ void AgentPart::on_view(agent::AgentViewPtr view) {
   if (mesh_ != nullptr) mesh_->update(view);
   if (gossip_ != nullptr) gossip_->update(view);
   if (gossip_keys_ != nullptr) gossip_keys_->update(*view);
+  if (const model::Node* self = view->catalog.node(options_.agent.node.id); self != nullptr && options_.membership)
+    options_.membership->clones->catalog_has(self->address);
   if (discovery_ != nullptr) discovery_->set_connected(view->connected && !view->leader.empty());
   api_.publish(std::move(view));
   if (!serves || !on_serving_) return;

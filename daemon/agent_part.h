@@ -39,6 +39,8 @@ class AgentPart {
     UniqueFunction<void(const Error&)> on_removed;  // see Agent::set_on_removed
     UniqueFunction<std::string()> describe_link;  // how the connection to the servers is; on the agent loop
     std::vector<proxy::HandedConnection> handed;    // of the process before this one
+    CloneGuard* clones = nullptr;  // required
+    UniqueFunction<std::optional<agent::LostAddressFact>()> lost_address = {};  // required
   };
   struct Options {
     model::Config config;         // with the node's name filled in

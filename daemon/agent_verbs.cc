@@ -18,6 +18,8 @@ Status run(const cli::Parsed& parsed, char** environment, OpenServerFolder open_
   if (parsed.command->path == "check") return agent::serve_delegated_run();
   MESH_TRY(config, config_of(parsed, environment));
   if (parsed.command->path == "join") return run_join(std::move(config), join_wish(parsed), open_folder);
+  if (parsed.command->path == "reset") return run_reset(config, open_folder);
+  if (parsed.command->path == "claim") return run_claim(std::move(config));
   return run_leave(std::move(config), open_folder);
 }
 
@@ -25,7 +27,7 @@ Status run(const cli::Parsed& parsed, char** environment, OpenServerFolder open_
 
 std::optional<int> run_agent_verb(const cli::Parsed& parsed, char** environment, OpenServerFolder open_folder) {
   const std::string_view verb = parsed.command->path;
-  if (verb != "agent" && verb != "check" && verb != "join" && verb != "leave") return std::nullopt;
+  if (verb != "agent" && verb != "check" && verb != "join" && verb != "leave" && verb != "reset" && verb != "claim") return std::nullopt;
   const Status status = run(parsed, environment, open_folder);
   return status.ok() ? 0 : fail(status.error());
 }

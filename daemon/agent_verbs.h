@@ -1,4 +1,4 @@
-// The verbs that both programs have: agent, check, join, leave.
+// The verbs that both programs have: agent, check, join, leave, reset, claim.
 #pragma once
 
 #include <optional>

@@ -94,6 +94,14 @@ std::vector<cli::Command> commands() {
        .summary = "Forget the mesh that this host is in; see 'meshctl leave'",
        .flags = daemon_flags(),
        .examples = {{"meshd leave", "removes this host's keys and state"}}},
+      {.path = "reset",
+       .summary = "Discard this host's identity locally; see 'meshctl identity reset'",
+       .flags = daemon_flags(),
+       .examples = {{"meshd reset", "deletes keys and state without asking"}}},
+      {.path = "claim",
+       .summary = "Bind the stored identity to this machine; see 'meshctl identity claim'",
+       .flags = daemon_flags(),
+       .examples = {{"meshd claim", "after moving the data directory to new hardware"}}},
       {.path = "dev",
        .summary = "A server and an agent on loopback, for one person's machine",
        .details = "Needs no root and no configuration. Data is kept in a folder that is removed at the end (Ctrl-C).\n"
@@ -150,7 +158,7 @@ const cli::Program& meshd() {
   static const cli::Program program = {
       .name = "meshd",
       .summary = "the service mesh of this host",
-      .exit_status = "0 ended as asked, 1 error, 2 usage or configuration, 4 not allowed, or removed from the mesh",
+      .exit_status = "0 ended as asked, 1 error, 2 usage or configuration, 4 not allowed, fenced as a clone, or removed from the mesh",
       .common = {{.name = "help", .help = "show this command's help"}},
       .commands = with_backup_commands(commands()),
       .manual_section = 8};

@@ -71,6 +71,7 @@ void log_event(const gossip::MemberEvent& event) {
 GossipPart::GossipPart(net::Loop& loop, net::BlockingWorker& disk, Options options)
     : loop_(loop),
       disk_(disk),
+      clones_(options.clones),
       path_(options.config.data_dir + "/cache/peers"),
       cluster_id_(options.node.record.cluster_id),
       port_(static_cast<std::uint16_t>(options.config.ports.gossip)),
@@ -151,6 +152,7 @@ void GossipPart::set_discovered(const std::vector<std::string>& addresses) {
 }
 
 void GossipPart::set_keys(ByteView keys) {
+  clones_.set_keys(keys);
   if (const Status taken = driver_->set_keys(model::split_gossip_keys(keys)); !taken.ok())
     LOG_ERROR("other keys of gossip were not taken over", {"why", taken.error()});
 }

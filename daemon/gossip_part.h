@@ -17,6 +17,7 @@
 #include "base/function.h"
 #include "base/metrics.h"
 #include "base/result.h"
+#include "daemon/clone_guard.h"
 #include "daemon/member_search.h"
 #include "gossip/driver.h"
 #include "model/config.h"
@@ -37,6 +38,7 @@ class GossipPart final : private gossip::DriverObserver {
   struct Options {
     const model::Config& config;  // with node, bind and advertise filled in
     const agent::NodeIdentity& node;
+    CloneGuard& clones;  // outlives this object
     UniqueFunction<void(agent::MembersPtr)> on_members;         // the pool as it is now: this host, then by name
     UniqueFunction<void(const gossip::MemberEvent&)> on_event;  // may be empty
     UniqueFunction<void(const gossip::UserEvent&)> on_user_event = {};
@@ -80,6 +82,8 @@ class GossipPart final : private gossip::DriverObserver {
   void load_peers();
   void on_member(const gossip::MemberEvent& event) override;
   void on_left() override;
+  void on_self_seen_at(const net::Address& address) override { clones_.seen_at(address); }
+  Bytes identity_claim(ByteView challenge) override { return clones_.respond(challenge); }
   void on_user_event(const gossip::UserEvent& event) override {
     if (on_user_event_) on_user_event_(event);
   }
@@ -90,6 +94,7 @@ class GossipPart final : private gossip::DriverObserver {
 
   net::Loop& loop_;
   net::BlockingWorker& disk_;
+  CloneGuard& clones_;
   std::string path_;
   std::string cluster_id_;
   std::uint16_t port_;

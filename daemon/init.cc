@@ -42,6 +42,7 @@ Status run_init(model::Config config, const std::string& default_action) {
     return write_first_server_files(files, made, rpc_address(config));
   };
   MESH_TRY(made, server::create_cluster(cluster));
+  (void)bind_identity(config, made.node_id);  // the first start tries again; the token must still be printed
   MESH_TRY_STATUS(give_to_daemon_user(config.data_dir));
   print(made, config, default_action);
   return {};

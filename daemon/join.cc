@@ -8,6 +8,7 @@
 #include "base/file.h"
 #include "base/json.h"
 #include "base/time_text.h"
+#include "cli/fence.h"
 #include "daemon/host_config.h"
 #include "daemon/membership.h"
 #include "model/join_source.h"
@@ -133,6 +134,7 @@ Status run_join(model::Config config, const JoinWish& wish, OpenServerFolder ope
   ticket.server_names.insert(ticket.server_names.end(), wish.server_names.begin(), wish.server_names.end());
   MESH_TRY_STATUS(model::check_server_names(ticket.server_names));
   const agent::NodeFiles files(config.data_dir);
+  if (const auto reason = cli::fence_reason(config.data_dir)) return cli::fenced_error(*reason);
   MESH_TRY(state, files.state());
   if (state == agent::JoinState::Joined) return repeat_join(files, ticket);
   MESH_TRY(options, join_options(config, ticket, open_folder));
@@ -141,6 +143,7 @@ Status run_join(model::Config config, const JoinWish& wish, OpenServerFolder ope
   MESH_TRY(joined, agent::join_cluster(ticket, options));
   if (const std::string warning = agent::clock_warning(joined.clock_ahead); !warning.empty())
     std::fprintf(stderr, "meshd: %s\n", warning.c_str());
+  MESH_TRY_STATUS(bind_identity(config, joined.record.node_id));
   MESH_TRY_STATUS(give_to_daemon_user(config.data_dir));
   print(joined.record);
   return {};
@@ -151,18 +154,23 @@ Status run_leave(model::Config config, OpenServerFolder open_folder) {
   if (const auto joined = files.state(); joined.ok() && *joined == agent::JoinState::None)
     return error(Code::Precondition, "{} is in no mesh: there is nothing to leave", config.data_dir);
   MESH_TRY(record, files.read_record());
+  MESH_TRY_STATUS(remove_identity(config, open_folder));
+  print(record);
+  return {};
+}
+
+Status remove_identity(const model::Config& config, OpenServerFolder open_folder) {
   if (holds_server(config) && open_folder == nullptr) return needs_server_program("this host is a server");
   {
     const auto lock = FileLock::acquire(config.data_dir + "/agent.lock");
     if (!lock.ok() && lock.error().code == Code::Conflict)
-      return error(Code::Conflict, "meshd still runs on this host ({}): stop it, then 'meshctl leave --force'", lock.error().message);
+      return error(Code::Conflict, "meshd still runs on this host ({}): stop it, then 'meshctl leave --force' or 'meshctl identity reset'", lock.error().message);
     if (!lock.ok()) return lock.error();
     if (open_folder != nullptr) MESH_TRY_STATUS(open_folder(config.data_dir)->remove());
-    MESH_TRY_STATUS(files.remove_all());
+    MESH_TRY_STATUS(agent::NodeFiles(config.data_dir).remove_all());
+    MESH_TRY_STATUS(remove_tree(cli::fence_path(config.data_dir)));
   }
-  MESH_TRY_STATUS(remove_tree(config.data_dir + "/agent.lock"));
-  print(record);
-  return {};
+  return remove_tree(config.data_dir + "/agent.lock");
 }
 
 }  // namespace mesh::daemon

@@ -48,4 +48,15 @@ struct JoinWish {
 // open_folder.
 [[nodiscard]] Status run_leave(model::Config config, OpenServerFolder open_folder);
 
+// `meshd reset`: deletes the identity and all state without telling the cluster.
+[[nodiscard]] Status run_reset(const model::Config& config, OpenServerFolder open_folder);
+// The deletion itself, shared with `leave`.
+[[nodiscard]] Status remove_identity(const model::Config& config, OpenServerFolder open_folder);
+
+// `meshd claim`: binds the identity to this machine and lifts a fence. The daemon may be running. Errors: Conflict if
+// another host is using the identity.
+[[nodiscard]] Status run_claim(model::Config config);
+// Binds a new identity to this machine.
+[[nodiscard]] Status bind_identity(const model::Config& config, const std::string& node_id);
+
 }  // namespace mesh::daemon

@@ -28,7 +28,7 @@ int main(int argc, char** argv) {
   const std::string sibling = own_folder() + "/meshd-server";
   // Whether a host joins or leaves as a server is known only on the way.
   const std::string_view verb = line.parsed.command->path;
-  if ((verb == "join" || verb == "leave") && access(sibling.c_str(), X_OK) == 0) execv(sibling.c_str(), argv);
+  if ((verb == "join" || verb == "leave" || verb == "reset") && access(sibling.c_str(), X_OK) == 0) execv(sibling.c_str(), argv);
   if (const auto exit_status = mesh::daemon::run_agent_verb(line.parsed, environ, nullptr)) return *exit_status;
   execv(sibling.c_str(), argv);
   return mesh::daemon::fail(mesh::error(mesh::Code::NotFound, "{}: {}; 'meshd {}' needs the package meshd-server",

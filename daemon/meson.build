@@ -12,7 +12,7 @@ daemon_lib = static_library('daemon', 'agent_part.cc', 'agent_verbs.cc', 'api_lo
   'gossip_keys.cc', 'gossip_part.cc', 'gossip_peers.cc', 'host_config.cc', 'join.cc', 'line_log.cc', 'mesh_part.cc', 'node_process.cc', 'notify.cc', 'parcel.cc', 'process.cc', 'process_metrics.cc',
   'https_files.cc', 'startup.cc',
   'member_search.cc',
-  'registered_writer.cc', 'readiness.cc', 'run_agent.cc', 'server_discovery.cc', 'server_links.cc',
+  'registered_writer.cc', 'address_watch.cc', 'clone_guard.cc', 'identity_verbs.cc', 'readiness.cc', 'reexec.cc', 'run_agent.cc', 'server_discovery.cc', 'server_links.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h', dependencies: daemon_deps)
 daemon = declare_dependency(link_with: daemon_lib, dependencies: daemon_deps)
 

@@ -2,6 +2,7 @@
 
 #include <fmt/ranges.h>
 
+#include <csignal>
 #include <utility>
 
 #include "base/log.h"
@@ -14,12 +15,14 @@
 #include "model/config_reload.h"
 #include "net/kept_sockets.h"
 #include "net/p256.h"
+#include "net/sockets.h"
 
 namespace mesh::daemon {
 
-NodeProcess::NodeProcess(ConfigReader read_config)
+NodeProcess::NodeProcess(ConfigReader read_config, Reexec& reexec)
     : read_config_(std::move(read_config)),
       rng_(random_rng()),
+      reexec_(reexec),
       agent_(process_.loop(), process_.metrics(), [this] { on_serving(); }),
       kept_sockets_(process_.loop(), [] {
         for (const net::Endpoint& nobodys : net::drop_kept_sockets()) LOG_INFO("closed what the process before had open", {"address", nobodys.to_string()});
@@ -34,7 +37,9 @@ Status NodeProcess::prepare() {
   config_ = std::move(config);
   MESH_TRY_STATUS(set_log(config_));
   if (process_.notifier().has_manager()) wait_for_address(config_.bind);
+  const model::Config configured = config_;
   MESH_TRY_STATUS(complete(config_));
+  address_.emplace(process_.loop(), configured, config_, [this](const net::IpAddress& next) { follow_address(next); });
   if (!config_.tls_nettle) (void)net::choose_p256(net::P256Code::Mbedtls);  // before the first key is read
   const agent::NodeFiles files(config_.data_dir);
   if (const auto joined = files.state(); joined.ok() && *joined == agent::JoinState::None)  // told before there is no lock
@@ -49,6 +54,8 @@ Status NodeProcess::prepare() {
   request_log_ = request_log_of(config_);
   MESH_TRY(identity, files.read());
   identity_ = std::move(identity);
+  MESH_TRY_STATUS(check_not_clone(config_, *identity_));
+  clones_.emplace(process_.loop(), config_, *identity_, [this](const Error& why) { process_.fail(why); });
   if (!model::same_name(config_.node, identity_->record.name)) {
     LOG_WARN("this node keeps the name that it joined with", {"name", identity_->record.name}, {"configured", config_.node},
              {"try", "'meshctl leave', then join under the new name"});
@@ -115,6 +122,33 @@ void NodeProcess::give(Parcel parcel) {
   process_.end();
 }
 
+// Gossip, Raft, the proxy and the catalog all take the address at startup, so the daemon restarts in place. That
+// also repeats the clone check, for a copy of a running VM. Listeners and local connections are carried over.
+void NodeProcess::follow_address(const net::IpAddress& next) {
+  if (ending_) return;
+  if (const auto config = read_config_(); !config.ok()) {
+    LOG_ERROR("cannot move to the new address until the configuration is valid", {"to", next.to_string()}, {"error", config.error()});
+    return;
+  }
+  LOG_WARN("this host's address changed; restarting in place", {"from", config_.bind}, {"to", next.to_string()});
+  ending_ = true;
+  for (const int stop_signal : {SIGTERM, SIGINT}) (void)std::signal(stop_signal, SIG_DFL);  // a stop request must not get lost
+  crash_.stop();
+  net::leave_bound_sockets();
+  agent_.hand_over(process_.loop().now() + kHandOverMax, [this, sockets = net::bound_sockets()](std::vector<proxy::HandedConnection> connections) mutable {
+    const auto stale = [this](const UniqueFd& socket) {
+      const net::Endpoint local = socket ? net::local_endpoint(socket.get()) : net::Endpoint();
+      return !local.is_unix() && local.address().ip.to_string() == config_.bind;
+    };
+    std::erase_if(sockets, stale);
+    std::erase_if(connections, [&](const proxy::HandedConnection& each) { return stale(each.source) || stale(each.destination); });
+    auto packed = pack({std::move(sockets), std::move(connections)});
+    if (!packed.ok()) LOG_ERROR("open connections are lost", {"error", packed.error()});
+    reexec_.request(packed.ok() ? std::move(*packed) : UniqueFd());
+    process_.end();
+  });
+}
+
 agent::AgentOptions NodeProcess::agent_options() const {
   agent::AgentOptions options;
   options.node.id = model::NodeId(identity_->record.node_id);
@@ -128,6 +162,7 @@ agent::AgentOptions NodeProcess::agent_options() const {
   options.data_dir = config_.data_dir;
   options.cluster_id = identity_->record.cluster_id;
   options.services_allowed = identity_->record.services;
+  options.may_leave = [this] { return clones_->check_may_leave(); };
   return options;
 }
 
@@ -140,7 +175,7 @@ Status NodeProcess::open(AgentPart::Connect connect, Hooks hooks) {
                                                    std::move(hooks.on_identities), std::move(hooks.on_servers),
                                                    std::move(hooks.on_member_event),
                                                    [this](const Error& why) { process_.fail(why); }, std::move(hooks.describe_link),
-                                                   std::move(handed_)});
+                                                   std::move(handed_), &*clones_, [this] { return address_->lost_address(); }});
   options.reload = [this] { return reload(); };
   return agent_.open(std::move(options), std::move(connect), rng_.fork());
 }

@@ -8,11 +8,14 @@
 #include "base/file.h"
 #include "base/result.h"
 #include "base/rng.h"
+#include "daemon/address_watch.h"
 #include "daemon/agent_part.h"
+#include "daemon/clone_guard.h"
 #include "daemon/line_log.h"
 #include "daemon/node.h"
 #include "daemon/parcel.h"
 #include "daemon/process.h"
+#include "daemon/reexec.h"
 #include "daemon/startup.h"
 #include "net/tls/handshake.h"
 
@@ -25,7 +28,8 @@ inline constexpr Duration kKeptSocketsMax = seconds(10);  // until what the proc
 
 class NodeProcess {
  public:
-  explicit NodeProcess(ConfigReader read_config);
+  // `reexec` outlives this object; an address change requests it.
+  NodeProcess(ConfigReader read_config, Reexec& reexec);
 
   // Reads configuration and identity and takes the data directory. Errors: Invalid (all faults of the configuration),
   // Precondition (not joined), Conflict (another daemon has the directory).
@@ -65,15 +69,19 @@ class NodeProcess {
   void prepare_for_crash();
   void hand_over();
   void give(Parcel parcel);
+  void follow_address(const net::IpAddress& next);
 
   std::unique_ptr<RequestLog> request_log_;  // first: it outlives the threads that log
   ConfigReader read_config_;
   model::Config config_;
   Rng rng_;
+  Reexec& reexec_;
   Process process_;
   net::HandshakePool mesh_pool_;
   net::HandshakePool rpc_pool_{{.thread_name = "rpc-tls"}};
   std::optional<FileLock> lock_;
+  std::optional<AddressWatch> address_;
+  std::optional<CloneGuard> clones_;
   std::optional<agent::NodeIdentity> identity_;
   AgentPart agent_;
   std::optional<ReadinessGate> readiness_;

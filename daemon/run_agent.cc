@@ -6,10 +6,11 @@
 #include "daemon/server_links.h"
 
 namespace mesh::daemon {
+namespace {
 
-Status run_agent(const ConfigReader& read_config) {
+Status serve_as_agent(const ConfigReader& read_config, Reexec& reexec) {
   const LogWriter log_writer;  // outlives the threads that log
-  NodeProcess node(read_config);
+  NodeProcess node(read_config, reexec);
   MESH_TRY_STATUS(node.prepare());
   if (node.record().kind == model::JoinKind::Server)
     return error(Code::Precondition, "this host is a server of its mesh, which its agent is part of: run 'meshd server' (meshd-server.service)");
@@ -36,6 +37,14 @@ Status run_agent(const ConfigReader& read_config) {
   const Status status = node.run();
   node.stop();
   return status;
+}
+
+}  // namespace
+
+Status run_agent(const ConfigReader& read_config) {
+  Reexec reexec;
+  MESH_TRY_STATUS(serve_as_agent(read_config, reexec));
+  return reexec.run_if_requested();
 }
 
 }  // namespace mesh::daemon

@@ -30,11 +30,9 @@ Status open_server(NodeProcess& node, ServerPart& server) {
   return server.listen(node.config(), node.record(), node.pool());
 }
 
-}  // namespace
-
-Status run_server(const ConfigReader& read_config) {
+Status serve_as_server(const ConfigReader& read_config, Reexec& reexec) {
   const LogWriter log_writer;  // outlives the threads that log
-  NodeProcess node(read_config);
+  NodeProcess node(read_config, reexec);
   MESH_TRY_STATUS(node.prepare());
   ServerPart server(node.process().metrics());
   MESH_TRY_STATUS(open_server(node, server));
@@ -55,6 +53,14 @@ Status run_server(const ConfigReader& read_config) {
   node.stop();
   server.stop();
   return status;
+}
+
+}  // namespace
+
+Status run_server(const ConfigReader& read_config) {
+  Reexec reexec;
+  MESH_TRY_STATUS(serve_as_server(read_config, reexec));
+  return reexec.run_if_requested();
 }
 
 }  // namespace mesh::daemon

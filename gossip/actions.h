@@ -33,6 +33,7 @@ struct Actions {
   std::optional<Bytes> answer;  // to the StreamQuestion of this step; none: close the connection
   std::vector<MemberEvent> events;
   std::vector<UserEvent> user_events;  // each once, this member's own too
+  std::optional<PeerAddress> self_seen_at{};  // a rumor places this member at another address
   bool left = false;            // the good-bye has been spread: stop now
 };
 

@@ -17,16 +17,6 @@ constexpr int kPortTries = 16;                        // a free TCP port may be 
 constexpr Duration kTellAgainAfter = minutes(1);
 constexpr int kReceiveBufferBytes = 1024 * 1024;      // a storm of rumors in a large pool
 
-Result<Keyring> make_keyring(const std::vector<Bytes>& keys) {
-  if (keys.empty()) return error(Code::Invalid, "gossip needs at least one key");
-  Keyring out;
-  for (const Bytes& key : keys) {
-    MESH_TRY(sealer, make_sealer(key));
-    MESH_TRY_STATUS(out.install(key_id(key), std::move(sealer)));
-  }
-  return out;
-}
-
 Status check_attributes(const Attributes& attributes) {
   const std::size_t bytes = encode(attributes).size();
   if (bytes <= kAttributesBytesMax) return {};
@@ -45,6 +35,16 @@ Incarnation incarnation_now() {
 }
 
 }  // namespace
+
+Result<Keyring> make_keyring(const std::vector<Bytes>& keys) {
+  if (keys.empty()) return error(Code::Invalid, "gossip needs at least one key");
+  Keyring out;
+  for (const Bytes& key : keys) {
+    MESH_TRY(sealer, make_sealer(key));
+    MESH_TRY_STATUS(out.install(key_id(key), std::move(sealer)));
+  }
+  return out;
+}
 
 PeerAddress to_peer(const net::Address& address) {
   const auto& raw = address.ip.bytes();
@@ -188,6 +188,16 @@ void Driver::stream_refused(const Error& why, const net::Address& peer) {
     LOG_WARN("gossip under a key that this host does not have: one of the two missed a change of keys and gets them from a server", {"at", peer.to_string()});
 }
 
+std::optional<Bytes> Driver::answer(StreamQuestion question) {
+  const Bytes id = id_bytes(options_.id);
+  const StreamMessage& request = question.message;
+  if (request.kind != StreamKind::Probe || request.sender != id || request.target != id) return step(std::move(question));
+  StreamMessage response;
+  response.sender = response.target = id;
+  response.claim = observer_.identity_claim(request.claim);
+  return core_->seal()->seal_stream(question.id, Direction::Answer, encode(response));
+}
+
 // What is told to the observer waits for the end of this turn of the loop.
 std::optional<Bytes> Driver::step(Event event) {
   Actions actions = core_->step(loop_.now(), std::move(event));
@@ -202,6 +212,11 @@ std::optional<Bytes> Driver::step(Event event) {
   if (!actions.events.empty() || !actions.user_events.empty() || actions.left) {
     loop_.defer([self = self_, events = std::move(actions.events), user_events = std::move(actions.user_events), left = actions.left]() mutable {
       if (*self != nullptr) (*self)->report(events, user_events, left);
+    });
+  }
+  if (actions.self_seen_at) {
+    loop_.defer([self = self_, address = from_peer(*actions.self_seen_at)] {
+      if (*self != nullptr) (*self)->observer_.on_self_seen_at(address);
     });
   }
   metrics_->count(core_->counts());

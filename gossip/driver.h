@@ -39,8 +39,13 @@ class DriverObserver {
   virtual ~DriverObserver() = default;
   virtual void on_member(const MemberEvent& event) = 0;
   virtual void on_user_event(const UserEvent&) {}  // each once, those fired here, too
+  virtual void on_self_seen_at(const net::Address&) {}  // a rumor places this member at another address
+  virtual Bytes identity_claim(ByteView /*challenge*/) { return {}; }  // for IdentityQuery::probe; must not destroy the driver
   virtual void on_left() {}  // leave() is done: the driver may be destroyed
 };
+
+// Errors: as Driver::set_keys.
+[[nodiscard]] Result<Keyring> make_keyring(const std::vector<Bytes>& keys);
 
 // Of addresses, both ways. Unix paths have none.
 [[nodiscard]] PeerAddress to_peer(const net::Address& address);
@@ -92,7 +97,7 @@ class Driver final : private StreamUser {
   void report(const std::vector<MemberEvent>& events, const std::vector<UserEvent>& user_events, bool left);
 
   [[nodiscard]] std::shared_ptr<const Seal> stream_seal() const override { return core_->seal(); }
-  [[nodiscard]] std::optional<Bytes> answer(StreamQuestion question) override { return step(std::move(question)); }
+  [[nodiscard]] std::optional<Bytes> answer(StreamQuestion question) override;
   void stream_ended(Event event) override { happen(std::move(event)); }
   void stream_refused(const Error& why, const net::Address& peer) override;
   void receive(const net::Address& from, ByteView data);

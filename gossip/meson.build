@@ -6,6 +6,6 @@ gossip = declare_dependency(link_with: gossip_lib, include_directories: root, de
 
 # The only part that includes net/.
 gossip_driver_lib = static_library('gossip_driver',
-  'driver.cc', 'driver_key.cc', 'driver_streams.cc',
+  'driver.cc', 'driver_key.cc', 'driver_query.cc', 'driver_streams.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [gossip, net])
 gossip_driver = declare_dependency(link_with: gossip_driver_lib, include_directories: root, dependencies: [gossip, net])

@@ -81,7 +81,8 @@ MESH_ENUM(StreamKind, std::uint8_t, MESH_STREAM_KINDS)
   F(3, std::string, target, "Target", "probe: who is meant", kBytes) \
   F(4, ListOf<Rumor>, rumors, "Rumors", "exchange: the whole table") \
   F(5, ListOf<UserEvent>, events, "Events", "exchange: the newest")   \
-  F(6, std::uint64_t, event_clock, "EventClock", "exchange: of the sender")
+  F(6, std::uint64_t, event_clock, "EventClock", "exchange: of the sender")      \
+  F(7, std::string, claim, "Claim", "identity probe: a challenge, or its response", kBytes)
 struct StreamMessage {
   MESH_MESSAGE(StreamMessage, MESH_STREAM_FIELDS)
 };

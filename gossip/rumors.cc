@@ -31,6 +31,8 @@ void Node::hear(const Rumor& rumor, const NodeId& sender, Source source) {
 
 // Whatever is not what this member says itself is contradicted by a higher incarnation. One that leaves has the last word.
 void Node::hear_of_self(const Rumor& rumor, const NodeId& sender, Source source) {
+  if (PeerAddress address{rumor.ip, rumor.port}; rumor.has_details() && address != self_.address)
+    actions_.self_seen_at = std::move(address);
   if (rumor.incarnation < self_.incarnation) {
     if (source == Source::Packet && rumor.state != MemberState::Alive) correct(sender);
     return;

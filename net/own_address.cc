@@ -1,5 +1,7 @@
 #include "net/own_address.h"
 
+#include <ifaddrs.h>
+#include <netinet/in.h>
 #include <sys/socket.h>
 
 #include <string_view>
@@ -33,6 +35,19 @@ bool is_own_address(const IpAddress& ip) {
   if (ip.is_loopback() || ip.is_any()) return true;
   const auto source = source_towards(ip);
   return source.ok() && *source == ip;
+}
+
+bool is_assigned(const IpAddress& ip) {
+  ifaddrs* list = nullptr;
+  if (is_own_address(ip) || getifaddrs(&list) != 0) return true;
+  const socklen_t size = ip.is_v4() ? sizeof(sockaddr_in) : sizeof(sockaddr_in6);
+  bool found = false;
+  for (const ifaddrs* entry = list; entry != nullptr && !found; entry = entry->ifa_next) {
+    if (entry->ifa_addr == nullptr || entry->ifa_addr->sa_family != (ip.is_v4() ? AF_INET : AF_INET6)) continue;
+    found = from_socket_name(entry->ifa_addr, size).address().ip == ip;
+  }
+  freeifaddrs(list);
+  return found;
 }
 
 }  // namespace mesh::net

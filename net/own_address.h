@@ -12,4 +12,7 @@ namespace mesh::net {
 // One of this host's addresses.
 [[nodiscard]] bool is_own_address(const IpAddress& ip);
 
+// Whether an interface has this address, even a secondary one or on a link that is down. True if that is unknown.
+[[nodiscard]] bool is_assigned(const IpAddress& ip);
+
 }  // namespace mesh::net

@@ -30,6 +30,7 @@ alias_target('e2e_programs', e2e_programs)
 #   full     true: in the suite 'full'        alone     true: no other test runs meanwhile
 build_root = meson.project_build_root()
 e2e_tests = {
+  'address': {},
   'adopt': {'needs': needs_bpf + ['[http]', '[programs]']},
   'api_abuse': {'needs': ['root']},
   # Its floods use all processors, while the calls beside them have the product's own timeouts.
@@ -39,6 +40,7 @@ e2e_tests = {
   'capture': {},
   'capture_kernel': {'args': [meshd_steer, steer_agent]},
   'capture_nftables': {'script': 'capture', 'args': [build_root, 'nftables']},
+  'clone': {},
   'cluster': {},
   'connections': {},
   'dev': {'args': [meshd, meshctl], 'needs': []},
@@ -49,6 +51,7 @@ e2e_tests = {
   'http': {'needs': needs_bpf + ['[http]']},
   'http_clients': {'needs': needs_bpf + ['[http]', 'npm']},
   'intention_default': {},
+  'join': {},
   'members': {},
   'mesh': {},
   'monitoring': {'args': [], 'needs': ['[monitoring]']},

@@ -117,6 +117,17 @@ struct TokenKeysFact {
   bool has_keys = false;  // older ones
 };
 
+struct CloneFact {
+  std::string copied_from{};  // the address of the machine that created this identity, if that is another machine
+  std::string overwriter{};   // an address that recently replaced this host's in the catalog
+};
+
+// An address that this host had at startup and has since lost.
+struct LostAddressFact {
+  std::string address{};
+  std::string key{};  // the setting that fixes it; empty if it was selected automatically
+};
+
 struct PoolFact {
   std::size_t alive = 0;                 // other members of gossip
   std::vector<std::string> namesakes{};  // where else this node's name lives
@@ -132,6 +143,9 @@ struct DoctorFacts {
   std::optional<ServersFact> servers{};
   std::optional<KeysFact> keys{};  // none: not known
   std::optional<PoolFact> pool{};  // of a host in a mesh
+  CloneFact clone{};
+  std::optional<LostAddressFact> lost_address{};
+  std::vector<std::string> discovery_errors{};
   std::vector<CertificateFact> certificates{};
   std::optional<WallTime> authority_ends{};  // the root that signs
   std::optional<SteeringFact> steering{};  // of a host in a mesh, as DNS and the data directory

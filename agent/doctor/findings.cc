@@ -91,6 +91,23 @@ Finding of_keys(const KeysFact& keys) {
   return ok(std::move(place), size);
 }
 
+Finding of_lost_address(const LostAddressFact& lost) {
+  const std::string fix = lost.key.empty() ? "restore the network; the agent moves to a new address of the same IP version once it has a default route and a valid configuration"
+                                           : fmt::format("update {} in meshd.yaml, or remove it to follow address changes; then restart the agent", lost.key);
+  return fault({"address", lost.address}, "this host no longer has this address, so other hosts cannot reach it", fix);
+}
+
+void add_clone_findings(const CloneFact& clone, Findings& out) {
+  if (!clone.overwriter.empty()) {
+    out.push_back(fault({"clone", clone.overwriter}, "a host at this address is registering under this node's identity",
+                        "on whichever host is the clone, run 'meshctl identity reset'"));
+  }
+  if (clone.copied_from.empty()) return;
+  out.push_back(warning({"clone", "this host"},
+                        fmt::format("its identity was created at {} on a machine with another MAC address or machine ID", clone.copied_from),
+                        "if this machine replaces that one, run 'meshctl identity claim'; on a clone, use meshctl identity reset and join again"));
+}
+
 Finding of_pool(const PoolFact& pool, const std::string& name) {
   Place place{"gossip", "this node"};
   if (!pool.namesakes.empty())
@@ -233,6 +250,10 @@ std::vector<Finding> findings_of(const DoctorFacts& facts) {
   if (facts.servers) out.push_back(of_servers(*facts.servers));
   if (facts.keys) out.push_back(of_keys(*facts.keys));
   if (facts.pool) out.push_back(of_pool(*facts.pool, facts.node));
+  add_clone_findings(facts.clone, out);
+  if (facts.lost_address) out.push_back(of_lost_address(*facts.lost_address));
+  for (const std::string& failure : facts.discovery_errors)
+    out.push_back(warning({"discovery", "join"}, failure, "correct the DNS record or the `join` entry; commands run as the daemon's user, in its sandbox"));
   for (const CertificateFact& held : facts.certificates) out.push_back(of_certificate(held, facts.now));
   if (facts.authority_ends) out.push_back(of_authority(*facts.authority_ends - facts.now));
   if (facts.steering) out.push_back(of_steering(*facts.steering));

@@ -77,6 +77,7 @@ class NodeFiles {
 
   [[nodiscard]] const std::string& data_dir() const { return data_dir_; }
   [[nodiscard]] std::string record_path() const { return data_dir_ + "/node.json"; }
+  [[nodiscard]] std::string binding_path() const { return data_dir_ + "/host.json"; }
   [[nodiscard]] std::string key_path() const { return data_dir_ + "/node.key"; }
   [[nodiscard]] std::string certificate_path() const { return data_dir_ + "/node.crt"; }
   [[nodiscard]] std::string roots_path() const { return data_dir_ + "/roots.pem"; }

@@ -85,9 +85,10 @@ void ServerLookup::run_command(const model::JoinSource& source) {
     command.args.insert(command.args.end(), {"discover", "-q", "addrs", source.value});
   }
   pending_.push_back(source.label());
-  commands_.push_back(std::make_unique<ProgramRun>(
-      loop_, command, deadline_, killed_, Status(),
-      [this, label = source.label()](const CheckResult& result) { source_done(label, read_output(result)); }));
+  commands_.push_back(std::make_unique<ProgramRun>(loop_, command, deadline_, killed_, Status(),
+                                                   [this, label = source.label()](const CheckResult& result) {
+                                                     source_done(label, read_output(result));
+                                                   }));
 }
 
 // Uses none of the output unless all of it is valid.
@@ -110,7 +111,8 @@ void ServerLookup::source_done(const std::string& label, const Status& status) {
   pending_.erase(std::find(pending_.begin(), pending_.end(), label));
   if (!status.ok()) {
     std::string reason = status.error().message.substr(0, kDiscoveryErrorBytesMax);
-    std::replace_if(reason.begin(), reason.end(), [](unsigned char c) { return c < ' ' || c > '~'; }, ' ');
+    std::replace_if(
+        reason.begin(), reason.end(), [](unsigned char c) { return c < ' ' || c > '~'; }, ' ');
     found_.errors.push_back(fmt::format("{}: {}", label, reason));
   }
   if (pending_.empty()) timer_.start_after({});

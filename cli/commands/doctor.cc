@@ -9,10 +9,12 @@
 #include "base/message_json.h"
 #include "cli/commands/commands.h"
 #include "cli/config_files.h"
+#include "cli/fence.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/config.h"
 #include "model/finding.h"
+#include "net/own_address.h"
 #include "net/port_owner.h"
 
 namespace mesh::cli {
@@ -97,6 +99,14 @@ model::Diagnosis look_without_agent(const Invocation& run, const Error& why) {
     diagnosis.findings.push_back(fault("configuration", sources.file.empty() ? sources.directory : sources.file, config.error().message,
                                        "mend it; 'meshctl validate FILE' checks it again"));
   const model::Config used = config.ok() ? *config : model::Config();
+  if (const auto reason = fence_reason(used.data_dir)) {
+    diagnosis.findings.push_back(fault("clone", "fenced off from the mesh", *reason, std::string(kFenceRemedy)));
+    return diagnosis;
+  }
+  if (const auto bind = net::IpAddress::parse(used.bind); bind.ok() && !net::is_assigned(*bind)) {
+    diagnosis.findings.push_back(fault("address", used.bind, "this host does not have the configured bind address",
+                                       "update bind in meshd.yaml, or remove it to follow address changes; on a clone, also use meshctl identity reset"));
+  }
   diagnosis.findings.push_back(fault("agent", "this host", why.message.substr(0, why.message.find("; ")), how_to_start(used.data_dir)));
   add_taken_ports(diagnosis.findings, used);
   return diagnosis;

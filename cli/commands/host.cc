@@ -4,9 +4,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <cstdlib>
+
 #include "cli/commands/commands.h"
+#include "cli/config_files.h"
+#include "cli/fence.h"
 #include "cli/invocation.h"
 #include "cli/program.h"
+#include "model/config.h"
 
 namespace mesh::cli {
 namespace {
@@ -88,9 +93,19 @@ Result<JsonValue> ask_daemon(const std::vector<std::string>& words) {
 
 bool manages_units(const Invocation& run) { return !run.has("no-start") && systemd_runs(); }
 
+// An invalid configuration is reported by the daemon's half of the command.
+std::string local_data_dir(const Invocation& run) {
+  if (run.has("data-dir")) return run.flag("data-dir");
+  if (const char* variable = std::getenv("MESHD_DATA_DIR")) return variable;
+  const auto config = load_config(config_sources(run));
+  return config.ok() ? config->data_dir : model::Config().data_dir;
+}
+
 // Starts the unit and waits until the host is usable. Returns a line for the user.
 Result<std::string> bring_up(Invocation& run, std::string_view unit) {
-  MESH_TRY(text, start_unit(run, unit));
+  auto text = start_unit(run, unit);
+  if (const auto reason = fence_reason(local_data_dir(run))) return fenced_error(*reason);
+  if (!text.ok()) return text;
   const Status ready = manages_units(run) ? wait_until_ready(run) : Status();
   if (ready.ok() || ready.error().code == Code::Unsupported) return text;
   return ready.error();
@@ -163,17 +178,48 @@ Status join(Invocation& run) {
   return {};
 }
 
+// Runs `meshd leave` or `meshd reset`. Neither contacts the cluster.
+Result<JsonValue> clean_host(const Invocation& run, std::string_view verb) {
+  if (manages_units(run)) MESH_TRY_STATUS(stop_units());
+  MESH_TRY(result, ask_daemon(daemon_words(run, verb, {})));
+  MESH_TRY_STATUS(restore_resolver());
+  return result;
+}
+
+Status reset_identity(Invocation& run) {
+  const std::string data_dir = local_data_dir(run);
+  if (access((data_dir + "/server.json").c_str(), F_OK) == 0 && !fence_reason(data_dir) && !run.has("force")) {
+    return error(Code::Precondition, "{} holds a server's copy of the cluster data, which may be the only one; use 'meshctl leave', "
+                 "or --force to delete it anyway", data_dir);
+  }
+  MESH_TRY_STATUS(confirm(run, fmt::format("Stop meshd and delete the keys and state in {}?", data_dir)));
+  MESH_TRY(result, clean_host(run, "reset"));
+  run.show(result, cell(result, "Changed") == "true" ? "Discarded this host's identity; the cluster was not changed. The host can now be imaged or joined.\n"
+                                                     : "This host has no identity; nothing changed\n");
+  return {};
+}
+
+Status claim_identity(Invocation& run) {
+  MESH_TRY(result, ask_daemon(daemon_words(run, "claim", {})));
+  if (manages_units(run)) MESH_TRY_STATUS(bring_up(run, cell(result, "Kind") == "server" ? kServerUnit : kAgentUnit));
+  run.show(result, fmt::format("The identity of node {} now belongs to this machine\n", cell(result, "Node")));
+  return {};
+}
+
 // The catalog first, while the agent still may write; then the units; then what is on this host.
 Status leave(Invocation& run) {
+  if (fence_reason(local_data_dir(run))) {
+    MESH_TRY(copy, clean_host(run, "leave"));
+    run.show(copy, fmt::format("Discarded this clone's identity; the original {} remains a member\n", cell(copy, "Node")));
+    return {};
+  }
   MESH_TRY(client, run.client());
   auto told = client->call(net::HttpMethod::Put, "/v1/agent/leave");
   const bool offline = !client->answered() && !told.ok() && told.error().code == Code::Unavailable;
   if (offline && !run.has("force"))
     return error(Code::Unavailable, "{}; --force removes what is on this host without it", told.error().message);
   if (!told.ok() && !offline) return std::move(told).error();
-  if (!run.has("no-start") && systemd_runs()) MESH_TRY_STATUS(stop_units());
-  MESH_TRY(left, ask_daemon(daemon_words(run, "leave", {})));
-  MESH_TRY_STATUS(restore_resolver());
+  MESH_TRY(left, clean_host(run, "leave"));
   run.show(left, fmt::format("{} has left cluster {} and is in no mesh any more; your files in /etc/meshd stay\n", cell(left, "Node"), cell(left, "ClusterID")));
   return {};
 }
@@ -237,6 +283,20 @@ std::vector<Command> host_commands() {
        .flags = with_place({{.name = "force", .help = "also when the agent does not answer: the catalog then learns it later"}}),
        .examples = {{"meshctl leave", "deregisters the host, stops its units, removes its keys and state"}},
        .run = leave},
+      {.path = "identity reset",
+       .summary = "Discard this host's identity without contacting the cluster",
+       .details = "Use it on a clone, or before capturing a machine image. Stops the daemons, deletes keys and state, and undoes\n"
+                  "'dns enable'. Keeps /etc/meshd. The node remains a member of the cluster; 'meshctl leave' also removes it.",
+       .flags = with_place({{.name = "yes", .help = "do not prompt"}, {.name = "force", .help = "allow it on a server that is not fenced"}}),
+       .examples = {{"meshctl identity reset --yes", "the last step of building an image"}},
+       .run = reset_identity},
+      {.path = "identity claim",
+       .summary = "Keep a node's identity on this machine after a move to new hardware",
+       .details = "Lifts a fence and starts the daemon. Fails while another host is using the identity.\n"
+                  "If the previous machine returns, it is fenced as a clone.",
+       .flags = with_place({}),
+       .examples = {{"meshctl identity claim", "after restoring a VM whose original is gone"}},
+       .run = claim_identity},
   };
 }
 

@@ -64,7 +64,8 @@ Result<std::string> join_token_id(const Invocation& run) {
                  "itself with --token-file");
   }
   const std::string path = run.flag("token-file");
-  MESH_TRY(text, read_input_file(path == "-" ? "/dev/stdin" : path, ByteCount{2 * model::kJoinTicketTextMax}));
+  MESH_TRY(text,
+           read_input_file(path == "-" ? "/dev/stdin" : path, ByteCount{2 * model::kJoinTicketTextMax}));
   MESH_TRY(ticket, model::JoinTicket::parse(text));
   return ticket.token_id;
 }

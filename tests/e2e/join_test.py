@@ -72,6 +72,7 @@ class Joining:
         created = self.server.ctl_json("token", "join", "--uses", "3", "--description", "leaked")
         text, token_id = created["Text"], created["Token"]["ID"]
         self.c.join(text)
+        self.c.start("agent")
         expect(listed()[token_id]["UsesLeft"] == 2 and "Secret" not in str(listed()), listed())
         expect(len(listed("--all")) == len(listed()) + 1, "--all does not add the used token")
         expect("leaked" in self.server.ctl("token", "list"), "the table lacks the description")
@@ -83,8 +84,8 @@ class Joining:
         expect(token_id not in listed("--all"), "the token is still listed")
         self.d.fails(self.d.join_words(text), 1, "join token")
         self.server.fails(["token", "revoke", token_id], 3, token_id)
-        self.b.kill()
         for host in (self.b, self.c):
+            host.kill()
             self.server.ctl("cluster", "remove", host.name)
             host.ctl(*host.local("leave", "--force"))
         return "a revoked token admits no host, and its hosts are named"
@@ -98,7 +99,7 @@ class Joining:
         named, plain = self.server.token("--server-address", SERVER_NAME), self.server.token("--uses", "2")
         self.move_server("10.77.0.101")
         self.publish_server_address()
-        self.c.configure("join", ["exec=echo denied >&2; exit 7", "exec=yes '<html>' | head", "exec=sleep 60"])
+        self.c.configure("join", ["exec=echo denied >&2; exit 7", "exec=echo '<html>'", "exec=sleep 60"])
         output = self.c.fails(self.c.join_words(plain, "--timeout", "500ms"), 1, "exit status 7 denied")
         expect("unexpected output" in output and "exec=sleep: " in output, output)
         self.c.configure("join", [f"exec=echo 'warning!' >&2; cat {self.server.host.path('addresses')}"])
@@ -116,8 +117,9 @@ class Joining:
         self.move_server("10.77.0.102")
         for host in self.hosts[1:]:
             host.start_daemon("agent")
-        wait_until("a failed round", lambda: "provider=test: exit status" in self.d.daemon.log_text(), 30, 0.1)
+        wait_until("a failure", lambda: "provider=test: exit status" in self.d.daemon.log_text(), 30, 0.1)
         expect("hunter2" not in self.d.daemon.log_text(), "the log has the provider's credentials")
+        expect("exit status 1" in self.d.problems("discovery"), "doctor does not report the failure")
         self.publish_server_address()
         for host in self.hosts[1:]:
             host.wait()

@@ -1,0 +1,43 @@
+#include "daemon/address_watch.h"
+
+#include <utility>
+
+#include "net/own_address.h"
+
+namespace mesh::daemon {
+
+AddressWatch::AddressWatch(net::Loop& loop, const model::Config& configured, const model::Config& completed,
+                           OnChange on_change)
+    : current_(net::IpAddress::parse(completed.bind).value()),
+      fixed_(!configured.bind.empty()),
+      on_change_(std::move(on_change)),
+      timer_(loop, [this] { poll(); }) {
+  if (const auto ip = net::IpAddress::parse(configured.advertise); ip.ok() && net::is_assigned(*ip))
+    advertised_ = *ip;
+  // A new bind address is no use while other hosts are still sent to the old one.
+  if (!fixed_ && advertised_ != current_) timer_.start_after(kAddressPollInterval);
+}
+
+std::optional<agent::LostAddressFact> AddressWatch::lost_address() const {
+  if (advertised_ && !net::is_assigned(*advertised_))
+    return agent::LostAddressFact{advertised_->to_string(), "advertise"};
+  if (net::is_assigned(current_)) return std::nullopt;
+  return agent::LostAddressFact{current_.to_string(), fixed_ ? "bind" : ""};
+}
+
+void AddressWatch::poll() {
+  timer_.start_after(kAddressPollInterval);
+  const auto previous = std::exchange(candidate_, std::nullopt);
+  if (net::is_assigned(current_)) return;
+  const auto next = net::own_address();
+  // Staying in the address family rides out a lapsed DHCP lease on a dual-stack host.
+  if (!next.ok() || next->is_v4() != current_.is_v4() || next->is_any() || next->is_loopback()) return;
+  constexpr std::uint32_t kLinkLocalPrefix = 0xa9fe;  // 169.254.0.0/16, self-assigned when DHCP fails
+  if (*next == current_ || (next->is_v4() && next->v4_value() >> 16U == kLinkLocalPrefix)) return;
+  candidate_ = *next;
+  if (candidate_ != previous) return;
+  timer_.start_after(kAddressRetryInterval);
+  on_change_(*next);
+}
+
+}  // namespace mesh::daemon

@@ -1,0 +1,41 @@
+// Notices when the address that the daemon uses is removed from this host. Agent loop.
+//
+// A new default route alone is ignored: a VPN or a temporary IPv6 address must not move a working node.
+#pragma once
+
+#include <optional>
+
+#include "agent/doctor/facts.h"
+#include "base/function.h"
+#include "model/config.h"
+#include "net/address.h"
+#include "net/timer.h"
+
+namespace mesh::daemon {
+
+inline constexpr Duration kAddressPollInterval = seconds(1);
+inline constexpr Duration kAddressRetryInterval = seconds(5);
+
+class AddressWatch {
+ public:
+  using OnChange = UniqueFunction<void(const net::IpAddress&)>;
+
+  // `configured` is `completed` before complete() filled it in. Without a fixed `bind`, on_change is called
+  // when two consecutive polls find the same replacement, and then repeatedly.
+  AddressWatch(net::Loop& loop, const model::Config& configured, const model::Config& completed,
+               OnChange on_change);
+
+  [[nodiscard]] std::optional<agent::LostAddressFact> lost_address() const;
+
+ private:
+  void poll();
+
+  net::IpAddress current_;
+  std::optional<net::IpAddress> candidate_;
+  std::optional<net::IpAddress> advertised_;  // if it is configured and local, unlike an address behind NAT
+  bool fixed_;
+  OnChange on_change_;
+  net::Timer timer_;
+};
+
+}  // namespace mesh::daemon

@@ -1,0 +1,43 @@
+#include "daemon/reexec.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdlib>
+
+#include "base/file.h"
+
+namespace mesh::daemon {
+
+Reexec::Reexec() {
+  for (const char* name : {"NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"})
+    if (const char* value = getenv(name)) variables_.emplace_back(name, value);
+}
+
+void Reexec::request(UniqueFd parcel) {
+  parcel_ = std::move(parcel);
+  requested_ = true;
+}
+
+Status Reexec::run_if_requested() {
+  if (!requested_) return {};
+  MESH_TRY(command_line, read_file("/proc/self/cmdline", ByteCount{4 << 20}));
+  std::vector<char*> arguments;
+  for (std::size_t at = 0; at < command_line.size(); ++at)
+    if (at == 0 || command_line[at - 1] == '\0') arguments.push_back(&command_line[at]);
+  if (arguments.empty()) return error(Code::Io, "cannot restart: /proc/self/cmdline is empty");
+  arguments.push_back(nullptr);
+
+  constexpr int kListenFd = 3;  // sd_listen_fds(3)
+  if (parcel_ && dup2(parcel_.get(), kListenFd) == kListenFd && fcntl(kListenFd, F_SETFD, 0) == 0) {
+    variables_.emplace_back("LISTEN_FDS", "1");
+    variables_.emplace_back("LISTEN_PID", std::to_string(getpid()));
+  }
+  for (const auto& [name, value] : variables_) setenv(name.c_str(), value.c_str(), 1);
+  execvp(arguments.front(), arguments.data());
+  execv("/proc/self/exe", arguments.data());  // the program was moved or deleted
+  return io_error("while restarting the daemon", errno);
+}
+
+}  // namespace mesh::daemon

@@ -1,0 +1,142 @@
+#!/usr/bin/env python3
+"""Copies of joined hosts. All hosts share this machine's /etc/machine-id and differ in their MAC addresses.
+
+    clone_test.py BUILD-FOLDER
+"""
+
+import os
+import shutil
+import signal
+
+from harness import expect, wait_until
+from lifecycle import LifecycleHost
+from mesh import run_steps
+
+
+class Clones:
+    def __init__(self, network, programs):
+        self.network = network
+        self.server, self.agent, self.clone = self.hosts = [LifecycleHost(h, programs) for h in network.hosts]
+        self.image = self.agent.host.path("image")
+
+    @staticmethod
+    def snapshot(host, path):
+        host.daemon.process.send_signal(signal.SIGSTOP)
+        os.waitpid(host.daemon.pid, os.WUNTRACED)
+        shutil.copytree(host.host.path("data"), path)
+        host.daemon.process.send_signal(signal.SIGCONT)
+
+    def deploy(self, image):
+        shutil.rmtree(self.clone.host.path("data"))
+        shutil.copytree(image, self.clone.host.path("data"))
+
+    def start_is_fenced(self, original, verb="agent"):
+        command = [self.clone.programs.meshd, verb, *self.clone.place]
+        status, _, log = self.clone.host.run(command, check=False)
+        for text in (log, self.clone.problems("clone")):
+            parts = (f"clone of node {original.name}", original.host.address, "meshctl identity reset")
+            expect(status == 4 and all(part in text for part in parts), f"exit status {status}: {text}")
+
+    def loses_to(self, loser, winner):
+        expect(loser.daemon.process.wait(40) == 4, loser.daemon.log_tail())
+        wait_until("the winner", lambda: self.server.sees(self.agent.name, winner.host.address), 40, 0.1)
+        winner.wait()
+
+    def node_rows(self):
+        return self.server.http.json("/v1/catalog/nodes")
+
+    def create_mesh(self):
+        self.server.init("allow")
+        self.server.start("server")
+        self.token = self.server.token("--uses", "3")
+        self.agent.join(self.token)
+        self.agent.start("agent")
+        self.snapshot(self.agent, self.image)
+        return "one server, one agent and an image of the agent"
+
+    def clone_is_fenced(self):
+        before = self.node_rows()
+        self.deploy(self.image)
+        self.start_is_fenced(self.agent)
+        self.clone.fails(self.clone.join_words(self.token), 1, "identity reset")
+        self.clone.fails(self.clone.local("identity", "claim"), 1, "is running at")
+        expect("remains a member" in self.clone.ctl(*self.clone.local("leave")), "leave does not explain")
+        expect(self.node_rows() == before, "the catalog changed")
+        expect(self.clone.host.address not in self.server.daemon.log_text(), "gossip heard of the clone")
+        expect(not self.agent.problems("clone"), "the original has a finding")
+        return "no catalog write and no gossip; leave keeps the original"
+
+    def image_without_a_binding(self):
+        self.deploy(self.image)
+        os.remove(self.clone.host.path("data", "host.json"))
+        self.start_is_fenced(self.agent)
+        self.agent.kill()
+        self.start_is_fenced(self.agent)
+        return "fenced, and still fenced while the original is down"
+
+    def reboot_with_a_new_address(self):
+        self.agent.renumber("10.77.0.52")
+        self.agent.start("agent")
+        expect(not self.agent.problems("clone"), self.agent.problems("clone"))
+        wait_until("the new address", lambda: self.server.sees(self.agent.name, "10.77.0.52"), 30, 0.1)
+        self.deploy(self.image)
+        self.start_is_fenced(self.agent)
+        return "not a clone; an older image finds the original at its new address"
+
+    def cloned_server(self):
+        before = self.node_rows(), self.server.ctl_json("cluster", "status")["Term"]
+        self.snapshot(self.server, self.server.host.path("image"))
+        self.deploy(self.server.host.path("image"))
+        self.start_is_fenced(self.server, "server")
+        after = self.node_rows(), self.server.ctl_json("cluster", "status")["Term"]
+        expect(after == before, f"{before} became {after}")
+        self.server.fails(self.server.local("identity", "reset", "--yes"), 1, "--force")
+        return "fenced before Raft starts"
+
+    def reset_and_join(self):
+        reset = self.clone.local("identity", "reset", "--yes")
+        changed = [self.clone.ctl_json(*reset)["Changed"] for _ in range(2)]
+        remaining = os.listdir(self.clone.host.path("data"))
+        expect(changed == [True, False] and not remaining, f"{changed}, {remaining}")
+        self.clone.join(self.token)
+        self.clone.start("agent")
+        expect(len(self.node_rows()) == 3, self.node_rows())
+        self.clone.fails(reset, 1, "still runs")
+        self.clone.kill()
+        return "the data directory is empty, and the host joins as a new node"
+
+    def clone_boots_without_a_network(self):
+        self.deploy(self.image)
+        self.network.partition(self.clone.host, True)
+        self.clone.start_daemon("agent")
+        self.network.partition(self.clone.host, False)
+        self.loses_to(self.clone, self.agent)
+        return "fenced when the network comes up"
+
+    def clone_boots_first(self):
+        self.agent.kill()
+        self.deploy(self.image)
+        self.clone.start("agent")
+        expect("identity claim" in self.clone.problems("clone"), "doctor does not warn")
+        self.clone.fails(self.clone.local("leave"), 1, "would evict")
+        self.agent.start_daemon("agent")
+        self.loses_to(self.clone, self.agent)
+        return "it cannot leave, and yields when the original returns"
+
+    def claimed_identity(self):
+        self.agent.kill()
+        self.clone.ctl(*self.clone.local("identity", "claim"))
+        self.clone.start("agent")
+        wait_until("no finding", lambda: not self.clone.problems("clone"), 30, 0.5)
+        command = [self.agent.programs.meshd, "agent", *self.agent.place]
+        self.agent.daemon = self.agent.host.start(command, "old")
+        self.loses_to(self.agent, self.clone)
+        return "the previous machine is fenced"
+
+    def steps(self):
+        return [self.create_mesh, self.clone_is_fenced, self.image_without_a_binding,
+                self.reboot_with_a_new_address, self.cloned_server, self.reset_and_join,
+                self.clone_boots_without_a_network, self.clone_boots_first, self.claimed_identity]
+
+
+run_steps("clone", 3, Clones)
