@@ -1,0 +1,199 @@
+"""kernel_test.py BUILD PACKAGING KERNEL...: the shipped units on real kernels. Run it with scripts/vm."""
+
+import json
+import re
+import signal
+import sys
+import tempfile
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
+from guest import Guest  # noqa: E402
+from harness import Steps, expect, wait_until  # noqa: E402
+from image import make_disk, make_initramfs  # noqa: E402
+from mesh import Programs  # noqa: E402
+
+DB, DB6, UNGUARDED = "10.77.0.1:5432", "[fd77::1]:5432", "10.77.0.1:8080"
+REMOTE, REMOTE6 = "10.77.0.2", "[fd77::2]"
+OUTSIDER = "nsenter -n/run/netns/outside"
+SHOP = "/usr/bin/setpriv --reuid shop --regid shop --clear-groups"
+INSTALL = "[Install]\nWantedBy=multi-user.target\n"
+
+# None of these units is ordered after a unit of meshd.
+FILES = {
+    "etc/meshd/meshd.yaml": "bind: 10.77.0.1\n",
+    "etc/meshd/conf.d/services.yaml": """services:
+  - {name: db, port: 5432, exposure: mesh}
+  - {name: legacy, port: 7001, process: {unit: legacy.service}}
+  - {name: shop, port: 7002, process: {user: shop}}
+""",
+    "usr/bin/get": """#!/bin/sh
+for address; do
+  result=$(wget -q -O - "http://$address/" 2>&1)
+  case $result in
+    *refused* | *"not permitted"*) echo blocked ;;
+    *reset* | *"error getting response"*) echo denied ;;
+    *) echo "$result" ;;
+  esac
+done
+""",
+    "etc/systemd/system/db.service": f"""[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=sh -c 'httpd -p 5432 -h /srv; httpd -p 8080 -h /srv; \\
+  {OUTSIDER} get {DB} {DB6} {UNGUARDED} >/run/outsider; {SHOP} get {REMOTE} {REMOTE6} >/run/shop'
+{INSTALL}""",
+    "etc/systemd/system/legacy.service": f"""[Unit]
+StartLimitIntervalSec=0
+After=db.service
+[Service]
+Type=oneshot
+ExecStart=sh -c 'xargs get </etc/legacy >/run/legacy'
+{INSTALL}""",
+}
+
+
+def same(output, expected):
+    expect(output.split() == expected.split(), f"expected {expected!r}, got {output!r}")
+    return expected
+
+
+class Test:
+    def __init__(self, guest):
+        self.guest, self.run = guest, guest.run
+
+    def steps(self):
+        return [self.steering, self.caller_identity, self.host_facts, self.exposure, self.capture,
+                self.egress, self.other_namespaces, self.daemons_stopped, self.reboot,
+                self.reboot_without_bpf, self.policy_without_bpf, self.steering_without_bpf, self.removal]
+
+    def legacy(self, addresses):
+        """Each call starts the unit again, in a new control group."""
+        return self.run(f"echo '{addresses}' >/etc/legacy; systemctl start legacy && cat /run/legacy")
+
+    def wait_for_mesh(self):
+        wait_until("a response from db.mesh", lambda: self.run(f"{SHOP} get db.mesh:5432") == "hello", 180, 2)
+
+    def mode(self):
+        return json.loads(self.run("meshd-steer status --json"))["Mode"]
+
+    def first_boot(self):
+        self.guest.boot()
+        self.run("meshctl cluster init --no-start --default deny && systemctl start meshd-server db")
+        allow = "meshctl intentions allow shop db && echo done"
+        wait_until("a leader", lambda: self.run(allow, check=False).endswith("done"), 180, 2)
+        self.release = self.run("uname -r")
+        return self.release
+
+    def steering(self):
+        self.wait_for_mesh()
+        status = self.run("cat /proc/$(systemctl show -P MainPID meshd-steer)/status")
+        net_admin, net_raw, bpf = 1 << 12, 1 << 13, 1 << 39
+        expect(f"CapEff:\t{net_admin | net_raw | bpf:016x}" in status and "Seccomp:\t2" in status, status)
+        return same(self.mode(), "sk_lookup")
+
+    def caller_identity(self):
+        same(self.legacy("db.mesh:5432"), "denied")
+        self.run("meshctl intentions allow legacy db")
+        # The agent needs a moment to see a new control group, so the unit makes several attempts.
+        wait_until("the unit is allowed", lambda: "hello" in self.legacy("db.mesh:5432 " * 3), 90, 2)
+        return same(self.run(f"{SHOP} get db.mesh:5432; get db.mesh:5432"), "hello denied")
+
+    def host_facts(self):
+        self.run("meshctl acl grant anonymous agent:write guest")
+        host = json.loads(self.run("wget -q -O - http://127.0.0.1:8500/v1/agent/host"))
+        expect(host["Memory"]["total"] > 0 and len(host["CPU"]) == 1, (host["Memory"], host["CPU"]))
+        return f"{host['Memory']['total'] >> 20} MiB, 1 processor"
+
+    def exposure(self):
+        same(self.run(f"get {DB}"), "hello")
+        return same(self.run(f"{OUTSIDER} get {DB} {DB6} {UNGUARDED}"), "blocked blocked hello")
+
+    def capture(self):
+        """Edits the file, so that the helper loads the programs. meshctl would load them as full root."""
+        self.run("printf 'user:1002\\nuser:shop\\n' >/etc/meshd/capture")
+        stranger = f"{SHOP.replace('shop', '1002')} get {DB}"
+        wait_until("intentions apply to a captured user", lambda: self.run(stranger) == "denied", 60, 2)
+        return same(self.run(f"{SHOP} get {DB}"), "hello")
+
+    def egress(self):
+        same(self.run(f"{SHOP} get {REMOTE} {REMOTE6}"), "hello hello")
+        self.run("echo 'egress mesh user:shop' >>/etc/meshd/capture")
+        wait_until("the policy applies", lambda: self.run(f"{SHOP} get {REMOTE}") == "blocked", 60, 2)
+        return same(self.run(f"{SHOP} get {REMOTE6} db.mesh:5432; get {REMOTE}"), "blocked hello hello")
+
+    def other_namespaces(self):
+        self.run("meshctl egress mesh legacy --except ::/0")
+        return same(self.run(f"{OUTSIDER} {SHOP} get {UNGUARDED}"), "hello")
+
+    def daemons_stopped(self):
+        self.run("systemctl stop meshd-server meshd-steer && nft flush ruleset")
+        self.exposure()
+        return same(self.legacy(f"{REMOTE} {REMOTE6}"), "blocked hello")
+
+    def first_connections(self):
+        same(self.run("cat /run/outsider"), "blocked blocked hello")
+        return same(self.run("cat /run/shop"), "blocked blocked")
+
+    def reboot(self):
+        """The agent is not enabled, so it does not start."""
+        self.run(f"echo '{REMOTE} {REMOTE6}' >/etc/legacy")
+        self.run("systemctl enable --no-reload db legacy meshd-steer && sync")
+        self.guest.boot()
+        self.first_connections()
+        return same(self.run(f"cat /run/legacy; {SHOP} get {DB}"), "blocked hello blocked")
+
+    def reboot_without_bpf(self):
+        """The helper is not enabled either: its saved rules pull it in."""
+        self.run("systemctl disable --no-reload meshd-steer; sync")
+        self.guest.boot("without_bpf=1")
+        return self.first_connections()
+
+    def policy_without_bpf(self):
+        if not self.release.startswith("5.10."):
+            return same(self.run("cat /run/legacy"), "blocked hello")
+        # This kernel's nftables cannot match control groups.
+        self.run("systemctl is-failed legacy && test ! -e /run/legacy")
+        return self.run("grep -o 'not starting legacy.service[^:]*' /run/units.log")
+
+    def steering_without_bpf(self):
+        self.run("systemctl start meshd-server")
+        self.wait_for_mesh()
+        self.exposure()
+        status = self.run("meshd-steer status")
+        expect(re.search(rf"{REMOTE} to port 5432: [1-9]", status), status)
+        return same(self.mode(), "nftables")
+
+    def removal(self):
+        self.run("systemctl stop meshd-steer && meshd-steer remove")
+        same(self.run("nft list tables; find /var/lib -path '*/meshd-steer/*'"), "")
+        return same(self.run(f"{OUTSIDER} get {DB}"), "hello")
+
+
+def run_kernel(steps, kernel, guest):
+    test = Test(guest)
+    for step in (test.first_boot, *test.steps()):
+        if steps.step(f"{kernel.name} {step.__name__.replace('_', ' ')}", step):
+            continue
+        if guest.qemu:
+            print(guest.run("tail -n 8 /run/units.log", check=False), flush=True)
+        if not guest.qemu or step == test.first_boot:
+            return
+
+
+def main():
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    steps = Steps()
+    for kernel in map(Path, sys.argv[3:]):
+        with tempfile.TemporaryDirectory(dir=kernel.parent) as folder:
+            disk = make_disk(Programs(sys.argv[1]), Path(sys.argv[2]), FILES, Path(folder))
+            guest = Guest(kernel, make_initramfs(kernel, Path(folder)), disk)
+            try:
+                run_kernel(steps, kernel, guest)
+            finally:
+                guest.power_off()
+    steps.finish()
+
+
+if __name__ == "__main__":
+    main()
