@@ -3,12 +3,14 @@
 
 #include <vector>
 
-#include "agent/local_state.h"
 #include "agent/registered.h"
 
 namespace mesh::agent {
 
-// The ports of this host's services that are not open. Where services share a port the stricter word holds.
-[[nodiscard]] std::vector<GuardedPort> guarded_ports(const LocalState& local);
+// The ports of the configured services that are not open. Where services share a port the stricter word holds,
+// with the exceptions that they have in common. REQUIRES valid definitions.
+//
+// Guards follow the configuration, not the registrations: deregistering a service must not open its port.
+[[nodiscard]] std::vector<GuardedPort> guarded_ports(const std::vector<model::ServiceDefinition>& services);
 
 }  // namespace mesh::agent

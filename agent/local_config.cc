@@ -2,6 +2,7 @@
 
 #include <set>
 
+#include "agent/exposure.h"
 #include "model/names.h"
 
 namespace mesh::agent {
@@ -37,6 +38,12 @@ Result<LocalConfig> apply_local_config(const LocalConfig& previous,
   for (const model::ServiceDefinition& service : services) {
     MESH_TRY_STATUS(next.state.add_service(service, options)
                         .context("while registering service '{}' of the configuration", service.name));
+  }
+  if (const std::vector<GuardedPort> guarded = guarded_ports(services); guarded.size() > kGuardedPortsMax) {
+    return error(Code::Invalid,
+                 "cannot enforce exposure on port {}: a host can guard at most {} ports; bind some services "
+                 "to loopback instead",
+                 guarded[kGuardedPortsMax].port, kGuardedPortsMax);
   }
   for (const model::CheckDefinition& check : checks) {
     const std::string& id = check.check_id.empty() ? check.name : check.check_id;

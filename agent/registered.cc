@@ -10,6 +10,7 @@ namespace {
 
 constexpr std::string_view kAgent = "agent ";
 constexpr std::string_view kGuard = "guard ";
+constexpr std::string_view kAddressesUnknown = "addresses unknown";
 
 std::string_view take_word(std::string_view& line) {
   const std::string_view word = line.substr(0, line.find(' '));
@@ -46,6 +47,7 @@ Result<RegisteredAddress> parse_pair(std::string_view line) {
 std::string to_text(const Registered& registered) {
   std::string out;
   if (!registered.agent_cgroup.empty()) out += fmt::format("{}{}\n", kAgent, registered.agent_cgroup);
+  if (!registered.addresses_known) out += fmt::format("{}\n", kAddressesUnknown);
   for (const GuardedPort& guard : registered.guards) {
     out += fmt::format("{}{} {}", kGuard, guard.port, enum_text(guard.exposure));
     for (const net::IpNetwork& network : guard.exceptions) out += " " + network.to_string();
@@ -62,6 +64,10 @@ Result<Registered> parse_registered(std::string_view text) {
     if (end == std::string_view::npos) return error(Code::Invalid, "line {} has no end", number);
     const std::string_view line = text.substr(0, end);
     text.remove_prefix(end + 1);
+    if (line == kAddressesUnknown) {
+      registered.addresses_known = false;
+      continue;
+    }
     if (line.starts_with(kAgent)) {
       registered.agent_cgroup = line.substr(kAgent.size());
       continue;

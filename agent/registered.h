@@ -35,6 +35,7 @@ struct Registered {
   std::string agent_cgroup{};  // never captured; empty: it runs in none of its own
   std::vector<RegisteredAddress> addresses{};
   std::vector<GuardedPort> guards{};
+  bool addresses_known = true;  // false until the agent has a catalog
 };
 
 [[nodiscard]] std::string to_text(const Registered& registered);

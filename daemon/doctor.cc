@@ -61,13 +61,25 @@ void add_services(const DoctorSources& from, agent::DoctorFacts& to) {
   }
 }
 
+std::string why_unguarded(const MeshPart& mesh, std::uint16_t port, model::Exposure exposure) {
+  if (exposure == model::Exposure::Open) return "";
+  const steer::GuardReport& guard = mesh.egress().guard;
+  if (!guard.failure.empty()) return guard.failure;
+  const auto in = [port](const auto& ports) { return std::find(ports.begin(), ports.end(), port) != ports.end(); };
+  if (in(guard.denied) || (exposure == model::Exposure::Count && in(guard.counted))) return "";
+  if (!mesh.helper_runs()) return "meshd-steer is not running";
+  if (guard.reported) return "meshd-steer has not confirmed the rule";
+  return mesh.steering().mode == SteeringMode::SkLookup ? "" : "the running version of meshd-steer needs BPF to guard ports";
+}
+
 void add_exposures(const DoctorSources& from, agent::DoctorFacts& to) {
   const auto own = net::IpAddress::parse(from.view.local.node().address);
   if (!own.ok() || own->is_loopback()) return;
   for (const auto& [id, service] : from.view.local.services()) {
     if (!dialled(from.config, service.instance)) continue;
     for (const model::ServicePort& port : service.instance.ports)
-      to.exposures.push_back({.id = id, .where = {*own, port.port}, .exposure = service.instance.exposure});
+      to.exposures.push_back({.id = id, .where = {*own, port.port}, .exposure = service.instance.exposure,
+                              .unguarded = why_unguarded(*from.mesh, port.port, service.instance.exposure)});
   }
 }
 
@@ -100,6 +112,7 @@ agent::SteeringFact steering_fact(const MeshPart& mesh) {
 void add_egress(const MeshPart& mesh, agent::DoctorFacts& to) {
   const steer::EgressReport& report = mesh.egress();
   const std::string trouble = mesh.helper_runs() ? report.trouble : "meshd-steer does not run, and programs that start now are not found";
+  if (report.states.empty() && !report.trouble.empty()) to.egress.push_back({.program = "capture list", .trouble = report.trouble});
   for (const steer::EgressState& state : report.states)
     to.egress.push_back({.program = state.target, .refuses = state.egress == steer::Egress::Mesh, .connections = state.connections, .trouble = trouble});
 }

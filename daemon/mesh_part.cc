@@ -79,6 +79,7 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
       loop_, servers, disk, metrics_, options.config.data_dir, [this](const agent::FlowHistory::OnTaken& take) { proxy_->take_flows(loop_.ref(), take); }});
   rates_ = std::make_unique<agent::RateReports>(loop_, servers, proxy_->cluster_rates(), metrics_);
   registered_ = std::make_unique<RegisteredWriter>(loop_, disk, metrics_, options.config.run_dir);
+  registered_->configure(options.config.services);
   const bool server = options.node.record.kind == model::JoinKind::Server;
   keeper_ = std::make_unique<agent::CertificateKeeper>(
       loop_, servers, disk, metrics_, std::move(rng),
@@ -184,6 +185,7 @@ void MeshPart::publish() {
 }
 
 void MeshPart::reload(const model::Config& config) {
+  registered_->configure(config.services);
   configure_traces(config);
   publish();
 }

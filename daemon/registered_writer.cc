@@ -13,26 +13,22 @@ RegisteredWriter::RegisteredWriter(net::Loop& loop, net::BlockingWorker& disk, M
       addresses_(metrics.gauge({.name = "meshd_registered_addresses", .help = "Addresses of services that captured programs are led from."})),
       timer_(loop, [this] { write(); }) {}
 
-void RegisteredWriter::update(const agent::AgentView& view) {
-  const bool guards = guards_changed(view.local);
-  if (!feed_.update(view.catalog) && !guards && written_) return;
-  written_ = true;
-  if (timer_.deadline() == kNever) timer_.start_after(kRegisteredRest);
+void RegisteredWriter::configure(const std::vector<model::ServiceDefinition>& services) {
+  guards_ = agent::guarded_ports(services);
+  timer_.start_after(Duration::zero());
 }
 
-bool RegisteredWriter::guards_changed(const agent::LocalState& local) {
-  if (written_ && local_revision_ == local.revision()) return false;
-  local_revision_ = local.revision();
-  std::vector<agent::GuardedPort> now = guarded_ports(local);
-  if (now == guards_) return false;
-  guards_ = std::move(now);
-  return true;
+void RegisteredWriter::update(const agent::AgentView& view) {
+  if (!feed_.update(view.catalog) && has_catalog_) return;
+  has_catalog_ = true;
+  if (timer_.deadline() == kNever) timer_.start_after(kRegisteredRest);
 }
 
 void RegisteredWriter::write() {
   addresses_.set(static_cast<double>(feed_.addresses().size()));
   // Whoever runs meshd-steer reads it; the catalog is no secret on this host.
-  auto job = [path = path_, text = agent::to_text({.agent_cgroup = net::cgroup_path_of("self").value_or(""), .addresses = feed_.addresses(), .guards = guards_})] {
+  auto job = [path = path_, text = agent::to_text({.agent_cgroup = net::cgroup_path_of("self").value_or(""), .addresses = feed_.addresses(), .guards = guards_,
+                                                   .addresses_known = has_catalog_})] {
     return write_file_atomic(path, text, {.mode = 0644});
   };
   disk_.run(std::move(job), [](const Status& written) {

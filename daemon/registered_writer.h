@@ -1,4 +1,4 @@
-// Keeps RUN_DIR/registered as catalog and local services are, for meshd-steer (agent/registered.h). Agent loop only.
+// Keeps RUN_DIR/registered as catalog and configured services are, for meshd-steer (agent/registered.h). Agent loop only.
 #pragma once
 
 #include <string>
@@ -19,11 +19,12 @@ class RegisteredWriter {
  public:
   RegisteredWriter(net::Loop& loop, net::BlockingWorker& disk, MetricRegistry& metrics, const std::string& run_folder);
 
+  // Guarded ports are written immediately, even before there is a catalog.
+  void configure(const std::vector<model::ServiceDefinition>& services);
   void update(const agent::AgentView& view);
   [[nodiscard]] const std::shared_ptr<const proxy::RegisteredAddresses>& addresses() const { return feed_.shared(); }
 
  private:
-  bool guards_changed(const agent::LocalState& local);
   void write();
 
   net::BlockingWorker& disk_;
@@ -31,8 +32,7 @@ class RegisteredWriter {
   Gauge addresses_;
   agent::RegisteredFeed feed_;
   std::vector<agent::GuardedPort> guards_;
-  std::uint64_t local_revision_ = 0;
-  bool written_ = false;
+  bool has_catalog_ = false;
   net::Timer timer_;
 };
 

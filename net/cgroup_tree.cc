@@ -72,7 +72,8 @@ CgroupTree CgroupTree::read(const std::string& root) {
 void CgroupTree::read_folder(const std::string& folder, const Place& place, std::size_t depth) {
   if (depth == kCgroupDepthMax) return;
   each_folder_in(folder, [&](const std::string& name, std::uint64_t id) {
-    if (all_.size() == kCgroupsMax) return false;
+    // Units have a reserve, so that the groups of a delegated subtree cannot crowd them out of their policies.
+    if (all_.size() >= (place.holds_units ? 2 * kCgroupsMax : kCgroupsMax)) return false;
     const std::string unit = place.holds_units && is_unit(name) ? name : place.unit;
     const Place below{place.path.empty() ? name : place.path + "/" + name, unit,
                       place.holds_units && name.ends_with(".slice") && name != "user.slice"};

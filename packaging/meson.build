@@ -8,6 +8,8 @@ foreach unit : ['meshd.service', 'meshd-server.service', 'meshd-steer.service', 
   configure_file(input: unit + '.in', output: unit, configuration: unit_data,
     install: true, install_dir: get_option('prefix') / 'lib/systemd/system')
 endforeach
+configure_file(input: 'meshd-steer-generator.in', output: 'meshd-steer-generator', configuration: unit_data,
+  install: true, install_dir: get_option('prefix') / 'lib/systemd/system-generators', install_mode: 'rwxr-xr-x')
 install_data('meshd.sysusers', rename: 'meshd.conf', install_dir: get_option('prefix') / 'lib/sysusers.d')
 texts = []
 foreach program : [[meshctl, 'meshctl', '1'], [meshd, 'meshd', '8'], [meshd_steer, 'meshd-steer', '8']]

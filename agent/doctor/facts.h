@@ -94,6 +94,7 @@ struct ExposureFact {
   net::Address where;
   model::Exposure exposure = model::Exposure::Open;
   bool listens = false;  // looked at
+  std::string unguarded{};  // why its exposure may not be enforced; empty: it is
 };
 
 // An egress policy of this host.

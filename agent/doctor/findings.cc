@@ -17,7 +17,6 @@ using model::Finding;
 using model::FindingLevel;
 using Findings = std::vector<Finding>;
 
-constexpr std::string_view kGuardingMode = "sk_lookup";
 constexpr std::string_view kResolvedStub = "127.0.0.53";
 constexpr Duration kAuthorityEndsWarning = hours(30 * 24);
 constexpr Duration kAuthorityEndsError = hours(7 * 24);  // from here on leaves are cut short
@@ -154,6 +153,7 @@ Finding of_steering(const SteeringFact& steering) {
 // ADDRESS#PORT
 std::string for_dnsmasq(std::string server) {
   if (const auto colon = server.rfind(':'); colon != server.npos) server[colon] = '#';
+  std::erase_if(server, [](char c) { return c == '[' || c == ']'; });
   return server;
 }
 
@@ -206,12 +206,13 @@ Finding of_service(const ServiceFact& service) {
 }
 
 // Nobody is told of a port that only this host can dial.
-Finding of_exposure(const ExposureFact& own, bool guarded) {
+Finding of_exposure(const ExposureFact& own) {
   Place place{"exposure", own.id};
   const std::string where = own.where.to_string();
-  if (own.exposure != model::Exposure::Open && !guarded)
-    return warning(std::move(place), fmt::format("other hosts can dial {} past the mesh, against its exposure: {}", where, enum_text(own.exposure)),
-                   "only sk_lookup guards ports: mend what 'steering' says");
+  if (!own.unguarded.empty())
+    return (own.exposure == model::Exposure::Mesh ? fault : warning)(
+        std::move(place), fmt::format("exposure: {} may not be enforced on {}: {}", enum_text(own.exposure), where, own.unguarded),
+        "run 'systemctl restart meshd-steer'; if BPF is unavailable, install nftables first");
   if (own.exposure == model::Exposure::Mesh) return ok(std::move(place), fmt::format("{} refuses other hosts", where));
   if (own.exposure == model::Exposure::Count)
     return ok(std::move(place), fmt::format("other hosts can dial {} past the mesh, and are counted: 'meshd-steer status'", where));
@@ -260,7 +261,7 @@ std::vector<Finding> findings_of(const DoctorFacts& facts) {
   if (facts.dns) out.push_back(of_dns(*facts.dns, facts.steering && facts.steering->dns));
   for (const ServiceFact& service : facts.services) out.push_back(of_service(service));
   for (const ExposureFact& own : facts.exposures)
-    if (own.listens) out.push_back(of_exposure(own, facts.steering && facts.steering->mode == kGuardingMode));
+    if (own.listens || !own.unguarded.empty()) out.push_back(of_exposure(own));
   for (const EgressFact& policy : facts.egress) out.push_back(of_egress(policy));
   for (const TokenKeysFact& keys : facts.token_keys) out.push_back(of_token_keys(keys));
   if (facts.traces) out.push_back(of_traces(*facts.traces));

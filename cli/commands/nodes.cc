@@ -22,6 +22,11 @@ std::string member_status(const JsonValue& member) {
   return std::string(number && *number < std::size(kNames) ? kNames[*number] : "unknown");
 }
 
+std::string member_address(const JsonValue& member) {
+  const std::string ip = cell(member, "Addr");
+  return (ip.find(':') == std::string::npos ? ip : '[' + ip + ']') + ':' + cell(member, "Port");
+}
+
 std::string tag(const JsonValue& member, std::string_view name) {
   const JsonValue* tags = member.find("Tags");
   return tags == nullptr ? std::string() : cell(*tags, name);
@@ -35,7 +40,7 @@ Status list_members(Invocation& run) {
   Table table({"NAME", "ADDRESS", "STATUS", "TYPE", "DC"});
   for (const JsonValue& member : list.items()) {
     const std::string type = tag(member, "role") == "consul" ? "server" : "agent";
-    table.add({cell(member, "Name"), cell(member, "Addr") + ':' + cell(member, "Port"), member_status(member), type,
+    table.add({cell(member, "Name"), member_address(member), member_status(member), type,
                tag(member, "dc")});
   }
   run.show(list, table.text());

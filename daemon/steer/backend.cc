@@ -1,10 +1,15 @@
 #include "daemon/steer/backend.h"
 
+#include <sys/stat.h>
+
 #include <fmt/core.h>
 
 #include "base/log.h"
 #include "base/version.h"
 #include "daemon/steer/capture_programs.h"
+#include "daemon/steer/loopback_address.h"
+#include "daemon/steer/nft_egress.h"
+#include "daemon/steer/nft_exposure.h"
 #include "net/address.h"
 #include "net/original_destination.h"
 
@@ -33,7 +38,10 @@ void tell_what(Answer& answer, const Sockets& sockets) {
 }
 
 // A redirect goes to 127.0.0.1, so the socket must be there.
-Result<std::uint16_t> redirect_port(const CheckedSocket& socket) {
+Result<std::uint16_t> redirect_port(const CheckedSocket& socket, std::uint32_t& owner) {
+  struct stat status {};
+  if (::fstat(socket.fd.get(), &status) != 0) return io_error("fstat", errno);
+  owner = status.st_uid;
   if (socket.bound.ip.is_any() || socket.bound.ip == net::IpAddress::loopback()) return socket.bound.port;
   return error(Code::Invalid, "{} is not on 127.0.0.1, where nftables redirects to", socket.bound.to_string());
 }
@@ -41,16 +49,16 @@ Result<std::uint16_t> redirect_port(const CheckedSocket& socket) {
 Result<RedirectPorts> redirect_ports(const Sockets& sockets) {
   RedirectPorts ports{.ipv6 = sockets.ipv6_port};
   for (const CheckedSocket& listener : sockets.listeners) {
-    MESH_TRY(port, redirect_port(listener));
+    MESH_TRY(port, redirect_port(listener, ports.owner));
     MESH_TRY_STATUS(net::keep_syn_packets(listener.fd.get()));
     ports.listeners.push_back(port);
   }
   if (sockets.dns_udp) {
-    MESH_TRY(port, redirect_port(*sockets.dns_udp));
+    MESH_TRY(port, redirect_port(*sockets.dns_udp, ports.owner));
     ports.dns_udp = port;
   }
   if (sockets.dns_tcp) {
-    MESH_TRY(port, redirect_port(*sockets.dns_tcp));
+    MESH_TRY(port, redirect_port(*sockets.dns_tcp, ports.owner));
     ports.dns_tcp = port;
   }
   return ports;
@@ -103,6 +111,7 @@ Answer Backend::steer(const Sockets& sockets) {
   answer.mode = Mode::SkLookup;
   answer.message = fmt::format("pinned below {}", sk_lookup_.folder());
   tell_what(answer, sockets);
+  redirected_.reset();
   // A redirect left by a helper that could not do better would send connections past the program.
   if (nft_present())
     if (const Status gone = nft_remove(); !gone.ok()) LOG_WARN("the old nftables redirect stays", {"error", gone.error()});
@@ -113,10 +122,19 @@ Answer Backend::redirect(const Sockets& sockets, const Trouble& why) {
   const auto ports = redirect_ports(sockets);
   if (!ports.ok()) return failed(Fault::BadSocket, ports.error().message, "bind listeners to 127.0.0.1");
   if (const Status applied = nft_apply(*ports); !applied.ok()) return neither(why, applied.error());
+  redirected_ = *ports;
   Answer answer = failed(why.fault, why.message, why.hint);
   answer.mode = Mode::Nftables;
   tell_what(answer, sockets);
   return answer;
+}
+
+bool Backend::restore_nftables() {
+  if (!redirected_ || nft_present()) return false;
+  const Status applied = nft_apply(*redirected_);
+  if (applied.ok()) LOG_WARN("restored the nftables rules, which another program had deleted");
+  else LOG_ERROR("cannot restore the nftables rules", {"cause", applied.error()});
+  return applied.ok();
 }
 
 void Backend::add_dns_answers(Outcome& outcome) const {
@@ -135,6 +153,9 @@ Status remove_all(const std::string& bpf_folder) {
   MESH_TRY_STATUS(CapturePrograms(bpf_folder).remove());
   const Status steered = SkLookup(bpf_folder).remove();
   const Status redirected = nft_present() ? nft_remove() : Status();
+  MESH_TRY_STATUS(nft_delete_table(kNftExposureTable));
+  MESH_TRY_STATUS(nft_delete_table(kNftEgressTable));
+  MESH_TRY_STATUS(remove_loopback_address());
   return steered.ok() ? redirected : steered;
 }
 

@@ -33,6 +33,8 @@ class Backend {
     UniqueFd dns_answers{};  // goes with the answer if answer.dns_answers
   };
   [[nodiscard]] Outcome hand_over(const HandOver& message, std::vector<UniqueFd> descriptors);
+  // Reinstalls the redirect if another program has deleted it. True if it did.
+  [[nodiscard]] bool restore_nftables();
 
  private:
   [[nodiscard]] Answer steer(const Sockets& sockets);
@@ -41,6 +43,7 @@ class Backend {
 
   Choice choice_;
   SkLookup sk_lookup_;
+  std::optional<RedirectPorts> redirected_;
 };
 
 // Takes both ways out of the kernel.

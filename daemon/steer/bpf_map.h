@@ -36,12 +36,12 @@ template <class Key, class Value>
 // Makes the pinned map hold exactly what is wanted: what is new first, then without what is left over.
 template <class Key, class Value>
 [[nodiscard]] Trouble make_equal(const std::string& path, const std::map<Key, Value>& wanted) {
-  if (Trouble failed = put_all(path, wanted); failed.any()) return failed;
+  const bool incomplete = put_all(path, wanted).any();  // old and new entries together may not fit
   const UniqueFd map(bpf_obj_get(path.c_str()));
   if (!map) return kernel_trouble(path, errno);
   for (const Key& key : keys_of<Key>(map))
     if (!wanted.contains(key)) bpf_map_delete_elem(map.get(), &key);
-  return {};
+  return incomplete ? put_all(path, wanted) : Trouble();
 }
 
 }  // namespace mesh::steer

@@ -8,6 +8,8 @@
 #include <span>
 #include <string>
 
+#include "daemon/steer/trouble.h"
+
 namespace mesh::steer {
 
 // Owner of an opened object; its maps and programs close with it, pins and links keep what they refer to.
@@ -16,8 +18,9 @@ struct CloseBpfObject {
 };
 using BpfObject = std::unique_ptr<bpf_object, CloseBpfObject>;
 
-// Loads it over the maps that are pinned in the folder; makes and pins those that are missing. 0, or the errno.
-[[nodiscard]] int load_over_pins(std::span<const unsigned char> compiled, const std::string& map_folder, BpfObject& out);
+// Loads it over the maps that are pinned in the folder; makes and pins those that are missing.
+// `what` names it in messages.
+[[nodiscard]] Trouble load_over_pins(std::string_view what, std::span<const unsigned char> compiled, const std::string& map_folder, BpfObject& out);
 
 // Fine if it is there. False: errno says why.
 [[nodiscard]] bool make_folder(const std::string& path);

@@ -7,5 +7,7 @@ namespace mesh::steer {
 
 [[nodiscard]] std::span<const unsigned char> built_in_program();
 [[nodiscard]] std::span<const unsigned char> built_in_capture();
+// For kernels without bpf_set_retval(), where a blocked connect() fails with EPERM.
+[[nodiscard]] std::span<const unsigned char> built_in_capture_eperm();
 
 }  // namespace mesh::steer

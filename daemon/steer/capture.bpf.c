@@ -8,6 +8,8 @@
 #include <bpf/bpf_endian.h>
 #include <bpf/bpf_helpers.h>
 
+#include "daemon/steer/stack.bpf.h"
+
 // The same numbers stand in capture_programs.cc.
 #define ADDRESSES_MAX 66000
 #define CAPTURES_MAX 64
@@ -19,8 +21,6 @@
 // The same numbers stand in egress_guard.cc.
 #define EGRESS_NETWORKS_MAX 4096
 #define DESTINATIONS_MAX 1024
-
-extern int LINUX_KERNEL_VERSION __kconfig;
 
 struct address {
   __u32 ip[4];  // network order; IPv4 as ::ffff:a.b.c.d
@@ -66,13 +66,21 @@ struct {
   __type(value, struct caller_rule);
 } users SEC(".maps");
 
-// The network namespace whose mesh addresses are steered: programs in others are left alone. 0: the kernel does not tell.
+// The network namespace whose mesh addresses are steered: programs in others are left alone. 0: not known yet.
 struct {
   __uint(type, BPF_MAP_TYPE_ARRAY);
   __uint(max_entries, 1);
   __type(key, __u32);
   __type(value, __u64);
 } network SEC(".maps");
+
+// The cookie of a socket of meshd-steer. Its connect() fills `network` on kernels without SO_NETNS_COOKIE.
+struct {
+  __uint(type, BPF_MAP_TYPE_ARRAY);
+  __uint(max_entries, 1);
+  __type(key, __u32);
+  __type(value, __u64);
+} network_probe SEC(".maps");
 
 struct {
   __uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
@@ -101,7 +109,7 @@ struct {
   __type(value, struct policy);
 } policies SEC(".maps");
 
-// Where a policy lets through.
+// Where a policy lets through: the longest match decides, and its value is 1.
 struct egress_network {
   __u32 bits;  // that count: the policy's 32, and those of the network
   __u32 policy;
@@ -130,25 +138,34 @@ struct {
   __type(value, __u64);
 } destinations SEC(".maps");
 
+static __always_inline void learn_network(struct bpf_sock_addr* call) {
+  const __u64* probe = lookup32(&network_probe, 0);
+  if (!probe || *probe == 0 || *probe != bpf_get_socket_cookie(call)) return;
+  __u64* ours = lookup32(&network, 0);
+  if (ours) *ours = bpf_get_netns_cookie(call);
+}
+
 static __always_inline int in_this_network(struct bpf_sock_addr* call) {
-  const __u32 zero = 0;
-  const __u64* ours = bpf_map_lookup_elem(&network, &zero);
+  const __u64* ours = lookup32(&network, 0);
   return ours && (*ours == 0 || *ours == bpf_get_netns_cookie(call));
+}
+
+static __always_inline void override(struct caller_rule* rule, const struct caller_rule* found) {
+  if (!found) return;
+  if (found->capture) rule->capture = found->capture;
+  if (found->egress) rule->egress = found->egress;
 }
 
 static __always_inline struct caller_rule rule_of_caller(void) {
   struct caller_rule rule = {0, 0};
+  override(&rule, lookup32(&users, (__u32)bpf_get_current_uid_gid()));
+#pragma unroll
   for (int level = 0; level < CGROUP_LEVELS_MAX; ++level) {
     const __u64 group = bpf_get_current_ancestor_cgroup_id(level);
     if (group == 0) break;
-    const struct caller_rule* found = bpf_map_lookup_elem(&groups, &group);
-    if (found && found->capture) rule.capture = found->capture;
-    if (found && found->egress) rule.egress = found->egress;
+    stack_word key = group;
+    override(&rule, lookup(&groups, &key));
   }
-  const __u32 user = (__u32)bpf_get_current_uid_gid();
-  const struct caller_rule* found = bpf_map_lookup_elem(&users, &user);
-  if (found && !rule.capture) rule.capture = found->capture;
-  if (found && !rule.egress) rule.egress = found->egress;
   return rule;
 }
 
@@ -160,57 +177,62 @@ static __always_inline int is_loopback(const struct address* to) {
 }
 
 static __always_inline void lead(struct bpf_sock_addr* call, const struct address* dialled, const struct mesh_address* to) {
-  if (call->sk) {
-    struct led* led = bpf_sk_storage_get(&led_sockets, call->sk, 0, BPF_SK_STORAGE_GET_F_CREATE);
+  struct bpf_sock* socket = call->sk;
+  if (socket) {
+    struct led* led = bpf_sk_storage_get(&led_sockets, socket, 0, BPF_SK_STORAGE_GET_F_CREATE);
     if (led) {
-      led->dialled = *dialled;
+#pragma unroll
+      for (int n = 0; n < 4; ++n) led->dialled.ip[n] = dialled->ip[n];
+      led->dialled.port = dialled->port;
       led->to = *to;
     }
   }
-  const __u32 zero = 0;
-  __u64* total = bpf_map_lookup_elem(&captured_total, &zero);
+  __u64* total = lookup32(&captured_total, 0);
   if (total) ++*total;
 }
 
 static __always_inline int may_leave(const struct bpf_sock_addr* call, const struct address* dialled, __u32 number) {
-  struct policy* policy = bpf_map_lookup_elem(&policies, &number);
+  struct policy* policy = lookup32(&policies, number);
   if (!policy) return 1;
-  const struct egress_network key = {8 * (sizeof key - sizeof key.bits), number, {dialled->ip[0], dialled->ip[1], dialled->ip[2], dialled->ip[3]}};
-  if (bpf_map_lookup_elem(&egress_networks, &key)) return 1;
+  const __u64 high = pair(dialled->ip[0], dialled->ip[1]), low = pair(dialled->ip[2], dialled->ip[3]);
+  stack_word egress_network[] = {pair(8 * (sizeof number + sizeof dialled->ip), number), high, low};
+  const __u32* allowed = lookup(&egress_networks, egress_network);
+  if (allowed && *allowed) return 1;
   __sync_fetch_and_add(&policy->connections, 1);
-  const struct destination to = {number, call->protocol, *dialled};
-  const __u64 first = 1;
-  __u64* seen = bpf_map_lookup_elem(&destinations, &to);
-  if (seen) __sync_fetch_and_add(seen, 1);
-  else bpf_map_update_elem(&destinations, &to, &first, BPF_ANY);
+  stack_word destination[] = {pair(number, call->protocol), high, low, pair(dialled->port, 0)};
+  increment(&destinations, destination);
   if (!policy->refuses) return 1;
+#ifdef HAVE_SET_RETVAL
   // What programs know how to bear: they try the next address, or later. Older kernels say EPERM.
-  if (LINUX_KERNEL_VERSION >= KERNEL_VERSION(6, 1, 0)) bpf_set_retval(-ECONNREFUSED);
+  bpf_set_retval(-ECONNREFUSED);
+#endif
   return 0;
 }
 
-// 0: refused. Else `to` is where the call shall go instead; null: where it wants to.
-static __always_inline int judge(struct bpf_sock_addr* call, const struct address* dialled, const struct mesh_address** to) {
-  *to = 0;
+// 0: refused. Else `to` is where the call shall go instead; unchanged: where it wants to.
+static __always_inline int judge(struct bpf_sock_addr* call, const struct address* dialled, struct mesh_address* to) {
   if (is_loopback(dialled) || !in_this_network(call)) return 1;
-  const struct mesh_address* known = bpf_map_lookup_elem(&addresses, dialled);
   const struct caller_rule rule = rule_of_caller();
+  stack_word address[] = {pair(dialled->ip[0], dialled->ip[1]), pair(dialled->ip[2], dialled->ip[3]),
+                          pair(dialled->port, 0)};
+  const struct mesh_address* known = lookup(&addresses, address);
   if (!known) return rule.egress ? may_leave(call, dialled, rule.egress) : 1;
   if (known->ip && rule.capture == CAPTURE_ALWAYS && call->protocol == IPPROTO_TCP) {
-    lead(call, dialled, known);
-    *to = known;
+    *to = *known;
+    lead(call, dialled, to);
   }
   return 1;
 }
 
 SEC("cgroup/connect4")
 int connect4(struct bpf_sock_addr* call) {
+  if (call->protocol == IPPROTO_UDP) learn_network(call);
   const struct address dialled = {{0, 0, bpf_htonl(0xffff), call->user_ip4}, call->user_port};
-  const struct mesh_address* to;
+  struct mesh_address to = {0, 0};
   if (!judge(call, &dialled, &to)) return 0;
-  if (to) {
-    call->user_ip4 = to->ip;
-    call->user_port = to->port;
+  if (to.ip) {
+    call->user_ip4 = to.ip;
+    call->user_port = to.port;
   }
   return 1;
 }
@@ -218,14 +240,14 @@ int connect4(struct bpf_sock_addr* call) {
 SEC("cgroup/connect6")
 int connect6(struct bpf_sock_addr* call) {
   const struct address dialled = {{call->user_ip6[0], call->user_ip6[1], call->user_ip6[2], call->user_ip6[3]}, call->user_port};
-  const struct mesh_address* to;
+  struct mesh_address to = {0, 0};
   if (!judge(call, &dialled, &to)) return 0;
-  if (to) {
+  if (to.ip) {
     call->user_ip6[0] = 0;
     call->user_ip6[1] = 0;
     call->user_ip6[2] = bpf_htonl(0xffff);
-    call->user_ip6[3] = to->ip;
-    call->user_port = to->port;
+    call->user_ip6[3] = to.ip;
+    call->user_port = to.port;
   }
   return 1;
 }

@@ -1,6 +1,7 @@
 #include "daemon/steer/capture.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <pwd.h>
 #include <sys/file.h>
 #include <unistd.h>
@@ -10,11 +11,12 @@
 #include <charconv>
 #include <filesystem>
 
+#include "base/clock.h"
 #include "base/fd.h"
 #include "base/file.h"
-#include "base/log.h"
 #include "daemon/steer/egress_guard.h"
 #include "daemon/steer/nft_capture.h"
+#include "daemon/steer/nft_egress.h"
 #include "daemon/steer/nftables.h"
 #include "daemon/steer/sk_lookup.h"
 #include "net/resolv_conf.h"
@@ -23,14 +25,21 @@ namespace mesh::steer {
 
 namespace {
 
+constexpr Duration kListLockTimeout = seconds(8);
+
 std::string folder_of(const std::string& path) { return std::filesystem::path(path).parent_path().string(); }
 
 // Held until it is closed. The helper may not write in this folder, but lock it.
 Result<UniqueFd> lock_folder(const std::string& folder) {
   UniqueFd fd(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (!fd) return io_error(folder, errno);
-  while (::flock(fd.get(), LOCK_EX) != 0)
-    if (errno != EINTR) return io_error(fmt::format("locking {}", folder), errno);
+  // Any user can lock a readable folder, and must not stall enforcement that way.
+  const MonoTime deadline = mono_now() + kListLockTimeout;
+  while (::flock(fd.get(), LOCK_EX | LOCK_NB) != 0) {
+    if (errno != EWOULDBLOCK) return io_error(fmt::format("locking {}", folder), errno);
+    if (mono_now() > deadline) return error(Code::Timeout, "another process holds the lock on {}; find it with lslocks(8)", folder);
+    ::poll(nullptr, 0, 1);
+  }
   return fd;
 }
 
@@ -57,9 +66,7 @@ std::vector<std::string> places_of_new_groups(const net::CgroupTree& tree, const
   std::vector<std::string> found{tree.root()};
   const auto add = [&](const net::Cgroup& group) { found.push_back(tree.root() + "/" + group.path); };
   for (const net::Cgroup* group : tree.slices()) add(*group);
-  std::vector<CaptureTarget> targets = list.targets;
-  for (const EgressPolicy& policy : list.egress) targets.push_back(policy.target);
-  for (const CaptureTarget& target : targets) {
+  for (const CaptureTarget& target : list.all_targets()) {
     if (target.kind != CaptureTarget::Kind::Cgroup) continue;
     for (std::size_t slash = target.name.find('/'); slash != std::string::npos; slash = target.name.find('/', slash + 1))
       if (const net::Cgroup* group = tree.find_path(target.name.substr(0, slash))) add(*group);
@@ -105,16 +112,6 @@ Status remove_nftables_capture(const CapturePlaces& places) {
 }
 
 }  // namespace
-
-std::optional<agent::Registered> read_registered(const std::string& run_folder) {
-  const std::string path = fmt::format("{}/{}", run_folder, agent::kRegisteredFile);
-  const auto text = read_file(path, agent::kRegisteredBytesMax);
-  if (!text.ok() && text.error().code == Code::NotFound) return std::nullopt;
-  const auto registered = text.ok() ? agent::parse_registered(*text) : Result<agent::Registered>(text.error());
-  if (registered.ok()) return *registered;
-  LOG_WARN("the agent's list of registered addresses is left aside", {"file", path}, {"cause", registered.error()});
-  return std::nullopt;
-}
 
 Status Capture::on(const CaptureTarget& target, const std::vector<net::IpNetwork>& exceptions) {
   const std::string folder = folder_of(places_.list_path);
@@ -173,7 +170,7 @@ Status Capture::change_list(const CaptureList& before, const CaptureList& after)
   if (applied.ok() || after.targets.size() + after.egress.size() < before.targets.size() + before.egress.size()) return applied;
   MESH_TRY_STATUS(write_list(before));
   (void)apply_list(before);
-  return applied;
+  return error(applied.error().code, "nothing was changed: {}", applied.error().message);
 }
 
 Result<CaptureStatus> Capture::status() const {
@@ -196,6 +193,7 @@ Result<EgressStatus> Capture::egress_status() const {
   MESH_TRY(list, read_list());
   MESH_TRY(counts, programs_.counts());
   status.in_force = counts.has_value();
+  status.blocked_by_nftables = !status.in_force && nft_has_table(kNftEgressTable);
   const net::CgroupTree tree = net::CgroupTree::read(places_.cgroup_root);
   const EgressGuard guard(places_.bpf_folder);
   const std::vector<std::uint64_t> connections = guard.connections(list.egress);
@@ -211,39 +209,85 @@ Result<EgressStatus> Capture::egress_status() const {
 
 Status Capture::apply() {
   const std::string folder = folder_of(places_.list_path);
-  if (::access(folder.c_str(), F_OK) != 0) return apply_list({});
-  MESH_TRY(lock, lock_folder(folder));
-  MESH_TRY(list, read_list());
-  return apply_list(list);
+  if (::access(folder.c_str(), F_OK) != 0 && errno == ENOENT) return apply_list({});
+  const auto lock = lock_folder(folder);
+  const auto list = lock.ok() ? read_list() : Result<CaptureList>(lock.error());
+  if (list.ok()) return apply_list(*list);
+  const CaptureList previous = saved_.list().value_or(list_);
+  if (previous.empty()) return list.error();
+  MESH_TRY_STATUS(apply_list(previous));
+  return error(list.error().code, "{}; the last valid list stays in effect", list.error().message);
 }
 
 Status Capture::apply_callers() {
   MESH_TRY(lock, lock_folder(folder_of(places_.list_path)));
   MESH_TRY(list, read_list());
-  if (list.empty() || (mode_ == Mode::Nftables && list.targets.empty())) return apply_list(list);
+  if (list.empty() || list.to_text() != list_.to_text()) return apply_list(list);
+  resolve_users();
   if (mode_ == Mode::Nftables) MESH_TRY_STATUS(apply_nftables(list, std::nullopt));
   if (!needs_programs(list)) return {};
   return status_of(programs_.put_callers(find_callers(list, net::CgroupTree::read(places_.cgroup_root), Mode::SkLookup)));
 }
 
 Status Capture::apply_list(const CaptureList& list) {
+  list_ = list;
+  users_.merge(saved_.users());
+  resolve_users();
+  const Status applied = apply_rules(list);
+  const Status stored = saved_.save(list, users_);
+  return applied.ok() ? stored : applied;
+}
+
+// A user keeps the last known ID while the directory service is down, as it is early in a boot.
+void Capture::resolve_users() {
+  const UserIds known = std::exchange(users_, {});
+  missing_users_.clear();
+  for (const CaptureTarget& target : list_.all_targets()) {
+    if (target.kind != CaptureTarget::Kind::User) continue;
+    if (const auto id = user_number(target.name)) {
+      users_[target.name] = *id;
+      continue;
+    }
+    missing_users_.push_back(target.name);
+    if (const auto last = known.find(target.name); last != known.end()) users_.insert(*last);
+  }
+}
+
+bool Capture::missing_user_appeared() const {
+  return std::any_of(missing_users_.begin(), missing_users_.end(), [](const std::string& name) { return user_number(name).has_value(); });
+}
+
+bool Capture::lost_rules() const { return egress_blocked_ && !nft_has_table(kNftEgressTable); }
+
+Status Capture::unblock_egress() {
+  egress_blocked_ = false;
+  return nft_delete_table(kNftEgressTable);
+}
+
+Status Capture::apply_rules(const CaptureList& list) {
   watched_groups_.clear();
-  egress_ = list.egress;
+  enforced_ = {};
+  if (list.egress.empty()) MESH_TRY_STATUS(unblock_egress());
   mode_ = Mode::None;
   const Status removed = list.targets.empty() ? remove_nftables_capture(places_) : Status();
   if (list.empty()) {
     MESH_TRY_STATUS(programs_.remove());
     return removed;
   }
-  if (places_.cgroup_root.empty())
+  if (places_.cgroup_root.empty()) {
+    (void)apply_programs(list, std::nullopt);  // its fallback still blocks users
+    enforced_ = {};
     return error(Code::Precondition, "this host has no control groups of version 2, by which programs are known; mount them, or give --cgroup-dir");
+  }
   const Result<Mode> mode = list.targets.empty() ? Result<Mode>(Mode::None) : steering_mode(places_);
   if (!mode.ok() && list.egress.empty()) return mode.error();
   if (mode.ok()) mode_ = *mode;
-  const auto registered = read_registered(places_.run_folder);
+  auto registered = saved_.registered(places_.run_folder);
   if (registered) agent_cgroup_ = registered->agent_cgroup;
+  if (registered && !registered->addresses_known) registered.reset();
   // Egress policies hold even if captures fail, and the other way round.
   const Status redirected = mode_ == Mode::Nftables ? apply_nftables(list, registered) : removed;
+  enforced_.capture = mode_ == Mode::Nftables && redirected.ok();
   MESH_TRY_STATUS(needs_programs(list) ? apply_programs(list, registered) : programs_.remove());
   return mode.ok() ? redirected : Status(mode.error());
 }
@@ -263,8 +307,19 @@ Status Capture::apply_programs(const CaptureList& list, const std::optional<agen
   CapturePrograms::Rules rules{.egress = list.egress, .all_addresses = registered.has_value()};
   if (registered) rules.addresses = known_addresses(registered->addresses, list.exceptions);
   if (!list.egress.empty()) add_dns_servers(rules.addresses);
-  rules.callers = find_callers(list, net::CgroupTree::read(places_.cgroup_root), Mode::SkLookup);
-  return status_of(programs_.put(rules, places_.cgroup_root));
+  const net::CgroupTree tree = net::CgroupTree::read(places_.cgroup_root);
+  rules.callers = find_callers(list, tree, Mode::SkLookup);
+  Status loaded = status_of(programs_.put(rules, places_.cgroup_root));
+  if (loaded.ok()) {
+    enforced_ = {.capture = enforced_.capture || mode_ == Mode::SkLookup, .egress = true};
+    return unblock_egress();
+  }
+  if (list.egress.empty()) return loaded;
+  const Status blocked = nft_block_egress(rules, tree);
+  enforced_.egress = blocked.ok();
+  egress_blocked_ = nft_has_table(kNftEgressTable);
+  return error(loaded.error().code, "{}; nftables fallback for stored egress policies: {}", loaded.error().message,
+               blocked.ok() ? "blocking, without counting" : blocked.error().message);
 }
 
 Callers Capture::find_callers(const CaptureList& list, const net::CgroupTree& tree, Mode by) {
@@ -272,7 +327,7 @@ Callers Capture::find_callers(const CaptureList& list, const net::CgroupTree& tr
   watched_groups_ = places_of_new_groups(tree, list);
   const auto add = [&](const CaptureTarget& target, auto say) {
     if (target.kind == CaptureTarget::Kind::User) {
-      if (const auto user = user_number(target.name)) say(callers.users[*user]);
+      if (const auto user = users_.find(target.name); user != users_.end()) say(callers.users[user->second]);
     } else if (const net::Cgroup* group = find_group(tree, target)) {
       say(callers.groups[group->id]);
     }
@@ -291,6 +346,13 @@ Result<CaptureList> Capture::read_list() const {
   const auto text = read_file(places_.list_path, kCaptureFileBytesMax);
   if (!text.ok()) return text.error().code == Code::NotFound ? Result<CaptureList>(CaptureList{}) : Result<CaptureList>(text.error());
   return CaptureList::parse(*text).context("{}", places_.list_path);
+}
+
+Result<CaptureList> Capture::effective_list() const {
+  Result<CaptureList> list = read_list();
+  if (list.ok()) return list;
+  if (auto previous = saved_.list()) return std::move(*previous);
+  return list;
 }
 
 Status Capture::write_list(const CaptureList& list) const {

@@ -13,18 +13,19 @@
 #include "base/result.h"
 #include "daemon/steer/capture_list.h"
 #include "daemon/steer/capture_programs.h"
+#include "daemon/steer/saved_state.h"
 #include "net/cgroup_tree.h"
 
 namespace mesh::steer {
 
-// What the agent has written down. Nothing: it has not yet, or it cannot be read; what the kernel has stays.
-[[nodiscard]] std::optional<agent::Registered> read_registered(const std::string& run_folder);
+inline constexpr const char* kDefaultListPath = "/etc/meshd/capture";
 
 struct CapturePlaces {
   std::string bpf_folder;
   std::string run_folder;   // of the agent's file
   std::string list_path;    // /etc/meshd/capture
   std::string cgroup_root;  // version 2; empty: this host has none
+  std::string state_folder;  // empty: nothing is saved for the next boot
 };
 
 struct CaptureState {
@@ -42,6 +43,7 @@ struct EgressEntry {
 struct EgressStatus {
   std::vector<EgressEntry> entries{};
   bool in_force = false;
+  bool blocked_by_nftables = false;  // instead
 };
 
 struct CaptureStatus {
@@ -52,7 +54,7 @@ struct CaptureStatus {
 
 class Capture {
  public:
-  explicit Capture(CapturePlaces places) : places_(std::move(places)), programs_(places_.bpf_folder) {}
+  explicit Capture(CapturePlaces places) : places_(std::move(places)), programs_(places_.bpf_folder), saved_(places_.state_folder) {}
 
   // Writes it down and puts it in force; exceptions are added to those of this host. An error leaves all as it was: Conflict, it
   // is captured already; Precondition, this host cannot capture; Overloaded; Denied; Io.
@@ -65,7 +67,7 @@ class Capture {
   [[nodiscard]] Status set_egress(EgressPolicy policy);
   [[nodiscard]] Result<EgressStatus> egress_status() const;
 
-  // All of it, the programs anew, too. Errors as on(), and Invalid: a line of the list.
+  // All of it, the programs anew, too. Errors as on(), and Invalid: a line of the list; the last valid list is applied then.
   [[nodiscard]] Status apply();
   // After a change of control groups. REQUIRES apply() before.
   [[nodiscard]] Status apply_callers();
@@ -73,7 +75,24 @@ class Capture {
   [[nodiscard]] const std::vector<std::string>& watched_groups() const { return watched_groups_; }
   // As last applied.
   [[nodiscard]] Mode mode() const { return mode_; }
-  [[nodiscard]] const std::vector<EgressPolicy>& egress() const { return egress_; }
+  [[nodiscard]] const std::vector<EgressPolicy>& egress() const { return list_.egress; }
+  [[nodiscard]] bool has_rules() const { return !list_.empty(); }
+  // Which rules hold after the last apply(), even if it returned an error.
+  struct Enforced {
+    bool capture = false;
+    bool egress = false;
+  };
+  [[nodiscard]] Enforced enforced() const { return enforced_; }
+  // True if a listed user that could not be resolved at the last apply() exists now.
+  [[nodiscard]] bool missing_user_appeared() const;
+  // True if another program has deleted the nftables rules that block egress.
+  [[nodiscard]] bool lost_rules() const;
+
+  // The list in the file, or the last valid one if the file is unreadable or invalid.
+  [[nodiscard]] Result<CaptureList> effective_list() const;
+  // Nothing: the agent has never written it; what the kernel has stays.
+  [[nodiscard]] std::optional<agent::Registered> registered() const { return saved_.registered(places_.run_folder); }
+  [[nodiscard]] const SavedState& saved() const { return saved_; }
   [[nodiscard]] const CapturePlaces& places() const { return places_; }
 
  private:
@@ -81,6 +100,9 @@ class Capture {
   [[nodiscard]] Status write_list(const CaptureList& list) const;
   [[nodiscard]] Status change_list(const CaptureList& before, const CaptureList& after);
   [[nodiscard]] Status apply_list(const CaptureList& list);
+  [[nodiscard]] Status apply_rules(const CaptureList& list);
+  [[nodiscard]] Status unblock_egress();
+  void resolve_users();
   [[nodiscard]] Status apply_nftables(const CaptureList& list, const std::optional<agent::Registered>& registered);
   [[nodiscard]] Status apply_programs(const CaptureList& list, const std::optional<agent::Registered>& registered);
   [[nodiscard]] bool needs_programs(const CaptureList& list) const { return mode_ == Mode::SkLookup || !list.egress.empty(); }
@@ -89,9 +111,14 @@ class Capture {
 
   CapturePlaces places_;
   CapturePrograms programs_;
+  SavedState saved_;
   std::string agent_cgroup_;  // as the agent last wrote it
   std::vector<std::string> watched_groups_;
-  std::vector<EgressPolicy> egress_;
+  CaptureList list_;
+  UserIds users_;
+  std::vector<std::string> missing_users_;
+  Enforced enforced_;
+  bool egress_blocked_ = false;  // by nftables
   Mode mode_ = Mode::None;  // None: nobody is captured, and egress policies hold all the same
 };
 

@@ -106,6 +106,12 @@ Result<CaptureList> CaptureList::parse(std::string_view text) {
   return list;
 }
 
+std::vector<CaptureTarget> CaptureList::all_targets() const {
+  std::vector<CaptureTarget> all = targets;
+  for (const EgressPolicy& policy : egress) all.push_back(policy.target);
+  return all;
+}
+
 std::string CaptureList::to_text() const {
   std::string out = "# Programs whose connections to registered addresses go through the mesh, and those that may not leave it;\n"
                     "# see 'meshctl capture on --help' and 'meshctl egress mesh --help'.\n";

@@ -47,6 +47,8 @@ struct CaptureList {
 
   // Nothing is asked of the kernel.
   [[nodiscard]] bool empty() const { return targets.empty() && egress.empty(); }
+  // The targets of captures and of egress policies.
+  [[nodiscard]] std::vector<CaptureTarget> all_targets() const;
 
   // Errors: Invalid, with the line's number.
   static Result<CaptureList> parse(std::string_view text);

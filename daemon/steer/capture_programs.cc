@@ -9,6 +9,7 @@
 #include <bpf/libbpf.h>
 #include <linux/bpf.h>
 
+#include <bit>
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
@@ -20,6 +21,7 @@
 #include "daemon/steer/built_in.h"
 #include "daemon/steer/checks.h"
 #include "daemon/steer/egress_guard.h"
+#include "net/sockets.h"
 
 namespace mesh::steer {
 
@@ -37,11 +39,28 @@ std::string link_name(const Hook& hook) { return fmt::format("link_{}", hook.nam
 
 std::uint32_t port_in_network_order(std::uint16_t port) { return htons(port); }
 
-Trouble load_trouble(int errno_value) {
-  if (errno_value != EPERM && libbpf_probe_bpf_prog_type(BPF_PROG_TYPE_CGROUP_SOCK_ADDR, nullptr) == 0)
-    return {Fault::KernelTooOld, fmt::format("kernel {} cannot capture", kernel_release()),
-            "capture needs a kernel from 5.10, built with CONFIG_CGROUP_BPF"};
-  return kernel_trouble("loading the capture programs", errno_value);
+std::span<const unsigned char> compiled_for_this_kernel() {
+  const bool sets_errno = libbpf_probe_bpf_helper(BPF_PROG_TYPE_CGROUP_SOCK_ADDR, BPF_FUNC_set_retval, nullptr) == 1;
+  return sets_errno ? built_in_capture() : built_in_capture_eperm();
+}
+
+// Before Linux 5.14 only BPF programs can read a namespace's cookie, so the attached connect4 program copies it
+// from a socket of this process. Connecting a UDP socket sends no packet.
+Trouble set_network(const bpf_object* object) {
+  constexpr std::string_view kWhat = "telling the programs their network namespace";
+  const std::uint32_t zero = 0;
+  const int network = bpf_object__find_map_fd_by_name(object, "network");
+  std::uint64_t cookie = own_network_cookie();
+  if (cookie != 0) return bpf_map_update_elem(network, &zero, &cookie, BPF_ANY) == 0 ? Trouble() : kernel_trouble(kWhat, errno);
+  const UniqueFd probe(::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+  socklen_t size = sizeof cookie;
+  if (!probe || getsockopt(probe.get(), SOL_SOCKET, SO_COOKIE, &cookie, &size) != 0 ||
+      bpf_map_update_elem(bpf_object__find_map_fd_by_name(object, "network_probe"), &zero, &cookie, BPF_ANY) != 0)
+    return kernel_trouble(kWhat, errno);
+  const net::SocketName name = net::to_socket_name(net::Address{net::IpAddress::loopback(), 0});
+  (void)::connect(probe.get(), name.get(), name.size);  // the program runs even if lo is down
+  if (bpf_map_lookup_elem(network, &zero, &cookie) == 0 && cookie != 0) return {};
+  return {Fault::Failed, fmt::format("{} failed", kWhat), "run meshd-steer in a control group below --cgroup-dir"};
 }
 
 // Of the control group that a pinned link is attached to; 0: none any more.
@@ -77,6 +96,10 @@ DialledAddress DialledAddress::of(const net::Address& address) {
   return out;
 }
 
+net::Address DialledAddress::address() const {
+  return {net::IpAddress::v6(std::bit_cast<std::array<std::uint8_t, 16>>(ip)), ntohs(static_cast<std::uint16_t>(port))};
+}
+
 MeshTarget MeshTarget::of(const net::Address& mesh) { return {htonl(mesh.ip.v4_value()), port_in_network_order(mesh.port)}; }
 
 Trouble CapturePrograms::put(const Rules& rules, const std::string& cgroup_root) {
@@ -84,17 +107,13 @@ Trouble CapturePrograms::put(const Rules& rules, const std::string& cgroup_root)
   if (!root) return kernel_trouble(cgroup_root, errno);
   if (!make_folder(bpf_folder_) || !make_folder(folder_)) return kernel_trouble(fmt::format("making {}", folder_), errno);
   BpfObject object;
-  if (const int cause = load_over_pins(built_in_capture(), folder_, object); cause != 0) return load_trouble(cause);
+  if (Trouble failed = load_over_pins("the capture programs", compiled_for_this_kernel(), folder_, object); failed.any()) return failed;
   if (Trouble failed = rules.all_addresses ? make_equal(pin("addresses"), rules.addresses) : put_all(pin("addresses"), rules.addresses); failed.any()) return failed;
   if (Trouble failed = EgressGuard(bpf_folder_).put(rules.egress); failed.any()) return failed;
-  if (Trouble failed = put_callers(rules.callers); failed.any()) return failed;
-  const std::uint32_t zero = 0;
-  const std::uint64_t network = own_network_cookie();
-  if (bpf_map_update_elem(bpf_object__find_map_fd_by_name(object.get(), "network"), &zero, &network, BPF_ANY) != 0)
-    return kernel_trouble("telling the programs their network namespace", errno);
   for (const Hook& hook : kHooks)
     if (Trouble failed = attach(object.get(), hook, pin(link_name(hook)), root.get()); failed.any()) return failed;
-  return {};
+  if (Trouble failed = set_network(object.get()); failed.any()) return failed;
+  return put_callers(rules.callers);
 }
 
 Trouble CapturePrograms::put_callers(const Callers& callers) {
@@ -118,6 +137,9 @@ Result<std::optional<CaptureCounts>> CapturePrograms::counts() const {
   if (!addresses && (errno == EACCES || errno == EPERM)) return error(Code::Denied, "{} cannot be read: run this as root", folder_);
   const UniqueFd total(bpf_obj_get(pin("captured_total").c_str()));
   if (!addresses || !total) return std::optional<CaptureCounts>();
+  // A failed load leaves the maps pinned.
+  for (const Hook& hook : kHooks)
+    if (const UniqueFd link(bpf_obj_get(pin(link_name(hook)).c_str())); !link || group_of(link.get()) == 0) return std::optional<CaptureCounts>();
   CaptureCounts counts;
   for (const DialledAddress& address : keys_of<DialledAddress>(addresses))
     if (MeshTarget to; bpf_map_lookup_elem(addresses.get(), &address, &to) == 0 && to.ip != 0) ++counts.addresses;

@@ -22,6 +22,7 @@ struct DialledAddress {
   std::array<std::uint32_t, 4> ip{};
   std::uint32_t port = 0;
   static DialledAddress of(const net::Address& address);
+  [[nodiscard]] net::Address address() const;
   friend auto operator<=>(const DialledAddress&, const DialledAddress&) = default;
 };
 struct MeshTarget {

@@ -51,7 +51,8 @@ std::string text_of(const EgressStatus& status) {
   for (const auto& [policy, waits_for, connections, departures] : status.entries) {
     out += fmt::format("{:<32} {:<6} {} {}", policy.target.to_string(), enum_text(policy.egress), policy.egress == Egress::Mesh ? "refused" : "counted", connections);
     for (const net::IpNetwork& network : policy.networks) out += fmt::format("{}{}", &network == &policy.networks.front() ? "; free to leave for " : ", ", network.to_string());
-    if (!status.in_force) out += "; not in force: is meshd-steer running?";
+    if (status.blocked_by_nftables) out += "; BPF is unavailable, using the nftables fallback: see 'meshctl doctor'";
+    else if (!status.in_force) out += "; not in force: is meshd-steer running?";
     else if (!waits_for.empty()) out += fmt::format("; waits: {}", waits_for);
     out += "\n";
     for (const Departure& one : departures) out += fmt::format("  {:<30} {:<6} {}\n", one.address, one.protocol, one.connections);

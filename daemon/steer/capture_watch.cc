@@ -9,7 +9,10 @@
 #include <filesystem>
 #include <utility>
 
+#include <fmt/format.h>
+
 #include "agent/registered.h"
+#include "base/clock.h"
 #include "base/log.h"
 #include "net/resolv_conf.h"
 
@@ -39,14 +42,20 @@ void CaptureWatch::start() {
   for (const std::string& folder : {std::filesystem::path(places.list_path).parent_path().string(), places.run_folder})
     if (inotify_add_watch(inotify_.get(), folder.c_str(), kFileMask) < 0)
       LOG_WARN("changes of captures are seen at the next start only", {"folder", folder}, {"cause", io_error("inotify", errno)});
+  resolvers_changed_ = change_of_resolvers();
+  guarded_.reported = true;
   apply(Change::All);
-  egress_.look(capture_->egress(), failure_);  // whatever is refused from now on is reported
+  egress_.look(capture_->egress(), failure_, guarded_);  // whatever is refused from now on is reported
 }
 
 void CaptureWatch::on_readable() { apply(read_changes()); }
 
 void CaptureWatch::retry() {
-  if (!failure_.empty() || unguarded_ || capture_->mode() == Mode::Nftables) apply(Change::All);
+  if (failing() || capture_->mode() == Mode::Nftables) apply(Change::All);
+}
+
+void CaptureWatch::restore_nftables() {
+  if (guard_.lost_rules() || capture_->lost_rules()) apply(Change::All);
 }
 
 CaptureWatch::Change CaptureWatch::read_changes() {
@@ -69,26 +78,46 @@ CaptureWatch::Change CaptureWatch::read_changes() {
 // A folder may fill before it is watched: then another look.
 void CaptureWatch::apply(Change change) {
   if (change == Change::None) return;
-  if (!failure_.empty()) change = Change::All;
-  if (change == Change::All) guard();
-  report(change == Change::All ? capture_->apply() : capture_->apply_callers());
-  while (watch_groups()) report(capture_->apply_callers());
-  if (next_look_ == kNever && !capture_->egress().empty()) next_look_ = MonoTime{};
+  do {
+    if (change == Change::All || !failure_.empty()) apply_all();
+    else report(capture_->apply_callers());
+    change = Change::Groups;
+  } while (watch_groups());
+  if (next_look_ == kNever || guarded_ != egress_.report().guard) next_look_ = MonoTime{};
 }
 
 bool CaptureWatch::look(MonoTime now) {
   if (now < next_look_) return false;
-  if (const WallTime changed = change_of_resolvers(); changed != std::exchange(resolvers_changed_, changed)) apply(Change::All);
-  next_look_ = capture_->egress().empty() ? kNever : now + kEgressLookEvery;
-  return egress_.look(capture_->egress(), failure_);
+  const WallTime changed = change_of_resolvers();
+  if (changed != std::exchange(resolvers_changed_, changed) || capture_->missing_user_appeared() || (failing() && now >= next_retry_))
+    apply(Change::All);
+  next_look_ = capture_->has_rules() || failing() ? now + kEgressLookEvery : kNever;
+  return egress_.look(capture_->egress(), failure_, guarded_);
 }
 
-void CaptureWatch::guard() {
-  const auto registered = read_registered(capture_->places().run_folder);
+void CaptureWatch::apply_all() {
+  auto registered = capture_->registered();
+  const Status guarded = registered ? guard_.put(registered->guards) : Status();
+  report(capture_->apply());
+  next_retry_ = mono_now() + kEnforceRetryInterval;
   if (!registered) return;
-  const Trouble failed = guard_.put(registered->guards);
-  unguarded_ = failed.any() && !registered->guards.empty();
-  if (unguarded_) LOG_WARN("services' own ports are open to other hosts, against their `exposure`", {"cause", failed.message}, {"try", failed.hint});
+  // Spares most hosts a disk write at each change of the catalog.
+  if (!capture_->has_rules()) {
+    registered->addresses.clear();
+    registered->addresses_known = false;
+  }
+  const Status saved = capture_->saved().save(*registered).context("while saving the rules for the next boot");
+  report_guard(registered->guards, guarded.ok() ? saved : guarded);
+}
+
+void CaptureWatch::report_guard(const std::vector<agent::GuardedPort>& ports, const Status& status) {
+  guarded_.denied.clear();
+  guarded_.counted.clear();
+  for (const agent::GuardedPort& port : ports) (port.exposure == model::Exposure::Count ? guarded_.counted : guarded_.denied).push_back(port.port);
+  const std::string failure = status.ok() ? "" : status.error().message;
+  if (failure == std::exchange(guarded_.failure, failure)) return;
+  if (status.ok()) LOG_INFO("`exposure` is enforced again");
+  else LOG_ERROR("cannot enforce `exposure`", {"ports", fmt::format("{}", fmt::join(guarded_.denied, " "))}, {"cause", failure});
 }
 
 bool CaptureWatch::watch_groups() {
@@ -108,8 +137,8 @@ void CaptureWatch::report(const Status& status) {
   const std::string now = status.ok() ? "" : status.error().message;
   if (now == failure_) return;
   failure_ = now;
-  if (status.ok()) LOG_INFO("captures are in force again");
-  else LOG_WARN("captures are not in force as they should be", {"cause", now});
+  if (status.ok()) LOG_INFO("captures and egress policies are in effect again");
+  else LOG_ERROR("cannot apply captures and egress policies", {"cause", now});
 }
 
 }  // namespace mesh::steer

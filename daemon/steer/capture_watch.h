@@ -2,8 +2,7 @@
 // agent writes new addresses and ports, an administrator edits the list. By inotify; without captures two folders are watched. One
 // thread.
 //
-// systemd makes a unit's control group before it starts the program: from there to the program's first connection is longer
-// than this takes with BPF. A run of nft can lose that race.
+// A new control group is seen a moment after it is created. For services, unit_hooks.h closes that gap.
 #pragma once
 
 #include <set>
@@ -18,20 +17,24 @@
 
 namespace mesh::steer {
 
+inline constexpr Duration kEnforceRetryInterval = seconds(10);
+
 class CaptureWatch {
  public:
   // Errors: Io. `capture` must outlive it.
   static Result<CaptureWatch> open(Capture& capture);
 
-  // Puts everything in force. What fails is logged, and tried again at the next change or by retry().
+  // Puts everything in force. What fails is logged, and tried again periodically, at the next change or by retry().
   void start();
   [[nodiscard]] int descriptor() const { return inotify_.get(); }
   void on_readable();
   // Something may have been mended. Does nothing if nothing has failed, except under nftables: a firewall may have flushed the
   // rules, or BPF may have taken over.
   void retry();
+  // Call after an nftables table was deleted.
+  void restore_nftables();
 
-  // While there are egress policies: when to look what became of connections, and whether there is something to report. Also sees
+  // While there are rules or failures: when to look what became of connections, and whether there is something to report. Also sees
   // that the host has other DNS servers.
   [[nodiscard]] MonoTime next_look() const { return next_look_; }
   [[nodiscard]] bool look(MonoTime now);
@@ -46,7 +49,9 @@ class CaptureWatch {
   // False: all were watched before.
   bool watch_groups();
   void report(const Status& status);
-  void guard();
+  void apply_all();
+  void report_guard(const std::vector<agent::GuardedPort>& ports, const Status& status);
+  [[nodiscard]] bool failing() const { return !failure_.empty() || !guarded_.failure.empty(); }
 
   Capture* capture_;
   ExposureGuard guard_;
@@ -56,7 +61,8 @@ class CaptureWatch {
   UniqueFd inotify_;
   std::set<int> groups_;  // watches of control groups
   std::string failure_;   // as logged; empty: in force
-  bool unguarded_ = false;  // ports that should be guarded are not
+  GuardReport guarded_;
+  MonoTime next_retry_{};
 };
 
 }  // namespace mesh::steer

@@ -62,8 +62,14 @@ Trouble EgressGuard::put(const std::vector<EgressPolicy>& policies) {
   std::map<NetworkKey, std::uint32_t> networks;
   for (const EgressPolicy& policy : policies) {
     const std::uint32_t number = number_of(policy.target);
+    if (states.contains(number))
+      return {Fault::Failed, fmt::format("the name {} has the same hash as another policy's", policy.target.to_string()),
+              "name it differently, by its control group or user ID"};
     states[number].refuses = policy.egress == Egress::Mesh ? 1 : 0;
-    for (const net::IpNetwork& network : policy.networks) networks[NetworkKey::of(number, network)] = 1;
+    for (const net::IpNetwork& network : policy.networks) {
+      networks[NetworkKey::of(number, network)] = 1;
+      if (network.ip.is_v6() && network.holds(net::IpAddress::v6({}))) networks.emplace(NetworkKey::all_ipv4(number), 0);
+    }
   }
   if (Trouble failed = make_equal(folder_ + "/egress_networks", networks); failed.any()) return failed;
   return put_policies(folder_, states);

@@ -6,10 +6,11 @@
 
 namespace mesh::steer {
 
-bool EgressWatch::look(const std::vector<EgressPolicy>& policies, const std::string& trouble) {
+bool EgressWatch::look(const std::vector<EgressPolicy>& policies, const std::string& trouble, const GuardReport& ports) {
   if (policies.empty()) looked_ = true;
   EgressReport now;
-  now.trouble = policies.empty() ? "" : trouble;
+  now.trouble = trouble;
+  now.guard = ports;
   const std::vector<std::uint64_t> connections = guard_.connections(policies);
   for (std::size_t n = 0; n < policies.size(); ++n) {
     EgressState& state = now.states.emplace_back();

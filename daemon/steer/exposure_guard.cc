@@ -4,8 +4,12 @@
 #include <array>
 #include <map>
 
+#include "base/log.h"
 #include "daemon/steer/bpf_map.h"
 #include "daemon/steer/network_key.h"
+#include "daemon/steer/nft_exposure.h"
+#include "daemon/steer/nftables.h"
+#include "daemon/steer/sk_lookup.h"
 
 namespace mesh::steer {
 
@@ -20,23 +24,46 @@ enum class Rule : std::uint32_t { Refuse = 1, Count, Pass };
 
 }  // namespace
 
-Trouble ExposureGuard::put(const std::vector<agent::GuardedPort>& ports) {
+Status ExposureGuard::put(const std::vector<agent::GuardedPort>& ports) {
+  const Status bpf = put_map(ports);
+  const Status nft = in_nftables_ == ports ? Status() : nft_guard(ports);
+  const bool failed_before = std::exchange(nftables_failed_, !nft.ok());
+  if (nft.ok()) {
+    in_nftables_ = ports;
+    return {};
+  }
+  if (!bpf.ok()) return error(Code::Precondition, "{}, and nftables failed: {}", bpf.error().message, nft.error().message);
+  if (!failed_before) LOG_WARN("without nftables, `exposure` does not cover ports that NAT forwards to containers", {"cause", nft.error()});
+  return {};
+}
+
+bool ExposureGuard::lost_rules() {
+  if (!in_nftables_ || in_nftables_->empty() || nft_has_table(kNftExposureTable)) return false;
+  in_nftables_.reset();
+  return true;
+}
+
+Status ExposureGuard::put_map(const std::vector<agent::GuardedPort>& ports) const {
+  if (const auto program = SkLookup(bpf_folder_).status(); !program.ok() || !program->attached)
+    return error(Code::Precondition, "the sk_lookup program is not attached");
   std::map<NetworkKey, Rule> rules;
   for (const agent::GuardedPort& port : ports) {
-    rules[{.owner = port.port}] = port.exposure == model::Exposure::Count ? Rule::Count : Rule::Refuse;
+    rules[{.owner = port.port}] = rules[NetworkKey::all_ipv4(port.port)] = port.exposure == model::Exposure::Count ? Rule::Count : Rule::Refuse;
     for (const net::IpNetwork& network : port.exceptions) rules[NetworkKey::of(port.port, network)] = Rule::Pass;
   }
-  return make_equal(folder_ + "/guards", rules);
+  return status_of(make_equal(folder_ + "/guards", rules));
 }
 
 std::vector<Outsider> ExposureGuard::outsiders() const {
-  std::vector<Outsider> found;
+  std::vector<Outsider> found = nft_outsiders();
   const UniqueFd map(bpf_obj_get((folder_ + "/outsiders").c_str()));
-  if (!map) return found;
-  for (const Caller& caller : keys_of<Caller>(map)) {
+  for (const Caller& caller : map ? keys_of<Caller>(map) : std::vector<Caller>()) {
     std::uint64_t connections = 0;
     if (bpf_map_lookup_elem(map.get(), &caller, &connections) != 0) continue;
-    found.push_back({static_cast<std::uint16_t>(caller.port), net::IpAddress::v6(caller.ip), connections});
+    const Outsider one{static_cast<std::uint16_t>(caller.port), net::IpAddress::v6(caller.ip), connections};
+    const auto same = std::find_if(found.begin(), found.end(), [&](const Outsider& other) { return other.port == one.port && other.from == one.from; });
+    if (same == found.end()) found.push_back(one);
+    else same->connections = std::max(same->connections, connections);  // both layers count an admitted connection
   }
   std::sort(found.begin(), found.end(), [](const Outsider& a, const Outsider& b) { return a.connections > b.connections; });
   return found;

@@ -17,10 +17,12 @@
 #include "base/version.h"
 #include "cli/command.h"
 #include "cli/help.h"
+#include "daemon/notify.h"
 #include "daemon/steer/capture_verbs.h"
 #include "daemon/steer/capture_watch.h"
 #include "daemon/steer/exposure_guard.h"
 #include "daemon/steer/service.h"
+#include "daemon/steer/unit_hooks.h"
 
 namespace mesh::steer {
 namespace {
@@ -31,6 +33,7 @@ std::vector<cli::Flag> flags_with(std::vector<cli::Flag> more) {
   std::vector<cli::Flag> flags = {
       {.name = "bpf-dir", .value = "DIR", .help = "folder on a bpf file system, one per network namespace; default /sys/fs/bpf/meshd"},
       {.name = "run-dir", .value = "DIR", .help = "where steer.sock is; default /run/meshd"},
+      {.name = "state-dir", .value = "DIR", .help = "where rules are saved for the next boot; default /var/lib/meshd-steer, or none with --bpf-dir"},
       {.name = "socket", .value = "PATH", .help = "instead of RUN_DIR/steer.sock"}};
   flags.insert(flags.end(), more.begin(), more.end());
   return flags;
@@ -59,6 +62,7 @@ const cli::Program& program() {
                       "Needs root with CAP_BPF and CAP_NET_ADMIN; CAP_NET_RAW for DNS over UDP on 127.128.0.53.",
            .flags = flags_with({{.name = "user", .value = "USER", .help = "name or number of the user that may connect; default meshd, where it exists"},
                                 {.name = "mode", .value = "MODE", .help = "default auto: sk_lookup, else nftables", .choices = {"auto", "sk_lookup", "nftables"}},
+                                {.name = "no-loopback-address", .help = "do not add 127.128.0.0/32 to lo on an IPv6-only host"},
                                 capture_places()[0], capture_places()[1]}),
            .examples = {{"meshd-steer serve", "as the unit does"}}},
           {.path = "status",
@@ -70,6 +74,17 @@ const cli::Program& program() {
            .details = "Stop `serve` first: at the next hand-over it would put it back.",
            .flags = flags_with({}),
            .examples = {{"meshd-steer remove", "no program, no pin, no nftables table is left"}}},
+          {.path = "enforce",
+           .summary = "Apply captures and egress policies before a service starts",
+           .details = "systemd runs this as ExecCondition=. Exits with status 255 if the service's rules cannot be enforced.",
+           .arguments = {{.name = "UNIT", .help = "the service that is starting"}},
+           .flags = flags_with(capture_places()),
+           .examples = {{"meshd-steer enforce legacy.service", "as the generated drop-in does"}}},
+          {.path = "generate",
+           .summary = "Write the systemd drop-ins that run `enforce`",
+           .arguments = {{.name = "DIR", .help = "output directory"}},
+           .flags = flags_with(capture_places()),
+           .examples = {{"meshd-steer generate /run/systemd/generator", "as meshd-steer-generator does"}}},
           {.path = "version", .summary = "Print the version", .examples = {{"meshd-steer version", "the version of this program"}}},
           {.path = "completion",
            .summary = "Print the shell completion or the man page, made from the command table",
@@ -100,11 +115,19 @@ std::string socket_path(const cli::Parsed& parsed) {
   return text_flag(parsed, "socket", text_flag(parsed, "run-dir", "/run/meshd") + "/steer.sock");
 }
 
+// A separate --bpf-dir usually means a separate network namespace, which must not share the host's rules.
+std::string state_folder(const cli::Parsed& parsed) {
+  const char* from_unit = parsed.command->path == "serve" ? std::getenv("STATE_DIRECTORY") : nullptr;
+  if (from_unit != nullptr) return text_flag(parsed, "state-dir", from_unit);
+  return text_flag(parsed, "state-dir", parsed.flags.contains("bpf-dir") ? "" : "/var/lib/meshd-steer");
+}
+
 CapturePlaces places_of(const cli::Parsed& parsed) {
   return {.bpf_folder = bpf_folder(parsed),
           .run_folder = text_flag(parsed, "run-dir", "/run/meshd"),
-          .list_path = text_flag(parsed, "capture-file", "/etc/meshd/capture"),
-          .cgroup_root = text_flag(parsed, "cgroup-dir", net::CgroupTree::find_root().value_or(""))};
+          .list_path = text_flag(parsed, "capture-file", kDefaultListPath),
+          .cgroup_root = text_flag(parsed, "cgroup-dir", net::CgroupTree::find_root().value_or("")),
+          .state_folder = state_folder(parsed)};
 }
 
 Result<uid_t> user_of(const cli::Parsed& parsed) {
@@ -152,10 +175,13 @@ Status serve(const cli::Parsed& parsed) {
                    .choice = mode == "sk_lookup" ? Choice::SkLookup : mode == "nftables" ? Choice::Nftables : Choice::Auto});
   Capture capture(places_of(parsed));
   MESH_TRY(captures, CaptureWatch::open(capture));
-  MESH_TRY(service, Service::open({.socket_path = socket_path(parsed), .user = user, .listening = activated_socket(), .captures = &captures}, backend));
+  MESH_TRY(service, Service::open({.socket_path = socket_path(parsed), .user = user, .listening = activated_socket(), .captures = &captures,
+                                   .loopback_address = !parsed.flags.contains("no-loopback-address")}, backend));
   const Answer answer = backend.start();
   if (answer.mode == Mode::None) LOG_WARN("steering is not in force", {"fault", enum_text(answer.fault)}, {"cause", answer.message}, {"try", answer.hint});
+  else if (answer.fault != Fault::None) LOG_WARN("BPF is unavailable, steering with nftables", {"cause", answer.message}, {"try", answer.hint});
   captures.start();
+  daemon::Notifier().ready(one_line(answer));
   // Also when nothing can be steered: agents get the reason from here, and `doctor` from them.
   print(stdout, fmt::format("meshd-steer: ready; socket {}, {}\n", socket_path(parsed), one_line(answer)));
   return service->serve(stop.get());
@@ -202,6 +228,7 @@ Status status(const cli::Parsed& parsed) {
 
 Status remove(const cli::Parsed& parsed) {
   MESH_TRY_STATUS(remove_all(bpf_folder(parsed)));
+  MESH_TRY_STATUS(SavedState(state_folder(parsed)).remove());
   ::unlink(fmt::format("{}/{}", places_of(parsed).run_folder, agent::kRegisteredFile).c_str());
   const std::string path = socket_path(parsed);
   if (helper_answers(path)) {
@@ -211,6 +238,16 @@ Status remove(const cli::Parsed& parsed) {
   ::unlink(path.c_str());
   return {};
 }
+
+int enforce(const cli::Parsed& parsed) {
+  Capture capture(places_of(parsed));
+  const Status enforced = enforce_for_unit(capture, parsed.arguments.front());
+  if (enforced.ok()) return 0;
+  fail(enforced.error());
+  return kFailUnitStatus;
+}
+
+Status generate(const cli::Parsed& parsed) { return generate_unit_hooks(Capture(places_of(parsed)), parsed.arguments.front()); }
 
 int run(int argc, char** argv) {
   const std::vector<std::string> words(argv + 1, argv + argc);
@@ -230,12 +267,16 @@ int run(int argc, char** argv) {
   }
   if (parsed->command->path.starts_with("capture ") || parsed->command->path.starts_with("egress ")) {
     std::string out;
-    const Status captured = run_capture(*parsed, Capture(places_of(*parsed)), out);
+    const Capture capture(places_of(*parsed));
+    Status captured = run_capture(*parsed, capture, out);
+    if (captured.ok() && !parsed->command->path.ends_with(" status")) captured = refresh_unit_hooks(capture);
     print(stdout, out);
     return captured.ok() ? 0 : fail(captured.error());
   }
+  if (parsed->command->path == "enforce") return enforce(*parsed);
   const Status done = parsed->command->path == "serve"    ? serve(*parsed)
                       : parsed->command->path == "status" ? status(*parsed)
+                      : parsed->command->path == "generate" ? generate(*parsed)
                                                           : remove(*parsed);
   return done.ok() ? 0 : fail(done.error());
 }

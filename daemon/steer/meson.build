@@ -3,9 +3,13 @@ clang_bpf = find_program('clang')
 libbpf = dependency('libbpf')
 bpf_headers = '/usr/include' / build_machine.cpu_family() + '-linux-gnu'  # asm/types.h in Debian
 steer_built_in = []
-foreach name, function : {'steer': 'built_in_program', 'capture': 'built_in_capture'}
-  compiled = custom_target(name + '_bpf', input: name + '.bpf.c', output: name + '.bpf.o', depfile: name + '.bpf.d',
+foreach name, source : {'program': ['steer.bpf.c', []], 'capture': ['capture.bpf.c', ['-DHAVE_SET_RETVAL']],
+                        'capture_eperm': ['capture.bpf.c', []]}
+  function = 'built_in_' + name
+  # -mcpu=v1: later instruction sets spill 32-bit registers, which old verifiers reject (stack.bpf.h).
+  compiled = custom_target(name + '_bpf', input: source[0], output: name + '.bpf.o', depfile: name + '.bpf.d',
     command: [clang_bpf, '-target', 'bpf', '-O2', '-g', '-Wall', '-Wextra', '-Werror', '-I' + bpf_headers,
+              '-mcpu=v1', '-I' + meson.project_source_root(), source[1],
               '-MD', '-MF', '@DEPFILE@', '-MT', '@OUTPUT@', '-c', '@INPUT@', '-o', '@OUTPUT@'])
   steer_built_in += custom_target(name + '_built_in', input: compiled, output: function + '.cc',
     command: [find_program('embed.py'), '@INPUT@', '@OUTPUT@', function])
@@ -18,10 +22,11 @@ steer_protocol = declare_dependency(link_with: steer_protocol_lib, include_direc
 
 steer_lib = static_library('steer', 'backend.cc', 'bpf_object.cc', 'capture.cc', 'capture_list.cc', 'capture_programs.cc', 'capture_verbs.cc', 'capture_watch.cc',
   'checks.cc', 'egress_guard.cc', 'egress_watch.cc', 'exposure_guard.cc', 'network_key.cc',
+  'loopback_address.cc', 'netlink.cc', 'nft_egress.cc', 'nft_exposure.cc', 'saved_state.cc', 'unit_hooks.cc',
   'nft_capture.cc', 'nftables.cc', 'service.cc', 'sk_lookup.cc', 'trouble.cc', steer_built_in,
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h',
   dependencies: [agent, base, cli, net, libbpf, steer_protocol])
 steer = declare_dependency(link_with: steer_lib, include_directories: root, dependencies: [agent, base, cli, net, libbpf, steer_protocol])
 
-meshd_steer = executable('meshd-steer', 'main.cc', dependencies: [base, cli, steer],
+meshd_steer = executable('meshd-steer', 'main.cc', '../notify.cc', dependencies: [base, cli, steer],
   include_directories: root, implicit_include_directories: false, install: true, install_dir: get_option('sbindir'))

@@ -16,6 +16,9 @@ struct NetworkKey {
 
   // What of the address does not count is zero: here keys are compared whole.
   static NetworkKey of(std::uint32_t owner, const net::IpNetwork& network);
+  // IPv4 is stored as ::ffff:a.b.c.d, which an IPv6 network such as ::/0 contains. An entry with this longer key keeps
+  // that network from matching IPv4 addresses.
+  static NetworkKey all_ipv4(std::uint32_t owner) { return of(owner, {net::IpAddress(), 0}); }
   friend auto operator<=>(const NetworkKey&, const NetworkKey&) = default;
 };
 

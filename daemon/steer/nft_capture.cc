@@ -37,43 +37,10 @@ delete set {0} addresses6
 delete counter {0} captured
 )";
 
-std::string address_commands(const std::vector<net::Address>& addresses) {
-  std::string out;
-  for (const int version : {4, 6}) {
-    std::string elements;
-    for (const net::Address& one : addresses)
-      if (one.ip.is_v4() == (version == 4)) elements += fmt::format("{} . {},\n", one.ip.to_string(), one.port);
-    out += fmt::format("flush set {} addresses{}\n", kNftCaptureTable, version);
-    if (!elements.empty()) out += fmt::format("add element {} addresses{} {{\n{}}}\n", kNftCaptureTable, version, elements);
-  }
-  return out;
-}
-
-std::string caller_command(const std::string& match, CaptureRule rule) {
-  if (rule == CaptureRule::Silent) return {};
-  const char* const verdict = rule == CaptureRule::Never ? "accept" : "counter name captured goto to_agent";
+std::string caller_command(const std::string& match, const CallerRule& rule) {
+  if (rule.capture == CaptureRule::Silent) return {};
+  const char* const verdict = rule.capture == CaptureRule::Never ? "accept" : "counter name captured goto to_agent";
   return fmt::format("add rule {} callers {} {}\n", kNftCaptureTable, match, verdict);
-}
-
-// nft takes a group only as a path below /sys/fs/cgroup. It is given one that leads to a descriptor which it inherits: that
-// works wherever the tree is mounted, needs no quoting of names, and does not fail if the group is removed meanwhile.
-Result<std::string> group_commands(const Callers& callers, const net::CgroupTree& tree, std::vector<UniqueFd>& inherited) {
-  std::vector<const net::Cgroup*> groups;
-  for (const auto& entry : callers.groups) groups.push_back(tree.find(entry.first));
-  // Children before parents: the deepest group decides.
-  std::sort(groups.begin(), groups.end(), [](const net::Cgroup* a, const net::Cgroup* b) { return a->path > b->path; });
-  std::string out;
-  for (const net::Cgroup* group : groups) {
-    const std::string path = tree.root() + "/" + group->path;
-    UniqueFd folder(::open(path.c_str(), O_PATH | O_DIRECTORY));
-    if (!folder && errno == ENOENT) continue;
-    if (!folder) return io_error(path, errno);
-    const auto level = 1 + std::count(group->path.begin(), group->path.end(), '/');
-    out += caller_command(fmt::format("socket cgroupv2 level {} \"../../../proc/self/fd/{}\"", level, folder.get()),
-                          callers.groups.at(group->id).capture);
-    inherited.push_back(std::move(folder));
-  }
-  return out;
 }
 
 std::optional<std::uint64_t> captured_total() {
@@ -94,13 +61,46 @@ std::uint64_t count_addresses(int version) {
 
 }  // namespace
 
+std::string nft_address_commands(std::string_view table, const std::vector<net::Address>& addresses) {
+  std::string out;
+  for (const int version : {4, 6}) {
+    std::string elements;
+    for (const net::Address& one : addresses)
+      if (one.ip.is_v4() == (version == 4)) elements += fmt::format("{} . {},\n", one.ip.to_string(), one.port);
+    out += fmt::format("flush set {} addresses{}\n", table, version);
+    if (!elements.empty()) out += fmt::format("add element {} addresses{} {{\n{}}}\n", table, version, elements);
+  }
+  return out;
+}
+
+// nft takes a group only as a path below /sys/fs/cgroup. It is given one that leads to a descriptor which it inherits: that
+// works wherever the tree is mounted, needs no quoting of names, and does not fail if the group is removed meanwhile.
+Result<std::string> nft_caller_commands(const Callers& callers, const net::CgroupTree& tree, CallerCommand command, std::vector<UniqueFd>& inherited) {
+  std::vector<const net::Cgroup*> groups;
+  for (const auto& entry : callers.groups) groups.push_back(tree.find(entry.first));
+  // Children before parents: the deepest group decides.
+  std::sort(groups.begin(), groups.end(), [](const net::Cgroup* a, const net::Cgroup* b) { return a->path > b->path; });
+  std::string out;
+  for (const net::Cgroup* group : groups) {
+    const std::string path = tree.root() + "/" + group->path;
+    UniqueFd folder(::open(path.c_str(), O_PATH | O_DIRECTORY));
+    if (!folder && errno == ENOENT) continue;
+    if (!folder) return io_error(path, errno);
+    const auto level = 1 + std::count(group->path.begin(), group->path.end(), '/');
+    out += command(fmt::format("socket cgroupv2 level {} \"../../../proc/self/fd/{}\"", level, folder.get()),
+                   callers.groups.at(group->id));
+    inherited.push_back(std::move(folder));
+  }
+  for (const auto& [user, rule] : callers.users) out += command(fmt::format("meta skuid {}", user), rule);
+  return out;
+}
+
 Status nft_capture(const Callers& callers, const net::CgroupTree& tree,
                    const std::optional<std::vector<net::Address>>& addresses) {
   std::vector<UniqueFd> inherited;
-  MESH_TRY(groups, group_commands(callers, tree, inherited));
-  std::string commands = fmt::format(kSkeleton, kNftCaptureTable) + groups;
-  for (const auto& [user, rule] : callers.users) commands += caller_command(fmt::format("meta skuid {}", user), rule.capture);
-  if (addresses) commands += address_commands(*addresses);
+  MESH_TRY(rules, nft_caller_commands(callers, tree, caller_command, inherited));
+  std::string commands = fmt::format(kSkeleton, kNftCaptureTable) + rules;
+  if (addresses) commands += nft_address_commands(kNftCaptureTable, *addresses);
   const auto applied = nft_run(commands).context("while capturing by nftables, which needs Linux 5.13 and nft 0.9.9");
   return applied.ok() ? Status() : Status(applied.error());
 }

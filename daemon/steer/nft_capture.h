@@ -5,6 +5,7 @@
 #include <optional>
 #include <vector>
 
+#include "base/fd.h"
 #include "base/result.h"
 #include "daemon/steer/capture_programs.h"
 #include "net/cgroup_tree.h"
@@ -18,5 +19,12 @@ namespace mesh::steer {
 [[nodiscard]] Status nft_capture_remove();
 // Nothing: not in force, or this user may not see it.
 [[nodiscard]] std::optional<CaptureCounts> nft_capture_counts();
+
+// Commands that replace the contents of a table's sets addresses4 and addresses6.
+[[nodiscard]] std::string nft_address_commands(std::string_view table, const std::vector<net::Address>& addresses);
+// One command per caller, in order of precedence. `inherited` must stay open until nft has run.
+using CallerCommand = std::string (*)(const std::string& match, const CallerRule& rule);
+[[nodiscard]] Result<std::string> nft_caller_commands(const Callers& callers, const net::CgroupTree& tree,
+                                                      CallerCommand command, std::vector<UniqueFd>& inherited);
 
 }  // namespace mesh::steer

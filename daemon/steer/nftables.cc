@@ -1,10 +1,16 @@
 #include "daemon/steer/nftables.h"
 
 #include <fcntl.h>
+#include <netinet/in.h>
 #include <spawn.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netlink.h>
 
 #include <algorithm>
 #include <array>
@@ -14,6 +20,7 @@
 
 #include "base/fd.h"
 #include "base/log.h"
+#include "daemon/steer/netlink.h"
 
 namespace mesh::steer {
 
@@ -96,12 +103,20 @@ std::string source_port_chains(const std::string& to_listeners, ChangedPorts cha
          fmt::format("    {} tcp flags & (syn | ack) == syn jump source_port\n  }}\n", to_listeners);
 }
 
+// While the agent is down, any user can bind its ports. Dropping that user's responses keeps redirected clients from connecting.
+std::string drop_impostors(const RedirectPorts& ports, const std::string& source) {
+  return fmt::format("    {} meta skuid != {} ct status dnat ct direction reply drop\n", source, ports.owner);
+}
+
 std::string capture_listener_rules(const RedirectPorts& ports, ChangedPorts changed) {
   std::string out = fmt::format("add table {}\n", kNftCaptureTable);
   // The kernel translates only while a NAT chain exists and some rule needs connection tracking. Without this, captured programs
   // would bypass the mesh while there is no listener, and their open connections would break after the last `capture off`.
   out += fmt::format("add chain {0} keep_nat {{ type nat hook output priority -100; }}\nflush chain {0} keep_nat\n"
                      "add rule {0} keep_nat ct state new\n", kNftCaptureTable);
+  out += fmt::format("add chain {0} responses {{ type filter hook output priority 0; }}\nflush chain {0} responses\n", kNftCaptureTable);
+  if (ports.ipv6 != 0)
+    out += fmt::format("add rule {} responses", kNftCaptureTable) + drop_impostors(ports, fmt::format("ip6 saddr ::1 tcp sport {}", ports.ipv6));
   for (const char* chain : {"to_agent", "syn", "source_port"})
     out += fmt::format("add chain {0} {1}\nflush chain {0} {1}\n", kNftCaptureTable, chain);
   out += fmt::format("delete chain {0} syn\ntable {0} {{\n  chain to_agent {{\n", kNftCaptureTable);
@@ -133,6 +148,10 @@ std::string nft_rules(const RedirectPorts& ports, ChangedPorts changed) {
   if (!ports.listeners.empty())
     out += fmt::format("    ip daddr 127.128.0.0/10 ip protocol tcp dnat {}\n", dnat_to_listeners(ports.listeners));
   out += "  }\n  chain rest {\n    type filter hook output priority 0;\n";
+  if (!ports.listeners.empty())
+    out += drop_impostors(ports, fmt::format("ip saddr 127.0.0.1 tcp sport {{ {} }}", fmt::join(ports.listeners, ", ")));
+  if (ports.dns_udp) out += drop_impostors(ports, fmt::format("ip saddr 127.0.0.1 udp sport {}", *ports.dns_udp));
+  if (ports.dns_tcp) out += drop_impostors(ports, fmt::format("ip saddr 127.0.0.1 tcp sport {}", *ports.dns_tcp));
   out += "    ip daddr 127.128.0.0/10 ip protocol tcp reject with tcp reset\n";
   out += "    ip daddr 127.128.0.53 udp dport 53 reject\n  }\n";
   if (!ports.listeners.empty())
@@ -162,9 +181,34 @@ Status nft_remove() {
   return removed.ok() || removed.error().code == Code::NotFound ? Status() : Status(removed.error());
 }
 
-bool nft_present() {
-  const auto outcome = run_nft({"list", "table", "ip", std::string(kNftTable)}, "");
-  return outcome.ok() && outcome->status == 0;
+bool nft_present() { return nft_has_table(fmt::format("ip {}", kNftTable)); }
+
+// Queries the kernel directly, which is much cheaper than starting nft.
+bool nft_has_table(std::string_view table) {
+  if (::access(kNft, X_OK) != 0) return false;  // the query would load the kernel module
+  struct {
+    nlmsghdr header;
+    nfgenmsg family;
+    nlattr attribute;
+    std::array<char, 32> name;
+  } request{};
+  const std::size_t length = table.copy(request.name.data(), request.name.size() - 1, table.find(' ') + 1);
+  request.attribute = {.nla_len = static_cast<std::uint16_t>(sizeof(nlattr) + length + 1), .nla_type = NFTA_TABLE_NAME};
+  request.family.nfgen_family = table.starts_with("inet ") ? NFPROTO_INET : NFPROTO_IPV4;
+  request.header.nlmsg_len = static_cast<std::uint32_t>(sizeof(nlmsghdr) + sizeof(nfgenmsg) + request.attribute.nla_len);
+  request.header.nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETTABLE;
+  request.header.nlmsg_flags = NLM_F_REQUEST;
+  return netlink_request(NETLINK_NETFILTER, std::as_bytes(std::span(&request, 1)).first(request.header.nlmsg_len)) == 0;
+}
+
+Status nft_delete_table(std::string_view table) {
+  if (!nft_has_table(table)) return {};
+  const auto deleted = nft_run(fmt::format("add table {0}\ndelete table {0}\n", table));
+  return deleted.ok() ? Status() : Status(deleted.error());
+}
+
+std::string nft_match(std::string_view field, const net::IpNetwork& network) {
+  return fmt::format("{} {} {}/{}", network.ip.is_v4() ? "ip" : "ip6", field, network.ip.to_string(), network.bits);
 }
 
 }  // namespace mesh::steer

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "net/ip_network.h"
 
 namespace mesh::steer {
 
@@ -20,6 +21,7 @@ struct RedirectPorts {
   std::optional<std::uint16_t> dns_udp{};
   std::optional<std::uint16_t> dns_tcp{};
   std::uint16_t ipv6 = 0;  // on ::1; 0: captured IPv6 connections are refused
+  std::uint32_t owner = 0;  // user ID of the sockets
 };
 
 // What to do about source ports that the redirect changes (net/original_destination.h).
@@ -35,5 +37,12 @@ enum class ChangedPorts : std::uint8_t { Tell, Refuse };
 // Both tables. Fine if there is none, and if there is no nft program.
 [[nodiscard]] Status nft_remove();
 [[nodiscard]] bool nft_present();
+
+// `table` includes the family, ip or inet, as in "inet meshd_capture".
+[[nodiscard]] bool nft_has_table(std::string_view table);
+// Fine if there is no such table.
+[[nodiscard]] Status nft_delete_table(std::string_view table);
+// The expression that matches `field` (saddr or daddr) against a network.
+[[nodiscard]] std::string nft_match(std::string_view field, const net::IpNetwork& network);
 
 }  // namespace mesh::steer

@@ -14,6 +14,7 @@ MESH_MESSAGE_TABLE(Answer, MESH_STEER_ANSWER_FIELDS)
 MESH_ENUM_TABLE(Egress, MESH_EGRESS_VALUES)
 MESH_MESSAGE_TABLE(EgressState, MESH_EGRESS_STATE_FIELDS)
 MESH_MESSAGE_TABLE(Departure, MESH_DEPARTURE_FIELDS)
+MESH_MESSAGE_TABLE(GuardReport, MESH_GUARD_REPORT_FIELDS)
 MESH_MESSAGE_TABLE(EgressReport, MESH_EGRESS_REPORT_FIELDS)
 
 namespace {
@@ -84,6 +85,7 @@ Bytes frame_of(EgressReport message) {
   for (EgressState& state : message.states) cut(state.target, kTargetBytesMax);
   for (Departure& departure : message.fresh) cut(departure.target, kTargetBytesMax);
   cut(message.trouble);
+  cut(message.guard.failure);
   return framed(kEgressReportRule, encode(message));
 }
 

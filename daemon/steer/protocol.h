@@ -83,11 +83,21 @@ struct Departure {
   MESH_MESSAGE(Departure, MESH_DEPARTURE_FIELDS)
 };
 
+#define MESH_GUARD_REPORT_FIELDS(F)                                                               \
+  F(1, bool, reported, "Reported", "false if the helper predates this message")                   \
+  F(2, ListOf<std::uint32_t>, denied, "Denied", "ports with exposure: mesh")                      \
+  F(3, ListOf<std::uint32_t>, counted, "Counted", "ports with exposure: count")                   \
+  F(4, std::string, failure, "Failure", "why they are not guarded, now or at the next boot")
+struct GuardReport {
+  MESH_MESSAGE(GuardReport, MESH_GUARD_REPORT_FIELDS)
+};
+
 // All policies, and where connections went since the report before: at most kDeparturesToldMax of them.
 #define MESH_EGRESS_REPORT_FIELDS(F)                                                              \
   F(1, ListOf<EgressState>, states, "States", "")                                                 \
   F(2, ListOf<Departure>, fresh, "Fresh", "")                                                     \
-  F(3, std::string, trouble, "Trouble", "why policies are not in force as they should be")
+  F(3, std::string, trouble, "Trouble", "why policies are not in force as they should be")   \
+  F(4, GuardReport, guard, "Guard", "state of the exposure guard")
 struct EgressReport {
   MESH_MESSAGE(EgressReport, MESH_EGRESS_REPORT_FIELDS)
 };

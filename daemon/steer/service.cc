@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/descriptor_channel.h"
 #include "base/log.h"
+#include "daemon/steer/loopback_address.h"
 #include "net/sockets.h"
 
 namespace mesh::steer {
@@ -64,18 +65,23 @@ Service::~Service() {
 }
 
 Status Service::serve(int stop) {
+  follow_addresses();
   for (;;) {
     // poll(2) passes over -1.
-    std::vector<pollfd> wanted{{stop, POLLIN, 0}, {listener_.get(), POLLIN, 0}, {options_.captures == nullptr ? -1 : options_.captures->descriptor(), POLLIN, 0}};
+    std::vector<pollfd> wanted{{stop, POLLIN, 0}, {listener_.get(), POLLIN, 0}, {options_.captures == nullptr ? -1 : options_.captures->descriptor(), POLLIN, 0},
+                               {tables_.descriptor(), POLLIN, 0}, {addresses_.descriptor(), POLLIN, 0}};
+    const std::size_t first_client = wanted.size();
     for (const Client& client : clients_) wanted.push_back({client.fd.get(), POLLIN, 0});
     if (::poll(wanted.data(), wanted.size(), poll_time_ms()) < 0 && errno != EINTR) return io_error("poll", errno);
     if (wanted[0].revents != 0) return {};
     if (wanted[2].revents != 0) options_.captures->on_readable();
+    if (wanted[3].revents != 0 && tables_.changed()) restore_nftables();
+    if (wanted[4].revents != 0 && addresses_.changed()) follow_addresses();
     const MonoTime now = mono_now();
     std::vector<Client> left;
     for (std::size_t n = 0; n < clients_.size(); ++n) {
       Client& client = clients_[n];
-      Status served = wanted[n + 3].revents != 0 ? serve_client(client) : Status();
+      Status served = wanted[first_client + n].revents != 0 ? serve_client(client) : Status();
       if (served.ok() && client.deadline <= now) served = error(Code::Timeout, "no whole message in time");
       if (served.ok()) left.push_back(std::move(client));
       else LOG_INFO("client gone", {"cause", served.error()});
@@ -84,6 +90,19 @@ Status Service::serve(int stop) {
     if (options_.captures != nullptr && options_.captures->look(now)) tell_egress();
     if (wanted[1].revents != 0) accept_one();
   }
+}
+
+// Many firewalls run `nft flush ruleset` when they reload.
+void Service::restore_nftables() {
+  const bool restored = backend_.restore_nftables();
+  if (options_.captures == nullptr) return;
+  options_.captures->restore_nftables();
+  if (restored) options_.captures->retry();
+}
+
+void Service::follow_addresses() const {
+  const Status updated = options_.loopback_address ? update_loopback_address() : remove_loopback_address();
+  if (!updated.ok()) LOG_WARN("mesh names may not resolve while this host has only IPv6 addresses", {"cause", updated.error()});
 }
 
 void Service::accept_one() {

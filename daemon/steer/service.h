@@ -13,6 +13,7 @@
 #include "base/time.h"
 #include "daemon/steer/backend.h"
 #include "daemon/steer/capture_watch.h"
+#include "daemon/steer/netlink.h"
 
 namespace mesh::steer {
 
@@ -29,6 +30,7 @@ class Service {
     uid_t user = 0;       // may connect, besides root
     UniqueFd listening{}; // from socket activation; else the path is made, and removed at the end
     CaptureWatch* captures = nullptr;  // looked after meanwhile; must outlive the service
+    bool loopback_address = true;      // see loopback_address.h
   };
   // Conflict: another helper answers there. A path that nobody answers on is replaced. `backend` must outlive the service.
   static Result<std::unique_ptr<Service>> open(Options options, Backend& backend);
@@ -54,11 +56,15 @@ class Service {
   [[nodiscard]] Status serve_client(Client& client);
   [[nodiscard]] Status answer(Client& client, const HandOver& message);
   void tell_egress();
+  void restore_nftables();
+  void follow_addresses() const;
   [[nodiscard]] int poll_time_ms() const;
 
   Options options_;
   Backend& backend_;
   UniqueFd listener_;
+  NetlinkWatch tables_ = NetlinkWatch::deleted_nft_tables();
+  NetlinkWatch addresses_ = NetlinkWatch::addresses();
   bool own_path_ = false;
   std::vector<Client> clients_;
 };

@@ -37,13 +37,6 @@ constexpr std::uint32_t kSlotDnsTcp = 129;
 constexpr std::size_t kCounters = 3;
 static_assert(2 * kSetSlots == kSlotDnsUdp);
 
-Trouble steer_load_trouble(int errno_value) {
-  if (errno_value != EPERM && libbpf_probe_bpf_prog_type(BPF_PROG_TYPE_SK_LOOKUP, nullptr) == 0)
-    return Trouble{Fault::KernelTooOld, fmt::format("kernel {} has no sk_lookup programs", kernel_release()),
-                   "a kernel from 5.9, built with CONFIG_BPF_SYSCALL"};
-  return kernel_trouble("loading the sk_lookup program", errno_value);
-}
-
 struct Loaded {
   BpfObject object;
   int program = -1;
@@ -56,7 +49,7 @@ int map_fd(const bpf_object* object, const char* name) { return bpf_object__find
 // Loads the program over the pinned maps; makes and pins those that are missing.
 Trouble load(const std::string& map_folder, Loaded& out) {
   BpfObject object;
-  if (const int cause = load_over_pins(built_in_program(), map_folder, object); cause != 0) return steer_load_trouble(cause);
+  if (Trouble failed = load_over_pins("the sk_lookup program", built_in_program(), map_folder, object); failed.any()) return failed;
   const bpf_program* program = bpf_object__find_program_by_name(object.get(), "steer");
   if (program == nullptr) return Trouble{Fault::Failed, "the built-in program has no function steer", ""};
   out.program = bpf_program__fd(program);
@@ -128,11 +121,11 @@ void clear_set(int map, std::uint32_t first) {
 }
 
 Trouble put_dns(int map, std::uint32_t slot, const std::optional<CheckedSocket>& socket) {
-  if (!socket) {
-    clear(map, slot);
-    return {};
-  }
-  return put_socket(map, slot, socket->fd) ? Trouble() : kernel_trouble("steering to a DNS socket", errno);
+  if (socket && put_socket(map, slot, socket->fd)) return {};
+  // EOPNOTSUPP: a stopping agent has shut the socket down since it was checked. That is no reason to give up on BPF.
+  if (socket && errno != EOPNOTSUPP) return kernel_trouble("steering to a DNS socket", errno);
+  clear(map, slot);
+  return {};
 }
 
 // The set that is not in force is filled, then the one number that says which is.

@@ -7,6 +7,8 @@
 #include <bpf/bpf_endian.h>
 #include <bpf/bpf_helpers.h>
 
+#include "daemon/steer/stack.bpf.h"
+
 #define MESH_NETWORK 0x7f800000u  // 127.128.0.0
 #define MESH_NETMASK 0xffc00000u  // /10
 #define MESH_DNS 0x7f800035u      // 127.128.0.53
@@ -76,14 +78,13 @@ struct {
 } outsiders SEC(".maps");
 
 static __always_inline void count(__u32 what) {
-  __u64* counter = bpf_map_lookup_elem(&counters, &what);
+  __u64* counter = lookup32(&counters, what);
   if (counter) ++*counter;
 }
 
 // A slot that holds no socket if there is no listener.
 static __always_inline __u32 listener_slot(const struct bpf_sk_lookup* packet) {
-  const __u32 zero = 0;
-  const volatile __u64* set = bpf_map_lookup_elem(&active, &zero);
+  const volatile __u64* set = lookup32(&active, 0);
   if (!set) return SLOTS;
   const __u64 both = *set;
   const __u32 first = (__u32)(both >> 32);
@@ -98,6 +99,7 @@ static __always_inline __u32 listener_slot(const struct bpf_sk_lookup* packet) {
 static __always_inline int caller_of(const struct bpf_sk_lookup* packet, struct caller* caller) {
   caller->port = packet->local_port;
   if (packet->family == FAMILY_IPV4) {
+    caller->ip[0] = caller->ip[1] = 0;
     caller->ip[2] = bpf_htonl(0xffff);
     caller->ip[3] = packet->remote_ip4;
     return packet->remote_ip4 != 0 && packet->remote_ip4 != packet->local_ip4 && bpf_ntohl(packet->remote_ip4) >> 24 != 127;
@@ -113,16 +115,14 @@ static __always_inline int caller_of(const struct bpf_sk_lookup* packet, struct 
 
 static __always_inline int guard(const struct bpf_sk_lookup* packet) {
   if (packet->protocol != IPPROTO_TCP) return SK_PASS;
-  struct guarded key;
-  __builtin_memset(&key, 0, sizeof key);  // an initialiser would become a map of constants
-  key.bits = 8 * sizeof key.caller;
-  if (!caller_of(packet, &key.caller)) return SK_PASS;
-  const __u32* rule = bpf_map_lookup_elem(&guards, &key);
+  struct caller from;
+  if (!caller_of(packet, &from)) return SK_PASS;
+  stack_word guarded[] = {pair(8 * sizeof from, from.port), pair(from.ip[0], from.ip[1]),
+                          pair(from.ip[2], from.ip[3])};
+  const __u32* rule = lookup(&guards, guarded);
   if (!rule || *rule == GUARD_PASS) return SK_PASS;
-  __u64* seen = bpf_map_lookup_elem(&outsiders, &key.caller);
-  const __u64 first = 1;
-  if (seen) __sync_fetch_and_add(seen, 1);
-  else bpf_map_update_elem(&outsiders, &key.caller, &first, BPF_ANY);
+  stack_word caller[] = {pair(from.port, from.ip[0]), pair(from.ip[1], from.ip[2]), pair(from.ip[3], 0)};
+  increment(&outsiders, caller);
   return *rule == GUARD_COUNT ? SK_PASS : SK_DROP;
 }
 
@@ -137,7 +137,7 @@ int steer(struct bpf_sk_lookup* packet) {
   else if (dns) slot = SLOT_DNS_UDP;
   else return SK_PASS;
 
-  struct bpf_sock* socket = bpf_map_lookup_elem(&sockets, &slot);
+  struct bpf_sock* socket = lookup32(&sockets, slot);
   if (!socket) {
     count(REFUSED);
     return SK_DROP;

@@ -18,6 +18,8 @@ struct Trouble {
 
 // What an errno of loading, attaching or pinning means.
 [[nodiscard]] Trouble kernel_trouble(std::string_view what, int errno_value);
+// The verifier rejected a program. The message quotes the last lines of its log.
+[[nodiscard]] Trouble verifier_trouble(std::string_view what, std::string_view log);
 [[nodiscard]] std::string kernel_release();
 // As a person on the command line reads it: the hint behind the message.
 [[nodiscard]] Status status_of(const Trouble& trouble);

@@ -13,7 +13,7 @@ import tempfile
 
 from control_groups import Slice, cgroup_root
 from harness import Failed, Steps, run
-from steer_test import AS_UNIT, Host, Pinned, expect, expect_steered, other_program, wait_until
+from steer_test import Host, Pinned, expect, expect_steered, other_program, wait_until
 
 MESH = "127.128.0.5"
 FOUR, SIX = "10.99.0.5", "fd99::5"
@@ -220,7 +220,7 @@ class Test:
         run(["mount", "-t", "bpf", "bpf", f"{self.host.folder}/bpf"])
         expect_direct(self.host, self.legacy, FOUR)
         since = len(self.agent.lines)
-        self.helper = self.host.helper(through=AS_UNIT)
+        self.helper = self.host.helper()
         self.agent.wait_line("mode=sk_lookup .*by sk_lookup hint", since)
         expect_led(self.host, self.legacy, FOUR)
         expect_led(self.host, self.legacy, SIX)
@@ -307,7 +307,7 @@ class Test:
         run(["umount", f"{self.host.folder}/bpf"])  # as a reboot does
         run(["mount", "-t", "bpf", "bpf", f"{self.host.folder}/bpf"])
         expect_direct(self.host, self.legacy, ELSEWHERE)
-        self.helper = self.host.helper(through=AS_UNIT)
+        self.helper = self.host.helper()
         expect(self.host.call(self.legacy, ELSEWHERE, 5432) == "Connection refused", "the policy is not restored")
         expect(self.host.policy()["Except"] == ["192.0.2.0/24"], self.host.policy())
         self.agent = self.host.steered_agent()
@@ -315,7 +315,7 @@ class Test:
 
     def off_leaves_nothing(self):
         pinned = Pinned(f"{self.host.bpf}/capture")
-        expect(len(pinned.all) == 13, f"four programs and nine maps are pinned, not {pinned.all}")
+        expect(len(pinned.all) == 14, f"four programs and ten maps are pinned, not {pinned.all}")
         self.host.capture("off", "legacy")
         expect(self.host.call(self.legacy, ELSEWHERE, 5432) == "Connection refused", "the policy went with the capture")
         expect_direct(self.host, self.legacy, FOUR)

@@ -2,7 +2,7 @@
 """The exposure guard: a service's own port refuses or counts another host that dials it past the mesh, while local programs, listed
 networks and the mesh itself reach it.
 
-    exposure_test.py BUILD-FOLDER
+    exposure_test.py BUILD-FOLDER [nftables]
 """
 
 import json
@@ -14,6 +14,7 @@ from harness import expect  # noqa: E402
 from harness import wait_until as wait_for_seconds  # noqa: E402
 from mesh import MeshHost, run_steps  # noqa: E402
 
+MODE = ["--mode", "nftables"] if sys.argv[2:] == ["nftables"] else []
 SIX = {"a": "fd77::11", "b": "fd77::12"}
 PORT, OTHER = 5432, 5433  # of db, and of a program that is no service
 
@@ -50,7 +51,7 @@ class Test:
 
     def steps(self):
         return [self.open_by_default, self.count, self.mesh, self.listed_networks, self.who_is_let_in_all_the_same, self.without_the_agent,
-                self.a_typing_error, self.not_by_the_api, self.open_again]
+                self.a_typing_error, self.not_by_the_api, self.deregistered, self.open_again, self.declared_without_the_helper]
 
     def dial(self, host, address, port=PORT):
         return host.run(["python3", "-c", DIAL, address, str(port)])[1].strip()
@@ -81,7 +82,7 @@ class Test:
             host.run(["ip", "addr", "add", f"{SIX[name]}/64", "dev", "eth0", "nodad"])
         self.a.init(default="allow")
         self.declare()
-        self.a.start_steer()
+        self.a.start_steer(*MODE)
         self.a.start_daemon("server")
         for port in (PORT, OTHER):
             self.a.host.start(["python3", "-c", LISTEN, str(port)], f"port{port}")
@@ -105,9 +106,7 @@ class Test:
         self.declare(exposure="mesh")
         wait_until("another host is refused", lambda: self.from_outside() == {"Connection refused"})
         expect(self.dial(self.b, self.a.host.address, OTHER) == "hello", "another program's port is guarded, too")
-        said = self.finding()
-        expect(said == "ok: 10.77.0.11:5432 refuses other hosts", said)
-        return said
+        wait_until("doctor confirms it", lambda: self.finding() == "ok: 10.77.0.11:5432 refuses other hosts")
 
     def who_is_let_in_all_the_same(self):
         for address in ("127.0.0.1", "::1", self.a.host.address, SIX["a"], "db.mesh"):
@@ -125,7 +124,7 @@ class Test:
         expect(self.from_outside() == {"Connection refused"}, "the guard went with the agent")
         self.a.steer.stop()
         expect(self.from_outside() == {"Connection refused"}, "the guard went with the helper")
-        self.a.start_steer()
+        self.a.start_steer(*MODE)
         self.a.start_daemon("server")
         expect(self.from_outside() == {"Connection refused"}, "the guard was lost at the start")
 
@@ -144,9 +143,30 @@ class Test:
         expect(shown["db"]["Exposure"] == "mesh" and "other" not in shown, shown)
         return said.decode().strip()
 
+    def deregistered(self):
+        def registered():
+            with open(self.a.host.path("run", "registered")) as file:
+                return file.read()
+        wait_until("the helper knows the address", lambda: f":{PORT} " in registered())
+        self.a.http.put("/v1/agent/service/deregister/db")
+        wait_until("the address is gone", lambda: f":{PORT} " not in registered())
+        expect(f"guard {PORT} mesh" in registered() and self.from_outside() == {"Connection refused"}, "deregistering opened the port")
+
     def open_again(self):
         self.declare()
         wait_until("the port is open again", lambda: self.from_outside() == {"hello"})
+
+    def declared_without_the_helper(self):
+        self.a.steer.stop()
+        self.declare(exposure="mesh", exposure_except='["::/0"]')
+        wait_until("doctor reports it", lambda: self.finding().startswith("error: exposure: mesh may not be enforced"))
+        self.a.start_steer(*MODE)
+        wait_until("doctor confirms the guard", lambda: self.finding().startswith("ok"))
+        if not MODE:  # BPF alone
+            self.a.steer.stop()
+            self.a.host.run(["nft", "flush", "ruleset"])
+        expect(self.dial(self.b, SIX["a"]) == "hello", "::/0 does not admit IPv6")
+        expect(self.dial(self.b, self.a.host.address) == "Connection refused", "::/0 admits IPv4")
 
 
 if __name__ == "__main__":

@@ -14,6 +14,7 @@ import threading
 
 from harness import Failed, Http, Steps, expect, wait_until
 from hosts import Network
+from unit_privileges import AS_UNIT
 
 CONFIG = """node: {name}
 data_dir: {data}
@@ -71,6 +72,7 @@ class MeshHost:
         with open(self.config, "w") as out:
             out.write(CONFIG.format(name=host.name, data=host.path("data"), run=host.path("run"), address=host.address))
         self.give_to_user("run")
+        os.chmod(host.path("run"), 0o775)  # meshd-steer writes there through its group, as under its unit
 
     def give_to_user(self, folder):
         """What packages do by the daemon's user of their own; here the user is one of the test's choice."""
@@ -128,7 +130,7 @@ class MeshHost:
         return ["--run-dir", self.host.path("run"), "--bpf-dir", self.host.path("bpf", "meshd"), "--capture-file", self.host.path("etc", "capture")]
 
     def start_steer(self, *more):
-        self.steer = self.host.start([self.programs.steer, "serve", *self.steer_place, *more, "--user", self.user or "root"], "steer")
+        self.steer = self.host.start([*AS_UNIT, self.programs.steer, "serve", *self.steer_place, *more, "--user", self.user or "root"], "steer")
 
     def start_daemon(self, verb, through=(), **how):
         """through: a command that execs the daemon; how: of Host.start."""

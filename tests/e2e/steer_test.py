@@ -21,10 +21,9 @@ import threading
 import time
 
 from harness import Failed, Steps, run
+from unit_privileges import AS_UNIT
 
 AGENT_UID = 65534
-GRANTED = "-all,+bpf,+net_admin,+net_raw"
-AS_UNIT = ["setpriv", "--bounding-set", GRANTED, "--inh-caps", GRANTED]  # what the unit grants
 WAIT_SECONDS_MAX = 15
 MESH_NET_FILE = "/proc/self/ns/net"
 CLONE_NEWNET = 0x40000000
@@ -109,10 +108,10 @@ class Host:
 
     def serve_flags(self):
         """Nothing is captured: what this machine captures is none of the test's business."""
-        return ["--capture-file", f"{self.folder}/capture"]
+        return ["--capture-file", f"{self.folder}/capture", "--run-dir", self.folder]
 
-    def helper(self, *more, through=()):
-        process = self.start([*through, self.meshd_steer, "serve", *self.flags(), *self.serve_flags(), "--user", str(AGENT_UID), *more], "helper")
+    def helper(self, *more):
+        process = self.start([*AS_UNIT, self.meshd_steer, "serve", *self.flags(), *self.serve_flags(), "--user", str(AGENT_UID), *more], "helper")
         process.wait_line("ready")
         return process
 
@@ -376,7 +375,7 @@ def step_two_hosts(one, two):
     one.steer("remove")
     expect_steered(two)
     # The other's folder is refused rather than taken over.
-    stranger = one.start([one.meshd_steer, "serve", "--bpf-dir", two.bpf, "--socket", one.socket, *one.serve_flags(), "--mode", "sk_lookup"], "stranger")
+    stranger = one.start([*AS_UNIT, one.meshd_steer, "serve", "--bpf-dir", two.bpf, "--socket", one.socket, *one.serve_flags(), "--mode", "sk_lookup"], "stranger")
     line = stranger.wait_line("ready")
     expect("another network namespace" in line, f"the folder of another namespace was taken: {line}")
     stranger.stop()
@@ -442,7 +441,7 @@ for port, s in enumerate(held, 80):
 def step_user_namespace(host):
     """Rules may be unable to write to packets there: a connection whose source port was changed is then refused."""
     own = ["unshare", "--map-root-user", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
-    helper = host.start([*own, host.meshd_steer, "serve", *host.flags(), *host.serve_flags(), "--mode", "nftables"], "helper")
+    helper = host.start([*own, *AS_UNIT, host.meshd_steer, "serve", *host.flags(), *host.serve_flags(), "--mode", "nftables"], "helper")
     helper.wait_line("mode nftables")
     inside = ["nsenter", "--target", str(helper.process.pid), "--user", "--net", "--preserve-credentials"]
     agent = host.start([*inside, host.steer_agent, host.socket, "1"], "agent")
@@ -458,7 +457,7 @@ def step_no_bpffs(host):
     """Where no bpf file system is mounted the redirect is used, and the agent says why and what to try."""
     plain = f"{host.folder}/plain"
     os.mkdir(plain)
-    words = [host.meshd_steer, "serve", "--bpf-dir", f"{plain}/meshd", "--socket", host.socket, *host.serve_flags(), "--user", str(AGENT_UID)]
+    words = [*AS_UNIT, host.meshd_steer, "serve", "--bpf-dir", f"{plain}/meshd", "--socket", host.socket, *host.serve_flags(), "--user", str(AGENT_UID)]
     helper = host.start(words, "helper")
     helper.wait_line("mode nftables; .*not on a bpf file system")
     agent = host.agent()
@@ -481,19 +480,6 @@ def step_no_permission(host):
     helper.stop()
     host.steer("remove")
     return line
-
-
-def step_few_capabilities(host):
-    """What the unit grants is enough: CAP_BPF, CAP_NET_ADMIN and, for DNS over UDP, CAP_NET_RAW."""
-    helper = host.helper(through=AS_UNIT)
-    helper.wait_line("mode sk_lookup")
-    agent = host.steered_agent()
-    expect_steered(host)
-    expect(host.ask_dns("question") == "dns question", "DNS over UDP")
-    agent.stop()
-    helper.stop()
-    host.steer("remove")
-    return GRANTED
 
 
 def main_steps(steps, one, two):
@@ -524,7 +510,6 @@ def main_steps(steps, one, two):
         print("skip  nftables in a user namespace: the kernel makes none here, as in any chroot")
     steps.step("no bpf file system", lambda: step_no_bpffs(one))
     steps.step("no permission", lambda: step_no_permission(one))
-    steps.step("the capabilities of the unit are enough", lambda: step_few_capabilities(one))
 
 
 def main():

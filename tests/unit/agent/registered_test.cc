@@ -1,4 +1,5 @@
 #include "agent/exposure.h"
+#include "agent/local_config.h"
 #include "agent/registered_feed.h"
 #include "model/tables.h"
 #include "tests/test.h"
@@ -99,12 +100,14 @@ TEST_CASE("registered addresses come back as they were written; a line that is w
 
 TEST_CASE("of two services on one port the stricter exposure holds, and nobody closes a port by the API") {
   LocalState local{model::Node{}};
+  std::vector<model::ServiceDefinition> configured;
   const auto add = [&](const std::string& name, std::uint16_t port, model::Exposure exposure, Source source) {
     model::ServiceDefinition made;
     made.name = made.id = name;
     made.port = port;
     made.exposure = exposure;
     made.exposure_except = {"10.9.0.0/16"};
+    if (source == Source::File) configured.push_back(made);
     return local.add_service(made, {.source = source});
   };
   EXPECT(add("a", 80, model::Exposure::Count, Source::File).ok());
@@ -114,9 +117,41 @@ TEST_CASE("of two services on one port the stricter exposure holds, and nobody c
   const Status refused = add("ssh", 22, model::Exposure::Mesh, Source::Api);
   REQUIRE(!refused.ok());
   EXPECT(refused.error().message.find("conf.d") != std::string::npos);
-  const std::vector<GuardedPort> ports = guarded_ports(local);
+  const std::vector<GuardedPort> ports = guarded_ports(configured);
   REQUIRE(ports.size() == 1u);
   EXPECT(ports[0] == GuardedPort{80, model::Exposure::Mesh, {*net::IpNetwork::parse("10.9.0.0/16")}});
+}
+
+model::ServiceDefinition guarded_service(const std::string& name, std::uint16_t port, std::vector<std::string> except) {
+  model::ServiceDefinition made;
+  made.name = made.id = name;
+  made.port = port;
+  made.exposure = model::Exposure::Mesh;
+  made.exposure_except = std::move(except);
+  return made;
+}
+
+TEST_CASE("a shared port admits only the networks that all of its services admit") {
+  const auto ports = guarded_ports({guarded_service("a", 80, {"10.0.0.0/8", "fd00::/8"}),
+                                    guarded_service("b", 80, {"10.9.0.0/16", "192.0.2.1"})});
+  EXPECT(ports.at(0).exceptions == std::vector{*net::IpNetwork::parse("10.9.0.0/16")});
+}
+
+TEST_CASE("a configuration with too many guarded ports is rejected") {
+  std::vector<model::ServiceDefinition> services;
+  for (std::uint16_t port = 1; port <= kGuardedPortsMax;) {
+    auto& service = services.emplace_back(guarded_service(fmt::format("s{}", port), 0, {}));
+    for (int n = 0; n < 16; ++n, ++port) {
+      service.ports.emplace_back().name = fmt::format("p{}", n);
+      service.ports.back().port = port;
+    }
+  }
+  const LocalConfig empty{LocalState{model::Node{}}, {}};
+  EXPECT(apply_local_config(empty, services, {}, WallTime()).ok());
+  services.push_back(guarded_service("extra", 5000, {}));
+  const auto rejected = apply_local_config(empty, services, {}, WallTime());
+  REQUIRE(!rejected.ok());
+  EXPECT(rejected.error().message.find("exposure on port 5000") != std::string::npos);
 }
 
 }  // namespace mesh::agent::registered_test

@@ -1,5 +1,6 @@
 #include "daemon/steering.h"
 
+#include "daemon/steer/trouble.h"
 #include "tests/test.h"
 
 namespace mesh::daemon::steering_test {
@@ -55,6 +56,14 @@ TEST_CASE("a helper that went leaves the mode in force and is mentioned") {
   const Steering steering = decide_steering(state);
   EXPECT_EQ(steering.mode, SteeringMode::SkLookup);
   EXPECT_NE(steering.reason.find("not running now"), std::string::npos);
+}
+
+TEST_CASE("a rejection by the verifier quotes the end of its log and is not blamed on permissions") {
+  const steer::Trouble trouble = steer::verifier_trouble(
+      "the program", "1: a\n2: b\n3: c\n\n4: d\nattempt to corrupt spilled pointer on stack\nprocessed 4 insns\n");
+  EXPECT(trouble.message.ends_with("the program: 2: b | 3: c | 4: d | attempt to corrupt spilled pointer on stack"));
+  EXPECT(trouble.fault == steer::Fault::Failed);
+  EXPECT(trouble.hint.find("CAP_BPF") == std::string::npos);
 }
 
 }  // namespace mesh::daemon::steering_test

@@ -262,8 +262,8 @@ TEST_CASE("what other hosts can dial past the mesh is told, and a guard that is 
   EXPECT_EQ(of("local"), "");
   EXPECT(of("open").starts_with("ok other hosts can dial 10.0.0.1:2 past the mesh"));
   EXPECT_EQ(of("mesh"), "ok 10.0.0.1:3 refuses other hosts");
-  facts.steering->mode = "nftables";
-  EXPECT(of("mesh").starts_with("warning other hosts can dial 10.0.0.1:3"));
+  facts.exposures.back().unguarded = "meshd-steer is not running";
+  EXPECT_EQ(of("mesh"), "error exposure: mesh may not be enforced on 10.0.0.1:3: meshd-steer is not running");
 }
 
 }  // namespace mesh::agent::findings_test

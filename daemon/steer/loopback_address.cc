@@ -1,0 +1,82 @@
+#include "daemon/steer/loopback_address.h"
+
+#include <ifaddrs.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
+
+#include <linux/netlink.h>
+#include <linux/rtnetlink.h>
+
+#include <cerrno>
+
+#include "daemon/steer/netlink.h"
+#include "net/mesh_range.h"
+
+namespace mesh::steer {
+
+namespace {
+
+struct HostAddresses {
+  bool ipv4 = false;  // other than 127.0.0.1 and ours
+  bool ipv6 = false;  // other than ::1
+  bool ours = false;
+};
+
+Result<HostAddresses> host_addresses() {
+  ifaddrs* list = nullptr;
+  if (getifaddrs(&list) != 0) return io_error("listing the host's addresses", errno);
+  HostAddresses found;
+  for (const ifaddrs* entry = list; entry != nullptr; entry = entry->ifa_next) {
+    const sockaddr* address = entry->ifa_addr;
+    if (address == nullptr) continue;
+    if (address->sa_family == AF_INET6) {
+      found.ipv6 |= !IN6_IS_ADDR_LOOPBACK(&reinterpret_cast<const sockaddr_in6*>(address)->sin6_addr);
+    } else if (address->sa_family == AF_INET) {
+      const std::uint32_t ip = ntohl(reinterpret_cast<const sockaddr_in*>(address)->sin_addr.s_addr);
+      found.ours |= ip == net::kMeshNetwork;
+      found.ipv4 |= ip != net::kMeshNetwork && ip != INADDR_LOOPBACK;
+    }
+  }
+  freeifaddrs(list);
+  return found;
+}
+
+Status change_address(std::uint16_t operation) {
+  constexpr std::uint32_t kLoopbackIndex = 1;  // in every network namespace
+  struct {
+    nlmsghdr header;
+    ifaddrmsg address;
+    rtattr attribute;
+    std::uint32_t ip;
+  } request{};
+  request.header.nlmsg_len = sizeof request;
+  request.header.nlmsg_type = operation;
+  request.header.nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK;
+  request.address = {.ifa_family = AF_INET,
+                     .ifa_prefixlen = 32,
+                     .ifa_flags = 0,
+                     .ifa_scope = RT_SCOPE_HOST,
+                     .ifa_index = kLoopbackIndex};
+  request.attribute = {.rta_len = RTA_LENGTH(sizeof request.ip), .rta_type = IFA_LOCAL};
+  request.ip = htonl(net::kMeshNetwork);
+  const int cause = netlink_request(NETLINK_ROUTE, std::as_bytes(std::span(&request, 1)));
+  if (cause == 0) return {};
+  return io_error(
+      operation == RTM_NEWADDR ? "adding 127.128.0.0/32 to lo" : "removing 127.128.0.0/32 from lo", cause);
+}
+
+}  // namespace
+
+Status update_loopback_address() {
+  MESH_TRY(host, host_addresses());
+  const bool needed = host.ipv6 && !host.ipv4;
+  if (needed == host.ours) return {};
+  return change_address(needed ? RTM_NEWADDR : RTM_DELADDR);
+}
+
+Status remove_loopback_address() {
+  MESH_TRY(host, host_addresses());
+  return host.ours ? change_address(RTM_DELADDR) : Status();
+}
+
+}  // namespace mesh::steer
