@@ -7,7 +7,7 @@ import subprocess
 
 from harness import expect
 
-SILENCE_SECONDS_MAX = 600
+SILENCE_SECONDS_MAX = 300
 
 
 class Guest:
@@ -29,7 +29,7 @@ class Guest:
         options += " systemd.unit=multi-user.target systemd.log_target=console systemd.log_level=notice"
         self.qemu = subprocess.Popen([*self.command, "-append", options], bufsize=0,
                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        self.read_result()
+        self.read_result("the boot")
 
     def power_off(self):
         if self.qemu:
@@ -37,20 +37,20 @@ class Guest:
             self.qemu.communicate()
             self.qemu = None
 
-    def read_result(self):
+    def read_result(self, what):
         output = b""
         while not (end := re.search(rb"@@(\d+)\n", output)):
             ready = select.select([self.qemu.stdout], [], [], SILENCE_SECONDS_MAX)[0]
             chunk = os.read(self.qemu.stdout.fileno(), 65536) if ready else b""
             if not chunk:
                 self.power_off()
-            expect(chunk, f"the guest stopped responding; see {self.console}")
+            expect(chunk, f"the guest hung during {what}, after printing {output}; see {self.console}")
             output += chunk
         return int(end[1]), output[:end.start()].decode(errors="replace").strip()
 
     def run(self, command, check=True):
         expect(self.qemu, "the guest is not running")
         self.qemu.stdin.write(f"{command}\n".encode())
-        status, output = self.read_result()
+        status, output = self.read_result(f"`{command}`")
         expect(status == 0 or not check, f"`{command}` exited with {status}: {output}")
         return output

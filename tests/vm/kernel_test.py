@@ -29,7 +29,7 @@ FILES = {
 """,
     "usr/bin/get": """#!/bin/sh
 for address; do
-  result=$(wget -q -O - "http://$address/" 2>&1)
+  result=$(timeout 20 wget -q -O - "http://$address/" 2>&1)
   case $result in
     *refused* | *"not permitted"*) echo blocked ;;
     *reset* | *"error getting response"*) echo denied ;;
