@@ -80,6 +80,7 @@ class Answer {
     in_body_ = true;
     return take_body(body);
   }
+  [[nodiscard]] const std::string& head() const { return head_; }
   void reset() {
     head_.clear();
     in_body_ = false;
@@ -240,7 +241,11 @@ class Load {
   }
 
   void fail(Client& client) {
-    ++totals_.failures;
+    constexpr std::uint64_t kFailuresLoggedMax = 1000;
+    if (++totals_.failures <= kFailuresLoggedMax) {
+      fmt::print(stderr, "{} ms: failed after {} ms: {:?}\n", to_millis(mono_now().time_since_epoch()),
+                 to_millis(mono_now() - client.since), client.answer.head());
+    }
     client.answer.reset();
     std::erase(free_, &client);
     again(client);

@@ -104,6 +104,8 @@ InstanceUse::~InstanceUse() {
   if (state_) --state_->open;
 }
 
+bool InstanceUse::ejected() const { return state_ && state_->ejected(); }
+
 // ---- the list ----
 
 namespace {

@@ -58,6 +58,8 @@ class InstanceUse {
   InstanceUse& operator=(InstanceUse&& other) noexcept;
   ~InstanceUse();
 
+  [[nodiscard]] bool ejected() const;
+
  private:
   friend class Candidates;
   std::shared_ptr<InstanceState> state_;

@@ -226,7 +226,7 @@ void HttpCall::failed_here(const EndReport& why) {
 }
 
 bool HttpCall::take_retry() {
-  if (retries_ == terms.retries || !calls_.grant_retry()) return false;
+  if (retries_ == terms.retries || !calls_.grant_retry(*this)) return false;
   ++retries_;
   return retry_taken_ = true;
 }

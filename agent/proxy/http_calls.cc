@@ -417,8 +417,11 @@ void HttpCalls::recheck() {
 
 bool HttpCalls::may_try_again(const HttpCall& call) const { return from_.direction == Direction::Outbound && call.instances.may_go_on(worker_.limits().attempts_max); }
 
-bool HttpCalls::grant_retry() {
-  const bool granted = worker_.retries(from_.destination).take(worker_.loop().now());
+// An instance that stalls or dies fails all its requests together, often more than the budget holds. Once it is
+// ejected it gets no first attempts but probes, so moving those requests cannot multiply the service's load.
+bool HttpCalls::grant_retry(HttpCall& call) {
+  const bool stranded = call.tries == 1 && call.instances.chosen().use.ejected();
+  const bool granted = stranded || worker_.retries(from_.destination).take(worker_.loop().now());
   worker_.metrics().families().http_retries.with({from_.destination, granted ? "yes" : "no"}).add();
   return granted;
 }

@@ -102,7 +102,7 @@ class HttpCalls final : net::HttpServerObserver {
   // For HttpCall.
   [[nodiscard]] Opened open(HttpCall& call);
   [[nodiscard]] bool may_try_again(const HttpCall& call) const;
-  [[nodiscard]] bool grant_retry();  // by the service's budget
+  [[nodiscard]] bool grant_retry(HttpCall& call);  // by the service's budget
   void sent(std::size_t bytes);
   void received(std::size_t bytes);
   void failed(HttpCall& call, const EndReport& report);

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Instances of a service are killed, paused, slowed and made to fail, one host after the other, under steady load. Requests that may be
-made again are answered as long as one instance is well: at most one of 10,000 fails.
+made again are answered as long as one instance is well: none fails.
 
     chaos_test.py BUILD-FOLDER [--minutes N] [--rate R] [--seed S]
 """
@@ -39,7 +39,6 @@ http {{ access_log off; keepalive_requests 1000000; reset_timedout_connection on
     if ($fate = reset) {{ return 444; }} if ($fate = error) {{ return 500 "no"; }}
     location / {{ return 200 "well"; }} }} }}
 """
-FAILED_MAX = 1e-4  # of all requests
 
 
 class Web:
@@ -159,6 +158,7 @@ class Chaos:
         while time.monotonic() < end - 10:
             victim = self.rng.choice([host for host in self.called if host is not last])
             strike = self.rng.choice(kinds)
+            print(f"{time.monotonic() * 1000:.0f} ms: {strike.__name__} on {victim.name}", flush=True)
             strike(victim)
             done[strike.__name__.replace("_", " ")] += 1
             last = victim
@@ -166,7 +166,9 @@ class Chaos:
         result = json.loads(load.process.communicate(timeout=60)[0])
         told = f"{result['failures']} of {result['requests']} requests failed, p50 {result['p50']:.0f} us, p99 {result['p99']:.0f} us, beside {done.total()} strikes: " \
                + ", ".join(f"{count} {name}" for name, count in done.items())
-        expect(result["requests"] > 0 and result["failures"] <= FAILED_MAX * result["requests"], told)
+        metrics = self.caller.http.call("GET", "/v1/agent/metrics?format=prometheus")[2].decode().splitlines()
+        print(load.log_text(), *(line for line in metrics if line.startswith("meshd_proxy_http_retries_total")), sep="\n")
+        expect(result["requests"] > 0 and result["failures"] == 0, told)
         return told
 
 

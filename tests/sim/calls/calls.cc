@@ -173,12 +173,13 @@ class Run {
     if (!attempt.counts()) return;
     Call& call = *attempt.call;
     Try& own = attempt.own();
+    const bool stranded = call.tries.size() == 1 && own.chosen.use.ejected();
     (void)candidates_.failed_request(own.chosen.use, queue_.now() - own.asked, queue_.now());
     if (queue_.now() - own.asked >= plan_.try_time_max) learn(own);
     own.over = true;
     if (call.waits()) return;
     call.tried.push_back(own.chosen.id);
-    if (call.retries == plan_.retries || (plan_.budget && !budget_.take(queue_.now()))) return end(call);
+    if (call.retries == plan_.retries || (plan_.budget && !stranded && !budget_.take(queue_.now()))) return end(call);
     ++call.retries;
     ask(attempt.call);
   }

@@ -153,6 +153,28 @@ TEST_CASE("a request with which an instance fails is made again elsewhere, unles
   for (int n = 0; n < 10; ++n) EXPECT_EQ(site.answer(net::http_request("POST", "/"), "x"), "200 POST / x");
 }
 
+TEST_CASE("requests that fail together on one instance are all retried, even beyond the retry budget") {
+  constexpr std::size_t kRequests = 90;  // they earn a budget of 28 retries
+  Site site;
+  site.connect(2);
+  net::HttpServer stalled;
+  const net::HttpProgram other(site.two.loop, stalled);
+  site.server.handle = stalled.handle = [](net::HttpRecord&) {};
+  site.declare({.timeout = {}, .try_timeout = {}, .retries = 1, .retry_on = {}}, other.where());
+  std::vector<std::unique_ptr<net::HttpRecord>> requests;
+  while (requests.size() < kRequests) requests.push_back(site.ask(net::http_request("GET", "/")));
+  REQUIRE(site.two.until([&] { return stalled.requests.size() + site.server.requests.size() == kRequests; }));
+  REQUIRE_GE(stalled.requests.size(), 35u);
+  site.server.handle = net::HttpServer::echo;
+  for (const auto& held : site.server.requests) answer_with(*held, 200);
+  for (const auto& held : stalled.requests) answer_with(*held, 503);
+  for (const auto& request : requests) {
+    REQUIRE(site.two.until([&] { return request->over(); }));
+    EXPECT_EQ(request->answer.status, 200);
+  }
+  EXPECT_EQ(site.retries("no"), 0);
+}
+
 TEST_CASE("the only instance is asked again after a pause, as often as the service says, and its last answer is passed on") {
   Site site;
   site.declare({.timeout = {}, .try_timeout = {}, .retries = 2, .retry_on = {503}});
