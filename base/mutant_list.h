@@ -20,6 +20,25 @@
   M(DamagedLogTrusted, "core: what a damaged log holds below the tables' index counts as committed") \
   M(DamagedCommits, "core: a damaged log takes the commit index of a leader that does not know of the damage") \
   M(RepairUnheard, "core: a leader waits for the one acknowledgement that ends a repair") \
+  M(OldVoteCounted, "core: a vote from an earlier term counts")              \
+  M(PreVoteCounted, "core: a late pre-vote counts as a vote")                \
+  M(VoteInOldTerm, "core: a request from an earlier term gets a vote")       \
+  M(VoteSentEarly, "core: a vote is sent before it is durable")              \
+  M(VoteClearedInTerm, "core: stepping down clears the vote of the same term") \
+  M(VoteAfterRestart, "core: a restarted server votes within the lease that it confirmed") \
+  M(LastTermIgnored, "core: the longer log wins a vote, whatever its last term") \
+  M(LastIndexIgnored, "core: a shorter log with the same last term wins a vote") \
+  M(OldLeaderObeyed, "core: a leader of an earlier term is followed")        \
+  M(OldAckCounted, "core: an acknowledgement from an earlier term counts")   \
+  M(DamagedCampaigns, "core: a server with a damaged log starts elections")  \
+  M(RepairEndsUnmatched, "core: a repair ends before the log is known to match the leader's") \
+  M(RepairEndsUnsynced, "core: a repair ends before its entries are durable") \
+  M(OldRepairAccepted, "core: the target of an earlier repair ends this one") \
+  M(LostAckCounted, "core: an acknowledgement from before the damage counts") \
+  M(OldDamageAccepted, "core: a late response from an earlier repair counts") \
+  M(MatchKeptAfterDamage, "core: the leader keeps the match index of a damaged follower") \
+  M(OldHeartbeatEndsRepair, "core: a heartbeat response from before the damage ends a repair") \
+  M(DamageNotStored, "log: a restart during a repair forgets the damage")    \
   M(RemovedNeverCampaigns, "core: a server whose removal is not committed starts no election") \
   M(TailNotCut, "core: a conflicting tail of the log is kept") \
   M(CommitBeyondMatch, "core: the leader's commit index is taken beyond what matches") \

@@ -16,7 +16,7 @@ bool Node::leaves_uncommitted() const {
 
 bool Node::may_campaign() const {
   const bool member = is_voter() || (leaves_uncommitted() && !MESH_MUTANT(RemovedNeverCampaigns));
-  return member && !damaged() && disk_ < DiskState::Full && !receiver_.installing();
+  return member && (!damaged() || MESH_MUTANT(DamagedCampaigns)) && disk_ < DiskState::Full && !receiver_.installing();
 }
 
 bool Node::hears_leader() const {
@@ -86,7 +86,7 @@ void Node::handle(const Message& message, const VoteRequest& request) {
     if (!request.transfer && hears_leader()) return;
     become_follower(message.term, kNoServer);
   }
-  const bool current = message.term == hard_state_.term;
+  const bool current = message.term == hard_state_.term || MESH_MUTANT(VoteInOldTerm);
   const bool free = MESH_MUTANT(VoteGivenTwice) || hard_state_.vote == kNoServer || hard_state_.vote == message.from;
   const bool whole = !damaged() || MESH_MUTANT(DamagedVotes);
   if (!current || !free || !whole || !log_.outdone_by(request.last)) {
@@ -95,6 +95,7 @@ void Node::handle(const Message& message, const VoteRequest& request) {
   }
   if (hard_state_.vote == kNoServer) set_term(hard_state_.term, message.from);
   arm_election_timer();
+  if (MESH_MUTANT(VoteSentEarly)) send(message.from, VoteResponse{.pre = false, .granted = true, .asked = message.term});
   send_when_durable(message.from, VoteResponse{.pre = false, .granted = true, .asked = message.term});
 }
 
@@ -110,13 +111,13 @@ void Node::answer_pre_vote(const Message& message, const VoteRequest& request) {
 // A slow disk sends the request of a past election together with that of the next; the refusal of the first, by a voter that
 // has moved on, carries the term of the second and must not count there.
 void Node::handle(const Message& message, const VoteResponse& response) {
-  if (response.pre) {
+  if (response.pre && !(MESH_MUTANT(PreVoteCounted) && std::holds_alternative<CandidateState>(role_))) {
     auto* asking = std::get_if<PreCandidateState>(&role_);
     if (asking == nullptr || response.asked != hard_state_.term + 1) return;
     asking->tally.record(message.from, response.granted);
   } else {
     auto* candidate = std::get_if<CandidateState>(&role_);
-    if (candidate == nullptr || response.asked != hard_state_.term) return;
+    if (candidate == nullptr || (response.asked != hard_state_.term && !MESH_MUTANT(OldVoteCounted))) return;
     candidate->tally.record(message.from, response.granted);
   }
   count_votes();

@@ -98,13 +98,14 @@ bool Node::backlog_full() const {
 }
 
 void Node::note_repair(const Repair& repair) {
-  if (damaged() && repair.nonce == damage_nonce_) repair_through_ = repair.through;
+  if (damaged() && (repair.nonce == damage_nonce_ || (MESH_MUTANT(OldRepairAccepted) && repair.nonce != 0))) repair_through_ = repair.through;
 }
 
 // Whole again: everything that this term's leader had when it forgot our old answers is here and on disk.
 void Node::finish_repair() {
   if (!damaged() || damage_clearing_ || !repair_through_) return;
-  if (matched_ < *repair_through_ || outbox_.durable() < *repair_through_) return;
+  if (matched_ < *repair_through_ && !MESH_MUTANT(RepairEndsUnmatched)) return;
+  if (outbox_.durable() < *repair_through_ && !MESH_MUTANT(RepairEndsUnsynced)) return;
   damage_clearing_ = true;
   // What the tables hold was committed once, even if this leader does not know it yet; now the log holds it, too.
   commit_ = std::max(commit_, handed_);

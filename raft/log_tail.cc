@@ -82,6 +82,8 @@ Term LogTail::term_at(Index index) const {
 bool LogTail::outdone_by(LogPosition other) const {
   if (MESH_MUTANT(VoteForShorterLog)) return true;
   const LogPosition mine = last();
+  if (MESH_MUTANT(LastTermIgnored)) return other.index >= mine.index;
+  if (MESH_MUTANT(LastIndexIgnored)) return other.term >= mine.term;
   return other.term != mine.term ? other.term > mine.term : other.index >= mine.index;
 }
 

@@ -19,7 +19,7 @@ Node::Node(const CoreOptions& options, ServerId self, RecoveredState recovered, 
       compact_at_bytes_(options.compact_bytes.value() + rng_.below(options.compact_bytes.value() / 4 + 1)),
       // A voter cannot know what it promised a leader before it stopped, so it keeps the promise that a leader's lease
       // builds upon: no vote within an election timeout of its start.
-      leader_heard_(now),
+      leader_heard_(MESH_MUTANT(VoteAfterRestart) ? now - options.election_timeout : now),
       next_read_id_(rng_.next() >> 1),
       next_snapshot_id_(rng_.next() >> 1),
       now_(now) {
@@ -186,7 +186,9 @@ bool Node::settle_terms(const Message& message) {
   } else if (message.term < hard_state_.term) {
     // The old leader learns the term; without that a server with a higher term could never come back (R6).
     if (from_leader) send(message.from, HeartbeatResponse{.round = 0, .repair_nonce = damage_nonce_});
-    return false;
+    if (MESH_MUTANT(OldVoteCounted) && vote != nullptr) return true;
+    if (MESH_MUTANT(OldLeaderObeyed) && from_leader) return true;
+    return MESH_MUTANT(OldAckCounted) && std::holds_alternative<AppendResponse>(message.body);
   }
   return true;
 }
@@ -249,7 +251,7 @@ void Node::append_to_log(Entry entry) {
 
 void Node::become_follower(Term term, ServerId leader) {
   if (leading() != nullptr) leave_leadership();
-  if (term > hard_state_.term) set_term(term, kNoServer);
+  if (term > hard_state_.term || MESH_MUTANT(VoteClearedInTerm)) set_term(term, kNoServer);
   role_ = FollowerState{leader};
   arm_election_timer();
 }

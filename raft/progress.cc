@@ -86,16 +86,16 @@ bool Progress::admit(std::uint64_t nonce, Index last) {
   if (nonce == repair_.nonce) return true;
   if (nonce == 0) {
     // Answers from before the damage claim entries that are lost, but none behind `through`.
-    if (match_ < repair_.through) return false;
+    if (match_ < repair_.through && !MESH_MUTANT(LostAckCounted)) return false;
     retired_nonces_.push_back(repair_.nonce);
     repair_ = {};
     return true;
   }
   const bool stale = std::find(retired_nonces_.begin(), retired_nonces_.end(), nonce) != retired_nonces_.end();
-  if (stale || retired_nonces_.size() >= kRetiredNoncesMax) return false;
+  if ((stale && !MESH_MUTANT(OldDamageAccepted)) || retired_nonces_.size() >= kRetiredNoncesMax) return false;
   if (repair_.nonce != 0) retired_nonces_.push_back(repair_.nonce);
   repair_ = {nonce, last};
-  match_ = Index{};
+  if (!MESH_MUTANT(MatchKeptAfterDamage)) match_ = Index{};
   commit_sent = Index{};
   end_sending();
   begin_probe(last + 1);
@@ -103,7 +103,7 @@ bool Progress::admit(std::uint64_t nonce, Index last) {
 }
 
 void Progress::note_whole(std::uint64_t round) {
-  if (repair_.nonce == 0 || round <= repair_round || MESH_MUTANT(RepairUnheard)) return;
+  if (repair_.nonce == 0 || (round <= repair_round && !MESH_MUTANT(OldHeartbeatEndsRepair)) || MESH_MUTANT(RepairUnheard)) return;
   retired_nonces_.push_back(repair_.nonce);
   repair_ = {};
 }

@@ -80,6 +80,7 @@ Status SegmentLog::make_room(const raft::PersistBatch& batch, std::uint64_t byte
   ControlRecord next = control();
   if (batch.hard_state) next.hard_state = *batch.hard_state;
   if (batch.mark_damage) next.damaged_through = std::max({next.damaged_through, end_.last.index, raft::Index(1)});
+  if (MESH_MUTANT(RepairEndsUnsynced) && batch.clear_damage) next.damaged_through = raft::Index(0);
   std::optional<NewSegment> fresh;
   const bool fits = !segments_.empty() && segments_.back().content.data_end + bytes <= segments_.back().content.bytes;
   if (bytes > 0 && !fits) {

@@ -1,6 +1,7 @@
 // How a SegmentLog opens: read, judge (log_recovery.h), mend.
 #include <algorithm>
 
+#include "base/mutant.h"
 #include "storage/segment_log.h"
 
 namespace mesh::storage {
@@ -45,7 +46,7 @@ Result<raft::RecoveredLog> SegmentLog::open_steps() {
   raft::RecoveredLog recovered;
   recovered.hard_state = control().hard_state;
   recovered.base = control().base;
-  recovered.damaged = control().damaged_through > raft::Index(0);
+  recovered.damaged = MESH_MUTANT(DamageNotStored) ? found.damage.has_value() : control().damaged_through > raft::Index(0);
   if (joins) hand_out(std::move(found.entries), recovered);
   return recovered;
 }

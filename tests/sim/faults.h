@@ -33,6 +33,7 @@ class FaultTarget {
   virtual void spoil_state(HostId) {}                           // its state changes unnoticed; spares it if too many are damaged
   virtual void lose_tables() {}                                 // of all servers that can make their state anew from the log, else of one
   virtual void slow_disk(HostId, bool) {}                       // as its driver judges it
+  virtual void propose_many(HostId) {}                          // a burst of writes; REQUIRES up
   virtual void change_members() = 0;
   virtual void change_member(HostId asked, const raft::MembershipChange& change) = 0;
   virtual void restore_members() = 0;                           // one step towards all servers as voters

@@ -1,6 +1,6 @@
 # The deterministic simulator. sim_parts: what depends on no product code but base; sim: whole clusters.
 sim_parts_lib = static_library('sim_parts',
-  'client.cc', 'cuts.cc', 'event_queue.cc', 'faults.cc', 'linearize.cc', 'network.cc', 'outcome.cc', 'plays.cc', 'process.cc', 'profile.cc',
+  'adversary.cc', 'client.cc', 'cuts.cc', 'event_queue.cc', 'faults.cc', 'linearize.cc', 'network.cc', 'outcome.cc', 'plays.cc', 'process.cc', 'profile.cc',
   'raft_checker.cc', 'kv.cc', 'sim_tables.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [raft])
 sim_parts = declare_dependency(link_with: sim_parts_lib, include_directories: root, dependencies: [raft])

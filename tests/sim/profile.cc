@@ -195,6 +195,26 @@ Profile draw_profile(Rng& rng) {
   return out;
 }
 
+Profile draw_raft_profile(Rng& rng, std::uint64_t seed) {
+  Profile out = draw_profile(rng);
+  if (seed % 4 != 0 || out.play != Play::None || out.calm) return out;
+  out.focus = seed % 8 == 0 ? Focus::Elections : Focus::Repair;
+  out.servers = std::max<HostId>(out.servers, 3);
+  out.spares = 0;
+  out.clients = 2;
+  out.faults_for = seconds(30);
+  out.faults = FaultProfile{};
+  out.faults.partition_every = seconds(2);
+  out.faults.partition_max = seconds(1);
+  out.faults.transfer_every = seconds(3);
+  out.network = calm_network();
+  out.load.think_mean = milliseconds(40);
+  out.load.answer_timeout = milliseconds(100);
+  out.load.filler_max = 200;
+  out.core.append_bytes_max = draw_bytes(rng, 100, 3'000);  // a repair takes several messages
+  return out;
+}
+
 std::string describe(const Profile& p) {
   std::string out = fmt::format(
       "{}+{} servers, {} clients, {} keys, {} ms of faults; loss {} ppm, doubles {} ppm, clogs {} ppm, delay {} us, sync {} "
@@ -204,6 +224,7 @@ std::string describe(const Profile& p) {
       duration_cast<microseconds>(p.disk.sync_mean).count(), p.disk.stall_ppm, p.disk.lose_ppm, p.disk.tear_ppm,
       p.core.compact_bytes.value());
   if (p.play != Play::None) out += fmt::format(", play {}", static_cast<int>(p.play));
+  if (p.focus != Focus::None) out += p.focus == Focus::Elections ? ", focus on elections" : ", focus on repair";
   out += every("crash", p.faults.crash_every, p.faults.down_max);
   out += every("pause", p.faults.pause_every, p.faults.pause_max);
   out += every("partition", p.faults.partition_every, p.faults.partition_max);

@@ -17,6 +17,9 @@ namespace mesh::sim {
 // A script of faults that the run repeats (plays.h).
 enum class Play : std::uint8_t { None, SplitChange, HastyVoter, LateAnswers, DeafHandOver, RottenCut, UnheardRepair, RottenRead, WrongState, AllSlow, LostTables, Outcast, LonelyLeader };
 
+// What the adversary of a run concentrates on (adversary.h).
+enum class Focus : std::uint8_t { None, Elections, Repair };
+
 // Mean time between faults of a kind over the whole cluster; zero: never.
 struct FaultProfile {
   Duration crash_every{};
@@ -62,6 +65,7 @@ struct DriverProfile {
 
 struct Profile {
   Play play = Play::None;
+  Focus focus = Focus::None;
   bool calm = false;  // no fault of any kind: one leader for the whole run, every request answered
   HostId servers = 3;
   HostId clients = 4;
@@ -77,6 +81,8 @@ struct Profile {
 };
 
 [[nodiscard]] Profile draw_profile(Rng& rng);
+// The same for a run of Raft alone. Of every eight seeds, one focuses on elections and one on log repair.
+[[nodiscard]] Profile draw_raft_profile(Rng& rng, std::uint64_t seed);
 // The network after the faults: what a healthy machine room gives.
 [[nodiscard]] NetworkProfile calm_network();
 

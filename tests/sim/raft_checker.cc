@@ -18,6 +18,14 @@ std::uint64_t place(raft::Index index, raft::Term term) { return index.value() <
 
 }  // namespace
 
+std::optional<std::uint64_t> repair_nonce(const raft::Message& message) {
+  if (const auto* body = std::get_if<raft::AppendRequest>(&message.body)) return body->repair.nonce;
+  if (const auto* body = std::get_if<raft::Heartbeat>(&message.body)) return body->repair.nonce;
+  if (const auto* body = std::get_if<raft::AppendResponse>(&message.body)) return body->repair_nonce;
+  if (const auto* body = std::get_if<raft::HeartbeatResponse>(&message.body)) return body->repair_nonce;
+  return std::nullopt;
+}
+
 const RaftChecker::Written* RaftChecker::Shadow::at(raft::Index index) const {
   if (index <= base || index > last()) return nullptr;
   return &entries[index - base - 1];
@@ -53,6 +61,8 @@ void RaftChecker::on_recovered(HostId host, const raft::RecoveredState& recovere
   if (!log.damaged) check_recovered_log(host, found, in_flight);
   if (log.damaged && !rotten) violation("server {}: recovered log is called damaged, but nothing was", host);
   shadows_[host] = std::move(found);
+  if (log.damaged) under_repair_[host] = {committed_before(log.hard_state.term + 1)};
+  else end_repair(host);
   seen_commit_[host] = raft::Index(0);
   seen_applied_[host] = recovered.tables.applied;
 }
@@ -84,12 +94,85 @@ void RaftChecker::check_recovered_log(HostId host, const Shadow& found, const ra
   }
 }
 
-void RaftChecker::on_durable(HostId host, const raft::PersistBatch& batch) { shadows_[host].write(batch); }
+void RaftChecker::on_durable(HostId host, const raft::PersistBatch& batch) {
+  const raft::HardState before = shadows_[host].hard_state;
+  shadows_[host].write(batch);
+  const raft::HardState after = shadows_[host].hard_state;
+  if (after.term == before.term && before.vote != raft::kNoServer && after.vote != before.vote) {
+    violation("server {} withdraws its vote in term {}", host, after.term.value());
+  }
+  if (batch.clear_damage) end_repair(host);
+}
+
+void RaftChecker::end_repair(HostId host) {
+  if (under_repair_.contains(host)) check_restored(host);
+  under_repair_.erase(host);
+}
+
+void RaftChecker::check_restored(HostId host) const {
+  const raft::Index needed = under_repair_.at(host).needed;
+  const Shadow& disk = shadows_[host];
+  if (needed <= std::max(disk.base, disk.installed)) return;
+  const Written* entry = disk.at(needed);
+  if (entry == nullptr || entry->term != committed_[needed.value()]) {
+    violation("server {} counts as repaired without committed entry {}", host, needed.value());
+  }
+}
+
+// A leader that knew of a repair and stops mentioning it takes the follower's log for intact.
+void RaftChecker::follow_repair(const raft::Message& message) {
+  const bool from_leader = std::holds_alternative<raft::AppendRequest>(message.body) ||
+                           std::holds_alternative<raft::Heartbeat>(message.body);
+  const auto nonce = repair_nonce(message);
+  const auto found = under_repair_.find(host_of(from_leader ? message.to : message.from));
+  if (!nonce || found == under_repair_.end()) return;
+  OpenRepair& repair = found->second;
+  if (!from_leader) repair.nonce = *nonce;
+  else if (*nonce != 0 && *nonce == repair.nonce) repair.known_in = message.term;
+  else if (*nonce == 0 && repair.known_in == message.term) check_restored(found->first);
+}
+
+raft::Index RaftChecker::committed_before(raft::Term term) const {
+  raft::Index last = committed();
+  while (last > raft::Index(0) && committed_in_[last.value()] >= term) last = last - 1;
+  return last;
+}
+
+// A request for votes counts as the candidate's vote for itself.
+void RaftChecker::record_vote(HostId host, const raft::Message& message) {
+  const auto* request = std::get_if<raft::VoteRequest>(&message.body);
+  const auto* response = std::get_if<raft::VoteResponse>(&message.body);
+  const bool campaigns = request != nullptr;
+  if (!campaigns && (response == nullptr || !response->granted)) return;
+  if (under_repair_.contains(host)) violation("server {} votes with a damaged log", host);
+  if (campaigns ? request->pre : response->pre) return;
+  const raft::Term term = message.term;
+  if (!campaigns && response->asked != term) violation("server {} votes in a term that it has left", host);
+  const raft::ServerId candidate = campaigns ? message.from : message.to;
+  if (votes_.try_emplace({term, host}, candidate).first->second != candidate) {
+    violation("server {} votes twice in term {}", host, term.value());
+  }
+}
+
+void RaftChecker::check_votes(HostId leader, const raft::Core& core) const {
+  const auto& voters = core.configuration().voters;
+  const auto count = std::count_if(voters.begin(), voters.end(), [&](raft::ServerId voter) {
+    const auto vote = votes_.find({core.term(), host_of(voter)});
+    return voter == id_of(leader) || (vote != votes_.end() && vote->second == id_of(leader));
+  });
+  if (static_cast<std::size_t>(count) * 2 <= voters.size()) {
+    violation("server {} leads term {} with {} of {} votes", leader, core.term().value(), count, voters.size());
+  }
+}
 
 void RaftChecker::after_step(HostId host, const Before& before, const raft::Core& core, const raft::Actions& actions) {
   check_leader(host, before, core);
   if (actions.persist) check_batch(host, core, *actions.persist);
-  for (const raft::Message& message : actions.messages) check_promises(host, message);
+  for (const raft::Message& message : actions.messages) {
+    check_promises(host, message);
+    record_vote(host, message);
+    follow_repair(message);
+  }
   check_commit(host, before, core);
 }
 
@@ -105,9 +188,9 @@ void RaftChecker::check_leader(HostId host, const Before& before, const raft::Co
   if (durable.term != core.term() || durable.vote != id_of(host)) {
     violation("server {} leads term {} with no durable vote for itself", host, core.term().value());
   }
+  check_votes(host, core);
   // One that was paused may come to lead an old term late; what was committed since then it need not have.
-  raft::Index last = committed();
-  while (last > raft::Index(0) && committed_in_[last.value()] >= core.term()) last = last - 1;
+  const raft::Index last = committed_before(core.term());
   const bool complete = last <= core.base().index ||
                         (core.last().index >= last && core.term_at(last) == committed_[last.value()]);
   if (!complete) {

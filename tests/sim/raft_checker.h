@@ -1,6 +1,8 @@
 // Sees every server of a run from outside and holds the whole cluster to what Raft promises, after every step:
 //
 //   election safety       at most one leader in a term
+//   elected by a quorum   a majority voted for the leader in its term; nobody votes twice or with a damaged log
+//   complete repair       a log stops counting as damaged only when it holds the committed entries that it may have lost
 //   log matching          entries with one index and term are equal, and so is all before them
 //   leader completeness   a new leader's log holds everything that was committed in the terms before
 //   own-term commit       a leader counts replicas only for an entry of its own term
@@ -14,6 +16,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <unordered_map>
 #include <vector>
@@ -27,6 +30,9 @@ namespace mesh::sim {
 
 [[nodiscard]] constexpr raft::ServerId id_of(HostId host) { return raft::ServerId(std::uint64_t{host} + 1); }
 [[nodiscard]] constexpr HostId host_of(raft::ServerId id) { return static_cast<HostId>(id.value() - 1); }
+
+// The repair that a message between a leader and a follower refers to; 0 if none, nullopt for other messages.
+[[nodiscard]] std::optional<std::uint64_t> repair_nonce(const raft::Message& message);
 
 class RaftChecker {
  public:
@@ -75,6 +81,11 @@ class RaftChecker {
     [[nodiscard]] const Written* at(raft::Index index) const;
     void write(const raft::PersistBatch& batch);
   };
+  struct OpenRepair {
+    raft::Index needed;       // the last entry that it must restore
+    std::uint64_t nonce = 0;  // of the running process
+    raft::Term known_in{};    // the term whose leader has learned of that nonce
+  };
   struct Link {
     std::uint64_t hash = 0;
     raft::Term previous_term;
@@ -84,12 +95,20 @@ class RaftChecker {
                       const char* what);
   void check_recovered_log(HostId host, const Shadow& found, const raft::PersistBatch* in_flight) const;
   void check_leader(HostId host, const Before& before, const raft::Core& core);
+  void check_votes(HostId leader, const raft::Core& core) const;
+  void record_vote(HostId host, const raft::Message& message);
+  void follow_repair(const raft::Message& message);
+  void check_restored(HostId host) const;
+  void end_repair(HostId host);
+  [[nodiscard]] raft::Index committed_before(raft::Term term) const;
   void check_batch(HostId host, const raft::Core& core, const raft::PersistBatch& batch);
   void check_promises(HostId host, const raft::Message& message) const;
   void check_commit(HostId host, const Before& before, const raft::Core& core);
   void check_quorum_holds(HostId leader, const raft::Core& core, raft::Index index, raft::Term term) const;
 
   std::vector<Shadow> shadows_;
+  std::map<std::pair<raft::Term, HostId>, raft::ServerId> votes_;  // the candidate, by term and voter
+  std::map<HostId, OpenRepair> under_repair_;
   bool rot_seen_ = false;  // what was acknowledged may be gone: commits are no longer counted on the disks
   std::vector<raft::Index> seen_commit_;
   std::vector<raft::Index> seen_applied_;

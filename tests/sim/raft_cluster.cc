@@ -25,15 +25,17 @@ raft::Configuration founders_of(HostId servers) {
 }  // namespace
 
 RaftCluster::RaftCluster(std::uint64_t seed, const Cuts& cuts)
-    : seed_(seed), rng_(seed), profile_(draw_cut(rng_, cuts, draw_profile)),
+    : seed_(seed), rng_(seed), profile_(draw_cut(rng_, cuts, [seed](Rng& rng) { return draw_raft_profile(rng, seed); })),
       network_(queue_, rng_.fork(), profile_.network, servers() + profile_.clients,
                [this](HostId from, HostId to, Bytes message) { deliver(from, to, std::move(message)); }),
       checker_(servers()), faults_(queue_, network_, *this, rng_.fork(), profile_.faults, cuts),
       plays_(queue_, network_, *this, rng_.fork(), profile_.play),
-      hooks_{.leads = [this](HostId host) { plays_.on_leader(host); },
-             .truncated = [this](HostId host) { plays_.on_truncated(host); },
-             .repairing = [this](HostId host) { plays_.on_repairing(host); },
-             .whole = [this](HostId host) { plays_.on_whole(host); }} {
+      adversary_(queue_, network_, *this, Rng(~seed), profile_.focus),
+      hooks_{.leads = [this](HostId host) { plays_.on_leader(host), adversary_.on_leader(host); },
+             .truncated = [this](HostId host) { plays_.on_truncated(host), adversary_.on_truncated(host); },
+             .repairing = [this](HostId host) { plays_.on_repairing(host), adversary_.on_repairing(host); },
+             .whole = [this](HostId host) { plays_.on_whole(host); },
+             .intercepts = [this](const raft::Message& message) { return adversary_.intercept(message); }} {
   const Surroundings around{queue_, network_, checker_, profile_, hooks_};
   for (HostId host = 0; host < servers(); ++host) {
     const HostId founders = host < profile_.servers ? profile_.servers : 0;
@@ -86,6 +88,7 @@ void RaftCluster::heal() {
   profile_.driver.fail_ppm = 0;
   network_.set_profile(calm_network());
   plays_.stop();
+  adversary_.stop();
   for (const auto& server : servers_) server->end_disk_faults();
   faults_.stop();
 }
@@ -291,6 +294,12 @@ void RaftCluster::rot_truncation(HostId host) {
 
 std::vector<raft::ServerId> RaftCluster::voters(HostId as_seen_by) const {
   return servers_[as_seen_by]->core()->configuration().voters;
+}
+
+void RaftCluster::propose_many(HostId host) {
+  model::KvCommand write;
+  write.key = "burst";
+  for (int n = 0; n < 40; ++n) servers_[host]->propose(model::make_command(write));
 }
 
 void RaftCluster::restore_members() {

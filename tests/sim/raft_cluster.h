@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/rng.h"
+#include "tests/sim/adversary.h"
 #include "tests/sim/client.h"
 #include "tests/sim/event_queue.h"
 #include "tests/sim/faults.h"
@@ -58,6 +59,7 @@ class RaftCluster final : public FaultTarget {
   void spoil_state(HostId host) override;
   void lose_tables() override;
   void slow_disk(HostId host, bool slow) override { servers_[host]->slow_disk(slow); }
+  void propose_many(HostId host) override;
   void change_members() override;
   void change_member(HostId asked, const raft::MembershipChange& change) override { servers_[asked]->change_membership(change); }
   void restore_members() override;
@@ -98,6 +100,7 @@ class RaftCluster final : public FaultTarget {
   std::vector<std::unique_ptr<Client>> clients_;
   FaultInjector faults_;
   Plays plays_;
+  Adversary adversary_;
   Hooks hooks_;
 };
 

@@ -234,6 +234,7 @@ void Server::carry_out(raft::Actions actions) {
   for (const raft::Outcome& outcome : actions.outcomes) carry_out(outcome);
   for (const raft::Message& message : actions.messages) {
     TRACE(around_.queue, "  {} -> {}: {}", host_, host_of(message.to), raft::describe(message));
+    if (around_.hooks.intercepts(message)) continue;
     if (host_of(message.to) < servers() && speaks(host_of(message.to))) around_.network.send(host_, host_of(message.to), raft::encode_message(message));
   }
   if (actions.persist) persist(std::move(*actions.persist));

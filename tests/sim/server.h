@@ -36,6 +36,7 @@ struct Hooks {
   std::function<void(HostId)> repairing = [](HostId) {};  // its damaged log has taken entries, durably
   std::function<void(HostId)> whole = [](HostId) {};      // the damage is mended, durably
   std::function<bool(HostId self, HostId other)> speaks = nullptr;  // whether it exchanges messages with the other; null: with all
+  std::function<bool(const raft::Message&)> intercepts = [](const raft::Message&) { return false; };  // true: not sent now
 };
 
 struct Surroundings {
