@@ -23,9 +23,9 @@ proxy::RequestLimits limits_of(const RatePlan& plan) {
   return proxy::RequestLimits(declared);
 }
 
-class Run {
+class RateRun {
  public:
-  explicit Run(const RatePlan& plan)
+  explicit RateRun(const RatePlan& plan)
       : plan_(plan), limits_(limits_of(plan)), rng_(plan.seed), hosts_(plan.hosts.size()), shares_(MonoTime{}), seconds_(static_cast<std::size_t>(plan.lasts / seconds(1)) + 1) {}
 
   RateFigures take() {
@@ -109,6 +109,6 @@ class Run {
 
 }  // namespace
 
-RateFigures run_shared_rate(const RatePlan& plan) { return Run(plan).take(); }
+RateFigures run_shared_rate(const RatePlan& plan) { return RateRun(plan).take(); }
 
 }  // namespace mesh::sim
