@@ -7,11 +7,14 @@
 #include "agent/checks/alias.h"
 #include "agent/identity/join.h"
 #include "base/clock.h"
+#include "base/file.h"
 #include "base/log.h"
 #include "model/names.h"
 #include "model/token.h"
 
 namespace mesh::agent {
+
+constexpr const char* kRemovedMarker = "/cache/removed";
 
 Agent::Agent(net::Loop& loop, net::RpcChannel& channel, Rng rng, const AgentOptions& options, OnView on_view)
     : loop_(loop),
@@ -73,6 +76,7 @@ void Agent::leave_out_forbidden() {
 
 // Behind the configuration, whose services win over those that were kept.
 void Agent::restore() {
+  (void)remove_tree(options_.data_dir + kRemovedMarker);  // written again if the removal still holds
   store_ = std::make_unique<LocalStore>(loop_, *disk_, options_.data_dir, [this] { release_waiters(); });
   cache_ = std::make_unique<CatalogCache>(
       loop_, *disk_, CatalogCache::Options{.data_dir = options_.data_dir, .cluster_id = options_.cluster_id});
@@ -293,6 +297,8 @@ void Agent::ask_status() {
 void Agent::told_removed() {
   status_timer_.start_after(kStatusInterval);
   if (!on_removed_ || (left_ && loop_.now() < left_at_ + kLeftGrace)) return;
+  // Lets `meshctl doctor` explain why the agent has stopped. The error below is logged in any case.
+  if (disk_ && make_dirs(options_.data_dir + "/cache").ok()) (void)write_file_atomic(options_.data_dir + kRemovedMarker, "");
   auto tell = std::exchange(on_removed_, {});
   tell(error(Code::Denied,
              "this node ({}) was removed from the mesh, by a 'meshctl leave' that did not come to its end or by 'meshctl cluster remove' "

@@ -92,6 +92,7 @@ class Agent {
   void set_members(MembersPtr members);
   // One was heard: if it is meant for this node, the next views have it.
   void hear_event(const gossip::UserEvent& event);
+  [[nodiscard]] ServerClient& servers() { return servers_; }
   // For others on the agent loop that write small files; null without a data directory. They must go before the agent.
   [[nodiscard]] net::BlockingWorker* disk() { return disk_.get(); }
 

@@ -61,6 +61,10 @@ struct TlsFiles::Look {
   }
 };
 
+Result<TlsFileContent> TlsFiles::read(const TlsFileNames& names) {
+  return names.key.empty() ? Look::roots(names, nullptr) : Look::identity(names, nullptr);
+}
+
 TlsFiles::TlsFiles(net::Loop& loop, net::BlockingWorker& disk, MetricRegistry& metrics, UniqueFunction<void()> on_change)
     : disk_(disk),
       on_change_(std::move(on_change)),

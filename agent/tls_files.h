@@ -31,6 +31,9 @@ class TlsFiles {
   TlsFiles(const TlsFiles&) = delete;
   TlsFiles& operator=(const TlsFiles&) = delete;
 
+  // Reads and validates the files. Blocking; any thread.
+  [[nodiscard]] static Result<TlsFileContent> read(const TlsFileNames& names);
+
   // The services may have changed. system_roots: somebody else needs those that the host believes, too.
   void update(const LocalState& local, bool system_roots = false);
   // Never null.

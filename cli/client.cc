@@ -57,6 +57,7 @@ Code code_beside(const net::HttpResponse& answer) {
 Error refusal(const net::HttpResponse& answer, std::string_view path) {
   std::string text = first_line(answer.body);
   if (text.empty()) text = fmt::format("{} ({})", net::reason_phrase(answer.status), answer.status);
+  if (const auto hint = answer.headers.get("X-Mesh-Hint")) text += ": " + printable(*hint);
   switch (answer.status) {
     case 400: return error(Code::Invalid, "{}", text);
     case 401:

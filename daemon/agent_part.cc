@@ -5,6 +5,7 @@
 
 #include <fmt/ranges.h>
 
+#include "agent/doctor/cluster.h"
 #include "agent/proxy/explain.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -29,7 +30,7 @@ Error not_joined() { return error(Code::Precondition, "this host has joined no m
 }  // namespace
 
 AgentPart::AgentPart(net::Loop& loop, MetricRegistry& metrics, UniqueFunction<void()> on_serving)
-    : loop_(loop), metrics_(metrics), on_serving_(std::move(on_serving)), api_(metrics), doctor_(loop, [this] { return facts(); }), rng_(0) {}
+    : loop_(loop), metrics_(metrics), on_serving_(std::move(on_serving)), api_(metrics), doctor_(loop, [this] { return doctor_input(); }), rng_(0) {}
 
 Status AgentPart::open(Options options, Connect connect, Rng rng) {
   options_ = std::move(options);
@@ -46,7 +47,7 @@ Status AgentPart::open(Options options, Connect connect, Rng rng) {
                                           [this](agent::AgentViewPtr view) { on_view(std::move(view)); });
   MESH_TRY_STATUS(
       api_.open(options_.config, connect(api_.loop()), *agent_, loop_,
-                {examine(), fire_event(), list_connections(), explain(), identify(), open_tap(), read_config_again(), readiness()},
+                {examine(), fire_event(), list_connections(), explain(), probe(), identify(), open_tap(), read_config_again(), readiness()},
                 rng.fork()));
   http_at_ = api_.http_endpoints();
   dns_at_ = api_.dns_addresses();
@@ -175,6 +176,10 @@ void AgentPart::commit_reload(PreparedReload prepared) {
   // The next reload is compared with these.
   options_.config.dns = config.dns;
   options_.config.tokens = config.tokens;
+  // The doctor compares the files on disk with these.
+  options_.config.services = config.services;
+  options_.config.checks = config.checks;
+  options_.config.https = config.https;
 }
 
 agent::DoctorFacts AgentPart::facts() {
@@ -194,13 +199,38 @@ agent::DoctorFacts AgentPart::facts() {
   return facts;
 }
 
-// From the API loop to the doctor on the agent loop, and back.
+DoctorInput AgentPart::doctor_input() {
+  DoctorInput input{.facts = facts(), .view = agent_->view()};
+  if (mesh_ == nullptr) return input;
+  if (options_.read_config) input.files = FileCheck{options_.read_config, options_.config, options_.agent.node, server_};
+  const gossip::Driver& driver = gossip_->driver();
+  input.network = {.seal = driver.seal(),
+                   .own_id = driver.self().id,
+                   .own_address = gossip::from_peer(driver.self().address),
+                   .bind = driver.local().ip,
+                   .peers = agent::doctor::select_peers(*input.view, rng_)};
+  input.servers = &agent_->servers();
+  input.data_plane = &mesh_->proxy();
+  input.snapshot = mesh_->snapshot();
+  return input;
+}
+
+agent::ExamineDone AgentPart::on_api_loop(agent::ExamineDone done) {
+  return [api = api_.loop().ref(), done = std::move(done)](Result<model::Diagnosis> diagnosis) mutable {
+    api.post([done = std::move(done), diagnosis = std::move(diagnosis)]() mutable { done(std::move(diagnosis)); });
+  };
+}
+
 agent::Examine AgentPart::examine() {
   return [this](agent::ExamineDone done) {
-    loop_.post([this, done = std::move(done)]() mutable {
-      doctor_.examine([api = api_.loop().ref(), done = std::move(done)](Result<model::Diagnosis> diagnosis) mutable {
-        api.post([done = std::move(done), diagnosis = std::move(diagnosis)]() mutable { done(std::move(diagnosis)); });
-      });
+    loop_.post([this, done = std::move(done)]() mutable { doctor_.examine(on_api_loop(std::move(done))); });
+  };
+}
+
+agent::Explain AgentPart::probe() {
+  return [this](model::ExplainQuestion question, agent::ExamineDone done) {
+    loop_.post([this, question = std::move(question), done = std::move(done)]() mutable {
+      doctor_.probe(question, on_api_loop(std::move(done)));
     });
   };
 }

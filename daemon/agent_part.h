@@ -16,6 +16,7 @@
 #include "base/rng.h"
 #include "daemon/api_loop.h"
 #include "daemon/doctor.h"
+#include "daemon/doctor_run.h"
 #include "daemon/gossip_keys.h"
 #include "daemon/gossip_part.h"
 #include "daemon/mesh_part.h"
@@ -47,6 +48,7 @@ class AgentPart {
     agent::AgentOptions agent{};
     std::optional<Membership> membership = {};
     UniqueFunction<agent::ReloadResult()> reload = {};  // reads the configuration again; on the agent loop; may be empty
+    ConfigReader read_config = {};  // for the doctor, on its thread; may be empty
   };
   // A channel to the servers, for one loop. Called from open(), once for each loop that needs one.
   using Connect = UniqueFunction<std::unique_ptr<net::RpcChannel>(net::Loop&)>;
@@ -97,7 +99,10 @@ class AgentPart {
   void start_discovery();
   void on_view(agent::AgentViewPtr view);
   [[nodiscard]] agent::DoctorFacts facts();
+  [[nodiscard]] DoctorInput doctor_input();
   [[nodiscard]] agent::Examine examine();
+  [[nodiscard]] agent::Explain probe();
+  [[nodiscard]] agent::ExamineDone on_api_loop(agent::ExamineDone done);
   [[nodiscard]] agent::FireEvent fire_event();
   [[nodiscard]] agent::CheckReady readiness();
   [[nodiscard]] agent::ListConnections list_connections();

@@ -3,22 +3,12 @@
 #include <algorithm>
 #include <utility>
 
-#include "agent/doctor/findings.h"
-#include "agent/doctor/look.h"
 #include "daemon/mesh_part.h"
 
 namespace mesh::daemon {
 namespace {
 
 using net::PortProtocol;
-
-model::Diagnosis diagnose(agent::DoctorFacts facts) {
-  agent::look_at_host(facts);
-  model::Diagnosis diagnosis;
-  diagnosis.findings = agent::findings_of(facts);
-  diagnosis.node = std::move(facts.node);
-  return diagnosis;
-}
 
 void add_port(const DoctorSources& from, agent::DoctorFacts& to, std::string key, std::int32_t port, PortProtocol protocol) {
   const auto bind = net::IpAddress::parse(from.config.bind);
@@ -83,10 +73,11 @@ void add_exposures(const DoctorSources& from, agent::DoctorFacts& to) {
   }
 }
 
-void add_ingress(const proxy::ProxySnapshot& snapshot, agent::DoctorFacts& to) {
+void add_listeners(const proxy::ProxySnapshot& snapshot, agent::DoctorFacts& to) {
   for (const proxy::ServiceBind& bind : *snapshot.binds)
-    if (bind.ingress != nullptr)
-      to.ports.push_back({.key = fmt::format("ingress of {}", bind.owner), .protocol = PortProtocol::Tcp, .where = bind.at.address()});
+    if (!bind.at.is_unix())
+      to.ports.push_back({.key = fmt::format("{} of {}", bind.ingress != nullptr ? "ingress" : "upstream", bind.owner),
+                          .protocol = PortProtocol::Tcp, .where = bind.at.address()});
 }
 
 agent::ServersFact servers_fact(const DoctorSources& from, MonoTime now) {
@@ -149,7 +140,7 @@ agent::DoctorFacts facts_from(const DoctorSources& from, MonoTime now) {
   if (from.view.kv_bytes_max != 0) facts.keys = agent::KeysFact{.bytes = from.view.kv_bytes, .bytes_max = from.view.kv_bytes_max};
   if (from.mesh == nullptr) return facts;
   add_exposures(from, facts);
-  if (const auto& snapshot = from.mesh->snapshot()) add_ingress(*snapshot, facts);
+  if (const auto& snapshot = from.mesh->snapshot()) add_listeners(*snapshot, facts);
   facts.pool = from.pool;
   facts.certificates = from.mesh->certificates();
   facts.authority_ends = from.mesh->authority_ends();
@@ -162,18 +153,6 @@ agent::DoctorFacts facts_from(const DoctorSources& from, MonoTime now) {
   if (from.server) facts.data_dir->bytes_wanted = 2 * from.view.kv_bytes;  // a state that replaces another stands beside it
   if (from.server && from.config.snapshots.interval > Duration{}) facts.snapshots = snapshots_fact(from.config);
   return facts;
-}
-
-void Doctor::examine(agent::ExamineDone done) {
-  if (waiting_.size() >= kDoctorWaitersMax)
-    return loop_.defer([done = std::move(done)]() mutable { done(error(Code::Overloaded, "{} wait for the doctor already", kDoctorWaitersMax)); });
-  waiting_.push_back(std::move(done));
-  if (waiting_.size() > 1) return;
-  if (worker_ == nullptr) worker_ = std::make_unique<net::BlockingWorker>(loop_.ref(), "doctor");
-  worker_->run([facts = gather_()]() mutable { return diagnose(std::move(facts)); },
-               [this](const model::Diagnosis& diagnosis) {
-                 for (auto& waiter : std::exchange(waiting_, {})) waiter(diagnosis);
-               });
 }
 
 }  // namespace mesh::daemon

@@ -9,6 +9,7 @@ steering = declare_dependency(link_with: steering_lib, include_directories: root
 # What both programs are made of: the agent.
 daemon_deps = [base, model, net, gossip_driver, agent, agent_dns, agent_http_api, agent_proxy, cli, steering]
 daemon_lib = static_library('daemon', 'agent_part.cc', 'agent_verbs.cc', 'api_loop.cc', 'burst_memory.cc', 'caller_proof.cc', 'command_line.cc', 'descriptors.cc', 'doctor.cc',
+  'doctor_files.cc', 'doctor_run.cc',
   'gossip_keys.cc', 'gossip_part.cc', 'gossip_peers.cc', 'host_config.cc', 'join.cc', 'line_log.cc', 'mesh_part.cc', 'node_process.cc', 'notify.cc', 'parcel.cc', 'process.cc', 'process_metrics.cc',
   'https_files.cc', 'startup.cc',
   'member_search.cc',

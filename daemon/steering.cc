@@ -28,7 +28,7 @@ Steering without_helper(const SteerState& state) {
   return {SteeringMode::Listeners, true, fmt::format("{}: {}", kListenersOnly, state.failure),
           state.link == SteerState::Link::Refused
               ? std::string("start meshd-steer with --user set to the user that meshd runs as")
-              : fmt::format("start it: systemctl enable --now meshd-steer, or as root: meshd-steer serve --socket {}",
+              : fmt::format("run 'systemctl enable --now meshd-steer', or as root 'meshd-steer serve --socket {}'",
                             state.socket_path)};
 }
 

@@ -77,6 +77,7 @@ class Driver final : private StreamUser {
   [[nodiscard]] MemberView self() const { return core_->self(); }
   [[nodiscard]] std::vector<MemberView> members() const { return core_->members(); }
   [[nodiscard]] std::optional<MemberView> find(const NodeId& id) const { return core_->find(id); }
+  [[nodiscard]] std::shared_ptr<const Seal> seal() const { return core_->seal(); }
   [[nodiscard]] Counts counts() const { return core_->counts(); }
 
   // The last host of another pool that talked to this one, or that this one talked to.

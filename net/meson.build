@@ -44,7 +44,8 @@ net_kwargs = {'include_directories': root, 'implicit_include_directories': false
 net_loop_lib = static_library('net_loop', 'loop.cc', 'timer_uv.cc', kwargs: net_kwargs)
 net_crypto_lib = static_library('net_crypto', crypto_sources, kwargs: net_kwargs)
 net_lib = static_library('net',
-  'address.cc', 'cgroup_tree.cc', 'connect.cc', 'document_fetch.cc', 'gunzip.cc', 'gzip.cc', 'handed_stream.cc', 'ip_network.cc', 'kept_sockets.cc', 'listener.cc', 'original_destination.cc', 'own_address.cc', 'port_owner.cc', 'reach.cc', 'readable.cc', 'resolv_conf.cc', 'resolver.cc',
+  'address.cc', 'cgroup_tree.cc', 'connect.cc', 'document_fetch.cc', 'gunzip.cc', 'gzip.cc',
+  'tar.cc', 'handed_stream.cc', 'ip_network.cc', 'kept_sockets.cc', 'listener.cc', 'original_destination.cc', 'own_address.cc', 'port_owner.cc', 'reach.cc', 'readable.cc', 'resolv_conf.cc', 'resolver.cc',
   'rpc.cc', 'rpc_dial.cc', 'rpc_grpc.cc', 'rpc_half.cc', 'rpc_http2_channel.cc', 'rpc_http2_listener.cc', 'rpc_local.cc',
   'rpc_metrics.cc', 'rpc_redial.cc', 'rpc_tls.cc',
   'send_batch.cc', 'signal.cc', 'socket_access.cc', 'socket_owner.cc', 'sockets.cc', 'stream.cc', 'stream_share.cc', 'tcp_limits.cc',

@@ -43,6 +43,7 @@ e2e_tests = {
   'clone': {},
   'cluster': {},
   'connections': {},
+  'debug': {'needs': needs_bpf + ['[programs]']},
   'dev': {'args': [meshd, meshctl], 'needs': []},
   'dns': {},
   'enforcement': {},
@@ -63,6 +64,7 @@ e2e_tests = {
   'outage': {},
   'policy': {},
   'pool': {},
+  'probe': {'needs': needs_bpf + ['[programs]']},
   'programs': {'needs': needs_bpf + ['[http]', '[programs]'], 'priority': 1},
   'reap': {'needs': ['root'], 'priority': 1},
   'reload': {},
@@ -74,6 +76,10 @@ e2e_tests = {
   'upstream_socket': {},
   'watch_lock': {},
 }
+foreach group : ['applications', 'files', 'firewall', 'gateways', 'hosts', 'membership', 'network', 'policy', 'servers',
+                 'steering', 'tokens']
+  e2e_tests += {'faults_' + group: {'script': 'faults', 'args': [build_root, group], 'needs': needs_bpf + ['[http]', '[programs]']}}
+endforeach
 foreach name, spec : e2e_tests
   script = files('e2e' / spec.get('script', name) + '_test.py')
   test('e2e_' + name, requires, args: [spec.get('needs', needs_bpf), '--', script, spec.get('args', build_root)],

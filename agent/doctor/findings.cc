@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "agent/doctor/finding.h"
 #include "agent/identity/join.h"
 #include "base/time_text.h"
 #include "model/protocol.h"
@@ -13,38 +14,17 @@
 namespace mesh::agent {
 namespace {
 
+using doctor::fault;
+using doctor::Findings;
+using doctor::ok;
+using doctor::Place;
+using doctor::rounded;
+using doctor::warning;
 using model::Finding;
-using model::FindingLevel;
-using Findings = std::vector<Finding>;
 
 constexpr std::string_view kResolvedStub = "127.0.0.53";
 constexpr Duration kAuthorityEndsWarning = hours(30 * 24);
 constexpr Duration kAuthorityEndsError = hours(7 * 24);  // from here on leaves are cut short
-
-struct Place {
-  std::string_view check;
-  std::string where;
-};
-
-Finding make(FindingLevel level, Place place, std::string what, std::string fix) {
-  Finding finding;
-  finding.level = level;
-  finding.check = place.check;
-  finding.where = std::move(place.where);
-  finding.what = std::move(what);
-  finding.fix = std::move(fix);
-  return finding;
-}
-
-Finding ok(Place place, std::string what) { return make(FindingLevel::Ok, std::move(place), std::move(what), {}); }
-Finding warning(Place place, std::string what, std::string fix) {
-  return make(FindingLevel::Warning, std::move(place), std::move(what), std::move(fix));
-}
-Finding fault(Place place, std::string what, std::string fix) {
-  return make(FindingLevel::Error, std::move(place), std::move(what), std::move(fix));
-}
-
-std::string rounded(Duration duration) { return format_duration(std::chrono::duration_cast<seconds>(duration)); }
 
 std::string mebibytes(std::uint64_t bytes) { return fmt::format("{} MiB", bytes >> 20); }
 
@@ -54,16 +34,16 @@ Finding of_port(const PortFact& port) {
   const std::string_view protocol = port.protocol == net::PortProtocol::Tcp ? "tcp" : "udp";
   Place place{"ports", fmt::format("{} {} ({})", protocol, port.where.to_string(), port.key)};
   if (port.ours) return ok(std::move(place), "this agent listens");
-  if (port.owner.empty()) return fault(std::move(place), "nobody listens", "restart the agent; its log says why it does not");
-  return fault(std::move(place), fmt::format("{} holds it", port.owner),
-               fmt::format("stop {}, or set {} in meshd.yaml, and restart the agent", port.owner, port.key));
+  if (port.owner.empty()) return fault(std::move(place), "the port is not open", "check that the address belongs to this host; the agent log has the error");
+  return fault(std::move(place), fmt::format("in use by {}", port.owner),
+               fmt::format("stop {}, or change {} in the configuration", port.owner, port.key));
 }
 
 Finding of_clock(Duration ahead) {
   Place place{"clock", "this host"};
   if (const std::string off = clock_warning(ahead); !off.empty())
-    return warning(std::move(place), off.substr(0, off.find(';')), "timedatectl set-ntp true; certificates are judged by the clock");
-  return ok(std::move(place), fmt::format("{} ms from the servers'", std::abs(duration_cast<milliseconds>(ahead).count())));
+    return warning(std::move(place), off.substr(0, off.find(';')), "run 'timedatectl set-ntp true'; certificate validation depends on the clock");
+  return ok(std::move(place), fmt::format("within {} ms of the servers", std::abs(duration_cast<milliseconds>(ahead).count())));
 }
 
 Finding of_servers(const ServersFact& servers) {
@@ -71,21 +51,21 @@ Finding of_servers(const ServersFact& servers) {
   Place place{"servers", servers.addresses.empty() ? std::string(nowhere) : fmt::format("{}", fmt::join(servers.addresses, ", "))};
   const std::string age = servers.age ? fmt::format("the catalog is {} old", rounded(*servers.age)) : "there is no catalog yet";
   if (!servers.connected)
-    return fault(std::move(place), fmt::format("none is reached ({}); {}", servers.link, age),
-                 "check that meshd-server runs there and that its port is open from here; names and traffic go on from what is known");
+    return fault(std::move(place), fmt::format("no server is reachable ({}); {}", servers.link, age),
+                 "run 'systemctl start meshd-server' on the servers, or open their RPC port to this host; DNS and traffic use the cached catalog meanwhile");
   if (servers.leader.empty())
-    return fault(std::move(place), fmt::format("a server answers but there is no leader; {}", age),
-                 "most of the servers must run and reach each other: 'meshctl cluster status' on each");
+    return fault(std::move(place), fmt::format("a server is reachable, but there is no leader; {}", age),
+                 "a majority of the servers must be running and connected: run 'systemctl start meshd-server' on those that are down");
   if (!servers.age || *servers.age > kCatalogAgeWarning)
-    return warning(std::move(place), age, "the servers are slow or overloaded: look at their log");
-  return ok(std::move(place), fmt::format("reached, {} leads", servers.leader));
+    return warning(std::move(place), age, "the servers are slow or overloaded; check their logs");
+  return ok(std::move(place), fmt::format("connected; the leader is {}", servers.leader));
 }
 
 Finding of_keys(const KeysFact& keys) {
   Place place{"keys", "the key-value store"};
   const std::string size = fmt::format("{} of {} MiB", keys.bytes >> 20, keys.bytes_max >> 20);
-  const std::string fix = "delete keys that nobody needs ('meshctl kv delete'), or raise limits.kv_mib in meshd.yaml on all servers and restart them";
-  if (keys.bytes >= keys.bytes_max) return fault(std::move(place), size + ": new keys are refused", fix);
+  const std::string fix = "delete unused keys ('meshctl kv delete'), or raise limits.kv_mib in meshd.yaml on all servers and restart them";
+  if (keys.bytes >= keys.bytes_max) return fault(std::move(place), size + ": new keys are rejected", fix);
   if (model::is_nearly_full(keys.bytes, keys.bytes_max)) return warning(std::move(place), size, fix);
   return ok(std::move(place), size);
 }
@@ -122,13 +102,13 @@ Finding of_certificate(const CertificateFact& held, WallTime now) {
   Place place{"certificates", held.service.empty() ? std::string("this node") : fmt::format("service {}", held.service)};
   const std::string failed = held.failure.empty() ? std::string() : fmt::format("; the last renewal failed: {}", held.failure);
   if (!held.not_after)
-    return warning(std::move(place), fmt::format("there is none{}", failed),
-                   "without one the service takes no part in the mesh; it comes when a server answers and the node's token allows the service");
+    return warning(std::move(place), fmt::format("not issued yet{}", failed),
+                   "check that a server is reachable and that the join token allows the service; it cannot use the mesh until then");
   const Duration left = *held.not_after - now;
-  const std::string fix = "certificates are renewed by the servers: mend what 'servers' says; it is tried again by itself";
+  const std::string fix = "resolve the `servers` finding; renewal is retried automatically";
   if (left <= Duration{}) return fault(std::move(place), fmt::format("expired {} ago{}", rounded(-left), failed), fix);
   if (now < *held.not_before)
-    return fault(std::move(place), fmt::format("valid only in {}", rounded(*held.not_before - now)), "this host's clock is behind: set it");
+    return fault(std::move(place), fmt::format("not valid for another {}", rounded(*held.not_before - now)), "this host's clock is behind; run 'timedatectl set-ntp true'");
   const bool late = left < (*held.not_after - *held.not_before) / 2;
   if (late || !held.failure.empty()) return warning(std::move(place), fmt::format("expires in {}{}", rounded(left), failed), fix);
   return ok(std::move(place), fmt::format("expires in {}", rounded(left)));
@@ -136,7 +116,7 @@ Finding of_certificate(const CertificateFact& held, WallTime now) {
 
 Finding of_authority(Duration left) {
   Place place{"certificates", "the mesh's authority"};
-  const std::string fix = "no certificate outlives it: 'meshctl ca rotate' replaces it; for an outside CA, 'meshctl ca request' first";
+  const std::string fix = "run 'meshctl ca rotate' (for an external CA, 'meshctl ca request' first); all certificates expire with the CA";
   if (left <= Duration{}) return fault(std::move(place), fmt::format("expired {} ago", rounded(-left)), fix);
   if (left < kAuthorityEndsError) return fault(std::move(place), fmt::format("expires in {}", rounded(left)), fix);
   const std::string what = fmt::format("expires in {} days", left / hours(24));
@@ -161,27 +141,27 @@ std::string for_dnsmasq(std::string server) {
 std::string resolver_fix(const DnsFact& dns, bool steered) {
   if (dns.server.empty()) return "this agent's DNS is off: set ports.dns in meshd.yaml";
   const bool resolved = std::find(dns.resolvers.begin(), dns.resolvers.end(), kResolvedStub) != dns.resolvers.end();
-  if (steered || resolved) return "'meshctl dns enable' has this host's resolver ask the agent";
-  return fmt::format("mend steering first, then 'meshctl dns enable'; or let your resolver forward: dnsmasq 'server=/{}/{}'", dns.domain, for_dnsmasq(dns.server));
+  if (steered || resolved) return "'meshctl dns enable' makes this host's resolver query the agent";
+  return fmt::format("fix steering, then run 'meshctl dns enable'; or forward the domain in your resolver (dnsmasq: `server=/{}/{}`)", dns.domain, for_dnsmasq(dns.server));
 }
 
 Finding of_dns(const DnsFact& dns, bool steered) {
   Place place{"dns", net::kResolvConf};
   const std::string asked = dns.resolvers.empty() ? std::string("127.0.0.1") : fmt::format("{}", fmt::join(dns.resolvers, ", "));
   if (!dns.failure.empty())
-    return fault(std::move(place), fmt::format("{} does not resolve by {}: {}", dns.name, asked, dns.failure), resolver_fix(dns, steered));
+    return fault(std::move(place), fmt::format("{} does not resolve through {}: {}", dns.name, asked, dns.failure), resolver_fix(dns, steered));
   if (std::find(dns.answers.begin(), dns.answers.end(), dns.expected) == dns.answers.end())
-    return fault(std::move(place), fmt::format("{} is {} by {}, not {}", dns.name, fmt::join(dns.answers, ", "), asked, dns.expected),
-                 fmt::format("somebody else answers for {}; {}", dns.domain, resolver_fix(dns, steered)));
-  return ok(std::move(place), fmt::format("{} resolves by {}", dns.name, asked));
+    return fault(std::move(place), fmt::format("{} resolves to {} through {}, but should be {}", dns.name, fmt::join(dns.answers, ", "), asked, dns.expected),
+                 fmt::format("another DNS server answers for {}; {}", dns.domain, resolver_fix(dns, steered)));
+  return ok(std::move(place), fmt::format("{} resolves through {}", dns.name, asked));
 }
 
 Finding of_data_dir(const DataDirFact& data) {
   Place place{"data", data.path};
-  if (!data.failure.empty()) return fault(std::move(place), data.failure, "the agent keeps its state there: mend the disk or the mount");
-  if (!data.trouble.empty()) return fault(std::move(place), data.trouble, fmt::format("chmod -R o-rwx {}", data.path));
+  if (!data.failure.empty()) return fault(std::move(place), data.failure, "repair the disk or the mount; the agent stores its state there");
+  if (!data.trouble.empty()) return fault(std::move(place), data.trouble, fmt::format("run 'chmod o-rwx {}'", shell_word(data.path)));
   const std::string space = fmt::format("{} of {} free", mebibytes(data.bytes_free), mebibytes(data.bytes_total));
-  const std::string fix = "make room there; a full disk refuses writes and keeps certificates from being renewed";
+  const std::string fix = "free some disk space; on a full disk, writes and certificate renewals fail";
   if (data.bytes_free < kDiskFreeError) return fault(std::move(place), space, fix);
   if (data.bytes_free < kDiskFreeWarning + data.bytes_wanted) return warning(std::move(place), space, fix);
   return ok(std::move(place), space);
@@ -189,20 +169,21 @@ Finding of_data_dir(const DataDirFact& data) {
 
 Finding of_snapshots(const SnapshotsFact& kept, WallTime now) {
   Place place{"snapshots", kept.path};
-  const std::string fix = "this server's log says why it keeps no newer one ('the state was saved', 'no saved state was kept'); 'meshctl snapshot save FILE' makes one now";
+  const std::string fix = "search the server log for `no saved state was kept`; 'meshctl snapshot save FILE' takes a snapshot now";
   if (!kept.failure.empty()) return warning(std::move(place), kept.failure, fix);
   const WallTime since = kept.newest.value_or(kept.server_since);
   const bool late = now - since > 2 * kept.interval;
-  if (!kept.newest) return late ? warning(std::move(place), "there is no saved state yet", fix) : ok(std::move(place), "the first saved state is still to come");
-  const std::string age = fmt::format("the newest saved state is {} old", rounded(now - *kept.newest));
+  if (!kept.newest) return late ? warning(std::move(place), "there is no snapshot yet", fix) : ok(std::move(place), "the first snapshot is not due yet");
+  const std::string age = fmt::format("the newest snapshot is {} old", rounded(now - *kept.newest));
   return late ? warning(std::move(place), age, fix) : ok(std::move(place), age);
 }
 
 Finding of_service(const ServiceFact& service) {
   Place place{"services", service.id};
   if (service.listens) return ok(std::move(place), fmt::format("listens on {}", service.where.to_string()));
-  return warning(std::move(place), fmt::format("registered, but nobody listens on {}", service.where.to_string()),
-                 fmt::format("start it, register the address where it listens, or 'meshctl services deregister {}'", service.id));
+  return warning(std::move(place), fmt::format("registered, but no application listens on {}", service.where.to_string()),
+                 fmt::format("start the application, correct address and port in its definition, or run 'meshctl services deregister {}'",
+                             shell_word(service.id)));
 }
 
 // Nobody is told of a port that only this host can dial.
@@ -229,15 +210,15 @@ Finding of_egress(const EgressFact& policy) {
 
 Finding of_traces(const TracesFact& traces) {
   Place place{"traces", traces.to};
-  if (traces.trouble.empty()) return ok(std::move(place), "the collector takes what is recorded");
-  return warning(std::move(place), fmt::format("the collector does not take them: {}", traces.trouble), "see that it runs and takes OTLP over HTTP at 'traces.to'");
+  if (traces.trouble.empty()) return ok(std::move(place), "the collector accepts spans");
+  return warning(std::move(place), fmt::format("cannot export spans: {}", traces.trouble), "start the collector, or point traces.to at its OTLP/HTTP endpoint");
 }
 
 Finding of_token_keys(const TokenKeysFact& keys) {
   Place place{"tokens", keys.provider};
-  const std::string fix = fmt::format("see JSONWebKeySet of 'meshctl config show jwt-provider {}'", keys.provider);
-  if (keys.has_keys) return warning(std::move(place), fmt::format("older keys are in use: {}", keys.trouble), fix);
-  return fault(std::move(place), fmt::format("requests that need its tokens are refused: {}", keys.trouble), fix);
+  const std::string fix = fmt::format("check JSONWebKeySet in 'meshctl config show jwt-provider {}'", keys.provider);
+  if (keys.has_keys) return warning(std::move(place), fmt::format("using cached keys: {}", keys.trouble), fix);
+  return fault(std::move(place), fmt::format("requests that need its tokens are denied: {}", keys.trouble), fix);
 }
 
 }  // namespace

@@ -13,7 +13,6 @@
 #include <memory>
 
 #include "agent/doctor/findings.h"
-#include "agent/identity/node_files.h"
 #include "base/clock.h"
 #include "base/file.h"
 #include "net/resolv_conf.h"
@@ -47,9 +46,8 @@ void look_at_data_dir(DataDirFact& data) {
   }
   data.bytes_free = std::uint64_t{disk.f_bavail} * disk.f_frsize;
   data.bytes_total = std::uint64_t{disk.f_blocks} * disk.f_frsize;
-  if (access(data.path.c_str(), W_OK) != 0) data.failure = fmt::format("this agent may not write there: {}", std::strerror(errno));
-  if ((folder.st_mode & S_IWOTH) != 0) data.trouble = fmt::format("every user may write there (mode {:o})", folder.st_mode & 07777);
-  if (const Status key = check_private(NodeFiles(data.path).key_path()); !key.ok()) data.trouble = key.error().message;
+  if (access(data.path.c_str(), W_OK) != 0) data.failure = fmt::format("not writable by the agent: {}", std::strerror(errno));
+  if ((folder.st_mode & S_IWOTH) != 0) data.trouble = fmt::format("writable by all users (mode {:o})", folder.st_mode & 07777);
 }
 
 void look_at_snapshots(SnapshotsFact& kept) {

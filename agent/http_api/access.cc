@@ -6,6 +6,8 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/time_text.h"
+#include "model/join_ticket.h"
 #include "net/crypto.h"
 
 namespace mesh::agent {
@@ -107,6 +109,17 @@ std::optional<Bearer> bearer_of(const AgentView& view, std::string_view secret) 
   const model::AclObject* token = view.catalog.token_with(net::sha256(secret));
   if (token == nullptr || token->has_expired(wall_now() - view.clock_ahead.value_or(Duration{}))) return std::nullopt;
   return Bearer{.accessor = token->id};
+}
+
+std::string rejected_token_hint(const AgentView& view, std::string_view secret) {
+  if (secret.starts_with(model::kJoinTicketPrefix))
+    return "this is a join token, not an ACL token; create one with 'meshctl acl token create'";
+  const model::AclObject* token = view.catalog.token_with(net::sha256(secret));
+  if (token == nullptr || !token->expires_at)
+    return "the token is mistyped, deleted, expired or from another mesh; create a new one with 'meshctl acl token create'";
+  const std::string expired = fmt::format("the token with AccessorID {} expired at {}", token->id, format_time(*token->expires_at));
+  if (!token->auth_method.empty()) return expired + "; log in again";
+  return expired + "; create a new one with 'meshctl acl token create'";
 }
 
 model::Rights rights_of(const AgentView& view, const Bearer& bearer) {

@@ -57,4 +57,7 @@ struct AccessRules {
 // The log has a line for each request that was refused, or would have been but for the mode migrating.
 void log_refusal(const model::Rights& rights, const Bearer& bearer);
 
+// Help for "ACL not found". It goes into a header, because Consul clients match the response body.
+[[nodiscard]] std::string rejected_token_hint(const AgentView& view, std::string_view secret);
+
 }  // namespace mesh::agent

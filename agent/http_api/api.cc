@@ -130,9 +130,13 @@ void HttpApi::identify(Request request) {
 
 void HttpApi::on_token(Request request, const Result<model::TokenCheckResponse>& known) {
   if (!known.ok()) {
-    if (known.error().code == Code::Denied) LOG_INFO("request refused", {"from", request.target.bearer.from.to_string()}, {"why", "its token is unknown"});
+    if (known.error().code == Code::Denied) LOG_INFO("request refused", {"from", request.target.bearer.from.to_string()}, {"why", "its token is unknown"},
+                                                     {"hint", rejected_token_hint(*view_, request.caller.token)});
     audit_.follow(request.route, request.http, request.target, request.caller, *request.exchange);
-    return request.exchange->reply(error_response(known.error()));
+    net::HttpResponse response = error_response(known.error());
+    if (known.error().message == model::acl_not_found().message)
+      response.headers.add("X-Mesh-Hint", rejected_token_hint(*view_, request.caller.token));
+    return request.exchange->reply(std::move(response));
   }
   request.target.bearer.accessor = known->accessor_id;
   request.target.bearer.may_do_all = known->management;

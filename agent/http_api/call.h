@@ -72,6 +72,7 @@ struct HostParts {
   FireEvent fire{};
   ListConnections connections{};
   Explain explain{};
+  Explain probe{};  // also makes test connections
   Identify identify{};
   OpenTap tap{};
   Reload reload{};

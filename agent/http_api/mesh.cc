@@ -61,6 +61,24 @@ std::string service_named(const Call& call, std::string_view parameter) {
   return model::fold_name(call.target().query.get(parameter).value_or(""));
 }
 
+void answer_explain(std::unique_ptr<Call> call, Explain& explain) {
+  if (!explain) return call->fail(no_data_plane());
+  const auto text = [&](std::string_view name) { return std::string(call->target().query.get(name).value_or("")); };
+  model::ExplainQuestion question{service_named(*call, "source"), service_named(*call, "destination"), text("method"), text("path")};
+  for (const std::string_view header : call->target().query.all("header")) {
+    auto field = model::parse_header(header);
+    if (!field.ok()) return call->fail(field.error());
+    question.headers.push_back(std::move(*field));
+  }
+  if (question.source.empty() || question.destination.empty()) return call->fail(error(Code::Invalid, "source and destination are needed"));
+  if (question.method.empty() != question.path.empty()) return call->fail(error(Code::Invalid, "a request has a method and a path"));
+  auto stale = staleness(call->view());
+  explain(std::move(question), [stale = std::move(stale), answer = answer_with_message(std::move(call))](Result<model::Diagnosis> steps) mutable {
+    if (steps.ok() && stale) steps->findings.insert(steps->findings.begin(), std::move(*stale));
+    answer(std::move(steps));
+  });
+}
+
 }  // namespace
 
 // The leader knows how the others are; without one, or with `stale`, a server says what it knows itself.
@@ -111,21 +129,12 @@ void handlers::mesh_flows(std::unique_ptr<Call> call) {
 
 void handlers::mesh_explain(std::unique_ptr<Call> call) {
   Explain& explain = call->parts().host.explain;
-  if (!explain) return call->fail(no_data_plane());
-  const auto text = [&](std::string_view name) { return std::string(call->target().query.get(name).value_or("")); };
-  model::ExplainQuestion question{service_named(*call, "source"), service_named(*call, "destination"), text("method"), text("path")};
-  for (const std::string_view header : call->target().query.all("header")) {
-    auto field = model::parse_header(header);
-    if (!field.ok()) return call->fail(field.error());
-    question.headers.push_back(std::move(*field));
-  }
-  if (question.source.empty() || question.destination.empty()) return call->fail(error(Code::Invalid, "source and destination are needed"));
-  if (question.method.empty() != question.path.empty()) return call->fail(error(Code::Invalid, "a request has a method and a path"));
-  auto stale = staleness(call->view());
-  explain(std::move(question), [stale = std::move(stale), answer = answer_with_message(std::move(call))](Result<model::Diagnosis> steps) mutable {
-    if (steps.ok() && stale) steps->findings.insert(steps->findings.begin(), std::move(*stale));
-    answer(std::move(steps));
-  });
+  answer_explain(std::move(call), explain);
+}
+
+void handlers::mesh_probe(std::unique_ptr<Call> call) {
+  Explain& probe = call->parts().host.probe;
+  answer_explain(std::move(call), probe);
 }
 
 void handlers::mesh_whoami(std::unique_ptr<Call> call) {

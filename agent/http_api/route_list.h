@@ -265,6 +265,8 @@
       "Makes an intention, entry, policy or role what it was after a change; needs what writing it needs, too")        \
   ACT(AgentRead, Get, "/v1/mesh/explain", mesh_explain, "source destination method path header",                       \
       "Why a connection, or an HTTP request, would be made or refused, step by step, by the data plane's own tables")  \
+  ACT(AgentSecrets, Post, "/v1/mesh/probe", mesh_probe, "source destination method path header",                       \
+      "The steps of explain, plus a test connection to each instance that names the failing hop")                      \
   ACT(AgentRead, Get, "/v1/mesh/whoami", mesh_whoami, "uid cgroup",                                                    \
       "Who a process of this host with this user and cgroup is when it calls")                                         \
   ACT(AclWrite, Post, "/v1/mesh/join-tokens", mesh_join_token_create, "",                                              \

@@ -4,38 +4,22 @@
 
 #include <algorithm>
 #include <charconv>
-#include <numeric>
 
 #include "net/crypto.h"
+#include "net/tar.h"
 
 namespace mesh::agent {
 namespace {
 
+using net::kTarBlock, net::kTarSizeAt, net::kTarTimeAt, net::tar_member, net::tar_padding;
+
 constexpr std::string_view kStateMember = "state.bin";
-constexpr std::size_t kTarBlock = 512;
-// Places of fields in a header; the name is first.
-constexpr std::size_t kTarModeAt = 100, kTarSizeAt = 124, kTarTimeAt = 136, kTarSumAt = 148, kTarTypeAt = 156, kTarMagicAt = 257;
 constexpr std::size_t kStatePieceBytes = 64 * 1024;
 constexpr std::size_t kOtherMemberBytesMax = 4096;
 // So many members, and one more for each kStateBytesOfMember: the work stays in proportion to the state. Each block of zeros counts,
 // of which tar writes up to 21.
 constexpr std::uint64_t kMembersMax = 64;
 constexpr std::uint64_t kStateBytesOfMember = 16 * 1024;
-
-std::size_t tar_padding(std::uint64_t size) { return (kTarBlock - size % kTarBlock) % kTarBlock; }
-
-Bytes tar_member(std::string_view name, ByteView content) {
-  Bytes header(kTarBlock, '\0');
-  const auto put = [&header](std::size_t at, std::string_view text) { header.replace(at, text.size(), text); };
-  put(0, name);
-  put(kTarModeAt, "0000600");
-  put(kTarSizeAt, fmt::format("{:011o}", content.size()));
-  put(kTarSumAt, "        ");
-  put(kTarTypeAt, "0");
-  put(kTarMagicAt, {"ustar\0" "00", 8});
-  put(kTarSumAt, fmt::format("{:06o}{}", std::accumulate(header.begin(), header.end(), 0), '\0'));
-  return header.append(content).append(tar_padding(content.size()), '\0');
-}
 
 }  // namespace
 

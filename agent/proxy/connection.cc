@@ -337,6 +337,11 @@ void Connection::finish(EndReport report) {
   release();
   log_end(report);
   show_end(report);
+  if (!is_ordinary(report.reason)) {
+    const std::string& destination = destination_.empty() ? report.endpoint : destination_;
+    worker_.failures().record({direction_ == Direction::Inbound, source_, destination, report.reason},
+                              worker_.loop().now());
+  }
   worker_.metrics().closed(direction_, source_, destination_, report.reason);
   if (!party_.service.empty()) worker_.leave(party_);
   worker_.remove(*this);

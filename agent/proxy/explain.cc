@@ -57,6 +57,11 @@ class Explanation {
     return std::move(out_);
   }
 
+  std::vector<model::RouteTarget> take_targets() {
+    protocol();
+    return routes();
+  }
+
  private:
   void add(FindingLevel level, std::string_view check, std::string where, std::string what, std::string fix = {}) {
     Finding finding;
@@ -249,7 +254,7 @@ class Explanation {
       else add(FindingLevel::Warning, "instances", where, one.healthy ? "has the weight 0" : "is not healthy", "meshctl health --state critical");
     }
     if (all.size() > kInstancesTold) add(FindingLevel::Ok, "instances", name, fmt::format("and {} more", all.size() - kInstancesTold));
-    if (!any) add(FindingLevel::Error, "instances", name, fmt::format("none is usable at port {} (NO_HEALTHY_INSTANCE)", port));
+    if (!any) add(FindingLevel::Error, "instances", name, fmt::format("none is usable at port {} (NO_HEALTHY_INSTANCE)", port), "meshctl health --state critical");
   }
 
   // Of the connection, or of the request that was asked about.
@@ -295,6 +300,10 @@ class Explanation {
 
 model::Diagnosis explain(const ProxySnapshot& snapshot, const model::ExplainQuestion& question) {
   return Explanation(snapshot, question).take();
+}
+
+std::vector<model::RouteTarget> route_targets(const ProxySnapshot& snapshot, const model::ExplainQuestion& question) {
+  return Explanation(snapshot, question).take_targets();
 }
 
 model::ProcessIdentity identify(const ProxySnapshot& snapshot, const CallerFacts& facts, const CgroupNow& now) {

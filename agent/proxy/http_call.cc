@@ -62,6 +62,16 @@ std::optional<ReasonCode> refusal_in(const net::HttpResponse& answer) {
   return name ? enum_from_text<ReasonCode>(*name) : std::nullopt;
 }
 
+// `endpoint` is "INSTANCE at ADDRESS", with the address of the destination agent.
+std::string refusal_text(ReasonCode reason, std::string_view endpoint) {
+  if (reason != ReasonCode::ConnectRefused && reason != ReasonCode::ConnectTimeout)
+    return fmt::format("the agent of {} rejected the request", endpoint);
+  const std::size_t at = std::min(endpoint.rfind(" at "), endpoint.size());
+  return fmt::format("the application {} {}; its agent{} is reachable", endpoint.substr(0, at),
+                     reason == ReasonCode::ConnectRefused ? "refused the connection" : "did not accept the connection in time",
+                     endpoint.substr(at));
+}
+
 // In trailers, or in the only head of a call that failed at once.
 std::optional<int> grpc_status_in(const net::HttpHeaders& headers) {
   const auto text = headers.get("grpc-status");
@@ -372,7 +382,7 @@ void HttpCall::answered(net::HttpResponse answer, bool ends) {
   }
   if (!answer.headers.get("date")) answer.headers.add("date", calls_.worker_.http().date());
   refused = refusal_in(answer);
-  if (refused && may_go_elsewhere(*refused)) return try_elsewhere({*refused, fmt::format("the agent of {} refuses", current.endpoint), {}, current.endpoint});
+  if (refused && may_go_elsewhere(*refused)) return try_elsewhere({*refused, refusal_text(*refused, current.endpoint), {}, current.endpoint});
   const auto grpc_only = ends ? grpc_status_in(answer.headers) : std::nullopt;
   const int grpc = grpc_only.value_or(0);
   const auto status = static_cast<std::uint32_t>(grpc != 0 ? grpc : answer.status);

@@ -554,6 +554,10 @@ void HttpCalls::finished(HttpCall& call, const EndReport& report) {
   record(call, report);
   const bool callers_own = report.reason == ReasonCode::MessageTooLarge || (report.reason == ReasonCode::AnswerTimeout && call.terms.timeout_is_callers && worker_.loop().now() >= call.deadline());
   if (call.way && !call.way->canaries.empty() && !callers_own) worker_.canaries().count(call, report.reason, call.took());
+  const ReasonCode outcome = broke_off(report.reason) ? report.reason : call.refused.value_or(report.reason);
+  if (broke_off(outcome) && !is_mirror())
+    worker_.failures().record({from_.direction == Direction::Inbound, from_.source, service_of(call), outcome},
+                              worker_.loop().now());
   if (broke_off(report.reason)) {
     worker_.metrics().families().http_failures.with({direction_name(from_.direction), from_.source, service_of(call), enum_text(report.reason)}).add();
     LOG_DEBUG("request not answered", {"source", from_.source}, {"destination", from_.destination}, {"method", call.head.method_text}, {"path", call.shown_path()},

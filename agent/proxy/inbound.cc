@@ -107,7 +107,15 @@ void InboundConnection::preface_read(ByteView rest) {
   early_.assign(rest);
   const auto preface = reader_.preface();
   if (!preface.ok()) return refuse({ReasonCode::ProtocolError, preface.error().message, {}});
+  if (!preface->probe_instance.empty()) return serve_probe(*preface);
   call(*preface);
+}
+
+void InboundConnection::serve_probe(const Preface& preface) {
+  probe_ = std::make_unique<ProbeResponder>(
+      worker_, std::move(stream_),
+      ApplicationCheck::Options{source_, destination_, preface.probe_instance, preface.port},
+      [this](ReasonCode reason) { finish({reason, "probe", {}}); });
 }
 
 void InboundConnection::call(const Preface& preface) {
@@ -190,6 +198,7 @@ void InboundConnection::release() {
   no_longer_pending();
   handshake_.reset();
   connect_.reset();
+  probe_.reset();
   timer_.reset();
   if (accepted_) accepted_->reset();
   accepted_.reset();

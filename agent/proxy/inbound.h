@@ -10,6 +10,7 @@
 
 #include "agent/proxy/connection.h"
 #include "agent/proxy/preface.h"
+#include "agent/proxy/probe/responder.h"
 #include "agent/proxy/program_dial.h"
 #include "net/tcp.h"
 #include "net/timer.h"
@@ -35,6 +36,7 @@ class InboundConnection final : public Connection, net::StreamObserver {
   void on_failed(const Error& error) override;
   void preface_read(ByteView rest);
   void call(const Preface& preface);
+  void serve_probe(const Preface& preface);
   [[nodiscard]] net::Endpoint caller_address(const Preface& preface) const;
   void dialled(Result<std::unique_ptr<net::ByteStream>> result);
   void answer(const EndReport& report);
@@ -49,6 +51,7 @@ class InboundConnection final : public Connection, net::StreamObserver {
   std::unique_ptr<net::TlsStream> stream_;
   std::unique_ptr<net::Timer> timer_;
   std::unique_ptr<ProgramDial> connect_;
+  std::unique_ptr<ProbeResponder> probe_;
   FrameReader reader_;
   Bytes early_;  // of the calling program, until its destination is connected
   model::Timeouts timeouts_;

@@ -103,7 +103,7 @@ std::optional<EndReport> OutboundConnection::find_way(const net::Stream& client)
   if (route != nullptr) destination_ = route->service;
   if (auto why_not = find_caller(worker_.proof().ask(client, dialled))) return why_not;
   if (route == nullptr)
-    return EndReport{ReasonCode::NoRoute, fmt::format("nothing answers at {}", dialled.to_string()), {}};
+    return EndReport{ReasonCode::NoRoute, fmt::format("nothing answers at {}", dialled.to_string()), {}, dialled.to_string()};
   port_ = route->port;
   http_port_ = leads_to_http(*snapshot_, *route);
   return std::nullopt;

@@ -8,6 +8,7 @@
 namespace mesh::proxy {
 
 MESH_MESSAGE_TABLE(Preface, MESH_PREFACE_FIELDS)
+MESH_MESSAGE_TABLE(ApplicationReport, MESH_APPLICATION_REPORT_FIELDS)
 MESH_MESSAGE_TABLE(PrefaceStatus, MESH_PREFACE_STATUS_FIELDS)
 
 namespace {
@@ -49,6 +50,7 @@ Bytes encode_preface(const Preface& preface) { return frame_of(preface); }
 Bytes encode_status(PrefaceStatus status) {
   tame(status.text, kStatusTextBytesMax);
   tame(status.rule, kStatusRuleBytesMax);
+  if (status.probe) tame(status.probe->text, kStatusTextBytesMax);
   return frame_of(status);
 }
 
@@ -77,6 +79,7 @@ Result<Preface> FrameReader::preface() const {
   MESH_TRY_STATUS(check_text("port", preface.port, kPrefacePortBytesMax));
   MESH_TRY_STATUS(check_text("source_address", preface.source_address, kPrefaceAddressBytesMax));
   MESH_TRY_STATUS(check_text("traceparent", preface.traceparent, kPrefaceTraceBytesMax));
+  MESH_TRY_STATUS(check_text("probe_instance", preface.probe_instance, kPrefaceInstanceBytesMax));
   return preface;
 }
 
@@ -84,6 +87,11 @@ Result<PrefaceStatus> FrameReader::status() const {
   MESH_TRY(status, decode<PrefaceStatus>(ByteView(frame_).substr(kPrefaceHeadBytes), kLimits));
   MESH_TRY_STATUS(check_text("text", status.text, kStatusTextBytesMax));
   MESH_TRY_STATUS(check_text("rule", status.rule, kStatusRuleBytesMax));
+  if (status.probe) {
+    MESH_TRY_STATUS(check_text("probe.text", status.probe->text, kStatusTextBytesMax));
+    MESH_TRY_STATUS(check_text("probe.address", status.probe->address, kPrefaceAddressBytesMax));
+    MESH_TRY_STATUS(check_text("probe.declared", status.probe->declared, kPrefacePortBytesMax));
+  }
   return status;
 }
 

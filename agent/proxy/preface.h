@@ -32,15 +32,29 @@ inline constexpr std::size_t kStatusRuleBytesMax = 128;
   F(1, std::string, instance, "Instance", "id on the destination node")                                      \
   F(2, std::string, port, "Port", "name; empty: the main one", kOmitEmpty)                                   \
   F(3, std::string, source_address, "SourceAddress", "of the program that called; informs, proves nothing", kOmitEmpty) \
-  F(4, std::string, traceparent, "Traceparent", "W3C trace context", kOmitEmpty)
+  F(4, std::string, traceparent, "Traceparent", "W3C trace context", kOmitEmpty)                             \
+  F(5, std::string, probe_instance, "ProbeInstance", "replaces Instance in a probe", kOmitEmpty)
 struct Preface {
   MESH_MESSAGE(Preface, MESH_PREFACE_FIELDS)
+};
+
+// The result of a probe's connection to the application.
+#define MESH_APPLICATION_REPORT_FIELDS(F)                                     \
+  F(1, std::uint32_t, reason, "Reason", "model::ReasonCode; 0: connected")    \
+  F(2, std::string, text, "Text", "why the connection failed", kOmitEmpty)    \
+  F(3, std::string, address, "Address", "the dialed address", kOmitEmpty)     \
+  F(4, std::string, declared, "Declared", "the port's protocol", kOmitEmpty)  \
+  F(5, std::uint32_t, detected, "Detected", "a DetectedProtocol", kOmitEmpty)
+struct ApplicationReport {
+  MESH_MESSAGE(ApplicationReport, MESH_APPLICATION_REPORT_FIELDS)
 };
 
 #define MESH_PREFACE_STATUS_FIELDS(F)                                                                        \
   F(1, std::uint32_t, reason, "Reason", "model::ReasonCode; 0: connected")                                   \
   F(2, std::string, text, "Text", "for people", kOmitEmpty)                                                  \
-  F(3, std::string, rule, "Rule", "id of the intention that refused", kOmitEmpty)
+  F(3, std::string, rule, "Rule", "id of the intention that refused", kOmitEmpty)                            \
+  F(4, std::optional<ApplicationReport>, probe, "Probe", "set if a probe was accepted")                      \
+  F(5, bool, probe_aware, "ProbeAware", "the agent recognized a probe", kOmitEmpty)
 struct PrefaceStatus {
   MESH_MESSAGE(PrefaceStatus, MESH_PREFACE_STATUS_FIELDS)
 };

@@ -178,6 +178,18 @@ void Proxy::list_connections(ConnectionQuery query, net::LoopRef where, UniqueFu
   list_next(std::move(listing));
 }
 
+void Proxy::probe(std::vector<ProbeTarget> targets, net::LoopRef where, ProbesDone done) const {
+  ProbesDone reply = [where = std::move(where), done = std::move(done)](std::vector<ProbeResult> results) mutable {
+    (void)where.post([done = std::move(done), results = std::move(results)]() mutable { done(std::move(results)); });
+  };
+  const auto& worker = workers_.back();
+  worker->loop().post([weak = std::weak_ptr(worker), targets = std::move(targets), reply = std::move(reply)]() mutable {
+    if (const auto alive = weak.lock()) alive->probes().run(std::move(targets), std::move(reply));
+  });
+}
+
+const RecentFailures& Proxy::failures() const { return budgets_->failures; }
+
 std::vector<int> Proxy::outbound_descriptors() const {
   std::vector<int> all;
   for (const auto& worker : workers_) all.push_back(worker->outbound().descriptor());

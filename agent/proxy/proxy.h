@@ -32,6 +32,8 @@
 #include "agent/proxy/caller.h"
 #include "agent/proxy/candidates.h"
 #include "agent/proxy/flow_tally.h"
+#include "agent/proxy/probe/probe.h"
+#include "agent/proxy/recent_failures.h"
 #include "agent/proxy/snapshot.h"
 #include "base/function.h"
 #include "base/metrics.h"
@@ -114,6 +116,11 @@ class Proxy {
 
   // The open connections that match, kConnectionsListedMax at most. done: on `where`; never, if the workers stop meanwhile.
   void list_connections(ConnectionQuery query, net::LoopRef where, UniqueFunction<void(model::LiveConnections)> done) const;
+
+  // Tests the path to each target. `done` runs on `where`, unless the workers stop first.
+  void probe(std::vector<ProbeTarget> targets, net::LoopRef where, ProbesDone done) const;
+  // Any thread.
+  [[nodiscard]] const RecentFailures& failures() const;
 
   // Workers let go of the series that no connection uses, so that MetricRegistry::expire() may take them. Any thread.
   void forget_metric_handles() const;

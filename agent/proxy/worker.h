@@ -21,6 +21,7 @@
 #include "agent/proxy/http_pools.h"
 #include "agent/proxy/metrics.h"
 #include "agent/proxy/mirrors.h"
+#include "agent/proxy/probe/path_probe.h"
 #include "agent/proxy/proxy.h"
 #include "agent/proxy/retry_budget.h"
 #include "agent/proxy/refusals.h"
@@ -49,6 +50,7 @@ struct SharedBudgets {
   ClusterRates cluster_rates;
   BreakerTable breakers;
   CanaryTally canaries;
+  RecentFailures failures;
   std::shared_ptr<Taps> taps = std::make_shared<Taps>();
 };
 
@@ -93,6 +95,8 @@ class Worker {
   [[nodiscard]] Refusals& refusals() { return refusals_; }
   [[nodiscard]] HttpPools& http() { return http_; }
   [[nodiscard]] Mirrors& mirrors() { return mirrors_; }
+  [[nodiscard]] PathProbes& probes() { return probes_; }
+  [[nodiscard]] RecentFailures& failures() { return budgets_.failures; }
   // The instances behind this port as they are now; null: no instance has it. pool: what their list is found by, the service or what its
   // routes lead to. REQUIRES a connection that is admitted to the service: the result lives as long.
   [[nodiscard]] Candidates* candidates(const std::string& service, const std::string& pool, const std::string& port);
@@ -208,6 +212,7 @@ class Worker {
   MonoTime hand_over_by_{};
   net::Timer hand_over_timer_;
   UniqueFunction<void(std::vector<HandedConnection>)> on_handed_over_;
+  PathProbes probes_{*this};
   Mirrors mirrors_{*this};
 };
 

@@ -9,6 +9,7 @@
 
 namespace mesh::model {
 struct ConfigSources;
+struct Diagnosis;
 struct FlowsResponse;
 }
 
@@ -53,6 +54,7 @@ namespace mesh::cli {
 [[nodiscard]] std::vector<Command> keyring_commands();
 [[nodiscard]] std::vector<Command> dns_commands();
 [[nodiscard]] std::vector<Command> doctor_commands();
+[[nodiscard]] Command debug_command();
 [[nodiscard]] std::vector<Command> validate_commands();
 [[nodiscard]] std::vector<Command> reload_commands();
 [[nodiscard]] std::vector<Command> version_commands();
@@ -66,6 +68,8 @@ namespace mesh::cli {
 
 // The files that --config and --conf-dir name, or the usual ones.
 [[nodiscard]] model::ConfigSources config_sources(const Invocation& run);
+// The doctor's findings when the agent is unreachable; `why` is the connection error.
+[[nodiscard]] model::Diagnosis look_without_agent(const Invocation& run, const Error& why);
 
 // Has the host's resolver as it was before 'dns enable'; the places that were changed. Fine if there is nothing to take back.
 [[nodiscard]] Result<std::vector<std::string>> restore_resolver();

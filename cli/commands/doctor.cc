@@ -1,10 +1,8 @@
 // What is wrong on this host, and what to do about it: the agent's own look, or, where no agent answers, what keeps it from
 // running.
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 
 #include "base/message_json.h"
 #include "cli/commands/commands.h"
@@ -12,6 +10,7 @@
 #include "cli/fence.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "cli/stopped_agent.h"
 #include "model/config.h"
 #include "model/finding.h"
 #include "net/own_address.h"
@@ -60,20 +59,11 @@ Finding fault(std::string_view check, std::string where, std::string what, std::
   return finding;
 }
 
-// How to start the agent, by what stands in its data directory.
-std::string how_to_start(const std::string& data_dir) {
-  struct stat info{};
-  if (stat((data_dir + "/server.json").c_str(), &info) == 0) return "systemctl enable --now meshd-server";
-  if (stat((data_dir + "/node.json").c_str(), &info) == 0) return "systemctl enable --now meshd";
-  if (errno == EACCES) return "as root: systemctl enable --now meshd (on a server: meshd-server)";
-  return "this host is in no mesh: 'meshctl cluster init' makes one, 'meshctl join --token-file -' brings the host into one; to try it: 'meshd dev'";
-}
-
 void add_taken(std::vector<Finding>& findings, const net::Address& where, std::string_view key) {
   const auto owner = net::port_owner(net::PortProtocol::Tcp, where);
   if (!owner) return;
-  findings.push_back(fault("ports", fmt::format("tcp {} ({})", where.to_string(), key), fmt::format("{} holds it", *owner),
-                           fmt::format("stop it, or set {} in meshd.yaml", key)));
+  findings.push_back(fault("ports", fmt::format("tcp {} ({})", where.to_string(), key), fmt::format("in use by {}", *owner),
+                           fmt::format("stop {}, or change {} in the configuration", *owner, key)));
 }
 
 // The agent could not listen there.
@@ -90,14 +80,15 @@ void add_taken_ports(std::vector<Finding>& findings, const model::Config& config
     if (port.port > 0 && port.at.ok()) add_taken(findings, {*port.at, static_cast<std::uint16_t>(port.port)}, port.key);
 }
 
-// What can be seen without an agent.
+}  // namespace
+
 model::Diagnosis look_without_agent(const Invocation& run, const Error& why) {
   model::Diagnosis diagnosis;
   const model::ConfigSources sources = config_sources(run);
   const auto config = load_config(sources);
   if (!config.ok())
     diagnosis.findings.push_back(fault("configuration", sources.file.empty() ? sources.directory : sources.file, config.error().message,
-                                       "mend it; 'meshctl validate FILE' checks it again"));
+                                       "correct the file; 'meshctl validate FILE' checks it"));
   const model::Config used = config.ok() ? *config : model::Config();
   if (const auto reason = fence_reason(used.data_dir)) {
     diagnosis.findings.push_back(fault("clone", "fenced off from the mesh", *reason, std::string(kFenceRemedy)));
@@ -107,10 +98,16 @@ model::Diagnosis look_without_agent(const Invocation& run, const Error& why) {
     diagnosis.findings.push_back(fault("address", used.bind, "this host does not have the configured bind address",
                                        "update bind in meshd.yaml, or remove it to follow address changes; on a clone, also use meshctl identity reset"));
   }
-  diagnosis.findings.push_back(fault("agent", "this host", why.message.substr(0, why.message.find("; ")), how_to_start(used.data_dir)));
+  // With an invalid configuration, the data directory is unknown.
+  const StoppedAgent stopped = config.ok() ? diagnose_stopped_agent(used.data_dir)
+                                           : StoppedAgent{{}, "correct the configuration, then start the agent"};
+  const std::string symptom = why.message.substr(0, why.message.find("; "));
+  diagnosis.findings.push_back(fault("agent", "this host", stopped.cause.empty() ? symptom : stopped.cause + "; " + symptom, stopped.fix));
   add_taken_ports(diagnosis.findings, used);
   return diagnosis;
 }
+
+namespace {
 
 Status doctor(Invocation& run) {
   MESH_TRY(client, run.client());
@@ -127,6 +124,24 @@ Status doctor(Invocation& run) {
   return {};
 }
 
+Result<model::Diagnosis> request_explanation(Client& client, const std::string& query) {
+  MESH_TRY(response, client.get_json("/v1/mesh/explain?" + query));
+  return from_json<model::Diagnosis>(response).context("while reading the agent's response");
+}
+
+Result<model::Diagnosis> request_probe(Client& client, const std::string& query) {
+  const auto response = client.call(net::HttpMethod::Post, "/v1/mesh/probe?" + query);
+  if (!response.ok() && response.error().code == Code::NotFound) {
+    MESH_TRY(steps, request_explanation(client, query));
+    steps.findings.push_back(fault("probe", "this host", "not probed: the agent does not support probes",
+                                   "upgrade meshd on this host and restart the agent"));
+    return steps;
+  }
+  if (!response.ok()) return response.error();
+  MESH_TRY(json, parse_json(response->body).context("while reading the agent's response"));
+  return from_json<model::Diagnosis>(json).context("while reading the agent's response");
+}
+
 // Scripts ask by the exit status, as of 'intentions check'.
 Status explain(Invocation& run) {
   MESH_TRY(client, run.client());
@@ -134,8 +149,7 @@ Status explain(Invocation& run) {
   if (run.argument_count() == 3) return error(Code::Invalid, "a request is a method and a path, such as GET /; '{}' is only one of them", run.argument(2));
   if (run.argument_count() == 4) query += fmt::format("&method={}&path={}", url_escape(run.argument(2)), url_escape(run.argument(3)));
   for (const std::string& header : run.flags("header")) query += "&header=" + url_escape(header);
-  MESH_TRY(answer, client->get_json("/v1/mesh/explain?" + query));
-  MESH_TRY(diagnosis, from_json<model::Diagnosis>(answer).context("while reading the agent's answer"));
+  MESH_TRY(diagnosis, run.has("probe") ? request_probe(*client, query) : request_explanation(*client, query));
   show_findings(run, diagnosis);
   const auto is_denial = [](const Finding& finding) { return finding.level == FindingLevel::Error && finding.check == "policy"; };
   if (std::any_of(diagnosis.findings.begin(), diagnosis.findings.end(), is_denial)) run.set_exit(Exit::Denied);
@@ -155,9 +169,9 @@ model::ConfigSources config_sources(const Invocation& run) {
 
 std::vector<Command> doctor_commands() {
   return {{.path = "doctor",
-           .summary = "What is wrong on this host, and what to do about it",
-           .details = "Looks at ports, data directory, servers, certificates, steering, the way of DNS and services. Exit status 0:\n"
-                      "no error, 1: an error, 5: no agent answers; then the configuration and its ports are looked at without it.",
+           .summary = "Diagnose this host and print a fix for each problem",
+           .details = "Checks ports, files, servers, peers, certificates, steering, DNS, services, gateways and recent failures.\n"
+                      "Exit status 0: no errors; 1: an error; 5: the agent is unreachable, so only files and ports were checked.",
            .flags = {{.name = "config", .value = "FILE", .help = "configuration, where no agent answers (default: /etc/meshd/meshd.yaml)"},
                      {.name = "conf-dir", .value = "DIR", .help = "further configuration (default: /etc/meshd/conf.d)"}},
            .examples = {{"meshctl doctor", "each finding with its fix"}},
@@ -169,10 +183,13 @@ std::vector<Command> doctor_commands() {
            .arguments = {{.name = "SOURCE", .help = "service that calls, or node/NAME"}, {.name = "DESTINATION", .help = "service called"},
                          {.name = "METHOD", .help = "of a request, such as GET", .optional = true},
                          {.name = "PATH", .help = "with METHOD; may have a query", .optional = true}},
-           .flags = {{.name = "header", .value = "NAME:VALUE", .help = "of the request; may be repeated (also -H)", .repeated = true, .letter = "H"}},
+           .flags = {{.name = "header", .value = "NAME:VALUE", .help = "of the request; may be repeated (also -H)", .repeated = true, .letter = "H"},
+                     {.name = "probe", .help = "also connect to each instance and name the hop that fails; run it on a host of SOURCE"}},
            .examples = {{"meshctl explain web db", "each step; the first error is where a connection ends"},
+                        {"meshctl explain --probe web db", "tests the network, TLS, large packets and the application"},
                         {"meshctl explain web api GET /v1/users", "of one request: its route, and permissions"}},
-           .run = explain}};
+           .run = explain},
+          debug_command()};
 }
 
 }  // namespace mesh::cli

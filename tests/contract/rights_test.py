@@ -164,7 +164,7 @@ OTHERS = [
     needs("agent", "s", "write", "GET agent/host"),
     needs("agent", "s", "write", "PUT agent/reload"),
     needs("agent", "s", "write", "PUT agent/token/dns", {"Token": ""}),
-    *[denied(rule("agent", "s", "read"), request) for request in ("PUT agent/leave", "GET agent/monitor", "GET mesh/tap")],
+    *[denied(rule("agent", "s", "read"), request) for request in ("PUT agent/leave", "GET agent/monitor", "GET mesh/tap", "POST mesh/probe")],
     needs("mesh", None, "write", "PUT config", INGRESS),
     needs("operator", None, "write", "PUT config", INGRESS),
     denied(rule("operator", None, "write") + rule("mesh", None, "read"), "PUT config", INGRESS),

@@ -29,11 +29,11 @@ TEST_CASE("a port is ours, nobody's, or another program's, which is named with t
   facts.ports[0].owner = "nginx (pid 812)";
   const Finding taken = only(facts);
   EXPECT_EQ(taken.level, FindingLevel::Error);
-  EXPECT_EQ(taken.what, "nginx (pid 812) holds it");
+  EXPECT_EQ(taken.what, "in use by nginx (pid 812)");
   EXPECT(has(taken.where, "tcp 127.0.0.1:8500"));
   EXPECT(has(taken.fix, "ports.http"));
   facts.ports[0].owner.clear();
-  EXPECT_EQ(only(facts).what, "nobody listens");
+  EXPECT_EQ(only(facts).what, "the port is not open");
 }
 
 TEST_CASE("gossip is well, meets hosts of other meshes, or has a name twice") {
@@ -197,8 +197,8 @@ TEST_CASE("the data directory: room, permissions, a disk that fails") {
   EXPECT_EQ(only(facts).level, FindingLevel::Warning);
   facts.data_dir->bytes_free = kDiskFreeError - 1;
   EXPECT_EQ(only(facts).level, FindingLevel::Error);
-  facts.data_dir->trouble = "node.key may be read by others";
-  EXPECT(has(only(facts).what, "node.key"));
+  facts.data_dir->trouble = "writable by all users";
+  EXPECT(has(only(facts).what, "all users"));
   facts.data_dir->failure = "Input/output error";
   EXPECT(has(only(facts).what, "Input/output"));
 }

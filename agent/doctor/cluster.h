@@ -1,0 +1,25 @@
+// Findings about other hosts: server health, failed members and network reachability. Pure; any thread.
+#pragma once
+
+#include <vector>
+
+#include "agent/doctor/finding.h"
+#include "agent/doctor/reachability.h"
+#include "agent/view.h"
+#include "base/rng.h"
+#include "model/protocol.h"
+
+namespace mesh::agent::doctor {
+
+inline constexpr std::size_t kTestedPeersMax = 16;
+inline constexpr std::size_t kFailedPeersListedMax = 8;
+
+// The live servers, then a random sample of the other live members.
+[[nodiscard]] std::vector<PeerReachability> select_peers(const AgentView& view, Rng& rng);
+[[nodiscard]] Findings peer_findings(const AgentView& view, const ReachabilityTest& test,
+                                     std::string_view interface);
+
+// REQUIRES the leader's status.
+[[nodiscard]] Findings server_findings(const model::StatusResponse& status);
+
+}  // namespace mesh::agent::doctor

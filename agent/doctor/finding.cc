@@ -1,0 +1,47 @@
+#include "agent/doctor/finding.h"
+
+#include <algorithm>
+#include <iterator>
+
+#include "base/time_text.h"
+
+namespace mesh::agent::doctor {
+
+using model::Finding;
+using model::FindingLevel;
+
+Finding ok(Place place, std::string what) {
+  return {FindingLevel::Ok, std::string(place.check), std::move(place.where), std::move(what), {}};
+}
+
+Finding warning(Place place, std::string what, std::string fix) {
+  return {FindingLevel::Warning, std::string(place.check), std::move(place.where), std::move(what),
+          std::move(fix)};
+}
+
+Finding fault(Place place, std::string what, std::string fix) {
+  return {FindingLevel::Error, std::string(place.check), std::move(place.where), std::move(what),
+          std::move(fix)};
+}
+
+void append(Findings& to, Findings more) { std::move(more.begin(), more.end(), std::back_inserter(to)); }
+
+const Finding* first_error(const Findings& findings) {
+  const auto found = std::find_if(findings.begin(), findings.end(), [](const Finding& finding) {
+    return finding.level == FindingLevel::Error;
+  });
+  return found == findings.end() ? nullptr : &*found;
+}
+
+std::string rounded(Duration duration) {
+  return format_duration(std::chrono::duration_cast<seconds>(duration));
+}
+
+std::string mtu_fix(std::string_view interface) {
+  return fmt::format(
+      "lower the MTU with 'ip link set dev {} mtu 1280'; for a permanent fix, configure the real MTU of "
+      "the path on both hosts or allow ICMP packet-too-big messages between them",
+      interface.empty() ? "INTERFACE" : shell_word(interface));
+}
+
+}  // namespace mesh::agent::doctor

@@ -1,0 +1,225 @@
+#include "agent/doctor/path.h"
+
+#include <algorithm>
+#include <set>
+#include <tuple>
+
+#include "agent/proxy/explain.h"
+#include "agent/proxy/probe/application_check.h"
+
+namespace mesh::agent::doctor {
+namespace {
+
+using model::Finding;
+using model::ReasonCode;
+using proxy::DetectedProtocol;
+using proxy::ProbeResult;
+using proxy::ProbeStep;
+
+// Unhealthy instances are probed only if no instance is healthy; the probe then shows why.
+void add_probe_targets(const proxy::ProxySnapshot& snapshot, const std::string& source,
+                       const model::RouteTarget& route, std::vector<proxy::ProbeTarget>& targets) {
+  const auto service = find_endpoints(snapshot, route.text());
+  if (service == nullptr) return;
+  for (const auto& [port, endpoints] : service->ports) {
+    if (port.empty() && service->ports.size() > 1) continue;  // an alias of the main port
+    const auto protocol = service->http_ports.contains(port) ? model::Protocol::Http : model::Protocol::Tcp;
+    if (!authorize_probe(snapshot, source, route.service, protocol).connect) continue;
+    const bool any_usable = std::any_of(endpoints.begin(), endpoints.end(),
+                                        [](const auto& endpoint) { return endpoint.usable(); });
+    for (const proxy::MeshEndpoint& endpoint : endpoints)
+      if (endpoint.usable() || !any_usable)
+        targets.push_back(
+            {source, route.service, port, node_name(snapshot, endpoint.node_id.text()), endpoint});
+  }
+}
+
+std::string probed_instance(const ProbeResult& result) {
+  const proxy::ProbeTarget& target = result.target;
+  const bool main_port = target.port.empty() || target.port == model::kMainPort;
+  return fmt::format("{}{} on {}", target.endpoint.instance_id, main_port ? "" : " port " + target.port,
+                     target.node);
+}
+
+std::string probe_error(const ProbeResult& result) {
+  return fmt::format("{} ({})", result.text, enum_text(result.reason));
+}
+
+Finding connect_failure(const ProbeResult& result) {
+  const proxy::ProbeTarget& target = result.target;
+  const std::string firewall = fmt::format("allow TCP port {} from this host to {} in the firewall",
+                                           target.endpoint.mesh.port, target.node);
+  return fault({"network", probed_instance(result)},
+               fmt::format("cannot connect to the agent on {}: {}", target.node, probe_error(result)),
+               result.reason == ReasonCode::HostTimeout
+                   ? firewall + ", and check that the host is up"
+                   : fmt::format("start the agent on {}; if it is running, {}", target.node, firewall));
+}
+
+Finding handshake_failure(const ProbeResult& result, std::string_view interface) {
+  const std::string& node = result.target.node;
+  Place place{"tls", probed_instance(result)};
+  if (result.reason == ReasonCode::HostTimeout)
+    return fault(
+        std::move(place),
+        fmt::format("TCP connects, but the TLS handshake times out: the agent on {} is unresponsive, or the "
+                    "path drops large packets (MTU black hole)",
+                    node),
+        fmt::format("restart the agent on {} if it is unresponsive; otherwise {}", node, mtu_fix(interface)));
+  return fault(
+      std::move(place), "the TLS handshake failed: " + probe_error(result),
+      fmt::format("run 'meshctl doctor' here and on {}, and check the clock and certificate findings", node));
+}
+
+Finding request_failure(const ProbeResult& result) {
+  const std::string& node = result.target.node;
+  // An older agent evaluates policy for a plain connection, so its verdict says nothing about HTTP rules.
+  if (result.unsupported)
+    return warning(
+        {"probe", probed_instance(result)},
+        fmt::format("the agent on {} does not support probes; large packets and the application were not "
+                    "tested",
+                    node),
+        fmt::format("upgrade meshd on {}", node));
+  if (result.reason == ReasonCode::DeniedByIntention || result.reason == ReasonCode::DeniedByDefault)
+    return fault({"policy", probed_instance(result)},
+                 fmt::format("the policy on {} denies the connection ({})", node, enum_text(result.reason)),
+                 "run 'meshctl rollout' to find the host whose policy is out of date");
+  return fault({"agent", probed_instance(result)},
+               fmt::format("the agent on {} did not accept the probe: {}", node, probe_error(result)),
+               fmt::format("run 'meshctl doctor' on {}", node));
+}
+
+Finding payload_finding(const ProbeResult& result, std::string_view interface) {
+  Place place{"payload", probed_instance(result)};
+  constexpr std::size_t kKib = proxy::kProbePayloadBytes >> 10;
+  if (result.step == ProbeStep::Done)
+    return ok(std::move(place), fmt::format("the agents exchanged {} KiB in each direction", kKib));
+  const std::string transfer = fmt::format(
+      "a {} KiB transfer {} {}", kKib, result.step == ProbeStep::Upload ? "to" : "from", result.target.node);
+  if (result.reason != ReasonCode::HostTimeout)
+    return fault(std::move(place), fmt::format("{} failed: {}", transfer, probe_error(result)),
+                 "retry; if it fails again, check for a firewall that resets connections");
+  return fault(std::move(place),
+               fmt::format("small packets arrive, but {} stalls: probably an MTU black hole", transfer),
+               mtu_fix(interface));
+}
+
+Finding application_finding(const ProbeResult& result, const proxy::ApplicationReport& report) {
+  Place place{"application", probed_instance(result)};
+  const std::string& node = result.target.node;
+  const ReasonCode reason = model::reason_code_of(report.reason);
+  const std::string cause = fmt::format("{} ({})", report.text, enum_text(reason));
+  switch (reason) {
+    case ReasonCode::Connected:
+      return ok(std::move(place), "accepts connections at " + report.address);
+    case ReasonCode::ConnectRefused:
+      return fault(
+          std::move(place), "the application does not accept connections: " + cause,
+          fmt::format("start the application at {} on {}, or correct address and port in its service "
+                      "definition",
+                      report.address, node));
+    case ReasonCode::ConnectTimeout:
+      return fault(
+          std::move(place), "the application did not accept the connection in time: " + cause,
+          fmt::format("check whether it is overloaded, or a firewall on {} blocks {}", node, report.address));
+    case ReasonCode::PeerUntrusted:
+    case ReasonCode::HandshakeFailed:
+      return fault(std::move(place), "TLS to the application failed: " + cause,
+                   fmt::format("correct tls.name and tls.ca in the service definition on {}", node));
+    default:
+      return fault(std::move(place), cause,
+                   fmt::format("check address and ports in the service definition on {}", node));
+  }
+}
+
+}  // namespace
+
+PathPlan plan_path(const proxy::ProxySnapshot& snapshot, const model::ExplainQuestion& question) {
+  PathPlan plan{.findings = explain(snapshot, question).findings};
+  const std::string own_node = model::node_source(snapshot.node_name);
+  const bool foreign_node = model::is_node_source(question.source) && question.source != own_node;
+  if (foreign_node || identity_for(snapshot, question.source) == nullptr) {
+    plan.findings.push_back(fault(
+        {"probe", question.source}, "not probed: this host has no certificate for the source",
+        fmt::format("run the command on a host of {}, or use the source {}", question.source, own_node)));
+    return plan;
+  }
+  for (const model::RouteTarget& route : route_targets(snapshot, question))
+    add_probe_targets(snapshot, question.source, route, plan.targets);
+  std::set<std::tuple<std::string, std::string, std::string>> seen;  // subsets may overlap
+  std::erase_if(plan.targets, [&seen](const proxy::ProbeTarget& target) {
+    return !seen.emplace(target.node, target.endpoint.instance_id, target.port).second;
+  });
+  if (plan.targets.empty() && first_error(plan.findings) == nullptr)
+    plan.findings.push_back(warning({"probe", question.destination},
+                                    "not probed: routes and policy lead to no instance",
+                                    "see the route and policy steps above"));
+  if (plan.targets.size() > kProbeTargetsMax) {
+    plan.findings.push_back(
+        ok({"probe", question.destination},
+           fmt::format("probing the first {} of {} instance ports", kProbeTargetsMax, plan.targets.size())));
+    plan.targets.resize(kProbeTargetsMax);
+  }
+  return plan;
+}
+
+Findings hop_findings(const ProbeResult& result, std::string_view interface) {
+  if (result.step == ProbeStep::Connect) return {connect_failure(result)};
+  const proxy::ProbeTarget& target = result.target;
+  Findings out;
+  if (!target.endpoint.local) {
+    out.push_back(ok({"network", probed_instance(result)},
+                     "connected to the agent at " + target.endpoint.mesh.to_string()));
+    if (result.step == ProbeStep::Handshake) return {out.front(), handshake_failure(result, interface)};
+    out.push_back(ok({"tls", probed_instance(result)}, "mutual TLS succeeded as " + target.source));
+  }
+  if (!result.application) {
+    out.push_back(request_failure(result));
+    return out;
+  }
+  if (!target.endpoint.local) out.push_back(payload_finding(result, interface));
+  out.push_back(application_finding(result, *result.application));
+  if (auto protocol = protocol_finding(result)) out.push_back(std::move(*protocol));
+  return out;
+}
+
+std::optional<Finding> protocol_finding(const ProbeResult& result) {
+  if (!result.application || result.application->detected > UINT8_MAX) return std::nullopt;
+  const std::string& declared = result.application->declared;
+  const Place place{"protocol", probed_instance(result)};
+  const auto redeclare = [&](std::string_view protocol) {
+    return fmt::format(
+        "set `protocol: {}` in the definition of {} on {} (or in its service-defaults), then run "
+        "'meshctl reload' there",
+        protocol, result.target.service, result.target.node);
+  };
+  const auto mismatch = [&](std::string_view behavior, std::string fix) {
+    return fault(place, fmt::format("declared as {}, but the application {}", declared, behavior),
+                 std::move(fix));
+  };
+  switch (static_cast<DetectedProtocol>(result.application->detected)) {
+    case DetectedProtocol::Http1:
+      return declared == "http" ? ok(place, "speaks HTTP/1, as declared")
+                                : mismatch("speaks HTTP/1", redeclare("http"));
+    case DetectedProtocol::Http2:
+      return declared != "http"
+                 ? ok(place, "speaks HTTP/2, as declared")
+                 : mismatch("speaks only HTTP/2", redeclare("http2") + "; use grpc for a gRPC server");
+    case DetectedProtocol::Tls:
+      return mismatch("expects TLS", redeclare("tcp") + "; or set tls.name instead");
+    case DetectedProtocol::Other:
+      return mismatch("does not speak HTTP", redeclare("tcp"));
+    case DetectedProtocol::NoResponse:
+      return warning(place,
+                     fmt::format("declared as {}, but the application does not respond to HTTP: it hangs, "
+                                 "expects TLS or uses another protocol",
+                                 declared),
+                     "restart it if it hangs; if it does not serve plain HTTP, " + redeclare("tcp"));
+    case DetectedProtocol::NotChecked:
+      break;
+  }
+  return std::nullopt;
+}
+
+}  // namespace mesh::agent::doctor

@@ -1,0 +1,103 @@
+#include "agent/doctor/services.h"
+
+#include <algorithm>
+#include <set>
+
+#include "agent/proxy/explain.h"
+
+namespace mesh::agent::doctor {
+namespace {
+
+void add_rule_backends(const model::RouteChain& chain, std::set<std::string>& backends) {
+  for (const model::RouteChain::Rule& rule : chain.rules()) {
+    if (answers_itself(rule.route->destination)) continue;
+    for (const model::RouteChain::Share& share : rule.shares)
+      if (!share.way->targets.empty()) backends.insert(share.way->targets.front().service);
+  }
+}
+
+std::set<std::string> listener_backends(const proxy::ProxySnapshot& snapshot,
+                                        const proxy::ServiceBind& bind) {
+  std::set<std::string> backends;
+  for (const auto& [server_name, service] : bind.ingress->names) backends.insert(service);
+  const auto chain = find_chain(snapshot, bind.to.service);
+  if (chain != nullptr && chain->targets().empty()) {  // the HTTP routes of a gateway entry
+    add_rule_backends(*chain, backends);
+    for (const model::RouteChain::Site& site : chain->sites()) add_rule_backends(*site.chain, backends);
+  } else {
+    backends.insert(bind.to.service);
+  }
+  backends.erase("");
+  return backends;
+}
+
+Findings listener_findings(const proxy::ProxySnapshot& snapshot, const proxy::ServiceBind& bind) {
+  const Place place{"gateways", fmt::format("{} at {}", bind.owner, bind.at.to_string())};
+  Findings out;
+  for (const proxy::IngressCertificate& certificate : bind.ingress->certificates)
+    if (certificate.identity == nullptr)
+      out.push_back(fault(
+          place, "no usable TLS certificate" + (certificate.host.empty() ? "" : " for " + certificate.host),
+          fmt::format("name readable files under ingress.tls or ingress.certificates of {}, then run "
+                      "'meshctl reload'",
+                      bind.owner)));
+  std::size_t checked = 0;
+  for (const std::string& backend : listener_backends(snapshot, bind)) {
+    if (checked == kGatewayBackendsMax) break;
+    ++checked;
+    const Findings steps = explain(snapshot, {bind.owner, backend}).findings;
+    if (const model::Finding* cause = first_error(steps))
+      out.push_back(warning(
+          place, fmt::format("backend {} is unavailable ({}): {}", backend, cause->check, cause->what),
+          cause->fix));
+  }
+  if (out.empty())
+    out.push_back(ok(place, fmt::format("backends that are allowed and healthy: {}", checked)));
+  return out;
+}
+
+}  // namespace
+
+Findings health_findings(const LocalState& local) {
+  Findings out;
+  for (const auto& [id, check] : local.checks()) {
+    if (check.row.status != model::CheckStatus::Critical) continue;
+    const std::string& service = check.row.service_id;
+    const Place place{"health", service.empty() ? "this node" : service};
+    if (id == maintenance_check_id(service))
+      out.push_back(warning(place, "in maintenance mode, so it receives no traffic",
+                            fmt::format("end maintenance with PUT /v1/agent/{}?enable=false",
+                                        service.empty() ? "maintenance" : "service/maintenance/" + service)));
+    else
+      out.push_back(warning(
+          place, fmt::format("the {} check {} is critical", check.row.type, id),
+          check.row.type == "ttl"
+              ? "make the application report with PUT /v1/agent/check/pass/" + id
+              : "fix the application or the check; 'meshctl health --state critical' shows its output"));
+  }
+  return out;
+}
+
+Findings gateway_findings(const LocalState& local, const proxy::ProxySnapshot& snapshot) {
+  Findings out;
+  std::set<std::string> with_entry;
+  for (const proxy::ServiceBind& bind : *snapshot.binds) {
+    if (bind.ingress == nullptr) continue;
+    if (bind.ingress->by_entry) with_entry.insert(bind.owner);
+    append(out, listener_findings(snapshot, bind));
+  }
+  for (const auto& [id, service] : local.services()) {
+    const auto& ingress = service.instance.ingress;
+    const bool needs_entry =
+        std::any_of(ingress.begin(), ingress.end(), [](const auto& entry) { return !entry.gateway.empty(); });
+    if (needs_entry && !with_entry.contains(model::fold_name(service.instance.name)))
+      out.push_back(warning(
+          {"gateways", id}, "the gateway has no listeners",
+          fmt::format(
+              "define an api-gateway or ingress-gateway entry named {} and run 'meshctl apply -f FILE'",
+              service.instance.name)));
+  }
+  return out;
+}
+
+}  // namespace mesh::agent::doctor

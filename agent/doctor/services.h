@@ -1,0 +1,18 @@
+// Findings about this host's health checks and gateways. Pure; any thread.
+#pragma once
+
+#include "agent/doctor/finding.h"
+#include "agent/local_state.h"
+#include "agent/proxy/snapshot.h"
+
+namespace mesh::agent::doctor {
+
+inline constexpr std::size_t kGatewayBackendsMax = 256;  // checked per listener
+
+// Critical checks and maintenance mode. Check output is omitted, because reading it needs other permissions.
+[[nodiscard]] Findings health_findings(const LocalState& local);
+
+// Whether each ingress listener has its certificates and may reach a healthy backend.
+[[nodiscard]] Findings gateway_findings(const LocalState& local, const proxy::ProxySnapshot& snapshot);
+
+}  // namespace mesh::agent::doctor

@@ -1,0 +1,150 @@
+#include "agent/doctor/traffic.h"
+
+#include <fmt/ranges.h>
+
+#include <set>
+
+namespace mesh::agent::doctor {
+namespace {
+
+using model::Finding;
+using model::ReasonCode;
+
+// Whether a probe can tell if the cause persists.
+bool is_path_failure(ReasonCode reason) {
+  switch (reason) {
+    case ReasonCode::ResetByDestination:
+    case ReasonCode::HostLost:
+    case ReasonCode::NoHealthyInstance:
+    case ReasonCode::InstanceUnknown:
+    case ReasonCode::PortUnknown:
+    case ReasonCode::NoIdentity:
+    case ReasonCode::PeerNoLongerTrusted:
+    case ReasonCode::ConnectRefused:
+    case ReasonCode::ConnectTimeout:
+    case ReasonCode::HostUnreachable:
+    case ReasonCode::HostTimeout:
+    case ReasonCode::HandshakeFailed:
+    case ReasonCode::PeerUntrusted:
+    case ReasonCode::ProtocolError:
+      return true;
+    default:
+      return false;
+  }
+}
+
+// Empty if the mesh did what it was configured to do, as with a denial or an idle timeout.
+std::string failure_advice(const proxy::RecentFailure& failure) {
+  const std::string source = shell_word(failure.source);
+  const std::string service = shell_word(failure.destination);
+  switch (failure.reason) {
+    case ReasonCode::AnswerTimeout:
+      return fmt::format("find out why {} is slow, or raise its http.timeout and http.try_timeout", service);
+    case ReasonCode::Overloaded:
+      return fmt::format(
+          "reuse connections, or raise limits.max_connections of {}; the agent log names the limit", service);
+    case ReasonCode::RateLimited:
+      return fmt::format(
+          "send fewer requests, or raise RateLimits: 'meshctl config show service-defaults {}'", service);
+    case ReasonCode::UpstreamLimit:
+      return fmt::format("raise the circuit breaker limits: 'meshctl config show service-defaults {}'",
+                         source);
+    case ReasonCode::MessageTooLarge:
+      return fmt::format("raise http.max_message_bytes of {}", service);
+    case ReasonCode::CallerAmbiguous:
+      return "give each service on this host a distinct process.unit or process.user";
+    case ReasonCode::NoAuthorizer:
+      return fmt::format("start the external authorizer that 'meshctl explain {} {}' names", source, service);
+    case ReasonCode::NoTokenKeys:
+      return fmt::format("run 'meshctl doctor' on a host of {}", service);
+    default:
+      break;
+  }
+  if (failure.inbound || !is_path_failure(failure.reason)) return {};
+  return fmt::format("run 'meshctl explain --probe {} {}'", source, service);
+}
+
+// Advice for a client that dialed a mesh address without a route. Empty if the route exists now.
+std::string dialed_address_advice(const proxy::ProxySnapshot& snapshot, const net::Address& dialed) {
+  if (find_route(snapshot, dialed) != nullptr) return {};
+  std::string service;
+  std::set<std::uint16_t> ports;
+  for (const auto& [address, route] : *snapshot.routes) {
+    if (address.ip != dialed.ip) continue;
+    service = route.service;
+    ports.insert(address.port);
+  }
+  if (ports.empty()) return "no service has this address; make the client resolve the service name again";
+  return fmt::format("{} has no port {}; connect to port {}, or set mesh_port in its definition", service,
+                     dialed.port, fmt::join(ports, " or "));
+}
+
+}  // namespace
+
+TrafficCheck::TrafficCheck(proxy::ProxySnapshotPtr snapshot, std::vector<proxy::RecentFailure> failures,
+                           MonoTime now)
+    : snapshot_(std::move(snapshot)), failures_(std::move(failures)), now_(now) {
+  for (const auto& [id, instance] : *snapshot_->instances) {
+    for (const auto& [port, protocol] : instance.protocols) {
+      if (protocol == model::Protocol::Tcp || targets_.size() == kProtocolChecksMax) continue;
+      targets_.push_back({.service = instance.service, .port = port, .node = snapshot_->node_name});
+      targets_.back().endpoint.instance_id = id;
+      targets_.back().endpoint.local = true;
+    }
+  }
+  for (const proxy::RecentFailure& failure : failures_) {
+    if (retests_.size() == kRetestedPathsMax) break;
+    std::pair path(failure.source, failure.destination);
+    if (failure.inbound || !is_path_failure(failure.reason) || retests_.contains(path)) continue;
+    // A gateway listener is recorded as GATEWAY:PORT. The gateway check covers its backends.
+    if (failure.destination.find(':') != std::string::npos) continue;
+    PathPlan plan = plan_path(*snapshot_, {failure.source, failure.destination});
+    retests_.emplace(std::move(path), Retest{std::move(plan.findings), targets_.size(), plan.targets.size()});
+    targets_.insert(targets_.end(), plan.targets.begin(), plan.targets.end());
+  }
+}
+
+Findings TrafficCheck::findings(std::span<const proxy::ProbeResult> results,
+                                std::string_view interface) const {
+  Findings out;
+  for (const proxy::ProbeResult& result : results)
+    if (auto finding = protocol_finding(result); finding && result.target.source.empty())
+      out.push_back(std::move(*finding));
+  for (const proxy::RecentFailure& failure : failures_) out.push_back(judge(failure, results, interface));
+  if (failures_.empty())
+    out.push_back(ok({"traffic", "this host"}, "no recent connection or request has failed"));
+  return out;
+}
+
+Finding TrafficCheck::judge(const proxy::RecentFailure& failure, std::span<const proxy::ProbeResult> results,
+                            std::string_view interface) const {
+  const Place place{"traffic", fmt::format("{} -> {}{}", failure.source, failure.destination,
+                                           failure.inbound ? " (inbound)" : "")};
+  const Duration age = std::max(now_ - failure.last, Duration{});
+  const std::string summary =
+      fmt::format("{} {} with {}, most recently {} ago", failure.count,
+                  failure.count == 1 ? "failure" : "failures", enum_text(failure.reason), rounded(age));
+  const auto retest = retests_.find({failure.source, failure.destination});
+  if (!failure.inbound && is_path_failure(failure.reason) && retest != retests_.end()) {
+    Findings hops;
+    for (const auto& result : results.subspan(retest->second.first_target, retest->second.target_count))
+      append(hops, hop_findings(result, interface));
+    const Finding* cause = first_error(hops);
+    if (cause == nullptr) cause = first_error(retest->second.explanation);
+    for (const Finding& hop : hops)
+      if (cause == nullptr && hop.level != model::FindingLevel::Ok) cause = &hop;
+    if (cause != nullptr)
+      return warning(place, fmt::format("{}; {} ({}): {}", summary, cause->where, cause->check, cause->what),
+                     cause->fix);
+    if (!hops.empty()) return ok(place, summary + "; a probe of this path succeeds now");
+  }
+  std::string advice;
+  if (const auto dialed = net::Address::parse(failure.destination); dialed.ok())
+    advice = dialed_address_advice(*snapshot_, *dialed);
+  else if (failure.destination.find(':') == std::string::npos)
+    advice = failure_advice(failure);
+  return advice.empty() || age > kFailureWarningAge ? ok(place, summary)
+                                                    : warning(place, summary, std::move(advice));
+}
+
+}  // namespace mesh::agent::doctor

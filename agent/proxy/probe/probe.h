@@ -1,0 +1,46 @@
+// The input and the result of a path probe. Plain values; any thread.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "agent/proxy/preface.h"
+#include "agent/proxy/snapshot.h"
+#include "base/function.h"
+
+namespace mesh::proxy {
+
+inline constexpr std::size_t kProbePayloadBytes = std::size_t{128} << 10;  // in each direction
+inline constexpr Duration kProbeStepTimeout = seconds(3);  // connect, handshake, upload, download
+inline constexpr Duration kProbeTimeout = seconds(8);      // all steps; below meshctl's default timeout
+
+struct ProbeTarget {
+  std::string source{};  // empty: check a local application without a caller
+  std::string service{};
+  std::string port{};
+  std::string node{};
+  MeshEndpoint endpoint{};
+};
+
+// In the order in which a probe passes them.
+enum class ProbeStep : std::uint8_t { Connect, Handshake, Request, Upload, Download, Done };
+
+// The values are sent in ApplicationReport::detected.
+enum class DetectedProtocol : std::uint8_t { NotChecked, Http1, Http2, Tls, Other, NoResponse };
+
+struct ProbeResult {
+  ProbeTarget target{};
+  ProbeStep step = ProbeStep::Connect;  // the step that failed, or Done
+  model::ReasonCode reason = model::ReasonCode::Connected;
+  std::string text{};
+  bool unsupported = false;  // the destination agent predates probes
+  std::optional<ApplicationReport> application{};
+};
+
+// Receives one result per target, in the order of the targets.
+using ProbesDone = UniqueFunction<void(std::vector<ProbeResult>)>;
+
+}  // namespace mesh::proxy

@@ -1,0 +1,15 @@
+// Explains from the data directory why an agent is not running. Blocking.
+#pragma once
+
+#include <string>
+
+namespace mesh::cli {
+
+struct StoppedAgent {
+  std::string cause;  // empty if the agent only needs to be started
+  std::string fix;
+};
+
+[[nodiscard]] StoppedAgent diagnose_stopped_agent(const std::string& data_dir);
+
+}  // namespace mesh::cli

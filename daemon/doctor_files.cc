@@ -1,0 +1,172 @@
+#include "daemon/doctor_files.h"
+
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <array>
+#include <set>
+
+#include "agent/identity/node_files.h"
+#include "agent/local_config.h"
+#include "agent/tls_files.h"
+#include "base/clock.h"
+#include "base/time_text.h"
+#include "daemon/https_files.h"
+#include "model/config_reload.h"
+#include "net/own_address.h"
+#include "net/port_owner.h"
+
+namespace mesh::daemon {
+namespace {
+
+namespace doctor = agent::doctor;
+
+constexpr std::string_view kReloadFix = "correct the file, then run 'meshctl reload'";
+
+doctor::Place config_place() { return {"configuration", "files on disk"}; }
+
+// Validation errors quote the offending value, and agent:read is enough to run the doctor. For a setting that
+// may hold a secret, only the location is shown.
+std::string first_config_error(std::string_view errors) {
+  constexpr auto kSensitive = std::to_array<std::string_view>(
+      {"token", "secret", "password", "encrypt", "header", "body", "args", "meta", "tags", "://", "=", "@"});
+  const std::string line(errors.substr(0, errors.find('\n')));
+  const std::string folded = model::fold_name(line);
+  const bool sensitive = std::any_of(kSensitive.begin(), kSensitive.end(), [&](std::string_view word) {
+    return folded.find(word) != std::string::npos;
+  });
+  const auto more = std::count(errors.begin(), errors.end(), '\n');
+  return fmt::format(
+      "{}{}",
+      sensitive ? line.substr(0, line.find(": ")) + ": invalid setting (a reload shows the details)" : line,
+      more == 0 ? "" : fmt::format(" (and {} more)", more));
+}
+
+// Only changed addresses and ports are tested: the running agent holds the others.
+Status check_listeners(const FileCheck& check, const model::Config& next) {
+  const model::Config& running = check.running;
+  struct Listener {
+    std::string_view key;
+    std::int32_t model::Config::Ports::*port;
+    std::string model::Config::*address;
+  };
+  using model::Config;
+  for (const auto& [key, port, address] : {Listener{"http", &Config::Ports::http, &Config::client},
+                                           Listener{"https", &Config::Ports::https, &Config::client},
+                                           Listener{"dns", &Config::Ports::dns, &Config::client},
+                                           Listener{"gossip", &Config::Ports::gossip, &Config::bind},
+                                           Listener{"mesh", &Config::Ports::mesh, &Config::bind},
+                                           Listener{"rpc", &Config::Ports::rpc, &Config::bind}}) {
+    const std::string& text = (next.*address).empty() ? running.*address : next.*address;
+    const auto ip = net::IpAddress::parse(text);
+    if (!ip.ok() || next.ports.*port <= 0 || (key == "rpc" && !check.server)) continue;
+    if (text != running.*address && !ip->is_any() && !ip->is_loopback() && !net::is_assigned(*ip))
+      return error(Code::Invalid, "{}: {} is not an address of this host",
+                   address == &Config::bind ? "bind" : "client", text);
+    if (next.ports.*port == running.ports.*port) continue;
+    if (const auto owner =
+            net::port_owner(net::PortProtocol::Tcp, {*ip, static_cast<std::uint16_t>(next.ports.*port)}))
+      return error(Code::Conflict, "ports.{}: port {} is in use by {}", key, next.ports.*port, *owner);
+  }
+  return {};
+}
+
+Status check_startable(const FileCheck& check, const model::Config& next) {
+  const auto local =
+      agent::apply_local_config({agent::LocalState(check.node), {}}, next.services, next.checks, wall_now());
+  if (!local.ok()) return local.error();
+  if (next.ports.https != model::kPortOff)
+    if (const auto https = HttpsFiles::read(next.https); !https.ok()) return https.error();
+  if (next.data_dir != check.running.data_dir)
+    if (const auto record = agent::NodeFiles(next.data_dir).read_record(); !record.ok())
+      return error(Code::Invalid, "data_dir: {} holds no node identity", next.data_dir);
+  return check_listeners(check, next);
+}
+
+model::Finding config_finding(const FileCheck& check) {
+  const auto next = check.read_config();
+  const Status valid = next.ok() ? check_startable(check, *next) : Status(next.error());
+  if (!valid.ok())
+    return doctor::fault(config_place(),
+                         "the next start would fail: " + first_config_error(valid.error().message),
+                         std::string(kReloadFix));
+  if (const auto keys = model::keys_for_restart(check.running, *next); !keys.empty())
+    return doctor::warning(
+        config_place(), fmt::format("changed settings need a restart: {}", fmt::join(keys, ", ")),
+        fmt::format("run 'systemctl restart {}'", check.server ? "meshd-server" : "meshd"));
+  if (next->services != check.running.services || next->checks != check.running.checks)
+    return doctor::warning(config_place(), "services or checks have changed since the last reload",
+                           "run 'meshctl reload'");
+  return doctor::ok(config_place(), "valid");
+}
+
+model::Finding tls_file_finding(const agent::TlsFileNames& names) {
+  const doctor::Place place{"certificates", names.certificate};
+  const auto content = agent::TlsFiles::read(names);
+  if (!content.ok())
+    return doctor::fault(place, content.error().message,
+                         "install a valid PEM file that the agent can read; it is loaded automatically");
+  if (content->identity == nullptr) return doctor::ok(place, "the CA certificates are readable");
+  const WallTime expiry = content->identity->leaf().not_after;
+  const Duration left = expiry - wall_now();
+  const std::string fix = "renew the certificate; the new file is loaded automatically";
+  if (left <= Duration{}) return doctor::fault(place, "expired at " + format_time(expiry), fix);
+  const std::string what = "expires at " + format_time(expiry);
+  // Short-lived certificates are not reported until three quarters of their lifetime have passed.
+  const Duration margin =
+      std::min(agent::kTlsFileExpiryWarning, (expiry - content->identity->leaf().not_before) / 4);
+  return left < margin ? doctor::warning(place, what, fix) : doctor::ok(place, what);
+}
+
+std::set<agent::TlsFileNames> configured_tls_files(const model::Config& config) {
+  std::set<agent::TlsFileNames> files;
+  const auto add = [&files](const auto& tls) {
+    if (const auto names = agent::files_of(tls)) files.insert(*names);
+  };
+  if (config.ports.https != model::kPortOff) files.insert({config.https.certificate, config.https.key});
+  for (const model::ServiceDefinition& service : config.services) {
+    add(service.tls);
+    for (const model::Ingress& ingress : service.ingress) {
+      add(ingress.tls);
+      for (const auto& [name, tls] : ingress.certificates) add(tls);
+    }
+  }
+  return files;
+}
+
+doctor::Findings identity_findings(const model::Config& config) {
+  const doctor::Place place{"identity", config.data_dir};
+  const agent::NodeFiles files(config.data_dir);
+  const auto identity = files.read();
+  if (!identity.ok()) {
+    const std::string& message = identity.error().message;  // "CAUSE" or "CAUSE; REMEDY"
+    const std::size_t split = message.find("; ");
+    return {doctor::fault(place, "the next start would fail: " + message.substr(0, split),
+                          split == std::string::npos ? files.remedy() : message.substr(split + 2))};
+  }
+  doctor::Findings out{doctor::ok(place, "the node's keys and certificates are intact")};
+  const std::vector<std::string>& allowed = identity->record.services;
+  for (const model::ServiceDefinition& service : config.services) {
+    if (allowed.empty() || model::service_allowed(allowed, service.name)) continue;
+    const std::string patterns = fmt::format("{}", fmt::join(allowed, ","));
+    out.push_back(doctor::fault(
+        {"services", service.name}, "not registered: the join token of this host allows only " + patterns,
+        fmt::format(
+            "remove the service, or create a token with 'meshctl token join --services {}' on a server, then "
+            "run 'meshctl leave' and 'meshctl join --token-file FILE' here",
+            shell_word(patterns + "," + service.name))));
+  }
+  return out;
+}
+
+}  // namespace
+
+doctor::Findings check_files(const FileCheck& check) {
+  doctor::Findings out{config_finding(check)};
+  doctor::append(out, identity_findings(check.running));
+  for (const agent::TlsFileNames& names : configured_tls_files(check.running))
+    out.push_back(tls_file_finding(names));
+  return out;
+}
+
+}  // namespace mesh::daemon

@@ -1,0 +1,20 @@
+// Checks the files that the next start or reload would read. Blocking; any thread.
+#pragma once
+
+#include "agent/doctor/finding.h"
+#include "agent/local_state.h"
+#include "daemon/node.h"
+
+namespace mesh::daemon {
+
+struct FileCheck {
+  ConfigReader read_config;
+  model::Config running;
+  model::Node node;
+  bool server = false;
+};
+
+// Covers the configuration, the TLS files that it names, and the node's identity files.
+[[nodiscard]] agent::doctor::Findings check_files(const FileCheck& check);
+
+}  // namespace mesh::daemon

@@ -1,0 +1,148 @@
+#include "daemon/doctor_run.h"
+
+#include <utility>
+
+#include "agent/doctor/cluster.h"
+#include "agent/doctor/findings.h"
+#include "agent/doctor/look.h"
+#include "agent/doctor/services.h"
+#include "agent/doctor/traffic.h"
+
+namespace mesh::daemon {
+namespace {
+
+namespace doctor = agent::doctor;
+
+constexpr Duration kLeaderStatusTimeout = seconds(2);
+
+// Collects the findings of concurrent checks in a fixed order, and calls `done` when all have arrived.
+class ReportSections {
+ public:
+  ReportSections(std::string node, std::size_t count, agent::ExamineDone done)
+      : node_(std::move(node)), sections_(count), missing_(count), done_(std::move(done)) {}
+
+  void set(std::size_t section, doctor::Findings findings) {
+    sections_[section] = std::move(findings);
+    if (--missing_ != 0) return;
+    model::Diagnosis diagnosis{node_, {}};
+    for (doctor::Findings& part : sections_) doctor::append(diagnosis.findings, std::move(part));
+    done_(std::move(diagnosis));
+  }
+
+ private:
+  std::string node_;
+  std::vector<doctor::Findings> sections_;
+  std::size_t missing_;
+  agent::ExamineDone done_;
+};
+
+doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) {
+  agent::look_at_host(input.facts);
+  doctor::Findings out = agent::findings_of(input.facts);
+  if (input.files) doctor::append(out, check_files(*input.files));
+  doctor::append(out, doctor::health_findings(input.view->local));
+  if (input.snapshot != nullptr)
+    doctor::append(out, doctor::gateway_findings(input.view->local, *input.snapshot));
+  doctor::test_reachability(input.network);
+  doctor::append(out, doctor::peer_findings(*input.view, input.network, interface));
+  return out;
+}
+
+// The hop from a client to its agent. These are warnings because clients of an upstream `bind` need neither
+// DNS nor steering.
+doctor::Findings check_first_hop(const agent::DoctorFacts& all) {
+  agent::DoctorFacts facts;
+  facts.steering = all.steering;
+  facts.dns = all.dns;
+  agent::look_at_host(facts);
+  doctor::Findings out = agent::findings_of(facts);
+  for (model::Finding& finding : out) finding.level = std::min(finding.level, model::FindingLevel::Warning);
+  return out;
+}
+
+}  // namespace
+
+Doctor::Doctor(net::Loop& loop, UniqueFunction<DoctorInput()> gather)
+    : loop_(loop), gather_(std::move(gather)), run_timer_(loop, [this] { run_checks(); }) {}
+
+net::BlockingWorker& Doctor::worker() {
+  if (worker_ == nullptr) worker_ = std::make_unique<net::BlockingWorker>(loop_.ref(), "doctor");
+  return *worker_;
+}
+
+void Doctor::examine(agent::ExamineDone done) {
+  if (waiting_.size() >= kDoctorWaitersMax)
+    return done(
+        error(Code::Overloaded, "too many pending doctor requests ({}); retry later", kDoctorWaitersMax));
+  waiting_.push_back(std::move(done));
+  if (waiting_.size() == 1) run_timer_.start_at(std::max(next_run_, loop_.now()));
+}
+
+void Doctor::run_checks() {
+  enum Section : std::uint8_t { Host, Servers, Traffic, Count };
+  const MonoTime now = loop_.now();
+  next_run_ = now + kDoctorIntervalMin;
+  DoctorInput input = gather_();
+  const std::string interface = doctor::interface_with(input.network.bind);
+  const auto report = std::make_shared<ReportSections>(input.facts.node, Count,
+                                                       [this](const Result<model::Diagnosis>& result) {
+                                                         for (auto& waiter : std::exchange(waiting_, {}))
+                                                           waiter(result);
+                                                       });
+  // The host checks report a missing connection or leader.
+  if (input.servers == nullptr || !input.view->connected || input.view->leader.empty()) {
+    report->set(Servers, {});
+  } else {
+    input.servers->leader_status(
+        now + kLeaderStatusTimeout, [report](const Result<model::StatusResponse>& status) {
+          if (status.ok()) return report->set(Servers, doctor::server_findings(*status));
+          report->set(Servers, {doctor::warning({"servers", "the leader"},
+                                                "did not report server health: " + status.error().message,
+                                                "run 'systemctl start meshd-server' on any server that is "
+                                                "down; 'meshctl members' lists them")});
+        });
+  }
+  if (input.snapshot == nullptr) {
+    report->set(Traffic, {});
+  } else {
+    const auto traffic =
+        std::make_shared<doctor::TrafficCheck>(input.snapshot, input.data_plane->failures().list(now), now);
+    input.data_plane->probe(traffic->targets(), loop_.ref(),
+                            [report, traffic, interface](const std::vector<proxy::ProbeResult>& results) {
+                              report->set(Traffic, traffic->findings(results, interface));
+                            });
+  }
+  worker().run([input = std::move(input),
+                interface]() mutable { return run_host_checks(std::move(input), interface); },
+               [report](doctor::Findings findings) { report->set(Host, std::move(findings)); });
+}
+
+void Doctor::probe(const model::ExplainQuestion& question, agent::ExamineDone done) {
+  enum Section : std::uint8_t { Explanation, FirstHop, Hops, Count };
+  if (probes_ >= kProbeRequestsMax)
+    return done(error(Code::Overloaded, "too many probes in progress ({}); retry later", kProbeRequestsMax));
+  DoctorInput input = gather_();
+  if (input.data_plane == nullptr)
+    return done(error(Code::Precondition, "this host has not joined a mesh, so there is no path to probe"));
+  if (input.snapshot == nullptr) return done(error(Code::Unavailable, "this agent has no catalog yet"));
+  ++probes_;
+  const auto report = std::make_shared<ReportSections>(
+      input.facts.node, Count, [this, done = std::move(done)](Result<model::Diagnosis> result) mutable {
+        --probes_;
+        done(std::move(result));
+      });
+  doctor::PathPlan plan = doctor::plan_path(*input.snapshot, question);
+  report->set(Explanation, std::move(plan.findings));
+  worker().run([facts = std::move(input.facts)] { return check_first_hop(facts); },
+               [report](doctor::Findings findings) { report->set(FirstHop, std::move(findings)); });
+  input.data_plane->probe(std::move(plan.targets), loop_.ref(),
+                          [report, interface = doctor::interface_with(input.network.bind)](
+                              const std::vector<proxy::ProbeResult>& results) {
+                            doctor::Findings hops;
+                            for (const auto& result : results)
+                              doctor::append(hops, doctor::hop_findings(result, interface));
+                            report->set(Hops, std::move(hops));
+                          });
+}
+
+}  // namespace mesh::daemon

@@ -1,0 +1,62 @@
+"""Ingress listeners, their certificates and backends, and upstream listeners."""
+
+from pathlib import Path
+
+from faults.lab import case, printed
+
+
+@case("gateways")
+def gateway_without_entry_or_intention(lab):
+    lab.define(lab.b, "name: edge, ingress: [{gateway: 0.0.0.0}]")
+    fix = lab.doctor(lab.b, "gateways", "edge: the gateway has no listeners")
+    entry = Path(lab.a.host.path("edge.yaml"))
+    entry.write_text("{kind: ingress-gateway, name: edge, listeners: "
+                     "[{port: 9080, protocol: http, services: [{name: web, hosts: [shop.test]}]}]}")
+    lab.run_fix(lab.a, fix, "meshctl apply", file=str(entry))
+    lab.run_fix(lab.a, lab.doctor(lab.b, "gateways", "backend web .*DENIED_BY_DEFAULT"), "meshctl intentions")
+    lab.expect_response(f"http://{lab.b.host.address}:9080/", "status=200", "-H", "Host: shop.test")
+
+
+@case("gateways")
+def backend_not_registered(lab):
+    lab.a.ctl("intentions", "allow", "edge", "shop")
+    lab.define(lab.b, "name: edge, ingress: [{bind: '0.0.0.0:9081', service: shop}]")
+    printed("register the service", lab.doctor(lab.b, "gateways", "backend shop .*NO_ROUTE"))
+    lab.define(lab.b, "name: shop, port: 8080")
+    lab.expect_response(f"http://{lab.b.host.address}:9081/", "status=200")
+
+
+@case("gateways")
+def upstream_port_in_use(lab):
+    lab.start_http(9082)
+    lab.define(lab.b, "name: edge, upstreams: [{name: web, bind: '127.0.0.1:9082'}]")
+    lab.stop_named_process(lab.b, lab.doctor(lab.b, "ports", "upstream of edge.*in use by python"))
+
+
+def serve_tls(lab, name):
+    path = lab.b.host.path(name)
+    lab.a.ctl("intentions", "allow", "edge", "web")
+    lab.define(lab.b, "name: edge, ingress: [{bind: '0.0.0.0:9443', service: web, "
+                      f"tls: {{certificate: {path}.crt, key: {path}.key}}}}]")
+
+
+def install_certificate(lab, name):
+    certificate, _ = lab.certificate(name)
+    lab.expect_response("https://site.test:9443/", "status=200", "--cacert", certificate,
+                        "--resolve", f"site.test:9443:{lab.b.host.address}")
+
+
+@case("gateways")
+def certificate_file_missing(lab):
+    serve_tls(lab, "missing")
+    lab.doctor(lab.b, "gateways", "no usable TLS certificate")
+    printed("install a valid PEM file", lab.doctor(lab.b, "certificates", "missing.crt"))
+    install_certificate(lab, "missing")
+
+
+@case("gateways")
+def certificate_expired(lab):
+    lab.certificate("old", days=0)
+    serve_tls(lab, "old")
+    printed("renew the certificate", lab.doctor(lab.b, "certificates", "old.crt: expired at"))
+    install_certificate(lab, "old")

@@ -1,0 +1,59 @@
+#include "agent/doctor/traffic.h"
+
+#include "agent/proxy/probe/application_check.h"
+#include "tests/test.h"
+
+namespace mesh::agent::doctor::traffic_test {
+
+using model::FindingLevel;
+using model::ReasonCode;
+
+constexpr MonoTime kStart{hours(1)};
+
+TEST_CASE("recent failures are grouped, bounded and forgotten") {
+  proxy::RecentFailures failures;
+  failures.record({true, "", "", ReasonCode::HandshakeFailed}, kStart);
+  EXPECT(failures.list(kStart).empty());
+  for (int i = 0; i < 100; ++i) {
+    failures.record({false, "web", std::to_string(i), ReasonCode::NoRoute}, kStart);
+    failures.record({false, "web", "db", ReasonCode::HostTimeout}, kStart);
+  }
+  REQUIRE_EQ(failures.list(kStart).size(), proxy::kRecentFailuresMax);
+  EXPECT_EQ(failures.list(kStart).front().count, 100U);
+  const MonoTime later = kStart + proxy::kRecentFailureAge + seconds(1);
+  failures.record({false, "web", "db", ReasonCode::HostTimeout}, later);
+  REQUIRE_EQ(failures.list(later).size(), 1U);
+  EXPECT_EQ(failures.list(later).front().count, 1U);
+}
+
+TEST_CASE("a limit is a warning for a minute, and a denial never is") {
+  const auto level = [](ReasonCode reason, Duration age) {
+    const TrafficCheck check(std::make_shared<proxy::ProxySnapshot>(),
+                             {{false, "web", "db", reason, 3, kStart}}, kStart + age);
+    return check.findings({}, "eth0").at(0).level;
+  };
+  EXPECT_EQ(level(ReasonCode::RateLimited, seconds(59)), FindingLevel::Warning);
+  EXPECT_EQ(level(ReasonCode::RateLimited, seconds(61)), FindingLevel::Ok);
+  EXPECT_EQ(level(ReasonCode::DeniedByIntention, seconds(1)), FindingLevel::Ok);
+}
+
+TEST_CASE("a probe of an older agent passes TCP and TLS and warns about the rest") {
+  const Findings hops = hop_findings(
+      {.step = proxy::ProbeStep::Request, .reason = ReasonCode::InstanceUnknown, .unsupported = true},
+      "eth0");
+  REQUIRE_EQ(hops.size(), 3U);
+  EXPECT_EQ(hops[1].level, FindingLevel::Ok);
+  EXPECT_EQ(hops[2].level, FindingLevel::Warning);
+}
+
+TEST_CASE("the first five bytes of a response identify its protocol") {
+  using proxy::detect_protocol;
+  using proxy::DetectedProtocol;
+  EXPECT(!detect_protocol("HTTP"));
+  EXPECT(detect_protocol("HTTP/1.1 400") == DetectedProtocol::Http1);
+  EXPECT(detect_protocol({"\0\0\6\4\0", 5}) == DetectedProtocol::Http2);
+  EXPECT(detect_protocol({"\x15\3\3\0\2", 5}) == DetectedProtocol::Tls);
+  EXPECT(detect_protocol("-ERR unknown") == DetectedProtocol::Other);
+}
+
+}  // namespace mesh::agent::doctor::traffic_test
