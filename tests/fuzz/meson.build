@@ -1,6 +1,7 @@
 # NAME -> what NAME_fuzz.cc links with. One a line, sorted.
 fuzz_targets = {
   'address': [net],
+  'backup_file': [server],
   'certificate': [net],
   'check_target': [agent],
   'client_hello': [net],

@@ -156,6 +156,9 @@ MemberCluster::MemberCluster(std::uint64_t seed, const Cuts& cuts, MemberLoad lo
         queue_, *servers_[host], host, node_id(host),
         [this](HostId at, const server::MembershipView& view, const raft::MembershipChange& change) { check_change(at, view, change); }));
   }
+  reaping_ = load == MemberLoad::None && seed % 3 == 0;
+  for (HostId host = 0; reaping_ && host < kHosts; ++host)
+    hosts_[host]->enable_reaping([this, host](const std::string& id) { check_reap(host, id); });
   if (load == MemberLoad::None) return;
   LockLoad::Parts parts{queue_, servers_, [this] { return likely_leader(); }, [this] { transfer_leadership(); }, {}};
   for (std::size_t agent = 0; agent < kAgents; ++agent) parts.nodes.push_back(node_id(kHosts + agent));
@@ -222,6 +225,7 @@ void MemberCluster::crash(HostId host, bool power_lost) {
 void MemberCluster::start(HostId host) {
   if (killed_[host]) return;
   servers_[host]->install(outdated_[host] ? 1 : model::kCommandLevel);
+  std::erase_if(reported_, [host](const auto& entry) { return entry.first.first == host; });
   hosts_[host]->on_start();
   if (locks_) locks_->on_start(host);
   servers_[host]->start();
@@ -379,6 +383,7 @@ void MemberCluster::tell(HostId observer, std::size_t node, Truth what) {
   event.kind = gossip::MemberEventKind::Changed;
   event.member.id = Uuid::parse(node_id(node)).value();
   event.member.state = *what;
+  reported_[{observer, node_id(node)}] = what;
   hosts_[observer]->on_member(event);
 }
 
@@ -474,6 +479,28 @@ void MemberCluster::check_change(HostId host, const server::MembershipView& view
     violation("server {} removes {}, and of the {} voters left {} are dead", host, host_of(change.server), others, dead);
 }
 
+// check_change() covers the quorum when the node is a server.
+void MemberCluster::check_reap(HostId host, const std::string& id) {
+  TRACE(queue_, "members: server {} reaps {}", host, id);
+  const model::Catalog& catalog = state_of(host).catalog();
+  if (catalog.server_on(id) == nullptr && reported_[{host, id}] == gossip::MemberState::Alive)
+    violation("server {} reaps {}, which it knows to be alive", host, id);
+  const std::vector<const model::Node*> nodes = catalog.nodes();
+  const auto failed = std::ranges::count_if(nodes, [&](const model::Node* node) {
+    return reported_[{host, node->id.text()}] == gossip::MemberState::Failed;
+  });
+  if (2 * failed > std::ssize(nodes)) violation("server {} reaps while {} of {} hosts are unreachable", host, failed, nodes.size());
+}
+
+std::string MemberCluster::unsettled_reaping(const server::State& state) const {
+  std::size_t alive = 0, down = 0;
+  for (std::size_t node = 0; node < kHosts + kAgents; ++node) {
+    if (node >= kHosts && is_removed(state, node)) violation("agent {} lost its membership", node);
+    if (state.catalog().node(node_id(node)) != nullptr) ++(truth(node) == gossip::MemberState::Alive ? alive : down);
+  }
+  return down == 0 || down > alive ? std::string() : fmt::format("{} vanished hosts are not reaped", down);
+}
+
 Duration MemberCluster::await_settled() {
   const MonoTime from = queue_.now();
   for (std::string why = unsettled(); !why.empty(); why = unsettled()) {
@@ -514,6 +541,7 @@ std::string MemberCluster::unsettled() const {
   if (server::level_in_force(state_of(host)) < model::kCommandLevel) return "the cluster uses an older command level than its servers know";
   std::string out = unsettled_members(core, state_of(host));
   if (out.empty()) out = unsettled_health(state_of(host));
+  if (out.empty() && reaping_) out = unsettled_reaping(state_of(host));
   return out.empty() && locks_ ? locks_->unsettled(state_of(host)) : out;
 }
 

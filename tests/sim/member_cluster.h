@@ -104,6 +104,8 @@ class MemberCluster final : public FaultTarget {
   void check_now();
   bool note_removed(HostId seen_by, HostId host);
   void check_leader(HostId host);
+  void check_reap(HostId host, const std::string& id);
+  [[nodiscard]] std::string unsettled_reaping(const server::State& state) const;
   void check_change(HostId host, const server::MembershipView& view, const raft::MembershipChange& change);
   [[nodiscard]] std::string unsettled() const;  // empty: all is as it must be in the end
   [[nodiscard]] std::string unsettled_members(const raft::Core& core, const server::State& state) const;
@@ -123,6 +125,8 @@ class MemberCluster final : public FaultTarget {
   std::unique_ptr<LockLoad> locks_;  // null: none
   FaultInjector faults_;
   std::vector<Truth> agents_;
+  std::map<std::pair<HostId, std::string>, Truth> reported_;  // by observer and node ID: the latest gossip
+  bool reaping_ = false;
   std::vector<MonoTime> down_since_;
   std::vector<bool> killed_;
   std::vector<bool> outdated_;  // runs the release before

@@ -29,6 +29,7 @@ void MemberHost::on_leads() {
   leaving_.reset();
   led_since_ = server_.process().now();
   health_->lead();
+  reaper_.reset();
   health_rests_until_ = {};
 }
 
@@ -38,6 +39,7 @@ void MemberHost::look() {
   keep_members();
   keep_level();
   keep_health();
+  reap();
 }
 
 bool MemberHost::leads() const {
@@ -108,6 +110,18 @@ void MemberHost::keep_health() {
   if (body.verdicts.empty()) return;
   health_rests_until_ = now + kHealthRest;
   server_.propose(model::make_command(std::move(body)));
+}
+
+void MemberHost::reap() {
+  if (!on_reap_ || !leads()) return;
+  const model::ReapCommand body{reaper_.decide(server_.process().now(), state().time(), state(), *health_)};
+  if (reaper_.paused()) return;
+  for (const model::NodeId& id : body.node_ids) on_reap_(id.text());
+  if (!body.node_ids.empty()) return server_.propose(model::make_command(body));
+  const model::Server* dead = server::dead_server_to_remove(view(), state(), {.remove_dead_after = seconds(4)});
+  if (dead == nullptr) return;
+  on_reap_(dead->node_id.text());
+  remove(dead->node_id.text());
 }
 
 }  // namespace mesh::sim

@@ -1,6 +1,6 @@
 // MemberHost: what a server does for the members of its cluster while it leads, by the product's plan and rules
 // (server/membership_plan.h, server/levels.h, server/node_health.h), over a simulated server and the rows that it has applied. It stands in
-// for MembershipDuty and HealthDuty, which do the same on a loop.
+// for MembershipDuty, HealthDuty and ReapDuty, which do the same on a loop.
 //
 // One thread; queue and server must outlive it.
 #pragma once
@@ -11,6 +11,7 @@
 
 #include "server/membership_plan.h"
 #include "server/node_health.h"
+#include "server/reap_plan.h"
 #include "tests/sim/event_queue.h"
 #include "tests/sim/server.h"
 
@@ -32,6 +33,8 @@ class MemberHost {
   [[nodiscard]] bool is_about_to_raise_level() const;  // at its next look
   // Somebody asks it to remove the server of this node; refused if the product would refuse it.
   void remove(const std::string& node_id);
+  // Enables reaping and the removal of dead servers. `on_reap` is called with each node ID before it is proposed.
+  void enable_reaping(std::function<void(const std::string&)> on_reap) { on_reap_ = std::move(on_reap); }
 
  private:
   struct Leaving {
@@ -48,6 +51,7 @@ class MemberHost {
   void keep_members();
   void keep_level();
   void keep_health();
+  void reap();
 
   EventQueue& queue_;
   Server& server_;
@@ -60,6 +64,8 @@ class MemberHost {
   std::optional<Leaving> leaving_;
   std::optional<server::NodeHealth> health_;
   MonoTime health_rests_until_{};
+  server::ReapPlan reaper_{{.ordinary = seconds(4), .ephemeral = seconds(2)}};
+  std::function<void(const std::string&)> on_reap_;
 };
 
 }  // namespace mesh::sim

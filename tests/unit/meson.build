@@ -93,6 +93,7 @@ unit_server = executable('unit_server',
   'server/disk_speed_test.cc', 'server/join_cluster_test.cc', 'server/keyring_service_test.cc', 'server/kv_limit_test.cc', 'server/kv_reads_test.cc',
   'server/late_refusals_test.cc', 'server/leaf_plan_test.cc', 'server/levels_test.cc', 'server/security_rules_test.cc', 'server/members_test.cc', 'server/membership_plan_test.cc',
   'server/node_health_test.cc', 'server/peer_test.cc', 'server/policy_change_test.cc', 'server/raft_host_test.cc', 'server/rate_shares_test.cc', 'server/raft_lane_test.cc', 'server/restore_test.cc', 'server/roots_test.cc',
+  'server/backup_test.cc', 'server/reap_plan_test.cc',
   'server/save_streams_test.cc', 'server/server_test.cc', 'server/session_service_test.cc', 'server/sessions_test.cc', 'server/snapshot_folder_test.cc', 'server/snapshot_transfer_test.cc',
   'server/state_machine_test.cc', 'server/watch_hub_test.cc', 'server/flow_service_test.cc', 'server/acl_test.cc', 'server/history_test.cc', 'server/txn_test.cc', 'server/owners_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [server, unit_test_dep])
@@ -152,6 +153,7 @@ unit_cli = executable('unit_cli', 'cli/adopt_test.cc', 'cli/cli_test.cc', 'cli/c
 test('unit_cli', unit_cli)
 
 unit_daemon = executable('unit_daemon',
+  'daemon/member_search_test.cc',
   'daemon/burst_memory_test.cc', 'daemon/capture_list_test.cc', 'daemon/descriptors_test.cc', 'daemon/egress_log_test.cc', 'daemon/gossip_part_test.cc', 'daemon/gossip_peers_test.cc', 'daemon/parcel_test.cc', 'daemon/line_log_test.cc', 'daemon/steer_checks_test.cc', 'daemon/steer_client_test.cc', 'daemon/steer_protocol_test.cc', 'daemon/steering_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [daemon, steer, steering, unit_test_dep])
 test('unit_daemon', unit_daemon)
