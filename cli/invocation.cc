@@ -37,18 +37,20 @@ const std::string& Invocation::argument(std::size_t i) const {
   return parsed_.arguments[i];
 }
 
+Result<Duration> Invocation::timeout(Duration otherwise) const {
+  if (!has("timeout")) return otherwise;
+  const auto given = parse_duration(flag("timeout"));
+  if (given && *given > Duration{}) return *given;
+  return error(Code::Invalid, "--timeout: '{}' is not a time such as 10s or 500ms", flag("timeout"));
+}
+
 Result<Client*> Invocation::client(Duration patience) {
   if (client_ != nullptr) return client_.get();
   const char* address = std::getenv("MESHD_HTTP_ADDR");
   ClientOptions options;
   options.address = flag("address", address == nullptr ? "" : address);
-  options.timeout = patience;
-  if (has("timeout")) {
-    const auto timeout = parse_duration(flag("timeout"));
-    if (!timeout || *timeout <= Duration{})
-      return error(Code::Invalid, "--timeout: '{}' is not a time such as 10s or 500ms", flag("timeout"));
-    options.timeout = *timeout;
-  }
+  MESH_TRY(limit, timeout(patience));
+  options.timeout = limit;
   MESH_TRY(token, token_of(*this));
   options.token = std::move(token);
   MESH_TRY(made, Client::make(options));

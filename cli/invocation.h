@@ -27,6 +27,8 @@ class Invocation {
   [[nodiscard]] const std::string& argument(std::size_t i) const;
   [[nodiscard]] std::size_t argument_count() const { return parsed_.arguments.size(); }
   [[nodiscard]] bool json() const { return has("json"); }
+  // The value of --timeout, or `otherwise`. Error Invalid.
+  [[nodiscard]] Result<Duration> timeout(Duration otherwise) const;
 
   // Connects on first use, by --address, --timeout and the environment. `patience`: without --timeout.
   [[nodiscard]] Result<Client*> client(Duration patience = seconds(10));

@@ -89,6 +89,9 @@ class AgentPart {
   void suspect(std::string_view node_id);
 
   [[nodiscard]] const ApiLoop& api() const { return api_; }
+  [[nodiscard]] ApiLoop& api() { return api_; }
+  // REQUIRES start() on a host that has joined.
+  [[nodiscard]] MeshPart& mesh() { return *mesh_; }
 
  private:
   Status open_gossip();

@@ -221,7 +221,21 @@ void ApiLoop::publish(agent::AgentViewPtr view) {
 }
 
 void ApiLoop::show_zone() {
-  if (view_->replica_ready) dns_->set_zone(std::make_shared<dns::CatalogZone>(view_->catalog, dns::Viewpoint{api_->dns_rights(), view_->members, view_->made_at, dns_settings_.near}));
+  if (view_->replica_ready) dns_->set_zone(make_zone());
+}
+
+std::shared_ptr<const dns::Zone> ApiLoop::make_zone() const {
+  return std::make_shared<dns::CatalogZone>(view_->catalog, dns::Viewpoint{api_->dns_rights(), view_->members, view_->made_at, dns_settings_.near});
+}
+
+ApiLoop::DnsState ApiLoop::dns_state() {
+  const auto result = std::make_shared<Mailbox<DnsState>>(1);
+  loop().post([this, result] {
+    (void)result->push({{dns_settings_, forwarder_}, dns_addresses_, view_->replica_ready ? make_zone() : nullptr});
+  });
+  std::vector<DnsState> states;
+  (void)result->wait(states);
+  return std::move(states.front());
 }
 
 void ApiLoop::answer_steered_through(UniqueFd raw) {

@@ -58,6 +58,15 @@ class ApiLoop {
   // Takes effect before anything that is posted to loop() afterwards. Agent loop.
   void commit_reload(PreparedReload prepared);
 
+  // What another DNS server needs to give the same responses.
+  struct DnsState {
+    DnsConfig config;
+    std::vector<net::Address> addresses;
+    std::shared_ptr<const dns::Zone> zone;  // null: no catalog yet
+  };
+  // Waits for the API loop. REQUIRES start().
+  [[nodiscard]] DnsState dns_state();
+
   // For the questions that meshd-steer brings. REQUIRES open(), before start(); called once.
   [[nodiscard]] Result<dns::Server::SteeredSockets> listen_steered() { return dns_->listen_steered(); }
   void answer_steered_through(UniqueFd raw);
@@ -68,6 +77,7 @@ class ApiLoop {
 
  private:
   void show_zone();
+  [[nodiscard]] std::shared_ptr<const dns::Zone> make_zone() const;
   Status open_http(const model::Config& config);
   void show_http_metrics();
   Status open_http_socket(const model::Config& config);

@@ -103,10 +103,10 @@ Result<std::unique_ptr<GossipPart>> GossipPart::open(net::Loop& loop, net::Block
   return part;
 }
 
-Status GossipPart::start(const model::Config& config, const agent::NodeIdentity& node, MetricRegistry& metrics) {
+Result<gossip::DriverOptions> gossip_driver_options(const model::Config& config, const agent::NodeIdentity& node) {
   const agent::NodeRecord& record = node.record;
   gossip::DriverOptions driver;
-  namesakes_now_ = metrics.gauge({.name = "meshd_gossip_namesakes", .help = "Other live hosts that have this node's name."});
+  const auto port = static_cast<std::uint16_t>(config.ports.gossip);
   MESH_TRY(id, Uuid::parse(record.node_id).context("node id"));
   MESH_TRY(cluster, Uuid::parse(record.cluster_id).context("cluster id"));
   MESH_TRY(bind, net::IpAddress::parse(config.bind).context("bind"));
@@ -117,12 +117,18 @@ Status GossipPart::start(const model::Config& config, const agent::NodeIdentity&
   driver.datacenter = record.datacenter;
   driver.attributes = attributes_of(config, record);
   driver.keys = model::split_gossip_keys(node.gossip_keys);
-  driver.bind = {bind, port_};
-  driver.advertise = net::Address{advertise, port_};
+  driver.bind = {bind, port};
+  driver.advertise = net::Address{advertise, port};
+  return driver;
+}
+
+Status GossipPart::start(const model::Config& config, const agent::NodeIdentity& node, MetricRegistry& metrics) {
+  namesakes_now_ = metrics.gauge({.name = "meshd_gossip_namesakes", .help = "Other live hosts that have this node's name."});
+  MESH_TRY(driver, gossip_driver_options(config, node));
   MESH_TRY(started, gossip::Driver::start(loop_, std::move(driver), metrics, *this));
   driver_ = std::move(started);
   load_peers();
-  if (record.kind == model::JoinKind::Server) search_timer_.start_after(kMemberSearchInterval);
+  if (node.record.kind == model::JoinKind::Server) search_timer_.start_after(kMemberSearchInterval);
   return {};
 }
 

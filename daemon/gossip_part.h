@@ -33,6 +33,10 @@ inline constexpr Duration kPeersPace = seconds(30);          // between two writ
 inline constexpr Duration kPeersFirst = seconds(1);          // until the first one
 inline constexpr Duration kLeaveMax = seconds(4);            // for the good-bye
 
+// REQUIRES a configuration with node, bind and advertise filled in.
+[[nodiscard]] Result<gossip::DriverOptions> gossip_driver_options(const model::Config& config,
+                                                                  const agent::NodeIdentity& node);
+
 class GossipPart final : private gossip::DriverObserver {
  public:
   struct Options {

@@ -215,6 +215,14 @@ void MeshPart::hand_over(MonoTime deadline, UniqueFunction<void(std::vector<prox
   proxy_->hand_over(deadline, loop_.ref(), std::move(done));
 }
 
+std::unique_ptr<DataPlane> MeshPart::release_data_plane() {
+  auto released = std::make_unique<DataPlane>();
+  released->proof = std::move(proof_);
+  released->workers.swap(workers_);
+  released->proxy = std::move(proxy_);
+  return released;
+}
+
 void MeshPart::stop() {
   expiry_timer_.stop();
   publish_timer_.stop();

@@ -29,6 +29,7 @@
 #include "base/rng.h"
 #include "daemon/burst_memory.h"
 #include "daemon/caller_proof.h"
+#include "daemon/data_plane.h"
 #include "daemon/egress_log.h"
 #include "daemon/loop_thread.h"
 #include "daemon/registered_writer.h"
@@ -68,10 +69,14 @@ class MeshPart {
   void drain(MonoTime deadline, UniqueFunction<void()> on_drained);
   // Proxy::hand_over on the agent loop. What meshd-steer does stays as it is: the sockets live on.
   void hand_over(MonoTime deadline, UniqueFunction<void(std::vector<proxy::HandedConnection>)> done);
+  // Lets the proxy outlive this object. REQUIRES that the agent loop never runs again.
+  [[nodiscard]] std::unique_ptr<DataPlane> release_data_plane();
   void stop();
 
   // REQUIRES open().
   [[nodiscard]] const proxy::Proxy& proxy() const { return *proxy_; }
+  [[nodiscard]] proxy::Proxy& proxy() { return *proxy_; }
+  [[nodiscard]] const agent::AgentViewPtr& view() const { return view_; }
   // What the data plane knows; null: nothing yet.
   [[nodiscard]] const proxy::ProxySnapshotPtr& snapshot() const { return published_; }
   // Who such a process is when it calls. Unavailable: nothing is known yet. REQUIRES open().

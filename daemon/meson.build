@@ -6,6 +6,10 @@ steering_lib = static_library('steering', 'egress_log.cc', 'steer_client.cc', 's
   dependencies: [base, net, steer_protocol])
 steering = declare_dependency(link_with: steering_lib, include_directories: root, dependencies: [base, net, steer_protocol])
 
+replace_sources = files('memory_file.cc', 'replace/drain_policy.cc', 'replace/drainer.cc', 'replace/handover.cc',
+  'replace/main_socket.cc', 'replace/policy_export.cc', 'replace/predecessor.cc', 'replace/protocol.cc',
+  'replace/replacement.cc', 'replace/standby.cc', 'replace/successor.cc')
+
 # What both programs are made of: the agent.
 daemon_deps = [base, model, net, gossip_driver, agent, agent_dns, agent_http_api, agent_proxy, cli, steering]
 daemon_lib = static_library('daemon', 'agent_part.cc', 'agent_verbs.cc', 'api_loop.cc', 'burst_memory.cc', 'caller_proof.cc', 'command_line.cc', 'descriptors.cc', 'doctor.cc',
@@ -14,6 +18,7 @@ daemon_lib = static_library('daemon', 'agent_part.cc', 'agent_verbs.cc', 'api_lo
   'https_files.cc', 'startup.cc',
   'member_search.cc',
   'registered_writer.cc', 'address_watch.cc', 'clone_guard.cc', 'identity_verbs.cc', 'readiness.cc', 'reexec.cc', 'run_agent.cc', 'server_discovery.cc', 'server_links.cc',
+  replace_sources,
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h', dependencies: daemon_deps)
 daemon = declare_dependency(link_with: daemon_lib, dependencies: daemon_deps)
 

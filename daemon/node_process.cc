@@ -33,7 +33,7 @@ NodeProcess::NodeProcess(ConfigReader read_config, Reexec& reexec)
 }
 
 Status NodeProcess::prepare() {
-  MESH_TRY(config, read_config_());
+  MESH_TRY(config, replacement_.initial_config(read_config_));
   config_ = std::move(config);
   MESH_TRY_STATUS(set_log(config_));
   if (process_.notifier().has_manager()) wait_for_address(config_.bind);
@@ -46,6 +46,7 @@ Status NodeProcess::prepare() {
     return error(Code::Precondition, "{} is in no mesh: 'meshctl cluster init' makes one, 'meshctl join --token-file -' joins one",
                  config_.data_dir);
   MESH_TRY(record, files.read_record());
+  MESH_TRY_STATUS(replacement_.take_over(config_));
   auto lock = FileLock::acquire(config_.data_dir + "/agent.lock");
   if (!lock.ok() && lock.error().code == Code::Conflict)
     return error(Code::Conflict, "another daemon runs on this data directory ({}): stop it, or choose another data_dir", lock.error().message);
@@ -86,6 +87,13 @@ void NodeProcess::take_over() {
   kept_sockets_.start_after(kKeptSocketsMax);
 }
 
+// A graceful replacement has completed. Until now the service manager listened only to the predecessor.
+void NodeProcess::on_main_process() {
+  kept_sockets_.start_after(kKeptSocketsMax);
+  if (process_.notifier().has_manager()) prepare_for_crash();
+  notify_state();
+}
+
 // Who connects while the next process starts is not refused then either.
 void NodeProcess::prepare_for_crash() {
   crash_.start_after(kCrashCopyEvery);
@@ -104,6 +112,7 @@ void NodeProcess::hand_over() {
     return drain();
   }
   if (std::exchange(ending_, true)) return;
+  replacement_.cancel();
   process_.notifier().stopping();
   crash_.stop();
   net::leave_bound_sockets();
@@ -132,6 +141,7 @@ void NodeProcess::follow_address(const net::IpAddress& next) {
   }
   LOG_WARN("this host's address changed; restarting in place", {"from", config_.bind}, {"to", next.to_string()});
   ending_ = true;
+  replacement_.cancel();
   for (const int stop_signal : {SIGTERM, SIGINT}) (void)std::signal(stop_signal, SIG_DFL);  // a stop request must not get lost
   crash_.stop();
   net::leave_bound_sockets();
@@ -167,6 +177,7 @@ agent::AgentOptions NodeProcess::agent_options() const {
 }
 
 Status NodeProcess::open(AgentPart::Connect connect, Hooks hooks) {
+  MESH_TRY_STATUS(replacement_.report_loaded());
   process_.set_on_hangup([this] { (void)reload(); });  // it has logged why not
   process_.set_on_terminate([this] { drain(); });
   process_.set_on_successor([this] { hand_over(); });
@@ -186,7 +197,16 @@ Status NodeProcess::run() {
   readiness_.emplace(process_.loop(), [this] { return agent_.pending_startup(); },
                      [this] { agent_.flush_api([this] { on_ready(); }); });
   if (process_.notifier().has_manager()) prepare_for_crash();
-  return process_.run();
+  MESH_TRY_STATUS(replacement_.serve(agent_.mesh(), config_, [this] { on_main_process(); }));
+  Status status = process_.run();
+  if (!status.ok()) replacement_.cancel();
+  replacement_.release_agent(agent_.api(), config_);
+  return status;
+}
+
+Status NodeProcess::finish() {
+  lock_.reset();
+  return replacement_.finish();
 }
 
 // Readiness does not depend on the servers: the agent can serve its cached catalog.
@@ -227,12 +247,14 @@ agent::ReloadResult NodeProcess::apply_config_files() {
   MESH_TRY(prepared, agent_.prepare_reload(next));
   MESH_TRY_STATUS(set_log(next));  // the last step that can fail; it changes nothing if it does
   agent_.commit_reload(std::move(prepared));
+  replacement_.on_reload(next);
   LOG_INFO("configuration read again", {"services", next.services.size()});
   return model::keys_for_restart(config_, next);
 }
 
 void NodeProcess::drain() {
   if (std::exchange(ending_, true)) return;  // also of the manager's SIGTERM while connections are handed over
+  replacement_.cancel();
   LOG_INFO("ending: open connections may end first", {"at_most", kDrainMax});
   crash_.stop();
   (void)process_.notifier().forget_kept();

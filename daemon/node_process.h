@@ -16,6 +16,7 @@
 #include "daemon/parcel.h"
 #include "daemon/process.h"
 #include "daemon/reexec.h"
+#include "daemon/replace/replacement.h"
 #include "daemon/startup.h"
 #include "net/tls/handshake.h"
 
@@ -46,6 +47,8 @@ class NodeProcess {
   // Serves until the end. REQUIRES open().
   Status run();
   void stop() { agent_.stop(); }
+  // Call last. If run() returned for a graceful replacement, this lets the successor start and drains.
+  Status finish();
   // See AgentPart::suspect. On the agent loop.
   void suspect(std::string_view node_id) { agent_.suspect(node_id); }
 
@@ -66,6 +69,7 @@ class NodeProcess {
   [[nodiscard]] agent::ReloadResult apply_config_files();
   void drain();
   void take_over();
+  void on_main_process();
   void prepare_for_crash();
   void hand_over();
   void give(Parcel parcel);
@@ -91,6 +95,7 @@ class NodeProcess {
   std::vector<proxy::HandedConnection> handed_;  // of the process before, until open()
   net::Timer kept_sockets_;
   net::Timer crash_;
+  Replacement replacement_{process_, mesh_pool_};
   std::uint64_t bound_changes_ = 0;  // as the service manager knows them
   bool ending_ = false;
 };

@@ -75,6 +75,8 @@ Notifier::Notifier() {
   (void)take_variable("LISTEN_FDNAMES");
   for (int n = 0; n < kept_; ++n) (void)fcntl(kFirstKept + n, F_SETFD, FD_CLOEXEC);
   if (address_.empty() || address_.size() >= sizeof(sockaddr_un::sun_path)) return;
+  environment_.push_back("NOTIFY_SOCKET=" + address_);
+  if (watchdog_interval_) environment_.push_back("WATCHDOG_USEC=" + interval);
   if (address_.front() == '@') address_.front() = '\0';
   socket_ = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 }
@@ -101,11 +103,23 @@ Status Notifier::keep_for_crash(int descriptor) const {
   return tell(keep_words(), std::span(&descriptor, 1), Duration(0));
 }
 
-// BARRIER=1: the manager closes the descriptor that comes with it once it has read what came before.
 Status Notifier::keep(int descriptor) const {
   if (!has_manager()) return error(Code::Precondition, "no service manager started this process");
   MESH_TRY_STATUS(forget_kept(kKeepTimeMax));
   MESH_TRY_STATUS(tell(keep_words(), std::span(&descriptor, 1), kKeepTimeMax));
+  return wait_until_read();
+}
+
+Status Notifier::pass_main_pid(pid_t pid) {
+  if (!has_manager()) return {};
+  Status status = tell(fmt::format("MAINPID={}", pid), {}, kKeepTimeMax);
+  if (status.ok()) status = wait_until_read();
+  main_ = false;
+  return status;
+}
+
+// BARRIER=1: the manager closes the descriptor that comes with it once it has read what came before.
+Status Notifier::wait_until_read() const {
   int ends[2] = {-1, -1};
   if (::pipe2(ends, O_CLOEXEC) != 0) return io_error("pipe", errno);
   const UniqueFd in(ends[0]);
@@ -118,6 +132,7 @@ Status Notifier::keep(int descriptor) const {
 }
 
 Status Notifier::tell(std::string_view assignments, std::span<const int> descriptors, Duration patience) const {
+  if (!main_) return error(Code::Precondition, "this is not the main process of the service");
   const UniqueFd socket(::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0));
   sockaddr_un to{};
   const socklen_t size = name_of(address_, to);
@@ -127,7 +142,7 @@ Status Notifier::tell(std::string_view assignments, std::span<const int> descrip
 }
 
 void Notifier::send(std::string_view assignment, std::string_view status) const {
-  if (socket_ < 0) return;
+  if (socket_ < 0 || !main_) return;
   std::string text(assignment);
   if (!status.empty()) text += fmt::format("{}STATUS={}", text.empty() ? "" : "\n", status);
   sockaddr_un to{};

@@ -3,10 +3,14 @@
 // is dropped.
 #pragma once
 
+#include <sys/types.h>
+
+#include <atomic>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/fd.h"
 #include "base/result.h"
@@ -43,11 +47,21 @@ class Notifier {
   Status forget_kept() const { return forget_kept(Duration(0)); }
   [[nodiscard]] bool has_manager() const { return socket_ >= 0; }
 
+  // The manager accepts messages only from the main process, so any other process sends none.
+  void set_main(bool is_main) { main_ = is_main; }
+  // Makes another process the main one, and waits as keep() does. Succeeds if there is no manager.
+  [[nodiscard]] Status pass_main_pid(pid_t pid);
+  // The variables (NAME=VALUE) that a successor needs to reach the manager.
+  [[nodiscard]] const std::vector<std::string>& environment() const { return environment_; }
+
  private:
   void send(std::string_view assignment, std::string_view status) const;
   [[nodiscard]] Status forget_kept(Duration patience) const;
   [[nodiscard]] Status tell(std::string_view assignments, std::span<const int> descriptors, Duration patience) const;
+  [[nodiscard]] Status wait_until_read() const;
 
+  std::atomic<bool> main_{true};
+  std::vector<std::string> environment_;
   int socket_ = -1;
   std::string address_;  // as in sockaddr_un: an abstract one begins with NUL
   std::optional<Duration> watchdog_interval_;

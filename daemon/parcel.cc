@@ -1,6 +1,5 @@
 #include "daemon/parcel.h"
 
-#include <sys/mman.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -11,6 +10,7 @@
 #include "base/descriptor_channel.h"
 #include "base/file.h"
 #include "base/message.h"
+#include "daemon/memory_file.h"
 
 namespace mesh::daemon {
 
@@ -26,31 +26,6 @@ namespace {
 
 constexpr int kQueueBytes = 1 << 20;  // the kernel takes what it allows
 constexpr std::size_t kDescriptorsMax = 1 << 18;
-constexpr std::size_t kManifestBytesMax = std::size_t{1} << 30;
-
-Result<UniqueFd> in_memory(ByteView bytes) {
-  UniqueFd file(memfd_create("meshd-manifest", MFD_CLOEXEC));
-  if (!file) return io_error("memfd_create", errno);
-  while (!bytes.empty()) {
-    const ssize_t written = ::write(file.get(), bytes.data(), bytes.size());
-    if (written < 0) return io_error("write to memory", errno);
-    bytes.remove_prefix(static_cast<std::size_t>(written));
-  }
-  return file;
-}
-
-Result<Bytes> read_whole(int file) {
-  const off_t size = ::lseek(file, 0, SEEK_END);
-  if (size < 0 || static_cast<std::size_t>(size) > kManifestBytesMax) return error(Code::Corrupt, "no list of what was handed over");
-  Bytes bytes(static_cast<std::size_t>(size), '\0');
-  std::size_t done = 0;
-  while (done < bytes.size()) {
-    const ssize_t count = ::pread(file, bytes.data() + done, bytes.size() - done, static_cast<off_t>(done));
-    if (count <= 0) return io_error("read what was handed over", errno);
-    done += static_cast<std::size_t>(count);
-  }
-  return bytes;
-}
 
 Result<std::vector<UniqueFd>> take_descriptors(int socket) {
   std::vector<UniqueFd> all;
@@ -72,7 +47,7 @@ Result<UniqueFd> pack(Parcel parcel) {
     descriptors.push_back(connection.source.get());
     if (connection.destination) descriptors.push_back(connection.destination.get());
   }
-  MESH_TRY(list, in_memory(encode(manifest)));
+  MESH_TRY(list, write_memory_file(encode(manifest)));
   descriptors.front() = list.get();
 
   int ends[2] = {-1, -1};
@@ -91,8 +66,7 @@ Result<UniqueFd> pack(Parcel parcel) {
 Result<Parcel> unpack(UniqueFd parcel) {
   MESH_TRY(descriptors, take_descriptors(parcel.get()));
   if (descriptors.empty()) return error(Code::Corrupt, "nothing was handed over");
-  MESH_TRY(bytes, read_whole(descriptors.front().get()));
-  MESH_TRY(manifest, decode<Manifest>(bytes, {.size_max = kManifestBytesMax, .memory_max = 2 * kManifestBytesMax}));
+  MESH_TRY(manifest, decode_memory_file<Manifest>(descriptors.front().get()));
   const auto count = [](std::size_t sum, const proxy::ConnectionState& state) { return sum + (state.http ? 1 : 2); };
   if (descriptors.size() != std::accumulate(manifest.connections.begin(), manifest.connections.end(), std::size_t{1} + manifest.sockets, count))
     return error(Code::Corrupt, "{} descriptors were handed over for {} sockets and {} connections", descriptors.size() - 1, manifest.sockets,

@@ -28,7 +28,7 @@ class Process {
 
   [[nodiscard]] net::Loop& loop() { return loop_; }
   [[nodiscard]] MetricRegistry& metrics() { return metrics_; }
-  [[nodiscard]] const Notifier& notifier() const { return notifier_; }
+  [[nodiscard]] Notifier& notifier() { return notifier_; }
 
   // For SIGHUP, instead of ending.
   void set_on_hangup(UniqueFunction<void()> fn) { on_hangup_ = std::move(fn); }

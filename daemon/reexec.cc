@@ -10,6 +10,22 @@
 
 namespace mesh::daemon {
 
+Result<std::vector<std::string>> own_command_line() {
+  MESH_TRY(text, read_file("/proc/self/cmdline", ByteCount{4 << 20}));
+  std::vector<std::string> words;
+  for (std::size_t at = 0; at < text.size(); at += words.back().size() + 1) words.emplace_back(&text[at]);
+  if (words.empty()) return error(Code::Io, "/proc/self/cmdline is empty");
+  return words;
+}
+
+std::vector<char*> null_terminated(std::vector<std::string>& words) {
+  std::vector<char*> pointers;
+  pointers.reserve(words.size() + 1);
+  for (std::string& word : words) pointers.push_back(word.data());
+  pointers.push_back(nullptr);
+  return pointers;
+}
+
 Reexec::Reexec() {
   for (const char* name : {"NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"})
     if (const char* value = getenv(name)) variables_.emplace_back(name, value);
@@ -22,12 +38,8 @@ void Reexec::request(UniqueFd parcel) {
 
 Status Reexec::run_if_requested() {
   if (!requested_) return {};
-  MESH_TRY(command_line, read_file("/proc/self/cmdline", ByteCount{4 << 20}));
-  std::vector<char*> arguments;
-  for (std::size_t at = 0; at < command_line.size(); ++at)
-    if (at == 0 || command_line[at - 1] == '\0') arguments.push_back(&command_line[at]);
-  if (arguments.empty()) return error(Code::Io, "cannot restart: /proc/self/cmdline is empty");
-  arguments.push_back(nullptr);
+  MESH_TRY(words, own_command_line());
+  const std::vector<char*> arguments = null_terminated(words);
 
   constexpr int kListenFd = 3;  // sd_listen_fds(3)
   if (parcel_ && dup2(parcel_.get(), kListenFd) == kListenFd && fcntl(kListenFd, F_SETFD, 0) == 0) {

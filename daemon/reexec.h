@@ -11,6 +11,11 @@
 
 namespace mesh::daemon {
 
+// The arguments of this process; never empty.
+[[nodiscard]] Result<std::vector<std::string>> own_command_line();
+// An array for exec(3) that points into `words`.
+[[nodiscard]] std::vector<char*> null_terminated(std::vector<std::string>& words);
+
 class Reexec {
  public:
   // Construct it before Notifier, which removes systemd's variables from the environment.

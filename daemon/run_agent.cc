@@ -36,7 +36,7 @@ Status serve_as_agent(const ConfigReader& read_config, Reexec& reexec) {
   servers.set_identities(own);
   const Status status = node.run();
   node.stop();
-  return status;
+  return status.ok() ? node.finish() : status;
 }
 
 }  // namespace

@@ -52,7 +52,7 @@ Status serve_as_server(const ConfigReader& read_config, Reexec& reexec) {
   const Status status = node.run();
   node.stop();
   server.stop();
-  return status;
+  return status.ok() ? node.finish() : status;
 }
 
 }  // namespace

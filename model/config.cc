@@ -26,6 +26,7 @@ MESH_MESSAGE_TABLE(ConfigSnapshots, MESH_CONFIG_SNAPSHOTS_FIELDS)
 MESH_MESSAGE_TABLE(ConfigAutopilot, MESH_CONFIG_AUTOPILOT_FIELDS)
 MESH_MESSAGE_TABLE(ConfigReap, MESH_CONFIG_REAP_FIELDS)
 MESH_MESSAGE_TABLE(ConfigTls, MESH_CONFIG_TLS_FIELDS)
+MESH_MESSAGE_TABLE(ConfigRestart, MESH_CONFIG_RESTART_FIELDS)
 MESH_MESSAGE_TABLE(ConfigHttps, MESH_CONFIG_HTTPS_FIELDS)
 MESH_MESSAGE_TABLE(AgentTokens, MESH_CONFIG_TOKENS_FIELDS)
 MESH_ENUM_TABLE(RecursorStrategy, MESH_RECURSOR_STRATEGY_VALUES)
@@ -131,6 +132,7 @@ class Checker {
     if (file.dns) dns(*file.dns);
     node_parts(file);
     if (file.limits) limits(*file.limits);
+    restart(file.restart);
     if (file.snapshots) snapshots(*file.snapshots);
     if (file.tls) tls(*file.tls);
     if (file.autopilot) autopilot(*file.autopilot);
@@ -190,6 +192,15 @@ class Checker {
       find(at("limits", "proxy_threads"), fmt::format("limits.proxy_threads: {} is more than {}", *limits.proxy_threads, kProxyThreadsMax), "0: one for each core");
     if (limits.busy_poll_us && *limits.busy_poll_us > kBusyPollUsMax)
       find(at("limits", "busy_poll_us"), fmt::format("limits.busy_poll_us: {} is more than {}", *limits.busy_poll_us, kBusyPollUsMax), "50; 0: threads sleep at once");
+  }
+
+  void restart(const ConfigRestart& wanted) {
+    if (const auto timeout = wanted.drain_timeout; timeout && (*timeout < Duration{} || *timeout > kDrainTimeoutMax))
+      find(at("restart", "drain_timeout"),
+           fmt::format("restart.drain_timeout: {} is out of range", format_duration(*timeout)), "0s to 168h");
+    if (const auto count = wanted.max_draining; count && (*count == 0 || *count > kDrainingProcessesMax))
+      find(at("restart", "max_draining"), fmt::format("restart.max_draining: {} is out of range", *count),
+           fmt::format("1 to {}", kDrainingProcessesMax));
   }
 
   void log(const ConfigLog& log) {
@@ -430,6 +441,8 @@ Config effective_config(const ConfigFile& file) {
   take(config.proxy_threads, limits.proxy_threads);
   take(config.busy_poll_us, limits.busy_poll_us);
   take(config.io_uring, limits.io_uring);
+  take(config.restart_drain_timeout, file.restart.drain_timeout);
+  take(config.restart_max_draining, file.restart.max_draining);
   const ConfigLog log = file.log.value_or(ConfigLog{});
   take(config.log_level, log.level);
   take(config.log_format, log.format);

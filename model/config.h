@@ -121,6 +121,13 @@ struct ConfigReap {
   MESH_MESSAGE(ConfigReap, MESH_CONFIG_REAP_FIELDS)
 };
 
+#define MESH_CONFIG_RESTART_FIELDS(F)                                                                      \
+  F(1, std::optional<Duration>, drain_timeout, "DrainTimeout", "of a replaced process; default 15m")       \
+  F(2, std::optional<std::uint32_t>, max_draining, "MaxDraining", "replaced processes; default 32")
+struct ConfigRestart {
+  MESH_MESSAGE(ConfigRestart, MESH_CONFIG_RESTART_FIELDS)
+};
+
 #define MESH_CONFIG_TLS_FIELDS(F) \
   F(1, std::optional<bool>, nettle, "Nettle", "it does the arithmetic of handshakes; default true") \
   F(2, std::optional<Duration>, grace, "Grace", "for certificates that expired while no server signed; default 0s: none")
@@ -174,7 +181,8 @@ struct AgentTokens {
   F(25, std::optional<std::string>, http_socket, "HTTPSocket", "a further unix socket of the HTTP API")    \
   F(26, AgentTokens, tokens, "Tokens", "that stand for callers without one", kReloadable)                  \
   F(27, std::optional<std::string>, script_socket, "ScriptSocket", "of the unit that runs scripts; default: the agent does") \
-  F(82, ConfigReap, reap, "Reap", "removal of vanished hosts")
+  F(82, ConfigReap, reap, "Reap", "removal of vanished hosts") \
+  F(88, ConfigRestart, restart, "Restart", "graceful replacement")
 struct ConfigFile {
   MESH_MESSAGE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
 };
@@ -184,6 +192,8 @@ inline constexpr std::string_view kAuditToLog = "log";  // the lines go where th
 
 inline constexpr Duration kSnapshotIntervalMin = minutes(1);
 inline constexpr Duration kTlsGraceMax = hours(30 * 24);
+inline constexpr Duration kDrainTimeoutMax = hours(7 * 24);
+inline constexpr std::uint32_t kDrainingProcessesMax = 64;
 inline constexpr std::uint32_t kSnapshotsKeptMax = 10'000;
 inline constexpr std::uint32_t kProxyThreadsUsual = 4;
 inline constexpr std::uint32_t kProxyThreadsMax = 64;
@@ -231,6 +241,8 @@ struct Config {
   std::uint32_t proxy_threads = 0;  // 0: one for each core, kProxyThreadsUsual at most
   std::uint32_t busy_poll_us = 0;
   bool io_uring = true;
+  Duration restart_drain_timeout = minutes(15);
+  std::uint32_t restart_max_draining = 32;
   std::string log_level = "info";
   std::string log_format = "text";
   double log_requests = 0;

@@ -35,6 +35,20 @@ Config defaults_with_key(const ConfigFile& file, const FieldRow& row, const Fiel
   return effective_config(inner);
 }
 
+// Adds the values that loading derives from sources other than the keys themselves.
+ConfigFile resolved_config_file(const Config& config) {
+  ConfigFile file = *config.written;
+  file.dns = config.dns;
+  file.tokens = config.tokens;
+  return file;
+}
+
+Config config_from_file(ConfigFile file) {
+  Config config = effective_config(file);
+  config.written = std::make_shared<const ConfigFile>(std::move(file));
+  return config;
+}
+
 }  // namespace
 
 std::vector<std::string> keys_for_restart(const Config& running, const Config& next) {
@@ -54,6 +68,30 @@ std::vector<std::string> keys_for_restart(const Config& running, const Config& n
     }
   }
   return keys;
+}
+
+Config config_after_reload(const Config& running, const Config& next) {
+  ConfigFile before = resolved_config_file(running);
+  ConfigFile after = resolved_config_file(next);
+  ConfigFile merged;
+  for (const FieldRow& row : ConfigFile::table().rows) {
+    if (row.has(kReloadable) || !is_config_section(row)) {
+      copy_config_field(ConfigFile::table(), row, row.has(kReloadable) ? &after : &before, &merged);
+      continue;
+    }
+    for (const FieldRow& nested : row.element->message().rows) {
+      const void* from = config_section(nested.has(kReloadable) ? after : before, row);
+      copy_config_field(row.element->message(), nested, from, config_section(merged, row));
+    }
+  }
+  return config_from_file(std::move(merged));
+}
+
+Bytes encode_config(const Config& config) { return encode(resolved_config_file(config)); }
+
+Result<Config> decode_config(ByteView bytes) {
+  MESH_TRY(file, decode<ConfigFile>(bytes));
+  return config_from_file(std::move(file));
 }
 
 }  // namespace mesh::model

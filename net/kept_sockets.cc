@@ -71,6 +71,7 @@ std::uint64_t bound_changes() { return changes; }
 void count_bound_change() { ++changes; }
 
 void leave_bound_sockets() { leaves = true; }
+void own_bound_sockets() { leaves = false; }
 bool leaves_bound_sockets() { return leaves; }
 
 void set_kept_sockets(std::vector<UniqueFd> sockets) {

@@ -22,6 +22,8 @@ void count_bound_change();
 
 // From here on what is bound belongs to the next process: closing a listener takes nothing from it.
 void leave_bound_sockets();
+// Reverts that, once a successor no longer shares its sockets with the process before.
+void own_bound_sockets();
 [[nodiscard]] bool leaves_bound_sockets();
 
 // Those of the process before; before this one binds anything.

@@ -36,6 +36,13 @@ bool is_left_over(const Endpoint& where) {
 
 Result<UniqueFd> bind_listener(const Endpoint& where, const ListenOptions& options) {
   const BindOptions bind{.type = SOCK_STREAM, .reuse_port = options.reuse_port};
+  // systemd gives the files in a runtime directory to each unit that starts with it. If an inherited socket's
+  // file has changed owner, only a new file can get the right permissions.
+  if (auto kept = where.is_unix() ? take_kept_socket(where, bind) : std::nullopt) {
+    count_bound_change();
+    if (set_socket_access(where.unix_path(), options.access).ok()) return std::move(*kept);
+    ::unlink(where.unix_path().c_str());
+  }
   auto fd = bind_socket(where, bind);
   if (fd.ok() || !where.is_unix() || fd.error().code != Code::Conflict || !is_left_over(where)) return fd;
   ::unlink(where.unix_path().c_str());

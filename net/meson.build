@@ -49,7 +49,7 @@ net_lib = static_library('net',
   'rpc.cc', 'rpc_dial.cc', 'rpc_grpc.cc', 'rpc_half.cc', 'rpc_http2_channel.cc', 'rpc_http2_listener.cc', 'rpc_local.cc',
   'rpc_metrics.cc', 'rpc_redial.cc', 'rpc_tls.cc',
   'send_batch.cc', 'signal.cc', 'socket_access.cc', 'socket_owner.cc', 'sockets.cc', 'stream.cc', 'stream_share.cc', 'tcp_limits.cc',
-  'timer.cc', 'udp.cc', 'url.cc',
+  'packet_socket.cc', 'timer.cc', 'udp.cc', 'url.cc',
   kwargs: net_kwargs)
 net_http_lib = static_library('net_http',
   'http/grpc_web.cc', 'http/headers.cc', 'http/http_any.cc', 'http/http1_client.cc', 'http/http1_server.cc', 'http/http1_stream.cc', 'http/http2.cc', 'http/pool.cc', 'http/websocket.cc',

@@ -40,6 +40,8 @@ Status set_socket_access(const std::string& path, const SocketAccess& access) {
   const std::string list = access_list(access);
   if (::lsetxattr(path.c_str(), "system.posix_acl_access", list.data(), list.size(), 0) == 0) return {};
   if (!access.user && !access.group && ::chmod(path.c_str(), access.mode) == 0) return {};
+  // Only the owner may set the mode, but the owner is irrelevant to a socket that is open to all users.
+  if (!access.user && !access.group && access.mode == 0666 && (file.st_mode & 0777) == 0666) return {};
   if (errno == ENOTSUP)
     return error(Code::Unsupported, "a socket's user and group need a file system with access control lists, such as /run");
   return io_error("setting the socket's permissions", errno);

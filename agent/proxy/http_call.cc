@@ -150,6 +150,7 @@ void HttpCall::use_normal_path() {
 }
 
 void HttpCall::speak_grpc() {
+  grpc_web_ = true;
   client_ = net::as_grpc(std::move(client_), head);
   client_->set_observer(&client_side_);
 }
@@ -469,6 +470,20 @@ void HttpCall::break_off(EndReport report, Code for_grpc) {
   report.answer = std::make_shared<const OwnAnswer>(OwnAnswer{.grpc_status = grpc});
   if (status_ == 0) return refuse(report);
   if (answer_ended_ || !answer_messages_ || !answer_messages_->between_messages()) return cut(std::move(report));
+  end_with_grpc_status(grpc, std::move(report));
+}
+
+// A gRPC client reports a reset stream as CANCELLED, which applications do not retry, so send UNAVAILABLE.
+void HttpCall::response_lost(EndReport report) {
+  constexpr Duration kDeadlineSlack = milliseconds(5);  // a server resets the stream when the deadline passes
+  // gRPC-Web carries its trailers in the body, where they cannot follow a partial message.
+  if (answer_ended_ || !answer_messages_ || (grpc_web_ && !answer_messages_->between_messages()))
+    return cut(std::move(report));
+  const bool expired = calls_.worker_.loop().now() + kDeadlineSlack >= deadline_;
+  end_with_grpc_status(net::grpc_status_of(expired ? Code::Timeout : Code::Unavailable), std::move(report));
+}
+
+void HttpCall::end_with_grpc_status(int grpc, EndReport report) {
   net::HttpHeaders trailers;
   add_grpc_status(trailers, grpc, text_of(report));
   calls_.count_grpc(*this, grpc);
@@ -488,7 +503,7 @@ void HttpCall::ServerSide::on_writable() {
 }
 
 void HttpCall::server_reset(net::HttpReset reset) {
-  if (status_ != 0) return cut({ReasonCode::ResetByDestination, std::move(reset.why.message), {}, current.endpoint});
+  if (status_ != 0) return response_lost({ReasonCode::ResetByDestination, std::move(reset.why.message), {}, current.endpoint});
   if (reset.again == net::HttpReset::Again::Here && replayable_ && !std::exchange(asked_again_, true)) {
     server_.reset();
     return attempt();

@@ -205,6 +205,8 @@ class HttpCall {
   void answer_data(ByteView data);
   void too_large(const MessageLimit& limit);
   void break_off(EndReport report, Code for_grpc);
+  void response_lost(EndReport report);
+  void end_with_grpc_status(int grpc, EndReport report);
   void server_reset(net::HttpReset reset);
   void refuse(const EndReport& report);
   void answer_by_route(const EndReport& report);
@@ -243,6 +245,7 @@ class HttpCall {
   std::unique_ptr<EndReport> last_failure_;  // of an instance that was tried
   bool request_ended_ = false;
   bool answer_ended_ = false;
+  bool grpc_web_ = false;
   bool finished_ = false;
 };
 

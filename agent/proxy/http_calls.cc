@@ -103,7 +103,7 @@ void HttpCalls::go_away() {
 }
 
 void HttpCalls::hold(MonoTime deadline) {
-  go_away();
+  if (deadline != kNever) go_away();  // a graceful replacement lets WebSockets drain
   session_->hold(deadline);
 }
 

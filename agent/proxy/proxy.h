@@ -147,6 +147,15 @@ class Proxy {
   // Goes on with those of another process. Before the worker threads start.
   void take_over(std::vector<HandedConnection> handed);
 
+  // Graceful replacement: stops accepting and lets HTTP requests finish. Each connection goes to on_movable
+  // as soon as another process can continue it. on_empty follows when none is left. Both run on `where`.
+  void retire(const net::LoopRef& where, UniqueFunction<void(std::vector<HandedConnection>)> on_movable,
+              UniqueFunction<void()> on_empty);
+  // After retire(): connections that are still busy at the deadline are closed.
+  void retire_by(MonoTime deadline);
+  // Like take_over(), but while the workers run.
+  void adopt(std::vector<HandedConnection> connections);
+
   // Of the listening sockets, for meshd-steer; owned by the proxy. After start().
   [[nodiscard]] std::vector<int> outbound_descriptors() const;
   [[nodiscard]] std::vector<net::Endpoint> outbound_addresses() const;
@@ -163,6 +172,7 @@ class Proxy {
   std::unique_ptr<ProxyMetrics> metrics_;
   std::unique_ptr<SharedBudgets> budgets_;
   std::vector<std::shared_ptr<Worker>> workers_;
+  std::size_t adopted_ = 0;  // spreads adopted connections over the workers
 };
 
 }  // namespace mesh::proxy

@@ -338,7 +338,7 @@ void Worker::drain_time_over() {
 }
 
 void Worker::tell_if_ending(Connection& connection) const {
-  if (on_handed_over_) connection.hold(hand_over_by_);
+  if (on_handed_over_ || on_movable_) connection.hold(hand_over_by_);
   else if (drains(connection)) connection.drain(drain_timer_.deadline());
 }
 
@@ -360,14 +360,22 @@ void Worker::check_drained() {
 
 // ---- from process to process ----
 
-void Worker::hand_over(MonoTime deadline, UniqueFunction<void(std::vector<HandedConnection>)> done) {
+void Worker::leave_listeners() {
   for (net::StreamListener* listener : {outbound_.get(), outbound_ipv6_.get(), inbound_.get()})
     if (listener != nullptr) listener->take_waiting();
   for (const auto& [where, bind] : binds_)
     if (bind.listener != nullptr) bind.listener->take_waiting();
   stop_listening();
+}
+
+void Worker::hold_all(MonoTime deadline) {
   for (Connection* connection : open_connections()) connection->hold(deadline);
   hand_over_by_ = deadline;
+}
+
+void Worker::hand_over(MonoTime deadline, UniqueFunction<void(std::vector<HandedConnection>)> done) {
+  leave_listeners();
+  hold_all(deadline);
   on_handed_over_ = std::move(done);
   try_to_hand_over();
 }
@@ -389,7 +397,10 @@ void Worker::take_over(HandedConnection handed) {
   if (handed.state.http && !published_) return handed_http_.push_back(std::move(handed));
   const Direction direction = handed.state.side == model::ConnectionSide::Source ? Direction::Outbound : Direction::Inbound;
   metrics_.accepted(direction);
-  add(std::make_unique<ContinuedConnection>(*this, std::move(handed)));
+  auto continued = std::make_unique<ContinuedConnection>(*this, std::move(handed));
+  Connection& connection = *continued;
+  add(std::move(continued));
+  if (published_) recheck_adopted(connection);
 }
 
 void Worker::cut_all(const EndReport& report) {

@@ -75,6 +75,11 @@ class Worker {
   // Takes no more connections, and gives away those whose bytes flow once none is being set up any more, at the deadline at
   // the latest: what is not set up by then is reset. The listening sockets are expected to live on in another process.
   void hand_over(MonoTime deadline, UniqueFunction<void(std::vector<HandedConnection>)> done);
+  // See Proxy::retire. last: this worker has no connections left.
+  using OnMovable = UniqueFunction<void(std::vector<HandedConnection>, bool last)>;
+  void retire(OnMovable on_movable);
+  // No new request starts in this process, and those in flight have until the deadline.
+  void hold_all(MonoTime deadline);
   // Goes on with one of another process.
   void take_over(HandedConnection handed);
   // Adds this worker's connections that match.
@@ -154,6 +159,9 @@ class Worker {
   [[nodiscard]] bool full(Direction direction, const net::Endpoint& from);
   void stop_listening();
   void try_to_hand_over();
+  void leave_listeners();
+  void move_settled();
+  void recheck_adopted(Connection& connection) const;
   [[nodiscard]] bool is_hosts_own(const net::Address& wanted) const;
   void update_binds();
   void open_binds();
@@ -213,6 +221,8 @@ class Worker {
   net::Timer hand_over_timer_;
   UniqueFunction<void(std::vector<HandedConnection>)> on_handed_over_;
   PathProbes probes_{*this};
+  OnMovable on_movable_;
+  net::Timer retire_timer_{loop_, [this] { move_settled(); }};
   Mirrors mirrors_{*this};
 };
 

@@ -41,6 +41,7 @@ namespace mesh::cli {
 [[nodiscard]] std::vector<Command> config_commands();
 [[nodiscard]] std::vector<Command> history_commands();
 [[nodiscard]] std::vector<Command> rollout_commands();
+[[nodiscard]] std::vector<Command> restart_commands();
 [[nodiscard]] std::vector<Command> watch_commands();
 [[nodiscard]] std::vector<Command> routes_commands();
 [[nodiscard]] std::vector<Command> connections_commands();

@@ -1,0 +1,49 @@
+// Turns the main process's policy updates into snapshots for a draining proxy. Local services and this host's
+// certificates stay as they were at the replacement. Nothing is written to the data directory. One loop.
+#pragma once
+
+#include <memory>
+
+#include "agent/proxy/proxy.h"
+#include "agent/proxy_feed.h"
+#include "agent/tls_files.h"
+#include "agent/token_keys.h"
+#include "agent/trace_exporter.h"
+#include "daemon/replace/policy_export.h"
+#include "daemon/replace/protocol.h"
+#include "model/config.h"
+
+namespace mesh::daemon {
+
+class DrainPolicy {
+ public:
+  // REQUIRES last.snapshot. The pool and the proxy must outlive this object.
+  DrainPolicy(net::Loop& loop, net::HandshakePool& pool, proxy::Proxy& proxy, PolicyState last,
+              const model::Config::Traces& traces);
+
+  // After an error the policy cannot be enforced, and the caller must close all connections.
+  [[nodiscard]] Status apply(const PolicyUpdate& update);
+  // Call this regularly as well, because grants expire.
+  void publish();
+  void flush_traces(MonoTime deadline, UniqueFunction<void()> done) {
+    traces_.finish(deadline, std::move(done));
+  }
+
+ private:
+  [[nodiscard]] Status apply_roots(const PolicyUpdate& update);
+  void update_token_keys();
+
+  proxy::Proxy& proxy_;
+  const PolicyState last_;
+  model::Catalog catalog_;
+  std::shared_ptr<const proxy::Identities> identities_;
+  MetricRegistry metrics_;  // not exported
+  net::BlockingWorker disk_;
+  agent::TlsFiles tls_files_;
+  agent::TokenKeys token_keys_;
+  agent::TraceExporter traces_;
+  agent::ProxyFeed feed_;
+  proxy::ProxySnapshotPtr built_;
+};
+
+}  // namespace mesh::daemon

@@ -1,0 +1,120 @@
+#include "daemon/replace/drainer.h"
+
+#include <utility>
+
+#include "base/log.h"
+#include "daemon/memory_file.h"
+#include "daemon/parcel.h"
+
+namespace mesh::daemon {
+
+Drainer::Drainer(net::Loop& loop, Options options)
+    : loop_(loop),
+      options_(std::move(options)),
+      started_(loop.now()),
+      poll_timer_(loop, [this] { poll(); }),
+      silence_timer_(loop,
+                     [this] { fail_closed(error(Code::Timeout, "the main process does not respond")); }),
+      drain_timer_(loop, [this] { stop("restart.drain_timeout has expired"); }) {
+  poll_timer_.start_after({});
+  silence_timer_.start_after(kPolicySilenceMax);
+  drain_timer_.start_after(options_.timeout);
+  options_.proxy.retire(
+      loop.ref(), [this](std::vector<proxy::HandedConnection> connections) { queue(std::move(connections)); },
+      [this] {
+        drained_ = true;
+        flush();
+      });
+}
+
+void Drainer::stop(std::string_view reason) {
+  if (drained_ || std::exchange(stopping_, true)) return;
+  LOG_WARN("closing the connections that are still draining", {"why", reason},
+           {"connections", options_.proxy.open_connections()});
+  options_.proxy.retire_by(loop_.now() + seconds(1));
+}
+
+void Drainer::poll() {
+  if (!options_.on_done) return;
+  poll_timer_.start_after(kPolicyPollInterval);
+  options_.policy.publish();
+  if (main_ == nullptr) {
+    if (const Status connected = connect(); !connected.ok()) return fail_closed(connected.error());
+  }
+  if (!poll_pending_) {
+    model::RestartMessage request = model::restart_message(model::RestartKind::Poll);
+    request.sender = describe_this_process(options_.proxy.open_connections());
+    request.sender.draining_for = loop_.now() - started_;
+    request.policy_version = policy_version_;
+    poll_pending_ = main_->send(encode(request)).ok();
+  }
+  flush();
+}
+
+// A main process that is replaced disconnects only after its successor listens, so there is no need to retry.
+Status Drainer::connect() {
+  MESH_TRY(socket, net::PacketSocket::connect(options_.socket_path));
+  if (!socket->peer_is_trusted())
+    return error(Code::Denied, "{} belongs to another user", options_.socket_path);
+  main_ = std::move(socket);
+  return main_->watch(loop_, [this] { on_readable(); });
+}
+
+void Drainer::on_readable() {
+  for (;;) {
+    const auto received = receive_restart_packet(*main_);
+    if (!received.ok()) break;
+    const auto& packet = *received;
+    if (!packet) return flush();
+    if (packet->message.kind == model::RestartKind::Stop)
+      stop(packet->message.reason);
+    else if (const Status applied = on_policy(*packet); !applied.ok())
+      return fail_closed(applied.error());
+  }
+  main_.reset();
+  poll_pending_ = false;
+  if (std::exchange(policy_version_, 0) != 0) poll_timer_.start_after({});
+}
+
+Status Drainer::on_policy(const RestartPacket& packet) {
+  if (packet.message.kind != model::RestartKind::Policy)
+    return error(Code::Unsupported, "the main process rejected the request: {}", packet.message.reason);
+  if (packet.message.policy_version != policy_version_) {
+    MESH_TRY(update, decode_memory_file<PolicyUpdate>(packet.attachment.get()));
+    MESH_TRY_STATUS(options_.policy.apply(update));
+    policy_version_ = packet.message.policy_version;
+  }
+  poll_pending_ = false;
+  silence_timer_.start_after(kPolicySilenceMax);
+  if (options_.on_registered) std::exchange(options_.on_registered, nullptr)(packet.message.processes);
+  return {};
+}
+
+void Drainer::queue(std::vector<proxy::HandedConnection> connections) {
+  auto parcel = pack({{}, std::move(connections)});
+  if (parcel.ok())
+    parcels_.push_back(std::move(*parcel));
+  else
+    LOG_ERROR("connections could not be passed to the main process", {"why", parcel.error()});
+  flush();
+}
+
+// A parcel that cannot be sent waits for the next poll.
+void Drainer::flush() {
+  const Bytes message = encode(model::restart_message(model::RestartKind::Connections));
+  while (main_ != nullptr && !parcels_.empty() && main_->send(message, parcels_.front().get()).ok())
+    parcels_.pop_front();
+  if (!drained_ || !parcels_.empty() || options_.on_registered || !options_.on_done) return;
+  LOG_INFO("the replaced process has finished draining", {"took", loop_.now() - started_});
+  main_.reset();
+  options_.policy.flush_traces(loop_.now() + seconds(1), std::exchange(options_.on_done, nullptr));
+}
+
+void Drainer::fail_closed(const Error& reason) {
+  if (!options_.on_done) return;
+  LOG_WARN("the replaced process cannot follow policy changes and closes its connections", {"why", reason},
+           {"connections", options_.proxy.open_connections()});
+  std::exchange(options_.on_done, nullptr)();
+}
+
+}  // namespace mesh::daemon

@@ -1,0 +1,79 @@
+// One attempt to replace this process. See README.md for the steps. Main thread.
+//
+// Only prepare() uses the agent loop. The later steps run on a separate loop, so that callbacks which were
+// queued for the stopped agent never run.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "daemon/data_plane.h"
+#include "daemon/process.h"
+#include "daemon/replace/drainer.h"
+#include "daemon/replace/main_socket.h"
+#include "daemon/replace/standby.h"
+#include "daemon/replace/successor.h"
+
+namespace mesh::daemon {
+
+class Handover {
+ public:
+  // `client` gets the result.
+  Handover(Process& process, net::HandshakePool& pool, std::unique_ptr<net::PacketSocket> client);
+  ~Handover();
+  Handover(const Handover&) = delete;
+  Handover& operator=(const Handover&) = delete;
+
+  // Launches the successor and stops the agent loop once it is prepared. Otherwise calls on_failure, possibly
+  // before returning; it may destroy this object.
+  void prepare(const model::Config& config, bool has_catalog, UniqueFunction<void()> on_failure);
+  [[nodiscard]] bool prepared() const { return prepared_; }
+
+  // The parts of the process that outlive the agent.
+  struct Remains {
+    model::Config config;          // in effect
+    model::Config startup_config;  // with this host's name and addresses filled in
+    PolicyState policy;
+    std::unique_ptr<DataPlane> data_plane;
+    std::unique_ptr<MainSocket> main_socket;
+  };
+  // REQUIRES prepared(), and that the agent has not been stopped yet.
+  void keep(Remains remains, const ApiLoop::DnsState& dns);
+  // Starts the successor, then drains. REQUIRES keep(), and that the data directory has been released.
+  [[nodiscard]] Status run();
+
+ private:
+  void launch(net::Loop& loop, Successor::Binary binary, Successor::OnResponse on_prepared);
+  void load();
+  [[nodiscard]] std::vector<UniqueFd> socket_copies() const;
+  void start();
+  void roll_back(const Error& reason);
+  void commit(const model::RestartMessage& serving);
+  void report(const model::DaemonProcesses& processes);
+  void report_failure(const std::string& reason);
+  void terminate();
+  void feed_watchdog();
+
+  Process& process_;
+  net::HandshakePool& pool_;
+  net::Loop loop_{"drain"};
+  std::vector<std::unique_ptr<net::SignalWatcher>> signals_;
+  net::Timer watchdog_;
+  std::unique_ptr<net::PacketSocket> client_;  // null: it has its response
+  PredecessorInfo info_;
+  std::unique_ptr<Successor> successor_;
+  std::vector<UniqueFd> sockets_;  // copies of all listening sockets, until the commit
+  Remains remains_;
+  std::optional<StandbyDns> standby_dns_;
+  std::optional<StandbyGossip> standby_gossip_;
+  std::unique_ptr<DrainPolicy> policy_;
+  std::unique_ptr<Drainer> drainer_;
+  std::optional<Error> rollback_reason_;
+  Status result_;
+  bool prepared_ = false;
+  bool reload_requested_ = false;
+};
+
+}  // namespace mesh::daemon

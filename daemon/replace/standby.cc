@@ -1,0 +1,44 @@
+#include "daemon/replace/standby.h"
+
+#include "base/log.h"
+#include "daemon/gossip_part.h"
+#include "daemon/seed.h"
+#include "net/kept_sockets.h"
+
+namespace mesh::daemon {
+
+StandbyDns::StandbyDns(const ApiLoop::DnsState& state, std::vector<UniqueFd> sockets)
+    : server_(thread_.loop(), state.config.settings, {.seed = random_rng().next()}) {
+  net::set_kept_sockets(std::move(sockets));
+  if (const Status opened = open(state); opened.ok())
+    thread_.start();
+  else
+    LOG_WARN("DNS queries wait for the new process", {"why", opened.error()});
+  net::drop_kept_sockets();
+}
+
+Status StandbyDns::open(const ApiLoop::DnsState& state) {
+  server_.set_zone(state.zone);
+  for (const net::Address& address : state.addresses) MESH_TRY_STATUS(server_.listen(address));
+  MESH_TRY_STATUS(server_.listen_steered());
+  return server_.configure(state.config.settings, state.config.forwarder);
+}
+
+StandbyGossip::StandbyGossip(const model::Config& config, std::vector<UniqueFd> sockets) {
+  net::set_kept_sockets(std::move(sockets));
+  if (const Status opened = open(config); opened.ok())
+    thread_.start();
+  else
+    LOG_WARN("gossip pauses until the new process starts", {"why", opened.error()});
+  net::drop_kept_sockets();
+}
+
+Status StandbyGossip::open(const model::Config& config) {
+  MESH_TRY(node, agent::NodeFiles(config.data_dir).read());  // the keys may have been rotated since startup
+  MESH_TRY(options, gossip_driver_options(config, node));
+  MESH_TRY(started, gossip::Driver::start(thread_.loop(), std::move(options), metrics_, *this));
+  driver_ = std::move(started);
+  return {};
+}
+
+}  // namespace mesh::daemon

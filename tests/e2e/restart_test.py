@@ -1,0 +1,307 @@
+#!/usr/bin/env python3
+"""`meshctl restart` without systemd: requests survive, policy still applies and failures lose nothing.
+
+    restart_test.py BUILD-FOLDER traffic|failures|policy [--rounds N]
+"""
+
+import argparse
+import contextlib
+import ctypes
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+
+from harness import expect, wait_until
+from long_streams import SERVICES, Streams
+from manager import Manager
+from mesh import ECHO, MeshHost, open_port, run_steps
+
+PR_SET_CHILD_SUBREAPER = 36
+FAILURE_DETECTION_SECONDS = 10  # gossip would mark a silent host as failed sooner
+
+
+class Adopted(subprocess.Popen):
+    """A successor. It is a child of this test, which is a subreaper as systemd is."""
+
+    def __init__(self, pid, stdout):
+        super().__init__(["true"])
+        self.wait()
+        self.pid, self.stdout, self.returncode = pid, stdout, None
+
+
+class Restarts:
+    def __init__(self, network, programs, options):
+        self.options = options
+        self.binary = programs.meshd
+        self.programs = programs
+        programs.meshd = os.path.join(network.folder, "meshd")  # a link, which steps replace
+        os.symlink(self.binary, programs.meshd)
+        self.hosts = self.server, self.agent = [MeshHost(host, programs) for host in network.hosts]
+        self.replaced = []
+
+    def steps(self):
+        return [self.mesh] + {
+            "traffic": [self.replacements, self.drain_timeout, self.draining_limit, self.plain_restart,
+                        self.without_servers],
+            "failures": [self.bad_configuration, self.bad_binary, self.rollback, self.concurrent_restart,
+                         self.slow_successor, self.access, self.main_process_dies],
+            "policy": [self.intention, self.default_action, self.revoked_certificate,
+                       self.main_process_hangs, self.revoked_root, self.removed_node],
+        }[self.options.part]
+
+    def mesh(self):
+        self.server.be_first("allow")
+        self.agent.add_service_file("streams", SERVICES)
+        self.agent.enter(self.server)
+        self.streams = Streams(self.server.host, self.agent.host)
+        return "clients on the server's host call services on the agent's host"
+
+    def follow(self, host):
+        """Makes host.daemon the current main process."""
+        pid = host.ctl_json("restart", "--status")["Main"]["PID"]
+        expect(pid != host.daemon.pid, "the main process is still the same")
+        self.replaced.append(host.daemon.process)
+        host.daemon.process = Adopted(pid, host.daemon.process.stdout)
+
+    def restart(self, host):
+        result = json.loads(host.ctl("restart", "--json", timeout=300))
+        self.follow(host)
+        expect(result["Main"]["PID"] == host.daemon.pid, f"the command reported {result}")
+
+    def restart_command(self, host):
+        return [self.programs.meshctl, "restart", "--run-dir", host.host.path("run")]
+
+    def expect_failure(self, host, reason, exit_status=1):
+        status, _, text = host.host.run(self.restart_command(host), check=False)
+        expect(status == exit_status and reason in text, f"expected '{reason}', got {status}: {text}")
+
+    def expect_drained(self):
+        while self.replaced:
+            status = self.replaced.pop().wait(30)
+            expect(status == 0, f"a replaced process exited with {status}")
+
+    @contextlib.contextmanager
+    def installed(self, script, mode=0o755):
+        os.remove(self.programs.meshd)
+        with open(self.programs.meshd, "w") as out:
+            out.write(f"#!/bin/sh\n{script}\n")
+        os.chmod(self.programs.meshd, mode)
+        yield
+        os.remove(self.programs.meshd)
+        os.symlink(self.binary, self.programs.meshd)
+
+    def drain_streams(self, host):
+        """Leaves streams in a process whose successor has been replaced too."""
+        self.streams.wait_until_reachable()
+        self.streams.open()
+        self.restart(host)
+        self.restart(host)
+
+    def replacements(self):
+        hosts = self.hosts * self.options.rounds
+        result = self.streams.survive([lambda host=host: self.restart(host) for host in hosts])
+        self.expect_drained()
+        return f"{self.options.rounds} replacements of each daemon: {result}"
+
+    def drain_timeout(self):
+        for host in self.hosts:
+            host.add_service_file("settings", "restart: {drain_timeout: 100ms}")
+            self.streams.open((*Streams.HTTP, "grpc_large"))
+            self.restart(host)
+            self.streams.expect_cut()
+            host.remove_service_file("settings")
+        self.expect_drained()
+        return "on either side, a gRPC stream past the limit gets UNAVAILABLE"
+
+    def draining_limit(self):
+        self.agent.add_service_file("settings", "restart: {max_draining: 2}")
+        for _ in range(3):
+            self.streams.open()
+            self.restart(self.agent)
+        self.streams.expect_cut()
+        self.replaced[0].wait(30)
+        listed = [process["PID"] for process in self.agent.ctl_json("restart", "--status")["Draining"]]
+        expect(listed == [process.pid for process in self.replaced[1:]], f"draining: {listed}")
+        self.streams.expect_complete()
+        self.expect_drained()
+        return "the oldest process stops and the other two finish their streams"
+
+    def plain_restart(self):
+        for host in self.hosts:
+            host.kill()
+            manager = Manager(host)
+            host.start_daemon(host.verb)
+            self.streams.command("reconnect")
+            self.streams.wait_until_reachable()
+            self.streams.open()
+            manager.replace()
+            self.streams.expect_cut()
+        return "on either side, gRPC streams get UNAVAILABLE"
+
+    def without_servers(self):
+        self.server.kill()
+        self.restart(self.agent)
+        self.agent.curl("http://site.mesh:8080/")
+        self.expect_drained()
+        return "an agent is replaced while no server is reachable"
+
+    def bad_configuration(self):
+        self.streams.open()
+        for host in self.hosts:
+            host.host.start([sys.executable, "-c", ECHO, "0.0.0.0", "9100"], "echo")
+            wait_until("the port is taken", lambda: open_port(host.host, 9100), 30, 0.1)
+            for text, reason in [("servises: []", "servises"),
+                                 ("restart: {max_draining: 0}", "restart.max_draining"),
+                                 ("restart: {drain_timeout: 1000h}", "restart.drain_timeout"),
+                                 ("ports: {http: 9100}", "ports.http"),
+                                 ("ports: {https: 8501}\nhttps: {certificate: /none, key: /none}", "/none"),
+                                 (f"run_dir: {host.host.path('other')}", "cannot change")]:
+                host.add_service_file("settings", text)
+                self.expect_failure(host, reason)
+            host.remove_service_file("settings")
+        return self.expect_unchanged()
+
+    def bad_binary(self):
+        self.streams.open()
+        for script, mode, reason in [("echo no libx.so >&2; exit 127", 0o755, "no libx.so"),
+                                     ("kill -KILL $$", 0o755, "signal 9"),
+                                     ("exit 0", 0o755, "status 0"),
+                                     ("", 0o644, "Permission denied")]:
+            with self.installed(script, mode):
+                self.expect_failure(self.agent, reason)
+        return self.expect_unchanged()
+
+    def expect_unchanged(self):
+        for host in self.hosts:
+            expect(host.ctl_json("restart", "--status")["Main"]["PID"] == host.daemon.pid, "the pid changed")
+        self.streams.expect_complete()
+        return "the command prints the reason and the same process keeps serving"
+
+    def rollback(self):
+        """The successor notices this error only after the old process has released the data directory."""
+        def fail_late(host):
+            host.add_service_file("settings", "meta: {from: reload}\nhttp_socket: /none/api.sock")
+            host.ctl("reload")
+            self.expect_failure(host, "/none/api.sock")
+            self.follow(host)
+            expect(host.http.json("/v1/agent/self")["Meta"].get("from") == "reload", "the reload was lost")
+            host.remove_service_file("settings")
+            self.restart(host)
+        result = self.streams.survive([lambda host=host: fail_late(host) for host in self.hosts])
+        self.expect_drained()
+        return f"the configuration that was in effect keeps serving: {result}"
+
+    def concurrent_restart(self):
+        gate = self.agent.host.path("gate")
+        os.mkfifo(gate)
+        with self.installed(f"read line <{gate}; exit 3"):
+            first = self.agent.host.start(self.restart_command(self.agent), "restart")
+            with open(gate, "w"):
+                self.expect_failure(self.agent, "in progress")
+            expect(first.process.wait(30) == 1, first.log_text())
+        return "a second command is rejected while the first is in progress"
+
+    def slow_successor(self):
+        """The script responds with Prepared, waits for Load, and then stalls until the gate closes."""
+        gate = self.agent.host.path("slow-gate")
+        os.mkfifo(gate)
+        script = ("import socket; s = socket.socket(fileno=3); s.setblocking(True); s.recv(99); "
+                  f"s.send(bytes([0, 8, 5])); s.recv(99); open('{gate}').read()")
+        with self.installed(f'exec {sys.executable} -c "{script}"'):
+            command = self.agent.host.start(self.restart_command(self.agent), "restart")
+            with open(gate, "w"):
+                end = time.monotonic() + FAILURE_DETECTION_SECONDS
+                while time.monotonic() < end:
+                    for host in self.hosts:
+                        host.curl("http://site.mesh:8080/")
+                    expect(self.server.members()[self.agent.name] == 1, "the host was marked as failed")
+                    time.sleep(0.5)
+            expect(command.process.wait(60) == 1, command.log_text())
+        self.follow(self.agent)
+        return "DNS, gossip and the proxy keep working while the successor loads"
+
+    def access(self):
+        mode = os.stat(self.agent.host.path("run", "main.sock")).st_mode & 0o777
+        expect(mode == 0o600, f"main.sock has mode {mode:o}")
+        return "only the daemon's user and root can open main.sock"
+
+    def main_process_dies(self):
+        self.drain_streams(self.agent)
+        self.agent.kill()
+        self.streams.expect_cut()
+        self.expect_drained()
+        self.expect_failure(self.agent, "systemctl restart", exit_status=5)
+        return "a draining process closes its connections"
+
+    def main_process_hangs(self):
+        self.drain_streams(self.agent)
+        self.agent.daemon.process.send_signal(signal.SIGSTOP)
+        try:
+            self.streams.expect_cut()
+        finally:
+            self.agent.daemon.process.send_signal(signal.SIGCONT)
+        self.expect_drained()
+        return "a draining process closes its connections"
+
+    def intention(self):
+        self.streams.open(["grpc"])
+        self.streams.open(["download"])
+        self.restart(self.agent)
+        self.restart(self.agent)
+        self.server.ctl("intentions", "deny", f"node/{self.server.name}", "rpc")
+        self.streams.expect_cut()
+        self.streams.expect_complete()
+        self.server.ctl("intentions", "delete", f"node/{self.server.name}", "rpc")
+        return "a draining process closes the denied stream and finishes the allowed one"
+
+    def default_action(self):
+        self.drain_streams(self.agent)
+        self.server.ctl("intentions", "default", "deny", "--yes")
+        self.streams.expect_cut()
+        self.server.ctl("intentions", "default", "allow", "--yes")
+        return "a draining process closes streams that only the default allowed"
+
+    def revoked_certificate(self):
+        self.streams.wait_until_reachable()
+        self.streams.open(["grpc"])
+        self.streams.open(["download"])
+        for host in self.hosts:
+            self.restart(host)
+        for certificate in self.server.ctl_json("certificates", "list", "--service", "rpc")["Certificates"]:
+            self.server.ctl("certificates", "revoke", certificate["SerialNumber"])
+        self.streams.expect_cut()
+        self.streams.expect_complete()
+        return "between two draining processes, only the stream with the revoked certificate closes"
+
+    def revoked_root(self):
+        self.drain_streams(self.agent)
+        self.restart(self.server)
+        old = self.server.http.json("/v1/connect/ca/roots")["ActiveRootID"]
+        self.server.ctl("ca", "rotate", timeout=60)
+        wait_until("the revocation", lambda: self.server.ctl("ca", "revoke", old, check=False), 60, 0.5)
+        self.streams.expect_cut()
+        self.expect_drained()
+        return "streams between two draining processes close when their root is revoked"
+
+    def removed_node(self):
+        self.drain_streams(self.server)
+        self.agent.http.put("/v1/agent/leave")
+        self.streams.expect_cut()
+        self.expect_drained()
+        return "a draining server closes its streams to a node that left the mesh"
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("build")
+    parser.add_argument("part", choices=["traffic", "failures", "policy"])
+    parser.add_argument("--rounds", type=int, default=3)
+    options = parser.parse_args()
+    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    run_steps("restart", 2, lambda network, programs: Restarts(network, programs, options))
+
+
+main()
