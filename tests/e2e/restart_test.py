@@ -6,30 +6,18 @@
 
 import argparse
 import contextlib
-import ctypes
 import json
 import os
 import signal
-import subprocess
 import sys
 import time
 
 from harness import expect, wait_until
 from long_streams import SERVICES, Streams
-from manager import Manager
+from manager import Adopted, Manager, become_subreaper
 from mesh import ECHO, MeshHost, open_port, run_steps
 
-PR_SET_CHILD_SUBREAPER = 36
 FAILURE_DETECTION_SECONDS = 10  # gossip would mark a silent host as failed sooner
-
-
-class Adopted(subprocess.Popen):
-    """A successor. It is a child of this test, which is a subreaper as systemd is."""
-
-    def __init__(self, pid, stdout):
-        super().__init__(["true"])
-        self.wait()
-        self.pid, self.stdout, self.returncode = pid, stdout, None
 
 
 class Restarts:
@@ -300,7 +288,7 @@ def main():
     parser.add_argument("part", choices=["traffic", "failures", "policy"])
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args()
-    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    become_subreaper()
     run_steps("restart", 2, lambda network, programs: Restarts(network, programs, options))
 
 

@@ -12,11 +12,12 @@ E2E = Path(__file__).resolve().parent.parent / "e2e"
 sys.path.insert(0, str(E2E))
 import dataset  # noqa: E402
 from echo_clients import OpenConnection, connects, eventually, rejected  # noqa: E402
-from harness import PYTHON, expect  # noqa: E402
+from fleet_features import FleetFeatures  # noqa: E402
+from harness import PYTHON, expect, run  # noqa: E402
 from hosts import Load, failures_text  # noqa: E402
 from manager import Manager  # noqa: E402
 from mesh import ECHO, MeshHost, Programs, Servers, run_steps  # noqa: E402
-from new_features import ECHO_PORT, NewFeatures  # noqa: E402
+from security_features import ECHO_PORT, SecurityFeatures  # noqa: E402
 
 SERVICES = f"""services:
   - {{name: web, port: 8080, protocol: http}}
@@ -25,6 +26,7 @@ SERVICES = f"""services:
   - {{name: echo, port: {ECHO_PORT}}}
   - {{name: vault, port: {ECHO_PORT}}}
 """
+NEW_SERVER_SETTINGS = "reap: {ephemeral_after: 30s}\nautopilot: {remove_dead_servers_after: 5m}\n"
 WEB = """
 import http.server
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -48,14 +50,17 @@ class RollingUpgrade(Servers):
         self.loads, self.results = {}, {}
 
     def steps(self):
-        features = NewFeatures(self)
+        features = SecurityFeatures(self)
         return [self.released_mesh, self.start_load, self.first_server, self.other_servers,
-                self.first_agent, self.compare_data, *features.with_released_agents(), self.other_agents,
-                self.compare_data, self.stop_load, *features.after_the_upgrade()]
+                self.first_agent, self.compare_data, *FleetFeatures(self).steps(),
+                *features.with_released_agents(), self.other_agents, self.compare_data, self.stop_load,
+                *features.after_the_upgrade(), self.restore_and_probe_with_released_agents]
 
     def switch(self, host, programs):
         """Restarts the helper and the daemon from other programs, as a package upgrade does."""
         host.programs = programs
+        if host in self.servers:
+            host.add_service_file("new-settings", NEW_SERVER_SETTINGS if programs is self.new else "{}")
         host.steer.stop(signal.SIGTERM)
         host.start_steer()
         self.managers[host].replace()
@@ -88,7 +93,7 @@ class RollingUpgrade(Servers):
         self.agent.enter(self.server)
         self.voters(3)
         for host in (self.server, self.agent):
-            for service in ("web", "opaque", "grpc", "echo"):
+            for service in ("web", "opaque", "grpc", "echo", "mover"):
                 self.server.ctl("intentions", "allow", f"node/{host.name}", service)
         self.secrets = dataset.fill(self.server, self.agent)
         self.data = dataset.read(self.server)
@@ -158,5 +163,13 @@ class RollingUpgrade(Servers):
         total = sum(result["requests"] for result in results.values())
         return f"{total} requests, 0 failed; every server has all {len(written)} writes"
 
+    def restore_and_probe_with_released_agents(self):
+        """These tests destroy servers and block ports, so each builds a separate mixed cluster."""
+        results = []
+        for name in ("backup", "probe"):
+            report = run([sys.executable, str(E2E / f"{name}_test.py"), *sys.argv[1:3]], timeout=900)[1]
+            results.append(f"{name}: {report.splitlines()[-1]}")
+        return "; ".join(results)
 
-run_steps("upgrade", 9, RollingUpgrade)
+
+run_steps("upgrade", 11, RollingUpgrade)

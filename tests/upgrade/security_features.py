@@ -1,4 +1,4 @@
-"""Steps of rolling_upgrade.py that use the features added since the release."""
+"""Steps of rolling_upgrade.py that use the security rules added since the release."""
 
 import signal
 
@@ -20,7 +20,7 @@ def join_error(host, token):
     raise Failed(f"{host.name} was allowed to join")
 
 
-class NewFeatures:
+class SecurityFeatures:
     def __init__(self, mesh):
         self.mesh = mesh
         self.server = mesh.server
