@@ -236,7 +236,7 @@ Result<JsonValue> run_host_verb(const Invocation& run, std::string_view verb,
   return ask_daemon(words);
 }
 
-Result<std::string> start_server_unit(const Invocation& run) { return start_unit(run, kServerUnit); }
+Result<std::string> start_server_unit(Invocation& run) { return bring_up(run, kServerUnit); }
 
 Command cluster_init_command() {
   return {.path = "cluster init",

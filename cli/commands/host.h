@@ -19,7 +19,7 @@ namespace mesh::cli {
                                               std::initializer_list<std::string_view> flags,
                                               const std::vector<std::string>& more);
 
-// Returns a line for the user: that the server was started, or how to start it.
-[[nodiscard]] Result<std::string> start_server_unit(const Invocation& run);
+// Starts the server and waits until it is ready. Returns a line that reports this, or how to start it.
+[[nodiscard]] Result<std::string> start_server_unit(Invocation& run);
 
 }  // namespace mesh::cli
