@@ -179,8 +179,12 @@ void read_stored(std::unique_ptr<Call> call, model::KvReadRequest request, void 
   if (const Status may = model::permit(call->rights(), call->view().catalog, request); !may.ok()) return call->fail(may.error());
   const MonoTime deadline = call->deadline(request.min_index != 0 ? request.wait + request.wait / 16 + kBlockingSlack : kReadTime);
   ServerClient& servers = call->parts().servers;
+  const bool uses_default = !call->caller().trusted && call->caller().token == call->parts().access.tokens.for_anybody;
   Call& open = *call;  // lives as long as the read
-  const auto id = servers.kv_read(std::move(request), deadline, [call = std::move(call), answer](Result<model::KvReadResponse> result) {
+  const auto id = servers.kv_read(std::move(request), deadline, [call = std::move(call), answer, uses_default](Result<model::KvReadResponse> result) {
+    // A blocking query must not deliver data with a default token that was removed while it waited.
+    if (uses_default && call->caller().token != call->parts().access.tokens.for_anybody)
+      return call->fail(error(Code::Unavailable, "the agent's default token changed; retry the request"));
     result.ok() ? answer(*call, std::move(result).value()) : call->fail(result.error());
   });
   if (id) open.set_on_closed([&servers, id] { servers.cancel(*id); });

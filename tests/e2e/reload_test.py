@@ -89,7 +89,12 @@ class Reload:
     def default_token(self):
         self.reload(tokens={"default": self.token})
         expect(self.anonymous_write() == "200", "the new default token is not in effect")
+        index = self.node.http.json("/v1/kv/key")[0]["ModifyIndex"]
+        watch = self.host.start(["curl", "-sv", f"http://127.0.0.1:8500/v1/kv/key?index={index}"], "watch")
+        wait_until("the watch is sent", lambda: "> GET" in watch.log_text(), 30)
         self.reload()
+        self.node.http.put("/v1/kv/key", b"secret")
+        expect(b"Value" not in watch.process.communicate(timeout=30)[0], "a watch kept the removed token")
         expect(self.anonymous_write() == "403", "the removed default token is still in effect")
         return "takes effect, and is revoked, before the reload returns"
 
