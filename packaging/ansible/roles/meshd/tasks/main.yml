@@ -12,7 +12,7 @@
 
 - name: Look for the host's identity
   ansible.builtin.stat:
-    path: "{{ meshd_data_dir }}/node.json"
+    path: "{{ meshd_data_dir }}/node.crt"  # absent after an interrupted join
   register: meshd_identity
 
 - name: Configure the host

@@ -18,5 +18,9 @@
     [ "$(main_pid)" = "$pid" ] || fail "the daemon exited after the upgrade"
   changed_when: false
 
+- name: Wait until the host is usable
+  ansible.builtin.command: meshctl wait
+  changed_when: false
+
 - name: Check health after the upgrade
   ansible.builtin.import_tasks: check_host.yml
