@@ -17,10 +17,12 @@ namespace {
 constexpr Duration kReloadTimeout = seconds(25);  // below the units' timeout
 constexpr ByteCount kSocketTableBytesMax{64 << 20};
 
-bool same_owner(const std::string& first, const std::string& second) {
-  struct stat a {};
-  struct stat b {};
-  return lstat(first.c_str(), &a) == 0 && lstat(second.c_str(), &b) == 0 && a.st_uid == b.st_uid;
+// Owned by the process's user, or by root: systemd changes the owner when it starts meshd-steer.
+bool is_trusted_socket(const std::string& path, const std::string& pid) {
+  struct stat file {};
+  struct stat process {};
+  return lstat(path.c_str(), &file) == 0 && stat(("/proc/" + pid).c_str(), &process) == 0 &&
+         (file.st_uid == process.st_uid || file.st_uid == 0);
 }
 
 // Asks the kernel, because run_dir may come from a flag, or from a file that no longer parses.
@@ -44,7 +46,7 @@ Result<std::string> agent_socket_of(const std::string& pid) {
     const std::size_t inode = line.rfind(' ', path - 1) + 1;
     if (!open_files.contains(fmt::format("socket:[{}]", line.substr(inode, path - inode)))) continue;
     // Another user could forge a line by putting a newline in a socket's name.
-    if (same_owner(line.substr(path + 1), "/proc/" + pid)) return line.substr(path + 1);
+    if (is_trusted_socket(line.substr(path + 1), pid)) return line.substr(path + 1);
   }
   return error(Code::Unavailable, "process {} has no agent.sock open; check that it is a running meshd", pid);
 }

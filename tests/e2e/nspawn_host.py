@@ -13,7 +13,7 @@ import uuid
 
 from harness import expect, run, wait_until
 
-BOOT_SECONDS_MAX = 60.0
+BOOT_SECONDS_MAX = 120.0  # a hung agent can delay nss-lookup.target, and then multi-user.target, by 30 s each
 REBOOT = 133  # systemd-nspawn's exit status with --keep-unit
 
 
