@@ -15,6 +15,18 @@ inline constexpr std::string_view kFenceRemedy =
 
 [[nodiscard]] inline std::string fence_path(const std::string& data_dir) { return data_dir + "/fenced"; }
 
+// This empty file tells doctor why a server's last start was rejected. Unlike a fence, it does not prove that
+// another copy of the data exists, so deleting the data still requires --force.
+[[nodiscard]] inline std::string unclaimed_path(const std::string& data_dir) {
+  return data_dir + "/unclaimed";
+}
+
+inline constexpr std::string_view kUnclaimedServer =
+    "this server's data was created on another machine, and a clone must not vote in its place";
+inline constexpr std::string_view kUnclaimedRemedy =
+    "if the server has moved here with its latest data, run 'meshctl identity claim'; on a clone, use "
+    "meshctl identity reset --force";
+
 // Why this host is fenced, if it is.
 [[nodiscard]] inline std::optional<std::string> fence_reason(const std::string& data_dir) {
   const auto text = read_file(fence_path(data_dir), ByteCount{4096});

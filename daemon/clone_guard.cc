@@ -55,6 +55,11 @@ std::vector<net::Address> members_to_ask(const model::Config& config, const agen
   return members;
 }
 
+// A container without a machine ID is exempt: it gets a new MAC address whenever it is recreated.
+bool was_copied(const agent::HostBinding& binding, const agent::Machine& machine) {
+  return !binding.machine.empty() && !agent::is_same_machine(binding, machine);
+}
+
 // The marker keeps the clone from taking over later, while the original reboots.
 Error fence_host(const std::string& data_dir, const agent::NodeRecord& record, const Rival& rival) {
   const std::string reason = fmt::format(
@@ -109,6 +114,7 @@ Result<std::optional<Rival>> find_rival(const model::Config& config, const agent
 
 Status check_not_clone(const model::Config& config, const agent::NodeIdentity& node) {
   if (const auto reason = cli::fence_reason(config.data_dir)) return cli::fenced_error(*reason);
+  (void)remove_tree(cli::unclaimed_path(config.data_dir));
   const agent::NodeFiles files(config.data_dir);
   const agent::Machine machine = agent::this_machine(config.advertise);
   const auto stored = agent::read_binding(files, node.record.node_id);
@@ -123,6 +129,12 @@ Status check_not_clone(const model::Config& config, const agent::NodeIdentity& n
   if (rival && (!stored || !rival->claim || agent::outranks(*rival->claim, own)))
     return fence_host(config.data_dir, node.record, *rival);
 
+  // Raft relies on a voter never forgetting an entry, so two disks must not take turns as one server.
+  if (node.record.kind == model::JoinKind::Server && was_copied(binding, machine) &&
+      binding.last_address != machine.address) {
+    (void)write_file_atomic(cli::unclaimed_path(config.data_dir), "");
+    return error(Code::Denied, "{}; {}", cli::kUnclaimedServer, cli::kUnclaimedRemedy);
+  }
   if (!agent::is_same_machine(binding, machine)) {
     LOG_WARN("this identity was created on another machine; continuing because no other host holds it",
              {"try", "'meshctl identity claim' if the node has moved, 'meshctl identity reset' on a clone"});
@@ -208,14 +220,18 @@ agent::IdentityClaim CloneGuard::claim() const {
 
 agent::CloneFact CloneGuard::fact() const {
   const agent::HostBinding bound = binding();
-  // A container without a machine ID gets a new MAC address whenever it is recreated.
-  const bool copied = !bound.machine.empty() && !agent::is_same_machine(bound, machine_);
-  return {.copied_from = copied ? bound.address : "",
+  return {.copied_from = was_copied(bound, machine_) ? bound.address : "",
           .overwriter = loop_.now() < overwritten_at_ + kOverwriteReported ? overwriter_ : ""};
 }
 
 Status CloneGuard::check_may_leave() const {
-  const std::string original = fact().copied_from;
+  const auto [original, overwriter] = fact();
+  if (!overwriter.empty()) {
+    return error(Code::Precondition,
+                 "the host at {} also uses the identity of node {}, so leaving would evict both; run "
+                 "'meshctl identity reset' on the clone",
+                 overwriter, record_.name);
+  }
   if (original.empty()) return {};
   return error(Code::Precondition,
                "the identity of node {} was created on another machine ({}), which leaving would evict; on a "

@@ -32,7 +32,8 @@ struct Rival {
 [[nodiscard]] Result<std::optional<Rival>> find_rival(const model::Config& config,
                                                       const agent::NodeIdentity& node);
 
-// Runs before the daemon sends anything under its identity. Errors: Denied if this host is fenced.
+// Runs before the daemon sends anything under its identity. Errors: Denied if this host is fenced, or is a
+// server whose machine and address have both changed.
 [[nodiscard]] Status check_not_clone(const model::Config& config, const agent::NodeIdentity& node);
 
 // Catches the conflicts that the startup check could not see, such as across a partition. Agent loop.

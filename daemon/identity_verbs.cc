@@ -46,6 +46,7 @@ Status run_claim(model::Config config) {
   binding.claimed = true;
   MESH_TRY_STATUS(agent::write_binding(files, binding));
   MESH_TRY_STATUS(remove_tree(cli::fence_path(config.data_dir)));
+  MESH_TRY_STATUS(remove_tree(cli::unclaimed_path(config.data_dir)));
   print_identity(node.record, true);
   return {};
 }

@@ -118,6 +118,8 @@ Status repeat_join(const agent::NodeFiles& files, const model::JoinTicket& ticke
     return error(Code::Conflict, "node {} has the role {}, but the token is for the role {}; run 'meshctl leave' first",
                  record.name, enum_text(record.kind), enum_text(ticket.kind));
   }
+  if (access((files.data_dir() + "/cache/removed").c_str(), F_OK) == 0)
+    return error(Code::Precondition, "node {} was removed from the cluster; run 'meshctl leave --force', then join again", record.name);
   MESH_TRY_STATUS(finish_ownership(files));
   print(record, Outcome::Unchanged);
   return {};
@@ -169,6 +171,7 @@ Status remove_identity(const model::Config& config, OpenServerFolder open_folder
     if (open_folder != nullptr) MESH_TRY_STATUS(open_folder(config.data_dir)->remove());
     MESH_TRY_STATUS(agent::NodeFiles(config.data_dir).remove_all());
     MESH_TRY_STATUS(remove_tree(cli::fence_path(config.data_dir)));
+    MESH_TRY_STATUS(remove_tree(cli::unclaimed_path(config.data_dir)));
   }
   return remove_tree(config.data_dir + "/agent.lock");
 }

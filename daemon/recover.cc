@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/clock.h"
+#include "base/file.h"
 #include "base/message_json.h"
 #include "daemon/host_config.h"
 #include "daemon/membership.h"
@@ -19,6 +20,8 @@ Status run_recover(const model::Config& config, const RecoverWish& wish) {
   const std::string said = to_json(recoverer->plan());
   recoverer.reset();  // its files are whole and closed
   MESH_TRY_STATUS(give_to_daemon_user(config.data_dir));
+  // A recovery makes this machine the server's home, even if the data was copied here.
+  if (wish.commit) MESH_TRY_STATUS(remove_tree(agent::NodeFiles(config.data_dir).binding_path()));
   std::printf("%s\n", said.c_str());
   return {};
 }

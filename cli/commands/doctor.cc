@@ -94,6 +94,10 @@ model::Diagnosis look_without_agent(const Invocation& run, const Error& why) {
     diagnosis.findings.push_back(fault("clone", "fenced off from the mesh", *reason, std::string(kFenceRemedy)));
     return diagnosis;
   }
+  if (access(unclaimed_path(used.data_dir).c_str(), F_OK) == 0) {
+    diagnosis.findings.push_back(fault("clone", "this server", std::string(kUnclaimedServer), std::string(kUnclaimedRemedy)));
+    return diagnosis;
+  }
   if (const auto bind = net::IpAddress::parse(used.bind); bind.ok() && !net::is_assigned(*bind)) {
     diagnosis.findings.push_back(fault("address", used.bind, "this host does not have the configured bind address",
                                        "update bind in meshd.yaml, or remove it to follow address changes; on a clone, also use meshctl identity reset"));

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Copies of joined hosts. All hosts share this machine's /etc/machine-id and differ in their MAC addresses.
+"""Copies of joined hosts. All hosts have the same machine ID and differ in their MAC addresses.
 
     clone_test.py BUILD-FOLDER
 """
@@ -16,7 +16,12 @@ from mesh import run_steps
 class Clones:
     def __init__(self, network, programs):
         self.network = network
-        self.server, self.agent, self.clone = self.hosts = [LifecycleHost(h, programs) for h in network.hosts]
+        self.hosts = [LifecycleHost(host, programs) for host in network.hosts]
+        for host in network.hosts:
+            host.give_own_etc()
+            with open(os.path.join(host.own_etc, "machine-id"), "w") as file:
+                file.write("0123456789abcdef" * 2 + "\n")
+        self.server, self.agent, self.clone, self.third = self.hosts
         self.image = self.agent.host.path("image")
 
     @staticmethod
@@ -133,10 +138,43 @@ class Clones:
         self.loses_to(self.agent, self.clone)
         return "the previous machine is fenced"
 
+    def cloned_voter(self):
+        original, image = self.agent, self.agent.host.path("voter-image")
+        self.clone.kill()
+        self.server.ctl("cluster", "remove", original.name)
+        for host in (original, self.third):
+            host.ctl(*host.local("identity", "reset", "--yes"))
+            host.join(self.server.token("--server"))
+            host.start("server")
+        wait_until("three voters", lambda: len(self.server.http.json("/v1/status/peers")) == 3, 40, 0.1)
+        self.snapshot(original, image)
+        self.deploy(image)
+        self.start_is_fenced(original, "server")
+
+        def replicates_to(host, key):
+            self.server.http.put(f"/v1/kv/{key}", b"x")
+            wait_until(key, lambda: host.http.call("GET", f"/v1/kv/{key}?stale")[0] == 200, 40, 0.1)
+        original.kill()
+        self.deploy(image)
+        status, _, log = self.clone.host.run([self.clone.programs.meshd, "server", *self.clone.place],
+                                             check=False)
+        for text in (log, self.clone.problems("clone")):
+            expect(status == 4 and "must not vote" in text, f"exit status {status}: {text}")
+        self.clone.fails(self.clone.local("identity", "reset", "--yes"), 1, "--force")
+        original.start("server")
+        replicates_to(original, "returned")
+        original.kill()
+        self.deploy(original.host.path("data"))
+        self.clone.ctl(*self.clone.local("identity", "claim"))
+        self.clone.start("server")
+        replicates_to(self.clone, "moved")
+        return "it does not start while the original is down either; a claimed move works"
+
     def steps(self):
         return [self.create_mesh, self.clone_is_fenced, self.image_without_a_binding,
                 self.reboot_with_a_new_address, self.cloned_server, self.reset_and_join,
-                self.clone_boots_without_a_network, self.clone_boots_first, self.claimed_identity]
+                self.clone_boots_without_a_network, self.clone_boots_first, self.claimed_identity,
+                self.cloned_voter]
 
 
-run_steps("clone", 3, Clones)
+run_steps("clone", 4, Clones)
