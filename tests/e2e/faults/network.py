@@ -1,5 +1,6 @@
 """Firewalls, MTU, DNS and steering."""
 
+import shutil
 from pathlib import Path
 
 from faults.lab import WEB, case, printed
@@ -95,6 +96,8 @@ def exposure_not_enforced(lab):
 def resolver_not_configured(lab):
     host = lab.b
     host.host.give_own_etc()
+    if Path("/etc/machine-id").exists():  # without it, the host would look like a clone
+        shutil.copy("/etc/machine-id", host.host.own_etc)
     Path(host.host.own_etc, "resolv.conf").write_text("nameserver 127.0.0.2\n")
     lab.restart(host)
     lab.run_fix(host, lab.doctor(host, "dns", "does not resolve through 127.0.0.2"), "meshctl dns enable")
