@@ -85,7 +85,7 @@ void Forwarder::start(const std::string& key, ByteView query, bool over_tcp) {
 }
 
 void Forwarder::relay(const std::string& key, std::vector<net::Address> recursors, ByteView query, bool over_tcp) {
-  relays_[key].relays.push_back(std::make_unique<Relay>(loop_, std::move(recursors), options_.attempt_time, rng_, query, over_tcp,
+  relays_[key].relays.push_back(std::make_unique<Relay>(loop_, std::move(recursors), options_.attempt_time, query, over_tcp,
                                                         [this, key](Result<Bytes> reply) { finished(key, std::move(reply)); }));
 }
 

@@ -1,6 +1,7 @@
 #include "agent/dns/relay.h"
 
 #include "agent/dns/forwarder.h"
+#include "net/crypto.h"
 #include "net/loop.h"
 
 namespace mesh::dns {
@@ -18,12 +19,11 @@ bool is_refusal(ByteView reply) {
   return rcode == Rcode::ServFail || rcode == Rcode::Refused;
 }
 
-Relay::Relay(net::Loop& loop, std::vector<net::Address> recursors, Duration attempt_time, Rng& rng,
+Relay::Relay(net::Loop& loop, std::vector<net::Address> recursors, Duration attempt_time,
              ByteView query, bool over_tcp, OnDone on_done)
     : loop_(loop),
       recursors_(std::move(recursors)),
       attempt_time_(attempt_time),
-      rng_(rng),
       query_(query),
       over_tcp_(over_tcp),
       on_done_(std::move(on_done)),
@@ -38,7 +38,7 @@ Relay::Relay(net::Loop& loop, std::vector<net::Address> recursors, Duration atte
 Relay::~Relay() = default;
 
 void Relay::attempt() {
-  id_ = static_cast<std::uint16_t>(rng_.below(0x10000));
+  id_ = static_cast<std::uint16_t>(read_be32(net::random_bytes(4)));  // unpredictable: RFC 5452, 9.2
   store16(query_, 0, id_);
   timer_.start_after(attempt_time_);
   const net::Address& to = recursors_[at_];

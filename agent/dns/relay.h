@@ -11,7 +11,6 @@
 #include "base/bytes.h"
 #include "base/function.h"
 #include "base/result.h"
-#include "base/rng.h"
 #include "net/address.h"
 #include "net/tcp.h"
 #include "net/timer.h"
@@ -28,7 +27,7 @@ class Relay final : private net::StreamObserver {
   using OnDone = UniqueFunction<void(Result<Bytes>)>;
 
   // `recursors` is not empty. `query` is a well-formed query packet.
-  Relay(net::Loop& loop, std::vector<net::Address> recursors, Duration attempt_time, Rng& rng, ByteView query,
+  Relay(net::Loop& loop, std::vector<net::Address> recursors, Duration attempt_time, ByteView query,
         bool over_tcp, OnDone on_done);
   ~Relay() override;
 
@@ -48,7 +47,6 @@ class Relay final : private net::StreamObserver {
   net::Loop& loop_;
   const std::vector<net::Address> recursors_;
   Duration attempt_time_;
-  Rng& rng_;
   Bytes query_;          // with the id of the running attempt
   Question question_;
   bool over_tcp_;
