@@ -112,6 +112,9 @@ std::string Rights::explain(const Need& need) const {
   const AclRule* rule = rule_for(need.resource, need.name, prefix);
   if (rule != nullptr && rule->access == AclAccess::Deny) return fmt::format("{}; a rule denies it: meshctl acl token show {}", text, who);
   const std::string name = named ? (need.name.starts_with('-') ? " -- " : " ") + in_quotes(need.name) : "";
+  if (anonymous && need.access == AclAccess::Write)
+    return fmt::format("{}; create a token with 'meshctl acl token create', then run: meshctl acl grant ACCESSOR {}{}{}",
+                       text, permission, prefix ? " --prefix" : "", name);
   return fmt::format("{}; to grant it: meshctl acl grant {} {}{}{}", text, who, permission, prefix ? " --prefix" : "", name);
 }
 
