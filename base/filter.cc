@@ -66,7 +66,7 @@ struct Operand {
 // Recursive descent: each method takes what it is named after from the front of rest_.
 class Parser {
  public:
-  Parser(std::string_view expression, Filter::Schema schema) : expression_(expression), rest_(expression), schema_(schema) {}
+  Parser(std::string_view expression, Filter::Schema schema) : expression_(expression), rest_(expression), schema_(std::move(schema)) {}
 
   [[nodiscard]] const std::shared_ptr<std::size_t>& steps() const { return steps_; }
 
@@ -236,7 +236,7 @@ class Parser {
 
 Result<Filter> Filter::compile(std::string_view expression, Schema schema) {
   if (expression.size() > kFilterBytesMax) return error(Code::Invalid, "{} bytes, the limit is {}", expression.size(), kFilterBytesMax);
-  Parser parser(expression, schema);
+  Parser parser(expression, std::move(schema));
   MESH_TRY(holds, parser.whole());
   return Filter(std::move(holds), parser.steps());
 }

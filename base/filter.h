@@ -40,7 +40,7 @@ class Filter {
  public:
   // What a selector names. A Field that the JSON leaves out has its empty value: it equals "", false and 0. Its error is that of compile().
   enum class Named : std::uint8_t { Field, Key };
-  using Schema = Result<Named> (*)(std::span<const std::string> selector);
+  using Schema = std::function<Result<Named>(std::span<const std::string> selector)>;
 
   // Error Invalid: where, what was expected and what is there; or the limit that was passed.
   [[nodiscard]] static Result<Filter> compile(std::string_view expression, Schema schema = nullptr);

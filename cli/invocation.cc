@@ -1,9 +1,11 @@
 #include "cli/invocation.h"
 
+#include <algorithm>
 #include <cstdio>
 #include <cstdlib>
 
 #include "base/file.h"
+#include "base/secret_text.h"
 #include "base/time_text.h"
 
 namespace mesh::cli {
@@ -11,13 +13,20 @@ namespace {
 
 constexpr ByteCount kTokenBytesMax{4096};
 
-// The first word of the file.
+// The first word of the file. A file without a usable token is an error: sending none would run the command
+// with the permissions of the user, who may be root.
 Result<std::string> token_of(const Invocation& run) {
   const char* from_environment = std::getenv("MESHD_TOKEN_FILE");
   const std::string path = run.flag("secret-file", from_environment == nullptr ? "" : from_environment);
+  MESH_TRY_STATUS(reject_empty_flag(run, "secret-file"));
   if (path.empty()) return std::string();
-  MESH_TRY(text, read_input_file(path, kTokenBytesMax).context("in --secret-file"));
-  return text.substr(0, text.find_first_of(" \t\r\n"));
+  MESH_TRY(bytes, read_input_file(path, kTokenBytesMax).context("in --secret-file"));
+  const std::string text = decode_secret_text(bytes);
+  std::string token = text.substr(0, text.find_first_of(" \t\r\n"));
+  if (token.empty()) return error(Code::Invalid, "the token file {} is empty; write the token's SecretID to it", path);
+  if (token.starts_with('#') || !std::all_of(token.begin(), token.end(), [](char c) { return c > ' ' && c <= '~'; }))
+    return error(Code::Invalid, "the token file {} does not start with a token; save only the SecretID, as UTF-8", path);
+  return token;
 }
 
 }  // namespace
@@ -62,6 +71,12 @@ void Invocation::print_json(const JsonValue& value) {
   JsonWriter writer(out_, {.pretty = true});
   write_json(writer, value);
   out_ += '\n';
+}
+
+Status reject_empty_flag(const Invocation& run, std::string_view name) {
+  for (const std::string& value : run.flags(name))
+    if (value.empty()) return error(Code::Invalid, "--{} is empty; give it a value or omit the flag", name);
+  return {};
 }
 
 Status confirm(const Invocation& run, std::string_view question) {

@@ -63,4 +63,7 @@ class Invocation {
 // Text of a member of a JSON object as a table cell: "" for what is missing, numbers and booleans as they read.
 [[nodiscard]] std::string cell(const JsonValue& object, std::string_view name);
 
+// For flags that restrict something: an unset shell variable must not lift the restriction.
+[[nodiscard]] Status reject_empty_flag(const Invocation& run, std::string_view name);
+
 }  // namespace mesh::cli

@@ -1,10 +1,8 @@
 #include "daemon/api_loop.h"
 
-#include <grp.h>
-
-#include <array>
 #include <optional>
 
+#include "agent/callers/host_view.h"
 #include "agent/dns/catalog_zone.h"
 #include "base/file.h"
 #include "base/log.h"
@@ -41,13 +39,24 @@ Result<dns::Settings> dns_settings(const model::Config& config) {
   return settings;
 }
 
+// The permissions of an unknown user or group go to nobody.
+net::SocketAccess api_socket_access(const model::UpstreamSocket& wanted) {
+  const auto known = [](const Result<id_t>& id) -> std::optional<id_t> {
+    if (id.ok()) return *id;
+    LOG_WARN("unix_sockets names an unknown account, which gets no access", {"why", id.error()});
+    return std::nullopt;
+  };
+  net::SocketAccess access{.mode = model::mode_of(wanted).value_or(0600)};
+  if (!wanted.user.empty()) access.user = known(agent::find_user(wanted.user));
+  if (!wanted.group.empty()) access.group = known(agent::find_group(wanted.group));
+  if (!wanted.group.empty() && !access.group) access.mode &= 0707;
+  return access;
+}
+
 // Members of the group "mesh" may write through the socket, if this host has one.
 std::optional<gid_t> trusted_group() {
-  group entry{};
-  group* found = nullptr;
-  std::array<char, 16 * 1024> buffer{};
-  if (getgrnam_r("mesh", &entry, buffer.data(), buffer.size(), &found) != 0 || found == nullptr) return std::nullopt;
-  return found->gr_gid;
+  const auto group = agent::find_group("mesh");
+  return group.ok() ? std::optional(*group) : std::nullopt;
 }
 
 Result<net::Address> recursor(const std::string& text) {
@@ -74,7 +83,7 @@ Status ApiLoop::open(const model::Config& config, std::unique_ptr<net::RpcChanne
   api_ = std::make_unique<agent::HttpApi>(
       loop(), *control_, *servers_, rng.fork(),
       agent::ApiOptions{.metrics = &metrics_,
-                        .access = {.trusted_group = trusted_group(), .domain = config.domain, .tokens = config.tokens},
+                        .access = {.trusted_group = trusted_group(), .domain = config.domain, .tokens = config.tokens, .restrictions = config.http_config},
                         .host = std::move(host),
                         .audit = {.on = audits, .sink = audit_.get()}});
   MESH_TRY_STATUS(open_http(config));
@@ -92,7 +101,7 @@ Status ApiLoop::open_http(const model::Config& config) {
   show_http_metrics();
   MESH_TRY_STATUS(open_http_socket(config));
   if (config.ports.http == model::kPortOff) return {};
-  MESH_TRY(ip, net::IpAddress::parse(config.client).context("client"));
+  MESH_TRY(ip, net::IpAddress::parse(config.http_address()).context("client"));
   return http_->listen(net::Endpoint(ip, static_cast<std::uint16_t>(config.ports.http)))
       .context("while opening the HTTP API (ports.http, --http-port)");
 }
@@ -102,7 +111,7 @@ Status ApiLoop::open_https(const model::Config& config) {
   handshakes_ = std::make_unique<net::HandshakePool>(net::HandshakePoolOptions{.threads = 1, .thread_name = "api-tls"});
   MESH_TRY(files, HttpsFiles::read(config.https));
   https_files_ = std::make_unique<HttpsFiles>(loop(), std::move(files));
-  MESH_TRY(ip, net::IpAddress::parse(config.client).context("client"));
+  MESH_TRY(ip, net::IpAddress::parse(config.https_address()).context("client"));
   return http_->listen(net::Endpoint(ip, static_cast<std::uint16_t>(config.ports.https)), *handshakes_, [this] { return https_files_->tls(); });
 }
 
@@ -146,10 +155,10 @@ void ApiLoop::show_http_metrics() {
   count("meshd_http_overloaded_total", "HTTP requests refused, since their client holds too many bytes", &net::Http1Server::refused_for_bytes_total);
 }
 
-// Everyone on this host may connect; the kernel says who it is, and access.h what that allows.
+// By default everyone on this host may connect; the kernel says who it is, and access.h what that allows.
 Status ApiLoop::open_http_socket(const model::Config& config) {
   net::ListenOptions options;
-  options.access.mode = 0666;
+  options.access = api_socket_access(config.unix_sockets);
   if (!config.http_socket.empty()) MESH_TRY_STATUS(http_->listen(net::Endpoint(net::UnixPath{config.http_socket}), options).context("while opening http_socket"));
   if (config.run_dir.empty()) return {};
   MESH_TRY_STATUS(make_dirs(config.run_dir, 0755));
@@ -162,7 +171,7 @@ Status ApiLoop::open_dns(const model::Config& config, std::uint64_t seed) {
   dns_settings_ = std::move(settings);
   dns_ = std::make_unique<dns::Server>(loop(), dns_settings_, dns::ServerOptions{.seed = seed, .metrics = &metrics_});
   if (config.ports.dns == model::kPortOff) return {};
-  MESH_TRY(ip, net::IpAddress::parse(config.client).context("client"));
+  MESH_TRY(ip, net::IpAddress::parse(config.dns_address()).context("client"));
   MESH_TRY_STATUS(dns_->listen({ip, static_cast<std::uint16_t>(config.ports.dns)})
                       .context("while opening DNS (ports.dns, --dns-port)"));
   dns_addresses_ = dns_->addresses();

@@ -1,7 +1,9 @@
 #include "daemon/command_line.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include <cerrno>
 #include <cstdio>
 
 #include "base/version.h"
@@ -177,7 +179,8 @@ Result<model::Config> config_of(const cli::Parsed& parsed, char** environment) {
   if (parsed.command->path != "dev") {
     const std::string file = flag_of(parsed, "config");
     sources.directory = flag_of(parsed, "conf-dir", kConfigFolder);
-    if (!file.empty() || access(kConfigFile, F_OK) == 0) sources.file = file.empty() ? kConfigFile : file;
+    struct stat info {};  // a dangling link or an unreadable folder is an error, not a missing file
+    if (!file.empty() || lstat(kConfigFile, &info) == 0 || errno != ENOENT) sources.file = file.empty() ? kConfigFile : file;
   }
   for (const model::Setting& setting : model::settings()) {
     const auto given = parsed.flags.find(setting.flag);

@@ -13,6 +13,7 @@
 #include "daemon/seed.h"
 #include "daemon/server_part.h"
 #include "net/address.h"
+#include "net/random_uuid.h"
 #include "server/create_cluster.h"
 
 namespace mesh::daemon {
@@ -65,7 +66,7 @@ class Dev {
     options.seed = rng_.next();
     options.metrics = &process_.metrics();
     MESH_TRY(cluster, server::create_cluster({.data_dir = options.data_dir,
-                                              .cluster_id = Uuid::make(rng_).to_string(),
+                                              .cluster_id = net::random_uuid(),
                                               .datacenter = config_.datacenter,
                                               .node_name = config_.node.empty() ? host_name() : config_.node,
                                               .rpc_address = options.rpc_address,
@@ -94,11 +95,14 @@ class Dev {
 
 // dev lets every caller write, so only this host may call.
 Status check_loopback(const model::Config& config) {
-  MESH_TRY(ip, net::IpAddress::parse(config.client).context("client"));
-  if (ip.is_loopback()) return {};
-  return error(Code::Invalid,
-               "client: {} is not a loopback address; 'meshd dev' lets everyone write, so it listens on 127.0.0.0/8 or ::1: add --client 127.0.0.1",
-               config.client);
+  for (const std::string& address : {config.http_address(), config.https_address(), config.dns_address()}) {
+    MESH_TRY(ip, net::IpAddress::parse(address).context("client"));
+    if (ip.is_loopback()) continue;
+    return error(Code::Invalid,
+                 "client: {} is not a loopback address; 'meshd dev' lets everyone write, so it listens on 127.0.0.0/8 or ::1: add --client 127.0.0.1",
+                 address);
+  }
+  return {};
 }
 
 }  // namespace

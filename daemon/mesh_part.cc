@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "daemon/descriptors.h"
+#include "daemon/seed.h"
 
 namespace mesh::daemon {
 namespace {
@@ -53,7 +54,7 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
   MESH_TRY(proof, KernelCallerProof::open(loops));
   proof_ = std::move(proof);
   proxy::ProxyOptions proxy_options;
-  proxy_options.seed = rng.next();
+  proxy_options.seed = random_rng().next();  // not from `rng`: trace IDs and cookies reveal this seed
   proxy_options.limits.connections_max = connections_within(allow_descriptors());
   proxy_options.inbound = net::Endpoint(bind, static_cast<std::uint16_t>(options.config.ports.mesh));
   MESH_TRY(host, agent::KernelHostView::open());

@@ -6,6 +6,7 @@
 #include <charconv>
 
 #include "base/log.h"
+#include "base/message_tree.h"
 #include "base/message_yaml.h"
 #include "base/near_miss.h"
 #include "base/time_text.h"
@@ -28,6 +29,8 @@ MESH_MESSAGE_TABLE(ConfigReap, MESH_CONFIG_REAP_FIELDS)
 MESH_MESSAGE_TABLE(ConfigTls, MESH_CONFIG_TLS_FIELDS)
 MESH_MESSAGE_TABLE(ConfigRestart, MESH_CONFIG_RESTART_FIELDS)
 MESH_MESSAGE_TABLE(ConfigHttps, MESH_CONFIG_HTTPS_FIELDS)
+MESH_MESSAGE_TABLE(ConfigAddresses, MESH_CONFIG_ADDRESSES_FIELDS)
+MESH_MESSAGE_TABLE(ConfigHttp, MESH_CONFIG_HTTP_FIELDS)
 MESH_MESSAGE_TABLE(AgentTokens, MESH_CONFIG_TOKENS_FIELDS)
 MESH_ENUM_TABLE(RecursorStrategy, MESH_RECURSOR_STRATEGY_VALUES)
 MESH_MESSAGE_TABLE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
@@ -123,6 +126,10 @@ class Checker {
     address("bind", file.bind);
     address("advertise", file.advertise);
     address("client", file.client);
+    address("addresses.http", file.addresses.http);
+    address("addresses.https", file.addresses.https);
+    address("addresses.dns", file.addresses.dns);
+    api_access(file);
     if (file.ports) ports(*file.ports);
     if (file.log) log(*file.log);
     if (file.traces) traces(*file.traces);
@@ -164,7 +171,24 @@ class Checker {
 
   void address(std::string_view key, const std::optional<std::string>& value) {
     if (!value || is_address(*value)) return;
-    find(at(key), fmt::format("{}: \"{}\" is not an IP address", key, *value), "write it as 10.0.0.1 or fd00::1");
+    find(node_of(source_.root, key), fmt::format("{}: \"{}\" is not an IP address", key, *value), "write it as 10.0.0.1 or fd00::1");
+  }
+
+  void api_access(const ConfigFile& file) {
+    for (const std::string& fault : socket_permission_faults("unix_sockets", file.unix_sockets))
+      find(node_of(source_.root, fault), fault, {});
+    for (const std::string& path : file.http_config.block_endpoints) {
+      if (path.starts_with('/') && path.find_first_of("*? ") == std::string::npos) continue;
+      find(at("http_config", "block_endpoints"),
+           fmt::format("http_config.block_endpoints: \"{}\" is not a path prefix", path),
+           "write it as /v1/kv, without wildcards");
+    }
+    for (const std::string& network : file.http_config.allow_write_http_from) {
+      if (is_network(network)) continue;
+      find(at("http_config", "allow_write_http_from"),
+           fmt::format("http_config.allow_write_http_from: \"{}\" is not a network", network),
+           "write it as 10.9.0.0/16 or fd00::/8");
+    }
   }
 
   void port(std::string_view key, const std::optional<std::int32_t>& value) {
@@ -333,12 +357,13 @@ Source make_source(std::string name, YamlNode root, std::vector<YamlFinding>& fi
   return source;
 }
 
-Source consul_source(const ConfigText& file, std::vector<YamlFinding>& findings) {
-  ConsulConfig config;
-  config.add(file.text, file.path, findings);
-  Source source = make_source(file.path, std::move(config.root), findings);
-  source.without_effect = std::move(config.without_effect);
-  return source;
+void add_consul_sources(const ConfigTexts& texts, std::vector<Source>& sources, std::vector<YamlFinding>& findings) {
+  ConsulSettings consul;
+  for (const auto& [path, text] : texts.consul) consul.add(text, path, findings);
+  for (TranslatedFile& file : translate_consul_config(consul, findings)) {
+    sources.push_back(make_source(file.path, std::move(file.root), findings));
+    sources.back().without_effect = std::move(file.warnings);
+  }
 }
 
 const Setting* setting_of_environment(std::string_view name) {
@@ -362,7 +387,7 @@ void find_unknown_variable(const std::string& name, std::vector<YamlFinding>& fi
 std::vector<Source> all_sources(const ConfigSources& sources, const ConfigTexts& texts, std::vector<YamlFinding>& findings) {
   std::vector<Source> out;
   for (const auto& [path, text] : texts.yaml) out.push_back(make_source(path, parse_yaml(text, path, findings), findings));
-  for (const ConfigText& file : texts.consul) out.push_back(consul_source(file, findings));
+  add_consul_sources(texts, out, findings);
   for (const auto& [name, value] : sources.environment) {
     if (!name.starts_with("MESHD_") || is_foreign(name)) continue;
     if (const Setting* setting = setting_of_environment(name))
@@ -378,11 +403,36 @@ std::vector<Source> all_sources(const ConfigSources& sources, const ConfigTexts&
   return out;
 }
 
+// The wire form omits empty strings, so it cannot express that a later file withdraws a token.
+void merge_tokens(const Source& source, AgentTokens& tokens) {
+  for (const YamlNode::Entry& section : source.root.entries) {
+    if (!same_spelling(section.name, "tokens")) continue;
+    for (const YamlNode::Entry& entry : section.value.entries) {
+      const FieldRow* row = row_named(AgentTokens::table(), entry.name);
+      if (row != nullptr && entry.value.kind == YamlNode::Kind::Scalar)
+        row->element->set_text(row->in(&tokens), entry.value.scalar);
+    }
+  }
+}
+
 // Encodings behind one another decode to their merge: single values replace, lists append (the protobuf wire rules).
 Result<ConfigFile> merge(const std::vector<Source>& sources) {
   Bytes bytes;
   for (const Source& source : sources) encode_to(bytes, source.file);
-  return decode<ConfigFile>(bytes);
+  MESH_TRY(merged, decode<ConfigFile>(bytes));
+  for (const Source& source : sources) merge_tokens(source, merged.tokens);
+  return merged;
+}
+
+// A flag or variable that confines the agent to loopback also overrides wider `addresses` from files.
+void confine_addresses(const ConfigSources& sources, Config& config) {
+  const auto is_loopback = [](const std::string& ip) { return ip.starts_with("127.") || ip == "::1"; };
+  const auto sets_client = [](const auto& one) { return one.first == "client" || one.first == "MESHD_CLIENT"; };
+  const bool overridden = std::any_of(sources.flags.begin(), sources.flags.end(), sets_client) ||
+                          std::any_of(sources.environment.begin(), sources.environment.end(), sets_client);
+  if (!overridden || !is_loopback(config.client)) return;
+  for (auto* address : {&config.addresses.http, &config.addresses.https, &config.addresses.dns})
+    if (*address && !is_loopback(**address)) address->reset();
 }
 
 void find_repeated_services(const std::vector<Source>& sources, std::vector<YamlFinding>& findings) {
@@ -416,6 +466,9 @@ Config effective_config(const ConfigFile& file) {
   take(config.bind, file.bind);
   take(config.advertise, file.advertise);
   take(config.client, file.client);
+  config.addresses = file.addresses;
+  config.unix_sockets = file.unix_sockets;
+  config.http_config = file.http_config;
   const ConfigPorts ports = file.ports.value_or(ConfigPorts{});
   take(config.ports.http, ports.http);
   take(config.ports.https, ports.https);
@@ -483,6 +536,7 @@ Result<Config> parse_config(const ConfigSources& sources, const ConfigTexts& tex
   for (const Source& source : all) config.without_effect.insert(config.without_effect.end(), source.without_effect.begin(), source.without_effect.end());
   auto& domains = config.dns.alt_domains;
   if (!sources.consul.empty() && std::find(domains.begin(), domains.end(), "consul") == domains.end()) domains.emplace_back("consul");
+  confine_addresses(sources, config);
   const ConfigHttps& https = config.https;
   if (config.ports.https != kPortOff && (https.certificate.empty() || https.key.empty() || (https.verify_clients && https.ca.empty())))
     return error(Code::Invalid, "ports.https needs the files https.certificate and https.key; https.verify_clients needs https.ca");

@@ -144,6 +144,21 @@ struct ConfigHttps {
   MESH_MESSAGE(ConfigHttps, MESH_CONFIG_HTTPS_FIELDS)
 };
 
+#define MESH_CONFIG_ADDRESSES_FIELDS(F)                                  \
+  F(1, std::optional<std::string>, http, "HTTP", "default: client")      \
+  F(2, std::optional<std::string>, https, "HTTPS", "default: client")    \
+  F(3, std::optional<std::string>, dns, "DNS", "default: client")
+struct ConfigAddresses {
+  MESH_MESSAGE(ConfigAddresses, MESH_CONFIG_ADDRESSES_FIELDS)
+};
+
+#define MESH_CONFIG_HTTP_FIELDS(F)                                                           \
+  F(1, ListOf<std::string>, block_endpoints, "BlockEndpoints", "path prefixes that get 403") \
+  F(2, ListOf<std::string>, allow_write_http_from, "AllowWriteHTTPFrom", "client networks; default: all")
+struct ConfigHttp {
+  MESH_MESSAGE(ConfigHttp, MESH_CONFIG_HTTP_FIELDS)
+};
+
 // Secrets; empty: none.
 #define MESH_CONFIG_TOKENS_FIELDS(F)                                                                  \
   F(1, std::string, for_anybody, "Default", "of callers without one, instead of the anonymous token") \
@@ -181,6 +196,9 @@ struct AgentTokens {
   F(25, std::optional<std::string>, http_socket, "HTTPSocket", "a further unix socket of the HTTP API")    \
   F(26, AgentTokens, tokens, "Tokens", "that stand for callers without one", kReloadable)                  \
   F(27, std::optional<std::string>, script_socket, "ScriptSocket", "of the unit that runs scripts; default: the agent does") \
+  F(64, ConfigAddresses, addresses, "Addresses", "listen addresses that override client")                  \
+  F(65, UpstreamSocket, unix_sockets, "UnixSockets", "permissions of agent.sock and http_socket")          \
+  F(66, ConfigHttp, http_config, "HTTPConfig", "API restrictions that apply in addition to ACLs")          \
   F(82, ConfigReap, reap, "Reap", "removal of vanished hosts") \
   F(88, ConfigRestart, restart, "Restart", "graceful replacement")
 struct ConfigFile {
@@ -222,6 +240,12 @@ struct Config {
   std::string bind;       // empty: the address of the default route
   std::string advertise;  // empty: bind
   std::string client = "127.0.0.1";
+  ConfigAddresses addresses{};
+  [[nodiscard]] std::string http_address() const { return addresses.http.value_or(client); }
+  [[nodiscard]] std::string https_address() const { return addresses.https.value_or(client); }
+  [[nodiscard]] std::string dns_address() const { return addresses.dns.value_or(client); }
+  UpstreamSocket unix_sockets{};
+  ConfigHttp http_config{};
   Ports ports;
   bool lease_reads = true;
   bool tls_nettle = true;

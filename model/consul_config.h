@@ -1,21 +1,28 @@
-// Consul's agent configuration, in HCL or JSON, as a tree of ours (config.h; docs/from-consul.md has the table of keys). A key that has no
-// effect here, or that nobody knows, is told and left out; only what cannot be read is a fault. Pure; any thread.
+// Translates Consul's agent configuration into meshd's (config.h). docs/consul-configuration.md lists the
+// keys. A key without an equivalent produces a warning, or an error if ignoring it would widen access. Pure;
+// any thread.
 #pragma once
 
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "base/yaml.h"
+#include "model/consul_settings.h"
 
 namespace mesh::model {
 
-struct ConsulConfig {
-  // A further file: its lists are appended, single values replace. `file` is only for messages.
-  void add(std::string_view text, std::string_view file, std::vector<YamlFinding>& findings);
-
-  YamlNode root{};                            // whose marks are places in those files
-  std::vector<std::string> without_effect{};  // "file:line:column: key has no effect (why)"
+// The settings of one file that survive the merge.
+struct TranslatedFile {
+  std::string path;
+  YamlNode root{};                      // its marks are positions in that file
+  std::vector<std::string> warnings{};  // "file:line:column: key has no effect (why)"
 };
+
+// One result per file of `settings`, in order.
+[[nodiscard]] std::vector<TranslatedFile> translate_consul_config(const ConsulSettings& settings,
+                                                                  std::vector<YamlFinding>& findings);
+
+// The same configuration as a single document.
+[[nodiscard]] YamlNode combine_translated_files(std::vector<TranslatedFile> files);
 
 }  // namespace mesh::model

@@ -1,6 +1,7 @@
 #include "model/history.h"
 
 #include "base/message_json.h"
+#include "model/attribution.h"
 #include "model/member.h"
 #include "model/permit.h"
 
@@ -85,9 +86,9 @@ bool shows(Rights& rights, const HistoryEntry& entry, const HistorySubject& subj
   return rights.shows(to_read(subject.resource, has_names(subject.resource) ? std::string_view(subject.services.front()) : std::string_view()));
 }
 
-void write_history_row(JsonWriter& out, TableId table, const std::optional<Bytes>& row) {
+void write_history_row(JsonWriter& out, const Rights& rights, TableId table, const std::optional<Bytes>& row) {
   if (!row) return out.null();
-  CHECK(visit_history_row(table, *row, [&out](const auto& decoded) { write_json(out, decoded); }).ok(), "a row that does not decode");
+  CHECK(visit_history_row(table, *row, [&](const auto& decoded) { write_json(out, redacted(rights, decoded)); }).ok(), "a row that does not decode");
 }
 
 std::string node_of_row(const Catalog& catalog, TableId table, ByteView key) {

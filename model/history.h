@@ -68,7 +68,7 @@ struct HistorySubject {
 [[nodiscard]] bool shows(Rights& rights, const HistoryEntry& entry, const HistorySubject& subject);
 
 // A row of such a table as the API shows it; null for none. REQUIRES that it decodes.
-void write_history_row(JsonWriter& out, TableId table, const std::optional<Bytes>& row);
+void write_history_row(JsonWriter& out, const Rights& rights, TableId table, const std::optional<Bytes>& row);
 
 // The name of the node that a row of this table is, or is on; empty: none, or not known.
 [[nodiscard]] std::string node_of_row(const Catalog& catalog, TableId table, ByteView key);

@@ -2,6 +2,7 @@
 
 #include "base/base64.h"
 #include "base/hash.h"
+#include "base/secret_text.h"
 #include "base/uuid.h"
 #include "model/join_source.h"
 
@@ -13,13 +14,6 @@ namespace {
 
 constexpr std::size_t kHashBytes = 32;
 constexpr std::size_t kTicketSumBytes = 8;
-constexpr std::string_view kSpace = " \t\r\n";
-
-std::string_view trimmed(std::string_view text) {
-  const std::size_t first = text.find_first_not_of(kSpace);
-  if (first == std::string_view::npos) return {};
-  return text.substr(first, text.find_last_not_of(kSpace) - first + 1);
-}
 
 Bytes checksum(ByteView bytes) {
   Bytes out;
@@ -58,7 +52,7 @@ std::string JoinTicket::text() const {
 }
 
 Result<JoinTicket> JoinTicket::parse(std::string_view text) {
-  const std::string_view token = trimmed(text);
+  const std::string token = decode_secret_text(text);
   if (token.empty()) return error(Code::Invalid, "the join token is empty");
   if (!token.starts_with(kJoinTicketPrefix)) {
     if (is_later(token)) return error(Code::Unsupported, "the join token is of a later release than this program");

@@ -1,5 +1,7 @@
 #include "model/login.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 #include "base/filter.h"
@@ -129,6 +131,20 @@ Status check_claims(const JwtLogin& config, const JsonWebToken& token, WallTime 
   return check_issuer(token.claims, config.issuer.empty() ? config.discovery_url : config.issuer, config.audiences);
 }
 
+Status check_selector(const JwtLogin& config, std::string_view selector) {
+  if (selector.empty()) return {};
+  const auto schema = [&config](std::span<const std::string> path) -> Result<Filter::Named> {
+    if (path.size() == 2 && (path[0] == "value" || path[0] == "list")) {
+      for (const auto& [claim, name] : path[0] == "value" ? config.values : config.lists)
+        if (name == path[1]) return Filter::Named::Key;
+    }
+    return error(Code::Invalid, "{} is not in the auth method's ClaimMappings or ListClaimMappings",
+                 fmt::join(path, "."));
+  };
+  const auto filter = Filter::compile(selector, schema);
+  return filter.ok() ? Status() : error(Code::Invalid, "Selector: {}", filter.error().message);
+}
+
 Result<AclObject> bound_token(const Catalog& catalog, const AclObject& method, const JsonValue& claims) {
   const JsonValue mapped = mapped_claims(method.method->config, claims);
   const AclObject bare{.local = method.method->locality != "global", .auth_method = method.name};
@@ -137,7 +153,9 @@ Result<AclObject> bound_token(const Catalog& catalog, const AclObject& method, c
     if (!same_name(rule->auth_method, method.name)) continue;
     if (!rule->binding->selector.empty()) {
       MESH_TRY(filter, Filter::compile(rule->binding->selector));
-      if (!filter.matches(mapped)) continue;
+      const bool matches = filter.matches(mapped);
+      if (filter.is_spent()) return error(Code::Denied, "the claims are too large for the selector of binding rule {}", rule->id);
+      if (!matches || !check_selector(method.method->config, rule->binding->selector).ok()) continue;
     }
     bind_rule(catalog, *rule->binding, *mapped.find("value"), token);
   }

@@ -32,4 +32,8 @@ void login_faults(const AclObject& object, Faults& faults);
 // Without secret and description. Denied: no rule gives anything. A rule gives nothing whose name lacks a claim, or is of no role or policy.
 [[nodiscard]] Result<AclObject> bound_token(const Catalog& catalog, const AclObject& method, const JsonValue& claims);
 
+// Invalid if a binding rule's selector uses a name that the auth method does not map. A negated test of such
+// a name would match every login.
+[[nodiscard]] Status check_selector(const JwtLogin& config, std::string_view selector);
+
 }  // namespace mesh::model

@@ -114,12 +114,19 @@ void socket_faults(const std::string& field, const Upstream& upstream, Faults& f
   const UpstreamSocket& socket = upstream.socket;
   if (socket == UpstreamSocket{}) return;
   if (!upstream.bind.starts_with('/')) faults.add("{} is for a unix socket only; write bind as /run/web/db.sock", field);
-  if (const auto mode = mode_of(socket); !mode)
-    faults.add("{}.mode \"{}\" is not a file mode; write it in octal, as \"0660\"", field, shown(socket.mode));
-  else if ((*mode & 0200) == 0)
-    faults.add("{}.mode {} locks out the owner: connecting needs write permission, as in \"0600\"", field, shown(socket.mode));
-  if (!is_account_name(socket.user)) faults.add("{}.user \"{}\" is not a user name or number", field, shown(socket.user));
-  if (!is_account_name(socket.group)) faults.add("{}.group \"{}\" is not a group name or number", field, shown(socket.group));
+  for (const std::string& fault : socket_permission_faults(field, socket)) faults.add("{}", fault);
+}
+
+// Such an upstream must never reach the local service of the same name.
+bool is_in_other_tenancy(const ProxyUpstream& upstream) {
+  const auto is_other = [](const std::string& name) { return !name.empty() && name != "default"; };
+  return !upstream.peer.empty() || is_other(upstream.ns) || is_other(upstream.partition);
+}
+
+// Catalog rows omit the fields that 0.1 agents would drop, which would invalidate their cached catalog.
+void trim_for_catalog(std::vector<ProxyUpstream>& upstreams) {
+  std::erase_if(upstreams, is_in_other_tenancy);
+  for (ProxyUpstream& upstream : upstreams) upstream.ns = upstream.partition = upstream.socket_mode = "";
 }
 
 // Its own, then those that its sidecar was to open.
@@ -127,9 +134,10 @@ std::vector<Upstream> upstreams_of(const ServiceDefinition& definition) {
   std::vector<Upstream> all = definition.upstreams;
   if (!definition.connect.sidecar) return all;
   for (const ProxyUpstream& one : definition.connect.sidecar->proxy.upstreams) {
-    if (!one.type.empty() && one.type != "service") continue;
+    if ((!one.type.empty() && one.type != "service") || is_in_other_tenancy(one)) continue;
     const std::string ip = one.address.empty() ? "127.0.0.1" : one.address.find(':') == std::string::npos ? one.address : "[" + one.address + "]";
     all.push_back({.name = one.name, .bind = one.port == 0 ? one.socket : fmt::format("{}:{}", ip, one.port), .datacenter = one.datacenter});
+    if (all.back().bind.starts_with('/')) all.back().socket.mode = one.socket_mode;
   }
   return all;
 }
@@ -152,17 +160,6 @@ void upstream_faults(const ServiceDefinition& definition, Faults& faults) {
     if (const auto [at, fresh] = binds.emplace(bind, i); !fresh)
       faults.add("upstreams[{}].bind {} is that of upstreams[{}] too; give each its own", i, shown(bind), at->second);
   }
-}
-
-// 10.9.0.0/16, fd00::/8, or one address.
-bool is_network(const std::string& text) {
-  const auto slash = text.find('/');
-  const std::string ip = text.substr(0, slash);
-  if (!is_ip(ip)) return false;
-  if (slash == std::string::npos) return true;
-  unsigned bits = 0;
-  const auto [end, failure] = std::from_chars(text.data() + slash + 1, text.data() + text.size(), bits);
-  return failure == std::errc{} && end == text.data() + text.size() && bits <= (ip.find(':') == std::string::npos ? 32u : 128u);
 }
 
 bool is_file(std::string_view path) { return path.starts_with('/') && !path.ends_with('/') && text_fault(path, kFilePathMax).empty(); }
@@ -334,6 +331,10 @@ std::vector<std::string> service_definition_faults(const ServiceDefinition& defi
 }
 
 std::string_view connect_warning(const ServiceDefinition& definition) {
+  const auto& upstreams = (definition.connect.sidecar ? definition.connect.sidecar->proxy : definition.proxy).upstreams;
+  if (std::any_of(upstreams.begin(), upstreams.end(), is_in_other_tenancy))
+    return "upstreams with destination_peer, destination_namespace or destination_partition stay closed: "
+           "peers, namespaces and admin partitions are not supported";
   if (definition.connect.sidecar) return "no sidecar is registered or needed: the agent carries this service's traffic, and opens the sidecar's upstreams, except those in another datacenter";
   if (definition.kind != ServiceKind::Typical) return "a proxy or gateway of Consul is kept in the catalog only: the agent carries the traffic, and serves no Envoy";
   return definition.connect.native ? "Connect.Native is kept in the catalog only: the agent makes the mutual TLS, and calls the program without" : "";
@@ -353,6 +354,27 @@ std::optional<std::uint32_t> mode_of(const UpstreamSocket& socket) {
   return failure == std::errc{} && end == last && socket.mode.size() <= 4 && mode <= 0777 ? std::optional(mode) : std::nullopt;
 }
 
+std::vector<std::string> socket_permission_faults(std::string_view field, const UpstreamSocket& socket) {
+  Faults faults;
+  if (const auto mode = mode_of(socket); !mode)
+    faults.add("{}.mode \"{}\" is not a file mode; write it in octal, as \"0660\"", field, shown(socket.mode));
+  else if ((*mode & 0200) == 0)
+    faults.add("{}.mode {} locks out the owner: connecting needs write permission, as in \"0600\"", field, shown(socket.mode));
+  if (!is_account_name(socket.user)) faults.add("{}.user \"{}\" is not a user name or number", field, shown(socket.user));
+  if (!is_account_name(socket.group)) faults.add("{}.group \"{}\" is not a group name or number", field, shown(socket.group));
+  return faults.take();
+}
+
+bool is_network(const std::string& text) {
+  const auto slash = text.find('/');
+  const std::string ip = text.substr(0, slash);
+  if (!is_ip(ip)) return false;
+  if (slash == std::string::npos) return true;
+  unsigned bits = 0;
+  const auto [end, failure] = std::from_chars(text.data() + slash + 1, text.data() + text.size(), bits);
+  return failure == std::errc{} && end == text.data() + text.size() && bits <= (ip.find(':') == std::string::npos ? 32u : 128u);
+}
+
 std::uint16_t mesh_port_of(const ServicePort& port) { return port.mesh_port != 0 ? port.mesh_port : port.port; }
 
 ServiceInstance instance_of(const ServiceDefinition& definition, const NodeId& node_id) {
@@ -366,6 +388,7 @@ ServiceInstance instance_of(const ServiceDefinition& definition, const NodeId& n
 #undef MESH_COPY_FIELD
   instance.upstreams = upstreams_of(definition);
   instance.connect.sidecar.reset();
+  trim_for_catalog(instance.proxy.upstreams);
   if (instance.weights == Weights{}) instance.weights = {.passing = 1, .warning = 1};
   if (instance.ports.empty() && instance.port != 0) {
     instance.ports.push_back({.name = {}, .port = instance.port, .protocol = definition.protocol, .mesh_port = 0});

@@ -166,7 +166,11 @@ struct ServiceHttp {
   F(3, std::string, address, "LocalBindAddress", "default 127.0.0.1", kOmitEmpty)                           \
   F(4, std::uint16_t, port, "LocalBindPort", "", kOmitEmpty)                                                \
   F(5, std::string, socket, "LocalBindSocketPath", "instead of these two", kOmitEmpty)                      \
-  F(6, std::string, datacenter, "Datacenter", "default: the own one", kOmitEmpty)
+  F(6, std::string, datacenter, "Datacenter", "default: the own one", kOmitEmpty)                           \
+  F(7, std::string, peer, "DestinationPeer", "if set, the upstream stays closed", kOmitEmpty)               \
+  F(8, std::string, ns, "DestinationNamespace", "likewise, unless it is default", kOmitEmpty)               \
+  F(9, std::string, partition, "DestinationPartition", "likewise, unless it is default", kOmitEmpty)        \
+  F(10, std::string, socket_mode, "LocalBindSocketMode", "octal permissions of the socket", kOmitEmpty)
 struct ProxyUpstream {
   MESH_MESSAGE(ProxyUpstream, MESH_PROXY_UPSTREAM_FIELDS)
 };
@@ -289,6 +293,12 @@ inline constexpr Duration kTcpKeepaliveMax = hours(9);
 
 // The permission bits, given or default. Nothing: the mode is not an octal number up to 0777.
 [[nodiscard]] std::optional<std::uint32_t> mode_of(const UpstreamSocket& socket);
+
+// Validation errors, each starting with `field`.
+[[nodiscard]] std::vector<std::string> socket_permission_faults(std::string_view field, const UpstreamSocket& socket);
+
+// 10.9.0.0/16, fd00::/8, or one address.
+[[nodiscard]] bool is_network(const std::string& text);
 
 // The name of the main port when nobody gives one.
 inline constexpr std::string_view kMainPort = "main";

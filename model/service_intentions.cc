@@ -18,6 +18,8 @@ Result<Intention> intention_of(const ServiceIntentions& entry, const IntentionSo
     return error(Code::Invalid, "{}: it needs an action, or permissions", pair);
   if (!source.type.empty() && source.type != "consul")
     return error(Code::Invalid, "{}: its type is consul, not {}", pair, source.type);
+  if (source.audit && source.action == IntentionAction::Deny)
+    return error(Code::Invalid, "{}: Audit lets traffic through, which contradicts Action deny; remove one", pair);
   Intention out;
   out.source = source.name;
   out.destination = entry.name;

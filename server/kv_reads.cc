@@ -84,6 +84,7 @@ class KvReads::Waiting {
   model::KvReadRequest request;
   net::RpcReply reply;
   net::Timer timer;
+  FairQuota::Slot slot;
   std::list<std::unique_ptr<Waiting>>::iterator place;
   std::list<Waiting*>::iterator in_prefixes;  // if it asks for what is below a key
   ByKey::iterator in_by_key;                  // else
@@ -95,13 +96,18 @@ KvReads::KvReads(net::Loop& loop, std::function<const State&()> state, Freshness
 
 KvReads::~KvReads() = default;
 
-void KvReads::read(model::KvReadRequest request, net::RpcReply reply) {
+void KvReads::read(model::KvReadRequest request, net::RpcReply reply, const std::string& node_id) {
   const bool blocks = request.min_index != 0 && request.wait > Duration::zero() && index_for(request) <= request.min_index;
   if (const auto rights = blocks ? rights_for(state_(), request) : model::Rights(); !rights.ok()) return reply.finish(rights.error());
   const bool may_rest = is_below(request) && loop_.now() < rest_until_;
   if (!blocks && !may_rest && reply.room()) return finish(request, reply);
   if (waiting_.size() >= kWaitingMax) return reply.finish(error(Code::Overloaded, "more than {} reads wait", kWaitingMax));
+  FairQuota::Slot slot = blocks ? watches_.acquire(node_id) : nullptr;
+  if (blocks && slot == nullptr)
+    return reply.finish(error(Code::Overloaded, "too many blocking queries from this host ({}); watch a prefix or retry later",
+                              watches_.held_by(node_id)));
   Waiting& waiting = park(std::move(request), std::move(reply));
+  waiting.slot = std::move(slot);
   if (blocks) waiting.timer.start_after(std::min(waiting.request.wait, kWaitMax));
   else make_due(waiting);
 }
@@ -219,6 +225,7 @@ void KvReads::remove(Waiting& waiting) {
   if (is_below(waiting.request)) prefixes_.erase(waiting.in_prefixes);
   else by_key_.erase(waiting.in_by_key);
   if (waiting.in_due) due_.erase(*waiting.in_due);
+  waiting.slot.reset();
   const auto place = waiting.place;
   loop_.destroy_later(std::move(*place));
   waiting_.erase(place);

@@ -17,6 +17,7 @@
 #include <memory>
 #include <string>
 
+#include "base/fair_quota.h"
 #include "base/time.h"
 #include "model/protocol.h"
 #include "net/loop.h"
@@ -28,7 +29,7 @@ namespace mesh::server {
 
 class KvReads {
  public:
-  static constexpr std::size_t kWaitingMax = 16 * 1024;
+  static constexpr std::size_t kWaitingMax = 32 * 1024;
   static constexpr Duration kWaitMax = minutes(10);
 
   // Fills in what an answer says about its freshness.
@@ -40,7 +41,8 @@ class KvReads {
   KvReads& operator=(const KvReads&) = delete;
 
   // The state is fresh enough for the caller now. The answer has what the request's token may read when it is made (rights_of).
-  void read(model::KvReadRequest request, net::RpcReply reply);
+  // `node_id` is the caller's host, which may hold as many blocking reads as it leaves free.
+  void read(model::KvReadRequest request, net::RpcReply reply, const std::string& node_id = {});
   void on_changes(const model::ChangeSet& changes);
   void on_loaded();
   // The state is not to be relied on: blocking reads end with Unavailable.
@@ -66,6 +68,7 @@ class KvReads {
   net::Loop& loop_;
   std::function<const State&()> state_;
   Freshness freshness_;
+  FairQuota watches_{kWaitingMax};
   std::list<std::unique_ptr<Waiting>> waiting_;
   ByKey by_key_;  // waits for one key; the others are in prefixes_
   std::list<Waiting*> prefixes_;  // and of sessions

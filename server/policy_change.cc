@@ -1,6 +1,7 @@
 #include "server/policy_change.h"
 
 #include "base/log.h"
+#include "model/attribution.h"
 #include "model/intention_check.h"
 #include "server/levels.h"
 
@@ -17,8 +18,7 @@ std::string name_of(const State& state, const Caller& caller, const std::string&
   const model::Node* node = state.catalog().node(node_id);
   std::string out = fmt::format("{} on {}", user.empty() ? "somebody" : user, member != nullptr ? member->name : node != nullptr ? node->name : "this server");
   const model::AclObject* used = caller.rights.token();
-  if (used != nullptr && used->id != model::kAnonymousAccessor)
-    out += fmt::format(", with token {}{}", used->id, used->description.empty() ? "" : fmt::format(" ({})", used->description));
+  if (used != nullptr && used->id != model::kAnonymousAccessor) out += model::token_attribution(*used);
   return out;
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "model/protocol.h"
+#include "net/crypto.h"
 #include "server/levels.h"
 #include "server/members.h"
 #include "server/policy_change.h"
@@ -58,7 +59,6 @@ net::RpcPeer caller_in(const model::ForwardRequest& request, const std::string& 
 RpcService::RpcService(Parts parts, Options options)
     : parts_(parts),
       options_(std::move(options)),
-      rng_(options_.seed),
       watches_(parts.loop, {[this] {
                               return std::max(parts_.host.core().applied().value(),
                                               parts_.machine.state().catalog().index());
@@ -263,9 +263,7 @@ void RpcService::on_role() {
 void RpcService::propose(model::Command command, RaftHost::OnResult on_result) {
   command.level = model::level_of(command);  // not as an agent of another release has it
   command.time = std::chrono::floor<CommandTimeStep>(wall_now());
-  command.random.clear();
-  command.random.reserve(model::kCommandRandomBytes);
-  while (command.random.size() < model::kCommandRandomBytes) append_be64(command.random, rng_.next());
+  command.random = net::random_bytes(model::kCommandRandomBytes);  // session and query IDs act as secrets
   parts_.host.propose(model::encode_command(command), std::move(on_result));
 }
 
@@ -292,13 +290,13 @@ void RpcService::kv_read(net::RpcRequest request, net::RpcReply reply) {
   if (!message.ok()) return reply.finish(std::move(message).error());
   message->token = std::string(secret_for(request.peer, message->token));
   allow_fresh(request, {}, Wish::ReadCatalog,
-              [this, asked = std::move(*message), deadline = request.deadline, reply = std::move(reply)](const Status& allowed) mutable {
+              [this, asked = std::move(*message), node_id = request.peer.id, deadline = request.deadline, reply = std::move(reply)](const Status& allowed) mutable {
                 if (!allowed.ok()) return reply.finish(allowed.error());
                 const model::ReadMode mode = asked.mode;
                 calls_.read(mode, deadline,
-                            [this, asked = std::move(asked), reply = std::move(reply)](Result<raft::Index> index) mutable {
+                            [this, asked = std::move(asked), node_id = std::move(node_id), reply = std::move(reply)](Result<raft::Index> index) mutable {
                               if (!index.ok()) return reply.finish(std::move(index).error());
-                              kv_reads_.read(std::move(asked), std::move(reply));
+                              kv_reads_.read(std::move(asked), std::move(reply), node_id);
                             });
               });
 }

@@ -27,7 +27,6 @@
 #include <string>
 #include <vector>
 
-#include "base/rng.h"
 #include "net/rpc.h"
 #include "server/authorize.h"
 #include "server/ca.h"
@@ -67,7 +66,6 @@ class RpcService final : private StateObserver {
   };
   struct Options {
     std::string node_id;      // of this server
-    std::uint64_t seed = 0;   // of the random bytes in commands; from the system's generator
     Duration refusal_delay = LateRefusals::kRefusalDelay;
     MetricRegistry* metrics = nullptr;
     Duration hold_max = LeaderCalls::kHoldMax;
@@ -128,7 +126,6 @@ class RpcService final : private StateObserver {
 
   Parts parts_;
   Options options_;
-  Rng rng_;
   WatchHub watches_;
   KvReads kv_reads_;
   IdentityService identity_;

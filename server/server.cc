@@ -107,7 +107,6 @@ Server::Server(net::Loop& loop, const ServerOptions& options, ServerIdentity ide
 void Server::make_services(net::Loop& loop, const ServerOptions& options) {
   RpcService::Options service;
   service.node_id = identity_.node_id;
-  service.seed = options.seed + 1;
   service.refusal_delay = options.refusal_delay;
   service.metrics = options.metrics;
   service.hold_max = options.hold_max;

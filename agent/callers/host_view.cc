@@ -3,6 +3,7 @@
 #include <grp.h>
 #include <pwd.h>
 
+#include <charconv>
 #include <vector>
 
 #include "base/clock.h"
@@ -35,6 +36,22 @@ Result<gid_t> ask_group_database(const std::string& name) {
 }
 
 }  // namespace
+
+std::optional<id_t> numeric_id(const std::string& name) {
+  id_t number = 0;
+  const auto [end, failure] = std::from_chars(name.data(), name.data() + name.size(), number);
+  return failure == std::errc{} && end == name.data() + name.size() ? std::optional(number) : std::nullopt;
+}
+
+Result<uid_t> find_user(const std::string& name) {
+  if (const auto number = numeric_id(name)) return *number;
+  return ask_user_database(name);
+}
+
+Result<gid_t> find_group(const std::string& name) {
+  if (const auto number = numeric_id(name)) return *number;
+  return ask_group_database(name);
+}
 
 Result<std::unique_ptr<KernelHostView>> KernelHostView::open() {
   MESH_TRY(sockets, net::SocketOwner::open());

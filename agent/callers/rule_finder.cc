@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <set>
 
 #include "model/shared_unit.h"
@@ -24,12 +23,6 @@ void name_folder(const net::CgroupTree& tree, std::string_view path, proxy::Proc
 }
 
 bool has_rule(const ServiceProcess& service) { return service.rule != model::ProcessMatch{}; }
-
-std::optional<id_t> numeric_id(const std::string& name) {
-  id_t number = 0;
-  const auto [end, failure] = std::from_chars(name.data(), name.data() + name.size(), number);
-  return failure == std::errc{} && end == name.data() + name.size() ? std::optional(number) : std::nullopt;
-}
 
 Result<uid_t> uid_of(HostView& host, const std::string& user) {
   if (const auto number = numeric_id(user)) return *number;

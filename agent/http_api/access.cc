@@ -9,6 +9,7 @@
 #include "base/time_text.h"
 #include "model/join_ticket.h"
 #include "net/crypto.h"
+#include "net/ip_network.h"
 
 namespace mesh::agent {
 namespace {
@@ -29,6 +30,10 @@ bool is_trusted(const net::HttpPeer& peer, const AccessRules& rules) {
   if (who.uid == 0 || who.uid == geteuid()) return true;
   if (!rules.trusted_group) return false;
   return who.gid == *rules.trusted_group || std::find(who.groups.begin(), who.groups.end(), *rules.trusted_group) != who.groups.end();
+}
+
+bool is_read_method(net::HttpMethod method) {
+  return method == net::HttpMethod::Get || method == net::HttpMethod::Head || method == net::HttpMethod::Options;
 }
 
 // Without port and a trailing dot.
@@ -56,6 +61,7 @@ ApiCaller caller_of(const net::HttpRequest& request, const net::QueryParameters&
     caller.trusted = false;  // who gives a token wants to be its holder
   }
   if (peer.credentials) caller.uid = peer.credentials->uid;
+  caller.client = peer.client;
   return caller;
 }
 
@@ -72,10 +78,8 @@ Status check_host(const net::HttpRequest& request, const net::HttpPeer& peer, co
 }
 
 Status check_origin(const net::HttpRequest& request) {
-  using Method = net::HttpMethod;
-  const bool reads = request.method == Method::Get || request.method == Method::Head || request.method == Method::Options;
   const auto origin = request.headers.get("Origin");
-  if (reads || !origin) return {};
+  if (is_read_method(request.method) || !origin) return {};
   const std::size_t scheme = origin->find("://");  // "null" has none: a page that may not say where it is from
   const bool own = scheme != std::string_view::npos &&
                    net::equals_ignore_case(origin->substr(scheme + 3), request.headers.get("Host").value_or(""));
@@ -83,6 +87,22 @@ Status check_origin(const net::HttpRequest& request) {
   return error(Code::Denied, "Origin: \"{}\" is another site than Host: \"{}\", and pages of other sites may not write here; a "
                              "program need not send Origin, and a proxy before this agent has to pass Host on",
                *origin, request.headers.get("Host").value_or(""));
+}
+
+Status check_restrictions(const net::HttpRequest& request, const net::HttpPeer& peer, const AccessRules& rules) {
+  const auto& blocked = rules.restrictions.block_endpoints;
+  const auto& writers = rules.restrictions.allow_write_http_from;
+  if ((blocked.empty() && writers.empty()) || is_trusted(peer, rules)) return {};
+  MESH_TRY(path, net::percent_decode(request.path()));
+  for (const std::string& prefix : blocked)
+    if (path.starts_with(prefix)) return error(Code::Denied, "Endpoint is blocked by agent configuration");
+  if (writers.empty() || is_read_method(request.method)) return {};
+  for (const std::string& text : writers) {
+    const auto network = net::IpNetwork::parse(text);
+    if (network.ok() && !peer.remote.is_unix() && network->holds(peer.remote.address().ip)) return {};
+  }
+  return error(Code::Denied, "Access is restricted: http_config.allow_write_http_from does not include {}",
+               peer.remote.is_unix() ? "Unix sockets" : peer.remote.address().ip.to_string());
 }
 
 std::optional<model::Need> need_of(Access access, std::string_view node) {

@@ -27,6 +27,7 @@ struct ApiCaller {
   bool trusted = false;  // by the kernel's word
   std::string token;     // what the servers are told of it: a secret, or nothing of a trusted one
   std::optional<uid_t> uid{};  // likewise by the kernel; none: it came over TCP
+  std::string client{};        // net::HttpPeer::client
 };
 
 // What a route needs. Rows: it shows those that the caller may read. Named: its handler, or the servers, ask for what it names.
@@ -38,6 +39,7 @@ struct AccessRules {
   std::optional<gid_t> trusted_group;  // beside root and the daemon's own user
   std::string domain = "mesh";         // names below it may stand in Host
   model::AgentTokens tokens{};
+  model::ConfigHttp restrictions{};
 };
 
 [[nodiscard]] ApiCaller caller_of(const net::HttpRequest& request, const net::QueryParameters& query,
@@ -49,6 +51,9 @@ struct AccessRules {
 // Denied: a browser sends it for a page of another site ("cross-site request forgery"); programs send no Origin. Reading
 // is free: the browser itself keeps such a page from seeing the answer.
 [[nodiscard]] Status check_origin(const net::HttpRequest& request);
+// Denied if http_config blocks the path or writes from this address. Operators on the socket are exempt.
+[[nodiscard]] Status check_restrictions(const net::HttpRequest& request, const net::HttpPeer& peer,
+                                        const AccessRules& rules);
 
 // The holder of a secret; empty: the anonymous one. None: the view has no such token, or it has expired.
 [[nodiscard]] std::optional<Bearer> bearer_of(const AgentView& view, std::string_view secret);

@@ -8,6 +8,7 @@
 #include "agent/http_api/shapes.h"
 #include "base/base64.h"
 #include "base/hash.h"
+#include "model/login.h"
 #include "model/names.h"
 #include "net/random_uuid.h"
 
@@ -122,6 +123,25 @@ Result<M> acl_body(const Call& call) {
   return from_json<M>(json, {.allow_idle = true});
 }
 
+// Rejects restrictions in the request that the stored object would not enforce.
+Status check_acl_write(const Call& call, const model::AclPutCommand& command, Duration life) {
+  const AclObject& object = command.object;
+  if (call.body().empty()) return {};
+  if (object.method && object.method->type != "jwt") return {};  // the servers reject the type by name
+  MESH_TRY(json, call.json_body());
+  std::vector tables{&AclObject::table(), &AclExtras::table()};
+  if (object.method) tables.push_back(&model::AuthMethod::table());
+  if (object.binding) tables.push_back(&model::BindingRule::table());
+  MESH_TRY_STATUS(check_ignored_fields(json, tables));
+  const model::Catalog& catalog = call.view().catalog;
+  const model::AclObjectPtr present = command.replace ? catalog.acl_object(object.kind, object.id) : nullptr;
+  if (present != nullptr && !present->expires_at && life != Duration{})
+    return error(Code::Invalid, "ExpirationTTL: an existing token cannot be made to expire; create a new one");
+  const model::AclObjectPtr method = catalog.acl_named(AclKind::AuthMethod, object.auth_method);
+  if (!object.binding || method == nullptr) return {};
+  return model::check_selector(method->method->config, object.binding->selector);
+}
+
 ShowWritten show_written_acl(AclKind kind, std::string secret) {
   return [kind, secret = std::move(secret)](Call& call, const AgentView& view, const model::CommandResult& result) {
     const model::AclObjectPtr written = view.catalog.acl_object(kind, result.id);
@@ -133,6 +153,7 @@ ShowWritten show_written_acl(AclKind kind, std::string secret) {
 void write_acl_object(std::unique_ptr<Call> call, model::AclPutCommand command) {
   auto extras = acl_body<AclExtras>(*call);
   if (!extras.ok()) return call->fail(extras.error());
+  if (const Status safe = check_acl_write(*call, command, extras->life); !safe.ok()) return call->fail(safe.error());
   const AclKind kind = command.object.kind;
   std::string secret = kind != AclKind::Token || extras->secret == kHiddenSecret || extras->secret == model::kAnonymousSecret ? "" : extras->secret;
   if (kind == AclKind::Token && !command.replace && secret.empty()) secret = net::random_uuid();

@@ -86,6 +86,7 @@ void HttpApi::handle(net::HttpRequest request, const net::HttpPeer& peer,
   requests_.add();
   Status own = check_host(request, peer, parts_.access);
   if (own.ok()) own = check_origin(request);
+  if (own.ok()) own = check_restrictions(request, peer, parts_.access);
   if (!own.ok()) {
     refusals_.with({"403"}).add();
     audit_.follow(nullptr, request, {.arguments = {}, .query = {}, .bearer = {.from = peer.remote}}, {}, *exchange);

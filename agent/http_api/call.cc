@@ -179,9 +179,16 @@ void read_stored(std::unique_ptr<Call> call, model::KvReadRequest request, void 
   if (const Status may = model::permit(call->rights(), call->view().catalog, request); !may.ok()) return call->fail(may.error());
   const MonoTime deadline = call->deadline(request.min_index != 0 ? request.wait + request.wait / 16 + kBlockingSlack : kReadTime);
   ServerClient& servers = call->parts().servers;
+  FairQuota& watches = call->parts().watches;
+  const std::string& client = call->caller().client;
+  const FairQuota::Slot slot = request.min_index != 0 ? watches.acquire(client) : nullptr;
+  if (request.min_index != 0 && slot == nullptr)
+    return call->fail(error(Code::Overloaded,
+                            "too many blocking queries on keys and sessions from {} ({}); watch a prefix or retry later",
+                            client, watches.held_by(client)));
   const bool uses_default = !call->caller().trusted && call->caller().token == call->parts().access.tokens.for_anybody;
   Call& open = *call;  // lives as long as the read
-  const auto id = servers.kv_read(std::move(request), deadline, [call = std::move(call), answer, uses_default](Result<model::KvReadResponse> result) {
+  const auto id = servers.kv_read(std::move(request), deadline, [call = std::move(call), answer, uses_default, slot](Result<model::KvReadResponse> result) {
     // A blocking query must not deliver data with a default token that was removed while it waited.
     if (uses_default && call->caller().token != call->parts().access.tokens.for_anybody)
       return call->fail(error(Code::Unavailable, "the agent's default token changed; retry the request"));

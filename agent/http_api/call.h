@@ -10,12 +10,14 @@
 #include "agent/control.h"
 #include "agent/http_api/access.h"
 #include "agent/http_api/catch_up.h"
+#include "agent/http_api/ignored_fields.h"
 #include "agent/http_api/leaves.h"
 #include "agent/http_api/target.h"
 #include "agent/http_api/transfers.h"
 #include "agent/proxy/taps.h"
 #include "agent/server_client.h"
 #include "agent/view.h"
+#include "base/fair_quota.h"
 #include "base/function.h"
 #include "base/json.h"
 #include "base/message_json.h"
@@ -92,6 +94,7 @@ struct ApiParts {
   CatchUp catch_up;
   Leaves leaves;
   AccessRules access;
+  FairQuota watches{kServerWaitsMax};  // blocking queries on keys and sessions, by ApiCaller::client
   std::shared_ptr<char> history_reads = std::make_shared<char>();  // each one under way holds it
 };
 
@@ -128,7 +131,7 @@ class Call {
   template <Message M>
   [[nodiscard]] Result<M> body_as() const {
     MESH_TRY(json, json_body());
-    return from_json<M>(json);
+    return from_request_json<M>(json);
   }
   // The dc parameter, and `in_body` if not empty, against the agent's own.
   [[nodiscard]] Status check_datacenter(std::string_view in_body = {}) const;

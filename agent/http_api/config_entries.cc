@@ -5,6 +5,7 @@
 #include "agent/http_api/service_intentions.h"
 #include "agent/http_api/shapes.h"
 #include "base/message_json.h"
+#include "model/attribution.h"
 #include "model/config_entry.h"
 #include "model/permit.h"
 #include "model/service_intentions.h"
@@ -60,7 +61,7 @@ Status handlers::config_list(Reading& reading) {
   MESH_TRY(selection, Selection::of(reading));
   reading.json().begin_list();
   for (const model::ConfigEntry* entry : kind == model::ConfigKind::None ? std::vector<const model::ConfigEntry*>() : reading.catalog().config_entries(kind))
-    if (reading.rights().shows(need_of(kind, entry->name, model::AclAccess::Read))) selection.write(reading.json(), [entry](JsonWriter& json) { write_json(json, *entry); });
+    if (reading.rights().shows(need_of(kind, entry->name, model::AclAccess::Read))) selection.write(reading.json(), [&](JsonWriter& json) { write_json(json, model::redacted(reading.rights(), *entry)); });
   reading.json().end_list();
   return {};
 }
@@ -72,7 +73,7 @@ Status handlers::config_show(Reading& reading) {
   if (!reading.newer(reading.catalog().config_index())) return {};
   const model::ConfigEntry* entry = reading.catalog().config_entry(kind, reading.argument(1));
   if (entry == nullptr) return error(Code::NotFound, "Config entry not found for \"{}\" / \"{}\"", reading.argument(0), reading.argument(1));
-  write_json(reading.json(), *entry);
+  write_json(reading.json(), model::redacted(reading.rights(), *entry));
   return {};
 }
 

@@ -1,6 +1,7 @@
 // Handlers of the history: /v1/mesh/history. The servers hand it out page by page, whatever is asked for; selecting, and going back in
 // time, is this agent's work, so that it delays no leader.
 #include "base/clock.h"
+#include "model/attribution.h"
 #include "model/history.h"
 
 #include <map>
@@ -96,14 +97,14 @@ void reply_history(Call& call, const History& history, std::size_t most) {
     for (auto one = shown.rbegin(); one != shown.rend(); ++one) {
       const auto& [entry, subject] = *one;
       out.begin_object();
-      if (entry->index != 0) write_members(out, *entry);
+      if (entry->index != 0) write_members(out, model::redacted(call.rights(), *entry));
       else if (!entry->node.empty()) write_text(out, "Node", entry->node);
       write_text(out, "Kind", subject.kind);
       write_text(out, "Name", subject.name);
       out.key("Before");
-      model::write_history_row(out, entry->table_id, entry->before);
+      model::write_history_row(out, call.rights(), entry->table_id, entry->before);
       out.key("After");
-      model::write_history_row(out, entry->table_id, entry->after);
+      model::write_history_row(out, call.rights(), entry->table_id, entry->after);
       out.end_object();
     }
     out.end_list();

@@ -9,6 +9,7 @@
 #include "agent/http_api/shapes.h"
 #include "base/ascii.h"
 #include "base/message_json.h"
+#include "model/attribution.h"
 #include "model/authorize.h"
 #include "model/names.h"
 
@@ -46,7 +47,8 @@ void write_without_action(JsonWriter& out, const model::Intention& intention) {
 }
 
 // With what Consul's clients expect beside: there is one namespace, and every source is one of ours.
-void write_intention(JsonWriter& out, const model::Intention& intention) {
+void write_intention(JsonWriter& out, const model::Rights& rights, const model::Intention& stored) {
+  const model::Intention intention = model::redacted(rights, stored);
   out.begin_object();
   if (intention.permissions.empty() || intention.action != model::IntentionAction::Deny) write_members(out, intention);
   else write_without_action(out, intention);
@@ -67,7 +69,7 @@ bool shows_pair(Reading& reading, std::string_view source, std::string_view dest
 Status write_found(Reading& reading, const model::Intention* intention) {
   if (intention == nullptr) return error(Code::NotFound, "Intention not found");
   if (!shows_pair(reading, intention->source, intention->destination)) return reading.rights().require(to_read_rules(intention->destination));
-  write_intention(reading.json(), *intention);
+  write_intention(reading.json(), reading.rights(), *intention);
   return {};
 }
 
@@ -97,7 +99,7 @@ bool has_action(const JsonValue& body) {
 
 Result<model::IntentionUpsertCommand> upsert_of(Call& call, const Pair* pair) {
   MESH_TRY(json, call.json_body());
-  MESH_TRY(intention, from_json<model::Intention>(json));
+  MESH_TRY(intention, from_request_json<model::Intention>(json));
   if (intention.permissions.empty() && !has_action(json)) return error(Code::Invalid, "Action: required, allow or deny, unless there are Permissions");
   if (intention.action == model::IntentionAction::Audit) {
     intention.action = model::IntentionAction::Allow;
@@ -131,7 +133,7 @@ Status handlers::intentions_list(Reading& reading) {
   MESH_TRY(selection, Selection::of(reading));
   reading.json().begin_list();
   for (const model::Intention* intention : reading.catalog().intentions()) {
-    if (shows_pair(reading, intention->source, intention->destination)) selection.write(reading.json(), [&](JsonWriter& json) { write_intention(json, *intention); });
+    if (shows_pair(reading, intention->source, intention->destination)) selection.write(reading.json(), [&](JsonWriter& json) { write_intention(json, reading.rights(), *intention); });
   }
   reading.json().end_list();
   return {};
@@ -182,7 +184,7 @@ Status handlers::intentions_match(Reading& reading) {
     out.key(name);
     out.begin_list();
     for (const model::Intention* rule : rules_for(reading.catalog(), plain_name(name), by == "source"))
-      write_intention(out, *rule);
+      write_intention(out, reading.rights(), *rule);
     out.end_list();
   }
   out.end_object();
@@ -238,7 +240,7 @@ Status handlers::grants_list(Reading& reading) {
   if (!reading.newer(reading.catalog().grants_index())) return {};
   reading.json().begin_list();
   for (const model::Grant* grant : reading.catalog().grants())
-    if (shows_pair(reading, grant->source, grant->destination)) write_json(reading.json(), *grant);
+    if (shows_pair(reading, grant->source, grant->destination)) write_json(reading.json(), model::redacted(reading.rights(), *grant));
   reading.json().end_list();
   return {};
 }

@@ -22,7 +22,7 @@ void write_query(JsonWriter& out, const model::PreparedQuery& query) {
 // A token that comes back as it was shown stays.
 Result<model::Command> query_command(const Call& call, std::string id) {
   MESH_TRY(json, call.json_body());
-  MESH_TRY(query, from_json<model::PreparedQuery>(json));
+  MESH_TRY(query, from_request_json<model::PreparedQuery>(json));
   const JsonValue* given = json.find("Token") != nullptr ? json.find("Token") : json.find("token");
   const std::string_view token = given == nullptr ? "" : given->string().value_or("");
   const model::PreparedQuery* present = call.view().catalog.queries().find(id);

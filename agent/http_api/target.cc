@@ -15,7 +15,8 @@ bool Target::flag(std::string_view name) const {
 
 Result<std::optional<std::uint64_t>> Target::number(std::string_view name) const {
   const auto text = query.get(name);
-  if (!text || text->empty()) return std::optional<std::uint64_t>();
+  // An empty cas must not turn a conditional write into an unconditional one.
+  if (!text || (text->empty() && name != "cas")) return std::optional<std::uint64_t>();
   std::uint64_t value = 0;
   const auto [end, problem] = std::from_chars(text->data(), text->data() + text->size(), value);
   if (problem != std::errc() || end != text->data() + text->size()) {
@@ -48,11 +49,13 @@ Result<ReadOptions> read_options(const Target& target) {
 
 Status check_place(const net::QueryParameters& query, const net::HttpHeaders& headers) {
   const auto check = [](std::string_view name, std::string_view value) -> Status {
-    if (value.empty() || value == "default" || value == "*") return {};
+    const bool has_default = name != "peer" && name != "sg" && name != "sameness-group";
+    if (value.empty() || (has_default && (value == "default" || value == "*"))) return {};
     return error(Code::Invalid, "{}: \"{}\" is not there: a mesh has one namespace and partition, \"default\", and no peers", name, value);
   };
   for (const auto& [name, value] : query.items())
-    if (name == "ns" || name == "partition" || name == "peer" || name == "sg") MESH_TRY_STATUS(check(name, value));
+    if (name == "ns" || name == "partition" || name == "peer" || name == "sg" || name == "sameness-group")
+      MESH_TRY_STATUS(check(name, value));
   for (const std::string_view name : {"X-Consul-Namespace", "X-Consul-Partition"}) MESH_TRY_STATUS(check(name, headers.get(name).value_or("")));
   return {};
 }

@@ -19,7 +19,7 @@ const JsonValue& txn_member(const JsonValue& object, std::string_view name) {
 }
 
 Result<model::ServiceInstance> txn_instance(const JsonValue& json, model::TxnVerb verb) {
-  MESH_TRY(definition, from_json<model::ServiceDefinition>(json, {.allow_idle = true}));
+  MESH_TRY(definition, from_request_json<model::ServiceDefinition>(json, {.allow_idle = true}));
   const auto faults = verb == model::TxnVerb::Set || verb == model::TxnVerb::Cas ? model::service_definition_faults(definition) : std::vector<std::string>();
   if (!faults.empty()) return error(Code::Invalid, "Service: {}", faults.front());
   return model::instance_of(definition, {});
@@ -32,17 +32,17 @@ Result<model::TxnOp> txn_op_of(std::string_view kind, const JsonValue& json) {
   const JsonValue& inner = kind == "KV" ? json : txn_member(json, kind);
   model::TxnOp op{.verb = *verb, .index = txn_member(inner, kind == "KV" ? "Index" : "ModifyIndex").unsigned_integer().value_or(0)};
   if (kind == "KV") {
-    MESH_TRY(entry, from_json<model::KvEntry>(inner));
+    MESH_TRY(entry, from_request_json<model::KvEntry>(inner));
     if (const std::string fault = model::text_fault(entry.key, model::kKvKeyMax); !fault.empty()) return error(Code::Invalid, "Key {}", fault);
     op.row.kv = std::move(entry);
   } else if (kind == "Node") {
-    MESH_TRY(node, from_json<model::Node>(inner));
+    MESH_TRY(node, from_request_json<model::Node>(inner));
     op.row.node = std::move(node);
   } else if (kind == "Service") {
     MESH_TRY(instance, txn_instance(inner, *verb));
     op.row.service = std::move(instance);
   } else {
-    MESH_TRY(check, from_json<model::Check>(inner, {.allow_idle = true}));
+    MESH_TRY(check, from_request_json<model::Check>(inner, {.allow_idle = true}));
     op.row.check = std::move(check);
   }
   if (op.row.service || op.row.check) op.row.node = model::Node{.name = std::string(txn_member(op.row.check ? inner : json, "Node").string().value_or(""))};

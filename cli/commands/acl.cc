@@ -31,6 +31,7 @@ Result<AclObject> read_acl(Invocation& run, AclKind kind, std::string_view word)
 
 // One with an id is replaced. The answer.
 Result<JsonValue> write_acl(Invocation& run, AclKind kind, const AclObject& object, std::string_view life = {}) {
+  MESH_TRY_STATUS(reject_empty_flag(run, "life"));
   std::string body;
   JsonWriter out(body);
   out.begin_object();

@@ -89,19 +89,18 @@ Status import_config(Invocation& run) {
   sources.consul = {run.argument(0)};
   MESH_TRY(checked, load_config(sources));
   MESH_TRY(files, consul_files(run.argument(0)));
-  model::ConsulConfig config;
+  model::ConsulSettings config;
   std::vector<YamlFinding> none;  // they were looked for above
   for (const std::string& file : files) {
     MESH_TRY(text, read_file(file, ByteCount{YamlLimits{}.size_max}));
     config.add(text, file, none);
   }
-  const YamlNode* dns = config.root.find("dns");
-  const YamlNode* domains = dns == nullptr ? nullptr : dns->find("alt_domains");
-  if (domains == nullptr || domains->items.size() < checked.dns.alt_domains.size()) config.add(R"(domain = "consul")", {}, none);
+  if (files.empty()) config.add({}, {}, none);  // Consul's defaults
+  const YamlNode root = model::combine_translated_files(model::translate_consul_config(config, none));
   const std::vector<std::string> warnings = model::config_warnings(checked);
   std::string text;
   for (const std::string& warning : warnings) text += fmt::format("# {}\n", printable(warning));
-  const std::string yaml = tree_yaml(config.root, "").substr(1);
+  const std::string yaml = tree_yaml(root, "").substr(1);
   run.show(JsonValue(JsonMembers{{"YAML", JsonValue(yaml)}, {"Warnings", JsonValue(JsonList(warnings.begin(), warnings.end()))}}), text + yaml);
   return {};
 }

@@ -41,7 +41,7 @@ Result<std::string> find_server(const Invocation& run, Ruler ruler, const std::s
   if (ruler != Ruler::Resolved)
     return error(Code::Precondition, "the agent does not answer at {}, and {} knows no other port than 53: 'meshctl doctor' says what is wrong with steering", steered, ruler_name(ruler));
   MESH_TRY(config, load_config(config_sources(run)));
-  MESH_TRY(client, net::IpAddress::parse(config.client));
+  MESH_TRY(client, net::IpAddress::parse(config.dns_address()));
   const net::Address own{client.is_any() ? net::IpAddress::loopback() : client, static_cast<std::uint16_t>(std::max(config.ports.dns, 0))};
   if (answers(own, domain)) return own.to_string();
   return error(Code::Precondition, "the agent's DNS answers neither at {} nor at {}: 'meshctl doctor' says why", steered, own.to_string());

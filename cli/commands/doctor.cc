@@ -68,13 +68,14 @@ void add_taken(std::vector<Finding>& findings, const net::Address& where, std::s
 
 // The agent could not listen there.
 void add_taken_ports(std::vector<Finding>& findings, const model::Config& config) {
-  const auto client = net::IpAddress::parse(config.client);
+  const auto http = net::IpAddress::parse(config.http_address());
+  const auto dns = net::IpAddress::parse(config.dns_address());
   const auto bind = net::IpAddress::parse(config.bind.empty() ? "0.0.0.0" : config.bind);
   const struct {
     std::string_view key;
     std::int32_t port;
     const Result<net::IpAddress>& at;
-  } ports[] = {{"ports.http", config.ports.http, client}, {"ports.dns", config.ports.dns, client}, {"ports.rpc", config.ports.rpc, bind},
+  } ports[] = {{"ports.http", config.ports.http, http}, {"ports.dns", config.ports.dns, dns}, {"ports.rpc", config.ports.rpc, bind},
                {"ports.gossip", config.ports.gossip, bind}, {"ports.mesh", config.ports.mesh, bind}};
   for (const auto& port : ports)
     if (port.port > 0 && port.at.ok()) add_taken(findings, {*port.at, static_cast<std::uint16_t>(port.port)}, port.key);

@@ -121,6 +121,7 @@ Status check_replaces(const Invocation& run, Client& client, std::string_view bo
 }
 
 Status set(Invocation& run, std::string_view action) {
+  MESH_TRY_STATUS(reject_empty_flag(run, "path"));
   if (run.has("claim") && !run.has("jwt")) return error(Code::Invalid, "--claim needs --jwt PROVIDER: whose tokens have it");
   MESH_TRY(client, run.client());
   std::string body;

@@ -38,7 +38,9 @@ Http1Connection::Http1Connection(Http1Server& server, std::unique_ptr<ByteStream
       client_(&server.clients_->enter(peer_)),
       parser_(head_limits(server.limits_)),
       timer_(loop_, [this] { timed_out(); }),
-      self_(std::make_shared<Http1Connection*>(this)) {}
+      self_(std::make_shared<Http1Connection*>(this)) {
+  peer_.client = peer_.credentials ? fmt::format("uid {}", peer_.credentials->uid) : client_->first;
+}
 
 Http1Connection::~Http1Connection() {
   *self_ = nullptr;

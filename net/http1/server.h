@@ -122,6 +122,7 @@ struct HttpPeer {
   Endpoint local;
   Endpoint remote;
   std::optional<PeerCredentials> credentials;  // unix sockets
+  std::string client{};                        // for quotas: "uid 33", "10.0.0.7" (clients.h)
 };
 
 class HttpHandler {

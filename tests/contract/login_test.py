@@ -139,6 +139,18 @@ def bad_tokens(rsa, ec, stranger):
     ]
 
 
+def unmapped_selectors(key):
+    config = {"JWTValidationPubKeys": [key.pem]}
+    typo = {"AuthMethod": "typo", "BindName": "web", "Selector": "value.brnch != main"}
+    return [
+        put("", "acl/auth-method", method_of("typo", config)),
+        put("a selector with an unmapped name is rejected", "acl/binding-rule", typo, Text("value.brnch"), 400),
+        rule("typo", "service", "web", "value.branch != main"),
+        put("", "acl/auth-method/typo", method_of("typo", {**config, "ClaimMappings": {}})),
+        refused("a rule that lost its mapping matches no login", "typo", key.sign(claims()), "no binding rule"),
+    ]
+
+
 def bindings(key):
     def gets(group, **rights):
         return login("", "bind", key.sign(claims(groups=["dev", group])), **{**dict.fromkeys(RIGHTS, nothing), **rights})
@@ -244,4 +256,4 @@ with Suite() as suite:
     agent = Host(suite, "a", 2).join(server)
     rsa, ec, stranger = Key(suite, "rsa", "RS256"), Key(suite, "ec"), Key(suite, "stranger")
     suite.run(agent.holding("@root"), [*methods(ec), *RULES, *static_keys(rsa, ec), *bad_tokens(rsa, ec, stranger), *bindings(ec), *endings(ec),
-                                       *fetched_keys(rsa, ec, stranger), *discovery(suite, ec)])
+                                       *fetched_keys(rsa, ec, stranger), *discovery(suite, ec), *unmapped_selectors(ec)])

@@ -14,13 +14,14 @@ using namespace mesh;
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view text(reinterpret_cast<const char*>(data), size);
   std::vector<YamlFinding> findings;
-  model::ConsulConfig config;
+  model::ConsulSettings config;
   config.add(text, "f", findings);
   if (!findings.empty()) {
-    CHECK(findings.size() == 1 && findings[0].mark.line >= 1 && !findings[0].message.empty() && config.root.entries.empty());
+    CHECK(findings[0].mark.line >= 1 && !findings[0].message.empty());
     return 0;
   }
-  (void)from_yaml<model::ConfigFile>(config.root, "f", findings);
+  const YamlNode root = model::combine_translated_files(model::translate_consul_config(config, findings));
+  (void)from_yaml<model::ConfigFile>(root, "f", findings);
   for (const YamlFinding& finding : findings) CHECK(!finding.message.ends_with(": unknown name"), "Consul's key was not left out: {}", finding.message);
   const auto rules = model::parse_acl_rules(text);
   for (std::size_t i = 0; rules.ok() && i < rules->size(); ++i) CHECK(has_names((*rules)[i].resource) || (!(*rules)[i].prefix && (*rules)[i].name.empty()));

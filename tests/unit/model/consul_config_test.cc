@@ -53,7 +53,7 @@ TEST_CASE("Consul's agent configuration gives ours, and what has no effect is to
   EXPECT_EQ(config->bind, "");
   EXPECT_EQ(config->client, "127.0.0.2");
   EXPECT_EQ(config->http_socket, "/run/consul.sock");
-  EXPECT((config->ports.http == 18500 && config->ports.https == 18501 && config->ports.gossip == 18301));
+  EXPECT((config->ports.http == kPortOff && config->ports.https == 18501 && config->ports.gossip == 18301));
   EXPECT((config->https.certificate == "/a.pem" && config->https.key == "/b.key"));
   EXPECT_EQ(config->log_level, "debug");
   EXPECT_EQ(config->meta.at("rack"), "7");
@@ -62,7 +62,7 @@ TEST_CASE("Consul's agent configuration gives ours, and what has no effect is to
   EXPECT_EQ(config->tokens.for_anybody, "d");
   EXPECT(config->script_checks == ScriptChecks::All);
   for (const char* told : {"consul.hcl:3:5: data_dir has no effect", "client_addr 10.0.0.1 has", "encrypt has", "acl.tokens.agent has", "future has"}) EXPECT(tells(*config, told));
-  EXPECT_EQ(config->without_effect.size(), 5);
+  EXPECT_EQ(config->without_effect.size(), 6);
   EXPECT_FALSE(tells(*config, "secret"));
 }
 
@@ -84,6 +84,72 @@ TEST_CASE("Consul's service definitions work as they are, in one block or many")
   EXPECT(config->services[2].check->ttl == seconds(9));
   EXPECT_EQ(config->checks.at(0).check_id, "disk");
   EXPECT((tells(*config, "services.connect.sidecar_service.port has") && tells(*config, "services.namespace has")));
+}
+
+Config merged(const std::string& first, const std::string& second) {
+  const auto config = load({{"a.hcl", first}, {"b.hcl", second}});
+  REQUIRE_EQ(error_text(config), "(success)");
+  return *config;
+}
+
+TEST_CASE("a later Consul file replaces single values, also with empty ones") {
+  EXPECT_EQ(merged(R"(acl { tokens { default = "a" } })", R"(acl_token = "")").tokens.for_anybody, "");
+  EXPECT_EQ(merged("", R"(acl { tokens { default = "new" } } acl_token = "old")").tokens.for_anybody, "new");
+  EXPECT_EQ(merged(R"(bind_addr = "10.0.0.1")", R"(bind_addr = "0.0.0.0")").bind, "");
+  EXPECT_EQ(merged(R"(client_addr = "0.0.0.0")", R"(client_addr = "{{ GetPrivateIP }}")").client, "127.0.0.1");
+  EXPECT_EQ(merged(R"(addresses { http = "unix:///a" })", R"(addresses { http = "::1" })").http_socket, "");
+  EXPECT_EQ(merged(R"(domain = "old")", R"(domain = "consul.")").dns.alt_domains.size(), 1);
+  const std::string scripts = "enable_script_checks = true, enable_local_script_checks = true";
+  EXPECT(merged(scripts, "Enable_Script_Checks = false").script_checks == ScriptChecks::Local);
+  EXPECT(merged("", scripts + ", enable_script_checks = false").script_checks == ScriptChecks::Local);
+}
+
+TEST_CASE("a listener that Consul restricts never falls back to client_addr") {
+  const std::string everywhere = R"(client_addr = "0.0.0.0")";
+  EXPECT_EQ(merged(R"(addresses { dns = "127.0.0.2" })", everywhere).dns_address(), "127.0.0.2");
+  EXPECT_EQ(merged(R"(addresses { https = "127.0.0.2" })", everywhere).https_address(), "127.0.0.2");
+  EXPECT_EQ(merged(R"(addresses { http = "{{ GetPrivateIP }}" })", everywhere).http_address(), "127.0.0.1");
+  EXPECT_EQ(merged(R"(addresses { https = "unix:///a" } ports { https = 1 })", everywhere).ports.https, kPortOff);
+  EXPECT_EQ(merged("ports { dns = 0 }", everywhere).ports.dns, kPortOff);
+  EXPECT_EQ(merged(everywhere, R"(client_addr = "")").ports.http, kPortOff);
+  EXPECT_EQ(merged("ports { http = -1 }", everywhere).unix_sockets.group, "mesh");
+}
+
+TEST_CASE("Consul's security settings that cannot be enforced are rejected by name") {
+  const std::pair<const char*, const char*> cases[] = {
+      {"tls_min_version", R"(tls { defaults { tls_min_version = "TLSv1_3" } })"},
+      {"tls_cipher_suites", R"(tls_cipher_suites = "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384")"},
+      {"ca_path", R"(verify_incoming = true, ca_path = "/ca")"},
+      {"verify_incoming", R"(verify_incoming = "yes")"},
+      {"verify_incomming", "verify_incomming = true"},
+      {"enable_key_list_policy", "acl { enable_key_list_policy = true }"},
+      {"audit", "audit { enabled = true }"},
+      {"partition", R"(partition = "team")"},
+      {"namespace", R"(service { name = "web", namespace = "team" })"},
+      {"addresses", R"(addresses = "127.0.0.1")"},
+      {"addresses.http", R"(addresses { http = ["127.0.0.1"] })"},
+      {"unix_sockets.mode", R"(addresses { http = "unix:///a" } unix_sockets { mode = "rw" })"},
+      {"allow_write_http_from", R"(http_config { allow_write_http_from = ["lan"] })"},
+      {"block_endpoints", R"(http_config { block_endpoints = ["/v1/kv/*"] })"}};
+  for (const auto& [key, text] : cases) {
+    const std::string message =
+        error_text(load({{"a.hcl", text}, {"b.hcl", R"(ports { https = 1 } cert_file = "/c", key_file = "/k")"}}));
+    const bool named = message.find("a.hcl:1:") != message.npos && message.find(key) != message.npos;
+    EXPECT_EQ(named ? std::string(key) : message, std::string(key));
+  }
+}
+
+TEST_CASE("stronger sources can withdraw a token and confine the listeners of meshd.yaml") {
+  const TempDir folder = TempDir::make().value();
+  ConfigSources sources;
+  sources.directory = folder.path();
+  sources.flags = {{"client", "127.0.0.2"}};
+  REQUIRE(write_file_atomic(folder.file("a.yaml"), "{tokens: {default: a, dns: b}, addresses: {http: 0.0.0.0}}").ok());
+  REQUIRE(write_file_atomic(folder.file("b.yaml"), "tokens: {default: ''}").ok());
+  const Config config = load_config(sources).value();
+  EXPECT_EQ(config.tokens.for_anybody, "");
+  EXPECT_EQ(config.tokens.for_dns, "b");
+  EXPECT_EQ(config.http_address(), "127.0.0.2");
 }
 
 TEST_CASE("a wrong value in Consul's files is a fault with its place") {

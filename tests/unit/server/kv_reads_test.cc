@@ -35,6 +35,22 @@ model::KvReadRequest read_below(std::string prefix) {
   return request;
 }
 
+TEST_CASE("one host gets half of the blocking reads, and other hosts are still served") {
+  std::vector<Caller> greedy(KvReads::kWaitingMax / 2 + 1);
+  Caller other, again;
+  Rig rig;
+  model::KvReadRequest watch = read_below("a");
+  watch.min_index = 100;
+  watch.wait = minutes(1);
+  for (Caller& caller : greedy) rig.reads.read(watch, caller.reply(), "a");
+  EXPECT_EQ(rig.reads.waiting(), KvReads::kWaitingMax / 2);
+  EXPECT(greedy.back().answer.value().error().code == Code::Overloaded);
+  greedy.front().give_up();
+  rig.reads.read(watch, again.reply(), "a");
+  rig.reads.read(watch, other.reply(), "b");
+  EXPECT_EQ(rig.reads.waiting(), KvReads::kWaitingMax / 2 + 1);
+}
+
 TEST_CASE("a caller that takes no answers waits for the next one until it does, or gives up") {
   Rig rig;
   Caller slow, gone, good;

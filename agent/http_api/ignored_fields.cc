@@ -1,0 +1,57 @@
+#include "agent/http_api/ignored_fields.h"
+
+#include <algorithm>
+
+#include "base/message_tree.h"
+#include "base/utf8.h"
+#include "model/unsupported_fields.h"
+
+namespace mesh::agent {
+namespace {
+
+constexpr std::size_t kFieldNameShownMax = 64;
+
+// Go clients send every field they know, with its zero value.
+bool is_zero_value(const JsonValue& value) {
+  if (value.is_list()) return value.items().empty();
+  if (!value.is_object())
+    return value.is_null() || value.boolean() == false || value.real() == 0.0 || value.string() == "";
+  return std::all_of(value.members().begin(), value.members().end(),
+                     [](const auto& member) { return is_zero_value(member.second); });
+}
+
+// The error message continues the path of `row`.
+Status check_nested_fields(const FieldRow& row, const JsonValue& value) {
+  if (row.kind != FieldKind::Message || row.has(kOutput)) return {};
+  const MessageTable* const tables[] = {&row.element->message()};
+  const auto check = [&tables](const JsonValue& object, const std::string& path) -> Status {
+    const Status status = check_ignored_fields(object, tables);
+    if (status.ok()) return {};
+    return error(Code::Invalid, "{}.{}", path, status.error().message);
+  };
+  if (row.shape == FieldShape::One || row.shape == FieldShape::Optional) return check(value, "");
+  for (std::size_t i = 0; i < value.items().size(); ++i)
+    MESH_TRY_STATUS(check(value.items()[i], fmt::format("[{}]", i)));
+  for (const auto& [key, object] : value.members()) MESH_TRY_STATUS(check(object, "." + key));
+  return {};
+}
+
+}  // namespace
+
+Status check_ignored_fields(const JsonValue& object, std::span<const MessageTable* const> tables) {
+  for (const auto& [name, value] : object.members()) {
+    const FieldRow* row = nullptr;
+    for (const MessageTable* table : tables)
+      if (row == nullptr) row = row_named(*table, name);
+    if (row != nullptr) {
+      const Status nested = check_nested_fields(*row, value);
+      if (!nested.ok()) return error(Code::Invalid, "{}{}", name, nested.error().message);
+    } else if (!is_zero_value(value)) {
+      const std::string why = model::unsafe_to_ignore(*tables.front(), {name, value.string().value_or("")});
+      if (!why.empty()) return error(Code::Invalid, "{}: {}", cut_text(name, kFieldNameShownMax), why);
+    }
+  }
+  return {};
+}
+
+}  // namespace mesh::agent

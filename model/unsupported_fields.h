@@ -1,0 +1,20 @@
+// Which unknown fields are unsafe to ignore. Consul's clients and files carry many fields that mean nothing
+// here, and most are harmless. Dropping one that narrows access would widen it. Pure; any thread.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "base/message.h"
+
+namespace mesh::model {
+
+struct UnknownField {
+  std::string_view name;
+  std::string_view text;  // its value, if that is a string
+};
+
+// Why a non-empty field that `table` lacks must be rejected, with the remedy. Empty: it can be ignored.
+[[nodiscard]] std::string unsafe_to_ignore(const MessageTable& table, const UnknownField& field);
+
+}  // namespace mesh::model
