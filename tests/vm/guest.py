@@ -37,11 +37,18 @@ class Guest:
             self.qemu.communicate()
             self.qemu = None
 
+    def read_some(self):
+        for _ in range(SILENCE_SECONDS_MAX):
+            if select.select([self.qemu.stdout], [], [], 1)[0]:
+                return os.read(self.qemu.stdout.fileno(), 65536)
+            # An idle guest occasionally stalls until its next serial input. The shell ignores the space.
+            self.qemu.stdin.write(b" ")
+        return b""
+
     def read_result(self, what):
         output = b""
         while not (end := re.search(rb"@@(\d+)\n", output)):
-            ready = select.select([self.qemu.stdout], [], [], SILENCE_SECONDS_MAX)[0]
-            chunk = os.read(self.qemu.stdout.fileno(), 65536) if ready else b""
+            chunk = self.read_some()
             if not chunk:
                 self.power_off()
             expect(chunk, f"the guest hung during {what}, after printing {output}; see {self.console}")
