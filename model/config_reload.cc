@@ -40,6 +40,7 @@ ConfigFile resolved_config_file(const Config& config) {
   ConfigFile file = *config.written;
   file.dns = config.dns;
   file.tokens = config.tokens;
+  file.addresses = config.addresses;
   return file;
 }
 
