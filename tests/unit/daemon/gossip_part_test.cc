@@ -5,6 +5,7 @@
 #include "base/rng.h"
 #include "daemon/gossip_peers.h"
 #include "model/gossip_keys.h"
+#include "daemon/clone_guard.h"
 #include "tests/test.h"
 
 namespace mesh::daemon::gossip_part_test {
@@ -22,6 +23,7 @@ struct Host {
   agent::NodeIdentity node;
   agent::MembersPtr members;
   std::vector<std::string> events;
+  std::unique_ptr<CloneGuard> clones;
   std::unique_ptr<GossipPart> part;
 
   Host(net::Loop& its_loop, int number, int port = 0) : loop(its_loop) {
@@ -40,9 +42,11 @@ struct Host {
     disk.reset();
   }
   Status open() {
+    if (!clones) clones = std::make_unique<CloneGuard>(loop, config, node, [](const Error& why) { FAIL(why.message); });
     auto opened = GossipPart::open(loop, *disk, metrics,
                                    {.config = config,
                                     .node = node,
+                                    .clones = *clones,
                                     .on_members = [this](agent::MembersPtr next) { members = std::move(next); },
                                     .on_event = [this](const gossip::MemberEvent& event) {
                                       events.emplace_back(gossip::event_name(event.kind));

@@ -142,7 +142,7 @@ TEST_CASE("a token without rights changes nothing and learns nothing, by any rou
       target.replace(from, name.size(), arguments.contains(name) ? arguments.at(name) : "web");
     }
     CAPTURE(target);
-    const std::string usual = R"({"Name":"web","Node":"host-a","Target":"web","ClientCertURI":"u","DestinationName":"db","Action":"allow","Status":"passing"})";
+    const std::string usual = route.path.starts_with("/v1/connect/intentions") ? R"({"SourceName":"web","DestinationName":"db","Action":"allow"})" : R"({"Name":"web","Node":"host-a","Target":"web","ClientCertURI":"u","DestinationName":"db","Action":"allow","Status":"passing"})";
     const auto answer = at.call({.method = route.method, .target = target + "?source=web&destination=db&enable=true&by=source&name=web",
                                  .body = route.method == HttpMethod::Get ? "" : bodies.contains(route.path) ? bodies.at(route.path) : usual, .headers = with("X-Consul-Token", "none")});
     CAPTURE(answer.body);
