@@ -63,7 +63,8 @@ class ThreeServers(Servers):
         return "two hosts joined with one server token: " + ", ".join(f"{name} {role}" for name, role in sorted(roles.items()))
 
     def refused_join(self):
-        token = self.servers[0].ctl("token", "join", "--server").strip()
+        """A server cannot join again as an agent. Repeating the same kind of join succeeds (join_test.py)."""
+        token = self.servers[0].ctl("token", "join").strip()
         path = self.servers[1].host.path("again")
         with open(path, "w") as out:
             out.write(token)

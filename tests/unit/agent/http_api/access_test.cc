@@ -142,9 +142,17 @@ TEST_CASE("a token without rights changes nothing and learns nothing, by any rou
       target.replace(from, name.size(), arguments.contains(name) ? arguments.at(name) : "web");
     }
     CAPTURE(target);
-    const std::string usual = route.path.starts_with("/v1/connect/intentions") ? R"({"SourceName":"web","DestinationName":"db","Action":"allow"})" : R"({"Name":"web","Node":"host-a","Target":"web","ClientCertURI":"u","DestinationName":"db","Action":"allow","Status":"passing"})";
-    const auto answer = at.call({.method = route.method, .target = target + "?source=web&destination=db&enable=true&by=source&name=web",
-                                 .body = route.method == HttpMethod::Get ? "" : bodies.contains(route.path) ? bodies.at(route.path) : usual, .headers = with("X-Consul-Token", "none")});
+    MapOf<std::string> fields{{"Name", "web"}, {"Node", "host-a"}, {"Target", "web"}, {"ClientCertURI", "u"},
+                              {"DestinationName", "db"}, {"Action", "allow"}, {"Status", "passing"}};
+    const auto send = [&] {
+      std::string usual;
+      for (const auto& [key, value] : fields) usual += fmt::format(R"({}"{}":"{}")", usual.empty() ? "" : ",", key, value);
+      return at.call({.method = route.method, .target = target + "?source=web&destination=db&enable=true&by=source&name=web",
+                      .body = route.method == HttpMethod::Get ? "" : bodies.contains(route.path) ? bodies.at(route.path) : "{" + usual + "}", .headers = with("X-Consul-Token", "none")});
+    };
+    auto answer = send();
+    // Security settings reject unknown fields. Drop those, so that the request reaches the permission check.
+    while (answer.status == 400 && fields.erase(answer.body.substr(0, answer.body.find(": unknown field"))) != 0) answer = send();
     CAPTURE(answer.body);
     if (answer.status == 403 || (route.method == HttpMethod::Get && answer.status == 404)) continue;
     REQUIRE(route.access == Access::Rows);
