@@ -166,8 +166,13 @@ class Backup(Servers):
         for server in self.old:
             self.network.partition(server.host, False)
             server.start_daemon("server")
-        wait_until("the old servers gossip again",
-                   lambda: all(server.members().get(self.late.name) == 1 for server in self.old), 30, 0.2)
+
+        def sees_late_host(server):
+            # The host has rejoined, so its name is also listed with its former, failed identity.
+            members = server.http.json("/v1/agent/members")
+            return any(member["Name"] == self.late.name and member["Status"] == 1 for member in members)
+
+        wait_until("the old servers gossip again", lambda: all(map(sees_late_host, self.old)), 30, 0.2)
         self.late.kill()
         self.late.start_daemon("agent")
         wait_until("the agent has heard of them", lambda: self.old[0].name in self.late.members(), 30, 0.1)
