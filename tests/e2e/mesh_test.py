@@ -62,9 +62,9 @@ class TwoHosts:
         path = self.b.host.path("again")
         with open(path, "w") as out:
             out.write(token)
-        status, _, err = self.b.host.run([self.b.programs.meshctl, "join", "--no-start", "--token-file", path, *self.b.place], check=False)
-        expect(status != 0 and self.cluster_id in err, f"a second join gave {status}: {err}")
-        return f"{joined['Node']} joined with one token; a second join is refused"
+        status, out, err = self.b.host.run([self.b.programs.meshctl, "join", "--no-start", "--json", "--token-file", path, *self.b.place], check=False)
+        expect(status == 0 and json.loads(out)["Changed"] is False, f"a second join gave {status}: {err}")
+        return f"{joined['Node']} joined with one token; a second join changes nothing"
 
     def members(self):
         self.b.add_service_file("web", "services:\n  - name: web\n    ports: [{port: 8080, mesh_port: 80}]\n"
