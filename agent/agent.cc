@@ -7,8 +7,8 @@
 #include "agent/checks/alias.h"
 #include "agent/identity/join.h"
 #include "base/clock.h"
-#include "base/file.h"
-#include "base/log.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
 #include "model/names.h"
 #include "model/token.h"
 

@@ -7,7 +7,7 @@
 #include "agent/catalog_cache.h"
 #include "agent/checks/runner.h"
 #include "agent/local_store.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/time.h"
 
 namespace mesh::agent {

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "agent/record_file.h"
-#include "base/file.h"
-#include "base/log.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
 #include "net/blocking_worker.h"
 #include "net/loop.h"
 

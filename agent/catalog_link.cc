@@ -1,6 +1,6 @@
 #include "agent/catalog_link.h"
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/loop.h"
 
 namespace mesh::agent {

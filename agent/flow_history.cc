@@ -4,8 +4,8 @@
 
 #include "agent/record_file.h"
 #include "base/clock.h"
-#include "base/file.h"
-#include "base/log.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
 
 namespace mesh::agent {
 

@@ -11,7 +11,7 @@
 #include <string>
 
 #include "agent/proxy/flow_tally.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/time.h"
 #include "model/flow.h"
 #include "net/blocking_worker.h"

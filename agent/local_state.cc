@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "base/message.h"
-#include "base/utf8.h"
+#include "base/schema/message.h"
+#include "base/text/utf8.h"
 
 namespace mesh::agent {
 namespace {

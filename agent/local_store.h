@@ -17,7 +17,7 @@
 #include "agent/local_state.h"
 #include "base/bytes.h"
 #include "base/function.h"
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "net/timer.h"

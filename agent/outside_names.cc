@@ -4,7 +4,7 @@
 #include <set>
 #include <utility>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/loop.h"
 #include "net/mesh_range.h"
 

@@ -13,7 +13,7 @@
 #include "agent/local_state.h"
 #include "agent/proxy_feed.h"
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/time.h"
 #include "net/resolver.h"
 #include "net/timer.h"

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <set>
 
-#include "base/filter.h"
-#include "base/json.h"
-#include "base/message_json.h"
+#include "base/text/filter.h"
+#include "base/text/json.h"
+#include "base/schema/message_json.h"
 #include "model/names.h"
 #include "model/selectors.h"
 

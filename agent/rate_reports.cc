@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "model/protocol.h"
 
 namespace mesh::agent {

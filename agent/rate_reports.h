@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "agent/proxy/cluster_rates.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "model/catalog.h"
 #include "net/loop.h"
 #include "net/rpc.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "base/mutant.h"
 #include "net/loop.h"
 

@@ -3,9 +3,9 @@
 #include <utility>
 
 #include "base/clock.h"
-#include "base/file.h"
-#include "base/log.h"
-#include "base/time_text.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
+#include "base/text/time_text.h"
 #include "net/crypto.h"
 #include "net/tls/identity.h"
 #include "net/tls/system_roots.h"

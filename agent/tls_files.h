@@ -15,7 +15,7 @@
 #include "agent/proxy_feed.h"
 #include "base/bytes.h"
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "net/blocking_worker.h"
 #include "net/timer.h"
 

@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/base64.h"
-#include "base/file.h"
-#include "base/log.h"
+#include "base/text/base64.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
 #include "net/loop.h"
 
 namespace mesh::agent {

@@ -17,7 +17,7 @@
 #include "agent/proxy/tokens.h"
 #include "agent/proxy_feed.h"
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/rng.h"
 #include "model/catalog.h"
 #include "net/blocking_worker.h"

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/loop.h"
 
 namespace mesh::agent {

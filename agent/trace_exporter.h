@@ -12,7 +12,7 @@
 #include "agent/proxy/span_box.h"
 #include "agent/span_delivery.h"
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/rng.h"
 #include "net/http1/client.h"

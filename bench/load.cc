@@ -31,7 +31,7 @@
 #include <fmt/core.h>
 
 #include "base/clock.h"
-#include "base/file.h"
+#include "base/os/file.h"
 
 namespace {
 

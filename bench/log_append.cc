@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "base/file.h"
+#include "base/os/file.h"
 #include "storage/posix_disk.h"
 #include "storage/segment_log.h"
 

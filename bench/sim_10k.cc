@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "agent/catalog_link.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "server/state_machine.h"
 #include "server/watch_hub.h"
 #include "tests/sim/mesh/rpc_network.h"

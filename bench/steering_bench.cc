@@ -18,7 +18,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "base/file.h"
+#include "base/os/file.h"
 #include "daemon/steer/nftables.h"
 #include "daemon/steer/sk_lookup.h"
 #include "net/socket_owner.h"

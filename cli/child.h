@@ -6,7 +6,7 @@
 #include <memory>
 #include <optional>
 
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "net/readable.h"
 
 namespace mesh::cli {

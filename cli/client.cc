@@ -8,8 +8,8 @@
 #include <cstring>
 
 #include "base/ascii.h"
-#include "base/fd.h"
-#include "base/time_text.h"
+#include "base/os/fd.h"
+#include "base/text/time_text.h"
 #include "cli/output.h"
 #include "model/protocol.h"
 #include "net/http1/client.h"

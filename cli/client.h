@@ -9,7 +9,7 @@
 #include <string_view>
 
 #include "base/function.h"
-#include "base/json.h"
+#include "base/text/json.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "net/address.h"

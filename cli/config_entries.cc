@@ -5,7 +5,7 @@
 #include <set>
 
 #include "base/check.h"
-#include "base/message_json.h"
+#include "base/schema/message_json.h"
 #include "model/names.h"
 #include "model/route_chain.h"
 

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "base/file.h"
+#include "base/os/file.h"
 
 namespace mesh::cli {
 namespace {

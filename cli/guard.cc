@@ -15,8 +15,8 @@
 #include <tuple>
 
 #include "base/clock.h"
-#include "base/file.h"
-#include "base/spawn.h"
+#include "base/os/file.h"
+#include "base/os/spawn.h"
 #include "cli/child.h"
 
 namespace mesh::cli {

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "base/message_json.h"
+#include "base/schema/message_json.h"
 #include "cli/output.h"
 #include "model/intention_check.h"
 #include "model/names.h"

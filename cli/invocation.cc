@@ -4,9 +4,9 @@
 #include <cstdio>
 #include <cstdlib>
 
-#include "base/file.h"
-#include "base/secret_text.h"
-#include "base/time_text.h"
+#include "base/os/file.h"
+#include "base/text/secret_text.h"
+#include "base/text/time_text.h"
 
 namespace mesh::cli {
 namespace {

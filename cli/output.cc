@@ -6,7 +6,7 @@
 
 #include "base/ascii.h"
 #include "base/check.h"
-#include "base/json.h"
+#include "base/text/json.h"
 
 namespace mesh::cli {
 namespace {

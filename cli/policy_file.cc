@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <set>
 
-#include "base/message_yaml.h"
+#include "base/schema/message_yaml.h"
 #include "cli/short_form.h"
 #include "model/names.h"
 #include "model/service_intentions.h"

@@ -10,7 +10,7 @@
 #include <cstdio>
 #include <span>
 
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "cli/child.h"
 
 extern char** environ;

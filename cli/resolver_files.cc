@@ -6,7 +6,7 @@
 #include <cerrno>
 #include <cstdio>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "cli/resolver_plan.h"
 #include "net/mesh_range.h"
 #include "net/resolv_conf.h"

@@ -6,7 +6,7 @@
 #include <cerrno>
 
 #include "base/result.h"
-#include "base/shell.h"
+#include "base/text/shell.h"
 
 namespace mesh::cli {
 

@@ -8,7 +8,7 @@
 #include "agent/doctor/cluster.h"
 #include "agent/proxy/explain.h"
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "daemon/readiness.h"
 
 namespace mesh::daemon {

@@ -11,7 +11,7 @@
 
 #include "agent/agent.h"
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/rng.h"
 #include "daemon/api_loop.h"

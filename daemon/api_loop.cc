@@ -4,8 +4,8 @@
 
 #include "agent/callers/host_view.h"
 #include "agent/dns/catalog_zone.h"
-#include "base/file.h"
-#include "base/log.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
 #include "base/mailbox.h"
 #include "net/resolv_conf.h"
 

@@ -12,7 +12,7 @@
 #include "agent/dns/server.h"
 #include "agent/http_api/api.h"
 #include "agent/server_client.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "daemon/https_files.h"
 #include "daemon/line_log.h"
 #include "daemon/loop_thread.h"

@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "base/clock.h"
-#include "base/file.h"
-#include "base/message_json.h"
-#include "base/time_text.h"
+#include "base/os/file.h"
+#include "base/schema/message_json.h"
+#include "base/text/time_text.h"
 #include "cli/client.h"
 #include "cli/invocation.h"
 #include "daemon/command_line.h"

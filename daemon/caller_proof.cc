@@ -1,6 +1,6 @@
 #include "daemon/caller_proof.h"
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/cgroup_tree.h"
 #include "net/original_destination.h"
 #include "net/tcp.h"

@@ -4,9 +4,9 @@
 
 #include "agent/catalog_cache.h"
 #include "base/clock.h"
-#include "base/file.h"
-#include "base/log.h"
-#include "base/time_text.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
+#include "base/text/time_text.h"
 #include "cli/fence.h"
 #include "daemon/gossip_peers.h"
 #include "gossip/driver.h"

@@ -6,7 +6,7 @@
 #include <algorithm>
 
 #include "agent/proxy/proxy.h"
-#include "base/fd.h"
+#include "base/os/fd.h"
 
 namespace mesh::daemon {
 namespace {

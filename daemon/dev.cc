@@ -3,8 +3,8 @@
 #include <cstdio>
 #include <optional>
 
-#include "base/file.h"
-#include "base/log_writer.h"
+#include "base/os/file.h"
+#include "base/telemetry/log_writer.h"
 #include "base/uuid.h"
 #include "base/version.h"
 #include "daemon/agent_part.h"

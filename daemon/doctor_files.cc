@@ -10,7 +10,7 @@
 #include "agent/local_config.h"
 #include "agent/tls_files.h"
 #include "base/clock.h"
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "daemon/https_files.h"
 #include "model/config_reload.h"
 #include "net/own_address.h"

@@ -2,7 +2,7 @@
 
 #include <fmt/core.h>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 
 namespace mesh::daemon {
 

@@ -5,7 +5,7 @@
 #include <map>
 #include <string>
 
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/time.h"
 #include "daemon/steer/protocol.h"
 

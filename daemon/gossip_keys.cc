@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "gossip/driver_key.h"
 #include "model/gossip_keys.h"
 #include "net/loop.h"

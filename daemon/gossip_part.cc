@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/file.h"
-#include "base/log.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
 #include "base/uuid.h"
 #include "base/version.h"
 #include "daemon/gossip_peers.h"

@@ -15,7 +15,7 @@
 #include "agent/member.h"
 #include "agent/view.h"
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "daemon/clone_guard.h"
 #include "daemon/member_search.h"

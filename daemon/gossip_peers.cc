@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "agent/record_file.h"
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "gossip/driver.h"
 
 namespace mesh::daemon {

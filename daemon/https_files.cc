@@ -3,8 +3,8 @@
 #include <utility>
 
 #include "agent/tls_files.h"
-#include "base/file.h"
-#include "base/log.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
 #include "net/crypto.h"
 
 namespace mesh::daemon {

@@ -3,7 +3,7 @@
 
 #include <cstdio>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "cli/fence.h"
 #include "cli/invocation.h"
 #include "daemon/clone_guard.h"

@@ -2,7 +2,7 @@
 #include <cstdio>
 
 #include "agent/identity/node_files.h"
-#include "base/json.h"
+#include "base/text/json.h"
 #include "daemon/first_server_files.h"
 #include "daemon/host_config.h"
 #include "daemon/membership.h"

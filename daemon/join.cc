@@ -5,9 +5,9 @@
 
 #include "agent/identity/join.h"
 #include "agent/identity/node_files.h"
-#include "base/file.h"
-#include "base/json.h"
-#include "base/time_text.h"
+#include "base/os/file.h"
+#include "base/text/json.h"
+#include "base/text/time_text.h"
 #include "cli/fence.h"
 #include "daemon/host_config.h"
 #include "daemon/membership.h"

@@ -12,11 +12,11 @@
 #include <string>
 #include <string_view>
 
-#include "base/fd.h"
-#include "base/log.h"
+#include "base/os/fd.h"
+#include "base/telemetry/log.h"
 #include "base/mailbox.h"
 #include "base/result.h"
-#include "base/thread.h"
+#include "base/os/thread.h"
 #include "model/config.h"
 
 namespace mesh::daemon {

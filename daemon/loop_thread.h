@@ -6,7 +6,7 @@
 
 #include <string>
 
-#include "base/thread.h"
+#include "base/os/thread.h"
 #include "net/loop.h"
 
 namespace mesh::daemon {

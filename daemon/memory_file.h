@@ -4,8 +4,8 @@
 #include <cstddef>
 
 #include "base/bytes.h"
-#include "base/fd.h"
-#include "base/message.h"
+#include "base/os/fd.h"
+#include "base/schema/message.h"
 #include "base/result.h"
 
 namespace mesh::daemon {

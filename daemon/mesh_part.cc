@@ -6,7 +6,7 @@
 
 #include "agent/proxy/explain.h"
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "daemon/descriptors.h"
 #include "daemon/seed.h"
 

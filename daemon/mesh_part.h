@@ -24,7 +24,7 @@
 #include "agent/trace_exporter.h"
 #include "agent/view.h"
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/rng.h"
 #include "daemon/burst_memory.h"

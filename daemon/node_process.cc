@@ -5,8 +5,8 @@
 #include <csignal>
 #include <utility>
 
-#include "base/log.h"
-#include "base/utf8.h"
+#include "base/telemetry/log.h"
+#include "base/text/utf8.h"
 #include "base/version.h"
 #include "cli/output.h"
 #include "daemon/host_config.h"

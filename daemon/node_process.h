@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "agent/identity/node_files.h"
-#include "base/file.h"
+#include "base/os/file.h"
 #include "base/result.h"
 #include "base/rng.h"
 #include "daemon/address_watch.h"

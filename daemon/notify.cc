@@ -16,7 +16,7 @@
 #include <cstring>
 
 #include "base/clock.h"
-#include "base/descriptor_channel.h"
+#include "base/os/descriptor_channel.h"
 
 namespace mesh::daemon {
 namespace {

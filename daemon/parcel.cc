@@ -7,9 +7,9 @@
 #include <cerrno>
 #include <numeric>
 
-#include "base/descriptor_channel.h"
-#include "base/file.h"
-#include "base/message.h"
+#include "base/os/descriptor_channel.h"
+#include "base/os/file.h"
+#include "base/schema/message.h"
 #include "daemon/memory_file.h"
 
 namespace mesh::daemon {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "agent/proxy/handed_connection.h"
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "base/result.h"
 
 namespace mesh::daemon {

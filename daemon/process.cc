@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "daemon/descriptors.h"
 #include "daemon/process_metrics.h"
 

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "daemon/notify.h"
 #include "model/config.h"

@@ -8,8 +8,8 @@
 #include <filesystem>
 
 #include "base/check.h"
-#include "base/file.h"
-#include "base/log.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
 #include "net/tls/handshake.h"
 
 namespace mesh::daemon {

@@ -3,7 +3,7 @@
 
 #include <string_view>
 
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 
 namespace mesh::net {
 class HandshakePool;

@@ -3,8 +3,8 @@
 #include <utility>
 
 #include "base/clock.h"
-#include "base/file.h"
-#include "base/message_json.h"
+#include "base/os/file.h"
+#include "base/schema/message_json.h"
 #include "daemon/host_config.h"
 #include "daemon/membership.h"
 #include "server/recover.h"

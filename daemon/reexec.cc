@@ -6,7 +6,7 @@
 #include <cerrno>
 #include <cstdlib>
 
-#include "base/file.h"
+#include "base/os/file.h"
 
 namespace mesh::daemon {
 

@@ -1,8 +1,8 @@
 #include "daemon/registered_writer.h"
 
 #include "agent/exposure.h"
-#include "base/file.h"
-#include "base/log.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
 #include "net/cgroup_tree.h"
 
 namespace mesh::daemon {

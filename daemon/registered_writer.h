@@ -5,7 +5,7 @@
 
 #include "agent/registered_feed.h"
 #include "agent/view.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/time.h"
 #include "net/blocking_worker.h"
 #include "net/loop.h"

@@ -1,6 +1,6 @@
 // `meshd agent`.
-#include "base/log.h"
-#include "base/log_writer.h"
+#include "base/telemetry/log.h"
+#include "base/telemetry/log_writer.h"
 #include "daemon/node.h"
 #include "daemon/node_process.h"
 #include "daemon/server_links.h"

@@ -1,5 +1,5 @@
 // `meshd server`: the server part, and the agent part of the same host.
-#include "base/log_writer.h"
+#include "base/telemetry/log_writer.h"
 #include "daemon/host_config.h"
 #include "daemon/node.h"
 #include "daemon/node_process.h"

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/loop.h"
 
 namespace mesh::daemon {

@@ -4,7 +4,7 @@
 
 #include "agent/proxy/peer.h"
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "base/mailbox.h"
 #include "model/spiffe.h"
 #include "net/address.h"

@@ -9,7 +9,7 @@
 #include "agent/identity/node_files.h"
 #include "agent/proxy/snapshot.h"
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "daemon/loop_thread.h"
 #include "model/config.h"

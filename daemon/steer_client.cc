@@ -6,8 +6,8 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "base/descriptor_channel.h"
-#include "base/log.h"
+#include "base/os/descriptor_channel.h"
+#include "base/telemetry/log.h"
 #include "net/readable.h"
 #include "net/sockets.h"
 #include "net/timer.h"

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "base/function.h"
 #include "base/time.h"
 #include "daemon/steering.h"

@@ -11,7 +11,7 @@
 #include <map>
 #include <vector>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/rng.h"
 #include "base/time.h"
 #include "gossip/types.h"

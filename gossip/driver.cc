@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "gossip/driver_key.h"
 #include "net/crypto.h"
 #include "net/loop.h"

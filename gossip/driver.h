@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "gossip/core.h"
 #include "gossip/driver_streams.h"

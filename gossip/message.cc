@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "base/check.h"
-#include "base/wire.h"
+#include "base/schema/wire.h"
 
 namespace mesh::gossip {
 

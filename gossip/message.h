@@ -8,7 +8,7 @@
 #include <optional>
 #include <string>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/result.h"
 #include "gossip/coordinate.h"
 #include "gossip/types.h"

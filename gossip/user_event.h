@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/result.h"
 
 namespace mesh::gossip {

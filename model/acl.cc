@@ -5,7 +5,7 @@
 #include <fmt/ranges.h>
 
 #include "base/ascii.h"
-#include "base/hcl.h"
+#include "base/text/hcl.h"
 #include "base/near_miss.h"
 #include "base/uuid.h"
 #include "model/faults.h"

@@ -13,7 +13,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/auth_method.h"
 #include "model/row.h"
 

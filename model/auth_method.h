@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/time.h"
 
 namespace mesh::model {
@@ -45,7 +45,7 @@ struct AclVariables {
 MESH_ENUM(BindType, std::uint8_t, MESH_BIND_TYPE_VALUES)
 
 #define MESH_BINDING_RULE_FIELDS(F)                                                                                 \
-  F(1, std::string, selector, "Selector", "a filter (base/filter.h) of value.NAME and list.NAME; empty: everybody") \
+  F(1, std::string, selector, "Selector", "a filter (base/text/filter.h) of value.NAME and list.NAME; empty: everybody") \
   F(2, BindType, type, "BindType", "")                                                                              \
   F(3, std::string, name, "BindName", "of what is given; ${value.NAME} is filled in")                               \
   F(4, AclVariables, variables, "BindVars", "of a templated policy; likewise", kOmitEmpty)

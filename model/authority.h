@@ -2,7 +2,7 @@
 // clear. JSON of roots and leaves is Consul's. Plain values; any thread.
 #pragma once
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/acl.h"
 #include "model/autopilot.h"
 #include "model/ids.h"

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "base/jwt.h"
+#include "base/text/jwt.h"
 #include "model/catalog.h"
 #include "model/names.h"
 

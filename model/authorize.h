@@ -25,7 +25,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "base/json.h"
+#include "base/text/json.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "model/grant.h"

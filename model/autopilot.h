@@ -5,7 +5,7 @@
 
 #include <cstdint>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/time.h"
 #include "model/row.h"
 

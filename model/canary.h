@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/time.h"
 
 namespace mesh::model {

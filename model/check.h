@@ -4,7 +4,7 @@
 
 #include <string_view>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/ids.h"
 #include "model/owner.h"
 #include "model/row.h"

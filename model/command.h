@@ -15,7 +15,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "model/acl.h"

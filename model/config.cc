@@ -5,11 +5,11 @@
 #include <algorithm>
 #include <charconv>
 
-#include "base/log.h"
-#include "base/message_tree.h"
-#include "base/message_yaml.h"
+#include "base/telemetry/log.h"
+#include "base/schema/message_tree.h"
+#include "base/schema/message_yaml.h"
 #include "base/near_miss.h"
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "model/consul_config.h"
 #include "model/faults.h"
 #include "model/join_source.h"

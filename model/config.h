@@ -16,10 +16,10 @@
 #include <utility>
 #include <vector>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "base/yaml.h"
+#include "base/text/yaml.h"
 #include "model/autopilot.h"
 #include "model/reap.h"
 #include "model/service.h"

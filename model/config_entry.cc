@@ -7,8 +7,8 @@
 #include <map>
 #include <set>
 
-#include "base/filter.h"
-#include "base/time_text.h"
+#include "base/text/filter.h"
+#include "base/text/time_text.h"
 #include "model/authorize.h"
 #include "model/faults.h"
 #include "model/http_match.h"

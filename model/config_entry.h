@@ -20,7 +20,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/result.h"
 #include "model/canary.h"
 #include "model/ext_authz.h"
@@ -153,7 +153,7 @@ struct ServiceSplit {
 };
 
 #define MESH_SERVICE_SUBSET_FIELDS(F)                                                                        \
-  F(1, std::string, filter, "Filter", "expression over an instance (base/filter.h); empty: all", kOmitEmpty | kShorthand) \
+  F(1, std::string, filter, "Filter", "expression over an instance (base/text/filter.h); empty: all", kOmitEmpty | kShorthand) \
   F(2, bool, only_passing, "OnlyPassing", "without those that warn", kOmitEmpty)
 struct ServiceSubset {
   MESH_MESSAGE(ServiceSubset, MESH_SERVICE_SUBSET_FIELDS)

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/time.h"
 
 namespace mesh::model {

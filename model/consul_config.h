@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "base/yaml.h"
+#include "base/text/yaml.h"
 #include "model/consul_settings.h"
 
 namespace mesh::model {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/hcl.h"
+#include "base/text/hcl.h"
 #include "model/names.h"
 
 namespace mesh::model {

@@ -12,7 +12,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/yaml.h"
+#include "base/text/yaml.h"
 
 namespace mesh::model {
 

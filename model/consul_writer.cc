@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "base/hcl.h"
-#include "base/message_tree.h"
+#include "base/text/hcl.h"
+#include "base/schema/message_tree.h"
 #include "model/config.h"
 #include "model/unsupported_fields.h"
 

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/consul_config.h"
 
 namespace mesh::model {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "model/config_entry.h"
 #include "model/faults.h"
 #include "model/http_match.h"

@@ -1,7 +1,7 @@
 // What `meshctl doctor` tells: one thing that was looked at on a host, and how it is. Plain values; any thread.
 #pragma once
 
-#include "base/message.h"
+#include "base/schema/message.h"
 
 namespace mesh::model {
 

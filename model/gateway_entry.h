@@ -8,7 +8,7 @@
 
 #include <string>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/header_changes.h"
 #include "model/intention.h"
 #include "model/service.h"

@@ -3,7 +3,7 @@
 // let whom in, until kGrantsMax newer ones have come. Plain value; any thread.
 #pragma once
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/time.h"
 #include "model/intention.h"
 #include "model/row.h"

@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 
 namespace mesh::model {
 

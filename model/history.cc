@@ -1,6 +1,6 @@
 #include "model/history.h"
 
-#include "base/message_json.h"
+#include "base/schema/message_json.h"
 #include "model/attribution.h"
 #include "model/member.h"
 #include "model/permit.h"

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/regex.h"
+#include "base/text/regex.h"
 #include "base/result.h"
 #include "model/intention.h"
 

@@ -8,7 +8,7 @@
 #include <optional>
 #include <string_view>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/jwt_provider.h"
 #include "model/row.h"
 

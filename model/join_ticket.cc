@@ -1,8 +1,8 @@
 #include "model/join_ticket.h"
 
-#include "base/base64.h"
+#include "base/text/base64.h"
 #include "base/hash.h"
-#include "base/secret_text.h"
+#include "base/text/secret_text.h"
 #include "base/uuid.h"
 #include "model/join_source.h"
 

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <set>
 
-#include "base/base64.h"
-#include "base/jwt.h"
-#include "base/time_text.h"
+#include "base/text/base64.h"
+#include "base/text/jwt.h"
+#include "base/text/time_text.h"
 #include "model/config_entry.h"
 #include "model/faults.h"
 

@@ -5,8 +5,8 @@
 #include <optional>
 #include <string>
 
-#include "base/json.h"
-#include "base/message.h"
+#include "base/text/json.h"
+#include "base/schema/message.h"
 
 namespace mesh::model {
 

@@ -1,7 +1,7 @@
 // An entry of the key-value store. JSON is Consul's. Plain value; any thread.
 #pragma once
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/row.h"
 
 namespace mesh::model {

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "base/filter.h"
-#include "base/time_text.h"
+#include "base/text/filter.h"
+#include "base/text/time_text.h"
 #include "model/faults.h"
 
 namespace mesh::model {

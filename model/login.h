@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "base/jwt.h"
+#include "base/text/jwt.h"
 #include "model/catalog.h"
 
 namespace mesh::model {

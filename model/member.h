@@ -2,7 +2,7 @@
 // only; agents know nodes (model/node.h) instead. Plain value; any thread.
 #pragma once
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/ids.h"
 #include "model/row.h"
 #include "model/token.h"

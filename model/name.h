@@ -2,7 +2,7 @@
 // holds all of these, so the row is small. Plain value; any thread.
 #pragma once
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/row.h"
 #include "model/service.h"
 

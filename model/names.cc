@@ -6,7 +6,7 @@
 #include <array>
 
 #include "base/ascii.h"
-#include "base/utf8.h"
+#include "base/text/utf8.h"
 
 namespace mesh::model {
 namespace {

@@ -3,7 +3,7 @@
 
 #include <string_view>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/time.h"
 #include "model/ids.h"
 #include "model/row.h"

@@ -4,7 +4,7 @@
 
 #include <cstdint>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 
 namespace mesh::model {
 

@@ -1,8 +1,8 @@
 #include "model/prepared_query.h"
 
 #include "base/ascii.h"
-#include "base/regex.h"
-#include "base/time_text.h"
+#include "base/text/regex.h"
+#include "base/text/time_text.h"
 #include "model/names.h"
 
 namespace mesh::model {

@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/row.h"
 
 namespace mesh::model {

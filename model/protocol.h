@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/time.h"
 #include "model/authority.h"
 #include "model/command.h"

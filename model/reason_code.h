@@ -6,7 +6,7 @@
 
 #include <cstdint>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 
 namespace mesh::model {
 

@@ -2,7 +2,7 @@
 // valid: the revocation list that every agent has. A removed node never comes back under its id. Plain value; any thread.
 #pragma once
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/ids.h"
 #include "model/row.h"
 

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/time.h"
 
 namespace mesh::model {

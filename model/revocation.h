@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/result.h"
 #include "model/ids.h"
 #include "model/row.h"

@@ -2,7 +2,7 @@
 // them; what clients send in their place is ignored.
 #pragma once
 
-#include "base/message.h"
+#include "base/schema/message.h"
 
 #define MESH_ROW_FIELDS(F)                                                                                   \
   F(100, std::uint64_t, create_index, "CreateIndex", "index of the write that created the row", kOutput)     \

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/bytes.h"
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/persistent_map.h"
 #include "base/result.h"
 #include "model/tables.h"

@@ -2,7 +2,7 @@
 // of another list is not. Pure; any thread.
 #pragma once
 
-#include "base/filter.h"
+#include "base/text/filter.h"
 
 namespace mesh::model {
 

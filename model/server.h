@@ -3,7 +3,7 @@
 #pragma once
 
 #include "base/bytes.h"
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/ids.h"
 #include "model/row.h"
 

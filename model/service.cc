@@ -8,7 +8,7 @@
 #include <map>
 
 #include "base/ascii.h"
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "model/faults.h"
 #include "model/http_match.h"
 #include "model/names.h"

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/check.h"
 #include "model/ids.h"
 #include "model/owner.h"

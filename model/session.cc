@@ -1,6 +1,6 @@
 #include "model/session.h"
 
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 
 namespace mesh::model {
 

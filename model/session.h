@@ -3,7 +3,7 @@
 // Plain values; any thread.
 #pragma once
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/ids.h"
 #include "model/row.h"
 

@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "base/bytes.h"
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/strong.h"
 #include "base/time.h"
 

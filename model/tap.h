@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "model/connection.h"

@@ -1,7 +1,7 @@
 // Tokens, as servers hold them: the secret's hash only, which no JSON shows. Plain values; any thread.
 #pragma once
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/row.h"
 
 namespace mesh::model {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <span>
 
-#include "base/message_tree.h"
+#include "base/schema/message_tree.h"
 #include "base/near_miss.h"
 
 namespace mesh::model {

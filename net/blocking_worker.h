@@ -18,7 +18,7 @@
 #include "base/check.h"
 #include "base/function.h"
 #include "base/mailbox.h"
-#include "base/thread.h"
+#include "base/os/thread.h"
 #include "net/loop.h"
 
 namespace mesh::net {

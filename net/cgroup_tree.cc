@@ -8,7 +8,7 @@
 #include <cerrno>
 #include <memory>
 
-#include "base/file.h"
+#include "base/os/file.h"
 
 namespace mesh::net {
 

@@ -8,7 +8,7 @@
 #include <optional>
 #include <vector>
 
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "net/address.h"
 #include "net/sockets.h"
 

@@ -1,4 +1,4 @@
-// KeySet: the public keys of somebody who signs JSON Web Tokens (base/jwt.h), and whether one of them has signed a token.
+// KeySet: the public keys of somebody who signs JSON Web Tokens (base/text/jwt.h), and whether one of them has signed a token.
 // Immutable; any thread. What a check costs: signature.h.
 #pragma once
 
@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/jwt.h"
+#include "base/text/jwt.h"
 #include "net/signature.h"
 
 namespace mesh::net {

@@ -8,7 +8,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "base/mailbox.h"
 #include "net/send_batch.h"
 #include "net/timer.h"

@@ -6,7 +6,7 @@
 
 #include <string_view>
 
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "net/sockets.h"
 
 namespace mesh::net {

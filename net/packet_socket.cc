@@ -9,7 +9,7 @@
 #include <cerrno>
 
 #include "base/clock.h"
-#include "base/descriptor_channel.h"
+#include "base/os/descriptor_channel.h"
 #include "net/sockets.h"
 
 namespace mesh::net {

@@ -9,7 +9,7 @@
 #include <string>
 
 #include "base/bytes.h"
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "base/function.h"
 #include "base/result.h"
 #include "base/time.h"

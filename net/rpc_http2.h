@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "net/address.h"

@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/time.h"
 

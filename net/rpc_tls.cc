@@ -3,7 +3,7 @@
 #include <list>
 #include <map>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/loop.h"
 #include "net/rpc_metrics.h"
 #include "net/tcp.h"

@@ -10,7 +10,7 @@
 #include <memory>
 
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "net/address.h"

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/check.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/sockets.h"
 #include "net/tcp.h"
 

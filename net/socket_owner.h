@@ -18,7 +18,7 @@
 #include <optional>
 #include <vector>
 
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "base/result.h"
 #include "net/address.h"
 

@@ -5,7 +5,7 @@
 
 #include <optional>
 
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "base/result.h"
 #include "net/address.h"
 #include "net/port_owner.h"

@@ -6,9 +6,9 @@
 #include <memory>
 
 #include "base/bytes.h"
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "net/address.h"
 

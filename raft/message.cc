@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/hash.h"
-#include "base/wire.h"
+#include "base/schema/wire.h"
 
 namespace mesh::raft {
 

@@ -1,5 +1,5 @@
 // Tokens, policies and roles, and the mode of the API.
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "model/names.h"
 #include "model/permit.h"
 #include "server/apply.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "model/gossip_keys.h"
 #include "model/names.h"
 #include "net/crypto.h"

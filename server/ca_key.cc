@@ -4,9 +4,9 @@
 
 #include <algorithm>
 
-#include "base/base64.h"
+#include "base/text/base64.h"
 #include "base/check.h"
-#include "base/file.h"
+#include "base/os/file.h"
 #include "net/crypto.h"
 
 namespace mesh::server {

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "model/spiffe.h"
 #include "server/authorize.h"
 #include "server/certificate_list.h"

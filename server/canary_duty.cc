@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "model/names.h"
 #include "server/authorize.h"
 #include "server/state_machine.h"

@@ -10,7 +10,7 @@
 #include <map>
 #include <string>
 
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "model/canary.h"
 #include "net/rpc.h"
 #include "net/timer.h"

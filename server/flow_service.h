@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "model/flow.h"
 #include "net/rpc.h"
 #include "server/leader_calls.h"

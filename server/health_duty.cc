@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "server/state_machine.h"
 
 namespace mesh::server {

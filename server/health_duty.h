@@ -7,7 +7,7 @@
 
 #include <string>
 
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "net/timer.h"
 #include "server/node_health.h"
 #include "server/service_parts.h"

@@ -2,7 +2,7 @@
 // which the log thread sets.
 #pragma once
 
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "raft/core.h"
 
 namespace mesh::server {

@@ -1,8 +1,8 @@
 #include "server/identity.h"
 
-#include "base/file.h"
-#include "base/json.h"
-#include "base/message_json.h"
+#include "base/os/file.h"
+#include "base/text/json.h"
+#include "base/schema/message_json.h"
 #include "base/uuid.h"
 
 namespace mesh::server {

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/result.h"
 
 namespace mesh::server {

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "base/uuid.h"
 #include "model/join_ticket.h"
 #include "model/names.h"

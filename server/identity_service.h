@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "model/join_ticket.h"
 #include "model/protocol.h"
 #include "net/rpc.h"

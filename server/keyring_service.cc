@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/base64.h"
-#include "base/log.h"
+#include "base/text/base64.h"
+#include "base/telemetry/log.h"
 #include "gossip/driver_key.h"
 #include "model/gossip_keys.h"
 #include "server/authorize.h"

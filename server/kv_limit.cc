@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "model/protocol.h"
 #include "model/txn.h"
 

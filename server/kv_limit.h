@@ -8,7 +8,7 @@
 
 #include <cstdint>
 
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "model/command.h"
 #include "server/kv_table.h"

@@ -1,6 +1,6 @@
 #include "server/login_keys.h"
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/loop.h"
 #include "net/tls/system_roots.h"
 

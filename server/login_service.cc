@@ -1,7 +1,7 @@
 #include "server/login_service.h"
 
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/loop.h"
 #include "server/authorize.h"
 #include "server/validate.h"

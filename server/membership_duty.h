@@ -11,7 +11,7 @@
 #include <string>
 
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "net/timer.h"
 #include "server/membership_plan.h"

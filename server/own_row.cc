@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "model/protocol.h"
 
 namespace mesh::server {

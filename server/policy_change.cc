@@ -1,6 +1,6 @@
 #include "server/policy_change.h"
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "model/attribution.h"
 #include "model/intention_check.h"
 #include "server/levels.h"

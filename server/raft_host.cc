@@ -3,9 +3,9 @@
 #include <iterator>
 #include <utility>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "base/rng.h"
-#include "base/thread.h"
+#include "base/os/thread.h"
 #include "model/tables.h"
 #include "raft/configuration.h"
 

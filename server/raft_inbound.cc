@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/bytes.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "model/protocol.h"
 
 namespace mesh::server {

@@ -4,7 +4,7 @@
 #include <utility>
 #include <variant>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "model/protocol.h"
 #include "net/loop.h"
 

@@ -3,7 +3,7 @@
 
 #include <array>
 
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "server/raft_stream.h"
 
 namespace mesh::server {

@@ -8,7 +8,7 @@
 #include <map>
 #include <string>
 
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "net/rpc.h"
 #include "server/leader_calls.h"
 #include "server/rate_shares.h"

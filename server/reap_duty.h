@@ -3,7 +3,7 @@
 // Thread: the raft loop. Everything passed to the constructor outlives it.
 #pragma once
 
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "net/timer.h"
 #include "server/membership_duty.h"
 #include "server/reap_plan.h"

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/file.h"
-#include "base/message_json.h"
-#include "base/time_text.h"
+#include "base/os/file.h"
+#include "base/schema/message_json.h"
+#include "base/text/time_text.h"
 #include "base/uuid.h"
 #include "model/command.h"
 #include "model/snapshot_file.h"

@@ -15,7 +15,7 @@
 #include <memory>
 #include <string>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "model/server.h"

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/bytes.h"
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/persistent_set.h"
 #include "base/result.h"
 #include "model/command.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/loop.h"
 #include "server/agent_levels.h"
 #include "server/authorize.h"

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/bytes.h"
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "model/names.h"
 #include "net/crypto.h"
 #include "net/tls/certificate.h"

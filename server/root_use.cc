@@ -5,7 +5,7 @@
 #include <set>
 #include <utility>
 
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "net/tls/certificate.h"
 #include "server/members.h"
 #include "server/root.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "net/timer.h"
 #include "server/saved_state.h"
 

@@ -7,7 +7,7 @@
 #include <functional>
 #include <memory>
 
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "net/blocking_worker.h"

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "base/uuid.h"
 #include "model/spiffe.h"
 #include "net/loop.h"

@@ -10,7 +10,7 @@
 #include <optional>
 #include <string>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "base/function.h"
 #include "base/result.h"
 #include "model/command.h"

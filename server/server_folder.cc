@@ -1,7 +1,7 @@
 #include "server/server_folder.h"
 
-#include "base/log.h"
-#include "base/message_json.h"
+#include "base/telemetry/log.h"
+#include "base/schema/message_json.h"
 #include "storage/posix_disk.h"
 
 namespace mesh::server {

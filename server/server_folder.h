@@ -6,7 +6,7 @@
 
 #include <string>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "base/result.h"
 #include "server/identity.h"
 

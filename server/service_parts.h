@@ -6,8 +6,8 @@
 #include <functional>
 #include <string>
 
-#include "base/message.h"
-#include "base/metrics.h"
+#include "base/schema/message.h"
+#include "base/telemetry/metrics.h"
 #include "model/command.h"
 #include "net/loop.h"
 #include "net/rpc.h"

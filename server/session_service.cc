@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "server/authorize.h"
 #include "server/state_machine.h"
 

@@ -6,7 +6,7 @@
 // Thread: the raft loop. Everything that it is given outlives it. Limits: one command at a time, kSessionEndsMax sessions in it.
 #pragma once
 
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "model/protocol.h"
 #include "net/rpc.h"
 #include "net/timer.h"

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 
 namespace mesh::server {
 

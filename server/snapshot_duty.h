@@ -8,7 +8,7 @@
 
 #include <memory>
 
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/time.h"
 #include "net/blocking_worker.h"
 #include "net/loop.h"

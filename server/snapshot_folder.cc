@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "base/file.h"
-#include "base/time_text.h"
+#include "base/os/file.h"
+#include "base/text/time_text.h"
 #include "server/saved_state.h"
 #include "storage/posix_disk.h"
 

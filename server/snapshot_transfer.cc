@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/check.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "raft/message.h"
 
 namespace mesh::server {

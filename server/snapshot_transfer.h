@@ -15,7 +15,7 @@
 #include <optional>
 #include <vector>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/tables.h"
 #include "raft/actions.h"
 #include "raft/event.h"

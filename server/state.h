@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <optional>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/persistent_map.h"
 #include "base/result.h"
 #include "base/time.h"

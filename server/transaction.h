@@ -8,7 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/time.h"
 #include "base/uuid.h"
 #include "model/tables.h"

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "base/uuid.h"
 #include "model/intention_check.h"
 #include "model/kv.h"

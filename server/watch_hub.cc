@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "base/mutant.h"
 
 namespace mesh::server {

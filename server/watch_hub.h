@@ -15,7 +15,7 @@
 #include <memory>
 #include <vector>
 
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/time.h"
 #include "model/catalog.h"
 #include "model/protocol.h"

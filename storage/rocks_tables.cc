@@ -15,8 +15,8 @@
 #include <cstdio>
 #include <filesystem>
 
-#include "base/file.h"
-#include "base/log.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
 #include "storage/table_format.h"
 
 namespace mesh::storage {

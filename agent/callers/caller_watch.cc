@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "agent/proxy_feed.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "model/names.h"
 
 namespace mesh::agent {

@@ -13,7 +13,7 @@
 #include "agent/callers/rule_finder.h"
 #include "agent/local_state.h"
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "net/blocking_worker.h"
 #include "net/timer.h"
 

@@ -8,8 +8,8 @@
 #include <optional>
 
 #include "agent/checks/program_run.h"
-#include "base/file.h"
-#include "base/message_json.h"
+#include "base/os/file.h"
+#include "base/schema/message_json.h"
 #include "net/loop.h"
 
 namespace mesh::agent {

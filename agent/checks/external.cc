@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "base/hash.h"
-#include "base/log.h"
-#include "base/utf8.h"
+#include "base/telemetry/log.h"
+#include "base/text/utf8.h"
 #include "net/loop.h"
 
 namespace mesh::agent {

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "agent/checks/target.h"
-#include "base/base64.h"
+#include "base/text/base64.h"
 
 namespace mesh::agent {
 

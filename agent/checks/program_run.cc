@@ -9,8 +9,8 @@
 #include <array>
 #include <cerrno>
 
-#include "base/file.h"
-#include "base/spawn.h"
+#include "base/os/file.h"
+#include "base/os/spawn.h"
 
 namespace mesh::agent {
 namespace {

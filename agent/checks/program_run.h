@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "agent/checks/run.h"
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "net/readable.h"
 #include "net/timer.h"
 

@@ -11,7 +11,7 @@
 #include "agent/checks/tcp_run.h"
 #include "agent/checks/udp_run.h"
 #include "base/clock.h"
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "net/loop.h"
 #include "net/timer.h"
 

@@ -5,7 +5,7 @@
 #include <cerrno>
 
 #include "agent/checks/target.h"
-#include "base/file.h"
+#include "base/os/file.h"
 #include "net/sockets.h"
 
 namespace mesh::agent {

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "agent/checks/run.h"
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "net/readable.h"
 #include "net/resolver.h"
 #include "net/timer.h"

@@ -1,7 +1,7 @@
 #include "agent/dns/forwarder.h"
 
 #include "agent/dns/relay.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/loop.h"
 
 namespace mesh::dns {

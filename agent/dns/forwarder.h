@@ -25,7 +25,7 @@
 #include "agent/dns/reply_cache.h"
 #include "base/bytes.h"
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/rng.h"
 #include "base/time.h"

@@ -6,7 +6,7 @@
 
 #include "agent/dns/alias.h"
 #include "agent/dns/tcp_session.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/kept_sockets.h"
 #include "net/loop.h"
 #include "net/mesh_range.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <iterator>
 
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 
 namespace mesh::agent::doctor {
 

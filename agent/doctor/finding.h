@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/shell.h"
+#include "base/text/shell.h"
 #include "base/time.h"
 #include "model/finding.h"
 

@@ -7,7 +7,7 @@
 
 #include "agent/doctor/finding.h"
 #include "agent/identity/join.h"
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "model/protocol.h"
 #include "net/resolv_conf.h"
 

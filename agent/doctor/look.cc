@@ -14,7 +14,7 @@
 
 #include "agent/doctor/findings.h"
 #include "base/clock.h"
-#include "base/file.h"
+#include "base/os/file.h"
 #include "net/resolv_conf.h"
 #include "net/socket_owner.h"
 

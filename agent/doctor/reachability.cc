@@ -9,7 +9,7 @@
 #include <cerrno>
 
 #include "base/clock.h"
-#include "base/wire.h"
+#include "base/schema/wire.h"
 #include "gossip/envelope.h"
 #include "net/crypto.h"
 #include "net/sockets.h"

@@ -5,8 +5,8 @@
 #include <algorithm>
 
 #include "base/clock.h"
-#include "base/log.h"
-#include "base/time_text.h"
+#include "base/telemetry/log.h"
+#include "base/text/time_text.h"
 #include "model/join_ticket.h"
 #include "net/crypto.h"
 #include "net/ip_network.h"

@@ -6,7 +6,7 @@
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/shapes.h"
-#include "base/base64.h"
+#include "base/text/base64.h"
 #include "base/hash.h"
 #include "model/login.h"
 #include "model/names.h"

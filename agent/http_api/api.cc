@@ -5,7 +5,7 @@
 
 #include "agent/http_api/read_headers.h"
 #include "agent/http_api/reading.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "base/near_miss.h"
 #include "model/snapshot_file.h"
 #include "net/loop.h"

@@ -12,7 +12,7 @@
 #include "agent/http_api/audit.h"
 #include "agent/http_api/call.h"
 #include "agent/http_api/shared_reads.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/rng.h"
 #include "net/http1/server.h"
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "agent/http_api/routes.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 
 namespace mesh::agent {
 

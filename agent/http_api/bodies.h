@@ -4,7 +4,7 @@
 #include <optional>
 #include <string>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/time.h"
 #include "model/check.h"
 #include "model/intention.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "agent/http_api/read_headers.h"
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "model/permit.h"
 #include "model/protocol.h"
 #include "net/loop.h"

@@ -4,7 +4,7 @@
 #include "agent/http_api/routes.h"
 #include "agent/http_api/service_intentions.h"
 #include "agent/http_api/shapes.h"
-#include "base/message_json.h"
+#include "base/schema/message_json.h"
 #include "model/attribution.h"
 #include "model/config_entry.h"
 #include "model/permit.h"

@@ -7,7 +7,7 @@
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/shapes.h"
-#include "base/message_json.h"
+#include "base/schema/message_json.h"
 #include "model/authorize.h"
 #include "model/spiffe.h"
 

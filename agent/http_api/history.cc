@@ -9,7 +9,7 @@
 #include "agent/http_api/call.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/shapes.h"
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "model/names.h"
 
 namespace mesh::agent {

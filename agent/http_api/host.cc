@@ -11,7 +11,7 @@
 #include "agent/http_api/routes.h"
 #include "agent/http_api/shapes.h"
 #include "base/clock.h"
-#include "base/file.h"
+#include "base/os/file.h"
 
 namespace mesh::agent {
 namespace {

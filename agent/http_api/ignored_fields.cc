@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "base/message_tree.h"
-#include "base/utf8.h"
+#include "base/schema/message_tree.h"
+#include "base/text/utf8.h"
 #include "model/unsupported_fields.h"
 
 namespace mesh::agent {

@@ -4,8 +4,8 @@
 
 #include <span>
 
-#include "base/json.h"
-#include "base/message_json.h"
+#include "base/text/json.h"
+#include "base/schema/message_json.h"
 #include "base/result.h"
 
 namespace mesh::agent {

@@ -8,7 +8,7 @@
 #include "agent/http_api/routes.h"
 #include "agent/http_api/shapes.h"
 #include "base/ascii.h"
-#include "base/message_json.h"
+#include "base/schema/message_json.h"
 #include "model/attribution.h"
 #include "model/authorize.h"
 #include "model/names.h"

@@ -1,8 +1,8 @@
 // Handlers of the key-value store. Entries live on the servers; blocking happens there.
 #include "agent/http_api/call.h"
 #include "agent/http_api/routes.h"
-#include "base/message_json.h"
-#include "base/utf8.h"
+#include "base/schema/message_json.h"
+#include "base/text/utf8.h"
 #include "model/kv.h"
 #include "model/names.h"
 

@@ -5,7 +5,7 @@
 #include "agent/http_api/call.h"
 #include "agent/http_api/routes.h"
 #include "base/clock.h"
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "model/http_match.h"
 #include "model/join_source.h"
 #include "model/join_ticket.h"

@@ -6,8 +6,8 @@
 #include "agent/http_api/shapes.h"
 #include "base/ascii.h"
 #include "base/clock.h"
-#include "base/log_watch.h"
-#include "base/time_text.h"
+#include "base/telemetry/log_watch.h"
+#include "base/text/time_text.h"
 #include "net/loop.h"
 
 namespace mesh::agent {

@@ -10,8 +10,8 @@
 #include "agent/http_api/target.h"
 #include "agent/nearness.h"
 #include "agent/view.h"
-#include "base/filter.h"
-#include "base/json.h"
+#include "base/text/filter.h"
+#include "base/text/json.h"
 #include "base/result.h"
 #include "model/rights.h"
 

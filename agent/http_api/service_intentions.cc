@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "agent/http_api/shapes.h"
-#include "base/message_json.h"
+#include "base/schema/message_json.h"
 #include "model/intention_check.h"
 #include "model/names.h"
 #include "model/service_intentions.h"

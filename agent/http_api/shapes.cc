@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "agent/http_api/reading.h"
-#include "base/message_json.h"
+#include "base/schema/message_json.h"
 #include "base/version.h"
 #include "model/names.h"
 #include "model/selectors.h"

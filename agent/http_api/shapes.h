@@ -1,13 +1,13 @@
 // JSON objects of Consul's API that join several rows. Pure; any thread. Rows that stand alone are written by their
-// tables (base/message_json.h).
+// tables (base/schema/message_json.h).
 #pragma once
 
 #include <optional>
 #include <string>
 #include <string_view>
 
-#include "base/filter.h"
-#include "base/json.h"
+#include "base/text/filter.h"
+#include "base/text/json.h"
 #include "base/result.h"
 #include "agent/http_api/target.h"
 #include "agent/local_state.h"

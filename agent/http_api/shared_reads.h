@@ -29,7 +29,7 @@
 #include "agent/server_client.h"
 #include "agent/view.h"
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/rng.h"
 #include "net/http1/message.h"
 #include "net/timer.h"

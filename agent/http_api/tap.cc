@@ -1,7 +1,7 @@
 // Handler of /v1/mesh/tap: what the data plane carries, as it ends, until the client goes or has what it asked for.
 #include "agent/http_api/line_stream.h"
 #include "agent/http_api/routes.h"
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "model/names.h"
 #include "net/loop.h"
 

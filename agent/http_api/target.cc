@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "model/names.h"
 
 namespace mesh::agent {

@@ -39,7 +39,7 @@
 #include "agent/server_client.h"
 #include "agent/view.h"
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/rng.h"
 #include "model/protocol.h"
 #include "net/timer.h"

@@ -9,8 +9,8 @@
 #include <tuple>
 
 #include "base/clock.h"
-#include "base/file.h"
-#include "base/message_json.h"
+#include "base/os/file.h"
+#include "base/schema/message_json.h"
 #include "net/crypto.h"
 #include "net/own_address.h"
 #include "net/sockets.h"

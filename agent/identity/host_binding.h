@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "agent/identity/node_files.h"
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/time.h"
 
 namespace mesh::agent {

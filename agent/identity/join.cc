@@ -5,8 +5,8 @@
 #include <optional>
 
 #include "base/clock.h"
-#include "base/log.h"
-#include "base/time_text.h"
+#include "base/telemetry/log.h"
+#include "base/text/time_text.h"
 #include "model/protocol.h"
 #include "net/crypto.h"
 #include "net/random_uuid.h"

@@ -7,11 +7,11 @@
 #include <array>
 #include <cerrno>
 
-#include "base/base64.h"
+#include "base/text/base64.h"
 #include "base/check.h"
-#include "base/file.h"
-#include "base/json.h"
-#include "base/message_json.h"
+#include "base/os/file.h"
+#include "base/text/json.h"
+#include "base/schema/message_json.h"
 #include "base/uuid.h"
 #include "model/gossip_keys.h"
 #include "model/names.h"

@@ -13,7 +13,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/result.h"
 #include "model/authority.h"
 #include "model/spiffe.h"

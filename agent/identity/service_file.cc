@@ -3,7 +3,7 @@
 #include <filesystem>
 
 #include "agent/identity/node_files.h"
-#include "base/file.h"
+#include "base/os/file.h"
 
 namespace mesh::agent {
 namespace {

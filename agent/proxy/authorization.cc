@@ -6,7 +6,7 @@
 #include "agent/proxy/http_calls.h"
 #include "agent/proxy/http_trace.h"
 #include "agent/proxy/worker.h"
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "model/config_entry.h"
 #include "net/rpc_grpc.h"
 

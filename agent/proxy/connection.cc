@@ -5,7 +5,7 @@
 #include "agent/proxy/handed_connection.h"
 #include "agent/proxy/http_calls.h"
 #include "agent/proxy/worker.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/tcp_limits.h"
 
 namespace mesh::proxy {

@@ -20,7 +20,7 @@
 #include "agent/proxy/relay.h"
 #include "agent/proxy/rounds.h"
 #include "agent/proxy/snapshot.h"
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/authorize.h"
 #include "model/connection.h"
 #include "model/service.h"

@@ -7,7 +7,7 @@
 #include <set>
 #include <utility>
 
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "model/route_text.h"
 
 namespace mesh::proxy {

@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/spiffe.h"
 #include "net/address.h"
 #include "net/http1/message.h"

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "base/bytes.h"
-#include "base/message.h"
+#include "base/schema/message.h"
 
 namespace mesh::proxy {
 

@@ -9,8 +9,8 @@
 #include "agent/proxy/forwarded.h"
 #include "agent/proxy/peer.h"
 #include "agent/proxy/relay.h"
-#include "base/fd.h"
-#include "base/message.h"
+#include "base/os/fd.h"
+#include "base/schema/message.h"
 #include "model/connection.h"
 
 namespace mesh::proxy {

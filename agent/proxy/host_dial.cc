@@ -1,7 +1,7 @@
 #include "agent/proxy/host_dial.h"
 
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "model/spiffe.h"
 #include "net/loop.h"
 #include "net/tls/tls_stream.h"

@@ -12,7 +12,7 @@
 #include "agent/proxy/program_dial.h"
 #include "agent/proxy/tokens.h"
 #include "agent/proxy/worker.h"
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "net/http/grpc_web.h"
 #include "net/http/headers.h"
 #include "net/http/websocket.h"

@@ -15,7 +15,7 @@
 #include "agent/proxy/tokens.h"
 #include "agent/proxy/worker.h"
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "model/http_match.h"
 #include "net/http/grpc_web.h"
 #include "net/http/headers.h"

@@ -16,7 +16,7 @@
 #include "agent/proxy/connection.h"
 #include "agent/proxy/http_call.h"
 #include "agent/proxy/metrics.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "net/http/pool.h"
 #include "net/http/stream.h"
 

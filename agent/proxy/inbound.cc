@@ -4,7 +4,7 @@
 #include "agent/proxy/remote_dial.h"
 #include "agent/proxy/worker.h"
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/tls/tls_stream.h"
 
 namespace mesh::proxy {

@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "agent/proxy/mesh_tax.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/time.h"
 #include "model/connection.h"
 #include "model/reason_code.h"

@@ -4,9 +4,9 @@
 #include <map>
 #include <vector>
 
-#include "base/utf8.h"
+#include "base/text/utf8.h"
 #include "base/version.h"
-#include "base/wire.h"
+#include "base/schema/wire.h"
 
 namespace mesh::proxy {
 

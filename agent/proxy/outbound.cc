@@ -4,7 +4,7 @@
 
 #include "agent/proxy/caller_header.h"
 #include "agent/proxy/worker.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/ip_network.h"
 #include "net/original_destination.h"
 #include "net/tcp_limits.h"

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "agent/proxy/snapshot.h"
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/result.h"
 #include "model/spiffe.h"
 

@@ -11,7 +11,7 @@
 #include <string_view>
 
 #include "base/bytes.h"
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/result.h"
 #include "model/reason_code.h"
 

@@ -36,7 +36,7 @@
 #include "agent/proxy/recent_failures.h"
 #include "agent/proxy/snapshot.h"
 #include "base/function.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "model/canary.h"

@@ -22,10 +22,10 @@
 
 #include "agent/proxy/going_away.h"
 #include "base/bytes.h"
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "base/function.h"
-#include "base/message.h"
-#include "base/metrics.h"
+#include "base/schema/message.h"
+#include "base/telemetry/metrics.h"
 #include "base/time.h"
 #include "model/reason_code.h"
 #include "net/byte_stream.h"

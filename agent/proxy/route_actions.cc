@@ -3,7 +3,7 @@
 #include <cmath>
 
 #include "agent/proxy/worker.h"
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 
 namespace mesh::proxy {
 

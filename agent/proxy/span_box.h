@@ -13,7 +13,7 @@
 
 #include "agent/proxy/otlp.h"
 #include "base/mailbox.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 
 namespace mesh::proxy {
 

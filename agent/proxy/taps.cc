@@ -7,7 +7,7 @@
 #include "agent/proxy/connection.h"
 #include "agent/proxy/http_call.h"
 #include "base/clock.h"
-#include "base/utf8.h"
+#include "base/text/utf8.h"
 #include "model/names.h"
 
 namespace mesh::proxy {

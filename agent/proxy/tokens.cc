@@ -4,7 +4,7 @@
 #include <optional>
 
 #include "agent/proxy/http_call.h"
-#include "base/base64.h"
+#include "base/text/base64.h"
 #include "base/clock.h"
 #include "net/crypto.h"
 #include "net/rpc_grpc.h"

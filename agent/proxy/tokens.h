@@ -1,5 +1,5 @@
 // Tokens of requests (JSON Web Tokens) on the host of the called program: where they stand, whether a jwt-provider has signed them, and
-// what the program gets to see. How they are read is base/jwt.h, signatures are net/key_set.h. An API key is a token, too: its claim
+// what the program gets to see. How they are read is base/text/jwt.h, signatures are net/key_set.h. An API key is a token, too: its claim
 // "sub" is the consumer that has it.
 //
 // A good token is remembered until other keys or providers come, so that it costs the next request a look-up; it is looked at whether it
@@ -15,8 +15,8 @@
 #include <unordered_map>
 #include <vector>
 
-#include "base/jwt.h"
-#include "base/metrics.h"
+#include "base/text/jwt.h"
+#include "base/telemetry/metrics.h"
 #include "model/authorize.h"
 #include "model/config_entry.h"
 #include "model/names.h"

@@ -2,7 +2,7 @@
 
 #include "agent/proxy/inbound.h"
 #include "agent/proxy/outbound.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/ip_network.h"
 #include "net/original_destination.h"
 #include "net/tls/handshake.h"

@@ -24,9 +24,9 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/function.h"
-#include "base/log.h"
-#include "base/message.h"
-#include "base/metrics.h"
+#include "base/telemetry/log.h"
+#include "base/schema/message.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/time.h"
 

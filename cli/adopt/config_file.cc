@@ -3,7 +3,7 @@
 #include <filesystem>
 #include <utility>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "base/hash.h"
 #include "cli/config_files.h"
 #include "model/config.h"

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <array>
 
-#include "base/message_json.h"
+#include "base/schema/message_json.h"
 #include "cli/invocation.h"
 #include "cli/self.h"
 #include "model/names.h"

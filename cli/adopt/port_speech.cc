@@ -8,7 +8,7 @@
 #include <charconv>
 #include <string>
 
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "net/sockets.h"
 
 namespace mesh::cli {

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "base/ascii.h"
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "cli/adopt/port_speech.h"
 #include "cli/output.h"
 #include "model/names.h"

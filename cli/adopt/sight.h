@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/time.h"
 #include "net/cgroup_tree.h"
 #include "net/socket_owner.h"

@@ -9,7 +9,7 @@
 
 #include "base/clock.h"
 #include "base/near_miss.h"
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "cli/adopt/port_speech.h"
 
 namespace mesh::cli {

@@ -1,9 +1,9 @@
 // meshctl acl: tokens, policies and roles of the HTTP API (docs/acl.md).
 #include <fmt/ranges.h>
 
-#include "base/file.h"
-#include "base/message_json.h"
-#include "base/time_text.h"
+#include "base/os/file.h"
+#include "base/schema/message_json.h"
+#include "base/text/time_text.h"
 #include "base/uuid.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"

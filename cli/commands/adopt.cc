@@ -4,8 +4,8 @@
 #include <cerrno>
 #include <cstdio>
 
-#include "base/message_json.h"
-#include "base/time_text.h"
+#include "base/schema/message_json.h"
+#include "base/text/time_text.h"
 #include "cli/adopt/config_file.h"
 #include "cli/adopt/peers.h"
 #include "cli/adopt/proposal.h"

@@ -1,9 +1,9 @@
 #include <filesystem>
 #include <optional>
 
-#include "base/file.h"
-#include "base/message_json.h"
-#include "base/time_text.h"
+#include "base/os/file.h"
+#include "base/schema/message_json.h"
+#include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"

@@ -1,6 +1,6 @@
 // meshctl certificates: list and revoke the certificates that the mesh has issued.
-#include "base/message_json.h"
-#include "base/time_text.h"
+#include "base/schema/message_json.h"
+#include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"

@@ -1,6 +1,6 @@
 #include <charconv>
 
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"

@@ -1,8 +1,8 @@
 #include <algorithm>
 
-#include "base/base64.h"
-#include "base/file.h"
-#include "base/message_json.h"
+#include "base/text/base64.h"
+#include "base/os/file.h"
+#include "base/schema/message_json.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/policy.h"
 #include "cli/config_files.h"

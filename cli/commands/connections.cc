@@ -4,9 +4,9 @@
 
 #include <charconv>
 
-#include "base/file.h"
-#include "base/message_json.h"
-#include "base/time_text.h"
+#include "base/os/file.h"
+#include "base/schema/message_json.h"
+#include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"

@@ -6,9 +6,9 @@
 #include <cerrno>
 
 #include "base/clock.h"
-#include "base/fd.h"
-#include "base/message_json.h"
-#include "base/time_text.h"
+#include "base/os/fd.h"
+#include "base/schema/message_json.h"
+#include "base/text/time_text.h"
 #include "base/version.h"
 #include "cli/commands/commands.h"
 #include "cli/config_files.h"

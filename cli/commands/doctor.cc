@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "base/message_json.h"
+#include "base/schema/message_json.h"
 #include "cli/commands/commands.h"
 #include "cli/config_files.h"
 #include "cli/fence.h"

@@ -1,8 +1,8 @@
 // Who has called whom in the mesh: as rows, and as a graph.
 #include <charconv>
 
-#include "base/message_json.h"
-#include "base/time_text.h"
+#include "base/schema/message_json.h"
+#include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"

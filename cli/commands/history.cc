@@ -2,7 +2,7 @@
 #include <map>
 #include <set>
 
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"

@@ -1,6 +1,6 @@
 // meshctl intentions default: show or set the action for traffic that no intention matches.
-#include "base/message_json.h"
-#include "base/time_text.h"
+#include "base/schema/message_json.h"
+#include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/effects.h"
 #include "cli/commands/policy.h"

@@ -1,6 +1,6 @@
 // Intentions by files: proposed from what was seen, and tried on it.
-#include "base/message_json.h"
-#include "base/time_text.h"
+#include "base/schema/message_json.h"
+#include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/effects.h"
 #include "cli/commands/policy.h"

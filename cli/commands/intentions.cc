@@ -1,8 +1,8 @@
 #include <algorithm>
 
 #include "base/clock.h"
-#include "base/message_json.h"
-#include "base/time_text.h"
+#include "base/schema/message_json.h"
+#include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/policy.h"
 #include "cli/intention_file.h"

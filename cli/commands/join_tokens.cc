@@ -4,9 +4,9 @@
 #include <algorithm>
 
 #include "base/clock.h"
-#include "base/file.h"
-#include "base/message_json.h"
-#include "base/time_text.h"
+#include "base/os/file.h"
+#include "base/schema/message_json.h"
+#include "base/text/time_text.h"
 #include "base/uuid.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"

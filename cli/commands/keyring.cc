@@ -1,4 +1,4 @@
-#include "base/base64.h"
+#include "base/text/base64.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"

@@ -1,4 +1,4 @@
-#include "base/file.h"
+#include "base/os/file.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 

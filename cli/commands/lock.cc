@@ -4,7 +4,7 @@
 #include <cstdio>
 #include <cstdlib>
 
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "cli/child.h"
 #include "cli/commands/commands.h"
 #include "cli/guard.h"

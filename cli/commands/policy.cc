@@ -1,7 +1,7 @@
 #include "cli/commands/policy.h"
 
-#include "base/file.h"
-#include "base/message_json.h"
+#include "base/os/file.h"
+#include "base/schema/message_json.h"
 #include "cli/config_entries.h"
 #include "cli/invocation.h"
 

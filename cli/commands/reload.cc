@@ -6,7 +6,7 @@
 #include <set>
 #include <sstream>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"

@@ -3,8 +3,8 @@
 
 #include <cstdlib>
 
-#include "base/message_json.h"
-#include "base/time_text.h"
+#include "base/schema/message_json.h"
+#include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/config_files.h"
 #include "cli/invocation.h"

@@ -6,9 +6,9 @@
 #include <cerrno>
 #include <cstdio>
 
-#include "base/fd.h"
-#include "base/file.h"
-#include "base/time_text.h"
+#include "base/os/fd.h"
+#include "base/os/file.h"
+#include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"

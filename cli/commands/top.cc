@@ -1,9 +1,9 @@
 // Who calls whom through this host, how it goes, and what the mesh costs them: from the agent's metrics.
 #include <algorithm>
 
-#include "base/message_json.h"
+#include "base/schema/message_json.h"
 #include "base/clock.h"
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"

@@ -1,6 +1,6 @@
 // `meshctl wait`, which is also the last step of `join` and `cluster init`.
 #include "base/clock.h"
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"

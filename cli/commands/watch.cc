@@ -8,8 +8,8 @@
 #include <cstdio>
 #include <cstdlib>
 
-#include "base/file.h"
-#include "base/spawn.h"
+#include "base/os/file.h"
+#include "base/os/spawn.h"
 #include "cli/child.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"

@@ -9,7 +9,7 @@
 #include <cerrno>
 #include <memory>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "cli/output.h"
 #include "cli/program.h"
 

@@ -9,8 +9,8 @@
 #include <string_view>
 #include <vector>
 
-#include "base/json.h"
-#include "base/regex.h"
+#include "base/text/json.h"
+#include "base/text/regex.h"
 
 namespace mesh::cli {
 

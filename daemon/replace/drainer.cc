@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "daemon/memory_file.h"
 #include "daemon/parcel.h"
 

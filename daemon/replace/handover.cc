@@ -7,7 +7,7 @@
 #include <array>
 #include <csignal>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "daemon/memory_file.h"
 #include "daemon/parcel.h"
 #include "model/config_reload.h"

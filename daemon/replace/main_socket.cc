@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "daemon/parcel.h"
 
 namespace mesh::daemon {

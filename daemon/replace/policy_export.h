@@ -7,7 +7,7 @@
 
 #include "agent/proxy/snapshot.h"
 #include "agent/view.h"
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "base/result.h"
 
 namespace mesh::daemon {

@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/restart.h"
 #include "model/tables.h"
 #include "net/packet_socket.h"

@@ -1,6 +1,6 @@
 #include "daemon/replace/standby.h"
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "daemon/gossip_part.h"
 #include "daemon/seed.h"
 #include "net/kept_sockets.h"

@@ -12,7 +12,7 @@
 #include <cstring>
 #include <utility>
 
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "daemon/memory_file.h"
 #include "daemon/reexec.h"
 

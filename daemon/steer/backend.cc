@@ -4,7 +4,7 @@
 
 #include <fmt/core.h>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "base/version.h"
 #include "daemon/steer/capture_programs.h"
 #include "daemon/steer/loopback_address.h"

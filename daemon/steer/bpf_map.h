@@ -10,7 +10,7 @@
 
 #include <fmt/core.h>
 
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "daemon/steer/trouble.h"
 
 namespace mesh::steer {

@@ -12,7 +12,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 
 namespace mesh::steer {
 

@@ -12,8 +12,8 @@
 #include <filesystem>
 
 #include "base/clock.h"
-#include "base/fd.h"
-#include "base/file.h"
+#include "base/os/fd.h"
+#include "base/os/file.h"
 #include "daemon/steer/egress_guard.h"
 #include "daemon/steer/nft_capture.h"
 #include "daemon/steer/nft_egress.h"

@@ -2,7 +2,7 @@
 
 #include <fmt/core.h>
 
-#include "base/json.h"
+#include "base/text/json.h"
 
 namespace mesh::steer {
 

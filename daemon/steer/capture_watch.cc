@@ -13,7 +13,7 @@
 
 #include "agent/registered.h"
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/resolv_conf.h"
 
 namespace mesh::steer {

@@ -8,7 +8,7 @@
 #include <set>
 #include <string>
 
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "daemon/steer/capture.h"

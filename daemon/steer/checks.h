@@ -5,7 +5,7 @@
 #include <optional>
 #include <vector>
 
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "base/result.h"
 #include "daemon/steer/protocol.h"
 #include "net/address.h"

@@ -4,7 +4,7 @@
 #include <array>
 #include <map>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "daemon/steer/bpf_map.h"
 #include "daemon/steer/network_key.h"
 #include "daemon/steer/nft_exposure.h"

@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "agent/registered.h"
-#include "base/json.h"
-#include "base/log.h"
+#include "base/text/json.h"
+#include "base/telemetry/log.h"
 #include "base/version.h"
 #include "cli/command.h"
 #include "cli/help.h"

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <span>
 
-#include "base/fd.h"
+#include "base/os/fd.h"
 
 namespace mesh::steer {
 

@@ -8,7 +8,7 @@
 
 #include <fmt/core.h>
 
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "daemon/steer/nftables.h"
 
 namespace mesh::steer {

@@ -5,7 +5,7 @@
 #include <optional>
 #include <vector>
 
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "base/result.h"
 #include "daemon/steer/capture_programs.h"
 #include "net/cgroup_tree.h"

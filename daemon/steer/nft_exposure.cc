@@ -4,7 +4,7 @@
 
 #include <fmt/core.h>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "daemon/steer/nftables.h"
 
 namespace mesh::steer {

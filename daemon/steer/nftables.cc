@@ -18,8 +18,8 @@
 
 #include <fmt/format.h>
 
-#include "base/fd.h"
-#include "base/log.h"
+#include "base/os/fd.h"
+#include "base/telemetry/log.h"
 #include "daemon/steer/netlink.h"
 
 namespace mesh::steer {

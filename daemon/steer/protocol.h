@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "base/bytes.h"
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/result.h"
 
 namespace mesh::steer {

@@ -2,8 +2,8 @@
 
 #include <sstream>
 
-#include "base/file.h"
-#include "base/log.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
 
 namespace mesh::steer {
 

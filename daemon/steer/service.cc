@@ -9,8 +9,8 @@
 #include <cerrno>
 
 #include "base/clock.h"
-#include "base/descriptor_channel.h"
-#include "base/log.h"
+#include "base/os/descriptor_channel.h"
+#include "base/telemetry/log.h"
 #include "daemon/steer/loopback_address.h"
 #include "net/sockets.h"
 

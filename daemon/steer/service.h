@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/bytes.h"
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "daemon/steer/backend.h"

@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <set>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "cli/program.h"
 
 namespace mesh::steer {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/ascii.h"
-#include "base/base64.h"
+#include "base/text/base64.h"
 #include "net/rpc_grpc.h"
 
 namespace mesh::net {

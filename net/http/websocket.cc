@@ -1,6 +1,6 @@
 #include "net/http/websocket.h"
 
-#include "base/base64.h"
+#include "base/text/base64.h"
 #include "net/crypto.h"
 
 namespace mesh::net {

@@ -30,7 +30,7 @@
 #include <vector>
 
 #include "base/bytes.h"
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "net/byte_stream.h"

@@ -17,7 +17,7 @@
 #include "base/bytes.h"
 #include "base/function.h"
 #include "base/monitor.h"
-#include "base/thread.h"
+#include "base/os/thread.h"
 #include "net/tls/handshake.h"
 #include "net/tls/handshake_schedule.h"
 #include "net/tls/session.h"

@@ -5,7 +5,7 @@
 #include <array>
 #include <chrono>
 
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "net/crypto.h"
 #include "net/tls/certificate.h"
 #include "net/tls/given_authority.h"

@@ -1,6 +1,6 @@
 #include "net/tls/system_roots.h"
 
-#include "base/file.h"
+#include "base/os/file.h"
 
 namespace mesh::net {
 

@@ -12,7 +12,7 @@
 #include <unordered_map>
 
 #include "base/bytes.h"
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "base/monitor.h"
 #include "base/time.h"
 #include "net/crypto.h"

@@ -6,7 +6,7 @@
 #include <array>
 #include <chrono>
 
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "net/crypto.h"
 
 namespace mesh::net {

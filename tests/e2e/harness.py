@@ -151,7 +151,7 @@ class Daemon:
             return log.read()
 
     def complaints(self, lines=12):
-        """The last warnings and errors that meshd wrote (levels as journald knows them, docs in base/log.h)."""
+        """The last warnings and errors that meshd wrote (levels as journald knows them, docs in base/telemetry/log.h)."""
         return "".join([line for line in self.log_text().splitlines(keepends=True) if re.match(r"<[0-4]>", line)][-lines:])
 
     def stop(self, how=signal.SIGINT, seconds=10.0):

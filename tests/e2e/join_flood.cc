@@ -10,7 +10,7 @@
 #include <fmt/core.h>
 
 #include "base/check.h"
-#include "base/file.h"
+#include "base/os/file.h"
 #include "model/join_ticket.h"
 #include "model/protocol.h"
 #include "model/spiffe.h"

@@ -12,7 +12,7 @@
 #include <fmt/core.h>
 
 #include "base/check.h"
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "daemon/steer_client.h"
 #include "net/loop.h"
 #include "net/mesh_range.h"

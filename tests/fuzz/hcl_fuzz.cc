@@ -3,8 +3,8 @@
 #include <cstdint>
 
 #include "base/check.h"
-#include "base/hcl.h"
-#include "base/message_yaml.h"
+#include "base/text/hcl.h"
+#include "base/schema/message_yaml.h"
 #include "model/acl.h"
 #include "model/config.h"
 #include "model/consul_config.h"

@@ -7,7 +7,7 @@
 #include <cstdint>
 
 #include "agent/http_api/api.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/http1/parser.h"
 #include "net/rpc_local.h"
 #include "server/kv_reads.h"

@@ -4,8 +4,8 @@
 #include <string_view>
 
 #include "base/check.h"
-#include "base/json.h"
-#include "base/message_json.h"
+#include "base/text/json.h"
+#include "base/schema/message_json.h"
 #include "model/intention.h"
 #include "model/kv.h"
 #include "model/service.h"

@@ -8,8 +8,8 @@
 #include <system_error>
 #include <vector>
 
-#include "base/base64.h"
-#include "base/file.h"
+#include "base/text/base64.h"
+#include "base/os/file.h"
 #include "tests/fuzz/replay.h"
 
 namespace {

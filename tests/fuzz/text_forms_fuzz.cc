@@ -4,9 +4,9 @@
 #include <string>
 #include <string_view>
 
-#include "base/base64.h"
+#include "base/text/base64.h"
 #include "base/check.h"
-#include "base/utf8.h"
+#include "base/text/utf8.h"
 #include "base/uuid.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {

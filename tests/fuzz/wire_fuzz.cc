@@ -4,7 +4,7 @@
 #include <string_view>
 
 #include "base/check.h"
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "model/check.h"
 #include "model/intention.h"
 #include "model/kv.h"

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "base/check.h"
-#include "base/message_yaml.h"
+#include "base/schema/message_yaml.h"
 #include "model/service.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {

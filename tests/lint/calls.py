@@ -26,12 +26,12 @@ CORES = [
     "net/http1/parse*", "net/http1/codec*", "net/tls/handshake_schedule*",
 ]
 EXCEPT = ["gossip/driver*", "raft/driver*",
-          "model/config.cc",     # includes base/log.h for the names of log levels
+          "model/config.cc",     # includes base/telemetry/log.h for the names of log levels
           "tests/sim/main.cc"]   # tells how long a run took
 CLOCKLESS = ["storage/*", "tests/sim/*"]
 
 CORE_INCLUDES = re.compile(
-    r"base/(clock|log|file|fd|thread|mailbox|metrics)\.h|thread|mutex|condition_variable|random|future|iostream|fstream|"
+    r"base/(clock|mailbox|os/\w+|telemetry/(log|metrics))\.h|thread|mutex|condition_variable|random|future|iostream|fstream|"
     r"filesystem|unistd\.h|fcntl\.h|poll\.h|sys/socket\.h|sys/file\.h|uv\.h|ctime|time\.h|clocale|locale")
 
 _CALL = r"(?<![\w.>:])(?:(?:std)?::)?"  # a free function, not a member and not part of a longer name

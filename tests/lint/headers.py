@@ -39,9 +39,9 @@ NAMES = {
     "base/bytes.h": r"\b(Bytes|ByteView)\b",
     "base/check.h": r"\bD?CHECK\(",
     "base/function.h": r"\bUniqueFunction\b",
-    "base/log.h": r"\bLOG_[A-Z]+\(",
-    "base/message.h": r"\bMESH_(MESSAGE|ENUM)(_TABLE)?\(",
-    "base/metrics.h": r"\b(Counter|Gauge|Histogram|CounterFamily|GaugeFamily|HistogramFamily)\b",
+    "base/telemetry/log.h": r"\bLOG_[A-Z]+\(",
+    "base/schema/message.h": r"\bMESH_(MESSAGE|ENUM)(_TABLE)?\(",
+    "base/telemetry/metrics.h": r"\b(Counter|Gauge|Histogram|CounterFamily|GaugeFamily|HistogramFamily)\b",
     "base/result.h": r"\b(Result<|MESH_TRY)",
     "base/time.h": r"\b(Duration|MonoTime|WallTime)\b",
 }

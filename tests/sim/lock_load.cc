@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "model/kv.h"
 #include "server/levels.h"
 #include "tests/sim/outcome.h"

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "base/rng.h"
 #include "tests/sim/event_queue.h"
 #include "tests/sim/faults.h"

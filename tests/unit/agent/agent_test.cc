@@ -1,7 +1,7 @@
 #include "agent/agent.h"
 
 #include "base/clock.h"
-#include "base/file.h"
+#include "base/os/file.h"
 #include "tests/unit/agent/catalog_rows.h"
 #include "tests/unit/net/net_fixture.h"
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "base/message.h"
+#include "base/schema/message.h"
 #include "net/loop.h"
 #include "net/rpc.h"
 

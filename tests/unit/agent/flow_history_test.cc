@@ -1,7 +1,7 @@
 #include "agent/flow_history.h"
 
 #include "base/clock.h"
-#include "base/file.h"
+#include "base/os/file.h"
 #include "tests/unit/agent/fake_channel.h"
 #include "tests/unit/net/net_fixture.h"
 

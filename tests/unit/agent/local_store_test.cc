@@ -1,7 +1,7 @@
 #include "agent/local_store.h"
 
 #include "agent/record_file.h"
-#include "base/file.h"
+#include "base/os/file.h"
 #include "net/blocking_worker.h"
 #include "tests/unit/net/net_fixture.h"
 

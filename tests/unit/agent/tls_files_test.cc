@@ -1,7 +1,7 @@
 #include "agent/tls_files.h"
 
 #include "base/clock.h"
-#include "base/file.h"
+#include "base/os/file.h"
 #include "net/crypto.h"
 #include "net/tls/identity.h"
 #include "tests/unit/net/net_fixture.h"

@@ -1,10 +1,10 @@
 // Where the keys of jwt-providers come from: the entry itself, a file, http and https.
 #include "agent/token_keys.h"
 
-#include "base/base64.h"
+#include "base/text/base64.h"
 #include "base/clock.h"
-#include "base/file.h"
-#include "base/message_json.h"
+#include "base/os/file.h"
+#include "base/schema/message_json.h"
 #include "net/crypto.h"
 #include "net/tls/certificate.h"
 #include "net/tls/identity.h"

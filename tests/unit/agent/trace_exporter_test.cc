@@ -1,7 +1,7 @@
 // A collector over a real socket. That its bytes are right is judged by tests/e2e/traces_test.py.
 #include "agent/trace_exporter.h"
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "net/http1/server.h"
 #include "tests/unit/net/net_fixture.h"
 

@@ -3,7 +3,7 @@
 #include <atomic>
 #include <memory>
 
-#include "base/thread.h"
+#include "base/os/thread.h"
 #include "tests/test.h"
 
 namespace mesh::mailbox_test {

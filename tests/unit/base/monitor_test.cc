@@ -2,7 +2,7 @@
 
 #include <vector>
 
-#include "base/thread.h"
+#include "base/os/thread.h"
 #include "tests/test.h"
 
 namespace mesh::monitor_test {

@@ -1,4 +1,4 @@
-#include "base/file.h"
+#include "base/os/file.h"
 #include "cli/adopt/config_file.h"
 #include "cli/adopt/peers.h"
 #include "cli/adopt/port_speech.h"

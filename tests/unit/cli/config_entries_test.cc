@@ -2,7 +2,7 @@
 
 #include <fmt/ranges.h>
 
-#include "base/message_json.h"
+#include "base/schema/message_json.h"
 #include "cli/policy_file.h"
 #include "tests/test.h"
 

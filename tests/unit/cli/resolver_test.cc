@@ -1,7 +1,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "cli/resolver_files.h"
 #include "cli/resolver_plan.h"
 #include "net/resolv_conf.h"

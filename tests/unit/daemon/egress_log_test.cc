@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "tests/test.h"
 
 namespace mesh::daemon::egress_log_test {

@@ -1,7 +1,7 @@
 // GossipPart on real sockets of 127.0.0.x, one loop.
 #include "daemon/gossip_part.h"
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "base/rng.h"
 #include "daemon/gossip_peers.h"
 #include "model/gossip_keys.h"

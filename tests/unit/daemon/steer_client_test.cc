@@ -5,8 +5,8 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "base/file.h"
-#include "base/thread.h"
+#include "base/os/file.h"
+#include "base/os/thread.h"
 #include "daemon/steer/service.h"
 #include "net/sockets.h"
 #include "tests/unit/net/net_fixture.h"

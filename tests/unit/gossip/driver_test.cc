@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "base/metrics.h"
+#include "base/telemetry/metrics.h"
 #include "base/rng.h"
 #include "gossip/driver.h"
 #include "net/connect_error.h"

@@ -1,6 +1,6 @@
 #include "model/consul_config.h"
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "cli/config_files.h"
 #include "model/config.h"
 #include "tests/test.h"

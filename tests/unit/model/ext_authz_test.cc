@@ -2,7 +2,7 @@
 
 #include <fmt/ranges.h>
 
-#include "base/message_json.h"
+#include "base/schema/message_json.h"
 #include "model/config_entry.h"
 #include "model/route_chain.h"
 #include "tests/test.h"

@@ -2,8 +2,8 @@
 
 #include <fmt/ranges.h>
 
-#include "base/message_json.h"
-#include "base/message_yaml.h"
+#include "base/schema/message_json.h"
+#include "base/schema/message_yaml.h"
 #include "model/route_text.h"
 #include "tests/test.h"
 

@@ -1,8 +1,8 @@
 #include "model/join_ticket.h"
 
-#include "base/base64.h"
+#include "base/text/base64.h"
 #include "base/hash.h"
-#include "base/message_json.h"
+#include "base/schema/message_json.h"
 #include "tests/test.h"
 
 namespace mesh::model::join_ticket_test {

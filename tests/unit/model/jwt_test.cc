@@ -1,8 +1,8 @@
 // Tokens and key sets as text, and the configuration that names them. Signatures: tests/unit/proxy/tokens_test.cc.
 
-#include "base/base64.h"
-#include "base/jwt.h"
-#include "base/message_json.h"
+#include "base/text/base64.h"
+#include "base/text/jwt.h"
+#include "base/schema/message_json.h"
 #include "model/authorize.h"
 #include "model/config_entry.h"
 #include "tests/test.h"

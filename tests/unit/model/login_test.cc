@@ -1,6 +1,6 @@
 #include "model/login.h"
 
-#include "base/message_json.h"
+#include "base/schema/message_json.h"
 #include "tests/test.h"
 
 namespace mesh::model::login_test {

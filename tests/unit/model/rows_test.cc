@@ -1,5 +1,5 @@
 // The other rows of the catalog: their JSON is what Consul's clients read.
-#include "base/message_json.h"
+#include "base/schema/message_json.h"
 #include "model/authority.h"
 #include "model/check.h"
 #include "model/intention.h"

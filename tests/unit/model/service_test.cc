@@ -1,7 +1,7 @@
 #include "model/service.h"
 
-#include "base/message_json.h"
-#include "base/message_yaml.h"
+#include "base/schema/message_json.h"
+#include "base/schema/message_yaml.h"
 #include "tests/test.h"
 
 namespace mesh::model::service_test {

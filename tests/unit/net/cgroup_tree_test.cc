@@ -2,7 +2,7 @@
 
 #include <sys/stat.h>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "tests/test.h"
 
 namespace mesh::net::cgroup_tree_test {

@@ -2,7 +2,7 @@
 
 #include <functional>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "net/http1/clients.h"
 #include "tests/unit/net/net_fixture.h"
 

@@ -2,7 +2,7 @@
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 
-#include "base/base64.h"
+#include "base/text/base64.h"
 #include "net/http/grpc_web.h"
 #include "net/http/pool.h"
 #include "net/http/stream.h"

@@ -3,7 +3,7 @@
 #include <csignal>
 #include <vector>
 
-#include "base/thread.h"
+#include "base/os/thread.h"
 #include "net/signal.h"
 #include "net/timer.h"
 #include "tests/unit/net/net_fixture.h"

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "base/thread.h"
+#include "base/os/thread.h"
 #include "net/rpc.h"
 #include "net/rpc_http2.h"
 #include "net/rpc_local.h"

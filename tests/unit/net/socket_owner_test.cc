@@ -9,7 +9,7 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "net/sockets.h"
 #include "tests/test.h"
 

@@ -3,7 +3,7 @@
 
 #include <filesystem>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "net/port_owner.h"
 #include "net/tcp.h"
 #include "net/tcp_limits.h"

@@ -5,7 +5,7 @@
 
 #include <cerrno>
 
-#include "base/fd.h"
+#include "base/os/fd.h"
 #include "net/sockets.h"
 #include "tests/test.h"
 

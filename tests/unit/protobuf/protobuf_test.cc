@@ -9,7 +9,7 @@
 #include <array>
 #include <memory>
 
-#include "base/proto_text.h"
+#include "base/schema/proto_text.h"
 #include "model/authority.h"
 #include "model/check.h"
 #include "model/intention.h"

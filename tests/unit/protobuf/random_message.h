@@ -1,8 +1,8 @@
 // Random messages of any field table, for tests that compare two codecs.
 #pragma once
 
-#include "base/message.h"
-#include "base/message_access.h"
+#include "base/schema/message.h"
+#include "base/schema/message_access.h"
 #include "base/rng.h"
 
 namespace mesh {

@@ -1,6 +1,6 @@
 // HTTP through the data plane: each request to an instance of its own, and policy for each.
 #include "agent/proxy/handed_connection.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "agent/proxy/http_call.h"
 #include "net/http/websocket.h"
 #include "tests/unit/proxy/http_site.h"

@@ -1,7 +1,7 @@
 // Traces through the data plane: what programs are told, and which spans there are. tests/e2e/traces_test.py has the bytes read by
 // OpenTelemetry's own decoder.
 #include "agent/proxy/span_box.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "tests/unit/proxy/http_site.h"
 
 namespace mesh::proxy::http_trace_test {

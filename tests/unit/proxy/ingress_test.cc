@@ -1,6 +1,6 @@
 // Clients from outside the mesh.
 #include "agent/proxy/ingress.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "tests/unit/net/tls/hello_bytes.h"
 #include "tests/unit/proxy/proxy_fixture.h"
 

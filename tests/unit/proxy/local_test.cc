@@ -5,9 +5,9 @@
 #include <functional>
 
 #include "agent/proxy/caller_header.h"
-#include "base/file.h"
-#include "base/log.h"
-#include "base/thread.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
+#include "base/os/thread.h"
 #include "tests/unit/proxy/proxy_fixture.h"
 
 namespace mesh::proxy::local_test {

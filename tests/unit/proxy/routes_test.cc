@@ -1,7 +1,7 @@
 // What configuration entries do to requests and connections on their way.
 #include "agent/proxy/http_call.h"
-#include "base/base64.h"
-#include "base/log.h"
+#include "base/text/base64.h"
+#include "base/telemetry/log.h"
 #include "tests/unit/net/http2_frames.h"
 #include "tests/unit/proxy/http_site.h"
 

@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "base/base64.h"
+#include "base/text/base64.h"
 #include "base/bytes.h"
 
 namespace mesh::proxy::tokens {

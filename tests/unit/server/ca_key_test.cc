@@ -2,7 +2,7 @@
 
 #include <sys/stat.h>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "tests/test.h"
 
 namespace mesh::server::ca_key_test {

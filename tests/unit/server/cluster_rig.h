@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "base/file.h"
-#include "base/metrics.h"
+#include "base/os/file.h"
+#include "base/telemetry/metrics.h"
 #include "model/spiffe.h"
 #include "net/rpc_tls.h"
 #include "server/join_cluster.h"

@@ -3,7 +3,7 @@
 #include <filesystem>
 
 #include "base/clock.h"
-#include "base/file.h"
+#include "base/os/file.h"
 #include "net/tls/identity.h"
 #include "model/spiffe.h"
 #include "server/identity.h"

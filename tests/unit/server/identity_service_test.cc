@@ -1,9 +1,9 @@
 // Join, Sign and tokens over RPC, on a whole server: what a host gets, and what it is refused.
 #include "server/identity_service.h"
 
-#include "base/base64.h"
+#include "base/text/base64.h"
 #include "base/clock.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "base/mailbox.h"
 #include "model/join_ticket.h"
 #include "model/spiffe.h"

@@ -4,7 +4,7 @@
 
 #include <filesystem>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "server/ca_key.h"
 #include "server/create_cluster.h"
 #include "server/server_folder.h"

@@ -1,7 +1,7 @@
 // The keys of gossip over RPC, on a whole server: hosts that ask, and an operator who changes them.
 #include "server/keyring_service.h"
 
-#include "base/base64.h"
+#include "base/text/base64.h"
 #include "gossip/driver_key.h"
 #include "model/gossip_keys.h"
 #include "tests/unit/server/join_rig.h"

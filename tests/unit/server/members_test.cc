@@ -4,7 +4,7 @@
 #include <map>
 #include <set>
 
-#include "base/message_json.h"
+#include "base/schema/message_json.h"
 #include "tests/test.h"
 #include "tests/unit/server/command_maker.h"
 

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "base/uuid.h"
 #include "net/rpc_local.h"
 #include "server/create_cluster.h"

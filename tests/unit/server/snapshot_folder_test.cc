@@ -1,6 +1,6 @@
 #include "server/snapshot_folder.h"
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "model/snapshot_file.h"
 #include "tests/test.h"
 #include "tests/unit/server/command_maker.h"

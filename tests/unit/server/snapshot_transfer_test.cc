@@ -2,7 +2,7 @@
 
 #include <atomic>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "storage/rocks_tables.h"
 #include "tests/test.h"
 #include "tests/unit/server/command_maker.h"

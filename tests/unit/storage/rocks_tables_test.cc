@@ -4,7 +4,7 @@
 #include <fstream>
 #include <map>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "tests/sim/sim_tables.h"
 #include "tests/test.h"
 

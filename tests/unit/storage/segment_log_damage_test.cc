@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <map>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "base/hash.h"
 #include "storage/posix_disk.h"
 #include "tests/test.h"

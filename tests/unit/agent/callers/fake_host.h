@@ -6,7 +6,7 @@
 #include <string>
 
 #include "agent/callers/host_view.h"
-#include "base/file.h"
+#include "base/os/file.h"
 #include "tests/test.h"
 
 namespace mesh::agent {

@@ -1,7 +1,7 @@
 #include "agent/dns/catalog_zone.h"
 
 #include "agent/dns/answer.h"
-#include "base/wire.h"
+#include "base/schema/wire.h"
 #include "tests/test.h"
 #include "tests/unit/agent/dns/dns_text.h"
 

@@ -1,6 +1,6 @@
 #include "tests/unit/agent/http_api/api_fixture.h"
 
-#include "base/wire.h"
+#include "base/schema/wire.h"
 #include "net/crypto.h"
 
 namespace mesh::agent {

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "agent/http_api/api.h"
-#include "base/file.h"
+#include "base/os/file.h"
 #include "model/catalog.h"
 #include "model/tables.h"
 #include "net/http1/client.h"

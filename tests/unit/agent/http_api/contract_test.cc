@@ -7,7 +7,7 @@
 #include <sstream>
 
 #include "agent/http_api/routes.h"
-#include "base/log.h"
+#include "base/telemetry/log.h"
 #include "tests/unit/agent/http_api/api_fixture.h"
 
 namespace mesh::agent::contract_test {

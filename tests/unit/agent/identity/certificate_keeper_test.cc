@@ -2,7 +2,7 @@
 
 #include <atomic>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "net/blocking_worker.h"
 #include "tests/unit/agent/fake_channel.h"
 #include "tests/unit/agent/identity/authority.h"

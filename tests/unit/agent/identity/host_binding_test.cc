@@ -1,6 +1,6 @@
 #include "agent/identity/host_binding.h"
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "tests/test.h"
 
 namespace mesh::agent::host_binding_test {

@@ -1,9 +1,9 @@
 // The Join call over real sockets and TLS: a listener as servers have it, on a thread of its own.
 #include "agent/identity/join.h"
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "base/mailbox.h"
-#include "base/thread.h"
+#include "base/os/thread.h"
 #include "model/protocol.h"
 #include "net/loop.h"
 #include "net/rpc_tls.h"

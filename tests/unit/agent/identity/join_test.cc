@@ -2,7 +2,7 @@
 
 #include <functional>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "model/protocol.h"
 #include "tests/unit/agent/identity/authority.h"
 

@@ -5,7 +5,7 @@
 #include <filesystem>
 
 #include "agent/identity/service_file.h"
-#include "base/file.h"
+#include "base/os/file.h"
 #include "tests/unit/agent/identity/authority.h"
 
 namespace mesh::agent::node_files_test {

@@ -1,6 +1,6 @@
 #include "net/tls/certificate.h"
 
-#include "base/time_text.h"
+#include "base/text/time_text.h"
 #include "tests/unit/net/tls/openssl_process.h"
 #include "tests/unit/net/tls/tls_fixture.h"
 

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "base/file.h"
+#include "base/os/file.h"
 #include "tests/unit/net/net_fixture.h"
 
 extern char** environ;

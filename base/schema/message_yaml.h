@@ -1,0 +1,28 @@
+// Messages from YAML, by their field tables; every fault is collected, none ends the reading. Names are read as in
+// JSON (snake_case is the documented spelling). Unknown names are always faults, with their near miss. Any thread.
+#pragma once
+
+#include <string_view>
+#include <vector>
+
+#include "base/schema/message.h"
+#include "base/text/yaml.h"
+
+namespace mesh {
+
+struct FromYamlOptions {
+  bool allow_idle = false;  // what says nothing may have an unknown name, see message_tree.h
+};
+
+void read_yaml_message(const YamlNode& node, std::string_view file, const MessageTable& table, void* message,
+                       std::vector<YamlFinding>& findings, const FromYamlOptions& options);
+
+// The message is complete if and only if nothing was added to `findings`.
+template <Message M>
+[[nodiscard]] M from_yaml(const YamlNode& node, std::string_view file, std::vector<YamlFinding>& findings, const FromYamlOptions& options = {}) {
+  M message{};
+  read_yaml_message(node, file, M::table(), &message, findings, options);
+  return message;
+}
+
+}  // namespace mesh
