@@ -10,7 +10,7 @@
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
 #include "model/names.h"
-#include "model/token.h"
+#include "model/identity/token.h"
 
 namespace mesh::agent {
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/telemetry/log.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 
 namespace mesh::agent {
 

@@ -8,8 +8,8 @@
 #include <memory>
 
 #include "base/time.h"
-#include "model/canary.h"
-#include "model/catalog.h"
+#include "model/routing/canary.h"
+#include "model/catalog/catalog.h"
 #include "net/loop.h"
 #include "net/rpc.h"
 #include "net/timer.h"

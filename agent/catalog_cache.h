@@ -18,7 +18,7 @@
 #include "base/schema/message.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "model/catalog.h"
+#include "model/catalog/catalog.h"
 #include "net/timer.h"
 
 namespace mesh::net {

@@ -12,8 +12,8 @@
 #include "base/function.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "model/check.h"
-#include "model/service.h"
+#include "model/service/check.h"
+#include "model/service/service.h"
 
 namespace mesh::agent {
 

@@ -13,7 +13,7 @@
 #include "agent/proxy/flow_tally.h"
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
-#include "model/flow.h"
+#include "model/telemetry/flow.h"
 #include "net/blocking_worker.h"
 #include "net/loop.h"
 #include "net/rpc.h"

@@ -18,10 +18,10 @@
 
 #include "base/persistent_map.h"
 #include "base/result.h"
-#include "model/check.h"
+#include "model/service/check.h"
 #include "model/names.h"
-#include "model/node.h"
-#include "model/service.h"
+#include "model/service/node.h"
+#include "model/service/service.h"
 
 namespace mesh::agent {
 

@@ -7,7 +7,7 @@
 #include "base/text/json.h"
 #include "base/schema/message_json.h"
 #include "model/names.h"
-#include "model/selectors.h"
+#include "model/service/selectors.h"
 
 namespace mesh::agent {
 

@@ -19,8 +19,8 @@
 #include "agent/callers/accounts.h"
 #include "agent/local_state.h"
 #include "agent/proxy/snapshot.h"
-#include "model/catalog.h"
-#include "model/gateway.h"
+#include "model/catalog/catalog.h"
+#include "model/routing/gateway.h"
 
 namespace mesh::agent {
 

@@ -8,7 +8,7 @@
 
 #include "agent/proxy/cluster_rates.h"
 #include "base/telemetry/metrics.h"
-#include "model/catalog.h"
+#include "model/catalog/catalog.h"
 #include "net/loop.h"
 #include "net/rpc.h"
 #include "net/timer.h"

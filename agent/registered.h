@@ -10,7 +10,7 @@
 #include "agent/proxy/registered_address.h"
 #include "base/result.h"
 #include "base/strong.h"
-#include "model/service.h"
+#include "model/service/service.h"
 #include "net/address.h"
 #include "net/ip_network.h"
 

@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "agent/registered.h"
-#include "model/catalog.h"
+#include "model/catalog/catalog.h"
 
 namespace mesh::agent {
 

@@ -17,8 +17,8 @@
 #include "base/function.h"
 #include "base/rng.h"
 #include "base/time.h"
-#include "model/catalog.h"
-#include "model/protocol.h"
+#include "model/catalog/catalog.h"
+#include "model/rpc/protocol.h"
 #include "net/rpc.h"
 #include "net/timer.h"
 

@@ -1,4 +1,4 @@
-// RolloutReports: tells the leader which policy this agent has (model/rollout.h): when that changes, and once in each term. One call at a
+// RolloutReports: tells the leader which policy this agent has (model/policy/rollout.h): when that changes, and once in each term. One call at a
 // time; one that fails is made again at the next event. Agent loop; the client outlives this.
 #pragma once
 

@@ -12,7 +12,7 @@
 #include "base/function.h"
 #include "base/result.h"
 #include "base/rng.h"
-#include "model/spiffe.h"
+#include "model/identity/spiffe.h"
 #include "net/address.h"
 #include "net/rpc.h"
 #include "net/rpc_redial.h"

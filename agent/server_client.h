@@ -21,12 +21,12 @@
 #include "base/result.h"
 #include "base/rng.h"
 #include "base/time.h"
-#include "model/command.h"
-#include "model/flow.h"
-#include "model/history.h"
-#include "model/login.h"
-#include "model/protocol.h"
-#include "model/rollout.h"
+#include "model/rpc/command.h"
+#include "model/telemetry/flow.h"
+#include "model/catalog/history.h"
+#include "model/acl/login.h"
+#include "model/rpc/protocol.h"
+#include "model/policy/rollout.h"
 #include "net/rpc.h"
 
 namespace mesh::net {

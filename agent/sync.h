@@ -18,8 +18,8 @@
 #include "base/result.h"
 #include "base/rng.h"
 #include "base/time.h"
-#include "model/catalog.h"
-#include "model/command.h"
+#include "model/catalog/catalog.h"
+#include "model/rpc/command.h"
 
 namespace mesh::agent {
 

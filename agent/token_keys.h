@@ -19,7 +19,7 @@
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
 #include "base/rng.h"
-#include "model/catalog.h"
+#include "model/catalog/catalog.h"
 #include "net/blocking_worker.h"
 #include "net/document_fetch.h"
 #include "net/timer.h"

@@ -11,7 +11,7 @@
 #include "agent/member.h"
 #include "agent/user_events.h"
 #include "base/time.h"
-#include "model/catalog.h"
+#include "model/catalog/catalog.h"
 
 namespace mesh::agent {
 

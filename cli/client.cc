@@ -11,7 +11,7 @@
 #include "base/os/fd.h"
 #include "base/text/time_text.h"
 #include "cli/output.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "net/http1/client.h"
 #include "net/loop.h"
 #include "net/sockets.h"

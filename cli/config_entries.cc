@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/schema/message_json.h"
 #include "model/names.h"
-#include "model/route_chain.h"
+#include "model/routing/route_chain.h"
 
 namespace mesh::cli {
 namespace {

@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "base/result.h"
-#include "model/catalog.h"
-#include "model/config_entry.h"
+#include "model/catalog/catalog.h"
+#include "model/routing/config_entry.h"
 
 namespace mesh::cli {
 

@@ -1,4 +1,4 @@
-// Reads the configuration files for meshctl and the daemons; model/config.h parses them. Blocking; any
+// Reads the configuration files for meshctl and the daemons; model/config/config.h parses them. Blocking; any
 // thread.
 #pragma once
 
@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/result.h"
-#include "model/config.h"
+#include "model/config/config.h"
 
 namespace mesh::cli {
 

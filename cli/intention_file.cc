@@ -6,7 +6,7 @@
 
 #include "base/schema/message_json.h"
 #include "cli/output.h"
-#include "model/intention_check.h"
+#include "model/policy/intention_check.h"
 #include "model/names.h"
 
 namespace mesh::cli {

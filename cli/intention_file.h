@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "cli/config_entries.h"
-#include "model/service_intentions.h"
+#include "model/policy/service_intentions.h"
 
 namespace mesh::cli {
 

@@ -5,8 +5,8 @@
 #include <set>
 
 #include "cli/output.h"
-#include "model/flow_policy.h"
-#include "model/intention_check.h"
+#include "model/telemetry/flow_policy.h"
+#include "model/policy/intention_check.h"
 #include "model/names.h"
 
 namespace mesh::cli {

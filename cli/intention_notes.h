@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "model/grant.h"
-#include "model/intention.h"
+#include "model/policy/grant.h"
+#include "model/policy/intention.h"
 
 namespace mesh::cli {
 

@@ -6,7 +6,7 @@
 #include "base/schema/message_yaml.h"
 #include "cli/short_form.h"
 #include "model/names.h"
-#include "model/service_intentions.h"
+#include "model/policy/service_intentions.h"
 
 namespace mesh::cli {
 namespace {

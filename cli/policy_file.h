@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "base/result.h"
-#include "model/config_entry.h"
-#include "model/intention.h"
+#include "model/routing/config_entry.h"
+#include "model/policy/intention.h"
 
 namespace mesh::cli {
 

@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "model/config_entry.h"
-#include "model/service_intentions.h"
+#include "model/routing/config_entry.h"
+#include "model/policy/service_intentions.h"
 
 namespace mesh::cli {
 

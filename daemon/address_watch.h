@@ -7,7 +7,7 @@
 
 #include "agent/doctor/facts.h"
 #include "base/function.h"
-#include "model/config.h"
+#include "model/config/config.h"
 #include "net/address.h"
 #include "net/timer.h"
 

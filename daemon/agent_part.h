@@ -21,7 +21,7 @@
 #include "daemon/gossip_part.h"
 #include "daemon/mesh_part.h"
 #include "daemon/server_discovery.h"
-#include "model/config.h"
+#include "model/config/config.h"
 #include "net/loop.h"
 #include "net/rpc.h"
 

@@ -16,7 +16,7 @@
 #include "daemon/https_files.h"
 #include "daemon/line_log.h"
 #include "daemon/loop_thread.h"
-#include "model/config.h"
+#include "model/config/config.h"
 #include "net/http1/server.h"
 #include "net/rpc.h"
 #include "net/timer.h"

@@ -4,7 +4,7 @@
 
 #include "base/result.h"
 #include "cli/command.h"
-#include "model/config.h"
+#include "model/config/config.h"
 
 namespace mesh::daemon {
 

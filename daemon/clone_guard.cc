@@ -10,7 +10,7 @@
 #include "cli/fence.h"
 #include "daemon/gossip_peers.h"
 #include "gossip/driver.h"
-#include "model/gossip_keys.h"
+#include "model/cluster/gossip_keys.h"
 #include "net/crypto.h"
 #include "net/loop.h"
 #include "net/own_address.h"

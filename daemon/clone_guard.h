@@ -12,7 +12,7 @@
 #include "agent/doctor/facts.h"
 #include "agent/identity/host_binding.h"
 #include "gossip/driver_query.h"
-#include "model/config.h"
+#include "model/config/config.h"
 #include "net/timer.h"
 
 namespace mesh::daemon {

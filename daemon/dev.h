@@ -3,7 +3,7 @@
 #pragma once
 
 #include "base/result.h"
-#include "model/config.h"
+#include "model/config/config.h"
 
 namespace mesh::daemon {
 

@@ -7,7 +7,7 @@
 
 #include "agent/doctor/facts.h"
 #include "agent/view.h"
-#include "model/config.h"
+#include "model/config/config.h"
 #include "net/address.h"
 
 namespace mesh::daemon {

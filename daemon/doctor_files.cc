@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "base/text/time_text.h"
 #include "daemon/https_files.h"
-#include "model/config_reload.h"
+#include "model/config/config_reload.h"
 #include "net/own_address.h"
 #include "net/port_owner.h"
 

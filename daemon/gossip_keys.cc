@@ -4,7 +4,7 @@
 
 #include "base/telemetry/log.h"
 #include "gossip/driver_key.h"
-#include "model/gossip_keys.h"
+#include "model/cluster/gossip_keys.h"
 #include "net/loop.h"
 
 namespace mesh::daemon {

@@ -8,7 +8,7 @@
 #include "base/uuid.h"
 #include "base/version.h"
 #include "daemon/gossip_peers.h"
-#include "model/gossip_keys.h"
+#include "model/cluster/gossip_keys.h"
 #include "model/names.h"
 
 namespace mesh::daemon {

@@ -20,7 +20,7 @@
 #include "daemon/clone_guard.h"
 #include "daemon/member_search.h"
 #include "gossip/driver.h"
-#include "model/config.h"
+#include "model/config/config.h"
 #include "net/blocking_worker.h"
 #include "net/loop.h"
 #include "net/timer.h"
@@ -64,7 +64,7 @@ class GossipPart final : private gossip::DriverObserver {
   void set_servers(const std::vector<std::string>& servers);
   // Gossip addresses from server discovery. They replace the `join` entries that they were resolved from.
   void set_discovered(const std::vector<std::string>& addresses);
-  // Other keys of the pool (model/gossip_keys.h), at once.
+  // Other keys of the pool (model/cluster/gossip_keys.h), at once.
   void set_keys(ByteView keys);
   // The current view, for finding agents after a restore and for ignoring removed servers.
   void update(agent::AgentViewPtr view);

@@ -7,7 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
-#include "model/config.h"
+#include "model/config/config.h"
 #include "net/blocking_worker.h"
 #include "net/timer.h"
 #include "net/tls/handshake.h"

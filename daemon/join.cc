@@ -11,8 +11,8 @@
 #include "cli/fence.h"
 #include "daemon/host_config.h"
 #include "daemon/membership.h"
-#include "model/join_source.h"
-#include "model/join_ticket.h"
+#include "model/config/join_source.h"
+#include "model/identity/join_ticket.h"
 
 namespace mesh::daemon {
 namespace {

@@ -17,7 +17,7 @@
 #include "base/mailbox.h"
 #include "base/result.h"
 #include "base/os/thread.h"
-#include "model/config.h"
+#include "model/config/config.h"
 
 namespace mesh::daemon {
 

@@ -10,7 +10,7 @@
 
 #include "agent/member.h"
 #include "base/time.h"
-#include "model/catalog.h"
+#include "model/catalog/catalog.h"
 #include "net/address.h"
 
 namespace mesh::daemon {

@@ -7,8 +7,8 @@
 
 #include "agent/identity/node_files.h"
 #include "base/result.h"
-#include "model/config.h"
-#include "model/protocol.h"
+#include "model/config/config.h"
+#include "model/rpc/protocol.h"
 
 namespace mesh::daemon {
 

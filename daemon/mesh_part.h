@@ -34,7 +34,7 @@
 #include "daemon/loop_thread.h"
 #include "daemon/registered_writer.h"
 #include "daemon/steer_client.h"
-#include "model/config.h"
+#include "model/config/config.h"
 #include "net/loop.h"
 #include "net/timer.h"
 #include "net/tls/handshake.h"

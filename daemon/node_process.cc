@@ -12,7 +12,7 @@
 #include "daemon/host_config.h"
 #include "daemon/process_metrics.h"
 #include "daemon/seed.h"
-#include "model/config_reload.h"
+#include "model/config/config_reload.h"
 #include "net/kept_sockets.h"
 #include "net/p256.h"
 #include "net/sockets.h"

@@ -12,7 +12,7 @@
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "daemon/notify.h"
-#include "model/config.h"
+#include "model/config/config.h"
 #include "net/loop.h"
 #include "net/signal.h"
 #include "net/timer.h"

@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "base/mailbox.h"
-#include "model/spiffe.h"
+#include "model/identity/spiffe.h"
 #include "net/address.h"
 
 namespace mesh::daemon {

@@ -12,7 +12,7 @@
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "daemon/loop_thread.h"
-#include "model/config.h"
+#include "model/config/config.h"
 #include "net/rpc.h"
 #include "net/rpc_local.h"
 #include "net/rpc_tls.h"

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "model/names.h"
-#include "model/service.h"
+#include "model/service/service.h"
 
 namespace mesh::model {
 

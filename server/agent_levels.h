@@ -1,6 +1,6 @@
 // Which security rules each agent can enforce.
 //
-// An agent's level is the command level (model/command.h) of its release. The agent sends it when it joins
+// An agent's level is the command level (model/rpc/command.h) of its release. The agent sends it when it joins
 // and in every rollout report, and the servers store it in the member's row. Release 0.1 does not report a
 // level and counts as level 2. An agent ignores rules above its level, so the servers keep the two apart:
 //

@@ -8,8 +8,8 @@
 #include <string>
 
 #include "base/result.h"
-#include "model/command.h"
-#include "model/snapshot_file.h"
+#include "model/rpc/command.h"
+#include "model/catalog/snapshot_file.h"
 #include "server/transaction.h"
 
 namespace mesh::server {

@@ -1,7 +1,7 @@
 // Tokens, policies and roles, and the mode of the API.
 #include "base/text/time_text.h"
 #include "model/names.h"
-#include "model/permit.h"
+#include "model/acl/permit.h"
 #include "server/apply.h"
 
 namespace mesh::server {

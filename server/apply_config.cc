@@ -1,5 +1,5 @@
 // Configuration entries: where requests to a service go.
-#include "model/route_chain.h"
+#include "model/routing/route_chain.h"
 #include "server/apply.h"
 
 namespace mesh::server {

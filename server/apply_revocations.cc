@@ -1,5 +1,5 @@
 // Adds certificates to the revocation list and removes expired entries.
-#include "model/config.h"
+#include "model/config/config.h"
 #include "server/agent_levels.h"
 #include "server/apply.h"
 

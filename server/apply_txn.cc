@@ -1,5 +1,5 @@
 // Transactions. Every operation is tried, so that all errors are told; their words are Consul's.
-#include "model/txn.h"
+#include "model/rpc/txn.h"
 #include "server/apply.h"
 
 namespace mesh::server {

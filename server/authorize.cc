@@ -2,8 +2,8 @@
 
 #include "base/clock.h"
 #include "model/names.h"
-#include "model/permit.h"
-#include "model/protocol.h"
+#include "model/acl/permit.h"
+#include "model/rpc/protocol.h"
 #include "net/crypto.h"
 #include "server/members.h"
 

@@ -6,7 +6,7 @@
 //            its node and services; results of external checks; leaving. Beside that what the anonymous token may
 //   Joining  the Join call
 //
-// A call with a token is somebody's who asked one of these: it may what the token may (model/rights.h), and nothing else. A member that
+// A call with a token is somebody's who asked one of these: it may what the token may (model/acl/rights.h), and nothing else. A member that
 // was revoked may do nothing but ask for that again.
 #pragma once
 
@@ -14,11 +14,11 @@
 #include <string>
 
 #include "base/result.h"
-#include "model/catalog.h"
-#include "model/command.h"
-#include "model/member.h"
-#include "model/protocol.h"
-#include "model/rights.h"
+#include "model/catalog/catalog.h"
+#include "model/rpc/command.h"
+#include "model/cluster/member.h"
+#include "model/rpc/protocol.h"
+#include "model/acl/rights.h"
 #include "net/rpc.h"
 #include "server/state.h"
 

@@ -1,8 +1,8 @@
 // copy_as_new_cluster (backup_restore.h).
 #include <utility>
 
-#include "model/gossip_keys.h"
-#include "model/spiffe.h"
+#include "model/cluster/gossip_keys.h"
+#include "model/identity/spiffe.h"
 #include "net/crypto.h"
 #include "net/random_uuid.h"
 #include "server/apply.h"

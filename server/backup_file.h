@@ -9,7 +9,7 @@
 #include "base/schema/message.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "model/snapshot_file.h"
+#include "model/catalog/snapshot_file.h"
 
 namespace mesh::server {
 

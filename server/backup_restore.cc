@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/text/time_text.h"
-#include "model/gossip_keys.h"
+#include "model/cluster/gossip_keys.h"
 #include "model/names.h"
 #include "net/crypto.h"
 #include "net/random_uuid.h"

@@ -14,7 +14,7 @@
 
 #include "base/function.h"
 #include "base/result.h"
-#include "model/command.h"
+#include "model/rpc/command.h"
 #include "net/blocking_worker.h"
 #include "net/tls/certificate.h"
 #include "server/ca_key.h"

@@ -7,7 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
-#include "model/authority.h"
+#include "model/identity/authority.h"
 
 namespace mesh::server {
 

@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 #include "base/telemetry/log.h"
-#include "model/spiffe.h"
+#include "model/identity/spiffe.h"
 #include "server/authorize.h"
 #include "server/certificate_list.h"
 #include "server/leaf_plan.h"

@@ -14,7 +14,7 @@
 
 #include <string>
 
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "net/rpc.h"
 #include "server/leader_calls.h"
 #include "server/rpc_transport.h"

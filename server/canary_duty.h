@@ -11,7 +11,7 @@
 #include <string>
 
 #include "base/telemetry/metrics.h"
-#include "model/canary.h"
+#include "model/routing/canary.h"
 #include "net/rpc.h"
 #include "net/timer.h"
 #include "server/canary_plan.h"

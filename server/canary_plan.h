@@ -1,4 +1,4 @@
-// What becomes of a canary (model/canary.h), by what was counted in its present step. A core: pure functions; time and counts are arguments.
+// What becomes of a canary (model/routing/canary.h), by what was counted in its present step. A core: pure functions; time and counts are arguments.
 //
 // The canary is compared with the other splits, in the same time, so that a fault that all of them share is not blamed on it. Figures
 // are taken for what they may be by chance: a few requests prove nothing.
@@ -11,7 +11,7 @@
 #include <string>
 
 #include "base/time.h"
-#include "model/canary.h"
+#include "model/routing/canary.h"
 
 namespace mesh::server {
 

@@ -1,7 +1,7 @@
 // Lists the unexpired certificates that the CA has issued, and the revocation list. Pure; any thread.
 #pragma once
 
-#include "model/revocation.h"
+#include "model/identity/revocation.h"
 #include "server/state.h"
 
 namespace mesh::server {

@@ -10,8 +10,8 @@
 
 #include "base/result.h"
 #include "base/time.h"
-#include "model/authority.h"
-#include "model/command.h"
+#include "model/identity/authority.h"
+#include "model/rpc/command.h"
 
 namespace mesh::server {
 

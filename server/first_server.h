@@ -7,8 +7,8 @@
 
 #include "base/result.h"
 #include "base/time.h"
-#include "model/authority.h"
-#include "model/member.h"
+#include "model/identity/authority.h"
+#include "model/cluster/member.h"
 #include "server/create_cluster.h"
 
 namespace mesh::server {

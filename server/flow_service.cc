@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "base/clock.h"
-#include "model/authorize.h"
+#include "model/policy/authorize.h"
 #include "model/names.h"
-#include "model/path_template.h"
-#include "model/token.h"
+#include "model/telemetry/path_template.h"
+#include "model/identity/token.h"
 #include "server/authorize.h"
 
 namespace mesh::server {

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "base/telemetry/metrics.h"
-#include "model/flow.h"
+#include "model/telemetry/flow.h"
 #include "net/rpc.h"
 #include "server/leader_calls.h"
 #include "server/service_parts.h"

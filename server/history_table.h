@@ -1,10 +1,10 @@
-// HistoryTable: one version of the history (model/history.h), and what a command adds to it. Copies are versions (O(1)). Deterministic.
+// HistoryTable: one version of the history (model/catalog/history.h), and what a command adds to it. Copies are versions (O(1)). Deterministic.
 #pragma once
 
 #include <array>
 
-#include "model/history.h"
-#include "model/row_table.h"
+#include "model/catalog/history.h"
+#include "model/catalog/row_table.h"
 
 namespace mesh::server {
 

@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "base/uuid.h"
-#include "model/join_ticket.h"
+#include "model/identity/join_ticket.h"
 #include "model/names.h"
 #include "net/crypto.h"
 #include "net/random_uuid.h"

@@ -1,4 +1,4 @@
-// IdentityService: Join, Sign, TokenCheck, JoinTokenCreate, JoinTokenList (model/protocol.h): who is let in and gets which
+// IdentityService: Join, Sign, TokenCheck, JoinTokenCreate, JoinTokenList (model/rpc/protocol.h): who is let in and gets which
 // certificate. Only a leader answers them; other servers pass them on (LeaderCalls).
 //
 //   request -> may this caller? -> read the CSR (worker) -> may this key? -> propose Admit or LeafIssued -> committed and
@@ -19,8 +19,8 @@
 
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
-#include "model/join_ticket.h"
-#include "model/protocol.h"
+#include "model/identity/join_ticket.h"
+#include "model/rpc/protocol.h"
 #include "net/rpc.h"
 #include "server/late_refusals.h"
 #include "server/leader_calls.h"

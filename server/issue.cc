@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "base/telemetry/log.h"
-#include "model/gateway.h"
+#include "model/routing/gateway.h"
 #include "net/crypto.h"
 #include "server/members.h"
 #include "server/server_status.h"

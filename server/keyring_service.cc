@@ -8,7 +8,7 @@
 #include "base/text/base64.h"
 #include "base/telemetry/log.h"
 #include "gossip/driver_key.h"
-#include "model/gossip_keys.h"
+#include "model/cluster/gossip_keys.h"
 #include "server/authorize.h"
 #include "server/state_machine.h"
 
@@ -61,7 +61,7 @@ void KeyringService::serve(net::RpcServer& server, LeaderCalls& calls) {
       });
 }
 
-// All of them, as in model/gossip_keys.h.
+// All of them, as in model/cluster/gossip_keys.h.
 Result<Bytes> KeyringService::keys() const {
   if (!parts_.host.serves()) return error(Code::Unavailable, "this server is not the leader");
   const model::SealedKey* sealed = parts_.state().sealed_key(model::kGossipKeyId);

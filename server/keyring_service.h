@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "net/rpc.h"
 #include "net/timer.h"
 #include "server/leader_calls.h"

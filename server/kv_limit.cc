@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "base/telemetry/log.h"
-#include "model/protocol.h"
-#include "model/txn.h"
+#include "model/rpc/protocol.h"
+#include "model/rpc/txn.h"
 
 namespace mesh::server {
 

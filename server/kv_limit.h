@@ -10,7 +10,7 @@
 
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
-#include "model/command.h"
+#include "model/rpc/command.h"
 #include "server/kv_table.h"
 
 namespace mesh::server {

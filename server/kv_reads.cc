@@ -7,8 +7,8 @@
 
 #include "base/check.h"
 #include "base/mutant.h"
-#include "model/permit.h"
-#include "model/txn.h"
+#include "model/acl/permit.h"
+#include "model/rpc/txn.h"
 #include "server/apply.h"
 #include "server/authorize.h"
 

@@ -19,7 +19,7 @@
 
 #include "base/fair_quota.h"
 #include "base/time.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "net/loop.h"
 #include "net/rpc.h"
 #include "net/timer.h"

@@ -9,7 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/persistent_set.h"
-#include "model/kv.h"
+#include "model/kv/kv.h"
 
 namespace mesh::server {
 

@@ -13,8 +13,8 @@
 
 #include "base/persistent_map.h"
 #include "base/persistent_set.h"
-#include "model/kv.h"
-#include "model/row_table.h"
+#include "model/kv/kv.h"
+#include "model/catalog/row_table.h"
 #include "server/kv_row.h"
 
 namespace mesh::server {

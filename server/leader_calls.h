@@ -22,7 +22,7 @@
 #include <string>
 
 #include "base/function.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "net/loop.h"
 #include "net/rpc.h"
 #include "net/timer.h"

@@ -4,7 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
-#include "model/spiffe.h"
+#include "model/identity/spiffe.h"
 #include "server/root.h"
 
 namespace mesh::server {

@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "base/time.h"
-#include "model/authority.h"
-#include "model/token.h"
+#include "model/identity/authority.h"
+#include "model/identity/token.h"
 #include "net/tls/certificate.h"
 
 namespace mesh::server {

@@ -1,4 +1,4 @@
-// Command levels (model/command.h) keep servers of two adjacent releases in one cluster: what the older one does not know is
+// Command levels (model/rpc/command.h) keep servers of two adjacent releases in one cluster: what the older one does not know is
 // refused until every server tells that it applies it. Then the leader raises the cluster's level, through the log, for good:
 // from there on no server of the older release can take part. Pure; the driver is server/membership_duty.h.
 #pragma once
@@ -7,8 +7,8 @@
 #include <optional>
 
 #include "base/result.h"
-#include "model/command.h"
-#include "model/token.h"
+#include "model/rpc/command.h"
+#include "model/identity/token.h"
 #include "server/membership_plan.h"
 #include "server/state.h"
 

@@ -8,7 +8,7 @@
 #include <optional>
 #include <vector>
 
-#include "model/acl.h"
+#include "model/acl/acl.h"
 #include "net/blocking_worker.h"
 #include "net/document_fetch.h"
 #include "net/key_set.h"

@@ -1,4 +1,4 @@
-// LoginService: the leader's side of a login (model/login.h): claims, signature, binding rules, and then the command that makes the token.
+// LoginService: the leader's side of a login (model/acl/login.h): claims, signature, binding rules, and then the command that makes the token.
 //
 // Thread: the raft loop. Everything that it is given outlives it. Limit: kLoginsPerSecond, since anybody may ask and a signature costs the
 // loop up to 2 ms; more: Overloaded.
@@ -9,7 +9,7 @@
 #include <optional>
 #include <string>
 
-#include "model/login.h"
+#include "model/acl/login.h"
 #include "server/leader_calls.h"
 #include "server/login_keys.h"
 #include "server/service_parts.h"

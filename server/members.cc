@@ -4,7 +4,7 @@
 
 #include "base/bytes.h"
 #include "model/names.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "net/crypto.h"
 #include "server/agent_levels.h"
 #include "server/levels.h"

@@ -5,7 +5,7 @@
 
 #include "base/result.h"
 #include "base/time.h"
-#include "model/command.h"
+#include "model/rpc/command.h"
 #include "net/rpc.h"
 #include "raft/configuration.h"
 #include "server/state.h"

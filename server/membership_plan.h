@@ -27,9 +27,9 @@
 
 #include "base/result.h"
 #include "base/time.h"
-#include "model/autopilot.h"
-#include "model/reap.h"
-#include "model/server.h"
+#include "model/cluster/autopilot.h"
+#include "model/cluster/reap.h"
+#include "model/cluster/server.h"
 #include "raft/core.h"
 #include "raft/event.h"
 #include "raft/types.h"

@@ -19,7 +19,7 @@
 
 #include "base/time.h"
 #include "gossip/member.h"
-#include "model/command.h"
+#include "model/rpc/command.h"
 #include "server/state.h"
 
 namespace mesh::server {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "model/snapshot_file.h"
+#include "model/catalog/snapshot_file.h"
 
 namespace mesh::server {
 

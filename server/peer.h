@@ -3,7 +3,7 @@
 #pragma once
 
 #include "base/result.h"
-#include "model/spiffe.h"
+#include "model/identity/spiffe.h"
 #include "net/rpc.h"
 #include "net/tls/certificate.h"
 

@@ -1,8 +1,8 @@
 #include "server/policy_change.h"
 
 #include "base/telemetry/log.h"
-#include "model/attribution.h"
-#include "model/intention_check.h"
+#include "model/acl/attribution.h"
+#include "model/policy/intention_check.h"
 #include "server/levels.h"
 
 namespace mesh::server {

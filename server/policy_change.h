@@ -9,7 +9,7 @@
 #include "base/bytes.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "model/command.h"
+#include "model/rpc/command.h"
 #include "server/authorize.h"
 #include "server/state.h"
 

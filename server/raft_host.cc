@@ -6,7 +6,7 @@
 #include "base/telemetry/log.h"
 #include "base/rng.h"
 #include "base/os/thread.h"
-#include "model/tables.h"
+#include "model/catalog/tables.h"
 #include "raft/configuration.h"
 
 namespace mesh::server {

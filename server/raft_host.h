@@ -40,7 +40,7 @@
 #include "base/function.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "net/loop.h"
 #include "net/timer.h"
 #include "raft/core.h"

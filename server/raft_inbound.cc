@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/telemetry/log.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 
 namespace mesh::server {
 

@@ -5,7 +5,7 @@
 #include <variant>
 
 #include "base/telemetry/log.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "net/loop.h"
 
 namespace mesh::server {

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "model/names.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "server/authorize.h"
 
 namespace mesh::server {

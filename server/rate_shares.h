@@ -1,4 +1,4 @@
-// Who has which part of a rate limit that holds over all instances of a service (model/rate_share.h). A core: time is an argument.
+// Who has which part of a rate limit that holds over all instances of a service (model/routing/rate_share.h). A core: time is an argument.
 //
 // Hosts tell each second how much they are asked for. Who is asked for little gets that, the others the same for each instance of theirs
 // (max-min fairness); what nobody asks for is shared by instances, so that a host can grow. A host gets more only once others have been
@@ -14,7 +14,7 @@
 
 #include "base/result.h"
 #include "base/time.h"
-#include "model/rate_share.h"
+#include "model/routing/rate_share.h"
 
 namespace mesh::server {
 

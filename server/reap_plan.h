@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/time.h"
-#include "model/reap.h"
+#include "model/cluster/reap.h"
 #include "server/membership_plan.h"
 #include "server/node_health.h"
 #include "server/state.h"

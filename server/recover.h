@@ -18,7 +18,7 @@
 #include "base/schema/message.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "model/server.h"
+#include "model/cluster/server.h"
 
 namespace mesh::server {
 

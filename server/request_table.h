@@ -11,8 +11,8 @@
 #include "base/schema/message.h"
 #include "base/persistent_set.h"
 #include "base/result.h"
-#include "model/command.h"
-#include "model/row_table.h"
+#include "model/rpc/command.h"
+#include "model/catalog/row_table.h"
 
 namespace mesh::server {
 

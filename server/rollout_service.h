@@ -1,4 +1,4 @@
-// RolloutService: which member has which policy (model/rollout.h), at the leader. In memory alone: agents tell each new one.
+// RolloutService: which member has which policy (model/policy/rollout.h), at the leader. In memory alone: agents tell each new one.
 // A report also carries the agent's level, which is replicated (server/agent_levels.h).
 //
 // Thread: the raft loop. Everything that it is given outlives it. Limit: one row for each member.
@@ -7,7 +7,7 @@
 #include <map>
 #include <string>
 
-#include "model/rollout.h"
+#include "model/policy/rollout.h"
 #include "server/leader_calls.h"
 #include "server/service_parts.h"
 

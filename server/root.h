@@ -8,7 +8,7 @@
 
 #include "base/result.h"
 #include "base/time.h"
-#include "model/authority.h"
+#include "model/identity/authority.h"
 #include "net/tls/certificate.h"
 
 namespace mesh::server {

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "base/time.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "server/state.h"
 
 namespace mesh::server {

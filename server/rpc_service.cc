@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/clock.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "net/crypto.h"
 #include "server/levels.h"
 #include "server/members.h"

@@ -1,4 +1,4 @@
-// RpcService: what agents ask of a server (model/protocol.h).
+// RpcService: what agents ask of a server (model/rpc/protocol.h).
 //
 //   Apply    checks the command, puts in the leader's time and random bytes, proposes it, answers its result
 //   Barrier  answers an index that a fresh enough answer must have reached; callers that wait share one quorum round

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/telemetry/log.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 
 namespace mesh::server {
 

@@ -7,7 +7,7 @@
 #include <list>
 #include <memory>
 
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "net/loop.h"
 #include "net/rpc.h"
 #include "server/state.h"

@@ -5,8 +5,8 @@
 #include <cstdint>
 
 #include "base/bytes.h"
-#include "model/row_table.h"
-#include "model/snapshot_file.h"
+#include "model/catalog/row_table.h"
+#include "model/catalog/snapshot_file.h"
 #include "server/state.h"
 
 namespace mesh::server {

@@ -4,7 +4,7 @@
 
 #include "base/telemetry/log.h"
 #include "base/uuid.h"
-#include "model/spiffe.h"
+#include "model/identity/spiffe.h"
 #include "net/loop.h"
 #include "net/rpc_tls.h"
 #include "server/create_cluster.h"

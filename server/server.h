@@ -13,7 +13,7 @@
 #include "base/os/file.h"
 #include "base/function.h"
 #include "base/result.h"
-#include "model/command.h"
+#include "model/rpc/command.h"
 #include "net/loop.h"
 #include "net/rpc.h"
 #include "net/timer.h"

@@ -7,7 +7,7 @@
 
 #include "base/result.h"
 #include "base/time.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "raft/core.h"
 #include "server/state.h"
 

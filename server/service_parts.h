@@ -8,7 +8,7 @@
 
 #include "base/schema/message.h"
 #include "base/telemetry/metrics.h"
-#include "model/command.h"
+#include "model/rpc/command.h"
 #include "net/loop.h"
 #include "net/rpc.h"
 #include "server/ca.h"

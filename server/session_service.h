@@ -7,7 +7,7 @@
 #pragma once
 
 #include "base/telemetry/metrics.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "net/rpc.h"
 #include "net/timer.h"
 #include "server/leader_calls.h"

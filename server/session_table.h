@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "base/persistent_map.h"
-#include "model/row_table.h"
-#include "model/session.h"
+#include "model/catalog/row_table.h"
+#include "model/kv/session.h"
 
 namespace mesh::server {
 

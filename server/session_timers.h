@@ -16,7 +16,7 @@
 #include <utility>
 
 #include "base/time.h"
-#include "model/command.h"
+#include "model/rpc/command.h"
 #include "server/state.h"
 
 namespace mesh::server {

@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "base/schema/message.h"
-#include "model/tables.h"
+#include "model/catalog/tables.h"
 #include "raft/actions.h"
 #include "raft/event.h"
 #include "raft/state_machine.h"

@@ -6,7 +6,7 @@
 // skipping it would let replicas differ.
 #pragma once
 
-#include "model/command.h"
+#include "model/rpc/command.h"
 #include "raft/state_machine.h"
 #include "server/state.h"
 

@@ -11,7 +11,7 @@
 #include "base/schema/message.h"
 #include "base/time.h"
 #include "base/uuid.h"
-#include "model/tables.h"
+#include "model/catalog/tables.h"
 #include "server/state.h"
 
 namespace mesh::server {

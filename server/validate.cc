@@ -6,12 +6,12 @@
 
 #include "base/text/time_text.h"
 #include "base/uuid.h"
-#include "model/intention_check.h"
-#include "model/kv.h"
+#include "model/policy/intention_check.h"
+#include "model/kv/kv.h"
 #include "model/names.h"
-#include "model/protocol.h"
-#include "model/revocation.h"
-#include "model/txn.h"
+#include "model/rpc/protocol.h"
+#include "model/identity/revocation.h"
+#include "model/rpc/txn.h"
 #include "net/address.h"
 #include "server/login_keys.h"
 

@@ -4,9 +4,9 @@
 #pragma once
 
 #include "base/result.h"
-#include "model/check.h"
-#include "model/command.h"
-#include "model/service.h"
+#include "model/service/check.h"
+#include "model/rpc/command.h"
+#include "model/service/service.h"
 
 namespace mesh::server {
 

@@ -17,8 +17,8 @@
 
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
-#include "model/catalog.h"
-#include "model/protocol.h"
+#include "model/catalog/catalog.h"
+#include "model/rpc/protocol.h"
 #include "net/loop.h"
 #include "net/rpc.h"
 #include "net/timer.h"

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "base/rng.h"
-#include "model/command.h"
+#include "model/rpc/command.h"
 
 namespace mesh {
 

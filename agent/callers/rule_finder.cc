@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <set>
 
-#include "model/shared_unit.h"
+#include "model/service/shared_unit.h"
 
 namespace mesh::agent {
 

@@ -4,7 +4,7 @@
 // service is guarded from then on, whether or not such a process runs.
 // Without: the unit of the process that listens on the service's first port that anybody listens on, and in it that process's
 // user unless it is root (whose workers have another); not a unit that another service has too or that is known to start
-// programs of many (model/shared_unit.h). Where there is no such unit: that process's user, if it is not root and no other service
+// programs of many (model/service/shared_unit.h). Where there is no such unit: that process's user, if it is not root and no other service
 // has it. What was found last holds while nobody listens, so that a program which restarts is known before it listens again.
 //
 // Of two rules the narrower decides: a deeper cgroup, then a written user, then a written rule before a default.
@@ -22,7 +22,7 @@
 #include "agent/callers/accounts.h"
 #include "agent/callers/host_view.h"
 #include "agent/proxy/process_rules.h"
-#include "model/service.h"
+#include "model/service/service.h"
 #include "net/address.h"
 
 namespace mesh::agent {

@@ -4,7 +4,7 @@
 
 #include "agent/checks/run.h"
 #include "agent/local_state.h"
-#include "model/catalog.h"
+#include "model/catalog/catalog.h"
 
 namespace mesh::agent {
 

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "model/check.h"
+#include "model/service/check.h"
 #include "net/reach.h"
 #include "net/timer.h"
 #include "net/tls/handshake.h"

@@ -9,7 +9,7 @@
 
 #include "agent/checks/runner.h"
 #include "agent/server_client.h"
-#include "model/catalog.h"
+#include "model/catalog/catalog.h"
 
 namespace mesh::agent {
 

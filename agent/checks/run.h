@@ -1,13 +1,13 @@
 // One run of a check: the seam between the runner and the kinds of check.
 //
 // To add a kind of check: a class like HttpRun or TcpRun, a branch in CheckRunner::start_run, its field in
-// model/check.h.
+// model/service/check.h.
 #pragma once
 
 #include <string>
 
 #include "base/function.h"
-#include "model/check.h"
+#include "model/service/check.h"
 
 namespace mesh::net {
 class Http1Client;

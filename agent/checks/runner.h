@@ -27,7 +27,7 @@
 #include "agent/local_state.h"
 #include "base/function.h"
 #include "base/rng.h"
-#include "model/check.h"
+#include "model/service/check.h"
 #include "model/names.h"
 #include "net/http1/client.h"
 

@@ -19,7 +19,7 @@
 #include <vector>
 
 #include "base/time.h"
-#include "model/check.h"
+#include "model/service/check.h"
 
 namespace mesh::agent {
 

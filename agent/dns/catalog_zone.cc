@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/text/time_text.h"
-#include "model/discovery.h"
+#include "model/catalog/discovery.h"
 #include "model/names.h"
 
 namespace mesh::dns {

@@ -11,8 +11,8 @@
 
 #include "agent/dns/zone.h"
 #include "agent/nearness.h"
-#include "model/catalog.h"
-#include "model/rights.h"
+#include "model/catalog/catalog.h"
+#include "model/acl/rights.h"
 
 namespace mesh::dns {
 

@@ -29,7 +29,7 @@
 #include "base/result.h"
 #include "base/rng.h"
 #include "base/time.h"
-#include "model/config.h"
+#include "model/config/config.h"
 #include "net/address.h"
 #include "net/timer.h"
 

@@ -7,7 +7,7 @@
 #include "agent/doctor/reachability.h"
 #include "agent/view.h"
 #include "base/rng.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 
 namespace mesh::agent::doctor {
 

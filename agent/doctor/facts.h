@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/time.h"
-#include "model/service.h"
+#include "model/service/service.h"
 #include "net/address.h"
 #include "net/port_owner.h"
 

@@ -8,7 +8,7 @@
 
 #include "base/text/shell.h"
 #include "base/time.h"
-#include "model/finding.h"
+#include "model/telemetry/finding.h"
 
 namespace mesh::agent::doctor {
 

@@ -8,7 +8,7 @@
 #include "agent/doctor/finding.h"
 #include "agent/identity/join.h"
 #include "base/text/time_text.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "net/resolv_conf.h"
 
 namespace mesh::agent {

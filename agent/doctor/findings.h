@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "agent/doctor/facts.h"
-#include "model/finding.h"
+#include "model/telemetry/finding.h"
 
 namespace mesh::agent {
 

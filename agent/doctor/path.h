@@ -6,7 +6,7 @@
 
 #include "agent/doctor/finding.h"
 #include "agent/proxy/probe/probe.h"
-#include "model/connection.h"
+#include "model/telemetry/connection.h"
 
 namespace mesh::agent::doctor {
 

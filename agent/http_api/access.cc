@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "base/text/time_text.h"
-#include "model/join_ticket.h"
+#include "model/identity/join_ticket.h"
 #include "net/crypto.h"
 #include "net/ip_network.h"
 

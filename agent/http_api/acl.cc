@@ -8,7 +8,7 @@
 #include "agent/http_api/shapes.h"
 #include "base/text/base64.h"
 #include "base/hash.h"
-#include "model/login.h"
+#include "model/acl/login.h"
 #include "model/names.h"
 #include "net/random_uuid.h"
 

@@ -7,7 +7,7 @@
 #include "agent/http_api/reading.h"
 #include "base/telemetry/log.h"
 #include "base/near_miss.h"
-#include "model/snapshot_file.h"
+#include "model/catalog/snapshot_file.h"
 #include "net/loop.h"
 
 namespace mesh::agent {

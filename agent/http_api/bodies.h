@@ -6,13 +6,13 @@
 
 #include "base/schema/message.h"
 #include "base/time.h"
-#include "model/check.h"
-#include "model/intention.h"
-#include "model/node.h"
-#include "model/protocol.h"
-#include "model/service.h"
-#include "model/session.h"
-#include "model/token.h"
+#include "model/service/check.h"
+#include "model/policy/intention.h"
+#include "model/service/node.h"
+#include "model/rpc/protocol.h"
+#include "model/service/service.h"
+#include "model/kv/session.h"
+#include "model/identity/token.h"
 
 namespace mesh::agent {
 

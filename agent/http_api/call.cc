@@ -4,8 +4,8 @@
 
 #include "agent/http_api/read_headers.h"
 #include "base/text/time_text.h"
-#include "model/permit.h"
-#include "model/protocol.h"
+#include "model/acl/permit.h"
+#include "model/rpc/protocol.h"
 #include "net/loop.h"
 
 namespace mesh::agent {

@@ -24,8 +24,8 @@
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "gossip/user_event.h"
-#include "model/connection.h"
-#include "model/finding.h"
+#include "model/telemetry/connection.h"
+#include "model/telemetry/finding.h"
 #include "net/http1/message.h"
 #include "net/http1/server.h"
 

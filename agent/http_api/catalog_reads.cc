@@ -7,7 +7,7 @@
 #include "agent/http_api/routes.h"
 #include "agent/http_api/shapes.h"
 #include "base/schema/message_json.h"
-#include "model/discovery.h"
+#include "model/catalog/discovery.h"
 #include "model/names.h"
 
 namespace mesh::agent {

@@ -1,7 +1,7 @@
 // Handlers of /v1/mesh/certificates: listing and revoking issued certificates.
 #include "agent/http_api/call.h"
 #include "agent/http_api/routes.h"
-#include "model/revocation.h"
+#include "model/identity/revocation.h"
 
 namespace mesh::agent {
 

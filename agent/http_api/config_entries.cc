@@ -5,10 +5,10 @@
 #include "agent/http_api/service_intentions.h"
 #include "agent/http_api/shapes.h"
 #include "base/schema/message_json.h"
-#include "model/attribution.h"
-#include "model/config_entry.h"
-#include "model/permit.h"
-#include "model/service_intentions.h"
+#include "model/acl/attribution.h"
+#include "model/routing/config_entry.h"
+#include "model/acl/permit.h"
+#include "model/policy/service_intentions.h"
 
 namespace mesh::agent {
 namespace {

@@ -8,8 +8,8 @@
 #include "agent/http_api/routes.h"
 #include "agent/http_api/shapes.h"
 #include "base/schema/message_json.h"
-#include "model/authorize.h"
-#include "model/spiffe.h"
+#include "model/policy/authorize.h"
+#include "model/identity/spiffe.h"
 
 namespace mesh::agent {
 namespace {

@@ -8,7 +8,7 @@
 #include "agent/http_api/shapes.h"
 #include "base/schema/message_json.h"
 #include "model/names.h"
-#include "model/route_chain.h"
+#include "model/routing/route_chain.h"
 
 namespace mesh::agent {
 namespace {

@@ -1,8 +1,8 @@
 // Handlers of the history: /v1/mesh/history. The servers hand it out page by page, whatever is asked for; selecting, and going back in
 // time, is this agent's work, so that it delays no leader.
 #include "base/clock.h"
-#include "model/attribution.h"
-#include "model/history.h"
+#include "model/acl/attribution.h"
+#include "model/catalog/history.h"
 
 #include <map>
 

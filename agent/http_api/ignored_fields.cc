@@ -4,7 +4,7 @@
 
 #include "base/schema/message_tree.h"
 #include "base/text/utf8.h"
-#include "model/unsupported_fields.h"
+#include "model/config/unsupported_fields.h"
 
 namespace mesh::agent {
 namespace {

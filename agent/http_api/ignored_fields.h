@@ -1,5 +1,5 @@
 // Rejects request bodies that would grant more than their author meant once unknown fields are dropped.
-// model/unsupported_fields.h has the rules. Pure; any thread.
+// model/config/unsupported_fields.h has the rules. Pure; any thread.
 #pragma once
 
 #include <span>

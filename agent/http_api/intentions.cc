@@ -9,8 +9,8 @@
 #include "agent/http_api/shapes.h"
 #include "base/ascii.h"
 #include "base/schema/message_json.h"
-#include "model/attribution.h"
-#include "model/authorize.h"
+#include "model/acl/attribution.h"
+#include "model/policy/authorize.h"
 #include "model/names.h"
 
 namespace mesh::agent {

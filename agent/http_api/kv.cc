@@ -3,7 +3,7 @@
 #include "agent/http_api/routes.h"
 #include "base/schema/message_json.h"
 #include "base/text/utf8.h"
-#include "model/kv.h"
+#include "model/kv/kv.h"
 #include "model/names.h"
 
 namespace mesh::agent {

@@ -6,9 +6,9 @@
 #include "agent/http_api/routes.h"
 #include "base/clock.h"
 #include "base/text/time_text.h"
-#include "model/http_match.h"
-#include "model/join_source.h"
-#include "model/join_ticket.h"
+#include "model/routing/http_match.h"
+#include "model/config/join_source.h"
+#include "model/identity/join_ticket.h"
 #include "model/names.h"
 
 namespace mesh::agent {

@@ -4,7 +4,7 @@
 #include "agent/http_api/routes.h"
 #include "agent/http_api/shapes.h"
 #include "base/rng.h"
-#include "model/discovery.h"
+#include "model/catalog/discovery.h"
 #include "net/crypto.h"
 
 namespace mesh::agent {

@@ -6,8 +6,8 @@
 
 #include "agent/http_api/target.h"
 #include "base/time.h"
-#include "model/catalog.h"
-#include "model/protocol.h"
+#include "model/catalog/catalog.h"
+#include "model/rpc/protocol.h"
 #include "net/http1/message.h"
 
 namespace mesh::agent {

@@ -13,7 +13,7 @@
 #include "base/text/filter.h"
 #include "base/text/json.h"
 #include "base/result.h"
-#include "model/rights.h"
+#include "model/acl/rights.h"
 
 namespace mesh::agent {
 

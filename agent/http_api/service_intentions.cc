@@ -7,9 +7,9 @@
 
 #include "agent/http_api/shapes.h"
 #include "base/schema/message_json.h"
-#include "model/intention_check.h"
+#include "model/policy/intention_check.h"
 #include "model/names.h"
-#include "model/service_intentions.h"
+#include "model/policy/service_intentions.h"
 
 namespace mesh::agent {
 namespace {

@@ -6,7 +6,7 @@
 #include "base/schema/message_json.h"
 #include "base/version.h"
 #include "model/names.h"
-#include "model/selectors.h"
+#include "model/service/selectors.h"
 
 namespace mesh::agent {
 namespace {

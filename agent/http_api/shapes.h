@@ -12,7 +12,7 @@
 #include "agent/http_api/target.h"
 #include "agent/local_state.h"
 #include "agent/member.h"
-#include "model/catalog.h"
+#include "model/catalog/catalog.h"
 
 namespace mesh::agent {
 

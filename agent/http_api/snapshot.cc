@@ -4,7 +4,7 @@
 #include "agent/http_api/read_headers.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/snapshot_archive.h"
-#include "model/snapshot_file.h"
+#include "model/catalog/snapshot_file.h"
 #include "net/crypto.h"
 
 namespace mesh::agent {

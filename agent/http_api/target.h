@@ -10,7 +10,7 @@
 
 #include "base/result.h"
 #include "base/time.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "net/address.h"
 #include "net/http1/message.h"
 #include "net/url.h"

@@ -1,5 +1,5 @@
 // The handler of transactions: /v1/txn. One that only reads is a read of the servers, any other a command.
-#include "model/txn.h"
+#include "model/rpc/txn.h"
 
 #include "agent/http_api/call.h"
 #include "agent/http_api/routes.h"

@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
-#include "model/gateway.h"
+#include "model/routing/gateway.h"
 #include "model/names.h"
 #include "net/blocking_worker.h"
 #include "net/crypto.h"

@@ -10,7 +10,7 @@
 // A service's key is new with every certificate, the node's is the one it joined with. While no server answers, everything
 // goes on from what is there, and from the disk after a restart. Services whose name is no mesh name get no certificate.
 //
-// The certificate of a gateway is renewed when its entry has other hosts (model/gateway.h). A revoked one is replaced immediately.
+// The certificate of a gateway is renewed when its entry has other hosts (model/routing/gateway.h). A revoked one is replaced immediately.
 //
 // When another root signs, certificates of the one before are renewed early, at random within kRootChangePerNode for each node of the mesh:
 // servers have the same to do at a time, however many there are.
@@ -41,7 +41,7 @@
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
 #include "base/rng.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "net/timer.h"
 
 namespace mesh::net {

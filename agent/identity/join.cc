@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "base/text/time_text.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "net/crypto.h"
 #include "net/random_uuid.h"
 #include "net/tls/certificate.h"

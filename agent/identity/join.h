@@ -8,7 +8,7 @@
 //   Denied        the token is unknown, used up or expired, or the node was revoked
 //   Conflict      the node's name is taken
 //   Unavailable   no server could be asked; each with its reason, a certificate of another mesh among them
-//   what else the servers say (model/protocol.h), what node_files.h says
+//   what else the servers say (model/rpc/protocol.h), what node_files.h says
 #pragma once
 
 #include <functional>
@@ -19,9 +19,9 @@
 #include "agent/identity/server_lookup.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "model/authority.h"
-#include "model/join_ticket.h"
-#include "model/protocol.h"
+#include "model/identity/authority.h"
+#include "model/identity/join_ticket.h"
+#include "model/rpc/protocol.h"
 
 namespace mesh::agent {
 

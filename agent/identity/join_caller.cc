@@ -4,8 +4,8 @@
 
 #include "agent/server_channel.h"
 #include "base/clock.h"
-#include "model/protocol.h"
-#include "model/spiffe.h"
+#include "model/rpc/protocol.h"
+#include "model/identity/spiffe.h"
 #include "net/loop.h"
 #include "net/rpc_http2.h"
 #include "net/rpc_tls.h"

@@ -13,7 +13,7 @@
 #include "base/text/json.h"
 #include "base/schema/message_json.h"
 #include "base/uuid.h"
-#include "model/gossip_keys.h"
+#include "model/cluster/gossip_keys.h"
 #include "model/names.h"
 
 namespace mesh::agent {

@@ -15,9 +15,9 @@
 
 #include "base/schema/message.h"
 #include "base/result.h"
-#include "model/authority.h"
-#include "model/spiffe.h"
-#include "model/token.h"
+#include "model/identity/authority.h"
+#include "model/identity/spiffe.h"
+#include "model/identity/token.h"
 #include "net/tls/identity.h"
 
 namespace mesh::agent {
@@ -63,7 +63,7 @@ struct RootsNote {
 struct NodeIdentity {
   NodeRecord record;
   std::string key_pem;
-  Bytes gossip_keys;                                 // of the pool, as in model/gossip_keys.h
+  Bytes gossip_keys;                                 // of the pool, as in model/cluster/gossip_keys.h
   std::shared_ptr<const net::TlsIdentity> identity;  // may have expired
   std::shared_ptr<const net::TrustBundle> trust;
   RootsNote roots;

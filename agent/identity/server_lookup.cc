@@ -4,7 +4,7 @@
 #include <optional>
 #include <sstream>
 
-#include "model/config.h"
+#include "model/config/config.h"
 #include "net/loop.h"
 
 namespace mesh::agent {

@@ -10,7 +10,7 @@
 
 #include "agent/checks/program_run.h"
 #include "base/function.h"
-#include "model/join_source.h"
+#include "model/config/join_source.h"
 #include "net/resolver.h"
 #include "net/timer.h"
 

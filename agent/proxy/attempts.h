@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "agent/proxy/candidates.h"
-#include "model/route_chain.h"
+#include "model/routing/route_chain.h"
 
 namespace mesh::proxy {
 

@@ -7,7 +7,7 @@
 #include "agent/proxy/http_trace.h"
 #include "agent/proxy/worker.h"
 #include "base/text/time_text.h"
-#include "model/config_entry.h"
+#include "model/routing/config_entry.h"
 #include "net/rpc_grpc.h"
 
 namespace mesh::proxy {

@@ -1,5 +1,5 @@
 // Authorization: whether an HTTP request may pass to a program of this host, as another program says that service-defaults of the called
-// service name (model/ext_authz.h). That one gets the head of the request: as a service of the mesh, called by the called service like any
+// service name (model/policy/ext_authz.h). That one gets the head of the request: as a service of the mesh, called by the called service like any
 // other, or at a port of this host. Status 2xx lets the request pass; 5xx, no answer or a refusal by the mesh is no decision; any other answer
 // is the client's.
 //
@@ -15,7 +15,7 @@
 
 #include "agent/proxy/budgets.h"
 #include "agent/proxy/connection.h"
-#include "model/ext_authz.h"
+#include "model/policy/ext_authz.h"
 #include "net/http/stream.h"
 #include "net/timer.h"
 

@@ -17,7 +17,7 @@
 #include "agent/proxy/adaptive_limit.h"
 #include "base/monitor.h"
 #include "base/time.h"
-#include "model/service.h"
+#include "model/service/service.h"
 
 namespace mesh::proxy {
 

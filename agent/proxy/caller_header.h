@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "base/bytes.h"
-#include "model/service.h"
+#include "model/service/service.h"
 #include "net/address.h"
 
 namespace mesh::proxy {

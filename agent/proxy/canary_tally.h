@@ -1,4 +1,4 @@
-// CanaryTally: what became of the requests to services with a canary that runs (model/canary.h), of all workers, until the agent takes it
+// CanaryTally: what became of the requests to services with a canary that runs (model/routing/canary.h), of all workers, until the agent takes it
 // to the leader. Any thread: a lock for each such request. Limit: kCanariesToldMax steps of canaries; the requests of more are not counted.
 #pragma once
 
@@ -9,7 +9,7 @@
 
 #include "base/monitor.h"
 #include "base/time.h"
-#include "model/canary.h"
+#include "model/routing/canary.h"
 #include "model/reason_code.h"
 
 namespace mesh::proxy {

@@ -1,5 +1,5 @@
 // The part that this host has of rate limits that hold over all instances of a service (ClusterLevel of RateLimits). The leader says how
-// large it is, by what this host tells it each second (model/rate_share.h); without an answer it moves to what the host's instances would
+// large it is, by what this host tells it each second (model/routing/rate_share.h); without an answer it moves to what the host's instances would
 // have if all had the same. Requests take places of a RateBucket with that part of the rate.
 //
 // Limit: kPartsMax limits; where each caller has its own, those beyond that have one together.
@@ -14,7 +14,7 @@
 #include "agent/proxy/request_rates.h"
 #include "base/monitor.h"
 #include "base/time.h"
-#include "model/rate_share.h"
+#include "model/routing/rate_share.h"
 
 namespace mesh::proxy {
 

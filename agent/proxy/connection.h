@@ -21,9 +21,9 @@
 #include "agent/proxy/rounds.h"
 #include "agent/proxy/snapshot.h"
 #include "base/schema/message.h"
-#include "model/authorize.h"
-#include "model/connection.h"
-#include "model/service.h"
+#include "model/policy/authorize.h"
+#include "model/telemetry/connection.h"
+#include "model/service/service.h"
 #include "net/byte_stream.h"
 
 namespace mesh::proxy {

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "base/text/time_text.h"
-#include "model/route_text.h"
+#include "model/routing/route_text.h"
 
 namespace mesh::proxy {
 

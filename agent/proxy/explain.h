@@ -8,8 +8,8 @@
 
 #include "agent/proxy/caller.h"
 #include "agent/proxy/snapshot.h"
-#include "model/connection.h"
-#include "model/finding.h"
+#include "model/telemetry/connection.h"
+#include "model/telemetry/finding.h"
 
 namespace mesh::proxy {
 

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "agent/proxy/http_call.h"
-#include "model/path_template.h"
+#include "model/telemetry/path_template.h"
 
 namespace mesh::proxy {
 

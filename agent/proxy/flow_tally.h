@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "base/time.h"
-#include "model/authorize.h"
-#include "model/flow.h"
+#include "model/policy/authorize.h"
+#include "model/telemetry/flow.h"
 
 namespace mesh::proxy {
 

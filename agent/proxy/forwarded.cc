@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/ascii.h"
-#include "model/http_match.h"
+#include "model/routing/http_match.h"
 #include "model/names.h"
 
 namespace mesh::proxy {

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "base/schema/message.h"
-#include "model/spiffe.h"
+#include "model/identity/spiffe.h"
 #include "net/address.h"
 #include "net/http1/message.h"
 

@@ -11,7 +11,7 @@
 #include "agent/proxy/relay.h"
 #include "base/os/fd.h"
 #include "base/schema/message.h"
-#include "model/connection.h"
+#include "model/telemetry/connection.h"
 
 namespace mesh::proxy {
 

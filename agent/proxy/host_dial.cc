@@ -2,7 +2,7 @@
 
 #include "base/clock.h"
 #include "base/telemetry/log.h"
-#include "model/spiffe.h"
+#include "model/identity/spiffe.h"
 #include "net/loop.h"
 #include "net/tls/tls_stream.h"
 

@@ -43,7 +43,7 @@ struct HostTarget {
   Duration attempt_time;  // for the host to answer: connect; handshake, once it has begun
 };
 
-// To the agent at this address, as this source (model/authorize.h) that calls the service; alpn and times are for who asks.
+// To the agent at this address, as this source (model/policy/authorize.h) that calls the service; alpn and times are for who asks.
 [[nodiscard]] HostTarget target_for(const ProxySnapshot& snapshot, const std::string& source, const std::string& service, const net::Address& host);
 
 struct SecuredHost {

@@ -16,7 +16,7 @@
 #include "agent/proxy/worker.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
-#include "model/http_match.h"
+#include "model/routing/http_match.h"
 #include "net/http/grpc_web.h"
 #include "net/http/headers.h"
 #include "net/http/websocket.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "agent/proxy/worker.h"
-#include "model/spiffe.h"
+#include "model/identity/spiffe.h"
 #include "net/ip_network.h"
 #include "net/tls/client_hello.h"
 #include "net/tls/tls_stream.h"

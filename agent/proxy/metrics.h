@@ -17,7 +17,7 @@
 #include "agent/proxy/mesh_tax.h"
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
-#include "model/connection.h"
+#include "model/telemetry/connection.h"
 #include "model/reason_code.h"
 
 namespace mesh::proxy {

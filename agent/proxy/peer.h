@@ -9,7 +9,7 @@
 #include "agent/proxy/snapshot.h"
 #include "base/schema/message.h"
 #include "base/result.h"
-#include "model/spiffe.h"
+#include "model/identity/spiffe.h"
 
 namespace mesh::net {
 struct CertificateInfo;
@@ -23,7 +23,7 @@ namespace mesh::proxy {
 // The certificate belongs to the service that is called. Errors: Unauthenticated.
 [[nodiscard]] Status check_called(std::span<const std::string> uris, const model::ClusterName& cluster, const std::string& service);
 
-// Who calls, as model/authorize.h names sources: "web", "node/host-a". A node that the catalog does not know (yet)
+// Who calls, as model/policy/authorize.h names sources: "web", "node/host-a". A node that the catalog does not know (yet)
 // is named by its node id, so only rules for every source or the default can match. Errors: as check_caller.
 [[nodiscard]] Result<std::string> source_of(std::span<const std::string> uris, const ProxySnapshot& snapshot);
 

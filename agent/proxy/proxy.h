@@ -39,8 +39,8 @@
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "model/canary.h"
-#include "model/connection.h"
+#include "model/routing/canary.h"
+#include "model/telemetry/connection.h"
 #include "net/loop.h"
 
 namespace mesh::net {

@@ -15,8 +15,8 @@
 
 #include "base/monitor.h"
 #include "base/time.h"
-#include "model/config_entry.h"
-#include "model/http_match.h"
+#include "model/routing/config_entry.h"
+#include "model/routing/http_match.h"
 
 namespace mesh::proxy {
 

@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "base/time.h"
-#include "model/service.h"
+#include "model/service/service.h"
 #include "net/http1/message.h"
 #include "net/http2/time_headers.h"
 

@@ -24,12 +24,12 @@
 #include "agent/proxy/process_rules.h"
 #include "agent/proxy/registered_address.h"
 #include "agent/proxy/request_rates.h"
-#include "model/authorize.h"
-#include "model/config_entry.h"
+#include "model/policy/authorize.h"
+#include "model/routing/config_entry.h"
 #include "model/ids.h"
 #include "model/names.h"
-#include "model/route_chain.h"
-#include "model/service.h"
+#include "model/routing/route_chain.h"
+#include "model/service/service.h"
 #include "net/address.h"
 #include "net/ip_network.h"
 #include "net/socket_access.h"
@@ -221,7 +221,7 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 [[nodiscard]] std::shared_ptr<const net::TlsIdentity> identity_for(const ProxySnapshot& snapshot,
                                                                    const std::string& source);
 
-// May the source call the service, or make this request? source: as model/authorize.h names it, from a certificate or from the
+// May the source call the service, or make this request? source: as model/policy/authorize.h names it, from a certificate or from the
 // kernel, never from what a peer says of itself.
 [[nodiscard]] model::Decision authorize(const ProxySnapshot& snapshot, std::string_view source, std::string_view destination,
                                         const model::HttpFacts* request = nullptr);

@@ -1,4 +1,4 @@
-// What a service's hash policies make of a request: a number by which it sticks to an instance (model/config_entry.h). Pure; any thread.
+// What a service's hash policies make of a request: a number by which it sticks to an instance (model/routing/config_entry.h). Pure; any thread.
 #pragma once
 
 #include <cstdint>
@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "base/rng.h"
-#include "model/config_entry.h"
-#include "model/http_match.h"
+#include "model/routing/config_entry.h"
+#include "model/routing/http_match.h"
 
 namespace mesh::proxy {
 

@@ -16,7 +16,7 @@
 #include "base/mailbox.h"
 #include "base/monitor.h"
 #include "base/result.h"
-#include "model/tap.h"
+#include "model/telemetry/tap.h"
 #include "net/http1/message.h"
 
 namespace mesh::proxy {

@@ -17,10 +17,10 @@
 
 #include "base/text/jwt.h"
 #include "base/telemetry/metrics.h"
-#include "model/authorize.h"
-#include "model/config_entry.h"
+#include "model/policy/authorize.h"
+#include "model/routing/config_entry.h"
 #include "model/names.h"
-#include "model/route_chain.h"
+#include "model/routing/route_chain.h"
 #include "net/http1/message.h"
 #include "net/key_set.h"
 

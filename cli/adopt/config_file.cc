@@ -6,7 +6,7 @@
 #include "base/os/file.h"
 #include "base/hash.h"
 #include "cli/config_files.h"
-#include "model/config.h"
+#include "model/config/config.h"
 
 namespace mesh::cli {
 namespace {

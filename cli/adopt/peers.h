@@ -7,7 +7,7 @@
 #include "base/result.h"
 #include "cli/adopt/sight.h"
 #include "cli/client.h"
-#include "model/service.h"
+#include "model/service/service.h"
 
 namespace mesh::cli {
 

@@ -9,7 +9,7 @@
 #include "cli/adopt/port_speech.h"
 #include "cli/output.h"
 #include "model/names.h"
-#include "model/shared_unit.h"
+#include "model/service/shared_unit.h"
 
 namespace mesh::cli {
 namespace {

@@ -8,7 +8,7 @@
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "model/acl.h"
+#include "model/acl/acl.h"
 #include "model/names.h"
 
 namespace mesh::cli {

@@ -13,7 +13,7 @@
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/self.h"
-#include "model/config.h"
+#include "model/config/config.h"
 
 namespace mesh::cli {
 namespace {

@@ -7,7 +7,7 @@
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 
 namespace mesh::cli {
 namespace {

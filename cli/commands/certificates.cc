@@ -4,7 +4,7 @@
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "model/revocation.h"
+#include "model/identity/revocation.h"
 
 namespace mesh::cli {
 namespace {

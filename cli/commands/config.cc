@@ -8,8 +8,8 @@
 #include "cli/config_files.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "model/config.h"
-#include "model/consul_config.h"
+#include "model/config/config.h"
+#include "model/config/consul_config.h"
 #include "model/names.h"
 #include "net/crypto.h"
 

@@ -10,7 +10,7 @@
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "model/connection.h"
+#include "model/telemetry/connection.h"
 #include "net/cgroup_tree.h"
 
 namespace mesh::cli {

@@ -16,7 +16,7 @@
 #include "cli/debug/redactor.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "model/finding.h"
+#include "model/telemetry/finding.h"
 #include "net/gzip.h"
 #include "net/tar.h"
 

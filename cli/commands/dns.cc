@@ -13,7 +13,7 @@
 #include "cli/resolver_look.h"
 #include "cli/resolver_plan.h"
 #include "cli/self.h"
-#include "model/config.h"
+#include "model/config/config.h"
 #include "net/address.h"
 #include "net/mesh_range.h"
 #include "net/resolv_conf.h"

@@ -11,8 +11,8 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "cli/stopped_agent.h"
-#include "model/config.h"
-#include "model/finding.h"
+#include "model/config/config.h"
+#include "model/telemetry/finding.h"
 #include "net/own_address.h"
 #include "net/port_owner.h"
 

@@ -8,7 +8,7 @@
 
 #include "cli/intention_file.h"
 #include "cli/output.h"
-#include "model/route_chain.h"
+#include "model/routing/route_chain.h"
 
 namespace mesh::cli {
 namespace {

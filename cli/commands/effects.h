@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "cli/client.h"
-#include "model/catalog.h"
-#include "model/flow_policy.h"
+#include "model/catalog/catalog.h"
+#include "model/telemetry/flow_policy.h"
 
 namespace mesh::cli {
 

@@ -6,7 +6,7 @@
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "model/flow.h"
+#include "model/telemetry/flow.h"
 
 namespace mesh::cli {
 namespace {

@@ -11,7 +11,7 @@
 #include "cli/fence.h"
 #include "cli/invocation.h"
 #include "cli/program.h"
-#include "model/config.h"
+#include "model/config/config.h"
 
 namespace mesh::cli {
 namespace {

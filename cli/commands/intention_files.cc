@@ -7,7 +7,7 @@
 #include "cli/intention_file.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "model/flow_policy.h"
+#include "model/telemetry/flow_policy.h"
 #include "model/names.h"
 
 namespace mesh::cli {

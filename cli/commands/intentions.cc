@@ -9,7 +9,7 @@
 #include "cli/intention_notes.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "model/grant.h"
+#include "model/policy/grant.h"
 #include "model/names.h"
 
 namespace mesh::cli {

@@ -11,9 +11,9 @@
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "model/join_ticket.h"
+#include "model/identity/join_ticket.h"
 #include "model/names.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 
 namespace mesh::cli {
 namespace {

@@ -2,7 +2,7 @@
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "model/gossip_keys.h"
+#include "model/cluster/gossip_keys.h"
 #include "net/crypto.h"
 
 namespace mesh::cli {

@@ -6,7 +6,7 @@
 
 #include "cli/client.h"
 #include "cli/policy_file.h"
-#include "model/catalog.h"
+#include "model/catalog/catalog.h"
 
 namespace mesh::cli {
 

@@ -1,5 +1,5 @@
 // `meshctl restart`: graceful replacement of this host's daemon.
-#include "model/restart.h"
+#include "model/cluster/restart.h"
 
 #include <cstdlib>
 
@@ -9,7 +9,7 @@
 #include "cli/config_files.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "model/config.h"
+#include "model/config/config.h"
 #include "net/packet_socket.h"
 
 namespace mesh::cli {

@@ -1,5 +1,5 @@
 // meshctl rollout: which nodes have the intentions, entries and policies as they are now.
-#include "model/rollout.h"
+#include "model/policy/rollout.h"
 
 #include <fmt/ranges.h>
 

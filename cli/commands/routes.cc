@@ -6,8 +6,8 @@
 #include "cli/config_entries.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "model/gateway.h"
-#include "model/route_text.h"
+#include "model/routing/gateway.h"
+#include "model/routing/route_text.h"
 
 namespace mesh::cli {
 namespace {

@@ -4,7 +4,7 @@
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "model/config.h"
+#include "model/config/config.h"
 
 namespace mesh::cli {
 namespace {

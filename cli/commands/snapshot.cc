@@ -12,7 +12,7 @@
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "model/snapshot_file.h"
+#include "model/catalog/snapshot_file.h"
 
 namespace mesh::cli {
 namespace {

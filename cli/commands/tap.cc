@@ -6,7 +6,7 @@
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "model/tap.h"
+#include "model/telemetry/tap.h"
 
 namespace mesh::cli {
 namespace {

@@ -1,7 +1,7 @@
 #include "cli/commands/commands.h"
 #include "cli/config_files.h"
 #include "cli/invocation.h"
-#include "model/config.h"
+#include "model/config/config.h"
 
 namespace mesh::cli {
 namespace {

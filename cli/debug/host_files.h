@@ -4,7 +4,7 @@
 #include <string>
 
 #include "base/text/json.h"
-#include "model/config.h"
+#include "model/config/config.h"
 
 namespace mesh::cli {
 

@@ -11,7 +11,7 @@
 #include "agent/trace_exporter.h"
 #include "daemon/replace/policy_export.h"
 #include "daemon/replace/protocol.h"
-#include "model/config.h"
+#include "model/config/config.h"
 
 namespace mesh::daemon {
 

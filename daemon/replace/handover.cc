@@ -10,7 +10,7 @@
 #include "base/telemetry/log.h"
 #include "daemon/memory_file.h"
 #include "daemon/parcel.h"
-#include "model/config_reload.h"
+#include "model/config/config_reload.h"
 #include "net/kept_sockets.h"
 
 namespace mesh::daemon {

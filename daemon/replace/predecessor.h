@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "daemon/replace/protocol.h"
-#include "model/config.h"
+#include "model/config/config.h"
 
 namespace mesh::daemon {
 

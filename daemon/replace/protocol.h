@@ -6,8 +6,8 @@
 #include <string>
 
 #include "base/schema/message.h"
-#include "model/restart.h"
-#include "model/tables.h"
+#include "model/cluster/restart.h"
+#include "model/catalog/tables.h"
 #include "net/packet_socket.h"
 
 namespace mesh::daemon {

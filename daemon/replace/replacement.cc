@@ -7,7 +7,7 @@
 #include "daemon/mesh_part.h"
 #include "daemon/replace/handover.h"
 #include "daemon/replace/predecessor.h"
-#include "model/config_reload.h"
+#include "model/config/config_reload.h"
 
 namespace mesh::daemon {
 

@@ -1,4 +1,4 @@
-// X.509 certificates: read, requested, signed. What a SPIFFE id must look like is the caller's business (model/spiffe.h);
+// X.509 certificates: read, requested, signed. What a SPIFFE id must look like is the caller's business (model/identity/spiffe.h);
 // here a URI is text.
 //
 // Thread: any; values and pure functions. Signing and checking a signature cost 0.2 ms of CPU each, 3 ms without nettle: not for

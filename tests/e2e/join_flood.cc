@@ -11,9 +11,9 @@
 
 #include "base/check.h"
 #include "base/os/file.h"
-#include "model/join_ticket.h"
-#include "model/protocol.h"
-#include "model/spiffe.h"
+#include "model/identity/join_ticket.h"
+#include "model/rpc/protocol.h"
+#include "model/identity/spiffe.h"
 #include "net/crypto.h"
 #include "net/loop.h"
 #include "net/random_uuid.h"

@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
-#include "model/command.h"
+#include "model/rpc/command.h"
 #include "server/state_machine.h"
 
 namespace {

@@ -5,9 +5,9 @@
 #include "base/check.h"
 #include "base/text/hcl.h"
 #include "base/schema/message_yaml.h"
-#include "model/acl.h"
-#include "model/config.h"
-#include "model/consul_config.h"
+#include "model/acl/acl.h"
+#include "model/config/config.h"
+#include "model/config/consul_config.h"
 
 using namespace mesh;
 

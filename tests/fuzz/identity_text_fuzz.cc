@@ -1,7 +1,7 @@
 // Texts that carry identity: a SPIFFE id, a server name, a join token. Whatever is taken is written back as the same thing.
 #include "base/check.h"
-#include "model/join_ticket.h"
-#include "model/spiffe.h"
+#include "model/identity/join_ticket.h"
+#include "model/identity/spiffe.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   using namespace mesh::model;

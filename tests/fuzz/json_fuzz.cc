@@ -6,9 +6,9 @@
 #include "base/check.h"
 #include "base/text/json.h"
 #include "base/schema/message_json.h"
-#include "model/intention.h"
-#include "model/kv.h"
-#include "model/service.h"
+#include "model/policy/intention.h"
+#include "model/kv/kv.h"
+#include "model/service/service.h"
 
 namespace {
 

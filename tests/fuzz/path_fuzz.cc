@@ -5,8 +5,8 @@
 
 #include "base/ascii.h"
 #include "base/check.h"
-#include "model/http_match.h"
-#include "model/path_template.h"
+#include "model/routing/http_match.h"
+#include "model/telemetry/path_template.h"
 
 using namespace mesh;
 

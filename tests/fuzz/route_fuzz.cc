@@ -3,7 +3,7 @@
 #include <cstdint>
 
 #include "base/check.h"
-#include "model/gateway.h"
+#include "model/routing/gateway.h"
 
 using namespace mesh;
 using namespace mesh::model;

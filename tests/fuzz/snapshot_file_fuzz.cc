@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "base/hash.h"
-#include "model/snapshot_file.h"
+#include "model/catalog/snapshot_file.h"
 
 using namespace mesh;
 using namespace mesh::model;

@@ -5,11 +5,11 @@
 
 #include "base/check.h"
 #include "base/schema/message.h"
-#include "model/check.h"
-#include "model/intention.h"
-#include "model/kv.h"
-#include "model/service.h"
-#include "model/token.h"
+#include "model/service/check.h"
+#include "model/policy/intention.h"
+#include "model/kv/kv.h"
+#include "model/service/service.h"
+#include "model/identity/token.h"
 
 namespace {
 

@@ -7,7 +7,7 @@
 
 #include "base/check.h"
 #include "base/schema/message_yaml.h"
-#include "model/service.h"
+#include "model/service/service.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view text(reinterpret_cast<const char*>(data), size);

@@ -26,7 +26,7 @@ CORES = [
     "net/http1/parse*", "net/http1/codec*", "net/tls/handshake_schedule*",
 ]
 EXCEPT = ["gossip/driver*", "raft/driver*",
-          "model/config.cc",     # includes base/telemetry/log.h for the names of log levels
+          "model/config/config.cc",     # includes base/telemetry/log.h for the names of log levels
           "tests/sim/main.cc"]   # tells how long a run took
 CLOCKLESS = ["storage/*", "tests/sim/*"]
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/text/time_text.h"
-#include "model/kv.h"
+#include "model/kv/kv.h"
 #include "server/levels.h"
 #include "tests/sim/outcome.h"
 

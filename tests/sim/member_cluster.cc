@@ -4,7 +4,7 @@
 #include <array>
 #include <utility>
 
-#include "model/snapshot_file.h"
+#include "model/catalog/snapshot_file.h"
 #include "server/levels.h"
 #include "server/members.h"
 #include "server/saved_state.h"

@@ -9,7 +9,7 @@
 #include "agent/catalog_link.h"
 #include "agent/http_api/shared_reads.h"
 #include "agent/server_client.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "tests/random_command.h"
 #include "tests/sim/mesh/readers.h"
 #include "tests/sim/mesh/virtual_loop.h"

@@ -10,8 +10,8 @@
 
 #include "agent/local_state.h"
 #include "base/rng.h"
-#include "model/catalog.h"
-#include "model/command.h"
+#include "model/catalog/catalog.h"
+#include "model/rpc/command.h"
 #include "tests/sim/mesh/mesh_checker.h"
 #include "tests/sim/mesh/mesh_profile.h"
 #include "tests/sim/mesh/rpc_network.h"

@@ -11,7 +11,7 @@
 #include <cstdint>
 #include <map>
 
-#include "model/catalog.h"
+#include "model/catalog/catalog.h"
 #include "tests/sim/network.h"
 
 namespace mesh::sim {

@@ -3,8 +3,8 @@
 
 #include <string>
 
-#include "model/catalog.h"
-#include "model/tables.h"
+#include "model/catalog/catalog.h"
+#include "model/catalog/tables.h"
 #include "tests/test.h"
 
 namespace mesh::agent {

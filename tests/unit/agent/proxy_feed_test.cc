@@ -1,6 +1,6 @@
 #include "agent/proxy_feed.h"
 
-#include "model/tables.h"
+#include "model/catalog/tables.h"
 #include "tests/test.h"
 
 namespace mesh::agent::proxy_feed_test {

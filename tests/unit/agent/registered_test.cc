@@ -1,7 +1,7 @@
 #include "agent/exposure.h"
 #include "agent/local_config.h"
 #include "agent/registered_feed.h"
-#include "model/tables.h"
+#include "model/catalog/tables.h"
 #include "tests/test.h"
 
 namespace mesh::agent::registered_test {

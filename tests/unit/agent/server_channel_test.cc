@@ -1,6 +1,6 @@
 #include "agent/server_channel.h"
 
-#include "model/spiffe.h"
+#include "model/identity/spiffe.h"
 #include "tests/unit/net/rpc_tls_fixture.h"
 
 namespace mesh::agent::server_channel_test {

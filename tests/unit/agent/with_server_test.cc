@@ -3,7 +3,7 @@
 #include "agent/identity/certificate_keeper.h"
 #include "agent/identity/join.h"
 #include "base/clock.h"
-#include "model/join_ticket.h"
+#include "model/identity/join_ticket.h"
 #include "tests/unit/agent/fake_channel.h"
 #include "tests/unit/server/server_rig.h"
 

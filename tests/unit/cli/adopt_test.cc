@@ -4,7 +4,7 @@
 #include "cli/adopt/port_speech.h"
 #include "cli/adopt/proposal.h"
 #include "cli/adopt/watch.h"
-#include "model/config.h"
+#include "model/config/config.h"
 #include "tests/test.h"
 
 namespace mesh::cli::adopt_test {

@@ -4,7 +4,7 @@
 #include "base/os/file.h"
 #include "base/rng.h"
 #include "daemon/gossip_peers.h"
-#include "model/gossip_keys.h"
+#include "model/cluster/gossip_keys.h"
 #include "daemon/clone_guard.h"
 #include "tests/test.h"
 

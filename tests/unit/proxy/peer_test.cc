@@ -1,7 +1,7 @@
 #include "agent/proxy/peer.h"
 
 #include "agent/proxy/caller.h"
-#include "model/spiffe.h"
+#include "model/identity/spiffe.h"
 #include "net/tls/certificate.h"
 #include "net/tls/identity.h"
 #include "tests/test.h"

@@ -9,7 +9,7 @@
 
 #include "agent/proxy/proxy.h"
 #include "base/clock.h"
-#include "model/spiffe.h"
+#include "model/identity/spiffe.h"
 #include "net/crypto.h"
 #include "net/tls/certificate.h"
 #include "net/tls/handshake.h"

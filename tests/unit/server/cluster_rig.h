@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/telemetry/metrics.h"
-#include "model/spiffe.h"
+#include "model/identity/spiffe.h"
 #include "net/rpc_tls.h"
 #include "server/join_cluster.h"
 #include "server/peer.h"

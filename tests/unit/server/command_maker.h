@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "base/rng.h"
-#include "model/command.h"
+#include "model/rpc/command.h"
 #include "server/state_machine.h"
 #include "tests/random_command.h"
 #include "tests/test.h"

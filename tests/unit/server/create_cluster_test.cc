@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "net/tls/identity.h"
-#include "model/spiffe.h"
+#include "model/identity/spiffe.h"
 #include "server/identity.h"
 #include "tests/test.h"
 #include "tests/unit/server/server_rig.h"

@@ -1,4 +1,4 @@
-#include "model/history.h"
+#include "model/catalog/history.h"
 
 #include "tests/unit/server/command_maker.h"
 

@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "model/join_ticket.h"
-#include "model/spiffe.h"
+#include "model/identity/join_ticket.h"
+#include "model/identity/spiffe.h"
 #include "net/crypto.h"
 #include "net/tls/identity.h"
 #include "tests/test.h"

@@ -3,7 +3,7 @@
 
 #include "base/text/base64.h"
 #include "gossip/driver_key.h"
-#include "model/gossip_keys.h"
+#include "model/cluster/gossip_keys.h"
 #include "tests/unit/server/join_rig.h"
 
 namespace mesh::server::keyring_service_test {

@@ -1,6 +1,6 @@
 #include "server/leaf_plan.h"
 
-#include "model/spiffe.h"
+#include "model/identity/spiffe.h"
 #include "tests/test.h"
 
 namespace mesh::server::leaf_plan_test {

@@ -1,6 +1,6 @@
 #include "server/peer.h"
 
-#include "model/spiffe.h"
+#include "model/identity/spiffe.h"
 #include "tests/test.h"
 
 namespace mesh::server::peer_test {

@@ -1,6 +1,6 @@
 // Rules that older agents cannot enforce: node/* and certificate revocations. Also the default action.
-#include "model/authorize.h"
-#include "model/config.h"
+#include "model/policy/authorize.h"
+#include "model/config/config.h"
 #include "server/agent_levels.h"
 #include "server/certificate_list.h"
 #include "server/policy_change.h"

@@ -1,7 +1,7 @@
 #include "server/snapshot_folder.h"
 
 #include "base/os/file.h"
-#include "model/snapshot_file.h"
+#include "model/catalog/snapshot_file.h"
 #include "tests/test.h"
 #include "tests/unit/server/command_maker.h"
 

@@ -1,4 +1,4 @@
-#include "model/txn.h"
+#include "model/rpc/txn.h"
 #include "server/state_machine.h"
 
 #include "tests/test.h"

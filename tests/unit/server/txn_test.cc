@@ -1,4 +1,4 @@
-#include "model/txn.h"
+#include "model/rpc/txn.h"
 
 #include "tests/unit/server/command_maker.h"
 

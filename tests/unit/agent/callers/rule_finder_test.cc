@@ -2,7 +2,7 @@
 
 #include <filesystem>
 
-#include "model/shared_unit.h"
+#include "model/service/shared_unit.h"
 #include "tests/unit/agent/callers/fake_host.h"
 
 namespace mesh::agent::rule_finder_test {

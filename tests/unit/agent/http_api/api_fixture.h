@@ -10,8 +10,8 @@
 
 #include "agent/http_api/api.h"
 #include "base/os/file.h"
-#include "model/catalog.h"
-#include "model/tables.h"
+#include "model/catalog/catalog.h"
+#include "model/catalog/tables.h"
 #include "net/http1/client.h"
 #include "net/http1/server.h"
 #include "net/loop.h"

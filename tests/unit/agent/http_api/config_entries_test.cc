@@ -1,5 +1,5 @@
 // Configuration entries over HTTP, as Consul's clients write and read them.
-#include "model/config_entry.h"
+#include "model/routing/config_entry.h"
 #include "tests/unit/agent/http_api/api_fixture.h"
 
 namespace mesh::agent::config_entries_test {

@@ -1,7 +1,7 @@
 // The whole state out and in over HTTP, and who leads.
 #include "agent/http_api/bodies.h"
 #include "agent/http_api/snapshot_archive.h"
-#include "model/snapshot_file.h"
+#include "model/catalog/snapshot_file.h"
 #include "tests/unit/agent/http_api/api_fixture.h"
 
 namespace mesh::agent::snapshot_test {

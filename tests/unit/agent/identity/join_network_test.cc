@@ -4,7 +4,7 @@
 #include "base/os/file.h"
 #include "base/mailbox.h"
 #include "base/os/thread.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "net/loop.h"
 #include "net/rpc_tls.h"
 #include "tests/unit/agent/identity/authority.h"

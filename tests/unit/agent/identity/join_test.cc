@@ -3,7 +3,7 @@
 #include <functional>
 
 #include "base/os/file.h"
-#include "model/protocol.h"
+#include "model/rpc/protocol.h"
 #include "tests/unit/agent/identity/authority.h"
 
 namespace mesh::agent::join_test {

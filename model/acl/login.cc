@@ -1,0 +1,166 @@
+#include "model/acl/login.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/text/filter.h"
+#include "base/text/time_text.h"
+#include "model/faults.h"
+
+namespace mesh::model {
+
+MESH_MESSAGE_TABLE(JwtLogin, MESH_JWT_LOGIN_FIELDS)
+MESH_MESSAGE_TABLE(AuthMethod, MESH_AUTH_METHOD_FIELDS)
+MESH_MESSAGE_TABLE(AclVariables, MESH_ACL_VARIABLES_FIELDS)
+MESH_ENUM_TABLE(BindType, MESH_BIND_TYPE_VALUES)
+MESH_MESSAGE_TABLE(BindingRule, MESH_BINDING_RULE_FIELDS)
+MESH_MESSAGE_TABLE(LoginRequest, MESH_LOGIN_REQUEST_FIELDS)
+
+namespace {
+
+constexpr Duration kLoginLifeMax = hours(24);  // as Consul
+
+// "${value.NAME}" by what `value_of(NAME)` gives. None: that is empty, or something else stands between ${ and }.
+template <class ValueOf>
+std::optional<std::string> with_values(std::string_view text, const ValueOf& value_of) {
+  constexpr std::string_view kOpening = "${value.";
+  std::string out;
+  for (std::size_t at = text.find("${"); at != text.npos; at = text.find("${")) {
+    const std::size_t end = text.find('}', at);
+    if (end == text.npos || !text.substr(at).starts_with(kOpening)) return std::nullopt;
+    const std::string_view value = value_of(text.substr(at + kOpening.size(), end - at - kOpening.size()));
+    if (value.empty()) return std::nullopt;
+    out.append(text.substr(0, at)).append(value);
+    text.remove_prefix(end + 1);
+  }
+  return out.append(text);
+}
+
+void auth_method_faults(const AuthMethod& method, Faults& faults) {
+  const JwtLogin& config = method.config;
+  if (method.type != "jwt") faults.add("Type: only jwt is offered; it takes an OIDCDiscoveryURL, too");
+  if (int{!config.public_keys.empty()} + !config.jwks_url.empty() + !config.discovery_url.empty() != 1)
+    faults.add("Config: exactly one of JWTValidationPubKeys, JWKSURL and OIDCDiscoveryURL is needed");
+  if (method.token_life != Duration{} && (method.token_life < kAclTokenLifeMin || method.token_life > kLoginLifeMax))
+    faults.add("MaxTokenTTL: {} to {}", format_duration(kAclTokenLifeMin), format_duration(kLoginLifeMax));
+  if (config.leeway < Duration{} || config.leeway > hours(1)) faults.add("ClockSkewLeeway: at most 1h");
+  for (const std::string& name : config.algorithms)
+    if (!enum_from_text<JwtAlgorithm>(name)) faults.add("JWTSupportedAlgs: each is one of RS256, RS384, RS512, PS256, ES256, ES384 and EdDSA");
+  faults.at_most("the bytes of an auth method", encode(method).size(), kAclTextBytesMax);
+}
+
+void binding_rule_faults(const BindingRule& rule, Faults& faults) {
+  if (!rule.selector.empty())
+    if (const auto filter = Filter::compile(rule.selector); !filter.ok()) faults.add("Selector: {}", filter.error().message);
+  const auto any = [](std::string_view) { return std::string_view("x"); };
+  if (rule.name.empty() || !with_values(rule.name, any) || !with_values(rule.variables.name, any)) faults.add("BindName, BindVars: a name is needed, in which ${{value.NAME}} may stand");
+  faults.at_most("the bytes of a binding rule", encode(rule).size(), 2 * kFilterBytesMax);
+}
+
+// By its name, or a JSON pointer without escapes.
+const JsonValue* claim_at(const JsonValue& claims, std::string_view path) {
+  if (!path.starts_with('/')) return claims.find(path);
+  const JsonValue* value = &claims;
+  while (value != nullptr && !path.empty()) {
+    const std::string_view name = path.substr(1, path.find('/', 1) - 1);
+    value = value->find(name);
+    path.remove_prefix(name.size() + 1);
+  }
+  return value;
+}
+
+// Numbers and booleans count as JSON writes them; anything else is empty.
+JsonValue claim_text(const JsonValue* claim) {
+  if (claim == nullptr || claim->is_null() || claim->is_list() || claim->is_object()) return JsonValue(std::string());
+  if (claim->string()) return *claim;
+  std::string text;
+  JsonWriter out(text);
+  write_json(out, *claim);
+  return JsonValue(std::move(text));
+}
+
+// What selectors see.
+JsonValue mapped_claims(const JwtLogin& config, const JsonValue& claims) {
+  JsonMembers values, lists;
+  for (const auto& [path, name] : config.values) values.push_back({name, claim_text(claim_at(claims, path))});
+  for (const auto& [path, name] : config.lists) {
+    const JsonValue* claim = claim_at(claims, path);
+    JsonList items;
+    if (claim != nullptr && !claim->is_list()) items.push_back(claim_text(claim));
+    for (std::size_t i = 0; claim != nullptr && i < claim->items().size(); ++i) items.push_back(claim_text(&claim->items()[i]));
+    lists.push_back({name, JsonValue(std::move(items))});
+  }
+  return JsonValue(JsonMembers{{"value", JsonValue(std::move(values))}, {"list", JsonValue(std::move(lists))}});
+}
+
+void bind_rule(const Catalog& catalog, const BindingRule& rule, const JsonValue& values, AclObject& token) {
+  const auto value_of = [&values](std::string_view name) { return values.find(name) == nullptr ? std::string_view() : values.find(name)->string().value_or(""); };
+  const auto name = with_values(rule.name, value_of), variable = with_values(rule.variables.name, value_of);
+  if (!name || !variable) return;
+  const auto link = [&](AclKind kind, std::vector<AclLink>& links) {
+    if (const AclObjectPtr found = catalog.acl_named(kind, *name)) links.push_back({.id = found->id});
+  };
+  switch (rule.type) {
+    case BindType::Service: return token.services.push_back({.name = fold_name(*name)});
+    case BindType::Node: return token.nodes.push_back({fold_name(*name), catalog.cluster()->datacenter});
+    case BindType::Role: return link(AclKind::Role, token.roles);
+    case BindType::Policy: return link(AclKind::Policy, token.policies);
+    case BindType::Templated: return token.templated.push_back({.name = *name, .variables = {*variable}});
+  }
+}
+
+}  // namespace
+
+void login_faults(const AclObject& object, Faults& faults) {
+  const bool is_method = object.kind == AclKind::AuthMethod, is_rule = object.kind == AclKind::BindingRule;
+  if (object.method.has_value() != is_method || object.binding.has_value() != is_rule) faults.add("a field is not for a {}", enum_text(object.kind));
+  if (object.kind != AclKind::Token && object.auth_method.empty() == is_rule) faults.add("AuthMethod: a binding rule names one, and nothing else does");
+  if (object.method) auth_method_faults(*object.method, faults);
+  if (object.binding) binding_rule_faults(*object.binding, faults);
+}
+
+Status check_claims(const JwtLogin& config, const JsonWebToken& token, WallTime now) {
+  const auto& algorithms = config.algorithms;
+  if (!algorithms.empty() && std::find(algorithms.begin(), algorithms.end(), enum_text(token.algorithm)) == algorithms.end())
+    return error(Code::Unauthenticated, "{} is none of JWTSupportedAlgs", enum_text(token.algorithm));
+  if (token.claims.find("exp") == nullptr) return error(Code::Unauthenticated, "it never expires");
+  if (config.audiences.empty() && token.claims.find("aud") != nullptr) return error(Code::Unauthenticated, "it has an audience, and the auth method no BoundAudiences");
+  MESH_TRY(times, times_of(token.claims, config.leeway == Duration{} ? kLoginLeewayDefault : config.leeway));
+  MESH_TRY_STATUS(check_times(times, now));
+  return check_issuer(token.claims, config.issuer.empty() ? config.discovery_url : config.issuer, config.audiences);
+}
+
+Status check_selector(const JwtLogin& config, std::string_view selector) {
+  if (selector.empty()) return {};
+  const auto schema = [&config](std::span<const std::string> path) -> Result<Filter::Named> {
+    if (path.size() == 2 && (path[0] == "value" || path[0] == "list")) {
+      for (const auto& [claim, name] : path[0] == "value" ? config.values : config.lists)
+        if (name == path[1]) return Filter::Named::Key;
+    }
+    return error(Code::Invalid, "{} is not in the auth method's ClaimMappings or ListClaimMappings",
+                 fmt::join(path, "."));
+  };
+  const auto filter = Filter::compile(selector, schema);
+  return filter.ok() ? Status() : error(Code::Invalid, "Selector: {}", filter.error().message);
+}
+
+Result<AclObject> bound_token(const Catalog& catalog, const AclObject& method, const JsonValue& claims) {
+  const JsonValue mapped = mapped_claims(method.method->config, claims);
+  const AclObject bare{.local = method.method->locality != "global", .auth_method = method.name};
+  AclObject token = bare;
+  for (const AclObjectPtr& rule : catalog.acl_objects(AclKind::BindingRule)) {
+    if (!same_name(rule->auth_method, method.name)) continue;
+    if (!rule->binding->selector.empty()) {
+      MESH_TRY(filter, Filter::compile(rule->binding->selector));
+      const bool matches = filter.matches(mapped);
+      if (filter.is_spent()) return error(Code::Denied, "the claims are too large for the selector of binding rule {}", rule->id);
+      if (!matches || !check_selector(method.method->config, rule->binding->selector).ok()) continue;
+    }
+    bind_rule(catalog, *rule->binding, *mapped.find("value"), token);
+  }
+  if (token == bare) return error(Code::Denied, "no binding rule of {} gives rights to its claims", method.name);
+  return token;
+}
+
+}  // namespace mesh::model

@@ -1,0 +1,123 @@
+#include "model/acl/rights.h"
+
+#include <algorithm>
+#include <tuple>
+
+#include "model/names.h"
+
+namespace mesh::model {
+namespace {
+
+bool name_begins(AclResource resource, std::string_view name, std::string_view prefix) {
+  if (resource == AclResource::Key || resource == AclResource::Event) return name.starts_with(prefix);
+  return same_name(name.substr(0, prefix.size()), prefix);
+}
+
+// The anonymous token begins with it in every mode.
+bool is_of_discovery(const AclRule* rule) {
+  const auto all = built_in_acl();
+  const std::vector<AclRule>& rules = (*std::find_if(all.begin(), all.end(), [](const AclObjectPtr& one) { return one->id == kDiscoveryPolicyId; }))->rules;
+  return std::any_of(rules.begin(), rules.end(), [rule](const AclRule& one) { return &one == rule; });
+}
+
+// For a shell.
+std::string in_quotes(std::string_view name) {
+  std::string out = "'";
+  for (const char c : name) out += c == '\'' ? "'\\''" : std::string(1, c);
+  return out + "'";
+}
+
+}  // namespace
+
+Need intentions_to(std::string_view destination, AclAccess access) {
+  if (destination != kAnyService) return {AclResource::Intention, access, destination};
+  return {AclResource::Intention, access, {}, access == AclAccess::Read ? Need::Of::Some : Need::Of::All};
+}
+
+Rights::Rights(const Catalog& catalog, std::string_view accessor, WallTime now) : all_(false) {
+  const AclObjectPtr own = catalog.acl_object(AclKind::Token, accessor);
+  if (own == nullptr || own->has_expired(now)) return;
+  mode_ = catalog.acl_mode();
+  never_had_tokens_ = catalog.cluster() != nullptr && catalog.cluster()->bootstrap_open;
+  add(own);
+  for (const AclLink& role : own->roles) add(catalog.acl_object(AclKind::Role, role.id));
+  for (std::size_t i = 0, holders = sources_.size(); i < holders; ++i)
+    for (const AclLink& policy : sources_[i]->policies) add(catalog.acl_object(AclKind::Policy, policy.id));
+}
+
+void Rights::add(AclObjectPtr source) {
+  if (source != nullptr && std::find(sources_.begin(), sources_.end(), source) == sources_.end()) sources_.push_back(std::move(source));
+}
+
+Status Rights::require(const Need& need) {
+  const bool allowed = allows(need);
+  if (allowed && (mode_ != AclMode::Migrating || !refusal_.empty() || holds(need, false))) return {};
+  refusal_ = explain(need);
+  if (allowed) return {};
+  refused_ = true;
+  return error(Code::Denied, "Permission denied: {}", refusal_);
+}
+
+bool Rights::shows(const Need& need) {
+  if (allows(need)) return mode_ != AclMode::Migrating || require(need).ok();
+  filtered_ = true;
+  return false;
+}
+
+bool Rights::holds(const Need& need, bool by_default) const {
+  if (all_) return true;
+  by_default = by_default && (!need.by_rule || never_had_tokens_);
+  const auto grants = [&](const AclRule* one) {
+    if (one == nullptr || one->access == AclAccess::Deny) return one == nullptr && by_default;
+    return one->access >= need.access || (by_default && (mode_ == AclMode::Migrating || is_of_discovery(one)));
+  };
+  const AclRule* rule = rule_for(need.resource, need.name, need.of != Need::Of::Name);
+  if (rule == nullptr && (need.resource == AclResource::Mesh || need.resource == AclResource::Peering)) rule = rule_for(AclResource::Operator, {}, false);
+  const bool granted = grants(rule);
+  if (need.of == Need::Of::Name || granted != (need.of == Need::Of::All)) return granted;
+  // One rule below the prefix that says otherwise decides.
+  for (const AclObjectPtr& source : sources_) {
+    for (const AclRule& below : source->rules) {
+      if (below.resource != need.resource || !name_begins(need.resource, below.name, need.name) || grants(&below) == granted) continue;
+      if (grants(rule_for(need.resource, below.name, below.prefix)) != granted) return !granted;
+    }
+  }
+  return granted;
+}
+
+const AclRule* Rights::rule_for(AclResource resource, std::string_view name, bool prefixes_only) const {
+  const auto weight = [](const AclRule& rule) { return std::tuple(!rule.prefix, rule.name.size(), rule.access); };
+  const AclRule* best = nullptr;
+  for (const AclObjectPtr& source : sources_) {
+    for (const AclRule& rule : source->rules) {
+      if (rule.resource != resource || (!rule.prefix && (prefixes_only || rule.name.size() != name.size()))) continue;
+      if (name_begins(resource, name, rule.name) && (best == nullptr || weight(*best) < weight(rule))) best = &rule;
+    }
+  }
+  return best;
+}
+
+// It begins with Consul's words.
+std::string Rights::explain(const Need& need) const {
+  const AclObject* own = token();
+  if (own == nullptr) return acl_not_found().message;
+  const bool anonymous = own->id == kAnonymousAccessor, named = has_names(need.resource), prefix = need.of != Need::Of::Name;
+  const std::string permission = fmt::format("{}:{}", enum_text(need.resource), enum_text(need.access));
+  std::string text = anonymous ? "anonymous token" : fmt::format("token with AccessorID '{}'", own->id);
+  text += fmt::format(" lacks permission '{}'", permission);
+  if (named) text += fmt::format(" on \"{}\"{}", need.name, prefix ? " and what begins so" : "");
+  if (anonymous) text += "; send a token (X-Consul-Token, meshctl --secret-file), or be root or of group mesh on a server";
+  if (anonymous && need.by_rule) return text;  // to grant it to everybody is never the way
+  const std::string_view who = anonymous ? kAnonymousSecret : std::string_view(own->id);
+  const AclRule* rule = rule_for(need.resource, need.name, prefix);
+  if (rule != nullptr && rule->access == AclAccess::Deny) return fmt::format("{}; a rule denies it: meshctl acl token show {}", text, who);
+  const std::string name = named ? (need.name.starts_with('-') ? " -- " : " ") + in_quotes(need.name) : "";
+  if (anonymous && need.access == AclAccess::Write)
+    return fmt::format("{}; create a token with 'meshctl acl token create', then run: meshctl acl grant ACCESSOR {}{}{}",
+                       text, permission, prefix ? " --prefix" : "", name);
+  return fmt::format("{}; to grant it: meshctl acl grant {} {}{}{}", text, who, permission, prefix ? " --prefix" : "", name);
+}
+
+Error acl_not_found() { return error(Code::Denied, "ACL not found"); }
+
+}  // namespace mesh::model

@@ -1,0 +1,353 @@
+#include "model/catalog/catalog.h"
+
+#include <algorithm>
+#include <charconv>
+#include <numeric>
+
+#include "base/check.h"
+#include "model/names.h"
+
+namespace mesh::model {
+
+namespace {
+
+Bytes node_prefix(std::string_view node_id) { return key_on_node(node_id, {}); }
+
+Bytes service_prefix(std::string_view service) {
+  Bytes key = fold_name(service);
+  key.push_back('\0');
+  return key;
+}
+
+// Those whose key begins with `prefix`, in its order.
+template <class T>
+std::vector<const T*> rows_of(const RowTable<T>& table, ByteView prefix = {}) {
+  std::vector<const T*> out;
+  table.each(prefix, [&out](const Bytes&, const T& row) { out.push_back(&row); });
+  return out;
+}
+
+}  // namespace
+
+CheckStatus worst_status(std::span<const Check* const> checks) {
+  CheckStatus worst = CheckStatus::Passing;
+  for (const Check* check : checks) worst = std::min(worst, check->status);
+  return worst;
+}
+
+std::uint64_t Catalog::hash() const { return std::accumulate(hashes_.begin(), hashes_.end(), std::uint64_t{0}); }
+
+std::vector<TableHash> Catalog::table_hashes() const {
+  std::vector<TableHash> out;
+  for (TableId id = kTableNodes; id <= kTableCatalogKnown; id = id + 1) out.push_back({id, hashes_[id.value()]});
+  return out;
+}
+
+bool Catalog::agrees_with(const std::vector<TableHash>& theirs) const {
+  for (TableId id = kTableNodes; id <= kTableCatalogKnown; id = id + 1) {
+    if (hash_in(theirs, id) != hashes_[id.value()]) return false;
+  }
+  return true;
+}
+
+// --- nodes
+
+const Node* Catalog::node(std::string_view id) const { return nodes_.find(id); }
+
+const Node* Catalog::node_by_name(std::string_view name) const {
+  const NodeId* id = node_ids_.find(fold_name(name));
+  return id == nullptr ? nullptr : nodes_.find(*id);
+}
+
+const Node* Catalog::find_node(std::string_view id_or_name) const {
+  const Node* found = node(id_or_name);
+  return found != nullptr ? found : node_by_name(id_or_name);
+}
+
+std::vector<const Node*> Catalog::nodes() const {
+  std::vector<const Node*> out;
+  out.reserve(nodes_.size());
+  for (const auto& [name, id] : node_ids_) {
+    if (const Node* node = nodes_.find(id)) out.push_back(node);
+  }
+  return out;
+}
+
+std::vector<const ServiceInstance*> Catalog::instances_on(std::string_view node_id) const { return rows_of(instances_, node_prefix(node_id)); }
+
+std::vector<const Check*> Catalog::checks_on(std::string_view node_id) const { return rows_of(checks_, node_prefix(node_id)); }
+
+// --- services
+
+std::vector<ServiceSummary> Catalog::services() const {
+  std::vector<ServiceSummary> out;
+  out.reserve(services_.size());
+  for (const auto& [folded, state] : services_) {
+    ServiceSummary& summary = out.emplace_back(ServiceSummary{state.tags->name, {}, state.tags->instances});
+    for (const auto& [tag, count] : state.tags->tags) summary.tags.push_back(tag);
+  }
+  return out;
+}
+
+bool Catalog::has_service(std::string_view name) const { return services_.contains(fold_name(name)); }
+
+template <class Visitor>
+void Catalog::each_instance_of(std::string_view service, Visitor visit) const {
+  const Bytes prefix = service_prefix(service);
+  for (auto it = by_service_.lower_bound(prefix); it != by_service_.end(); ++it) {
+    if (!it->first.starts_with(prefix)) return;
+    visit(*it->second);
+  }
+}
+
+std::vector<InstanceView> Catalog::instances_of(std::string_view service) const {
+  std::vector<InstanceView> out;
+  each_instance_of(service, [&](const ServiceInstance& instance) {
+    const Node* node = nodes_.find(instance.node_id);
+    if (node == nullptr) return;
+    InstanceView& view = out.emplace_back(InstanceView{node, &instance, {}, CheckStatus::Passing});
+    join_checks(view);
+  });
+  return out;
+}
+
+void Catalog::join_checks(InstanceView& view) const {
+  const auto add = [&](std::string_view service_id) {
+    Bytes prefix = key_on_node(view.node->id, service_id);
+    prefix.push_back('\0');
+    for (auto it = by_instance_.lower_bound(prefix); it != by_instance_.end(); ++it) {
+      if (!it->first.starts_with(prefix)) return;
+      view.checks.push_back(it->second.get());
+    }
+  };
+  add({});
+  add(view.instance->id);
+  view.status = worst_status(view.checks);
+}
+
+std::vector<InstanceView> Catalog::connect_instances_of(std::string_view service) const {
+  std::vector<InstanceView> out;
+  instances_.each({}, [&](const Bytes&, const ServiceInstance& one) {
+    const bool fits = one.kind == ServiceKind::ConnectProxy ? same_name(one.proxy.service, service) : one.connect.native && same_name(one.name, service);
+    const Node* host = fits ? node(one.node_id) : nullptr;
+    if (host != nullptr) join_checks(out.emplace_back(InstanceView{.node = host, .instance = &one, .checks = {}}));
+  });
+  return out;
+}
+
+const ServiceInstance* Catalog::instance(std::string_view node_id, std::string_view service_id) const {
+  return instances_.find(key_on_node(node_id, service_id));
+}
+
+// --- checks
+
+const Check* Catalog::check(std::string_view node_id, std::string_view check_id) const {
+  return checks_.find(key_on_node(node_id, check_id));
+}
+
+std::vector<const Check*> Catalog::checks_in(std::optional<CheckStatus> status) const {
+  std::vector<const Check*> out;
+  checks_.each({}, [&](const Bytes&, const Check& check) {
+    if (!status || check.status == *status) out.push_back(&check);
+  });
+  return out;
+}
+
+std::vector<const Check*> Catalog::checks_of_service(std::string_view service) const {
+  std::vector<const Check*> out;
+  for (const InstanceView& view : instances_of(service)) {
+    std::copy_if(view.checks.begin(), view.checks.end(), std::back_inserter(out),
+                 [](const Check* check) { return !check->service_id.empty(); });
+  }
+  return out;
+}
+
+// --- mesh names, intentions, roots
+
+const Name* Catalog::mesh_name(std::string_view service) const {
+  const Name* name = names_.find(fold_name(service));
+  return name == nullptr || name->released_at ? nullptr : name;
+}
+
+const Name* Catalog::mesh_name_at(std::uint32_t address) const {
+  const std::shared_ptr<const Name>* name = by_address_.find(address);
+  return name == nullptr || (*name)->released_at ? nullptr : name->get();
+}
+
+std::vector<const Name*> Catalog::mesh_names() const {
+  std::vector<const Name*> out;
+  names_.each({}, [&](const Bytes&, const Name& name) {
+    if (!name.released_at) out.push_back(&name);
+  });
+  return out;
+}
+
+std::optional<std::uint32_t> Catalog::lowest_free_address(std::uint32_t first, std::uint32_t last) const {
+  std::uint32_t free = first;
+  for (auto it = by_address_.lower_bound(first); it != by_address_.end() && it->first == free; ++it) ++free;
+  return free <= last ? std::optional(free) : std::nullopt;
+}
+
+const Intention* Catalog::intention(std::string_view id) const { return intentions_.find(id); }
+
+std::vector<const Intention*> Catalog::intentions() const { return rows_of(intentions_); }
+
+const Intention* Catalog::intention_between(std::string_view source, std::string_view destination) const {
+  for (const Intention* each : intentions()) {
+    if (same_name(each->source, source) && same_name(each->destination, destination)) return each;
+  }
+  return nullptr;
+}
+
+IntentionAction Catalog::default_action() const {
+  return cluster() == nullptr ? IntentionAction::Deny : cluster()->default_action;
+}
+
+std::vector<const CaRoot*> Catalog::roots() const { return rows_of(roots_); }
+
+// --- servers
+
+std::vector<const Server*> Catalog::servers() const { return rows_of(servers_); }
+
+std::vector<const Grant*> Catalog::grants() const { return rows_of(grants_); }
+
+const ConfigEntry* Catalog::config_entry(ConfigKind kind, std::string_view name) const { return config_.find(config_key(kind, name)); }
+
+std::shared_ptr<const ConfigEntry> Catalog::share_config_entry(ConfigKind kind, std::string_view name) const { return config_.share(config_key(kind, name)); }
+
+std::vector<const ConfigEntry*> Catalog::config_entries(ConfigKind kind) const {
+  return rows_of(config_, kind == ConfigKind::None ? Bytes() : config_key(kind, {}));
+}
+
+std::vector<const Removal*> Catalog::removals() const { return rows_of(removals_); }
+
+const Server* Catalog::server_on(std::string_view node_id) const {
+  const Server* found = nullptr;
+  servers_.each({}, [&](const Bytes&, const Server& row) {
+    if (row.node_id.text() == node_id) found = &row;
+  });
+  return found;
+}
+
+// --- indexes
+
+std::uint64_t Catalog::floor(std::uint64_t index) const {
+  return std::max({index, base_index_, std::uint64_t{1}});
+}
+
+const Catalog::NodeState* Catalog::node_state(std::string_view name_or_id) const {
+  const NodeId* id = node_ids_.find(fold_name(name_or_id));
+  return node_states_.find(id == nullptr ? name_or_id : std::string_view(*id));
+}
+
+std::uint64_t Catalog::node_index(std::string_view name_or_id) const {
+  const NodeState* state = node_state(name_or_id);
+  return floor(state == nullptr ? nodes_gone_index_ : state->index);
+}
+
+std::uint64_t Catalog::node_checks_index(std::string_view name_or_id) const {
+  const NodeState* state = node_state(name_or_id);
+  return floor(state == nullptr ? nodes_gone_index_ : state->checks_index);
+}
+
+std::uint64_t Catalog::service_index(std::string_view name) const {
+  const ServiceState* state = services_.find(fold_name(name));
+  return floor(state == nullptr ? services_gone_index_ : state->index);
+}
+
+std::uint64_t Catalog::service_health_index(std::string_view name) const {
+  const ServiceState* state = services_.find(fold_name(name));
+  return floor(state == nullptr ? services_gone_index_ : state->health_index);
+}
+
+// --- rows
+
+template <class Visitor>
+void Catalog::each_table(Visitor visit) const {
+  visit(nodes_, kTableNodes);
+  visit(instances_, kTableInstances);
+  visit(checks_, kTableChecks);
+  visit(names_, kTableNames);
+  visit(intentions_, kTableIntentions);
+  visit(roots_, kTableRoots);
+  visit(cluster_, kTableCluster);
+  visit(servers_, kTableServers);
+  visit(removals_, kTableRemovals);
+  visit(grants_, kTableGrants);
+  visit(config_, kTableConfig);
+  visit(acl_, kTableAcl);
+  visit(queries_, kTableQueries);
+  visit(revocations_, kTableRevocations);
+}
+
+std::optional<Bytes> Catalog::row(TableId table, ByteView key) const {
+  std::optional<Bytes> out;
+  each_table([&](const auto& rows, TableId id) {
+    if (const auto* found = id == table ? rows.find(key) : nullptr) out = encode(*found);
+  });
+  return out;
+}
+
+std::vector<RowChange> Catalog::next_rows(RowCursor& cursor, std::size_t bytes_max) const {
+  std::vector<RowChange> out;
+  if (cursor.done) return out;
+  each_table([&](const auto& rows, TableId id) { model::next_rows(rows, id, cursor, bytes_max, out); });
+  cursor.done = cursor.table > kTableCatalogKnown;
+  return out;
+}
+
+// --- access control
+
+AclObjectPtr Catalog::acl_object(AclKind kind, std::string_view id) const {
+  if (AclObjectPtr stored = acl_.share(acl_key(kind, id))) return stored;
+  for (const AclObjectPtr& built_in : built_in_acl())
+    if (built_in->kind == kind && built_in->id == id) return built_in;
+  return nullptr;
+}
+
+AclObjectPtr Catalog::acl_named(AclKind kind, std::string_view name) const {
+  for (AclObjectPtr& one : acl_objects(kind))
+    if (same_name(one->name, name)) return std::move(one);
+  return nullptr;
+}
+
+std::vector<AclObjectPtr> Catalog::acl_objects(AclKind kind) const {
+  std::vector<AclObjectPtr> out;
+  for (const AclObjectPtr& built_in : built_in_acl())
+    if (built_in->kind == kind && acl_.find(acl_key(kind, built_in->id)) == nullptr) out.push_back(built_in);
+  acl_.each(acl_key(kind, {}), [&](const Bytes& key, const AclObject&) { out.push_back(acl_.share(key)); });
+  return out;
+}
+
+const AclObject* Catalog::token_with(ByteView secret_hash) const {
+  const AclObjectPtr* found = by_secret_hash_.find(secret_hash);
+  return found == nullptr ? nullptr : found->get();
+}
+
+AclMode Catalog::acl_mode() const {
+  if (cluster() != nullptr && cluster()->acl_mode) return *cluster()->acl_mode;
+  return default_action() == IntentionAction::Allow ? AclMode::Allow : AclMode::Deny;
+}
+
+// --- addresses
+
+std::optional<std::uint32_t> mesh_address_value(std::string_view text) {
+  std::uint32_t value = 0;
+  const char* at = text.data();
+  const char* const end = at + text.size();
+  for (int part = 0; part < 4; ++part) {
+    std::uint8_t octet = 0;
+    const auto [next, failure] = std::from_chars(at, end, octet);
+    if (failure != std::errc{}) return std::nullopt;
+    value = value << 8 | octet;
+    at = next;
+    if (part < 3 && (at == end || *at++ != '.')) return std::nullopt;
+  }
+  return at == end ? std::optional(value) : std::nullopt;
+}
+
+std::string mesh_address_text(std::uint32_t value) {
+  return fmt::format("{}.{}.{}.{}", value >> 24, value >> 16 & 0xff, value >> 8 & 0xff, value & 0xff);
+}
+
+}  // namespace mesh::model

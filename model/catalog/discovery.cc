@@ -1,0 +1,64 @@
+#include "model/catalog/discovery.h"
+
+#include <algorithm>
+
+#include "model/names.h"
+
+namespace mesh::model {
+namespace {
+
+bool lists_name(const std::vector<std::string>& names, std::string_view wanted) {
+  return std::any_of(names.begin(), names.end(), [wanted](const std::string& name) { return same_name(name, wanted); });
+}
+
+bool query_selects(const ServiceQuery& query, const InstanceView& view) {
+  const auto fits_tag = [&view](std::string_view tag) { return tag.starts_with('!') ? !lists_name(view.instance->tags, tag.substr(1)) : lists_name(view.instance->tags, tag); };
+  const auto has_pairs = [](const auto& own, const auto& wanted) { return std::includes(own.begin(), own.end(), wanted.begin(), wanted.end()); };
+  return view.status >= (query.only_passing ? CheckStatus::Passing : CheckStatus::Warning) && std::all_of(query.tags.begin(), query.tags.end(), fits_tag) &&
+         has_pairs(view.node->meta, query.node_meta) && has_pairs(view.instance->meta, query.service_meta);
+}
+
+}  // namespace
+
+Result<PreparedQuery> find_query(const Catalog& catalog, std::string_view id_or_name) {
+  if (id_or_name.size() > kServiceNameMax) return error(Code::NotFound, "Query not found");  // nor has a template to work on it
+  if (const PreparedQuery* by_id = catalog.queries().find(id_or_name); by_id != nullptr && !by_id->is_template()) return *by_id;
+  const PreparedQuery* best = nullptr;
+  catalog.queries().each({}, [&](const Bytes&, const PreparedQuery& query) {
+    const bool fits = same_name(query.name, query.is_template() ? id_or_name.substr(0, query.name.size()) : id_or_name);
+    if (fits && (best == nullptr || query.name.size() > best->name.size())) best = &query;
+  });
+  if (best == nullptr) return error(Code::NotFound, "Query not found");
+  return render_query(*best, id_or_name);
+}
+
+std::vector<InstanceView> run_query(const Catalog& catalog, const PreparedQuery& query, Rights& caller, WallTime now) {
+  const ServiceQuery& selection = query.selection;
+  const AclObject* token = catalog.token_with(query.token_hash);
+  std::optional<Rights> own;
+  if (!query.token_hash.empty()) own.emplace(catalog, token == nullptr ? std::string_view() : token->id, now);
+  std::vector<InstanceView> views = selection.connect ? catalog.connect_instances_of(selection.service) : catalog.instances_of(selection.service);
+  for (InstanceView& view : views) {
+    std::erase_if(view.checks, [&selection](const Check* check) { return lists_name(selection.ignored_checks, check->check_id); });
+    view.status = worst_status(view.checks);
+  }
+  std::erase_if(views, [&](const InstanceView& view) { return !query_selects(selection, view) || !shows(own ? *own : caller, view); });
+  return views;
+}
+
+std::vector<InstanceView> ingress_instances_of(const Catalog& catalog, std::string_view service) {
+  const auto leads_there = [service](const GatewayListener& listener) {
+    return std::any_of(listener.services.begin(), listener.services.end(), [service](const IngressService& one) { return one.name == kAnyService || same_name(one.name, service); });
+  };
+  std::vector<InstanceView> all;
+  for (const ConfigEntry* gateway : catalog.config_entries(ConfigKind::IngressGateway))
+    if (catalog.has_service(service) && std::any_of(gateway->listeners.begin(), gateway->listeners.end(), leads_there))
+      for (InstanceView& view : catalog.instances_of(gateway->name)) all.push_back(std::move(view));
+  return all;
+}
+
+bool shows(Rights& rights, const InstanceView& view) {
+  return rights.shows(to_read(AclResource::Service, view.instance->name)) && rights.shows(to_read(AclResource::Node, view.node->name));
+}
+
+}  // namespace mesh::model

@@ -1,0 +1,24 @@
+// Instances that are asked for otherwise than by the name of their service; for the HTTP API and for DNS. Pure; any thread. What is
+// returned points into the catalog.
+#pragma once
+
+#include <string_view>
+#include <vector>
+
+#include "model/catalog/catalog.h"
+#include "model/acl/rights.h"
+
+namespace mesh::model {
+
+// The prepared query of this id or name, else the template with the longest name that begins it, rendered. NotFound.
+[[nodiscard]] Result<PreparedQuery> find_query(const Catalog& catalog, std::string_view id_or_name);
+// The instances that it selects and that its token, if it has one, else the caller may read.
+[[nodiscard]] std::vector<InstanceView> run_query(const Catalog& catalog, const PreparedQuery& query, Rights& caller, WallTime now);
+
+// Those of the ingress gateways whose entries lead to this service.
+[[nodiscard]] std::vector<InstanceView> ingress_instances_of(const Catalog& catalog, std::string_view service);
+
+// Its node and its service may be read.
+[[nodiscard]] bool shows(Rights& rights, const InstanceView& view);
+
+}  // namespace mesh::model

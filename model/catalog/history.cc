@@ -1,0 +1,99 @@
+#include "model/catalog/history.h"
+
+#include "base/schema/message_json.h"
+#include "model/acl/attribution.h"
+#include "model/cluster/member.h"
+#include "model/acl/permit.h"
+
+namespace mesh::model {
+
+MESH_ENUM_TABLE(HistoryPart, MESH_HISTORY_PART_VALUES)
+MESH_MESSAGE_TABLE(HistoryEntry, MESH_HISTORY_ENTRY_FIELDS)
+MESH_MESSAGE_TABLE(HistoryRequest, MESH_HISTORY_REQUEST_FIELDS)
+MESH_MESSAGE_TABLE(HistoryResponse, MESH_HISTORY_RESPONSE_FIELDS)
+
+namespace {
+
+std::string pair_name(const std::string& source, const std::string& destination) { return fmt::format("{} -> {}", source, destination); }
+
+HistorySubject row_subject(const Node& row) { return {"node", row.name, {}, AclResource::Node}; }
+HistorySubject row_subject(const ServiceInstance& row) { return {"service", row.id, {row.name}, AclResource::Service}; }
+HistorySubject row_subject(const Intention& row) { return {"intention", pair_name(row.source, row.destination), {row.destination, row.source}, AclResource::Intention}; }
+HistorySubject row_subject(const Grant& row) { return {"grant", pair_name(row.source, row.destination), {row.destination, row.source}, AclResource::Intention}; }
+HistorySubject row_subject(const AclObject& row) { return {std::string(enum_text(row.kind)), row.name.empty() ? row.id : row.name, {}, AclResource::Acl}; }
+HistorySubject row_subject(const Member& row) { return {"member", row.name}; }
+HistorySubject row_subject(const Cluster& row) { return {"cluster", row.datacenter}; }
+HistorySubject row_subject(const ConfigEntry& row) { return {std::string(enum_text(row.kind)), row.name, {row.name}, need_of(row.kind, {}, AclAccess::Read).resource}; }
+HistorySubject row_subject(const Check& row) {
+  if (row.service_id.empty()) return {"check", row.check_id, {}, AclResource::Node};
+  return {"check", row.check_id, {row.service_name}, AclResource::Service};
+}
+
+template <Message T, class Visitor>
+Status visit_decoded(ByteView bytes, const Visitor& visit) {
+  MESH_TRY(row, decode<T>(bytes));
+  visit(row);
+  return {};
+}
+
+template <class Visitor>
+Status visit_history_row(TableId table, ByteView bytes, const Visitor& visit) {
+  switch (table.value()) {
+    case kTableNodes.value(): return visit_decoded<Node>(bytes, visit);
+    case kTableInstances.value(): return visit_decoded<ServiceInstance>(bytes, visit);
+    case kTableChecks.value(): return visit_decoded<Check>(bytes, visit);
+    case kTableIntentions.value(): return visit_decoded<Intention>(bytes, visit);
+    case kTableGrants.value(): return visit_decoded<Grant>(bytes, visit);
+    case kTableConfig.value(): return visit_decoded<ConfigEntry>(bytes, visit);
+    case kTableAcl.value(): return visit_decoded<AclObject>(bytes, visit);
+    case kTableCluster.value(): return visit_decoded<Cluster>(bytes, visit);
+    case kTableMembers.value(): return visit_decoded<Member>(bytes, visit);
+    default: return error(Code::Corrupt, "the history has a row of table {}, which this release does not know", table.value());
+  }
+}
+
+}  // namespace
+
+std::optional<HistoryPart> history_part(TableId table) {
+  if (table >= kTableNodes && table <= kTableChecks) return HistoryPart::Catalog;
+  for (const TableId one : {kTableIntentions, kTableGrants, kTableConfig, kTableAcl, kTableCluster, kTableMembers})
+    if (table == one) return HistoryPart::Policy;
+  return std::nullopt;
+}
+
+Bytes history_key(HistoryPart part) { return Bytes(1, static_cast<char>(part)); }
+
+Bytes history_key(HistoryPart part, WallTime time, std::uint64_t index, std::uint32_t number) {
+  Bytes key = history_key(part);
+  append_be64(key, static_cast<std::uint64_t>(std::max(time, WallTime()).time_since_epoch().count()));
+  append_be64(key, index);
+  append_be32(key, number);
+  return key;
+}
+
+Result<HistorySubject> subject_of(const HistoryEntry& entry) {
+  HistorySubject subject;
+  for (const std::optional<Bytes>* row : {&entry.before, &entry.after})
+    if (*row) MESH_TRY_STATUS(visit_history_row(entry.table_id, **row, [&subject](const auto& decoded) { subject = row_subject(decoded); }));
+  return subject;
+}
+
+bool shows(Rights& rights, const HistoryEntry& entry, const HistorySubject& subject) {
+  if (!entry.node.empty() && !rights.shows(to_read(AclResource::Node, entry.node))) return false;
+  if (subject.resource == AclResource::Node) return true;
+  if (subject.resource == AclResource::Acl) return rights.shows(by_rule(to_read(AclResource::Acl)));
+  if (subject.resource == AclResource::Intention) return rights.shows(intentions_to(subject.services.front(), AclAccess::Read));
+  return rights.shows(to_read(subject.resource, has_names(subject.resource) ? std::string_view(subject.services.front()) : std::string_view()));
+}
+
+void write_history_row(JsonWriter& out, const Rights& rights, TableId table, const std::optional<Bytes>& row) {
+  if (!row) return out.null();
+  CHECK(visit_history_row(table, *row, [&](const auto& decoded) { write_json(out, redacted(rights, decoded)); }).ok(), "a row that does not decode");
+}
+
+std::string node_of_row(const Catalog& catalog, TableId table, ByteView key) {
+  const Node* node = history_part(table) == HistoryPart::Catalog ? catalog.node(key.substr(0, key.find('\0'))) : nullptr;
+  return node == nullptr ? std::string() : node->name;
+}
+
+}  // namespace mesh::model

@@ -1,0 +1,569 @@
+#include "model/config/config.h"
+
+#include <arpa/inet.h>
+
+#include <algorithm>
+#include <charconv>
+
+#include "base/telemetry/log.h"
+#include "base/schema/message_tree.h"
+#include "base/schema/message_yaml.h"
+#include "base/near_miss.h"
+#include "base/text/time_text.h"
+#include "model/config/consul_config.h"
+#include "model/faults.h"
+#include "model/config/join_source.h"
+#include "model/names.h"
+
+namespace mesh::model {
+
+MESH_MESSAGE_TABLE(ConfigPorts, MESH_CONFIG_PORTS_FIELDS)
+MESH_MESSAGE_TABLE(ConfigServer, MESH_CONFIG_SERVER_FIELDS)
+MESH_MESSAGE_TABLE(ConfigDns, MESH_CONFIG_DNS_FIELDS)
+MESH_MESSAGE_TABLE(ConfigLog, MESH_CONFIG_LOG_FIELDS)
+MESH_MESSAGE_TABLE(ConfigTraces, MESH_CONFIG_TRACES_FIELDS)
+MESH_MESSAGE_TABLE(ConfigLimits, MESH_CONFIG_LIMITS_FIELDS)
+MESH_MESSAGE_TABLE(ConfigSnapshots, MESH_CONFIG_SNAPSHOTS_FIELDS)
+MESH_MESSAGE_TABLE(ConfigAutopilot, MESH_CONFIG_AUTOPILOT_FIELDS)
+MESH_MESSAGE_TABLE(ConfigReap, MESH_CONFIG_REAP_FIELDS)
+MESH_MESSAGE_TABLE(ConfigTls, MESH_CONFIG_TLS_FIELDS)
+MESH_MESSAGE_TABLE(ConfigRestart, MESH_CONFIG_RESTART_FIELDS)
+MESH_MESSAGE_TABLE(ConfigHttps, MESH_CONFIG_HTTPS_FIELDS)
+MESH_MESSAGE_TABLE(ConfigAddresses, MESH_CONFIG_ADDRESSES_FIELDS)
+MESH_MESSAGE_TABLE(ConfigHttp, MESH_CONFIG_HTTP_FIELDS)
+MESH_MESSAGE_TABLE(AgentTokens, MESH_CONFIG_TOKENS_FIELDS)
+MESH_ENUM_TABLE(RecursorStrategy, MESH_RECURSOR_STRATEGY_VALUES)
+MESH_MESSAGE_TABLE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
+
+namespace {
+
+constexpr Setting kSettings[] = {
+    {"node", "node", "NAME", "name of this host in the mesh"},
+    {"datacenter", "datacenter", "NAME", "name of the datacenter"},
+    {"zone", "zone", "NAME", "zone of this host; instances of the own zone are preferred"},
+    {"domain", "domain", "NAME", "domain of DNS names"},
+    {"data-dir", "data_dir", "DIR", "where state is kept"},
+    {"run-dir", "run_dir", "DIR", "where sockets are made"},
+    {"bind", "bind", "IP", "address for gossip, RPC and mesh traffic"},
+    {"advertise", "advertise", "IP", "address that others dial"},
+    {"client", "client", "IP", "address for HTTP API and DNS"},
+    {"http-port", "ports.http", "PORT", "port of the HTTP API; 0: any, -1: off"},
+    {"https-port", "ports.https", "PORT", "the same by TLS, with the files of https:"},
+    {"dns-port", "ports.dns", "PORT", "port of DNS; 0: any, -1: off"},
+    {"rpc-port", "ports.rpc", "PORT", "port of server RPC"},
+    {"gossip-port", "ports.gossip", "PORT", "port of gossip"},
+    {"mesh-port", "ports.mesh", "PORT", "port of inbound mesh traffic"},
+    {"log-level", "log.level", "LEVEL", "debug, info, warn or error"},
+    {"log-format", "log.format", "FORMAT", "text or json"},
+};
+
+std::string environment_name(std::string_view flag) {
+  std::string name = "MESHD_";
+  for (const char c : flag) name += c == '-' ? '_' : static_cast<char>(c >= 'a' && c <= 'z' ? c - 'a' + 'A' : c);
+  return name;
+}
+
+// One parsed source, kept for the places of its values.
+struct Source {
+  std::string name;
+  YamlNode root;
+  ConfigFile file;
+  std::vector<std::string> without_effect{};
+};
+
+// {ports: {http: VALUE}} for "ports.http".
+YamlNode tree_of(std::string_view path, std::string_view value) {
+  const auto dot = path.find('.');
+  YamlNode node;
+  if (path.empty()) {
+    node.kind = YamlNode::Kind::Scalar;
+    node.scalar = std::string(value);
+    return node;
+  }
+  node.kind = YamlNode::Kind::Map;
+  const auto rest = dot == std::string_view::npos ? std::string_view() : path.substr(dot + 1);
+  node.entries.push_back({std::string(path.substr(0, dot)), {}, tree_of(rest, value)});
+  return node;
+}
+
+bool is_address(const std::string& text) {
+  in6_addr buffer{};
+  return inet_pton(AF_INET, text.c_str(), &buffer) == 1 || inet_pton(AF_INET6, text.c_str(), &buffer) == 1;
+}
+
+bool is_port_to_dial(std::string_view text) {
+  std::uint16_t port = 0;
+  const auto [end, fault] = std::from_chars(text.data(), text.data() + text.size(), port);
+  return fault == std::errc{} && end == text.data() + text.size() && port != 0;
+}
+
+// http://HOST[:PORT][/PATH]; what passes here net::HttpUrl takes, too.
+bool is_collector(std::string_view url) {
+  constexpr std::string_view kScheme = "http://";
+  const auto is_plain = [](char c) { return c > ' ' && c <= '~' && c != '?' && c != '#' && c != '@'; };
+  if (!url.starts_with(kScheme) || !std::all_of(url.begin(), url.end(), is_plain)) return false;
+  const std::string_view where = url.substr(kScheme.size(), url.find('/', kScheme.size()) - kScheme.size());
+  const std::size_t host_end = std::min(where.starts_with('[') ? where.find(']') + 1 : where.find(':'), where.size());  // 0: there is none
+  const std::string_view host = where.substr(0, host_end);
+  const std::string_view port = where.substr(host_end);
+  if (host.empty() || (host.front() == '[' && !is_address(std::string(host.substr(1, host.size() - 2))))) return false;
+  return port.empty() || (port.front() == ':' && is_port_to_dial(port.substr(1)));
+}
+
+// Checks of single values, with the place of each.
+class Checker {
+ public:
+  Checker(const Source& source, std::vector<YamlFinding>& findings) : source_(source), findings_(findings) {}
+
+  void run() {
+    const ConfigFile& file = source_.file;
+    name("node", file.node);
+    name("datacenter", file.datacenter);
+    name("zone", file.zone);
+    name("domain", file.domain);
+    folder("data_dir", file.data_dir);
+    folder("run_dir", file.run_dir);
+    address("bind", file.bind);
+    address("advertise", file.advertise);
+    address("client", file.client);
+    address("addresses.http", file.addresses.http);
+    address("addresses.https", file.addresses.https);
+    address("addresses.dns", file.addresses.dns);
+    api_access(file);
+    if (file.ports) ports(*file.ports);
+    if (file.log) log(*file.log);
+    if (file.traces) traces(*file.traces);
+    folder("http_socket", file.http_socket);
+    folder("script_socket", file.script_socket);
+    if (file.dns) recursors(*file.dns);
+    if (file.dns) dns(*file.dns);
+    node_parts(file);
+    if (file.limits) limits(*file.limits);
+    restart(file.restart);
+    if (file.snapshots) snapshots(*file.snapshots);
+    if (file.tls) tls(*file.tls);
+    if (file.autopilot) autopilot(*file.autopilot);
+    reap_timeout("reap", "after", file.reap.after);
+    reap_timeout("reap", "ephemeral_after", file.reap.ephemeral_after);
+    for (std::size_t i = 0; i < file.services.size(); ++i) service(i);
+  }
+
+ private:
+  void find(const YamlNode* at, std::string message, std::string hint) {
+    findings_.push_back({source_.name, at == nullptr ? YamlMark{} : at->mark, std::move(message), std::move(hint)});
+  }
+
+  [[nodiscard]] const YamlNode* at(std::string_view outer, std::string_view inner = {}) const {
+    const YamlNode* node = source_.root.find(outer);
+    return node == nullptr || inner.empty() ? node : node->find(inner);
+  }
+
+  void name(std::string_view key, const std::optional<std::string>& value) {
+    if (!value || is_dns_label(*value)) return;
+    find(at(key), fmt::format("{}: \"{}\" is not a DNS label", key, *value),
+         "use letters, digits and hyphens, at most 63");
+  }
+
+  void folder(std::string_view key, const std::optional<std::string>& value) {
+    if (!value || value->starts_with('/')) return;
+    find(at(key), fmt::format("{}: \"{}\" is not an absolute path", key, *value), "begin it with a slash");
+  }
+
+  void address(std::string_view key, const std::optional<std::string>& value) {
+    if (!value || is_address(*value)) return;
+    find(node_of(source_.root, key), fmt::format("{}: \"{}\" is not an IP address", key, *value), "write it as 10.0.0.1 or fd00::1");
+  }
+
+  void api_access(const ConfigFile& file) {
+    for (const std::string& fault : socket_permission_faults("unix_sockets", file.unix_sockets))
+      find(node_of(source_.root, fault), fault, {});
+    for (const std::string& path : file.http_config.block_endpoints) {
+      if (path.starts_with('/') && path.find_first_of("*? ") == std::string::npos) continue;
+      find(at("http_config", "block_endpoints"),
+           fmt::format("http_config.block_endpoints: \"{}\" is not a path prefix", path),
+           "write it as /v1/kv, without wildcards");
+    }
+    for (const std::string& network : file.http_config.allow_write_http_from) {
+      if (is_network(network)) continue;
+      find(at("http_config", "allow_write_http_from"),
+           fmt::format("http_config.allow_write_http_from: \"{}\" is not a network", network),
+           "write it as 10.9.0.0/16 or fd00::/8");
+    }
+  }
+
+  void port(std::string_view key, const std::optional<std::int32_t>& value) {
+    if (!value || (*value >= kPortOff && *value <= 65535)) return;
+    find(at("ports", key), fmt::format("ports.{}: {} is not a port", key, *value), "1 to 65535, 0: any, -1: off");
+  }
+
+  void ports(const ConfigPorts& ports) {
+    port("http", ports.http);
+    port("https", ports.https);
+    port("dns", ports.dns);
+    port("rpc", ports.rpc);
+    port("gossip", ports.gossip);
+    port("mesh", ports.mesh);
+  }
+
+  void limits(const ConfigLimits& limits) {
+    if (limits.http_max_conns_per_client.value_or(0) < 0)
+      find(at("limits", "http_max_conns_per_client"),
+           fmt::format("limits.http_max_conns_per_client: {} is no number of connections", *limits.http_max_conns_per_client),
+           "1 or more; 0: as many as are still free");
+    if (limits.kv_mib && (*limits.kv_mib == 0 || *limits.kv_mib > kKvMibMax))
+      find(at("limits", "kv_mib"), fmt::format("limits.kv_mib: {} is not a number from 1 to {}", *limits.kv_mib, kKvMibMax), "512");
+    if (limits.proxy_threads && *limits.proxy_threads > kProxyThreadsMax)
+      find(at("limits", "proxy_threads"), fmt::format("limits.proxy_threads: {} is more than {}", *limits.proxy_threads, kProxyThreadsMax), "0: one for each core");
+    if (limits.busy_poll_us && *limits.busy_poll_us > kBusyPollUsMax)
+      find(at("limits", "busy_poll_us"), fmt::format("limits.busy_poll_us: {} is more than {}", *limits.busy_poll_us, kBusyPollUsMax), "50; 0: threads sleep at once");
+  }
+
+  void restart(const ConfigRestart& wanted) {
+    if (const auto timeout = wanted.drain_timeout; timeout && (*timeout < Duration{} || *timeout > kDrainTimeoutMax))
+      find(at("restart", "drain_timeout"),
+           fmt::format("restart.drain_timeout: {} is out of range", format_duration(*timeout)), "0s to 168h");
+    if (const auto count = wanted.max_draining; count && (*count == 0 || *count > kDrainingProcessesMax))
+      find(at("restart", "max_draining"), fmt::format("restart.max_draining: {} is out of range", *count),
+           fmt::format("1 to {}", kDrainingProcessesMax));
+  }
+
+  void log(const ConfigLog& log) {
+    if (log.level && !parse_log_level(*log.level).ok())
+      find(at("log", "level"), fmt::format("log.level: \"{}\" is no level", *log.level), "debug, info, warn or error");
+    if (log.format && !parse_log_format(*log.format).ok())
+      find(at("log", "format"), fmt::format("log.format: \"{}\" is no format", *log.format), "text or json");
+    if (log.requests && !(*log.requests >= 0 && *log.requests <= 1))
+      find(at("log", "requests"), fmt::format("log.requests: {} is no share of requests", *log.requests), "0.01: one in a hundred; 1: all");
+    lines_to("requests", log.requests_to.value_or(""));
+    if (log.audit_to != kAuditToLog) lines_to("audit", log.audit_to.value_or(""));
+  }
+
+  void lines_to(std::string_view what, const std::string& to) {
+    constexpr std::size_t kSocketBytesMax = 5 + 107;  // unix: and what the kernel takes
+    if (to.empty() || to.starts_with('/') || (to.starts_with("unix:/") && to.size() <= kSocketBytesMax)) return;
+    find(at("log", fmt::format("{}_to", what)), fmt::format("log.{}_to: \"{}\" is no absolute path of a file or socket", what, to), fmt::format("/var/log/meshd/{}.log, or unix:/run/collector.sock", what));
+  }
+
+  void traces(const ConfigTraces& wanted) {
+    if (!wanted.to.value_or("").empty() && !is_collector(*wanted.to))
+      find(at("traces", "to"), fmt::format("traces.to: \"{}\" is not http://HOST:PORT", *wanted.to), "http://127.0.0.1:4318: a collector on this host; it takes OTLP over HTTP there");
+    if (wanted.ratio && !(*wanted.ratio >= 0 && *wanted.ratio <= 1))
+      find(at("traces", "ratio"), fmt::format("traces.ratio: {} is no share of requests", *wanted.ratio), "0.01: one in a hundred; 1: all");
+  }
+
+  void reap_timeout(std::string_view section, std::string_view key, std::optional<Duration> timeout) {
+    if (!timeout || *timeout == Duration{} || *timeout >= kReapTimeoutMin) return;
+    find(at(section, key),
+         fmt::format("{}.{}: {} is below the minimum of {}", section, key, format_duration(*timeout), format_duration(kReapTimeoutMin)),
+         "10m, 72h, or 0s for never");
+  }
+
+  void autopilot(const ConfigAutopilot& wanted) {
+    reap_timeout("autopilot", "remove_dead_servers_after", wanted.remove_dead_servers_after);
+    if (wanted.server_stabilization_time.value_or(Duration{}) < Duration{})
+      find(at("autopilot", "server_stabilization_time"), "autopilot.server_stabilization_time: is below zero", "500ms, 10s");
+    if (wanted.last_contact_threshold && *wanted.last_contact_threshold <= Duration{})
+      find(at("autopilot", "last_contact_threshold"), "autopilot.last_contact_threshold: is not above zero", "200ms, 2s");
+    if (wanted.command_level_max == 0u) find(at("autopilot", "command_level_max"), "autopilot.command_level_max: levels begin at 1", "leave it out for no limit");
+  }
+
+  void tls(const ConfigTls& wanted) {
+    if (wanted.grace && (*wanted.grace < Duration{} || *wanted.grace > kTlsGraceMax))
+      find(at("tls", "grace"), fmt::format("tls.grace: {} is out of range", format_duration(*wanted.grace)), "0s for none, up to 720h");
+  }
+
+  void snapshots(const ConfigSnapshots& wanted) {
+    if (wanted.interval && *wanted.interval != Duration{} && *wanted.interval < kSnapshotIntervalMin)
+      find(at("snapshots", "interval"), fmt::format("snapshots.interval: {} is too short", format_duration(*wanted.interval)), "1m or more, or 0s for none");
+    if (wanted.keep && (*wanted.keep == 0 || *wanted.keep > kSnapshotsKeptMax))
+      find(at("snapshots", "keep"), fmt::format("snapshots.keep: {} is not a number from 1 to {}", *wanted.keep, kSnapshotsKeptMax),
+           "to keep none set snapshots.interval to 0s");
+    if (wanted.dir && !wanted.dir->starts_with('/'))
+      find(at("snapshots", "dir"), fmt::format("snapshots.dir: \"{}\" is not an absolute path", *wanted.dir), "begin it with a slash");
+  }
+
+  void dns(const ConfigDns& wanted) {
+    for (const std::string& domain : wanted.alt_domains)
+      if (!is_dns_name(domain)) find(at("dns", "alt_domains"), fmt::format("dns.alt_domains: \"{}\" is not a DNS name", domain), "consul, without a dot at its end");
+    if (wanted.recursor_timeout && (*wanted.recursor_timeout < milliseconds(10) || *wanted.recursor_timeout > minutes(1)))
+      find(at("dns", "recursor_timeout"), "dns.recursor_timeout: is out of range", "10ms to 1m");
+  }
+
+  void node_parts(const ConfigFile& file) {
+    Faults faults;
+    faults.meta("meta", file.meta);
+    for (std::string& fault : faults.take()) find(at("meta"), std::move(fault), {});
+    for (std::size_t i = 0; i < file.checks.size(); ++i) {
+      const CheckDefinition& check = file.checks[i];
+      const std::string fault = check.name.empty() && check.check_id.empty() ? "a check of its own needs a name" : check_definition_fault(check);
+      if (!fault.empty()) find(node_of(source_.root, fmt::format("checks[{}]", i)), fmt::format("checks[{}]: {}", i, fault), {});
+    }
+  }
+
+  void recursors(const ConfigDns& dns) {
+    const YamlNode* list = at("dns", "recursors");
+    for (std::size_t i = 0; i < dns.recursors.size(); ++i) {
+      const std::string& text = dns.recursors[i];
+      const auto colon = text.rfind(':');
+      const bool with_port = colon != std::string::npos && text.find(':') == colon;
+      if (is_address(with_port ? text.substr(0, colon) : text) || text.starts_with('[')) continue;
+      const YamlNode* item = list != nullptr && i < list->items.size() ? &list->items[i] : list;
+      find(item, fmt::format("dns.recursors[{}]: \"{}\" is not an address", i, text), "write IP or IP:PORT");
+    }
+  }
+
+  void service(std::size_t i) {
+    const YamlNode* list = at("services");
+    const YamlNode* item = list != nullptr && i < list->items.size() ? &list->items[i] : list;
+    for (const std::string& fault : service_definition_faults(source_.file.services[i]))
+      find(item == nullptr ? nullptr : node_of(*item, fault), fmt::format("services[{}]: {}", i, fault), {});
+  }
+
+  // Where the field is that a fault begins with, such as "upstreams[1].bind"; as deep as the text goes.
+  static const YamlNode* node_of(const YamlNode& service, std::string_view fault) {
+    const YamlNode* node = &service;
+    std::string_view path = fault.substr(0, fault.find_first_of(" :"));
+    while (!path.empty()) {
+      const auto end = std::min(path.find_first_of(".["), path.size());
+      const YamlNode* next = node->find(path.substr(0, end));
+      path.remove_prefix(end);
+      if (next == nullptr) break;
+      node = next;
+      std::size_t item = 0;
+      if (path.starts_with('[')) {
+        const auto [stop, failure] = std::from_chars(path.data() + 1, path.data() + path.size(), item);
+        if (failure != std::errc{} || item >= node->items.size()) break;
+        node = &node->items[item];
+        path.remove_prefix(static_cast<std::size_t>(stop - path.data()));
+        if (path.starts_with(']')) path.remove_prefix(1);
+      }
+      if (path.starts_with('.')) path.remove_prefix(1);
+    }
+    return node;
+  }
+
+  const Source& source_;
+  std::vector<YamlFinding>& findings_;
+};
+
+Source make_source(std::string name, YamlNode root, std::vector<YamlFinding>& findings) {
+  Source source{std::move(name), std::move(root), {}};
+  const std::size_t before = findings.size();
+  source.file = from_yaml<ConfigFile>(source.root, source.name, findings);
+  for (YamlFinding& finding : std::span(findings).subspan(before))
+    for (const std::string_view key : {"route", "split", "subsets", "failover", "allow", "deny"})
+      if (finding.message.ends_with(fmt::format("].{}: unknown name", key))) finding.hint = "it holds for the whole mesh: write it to another file, for 'meshctl apply'";
+  if (findings.size() == before) Checker(source, findings).run();
+  return source;
+}
+
+void add_consul_sources(const ConfigTexts& texts, std::vector<Source>& sources, std::vector<YamlFinding>& findings) {
+  ConsulSettings consul;
+  for (const auto& [path, text] : texts.consul) consul.add(text, path, findings);
+  for (TranslatedFile& file : translate_consul_config(consul, findings)) {
+    sources.push_back(make_source(file.path, std::move(file.root), findings));
+    sources.back().without_effect = std::move(file.warnings);
+  }
+}
+
+const Setting* setting_of_environment(std::string_view name) {
+  for (const Setting& setting : kSettings)
+    if (environment_name(setting.flag) == name) return &setting;
+  return nullptr;
+}
+
+// MESHD_* variables that are meant for meshctl or the service manager.
+bool is_foreign(std::string_view name) { return name == "MESHD_HTTP_ADDR" || name == "MESHD_TOKEN_FILE"; }
+
+void find_unknown_variable(const std::string& name, std::vector<YamlFinding>& findings) {
+  std::vector<std::string> known;
+  for (const Setting& setting : kSettings) known.push_back(environment_name(setting.flag));
+  const std::vector<std::string_view> views(known.begin(), known.end());
+  const auto near = near_miss(name, views);
+  findings.push_back({"environment", {}, fmt::format("{} is no setting", name),
+                      near ? fmt::format("did you mean {}?", *near) : std::string()});
+}
+
+std::vector<Source> all_sources(const ConfigSources& sources, const ConfigTexts& texts, std::vector<YamlFinding>& findings) {
+  std::vector<Source> out;
+  for (const auto& [path, text] : texts.yaml) out.push_back(make_source(path, parse_yaml(text, path, findings), findings));
+  add_consul_sources(texts, out, findings);
+  for (const auto& [name, value] : sources.environment) {
+    if (!name.starts_with("MESHD_") || is_foreign(name)) continue;
+    if (const Setting* setting = setting_of_environment(name))
+      out.push_back(make_source(fmt::format("environment {}", name), tree_of(setting->path, value), findings));
+    else find_unknown_variable(name, findings);
+  }
+  for (const auto& [name, value] : sources.flags) {
+    const auto* setting = std::find_if(std::begin(kSettings), std::end(kSettings),
+                                       [&name = name](const Setting& s) { return s.flag == name; });
+    CHECK(setting != std::end(kSettings), "flag --{} is no setting", name);
+    out.push_back(make_source(fmt::format("flag --{}", name), tree_of(setting->path, value), findings));
+  }
+  return out;
+}
+
+// The wire form omits empty strings, so it cannot express that a later file withdraws a token.
+void merge_tokens(const Source& source, AgentTokens& tokens) {
+  for (const YamlNode::Entry& section : source.root.entries) {
+    if (!same_spelling(section.name, "tokens")) continue;
+    for (const YamlNode::Entry& entry : section.value.entries) {
+      const FieldRow* row = row_named(AgentTokens::table(), entry.name);
+      if (row != nullptr && entry.value.kind == YamlNode::Kind::Scalar)
+        row->element->set_text(row->in(&tokens), entry.value.scalar);
+    }
+  }
+}
+
+// Encodings behind one another decode to their merge: single values replace, lists append (the protobuf wire rules).
+Result<ConfigFile> merge(const std::vector<Source>& sources) {
+  Bytes bytes;
+  for (const Source& source : sources) encode_to(bytes, source.file);
+  MESH_TRY(merged, decode<ConfigFile>(bytes));
+  for (const Source& source : sources) merge_tokens(source, merged.tokens);
+  return merged;
+}
+
+// A flag or variable that confines the agent to loopback also overrides wider `addresses` from files.
+void confine_addresses(const ConfigSources& sources, Config& config) {
+  const auto is_loopback = [](const std::string& ip) { return ip.starts_with("127.") || ip == "::1"; };
+  const auto sets_client = [](const auto& one) { return one.first == "client" || one.first == "MESHD_CLIENT"; };
+  const bool overridden = std::any_of(sources.flags.begin(), sources.flags.end(), sets_client) ||
+                          std::any_of(sources.environment.begin(), sources.environment.end(), sets_client);
+  if (!overridden || !is_loopback(config.client)) return;
+  for (auto* address : {&config.addresses.http, &config.addresses.https, &config.addresses.dns})
+    if (*address && !is_loopback(**address)) address->reset();
+}
+
+void find_repeated_services(const std::vector<Source>& sources, std::vector<YamlFinding>& findings) {
+  std::map<std::string, std::string, NameLess> seen;
+  for (const Source& source : sources) {
+    for (const ServiceDefinition& service : source.file.services) {
+      const std::string& id = service.id.empty() ? service.name : service.id;
+      const auto [place, fresh] = seen.emplace(id, source.name);
+      if (!fresh)
+        findings.push_back({source.name, {}, fmt::format("service '{}' is defined in {} already", id, place->second),
+                            "give each instance its own id"});
+    }
+  }
+}
+
+template <class T>
+void take(T& to, const std::optional<T>& from) {
+  if (from) to = *from;
+}
+
+}  // namespace
+
+Config effective_config(const ConfigFile& file) {
+  Config config;
+  take(config.node, file.node);
+  take(config.datacenter, file.datacenter);
+  take(config.zone, file.zone);
+  take(config.domain, file.domain);
+  take(config.data_dir, file.data_dir);
+  take(config.run_dir, file.run_dir);
+  take(config.bind, file.bind);
+  take(config.advertise, file.advertise);
+  take(config.client, file.client);
+  config.addresses = file.addresses;
+  config.unix_sockets = file.unix_sockets;
+  config.http_config = file.http_config;
+  const ConfigPorts ports = file.ports.value_or(ConfigPorts{});
+  take(config.ports.http, ports.http);
+  take(config.ports.https, ports.https);
+  take(config.ports.dns, ports.dns);
+  take(config.ports.rpc, ports.rpc);
+  take(config.ports.gossip, ports.gossip);
+  take(config.ports.mesh, ports.mesh);
+  if (file.server) take(config.lease_reads, file.server->lease_reads);
+  if (file.tls) take(config.tls_nettle, file.tls->nettle);
+  if (file.tls) take(config.tls_grace, file.tls->grace);
+  config.join = file.join;
+  take(config.dns, file.dns);
+  config.meta = file.meta;
+  config.checks = file.checks;
+  take(config.script_checks, file.script_checks);
+  take(config.script_socket, file.script_socket);
+  config.https = file.https;
+  take(config.http_socket, file.http_socket);
+  config.tokens = file.tokens;
+  const ConfigLimits limits = file.limits.value_or(ConfigLimits{});
+  take(config.http_max_conns_per_client, limits.http_max_conns_per_client);
+  take(config.kv_mib, limits.kv_mib);
+  take(config.proxy_threads, limits.proxy_threads);
+  take(config.busy_poll_us, limits.busy_poll_us);
+  take(config.io_uring, limits.io_uring);
+  take(config.restart_drain_timeout, file.restart.drain_timeout);
+  take(config.restart_max_draining, file.restart.max_draining);
+  const ConfigLog log = file.log.value_or(ConfigLog{});
+  take(config.log_level, log.level);
+  take(config.log_format, log.format);
+  take(config.log_requests, log.requests);
+  take(config.log_requests_to, log.requests_to);
+  take(config.log_audit_to, log.audit_to);
+  const ConfigTraces traces = file.traces.value_or(ConfigTraces{});
+  take(config.traces.to, traces.to);
+  take(config.traces.ratio, traces.ratio);
+  config.services = file.services;
+  const ConfigSnapshots snapshots = file.snapshots.value_or(ConfigSnapshots{});
+  take(config.snapshots.interval, snapshots.interval);
+  take(config.snapshots.keep, snapshots.keep);
+  take(config.snapshots.dir, snapshots.dir);
+  const ConfigAutopilot autopilot = file.autopilot.value_or(ConfigAutopilot{});
+  take(config.autopilot.cleanup_dead_servers, autopilot.cleanup_dead_servers);
+  take(config.autopilot.last_contact_threshold, autopilot.last_contact_threshold);
+  take(config.autopilot.max_trailing_logs, autopilot.max_trailing_logs);
+  take(config.autopilot.min_quorum, autopilot.min_quorum);
+  take(config.remove_dead_servers_after, autopilot.remove_dead_servers_after);
+  take(config.reap.ordinary, file.reap.after);
+  take(config.reap.ephemeral, file.reap.ephemeral_after);
+  take(config.autopilot.server_stabilization_time, autopilot.server_stabilization_time);
+  take(config.command_level_max, autopilot.command_level_max);
+  return config;
+}
+
+std::span<const Setting> settings() { return kSettings; }
+
+Result<Config> parse_config(const ConfigSources& sources, const ConfigTexts& texts) {
+  std::vector<YamlFinding> findings;
+  const std::vector<Source> all = all_sources(sources, texts, findings);
+  find_repeated_services(all, findings);
+  if (!findings.empty()) return findings_error(findings);
+  MESH_TRY(merged, merge(all));
+  Config config = effective_config(merged);
+  config.written = std::make_shared<const ConfigFile>(std::move(merged));
+  for (const Source& source : all) config.without_effect.insert(config.without_effect.end(), source.without_effect.begin(), source.without_effect.end());
+  auto& domains = config.dns.alt_domains;
+  if (!sources.consul.empty() && std::find(domains.begin(), domains.end(), "consul") == domains.end()) domains.emplace_back("consul");
+  confine_addresses(sources, config);
+  const ConfigHttps& https = config.https;
+  if (config.ports.https != kPortOff && (https.certificate.empty() || https.key.empty() || (https.verify_clients && https.ca.empty())))
+    return error(Code::Invalid, "ports.https needs the files https.certificate and https.key; https.verify_clients needs https.ca");
+  return config;
+}
+
+std::vector<std::string> config_warnings(const Config& config) {
+  std::vector<std::string> warnings = config.without_effect;
+  for (const std::string& entry : config.join)
+    if (const auto source = parse_join_source(entry); !source.ok()) warnings.push_back("join entry ignored: " + source.error().message);
+  if (config.join.size() > kJoinSourcesMax) warnings.push_back(fmt::format("join: only the first {} entries are used", kJoinSourcesMax));
+  for (const ServiceDefinition& service : config.services)
+    if (!connect_warning(service).empty()) warnings.push_back(fmt::format("service \"{}\": {}", service.name, connect_warning(service)));
+  for (const ServiceDefinition& service : config.services)
+    if (!is_mesh_name(service.name))
+      warnings.push_back(fmt::format("service \"{}\" will be in the catalog only, without a name in .{} or a certificate: use letters, digits "
+                                     "and hyphens, 63 at most", service.name, config.domain));
+  return warnings;
+}
+
+Result<std::vector<ServiceDefinition>> read_service_file(std::string_view text, std::string_view file) {
+  std::vector<YamlFinding> findings;
+  const Source source = make_source(std::string(file), parse_yaml(text, file, findings), findings);
+  if (findings.empty() && source.file.services.empty())
+    findings.push_back({std::string(file), {}, "there are no services", "begin with 'services:' and a list"});
+  if (!findings.empty()) return findings_error(findings);
+  return source.file.services;
+}
+
+}  // namespace mesh::model

@@ -1,0 +1,427 @@
+#include "model/config/consul_config.h"
+
+#include <algorithm>
+#include <set>
+
+#include "base/near_miss.h"
+#include "model/config/consul_writer.h"
+#include "model/names.h"
+
+namespace mesh::model {
+namespace {
+
+using KeyPair = std::pair<std::string_view, std::string_view>;
+
+// Consul's key and meshd's, for single values that need no conversion.
+constexpr KeyPair kSameKeys[] = {
+    {"acl.tokens.default", "tokens.default"},
+    {"acl.tokens.dns", "tokens.dns"},
+    {"autopilot.cleanup_dead_servers", "autopilot.cleanup_dead_servers"},
+    {"autopilot.server_stabilization_time", "autopilot.server_stabilization_time"},
+    {"autopilot.last_contact_threshold", "autopilot.last_contact_threshold"},
+    {"autopilot.max_trailing_logs", "autopilot.max_trailing_logs"},
+    {"autopilot.min_quorum", "autopilot.min_quorum"},
+    {"datacenter", "datacenter"},
+    {"dns_config.a_record_limit", "dns.a_record_limit"},
+    {"dns_config.node_ttl", "dns.node_ttl"},
+    {"dns_config.only_passing", "dns.only_passing"},
+    {"dns_config.recursor_strategy", "dns.recursor_strategy"},
+    {"dns_config.recursor_timeout", "dns.recursor_timeout"},
+    {"limits.http_max_conns_per_client", "limits.http_max_conns_per_client"},
+    {"locality.zone", "zone"},
+    {"node_name", "node"},
+    {"ports.serf_lan", "ports.gossip"},
+    {"ports.server", "ports.rpc"},
+    {"reconnect_timeout", "reap.after"}};
+
+// The same for lists and maps, to which every file contributes.
+constexpr KeyPair kCollectionKeys[] = {
+    {"check", "checks"},
+    {"checks", "checks"},
+    {"dns_config.service_ttl", "dns.service_ttls"},
+    {"http_config.allow_write_http_from", "http_config.allow_write_http_from"},
+    {"http_config.block_endpoints", "http_config.block_endpoints"},
+    {"node_meta", "meta"},
+    {"recursors", "dns.recursors"},
+    {"service", "services"},
+    {"services", "services"}};
+
+// A misspelling of one of these is an error, as it is in Consul.
+constexpr std::string_view kRestrictingKeys[] = {"addresses",
+                                                 "addresses.dns",
+                                                 "addresses.http",
+                                                 "addresses.https",
+                                                 "bind_addr",
+                                                 "client_addr",
+                                                 "enable_local_script_checks",
+                                                 "enable_script_checks",
+                                                 "http_config",
+                                                 "http_config.allow_write_http_from",
+                                                 "http_config.block_endpoints",
+                                                 "ports.http",
+                                                 "tls.defaults",
+                                                 "tls.defaults.verify_incoming",
+                                                 "tls.https",
+                                                 "tls.https.verify_incoming",
+                                                 "unix_sockets",
+                                                 "unix_sockets.group",
+                                                 "unix_sockets.mode",
+                                                 "unix_sockets.user",
+                                                 "verify_incoming",
+                                                 "verify_incoming_https"};
+constexpr int kMisspellingEditsMax = 2;
+
+constexpr std::string_view kByToken = "a host joins once, with a token that lists the servers: meshctl join";
+constexpr std::string_view kByInit =
+    "create the first server with 'meshctl cluster init' and add more with 'meshctl token join --server'";
+constexpr std::string_view kAlwaysSecure =
+    "traffic between hosts is always encrypted, with keys and certificates that the mesh issues";
+
+// Key prefixes and what replaces them. The first match counts.
+constexpr KeyPair kKeysWithoutEffect[] = {
+    {"acl.default_policy",
+     "set it for the whole cluster with 'meshctl acl mode' and 'meshctl intentions default'"},
+    {"acl.down_policy",
+     "agents keep enforcing their copy of the tokens and policies while the servers are down"},
+    {"acl.enabled", "ACLs are always enabled; see 'meshctl acl mode'"},
+    {"acl.tokens.initial_management", "'meshctl cluster init' prints one"},
+    {"acl.tokens.", "the agent authenticates with its certificate"},
+    {"addresses.grpc", "there is no xDS server"},
+    {"auto_", kAlwaysSecure},
+    {"bootstrap", kByInit},
+    {"config_entries", "write them once with 'meshctl apply'"},
+    {"connect", "the mesh is always enabled"},
+    {"data_dir", "meshd cannot read Consul's state and uses a separate directory"},
+    {"default_intention_policy", "set it for the whole cluster with 'meshctl intentions default'"},
+    {"dns_config.enable_truncate", "truncated responses always have the TC flag"},
+    {"dns_config.", "the agent responds from its own copy of the catalog"},
+    {"encrypt", kAlwaysSecure},
+    {"performance", "a leader is replaced within a second"},
+    {"ports.grpc", "there is no xDS server"},
+    {"retry_", kByToken},
+    {"server", kByInit},
+    {"start_join", kByToken},
+    {"telemetry", "/metrics is always enabled"},
+    {"tls.", kAlwaysSecure},
+    {"ui", "there is no web interface; 'meshctl top' shows the traffic"},
+    {"verify_", kAlwaysSecure},
+    {"watches", "run 'meshctl watch' in a separate unit"}};
+
+// For values that Consul accepts and meshd does not: what applies instead. Empty for all others.
+std::string_view value_without_effect(std::string_view key, std::string_view value) {
+  if (key == "node_name" && !is_dns_label(value))
+    return "it is not a DNS label; the host name up to its first dot is used, or --node";
+  if (key == "datacenter" && !is_dns_label(value))
+    return "it is not a DNS label; the mesh's datacenter is used";
+  return key == "limits.http_max_conns_per_client" && value.starts_with('-')
+             ? "a client may hold as many connections as it leaves free"
+             : "";
+}
+
+// What meshd can use of a space-separated address list.
+struct ListenAddresses {
+  std::string ip;
+  std::string socket;
+  bool templated = false;
+};
+
+class ConsulTranslator {
+ public:
+  ConsulTranslator(const ConsulSettings& settings, std::vector<YamlFinding>& findings)
+      : settings_(settings), findings_(findings) {
+    for (const std::string& path : settings.files) files_.push_back({.path = path});
+  }
+
+  std::vector<TranslatedFile> run() {
+    if (files_.empty()) return {};
+    plain_values();
+    cluster_addresses();
+    client_listeners();
+    https();
+    script_checks();
+    logging();
+    dns();
+    unenforceable();
+    for (const ConsulSetting& setting : settings_.all)
+      if (!taken_.contains(setting.key)) remaining(setting);
+    return std::move(files_);
+  }
+
+ private:
+  void plain_values() {
+    for (const auto& [theirs, ours] : kSameKeys) {
+      const ConsulSetting* setting = take(theirs);
+      if (setting == nullptr) continue;
+      const std::string_view why = value_without_effect(theirs, setting->value.scalar);
+      if (why.empty())
+        copy(setting, ours);
+      else
+        ignore(*setting, why);
+    }
+  }
+
+  void cluster_addresses() {
+    for (const auto& [theirs, ours] :
+         {KeyPair{"bind_addr", "bind"}, KeyPair{"advertise_addr", "advertise"}}) {
+      const ConsulSetting* setting = take(theirs);
+      const std::string ip = addresses_in(setting, "the address of the default route").ip;
+      const bool is_default = ours == "bind" && (ip == "0.0.0.0" || ip == "::");
+      if (!ip.empty() && !is_default) put(*setting, ours, ip);
+    }
+  }
+
+  void client_listeners() {
+    const ConsulSetting* client = take("client_addr");
+    const ListenAddresses shared = addresses_in(client, "127.0.0.1 by default");
+    if (!shared.ip.empty()) put(*client, "client", shared.ip);
+    const Listener http = listener("http", client, shared);
+    serves_https_ =
+        listener("https", client, shared).disabled_by == nullptr && settings_.find("ports.https") != nullptr;
+    listener("dns", client, shared);
+    socket_permissions(http);
+  }
+
+  struct Listener {
+    const ConsulSetting* disabled_by = nullptr;  // the setting that turns TCP off
+    bool has_socket = false;
+  };
+
+  // addresses.NAME replaces client_addr entirely, so an unusable value must not fall back to it.
+  Listener listener(const std::string& name, const ConsulSetting* client, const ListenAddresses& shared) {
+    const ConsulSetting* port = take("ports." + name);
+    const ConsulSetting* own = take("addresses." + name);
+    if (port != nullptr && (port->value.scalar == "0" || port->value.scalar.starts_with('-'))) {
+      put(*port, "ports." + name, "-1");
+      return {.disabled_by = port};
+    }
+    if (own != nullptr && own->value.scalar.empty()) own = nullptr;
+    const ConsulSetting* source = own != nullptr ? own : client;
+    const ListenAddresses at = own != nullptr ? addresses_in(own, "127.0.0.1") : shared;
+    const bool has_socket = source != nullptr && name == "http" && !at.socket.empty();
+    if (has_socket)
+      put(*source, "http_socket", at.socket);
+    else if (own != nullptr && !at.socket.empty())
+      ignore(*own, "only plain HTTP is served on a Unix socket");
+    if (source != nullptr && at.ip.empty() && !at.templated) {
+      put(*source, "ports." + name, "-1");
+      return {.disabled_by = source, .has_socket = has_socket};
+    }
+    if (own != nullptr) put(*own, "addresses." + name, at.templated ? "127.0.0.1" : at.ip);
+    copy(port, "ports." + name);
+    return {.has_socket = has_socket};
+  }
+
+  // The agent always opens agent.sock. It must not admit the local users that Consul kept out.
+  void socket_permissions(const Listener& http) {
+    bool given = false;
+    for (const std::string_view key : {"unix_sockets.mode", "unix_sockets.user", "unix_sockets.group"}) {
+      const ConsulSetting* setting = take(key);
+      if (setting == nullptr || setting->value.scalar.empty()) continue;
+      if (http.has_socket)
+        copy(setting, key);
+      else
+        ignore(*setting, "addresses.http does not open a Unix socket");
+      given = http.has_socket;
+    }
+    if (given || http.disabled_by == nullptr) return;
+    const ConsulSetting& cause = *http.disabled_by;
+    put(cause, "unix_sockets.group", "mesh");
+    writer(cause).warn(
+        cause.mark,
+        cause.written + " disables HTTP over TCP, so the API sockets admit only root and the group mesh",
+        "unix_sockets changes that");
+  }
+
+  void https() {
+    copy(take_https("cert_file"), "https.certificate");
+    copy(take_https("key_file"), "https.key");
+    const ConsulSetting* ca = take_https("ca_file");
+    copy(ca, "https.ca");
+    const ConsulSetting* verify = take_https("verify_incoming");
+    const bool verifies = is_true(verify);
+    if (verify != nullptr) put(*verify, "https.verify_clients", verifies ? "true" : "false");
+    if (!serves_https_) return;
+    if (verifies && ca == nullptr) {
+      if (const ConsulSetting* folder = take_https("ca_path"))
+        reject(*folder, "concatenate the certificates and set ca_file");
+    }
+    if (const ConsulSetting* version = take_https("tls_min_version")) {
+      const std::set<std::string> satisfied = {"",      "tls_auto", "tls10",   "tls11",
+                                               "tls12", "tlsv1_0",  "tlsv1_1", "tlsv1_2"};
+      if (!satisfied.contains(fold_name(version->value.scalar)))
+        reject(*version, "the HTTPS API uses TLS 1.2; allow TLSv1_2 or disable ports.https");
+    }
+    if (const ConsulSetting* suites = take_https("tls_cipher_suites")) {
+      const std::string& list = suites->value.scalar;
+      const auto has = [&list](std::string_view key_type) {
+        return list.find(fmt::format("TLS_ECDHE_{}_WITH_AES_128_GCM_SHA256", key_type)) != std::string::npos;
+      };
+      if (!list.empty() && !has("ECDSA") && !has("RSA"))
+        reject(*suites,
+               "the HTTPS API uses ECDHE with AES_128_GCM_SHA256; allow that suite or disable ports.https");
+    }
+  }
+
+  void script_checks() {
+    const ConsulSetting* all = take("enable_script_checks");
+    const ConsulSetting* local = take("enable_local_script_checks");
+    if (all == nullptr && local == nullptr) return;
+    const std::string_view otherwise = is_true(local) ? "local" : "off";
+    put(all != nullptr ? *all : *local, "script_checks", is_true(all) ? "all" : otherwise);
+  }
+
+  void logging() {
+    if (const ConsulSetting* setting = take("log_level")) {
+      const std::string level = fold_name(setting->value.scalar);
+      put(*setting, "log.level", level == "trace" ? "debug" : level == "err" ? "error" : level);
+    }
+    if (const ConsulSetting* json = take("log_json"))
+      put(*json, "log.format", same_name(json->value.scalar, "true") ? "json" : "text");
+  }
+
+  void dns() {
+    if (const ConsulSetting* ttl = take("dns_config.soa.min_ttl"))
+      put(*ttl, "dns.negative_ttl", ttl->value.scalar + "s");
+    std::set<std::string> domains;
+    for (const ConsulSetting* setting : {take("domain"), take("alt_domain")}) {
+      std::string domain = setting == nullptr ? "" : fold_name(setting->value.scalar);
+      if (domain.ends_with('.')) domain.pop_back();
+      if (!domain.empty() && domains.insert(domain).second) put(*setting, "dns.alt_domains", domain);
+    }
+    if (!domains.contains("consul"))
+      ConsulWriter(files_.back(), findings_).put("dns.alt_domains", text_node("consul", {}));
+  }
+
+  void unenforceable() {
+    if (const ConsulSetting* setting = take("acl.enable_key_list_policy"); is_true(setting))
+      reject(*setting, "a token can always list the keys that it can read; remove this key to accept that");
+    if (const ConsulSetting* setting = take("audit.enabled"); is_true(setting))
+      reject(*setting, "set log.audit_to in meshd.yaml and remove the audit block");
+    const ConsulSetting* partition = take("partition");
+    if (partition != nullptr && !partition->value.scalar.empty() && partition->value.scalar != "default")
+      reject(*partition, "admin partitions are not supported; create a separate mesh for each");
+  }
+
+  void remaining(const ConsulSetting& setting) {
+    for (const auto& [theirs, ours] : kCollectionKeys)
+      if (setting.key == theirs) return copy(&setting, ours);
+    for (const std::string_view key : kRestrictingKeys)
+      if (edit_distance(setting.key, key, kMisspellingEditsMax) <= kMisspellingEditsMax)
+        return reject(setting, fmt::format("did you mean {}?", key));
+    for (const auto& [prefix, why] : kKeysWithoutEffect)
+      if (setting.key.starts_with(prefix)) return ignore(setting, why);
+    ignore(setting, {});
+  }
+
+  // The effective value of a single-valued key, or null. Marks the key as handled.
+  const ConsulSetting* take(std::string_view key) {
+    taken_.emplace(key);
+    const ConsulSetting* setting = settings_.find(key);
+    if (setting == nullptr || setting->value.kind == YamlNode::Kind::Scalar) return setting;
+    writer(*setting).reject(
+        setting->value.mark,
+        fmt::format("{} must be a single value, not {}", setting->written, setting->value.describe()), {});
+    return nullptr;
+  }
+
+  const ConsulSetting* take_https(const std::string& name) {
+    const ConsulSetting* general = take("tls.defaults." + name);
+    const ConsulSetting* specific = take("tls.https." + name);
+    return specific != nullptr ? specific : general;
+  }
+
+  bool is_true(const ConsulSetting* setting) {
+    if (setting == nullptr) return false;
+    const std::string text = fold_name(setting->value.scalar);
+    if (text != "true" && text != "false")
+      writer(*setting).reject(
+          setting->value.mark,
+          fmt::format("{}: {} is not true or false", setting->written, setting->value.describe()), {});
+    return text == "true";
+  }
+
+  // `fallback` describes what is used in place of a template.
+  ListenAddresses addresses_in(const ConsulSetting* setting, std::string_view fallback) {
+    constexpr std::string_view kUnix = "unix://";
+    ListenAddresses out;
+    if (setting == nullptr) return out;
+    out.templated = setting->value.scalar.find("{{") != std::string::npos;
+    if (out.templated)
+      ignore(*setting, fmt::format("templates are not evaluated, so meshd uses {}; write the address instead",
+                                   fallback));
+    for (std::string_view rest = setting->value.scalar; !out.templated && !rest.empty();) {
+      std::string_view word = rest.substr(0, rest.find_first_of(" \t\r\n"));
+      rest.remove_prefix(std::min(rest.size(), word.size() + 1));
+      if (word.starts_with('[') && word.ends_with(']')) word = word.substr(1, word.size() - 2);
+      const bool is_socket = word.starts_with(kUnix);
+      std::string& slot = is_socket ? out.socket : out.ip;
+      if (slot.empty())
+        slot = word.substr(is_socket ? kUnix.size() : 0);
+      else if (!word.empty())
+        writer(*setting).warn(setting->value.mark, fmt::format("{} {} has no effect", setting->written, word),
+                              "only the first address is used");
+    }
+    return out;
+  }
+
+  static YamlNode text_node(std::string_view text, YamlMark mark) {
+    return {.kind = YamlNode::Kind::Scalar,
+            .quoted = true,
+            .mark = mark,
+            .scalar = std::string(text),
+            .items = {},
+            .entries = {}};
+  }
+
+  ConsulWriter writer(const ConsulSetting& setting) { return {files_[setting.file], findings_}; }
+  void copy(const ConsulSetting* setting, std::string_view path) {
+    if (setting != nullptr) writer(*setting).put(path, setting->value);
+  }
+  void put(const ConsulSetting& origin, std::string_view path, std::string_view text) {
+    writer(origin).put(path, text_node(text, origin.value.mark));
+  }
+  void ignore(const ConsulSetting& setting, std::string_view why) {
+    writer(setting).warn(setting.mark, setting.written + " has no effect", why);
+  }
+  void reject(const ConsulSetting& setting, std::string_view remedy) {
+    writer(setting).reject(setting.mark, setting.written + " cannot be enforced", remedy);
+  }
+
+  const ConsulSettings& settings_;
+  std::vector<YamlFinding>& findings_;
+  std::vector<TranslatedFile> files_;
+  std::set<std::string> taken_;
+  bool serves_https_ = false;
+};
+
+void merge_translated(YamlNode& into, YamlNode from) {
+  if (from.kind == YamlNode::Kind::Null) return;
+  if (from.kind != into.kind || from.kind == YamlNode::Kind::Scalar) {
+    into = std::move(from);
+    return;
+  }
+  std::move(from.items.begin(), from.items.end(), std::back_inserter(into.items));
+  for (YamlNode::Entry& entry : from.entries) {
+    const auto same = std::find_if(into.entries.begin(), into.entries.end(),
+                                   [&entry](const YamlNode::Entry& one) { return one.name == entry.name; });
+    if (same == into.entries.end())
+      into.entries.push_back(std::move(entry));
+    else
+      merge_translated(same->value, std::move(entry.value));
+  }
+}
+
+}  // namespace
+
+std::vector<TranslatedFile> translate_consul_config(const ConsulSettings& settings,
+                                                    std::vector<YamlFinding>& findings) {
+  return ConsulTranslator(settings, findings).run();
+}
+
+YamlNode combine_translated_files(std::vector<TranslatedFile> files) {
+  YamlNode root;
+  for (TranslatedFile& file : files) merge_translated(root, std::move(file.root));
+  return root;
+}
+
+}  // namespace mesh::model

@@ -1,0 +1,103 @@
+#include "model/config/consul_writer.h"
+
+#include <algorithm>
+
+#include "base/text/hcl.h"
+#include "base/schema/message_tree.h"
+#include "model/config/config.h"
+#include "model/config/unsupported_fields.h"
+
+namespace mesh::model {
+namespace {
+
+YamlNode& entry_in(YamlNode& map, std::string_view name, YamlMark mark) {
+  map.kind = YamlNode::Kind::Map;
+  const auto found = std::find_if(map.entries.begin(), map.entries.end(), [name](const YamlNode::Entry& one) {
+    return same_spelling(one.name, name);
+  });
+  if (found != map.entries.end()) return found->value;
+  map.entries.push_back({std::string(name), mark, {}});
+  map.entries.back().value.mark = mark;
+  return map.entries.back().value;
+}
+
+YamlNode& entry_of_map(YamlNode& map, const YamlNode::Entry& pair) {
+  map.kind = YamlNode::Kind::Map;
+  std::erase_if(map.entries, [&pair](const YamlNode::Entry& one) { return one.name == pair.name; });
+  map.entries.push_back({pair.name, pair.mark, {}});
+  return map.entries.back().value;
+}
+
+}  // namespace
+
+void ConsulWriter::put(std::string_view path, const YamlNode& value) {
+  YamlNode* place = &file_.root;
+  const MessageTable* table = &ConfigFile::table();
+  for (std::string_view rest = path;; rest.remove_prefix(rest.find('.') + 1)) {
+    const std::string_view name = rest.substr(0, rest.find('.'));
+    const FieldRow& row = *row_named(*table, name);
+    place = &entry_in(*place, name, value.mark);
+    if (name == rest) return field(*place, row, value, std::string(name));
+    table = &row.element->message();
+  }
+}
+
+// HCL does not distinguish a block from a list of one block, so the shape of the target field decides.
+void ConsulWriter::field(YamlNode& place, const FieldRow& row, const YamlNode& value,
+                         const std::string& path) {
+  if (row.shape == FieldShape::List) place.kind = YamlNode::Kind::List;
+  for (const YamlNode* one : blocks_of(value)) {
+    if (row.shape == FieldShape::List)
+      element(place.items.emplace_back(), row, *one, path);
+    else if (row.shape != FieldShape::Map || one->kind != YamlNode::Kind::Map)
+      element(place, row, *one, path);
+    else
+      for (const YamlNode::Entry& pair : one->entries)
+        element(entry_of_map(place, pair), row, pair.value, path);
+  }
+}
+
+void ConsulWriter::element(YamlNode& place, const FieldRow& row, const YamlNode& value,
+                           const std::string& path) {
+  if (row.kind != FieldKind::Message || value.kind != YamlNode::Kind::Map) {
+    place = value;
+    place.quoted = row.kind != FieldKind::Bool && row.kind != FieldKind::Int &&
+                   row.kind != FieldKind::Uint;  // Consul takes "8080", too
+    return;
+  }
+  place.kind = YamlNode::Kind::Map;
+  place.mark = value.mark;
+  for (const YamlNode::Entry& entry : value.entries) {
+    const bool several = entry.name == "check" && entry.value.items.size() > 1;
+    const std::string_view name = several ? "checks" : std::string_view(entry.name);
+    const FieldRow* inner = row_named(row.element->message(), name);
+    const std::string inner_path = path + "." + entry.name;
+    if (inner == nullptr)
+      unknown_field(row.element->message(), entry, inner_path);
+    else if (inner->name == "token")
+      warn(entry.mark, inner_path + " has no effect", "the agent authenticates with its certificate");
+    else if (entry.value.kind != YamlNode::Kind::Null)
+      field(entry_in(place, name, entry.mark), *inner, entry.value, inner_path);
+  }
+}
+
+void ConsulWriter::unknown_field(const MessageTable& table, const YamlNode::Entry& entry,
+                                 const std::string& path) {
+  const YamlNode& value = entry.value;
+  const bool empty = value.scalar.empty() && value.items.empty() && value.entries.empty();
+  const std::string why = empty ? "" : unsafe_to_ignore(table, {entry.name, value.scalar});
+  if (why.empty())
+    warn(entry.mark, path + " has no effect", {});
+  else
+    reject(entry.mark, path + " cannot be enforced", why);
+}
+
+void ConsulWriter::warn(YamlMark mark, std::string message, std::string_view hint) {
+  file_.warnings.push_back(YamlFinding{file_.path, mark, std::move(message), std::string(hint)}.to_string());
+}
+
+void ConsulWriter::reject(YamlMark mark, std::string message, std::string_view hint) {
+  findings_.push_back({file_.path, mark, std::move(message), std::string(hint)});
+}
+
+}  // namespace mesh::model

@@ -1,7 +1,0 @@
-#include "model/grant.h"
-
-namespace mesh::model {
-
-MESH_MESSAGE_TABLE(Grant, MESH_GRANT_FIELDS)
-
-}  // namespace mesh::model

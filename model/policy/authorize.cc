@@ -1,0 +1,163 @@
+#include "model/policy/authorize.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/text/jwt.h"
+#include "model/catalog/catalog.h"
+#include "model/names.h"
+
+namespace mesh::model {
+
+namespace {
+
+void make_key(std::string& key, std::string_view source, std::string_view destination) {
+  key.assign(fold_name(source));
+  key += '\0';
+  key += fold_name(destination);
+}
+
+std::optional<TokenFault> token_fault(const JwtAccepted& accepted, TokenFacts* tokens) {
+  if (tokens == nullptr) return TokenFault{ReasonCode::TokenRequired, false, fmt::format("a token of {} is needed", accepted.name)};
+  const auto claims = tokens->claims(accepted.name);
+  if (!claims.ok()) {
+    const Code code = claims.error().code;
+    return TokenFault{code == Code::Unavailable ? ReasonCode::NoTokenKeys : ReasonCode::TokenRequired, code != Code::NotFound, claims.error().message};
+  }
+  const JwtClaim* missing = missing_claim(**claims, accepted);
+  if (missing == nullptr) return std::nullopt;
+  return TokenFault{ReasonCode::ClaimsNotAllowed, true, fmt::format("the token of {} does not have the claim {} that is needed", accepted.name, fmt::join(missing->path, "."))};
+}
+
+int nearness(const TokenFault& fault) {
+  if (fault.reason == ReasonCode::ClaimsNotAllowed) return 3;
+  return fault.reason == ReasonCode::NoTokenKeys ? 2 : fault.given ? 1 : 0;
+}
+
+}  // namespace
+
+std::string node_source(std::string_view node_name) { return std::string(kNodeSourcePrefix) + std::string(node_name); }
+
+bool is_node_source(std::string_view source) { return source.starts_with(kNodeSourcePrefix); }
+
+std::string_view wildcard_for(std::string_view source) { return is_node_source(source) ? kAnyNode : kAnyService; }
+
+IntentionRules::IntentionRules(const std::vector<const Intention*>& intentions, IntentionAction default_action,
+                               const std::vector<const Grant*>& grants)
+    : default_action_(default_action) {
+  std::string key;
+  rules_.reserve(intentions.size());
+  for (const Intention* intention : intentions) {
+    if (is_inactive(*intention)) continue;
+    make_key(key, intention->source, intention->destination);
+    const Rule rule{intention->id, intention->audit ? IntentionAction::Audit : intention->action, compile(*intention), intention->jwt};
+    // The state machine keeps the pair unique; should it ever not be, the one that denies counts.
+    const auto [at, fresh] = rules_.try_emplace(key, rule);
+    if (!fresh && rule.action == IntentionAction::Deny) at->second = rule;
+  }
+  for (const Grant* grant : grants) {
+    if (is_inactive(*grant)) continue;
+    make_key(key, grant->source, grant->destination);
+    grants_.try_emplace(key, Rule{.id = grant->id});
+    until_ = std::min(until_, grant->until);
+  }
+}
+
+std::vector<IntentionRules::CompiledPermission> IntentionRules::compile(const Intention& intention) {
+  std::vector<CompiledPermission> out;
+  for (const Permission& permission : intention.permissions) {
+    auto matcher = HttpMatcher::compile(permission.http);
+    out.push_back({permission.action, permission.jwt, matcher.ok() ? std::optional(std::move(*matcher)) : std::nullopt});
+  }
+  return out;
+}
+
+const IntentionRules::Rule* IntentionRules::match(const Table& table, std::string_view source, std::string_view destination) {
+  if (table.empty()) return nullptr;
+  std::string key;
+  const auto find = [&](std::string_view from, std::string_view to) {
+    make_key(key, from, to);
+    const auto found = table.find(key);
+    return found == table.end() ? nullptr : &found->second;
+  };
+  const std::string_view any = wildcard_for(source);
+  const Rule* rule = find(source, destination);
+  if (rule == nullptr) rule = find(any, destination);
+  if (rule == nullptr) rule = find(source, kAnyService);
+  if (rule == nullptr) rule = find(any, kAnyService);
+  return rule;
+}
+
+// Of a node that no rule names. What lets services in says nothing about it.
+const IntentionRules::Rule* IntentionRules::audit_of_nodes(std::string_view destination) const {
+  std::string key;
+  for (const std::string_view to : {destination, kAnyService}) {
+    make_key(key, kAnyService, to);
+    const auto found = rules_.find(key);
+    if (found == rules_.end() || found->second.action == IntentionAction::Allow) continue;
+    return found->second.action == IntentionAction::Audit ? &found->second : nullptr;
+  }
+  return nullptr;
+}
+
+std::optional<TokenFault> token_fault(const JwtRequirement& requirement, TokenFacts* tokens) {
+  std::optional<TokenFault> nearest;  // to what is asked for
+  for (const JwtAccepted& accepted : requirement.providers) {
+    auto fault = token_fault(accepted, tokens);
+    if (!fault) return std::nullopt;
+    if (!nearest || nearness(*fault) > nearness(*nearest)) nearest = std::move(fault);
+  }
+  return nearest;
+}
+
+Decision IntentionRules::by_rule(const Rule& rule, const HttpFacts* request) const {
+  const auto wanting = [&rule](TokenFault fault) { return Decision{false, fault.reason, rule.id, false, true, std::move(fault)}; };
+  if (rule.action == IntentionAction::Audit) return {true, ReasonCode::DeniedByIntention, rule.id};
+  if (rule.permissions.empty() && rule.action != IntentionAction::Allow) return {false, ReasonCode::DeniedByIntention, rule.id};
+  if (rule.jwt)
+    if (auto fault = token_fault(*rule.jwt, request == nullptr ? nullptr : request->tokens)) return wanting(std::move(*fault));
+  if (rule.permissions.empty()) return {true, ReasonCode::Connected, rule.id};
+  if (request == nullptr) return {false, ReasonCode::DeniedByIntention, rule.id, false, true};
+  Decision decision = by_permissions(rule, *request);
+  if (!decision.allowed || request->path.find(';') == std::string_view::npos) return decision;
+  // Some programs read the path with its parameters, some without: both must be allowed.
+  const std::string path = without_parameters(request->path);
+  HttpFacts plain = *request;
+  plain.path = path;
+  return by_permissions(rule, plain);
+}
+
+Decision IntentionRules::by_permissions(const Rule& rule, const HttpFacts& request) const {
+  for (std::size_t n = 0; n < rule.permissions.size(); ++n) {
+    const auto& [action, jwt, match] = rule.permissions[n];
+    if (!(match ? match->matches(request, action) : action == IntentionAction::Deny)) continue;
+    const bool allowed = action == IntentionAction::Allow;
+    Decision decision{allowed, allowed ? ReasonCode::Connected : ReasonCode::DeniedByIntention, rule.id + "#" + std::to_string(n + 1), false, true};
+    if (allowed && jwt) decision.token = token_fault(*jwt, request.tokens);
+    if (decision.token) {
+      decision.allowed = false;
+      decision.reason = decision.token->reason;
+    }
+    return decision;
+  }
+  const bool allowed = default_action_ == IntentionAction::Allow;
+  return {allowed, allowed ? ReasonCode::Connected : ReasonCode::DeniedByDefault, rule.id, false, true};
+}
+
+Decision IntentionRules::decide(std::string_view source, std::string_view destination, const HttpFacts* request) const {
+  if (const Rule* grant = match(grants_, source, destination)) return {true, ReasonCode::Connected, grant->id, true};
+  if (const Rule* rule = match(rules_, source, destination)) return by_rule(*rule, request);
+  if (default_action_ == IntentionAction::Allow) return {true, ReasonCode::Connected, {}};
+  const Rule* audit = is_node_source(source) ? audit_of_nodes(destination) : nullptr;
+  if (audit != nullptr) return {true, ReasonCode::DeniedByDefault, audit->id};
+  return {false, ReasonCode::DeniedByDefault, {}};
+}
+
+IntentionRules rules_at(const Catalog& catalog, WallTime now) {
+  std::vector<const Grant*> grants = catalog.grants();
+  std::erase_if(grants, [now](const Grant* grant) { return !is_in_force(*grant, now); });
+  return {catalog.intentions(), catalog.default_action(), grants};
+}
+
+}  // namespace mesh::model

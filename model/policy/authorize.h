@@ -1,0 +1,119 @@
+// Who may call whom: the intentions of the catalog, compiled, and the one function that decides. Pure: the data plane, the
+// HTTP API (intention check) and `meshctl explain` call the same code, so they cannot disagree.
+//
+// A source is a service name, or "node/NAME" for a process that is no service. Precedence is Consul's: the rule that names
+// source and destination, then "*" to the destination, then the source to "*", then "*" to "*"; the first that exists
+// decides. "*" as a source means services only: for nodes, "node/*" takes its place. Names are compared without ASCII case.
+//
+// Of an intention with HTTP permissions the first that matches a request decides, and the default where none does (as Consul has
+// it). Where the connection is opaque TCP it denies: what it permits cannot be seen there.
+//
+// Where an intention or permission asks for a token (`JWT`), it allows requests with such a one only; opaque connections have none. The
+// token is no part of what a permission matches: the first that matches denies who has none, whatever stands behind it.
+//
+// An audit is a denial that lets through. "*" -> "*" as an audit stands for the default: it takes the nodes in, too, whom the
+// default would deny, unless a denial of "*" is nearer. A grant (model/policy/grant.h) is asked before all intentions.
+//
+// Immutable once built; any thread. Cost of a decision: at most four hash look-ups in a table of the rules, of grants as many
+// more while there are any.
+#pragma once
+
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <vector>
+
+#include "base/text/json.h"
+#include "base/result.h"
+#include "base/time.h"
+#include "model/policy/grant.h"
+#include "model/routing/http_match.h"
+#include "model/policy/intention.h"
+#include "model/reason_code.h"
+
+namespace mesh::model {
+
+class Catalog;
+
+inline constexpr std::string_view kNodeSourcePrefix = "node/";
+[[nodiscard]] std::string node_source(std::string_view node_name);
+[[nodiscard]] bool is_node_source(std::string_view source);
+// The wildcard that matches this source: "node/*" or "*".
+[[nodiscard]] std::string_view wildcard_for(std::string_view source);
+
+// What the tokens of one request prove.
+class TokenFacts {
+ public:
+  virtual ~TokenFacts() = default;
+  // The claims of the token that this jwt-provider has signed; borrowed until the request is decided. Errors NotFound: the request has no
+  // token for it; Unauthenticated: it has, and this is no good, with the reason for whoever sent it; Unavailable: nobody can tell.
+  [[nodiscard]] virtual Result<const JsonValue*> claims(std::string_view provider) = 0;
+};
+
+// Why the tokens of a request do not suffice.
+struct TokenFault {
+  ReasonCode reason = ReasonCode::TokenRequired;  // or NoTokenKeys, ClaimsNotAllowed
+  bool given = false;  // there was a token
+  std::string text{};
+};
+// tokens: null if nobody can look at them. Nothing: they do suffice.
+[[nodiscard]] std::optional<TokenFault> token_fault(const JwtRequirement& requirement, TokenFacts* tokens);
+
+struct Decision {
+  bool allowed = false;
+  ReasonCode reason = ReasonCode::DeniedByDefault;  // Connected if allowed; of an audit: why it would be denied
+  std::string rule;  // id of the intention or grant that decided, with #N its Nth permission; empty: the default did
+  bool granted = false;     // a grant did
+  bool by_request = false;  // an intention with permissions or tokens did, which looks at each request
+  std::optional<TokenFault> token{};  // of a denial for want of one
+
+  [[nodiscard]] bool audited() const { return allowed && reason != ReasonCode::Connected; }
+};
+
+class IntentionRules {
+ public:
+  // No rules, default deny.
+  IntentionRules() = default;
+  // grants: those in force.
+  IntentionRules(const std::vector<const Intention*>& intentions, IntentionAction default_action,
+                 const std::vector<const Grant*>& grants = {});
+
+  // For a whole connection, or for one request on it. source and destination: a name, not "*".
+  [[nodiscard]] Decision decide(std::string_view source, std::string_view destination, const HttpFacts* request = nullptr) const;
+
+  [[nodiscard]] std::size_t size() const { return rules_.size(); }
+  [[nodiscard]] IntentionAction default_action() const { return default_action_; }
+  // From then on, by the servers' clock, a grant is over and other rules hold.
+  [[nodiscard]] WallTime until() const { return until_; }
+
+ private:
+  struct CompiledPermission {
+    IntentionAction action = IntentionAction::Deny;
+    std::optional<JwtRequirement> jwt{};
+    std::optional<HttpMatcher> match{};  // none: it does not compile, which servers refuse; it allows nothing and denies all
+  };
+  struct Rule {
+    std::string id;
+    IntentionAction action = IntentionAction::Allow;  // Audit, too
+    std::vector<CompiledPermission> permissions{};
+    std::optional<JwtRequirement> jwt{};
+  };
+  using Table = std::unordered_map<std::string, Rule>;  // by folded source, NUL, folded destination
+  [[nodiscard]] static const Rule* match(const Table& table, std::string_view source, std::string_view destination);
+  [[nodiscard]] const Rule* audit_of_nodes(std::string_view destination) const;
+  [[nodiscard]] static std::vector<CompiledPermission> compile(const Intention& intention);
+  [[nodiscard]] Decision by_rule(const Rule& rule, const HttpFacts* request) const;
+  [[nodiscard]] Decision by_permissions(const Rule& rule, const HttpFacts& request) const;
+
+  Table rules_;
+  Table grants_;
+  IntentionAction default_action_ = IntentionAction::Deny;
+  WallTime until_ = WallTime::max();
+};
+
+// Those of the catalog at this time by the servers' clock.
+[[nodiscard]] IntentionRules rules_at(const Catalog& catalog, WallTime now);
+
+}  // namespace mesh::model

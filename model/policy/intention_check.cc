@@ -1,0 +1,86 @@
+#include "model/policy/intention_check.h"
+
+#include "model/policy/authorize.h"
+#include "model/routing/http_match.h"
+#include "model/names.h"
+
+namespace mesh::model {
+
+namespace {
+
+Status check_permission(const Permission& permission) {
+  if (permission.action == IntentionAction::Audit)
+    return error(Code::Invalid, "a permission allows or denies; audit is an action of the whole intention");
+  if (!permission.http.query_param.empty() || permission.http.case_insensitive)
+    return error(Code::Invalid, "a permission knows neither QueryParam nor CaseInsensitive: programs differ in how they read a query");
+  if (permission.jwt && permission.action != IntentionAction::Allow) return error(Code::Invalid, "JWT belongs to permissions that allow: without its token nothing would be denied");
+  if (permission.jwt) MESH_TRY_STATUS(check_requirement(*permission.jwt));
+  return check_http_match(permission.http).context("reading a permission");
+}
+
+Status check_rule_name(std::string_view role, std::string_view written, std::string_view name) {
+  const bool pattern = name.find('*') != std::string_view::npos;
+  const std::string_view fault = pattern ? "is a pattern" : name_fault(name);
+  if (fault.empty()) return {};
+  return error(Code::Invalid, "the {} \"{}\" can match nothing because the name {}; use a service name{} or *", role,
+               written.substr(0, kServiceNameMax), fault, role == "source" ? ", node/NAME, node/*" : "");
+}
+
+Status check_methods_can_match(const Intention& rule) {
+  for (const Permission& permission : rule.permissions)
+    for (const std::string& method : permission.http.methods)
+      if (method.empty() || method.find_first_of("*,|;/ \t") != std::string::npos)
+        return error(Code::Invalid, "the method \"{}\" can match nothing; list each method separately, or none for all", method);
+  return {};
+}
+
+bool has_same_effect(const Intention& a, const Intention& b) {
+  return (a.action == b.action || !a.permissions.empty()) && a.audit == b.audit &&
+         a.permissions == b.permissions && a.jwt == b.jwt;
+}
+
+}  // namespace
+
+Status check_rule(const Intention& intention) {
+  if (intention.action == IntentionAction::Audit || (intention.audit && intention.action != IntentionAction::Allow))
+    return error(Code::Invalid, "an audit lets through: its row has Action allow and Audit true");
+  if (intention.permissions.size() > kPermissionsMax)
+    return error(Code::Invalid, "an intention has {} permissions at most", kPermissionsMax);
+  for (const Permission& permission : intention.permissions) MESH_TRY_STATUS(check_permission(permission));
+  if (intention.jwt && (intention.audit || (intention.permissions.empty() && intention.action != IntentionAction::Allow)))
+    return error(Code::Invalid, "JWT belongs to an intention that allows");
+  return intention.jwt ? check_requirement(*intention.jwt) : Status();
+}
+
+Status check_can_match(std::string_view source, std::string_view destination) {
+  const std::string_view name = source.substr(is_node_source(source) ? kNodeSourcePrefix.size() : 0);
+  if (name != kAnyService) MESH_TRY_STATUS(check_rule_name("source", source, name));
+  return destination == kAnyService ? Status() : check_rule_name("destination", destination, destination);
+}
+
+Status prepare_write(Intention& rule, const Intention* stored) {
+  const bool unchanged = stored != nullptr && has_same_effect(rule, *stored);
+  if (!unchanged) {
+    MESH_TRY_STATUS(check_can_match(rule.source, rule.destination));
+    MESH_TRY_STATUS(check_methods_can_match(rule));
+  }
+  const std::optional<bool> requested = std::exchange(rule.all_nodes, std::nullopt);
+  if (rule.source != kAnyNode || (requested == false && !denies_everything(rule))) return {};
+  if (unchanged && requested != true) {
+    rule.all_nodes = stored->all_nodes;
+    return {};
+  }
+  if (!requested.has_value() && stored != nullptr && is_inactive(*stored) && !denies_everything(rule))
+    return error(Code::Conflict, "cannot edit an inactive rule: {}", inactive_rule_text(*stored));
+  rule.all_nodes = true;
+  return {};
+}
+
+std::string inactive_rule_text(const Intention& rule) {
+  return fmt::format(
+      "node/* -> {} was stored by a release that ignored node/*, and still has no effect; to activate it, "
+      "delete it and create it again",
+      rule.destination);
+}
+
+}  // namespace mesh::model

@@ -1,0 +1,269 @@
+#include "model/routing/gateway.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <tuple>
+
+#include "model/names.h"
+#include "model/identity/spiffe.h"
+
+namespace mesh::model {
+
+namespace {
+
+using EntryPtr = std::shared_ptr<const ConfigEntry>;
+
+// Names first, then the longer patterns, the empty one last.
+bool is_more_exact_host(const std::string& a, const std::string& b) {
+  const auto rank = [](const std::string& host) { return std::pair(!host.empty() && host.find('*') == std::string::npos, host.size()); };
+  return rank(a) > rank(b);
+}
+
+bool is_more_exact_rule(const RouteChain::Rule& a, const RouteChain::Rule& b) {
+  const auto rank = [](const HttpMatch& match) {
+    return std::tuple(!match.path_exact.empty(), !match.path_regex.empty(), match.path_prefix.size(), match.methods.size(), match.header.size(), match.query_param.size());
+  };
+  return rank(a.route->match.http) > rank(b.route->match.http);
+}
+
+bool names_listener(const EntryReference& parent, const ConfigEntry& route, const GatewayListener& listener) {
+  const bool speaks_it = (listener.protocol == Protocol::Tcp) == (route.kind == ConfigKind::TcpRoute);
+  return speaks_it && (parent.section_name.empty() || same_name(parent.section_name, listener.name));
+}
+
+bool is_at(const ConfigEntry& route, const ConfigEntry& gateway, const GatewayListener& listener) {
+  return std::any_of(route.parents.begin(), route.parents.end(), [&](const EntryReference& parent) { return same_name(parent.name, gateway.name) && names_listener(parent, route, listener); });
+}
+
+// Whether all hosts of the one pattern are the wider one's.
+bool covers(const std::string& wider, const std::string& pattern) {
+  return same_name(wider, pattern) || wider.empty() || (wider.starts_with('*') && fold_name(pattern).ends_with(fold_name(wider.substr(1))));
+}
+
+// What both are for.
+std::set<std::string> common_hosts(const GatewayListener& listener, const ConfigEntry& route) {
+  if (route.hostnames.empty()) return {fold_name(listener.hostname)};
+  std::set<std::string> out;
+  for (const std::string& host : route.hostnames) {
+    if (covers(listener.hostname, host)) out.insert(fold_name(host));
+    else if (covers(host, listener.hostname)) out.insert(fold_name(listener.hostname));
+  }
+  return out;
+}
+
+// A listener of the same port is for it that has a more exact name.
+bool is_anothers(const std::string& host, const GatewayListener& listener, const std::vector<const GatewayListener*>& all) {
+  return std::any_of(all.begin(), all.end(), [&](const GatewayListener* other) { return is_more_exact_host(other->hostname, listener.hostname) && covers(other->hostname, host); });
+}
+
+// The way with changes of a gateway before its own.
+std::shared_ptr<const RouteWay> changed_first(const std::shared_ptr<const RouteWay>& way, const HeaderChangeList& request, const HeaderChangeList& response) {
+  if (request.empty() && response.empty()) return way;
+  auto out = std::make_shared<RouteWay>(*way);
+  out->request_headers.insert(out->request_headers.begin(), request.begin(), request.end());
+  out->response_headers.insert(out->response_headers.begin(), response.begin(), response.end());
+  return out;
+}
+
+HeaderChangeList shared_with(const EntryPtr& entry, std::initializer_list<std::span<const HeaderChanges>> lists) {
+  HeaderChangeList out;
+  for (const auto list : lists)
+    for (const HeaderChanges& changes : list)
+      if (changes != HeaderChanges{}) out.emplace_back(entry, &changes);
+  return out;
+}
+
+// What cannot be compiled is left out: the servers have checked it.
+class Ports {
+ public:
+  Ports(const Catalog& catalog, EntryPtr gateway) : catalog_(catalog), gateway_(std::move(gateway)), name_(fold_name(gateway_->name)) {}
+
+  std::vector<GatewayPort> take() {
+    std::map<std::uint16_t, std::vector<const GatewayListener*>> by_port;
+    for (const GatewayListener& listener : gateway_->listeners) by_port[listener.port].push_back(&listener);
+    std::vector<GatewayPort> out;
+    for (const auto& [number, listeners] : by_port) {
+      GatewayPort port{.port = number, .certificates = certificates_of(listeners)};
+      if (listeners.front()->protocol != Protocol::Tcp) port.chain = chain_of(listeners);
+      port.leads_to = port.chain ? fmt::format("{}:{}", name_, number) : service_of(*listeners.front());
+      if (!port.leads_to.empty()) out.push_back(std::move(port));
+    }
+    return out;
+  }
+
+ private:
+  using Listeners = std::vector<const GatewayListener*>;
+
+  [[nodiscard]] std::vector<GatewayPort::Certificate> certificates_of(const Listeners& listeners) const {
+    std::vector<GatewayPort::Certificate> out;
+    for (const GatewayListener* listener : listeners) {
+      if (enables_tls(*gateway_, *listener)) out.emplace_back();
+      for (const EntryReference& certificate : listener->tls.certificates) out.push_back({listener->hostname, fold_name(certificate.name)});
+    }
+    std::stable_sort(out.begin(), out.end(), [](const auto& a, const auto& b) { return is_more_exact_host(a.host, b.host); });
+    return out;
+  }
+
+  // Empty: none.
+  [[nodiscard]] std::string service_of(const GatewayListener& listener) const {
+    if (!listener.services.empty()) return fold_name(listener.services.front().name);
+    for (const ConfigEntry* route : catalog_.config_entries(ConfigKind::TcpRoute))
+      if (is_at(*route, *gateway_, listener)) return fold_name(route->services.front().name);
+    return {};
+  }
+
+  std::shared_ptr<const RouteChain> chain_of(const Listeners& listeners) {
+    std::vector<RouteChain::Site> sites = gateway_->kind == ConfigKind::ApiGateway ? sites_by_routes(listeners) : sites_by_services(*listeners.front());
+    std::stable_sort(sites.begin(), sites.end(), [](const auto& a, const auto& b) { return is_more_exact_host(a.host, b.host); });
+    return std::make_shared<const RouteChain>(std::vector{not_found("host")}, std::vector<HashPolicy>(), std::move(sites));
+  }
+
+  [[nodiscard]] RouteChain::Rule not_found(std::string_view what) const {
+    auto route = std::make_shared<ServiceRoute>();
+    route->destination.direct_response = {404, fmt::format("the gateway has no route for this {}\n", what)};
+    const RouteWay way{.targets = {{name_}}, .told = "no route of " + name_, .acts = std::shared_ptr<const RouteDestination>(route, &route->destination)};
+    return {nullptr, std::move(route), {{RouteChain::kDraws, std::make_shared<const RouteWay>(way)}}};
+  }
+
+  // ---- of an ingress-gateway ----
+
+  [[nodiscard]] std::vector<RouteChain::Site> sites_by_services(const GatewayListener& listener) {
+    std::vector<RouteChain::Site> out;
+    for (const IngressService& service : listener.services) {
+      const auto chain = chain_of(service);
+      if (!chain.ok()) continue;
+      for (const std::string& host : hosts_of(service)) out.push_back({host == "*" ? std::string() : fold_name(host), *chain});
+    }
+    return out;
+  }
+
+  [[nodiscard]] Result<std::shared_ptr<const RouteChain>> chain_of(const IngressService& service) {
+    std::shared_ptr<const RouteChain>& own = chains_[fold_name(service.name)];
+    if (own == nullptr) {
+      MESH_TRY(compiled, RouteChain::of(catalog_, service.name));
+      own = std::move(compiled);
+    }
+    const HeaderChangeList request = shared_with(gateway_, {{&service.request_headers, 1}}), response = shared_with(gateway_, {{&service.response_headers, 1}});
+    if (request.empty() && response.empty()) return own;
+    std::vector<RouteChain::Rule> rules = own->rules();
+    for (RouteChain::Rule& rule : rules)
+      for (RouteChain::Share& share : rule.shares) share.way = changed_first(share.way, request, response);
+    return std::make_shared<const RouteChain>(std::move(rules), own->sticky_by());
+  }
+
+  // ---- of an api-gateway ----
+
+  std::vector<RouteChain::Site> sites_by_routes(const Listeners& listeners) {
+    std::vector<const ConfigEntry*> routes = catalog_.config_entries(ConfigKind::HttpRoute);
+    std::stable_sort(routes.begin(), routes.end(), [](const ConfigEntry* a, const ConfigEntry* b) { return a->create_index < b->create_index; });
+    std::map<std::string, std::vector<RouteChain::Rule>> by_host;
+    for (const GatewayListener* listener : listeners) by_host[fold_name(listener->hostname)];  // its requests are not for a wider one
+    for (const ConfigEntry* route : routes) {
+      std::set<std::string> hosts;
+      for (const GatewayListener* listener : listeners)
+        if (is_at(*route, *gateway_, *listener))
+          std::ranges::copy_if(common_hosts(*listener, *route), std::inserter(hosts, hosts.end()), [&](const std::string& host) { return !is_anothers(host, *listener, listeners); });
+      for (const std::string& host : hosts) std::ranges::copy(rules_of(*route), std::back_inserter(by_host[host]));
+    }
+    std::vector<RouteChain::Site> out;
+    for (auto& [host, rules] : by_host) {
+      if (host.empty() && rules.empty()) continue;
+      std::stable_sort(rules.begin(), rules.end(), is_more_exact_rule);
+      rules.push_back(not_found("request"));
+      out.push_back({host, std::make_shared<const RouteChain>(std::move(rules))});
+    }
+    return out;
+  }
+
+  const std::vector<RouteChain::Rule>& rules_of(const ConfigEntry& route) {
+    const auto [place, fresh] = rules_.try_emplace(&route);
+    const EntryPtr shared = catalog_.share_config_entry(route.kind, route.name);
+    for (std::size_t i = 0; fresh && i < route.rules.size(); ++i)
+      for (const GatewayMatch& match : matches_of(route.rules[i]))
+        if (auto rule = rule_of(shared, i, match)) place->second.push_back(std::move(*rule));
+    return place->second;
+  }
+
+  [[nodiscard]] std::optional<RouteChain::Rule> rule_of(const EntryPtr& route, std::size_t number, const GatewayMatch& match) const {
+    const GatewayRule& rule = route->rules[number];
+    auto out = RouteChain::Rule::of(std::make_shared<const ServiceRoute>(route_of(rule, match, rule.services.front())));
+    if (!out) return out;
+    const auto weight = [](const GatewayBackend& backend) { return std::max<std::uint64_t>(backend.weight, 1); };
+    std::uint64_t all = 0, before = 0;
+    for (const GatewayBackend& backend : rule.services) all += weight(backend);
+    for (const GatewayBackend& backend : rule.services) {
+      const auto shares = RouteChain::shares(catalog_, name_, std::make_shared<const ServiceRoute>(route_of(rule, match, backend)), fmt::format("rule {} of {}", number + 1, route->name));
+      if (!shares.ok()) return std::nullopt;
+      const HeaderChangeList request = shared_with(route, {rule.filters.headers, backend.filters.headers});
+      const HeaderChangeList response = shared_with(route, {rule.response_filters.headers, backend.response_filters.headers});
+      for (const RouteChain::Share& share : *shares)
+        out->shares.push_back({static_cast<std::uint32_t>((before * RouteChain::kDraws + weight(backend) * share.draws_end) / all), changed_first(share.way, request, response)});
+      before += weight(backend);
+    }
+    return out;
+  }
+
+  const Catalog& catalog_;
+  const EntryPtr gateway_;
+  const std::string name_;
+  std::map<std::string, std::shared_ptr<const RouteChain>> chains_;    // of each service, for all its listeners
+  std::map<const ConfigEntry*, std::vector<RouteChain::Rule>> rules_;  // of each http-route, for all its hosts and ports
+};
+
+using TakenListeners = std::map<const GatewayListener*, const ConfigEntry*>;  // by which tcp-route
+
+Status check_parent(const Catalog& catalog, const ConfigEntry& route, const EntryReference& parent, TakenListeners& taken) {
+  const ConfigEntry* const gateway = catalog.config_entry(ConfigKind::ApiGateway, parent.name);
+  if (gateway == nullptr) return error(Code::Invalid, "there is no api-gateway {}", parent.name);
+  bool found = false;
+  for (const GatewayListener& listener : gateway->listeners) {
+    if (!names_listener(parent, route, listener) || common_hosts(listener, route).empty()) continue;
+    if (route.kind == ConfigKind::HttpRoute) return {};
+    found = true;
+    if (const ConfigEntry* const first = taken.emplace(&listener, &route).first->second; first != &route)
+      return error(Code::Invalid, "the listener {} of {} has the tcp-route {}, too", listener.name, parent.name, first->name);
+  }
+  if (found) return {};
+  return error(Code::Invalid, "the api-gateway {} has no listener {}{}of its protocol{}", parent.name, parent.section_name, parent.section_name.empty() ? "" : " ",
+               route.hostnames.empty() ? "" : " for one of its Hostnames");
+}
+
+}  // namespace
+
+std::vector<GatewayPort> gateway_ports(const Catalog& catalog, std::string_view gateway) {
+  for (const ConfigKind kind : {ConfigKind::ApiGateway, ConfigKind::IngressGateway})
+    if (EntryPtr entry = catalog.share_config_entry(kind, gateway)) return Ports(catalog, std::move(entry)).take();
+  return {};
+}
+
+std::vector<std::string> gateway_host_names(const Catalog& catalog, std::string_view service) {
+  const ConfigEntry* const gateway = catalog.config_entry(ConfigKind::IngressGateway, service);
+  const Cluster* const cluster = catalog.cluster();
+  if (gateway == nullptr || cluster == nullptr || !enables_tls(*gateway)) return {};
+  const std::vector<std::string> hosts = tls_hosts_of(*gateway);
+  std::set<std::string> names(hosts.begin(), hosts.end());
+  names.insert(fold_name("*.ingress." + cluster->domain));
+  std::erase_if(names, [ours = trust_domain(cluster->id, cluster->domain)](const std::string& name) { return name.ends_with(ours); });
+  return {names.begin(), names.end()};
+}
+
+Status check_gateways(const Catalog& catalog) {
+  for (const ConfigEntry* gateway : catalog.config_entries(ConfigKind::ApiGateway))
+    if (catalog.config_entry(ConfigKind::IngressGateway, gateway->name) != nullptr) return error(Code::Invalid, "{} is either an api-gateway or an ingress-gateway", gateway->name);
+  TakenListeners taken;
+  for (const ConfigKind kind : {ConfigKind::HttpRoute, ConfigKind::TcpRoute})
+    for (const ConfigEntry* route : catalog.config_entries(kind))
+      for (const EntryReference& parent : route->parents) MESH_TRY_STATUS(check_parent(catalog, *route, parent, taken).context("the {} {}", enum_text(kind), route->name));
+  return {};
+}
+
+std::size_t sites_of(const Catalog& catalog, const ConfigEntry& route) {
+  std::size_t sites = 0;
+  for (const EntryReference& parent : route.parents)
+    for (const GatewayListener& listener : catalog.config_entry(ConfigKind::ApiGateway, parent.name)->listeners)
+      if (names_listener(parent, route, listener)) sites += common_hosts(listener, route).size();
+  return sites;
+}
+
+}  // namespace mesh::model

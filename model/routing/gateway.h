@@ -1,0 +1,41 @@
+// What the entries of a gateway (gateway_entry.h) make of its ports. Pure, immutable; any thread.
+//
+// A request goes by the site whose host is the most exact one for it. In a site of an api-gateway the rule counts that is the most exact one, as the
+// Gateway API of Kubernetes has it (HTTPRouteRule.matches): path, method, most headers, most parameters, oldest route. It leads to the splitters and
+// resolvers of its services. A site of an ingress-gateway is the whole chain of its service.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "model/catalog/catalog.h"
+#include "model/routing/route_chain.h"
+
+namespace mesh::model {
+
+struct GatewayPort {
+  struct Certificate {
+    std::string host;  // the server name that it is for, as host_matches() takes it
+    std::string name;  // folded; the host knows its files; empty: the gateway's own one
+  };
+
+  std::uint16_t port = 0;
+  std::string leads_to{};                     // a service, folded; with a chain "GATEWAY:PORT", which stands for that
+  std::shared_ptr<const RouteChain> chain{};  // null: connections are passed on as they are
+  std::vector<Certificate> certificates{};    // the first that fits; none: no TLS
+};
+
+// Without those that lead nowhere and speak no HTTP. None: there is no such gateway.
+[[nodiscard]] std::vector<GatewayPort> gateway_ports(const Catalog& catalog, std::string_view gateway);
+
+// What the mesh's authority writes into the certificate of this service, since it is an ingress-gateway with TLS; sorted. Never a name under the trust domain.
+[[nodiscard]] std::vector<std::string> gateway_host_names(const Catalog& catalog, std::string_view service);
+
+// Part of check_chains(). Error Invalid: a route has no listener, two gateways have one name, two tcp-routes one listener.
+[[nodiscard]] Status check_gateways(const Catalog& catalog);
+// In how many sites the rules of an http-route stand, at most. REQUIRES that check.
+[[nodiscard]] std::size_t sites_of(const Catalog& catalog, const ConfigEntry& route);
+
+}  // namespace mesh::model

@@ -1,0 +1,183 @@
+#include "model/routing/gateway_entry.h"
+
+#include <algorithm>
+#include <set>
+
+#include "model/routing/config_entry.h"
+#include "model/faults.h"
+#include "model/routing/http_match.h"
+
+namespace mesh::model {
+
+MESH_MESSAGE_TABLE(EntryReference, MESH_ENTRY_REFERENCE_FIELDS)
+MESH_MESSAGE_TABLE(GatewayTls, MESH_GATEWAY_TLS_FIELDS)
+MESH_MESSAGE_TABLE(IngressService, MESH_INGRESS_SERVICE_FIELDS)
+MESH_MESSAGE_TABLE(GatewayListener, MESH_GATEWAY_LISTENER_FIELDS)
+MESH_ENUM_TABLE(MatchKind, MESH_MATCH_KIND_VALUES)
+MESH_MESSAGE_TABLE(ValueMatch, MESH_VALUE_MATCH_FIELDS)
+MESH_MESSAGE_TABLE(GatewayMatch, MESH_GATEWAY_MATCH_FIELDS)
+MESH_MESSAGE_TABLE(UrlRewrite, MESH_URL_REWRITE_FIELDS)
+MESH_MESSAGE_TABLE(RetryFilter, MESH_RETRY_FILTER_FIELDS)
+MESH_MESSAGE_TABLE(TimeoutFilter, MESH_TIMEOUT_FILTER_FIELDS)
+MESH_MESSAGE_TABLE(GatewayFilters, MESH_GATEWAY_FILTERS_FIELDS)
+MESH_MESSAGE_TABLE(ResponseFilters, MESH_RESPONSE_FILTERS_FIELDS)
+MESH_MESSAGE_TABLE(GatewayBackend, MESH_GATEWAY_BACKEND_FIELDS)
+MESH_MESSAGE_TABLE(GatewayRule, MESH_GATEWAY_RULE_FIELDS)
+
+namespace {
+
+// The value if the test is of this kind. An empty one is missed by check_http_match().
+std::string value_if(const ValueMatch& test, MatchKind kind) { return test.match == kind ? test.value : std::string(); }
+
+HttpMatch http_match_of(const GatewayMatch& match) {
+  HttpMatch out;
+  out.path_exact = value_if(match.path, MatchKind::Exact);
+  out.path_prefix = match.path == ValueMatch{} ? "/" : value_if(match.path, MatchKind::Prefix);
+  out.path_regex = value_if(match.path, MatchKind::Regex);
+  if (!match.method.empty()) out.methods = {match.method};
+  for (const ValueMatch& test : match.headers)
+    out.header.push_back({.name = test.name, .present = test.match == MatchKind::Present, .exact = value_if(test, MatchKind::Exact), .prefix = value_if(test, MatchKind::Prefix),
+                          .suffix = value_if(test, MatchKind::Suffix), .regex = value_if(test, MatchKind::Regex)});
+  for (const ValueMatch& test : match.query)
+    out.query_param.push_back({.name = test.name, .present = test.match == MatchKind::Present, .exact = value_if(test, MatchKind::Exact), .regex = value_if(test, MatchKind::Regex)});
+  return out;
+}
+
+void api_listener_faults(const std::string& at, const GatewayListener& listener, Faults& faults) {
+  faults.name(at + ".Name", listener.name);
+  if (!listener.hostname.empty()) host_faults(at + ".Hostname", {listener.hostname}, faults);
+  if (!listener.hostname.empty() && listener.protocol == Protocol::Tcp) faults.add("{}.Hostname needs the Protocol http", at);
+  if (!listener.services.empty()) faults.add("{}: an http-route or tcp-route names the services of an api-gateway", at);
+  if (listener.tls.enabled) faults.add("{}.TLS: a listener of an api-gateway names Certificates", at);
+  if (listener.tls.certificates.size() > 1) faults.add("{}.TLS has one certificate; for more let listeners with a Hostname each share the port", at);
+  for (const EntryReference& certificate : listener.tls.certificates) faults.name(at + ".TLS.Certificates.Name", certificate.name);
+}
+
+void ingress_listener_faults(const std::string& at, const GatewayListener& listener, Faults& faults) {
+  if (!listener.name.empty() || !listener.hostname.empty() || !listener.tls.certificates.empty()) faults.add("{}: Name, Hostname and Certificates belong to an api-gateway", at);
+  if (listener.services.empty()) faults.add("{}.Services is missing", at);
+  faults.at_most(at + ".Services", listener.services.size(), listener.protocol == Protocol::Tcp ? 1 : kGatewayServicesMax);
+  std::set<std::string> taken;
+  for (std::size_t i = 0; i < std::min(listener.services.size(), kGatewayServicesMax); ++i) {
+    const IngressService& service = listener.services[i];
+    const std::string field = fmt::format("{}.Services[{}]", at, i);
+    if (service.name == kAnyService) faults.add("{}: name each service that clients from outside may reach, not {}", field, kAnyService);
+    else faults.name(field + ".Name", service.name);
+    if (listener.protocol == Protocol::Tcp && service != IngressService{.name = service.name}) faults.add("{}: Hosts and headers need the Protocol http", field);
+    if (service.hosts != ListOf<std::string>{"*"}) host_faults(field + ".Hosts", service.hosts, faults);
+    for (const std::string& host : hosts_of(service))
+      if (!taken.insert(fold_name(host)).second) faults.add("{}: the host {} is given twice", field, host.substr(0, 64));
+    header_faults(field + ".RequestHeaders", service.request_headers, faults);
+    header_faults(field + ".ResponseHeaders", service.response_headers, faults);
+  }
+}
+
+bool may_share_a_port(const GatewayListener& a, const GatewayListener& b) {
+  return a.protocol != Protocol::Tcp && b.protocol != Protocol::Tcp && a.tls.certificates.empty() == b.tls.certificates.empty() && !same_name(a.hostname, b.hostname);
+}
+
+void listener_faults(const ConfigEntry& entry, Faults& faults) {
+  const ListOf<GatewayListener>& all = entry.listeners;
+  faults.at_most("Listeners", all.size(), kGatewayListenersMax);
+  for (std::size_t i = 0; i < std::min(all.size(), kGatewayListenersMax); ++i) {
+    const std::string at = fmt::format("Listeners[{}]", i);
+    if (all[i].port == 0) faults.add("{}.Port is missing", at);
+    entry.kind == ConfigKind::ApiGateway ? api_listener_faults(at, all[i], faults) : ingress_listener_faults(at, all[i], faults);
+    for (std::size_t before = 0; before < i; ++before) {
+      if (!all[i].name.empty() && same_name(all[i].name, all[before].name)) faults.add("{} has the Name of Listeners[{}]", at, before);
+      if (all[i].port == all[before].port && !may_share_a_port(all[i], all[before]))
+        faults.add("{} has the Port of Listeners[{}]; listeners share one if they speak http, differ in Hostname, and all or none have TLS", at, before);
+    }
+  }
+  if (!entry.tls.certificates.empty()) faults.add("TLS.Certificates belong to the listeners of an api-gateway");
+  faults.at_most("Hosts of listeners with TLS", tls_hosts_of(entry).size(), kGatewayTlsHostsMax);
+}
+
+void parent_faults(const ConfigEntry& entry, Faults& faults) {
+  if (entry.parents.empty()) faults.add("Parents is missing: the api-gateway that the route is for");
+  faults.at_most("Parents", entry.parents.size(), kGatewayParentsMax);
+  for (const EntryReference& parent : entry.parents) {
+    faults.name("Parents.Name", parent.name);
+    if (!parent.kind.empty() && parent.kind != enum_text(ConfigKind::ApiGateway)) faults.add("Parents.Kind is api-gateway, not {}", parent.kind.substr(0, 64));
+  }
+}
+
+void filter_faults(const std::string& at, const GatewayFilters& filters, const ResponseFilters& response, Faults& faults) {
+  for (const auto& [field, all] : {std::pair(at + ".Filters.Headers", &filters.headers), std::pair(at + ".ResponseFilters.Headers", &response.headers)}) {
+    faults.at_most(field, all->size(), kGatewayFiltersMax);
+    for (const HeaderChanges& changes : *all) header_faults(field, changes, faults);
+  }
+  if (!filters.url_rewrite.path.empty()) path_faults(at + ".Filters.URLRewrite.Path", filters.url_rewrite.path, faults);
+  const RouteDestination to = route_of({.filters = filters}, {}, {}).destination;
+  retry_faults(at + ".Filters.RetryFilter", to, faults);
+  time_faults(at + ".Filters.TimeoutFilter", to, faults);
+}
+
+void rule_faults(const std::string& at, const GatewayRule& rule, Faults& faults) {
+  if (rule.services.empty()) faults.add("{}.Services is missing", at);
+  faults.at_most(at + ".Services", rule.services.size(), kGatewayServicesMax);
+  faults.at_most(at + ".Matches", rule.matches.size(), kGatewayMatchesMax);
+  if (rule.services.size() > kGatewayServicesMax || rule.matches.size() > kGatewayMatchesMax) return;
+  filter_faults(at, rule.filters, rule.response_filters, faults);
+  for (const GatewayBackend& backend : rule.services) {
+    faults.name(at + ".Services.Name", backend.name);
+    filter_faults(at + ".Services", backend.filters, backend.response_filters, faults);
+  }
+  const bool rewrites = !rule.filters.url_rewrite.path.empty() || std::ranges::any_of(rule.services, [](const GatewayBackend& one) { return !one.filters.url_rewrite.path.empty(); });
+  for (const GatewayMatch& match : rule.matches) {
+    const HttpMatch http = http_match_of(match);
+    if (http.path_exact.empty() && http.path_prefix.empty() && http.path_regex.empty()) faults.add("{}.Matches.Path needs a Value, and exact, prefix or regex as its Match", at);
+    else if (const Status fault = check_http_match(http); !fault.ok()) faults.add("{}.Matches: {}", at, fault.error().message);
+    else if (rewrites && !http.path_regex.empty()) faults.add("{}: URLRewrite needs an exact path or a prefix that it replaces", at);
+  }
+}
+
+}  // namespace
+
+void gateway_entry_faults(const ConfigEntry& entry, Faults& faults) {
+  if (entry.kind == ConfigKind::ApiGateway || entry.kind == ConfigKind::IngressGateway) return listener_faults(entry, faults);
+  if (entry.kind != ConfigKind::HttpRoute && entry.kind != ConfigKind::TcpRoute) return;
+  parent_faults(entry, faults);
+  host_faults("Hostnames", entry.hostnames, faults);
+  faults.at_most("Rules", entry.rules.size(), kRoutesMax);
+  for (std::size_t i = 0; i < std::min(entry.rules.size(), kRoutesMax); ++i) rule_faults(fmt::format("Rules[{}]", i), entry.rules[i], faults);
+  if (entry.kind != ConfigKind::TcpRoute) return;
+  if (entry.services.size() != 1 || entry.services.front() != GatewayBackend{.name = entry.services.front().name}) faults.add("Services of a tcp-route has one service, by its Name alone");
+  else faults.name("Services.Name", entry.services.front().name);
+}
+
+ListOf<GatewayMatch> matches_of(const GatewayRule& rule) { return rule.matches.empty() ? ListOf<GatewayMatch>(1) : rule.matches; }
+
+ServiceRoute route_of(const GatewayRule& rule, const GatewayMatch& match, const GatewayBackend& backend) {
+  const auto own_or_rules = [&]<class Filter>(Filter GatewayFilters::*filter) -> const Filter& { return backend.filters.*filter != Filter{} ? backend.filters.*filter : rule.filters.*filter; };
+  const RetryFilter& retry = own_or_rules(&GatewayFilters::retry_filter);
+  const TimeoutFilter& time = own_or_rules(&GatewayFilters::timeout_filter);
+  return {.match = {.http = http_match_of(match)},
+          .destination = {.service = backend.name,
+                          .prefix_rewrite = own_or_rules(&GatewayFilters::url_rewrite).path,
+                          .request_timeout = time.request_timeout,
+                          .num_retries = retry.num_retries,
+                          .retry_on_connect_failure = retry.retry_on_connect_failure,
+                          .retry_on_status_codes = retry.retry_on_status_codes,
+                          .retry_on = retry.retry_on,
+                          .idle_timeout = time.idle_timeout}};
+}
+
+bool enables_tls(const ConfigEntry& gateway, const GatewayListener& listener) { return gateway.tls.enabled || listener.tls.enabled; }
+
+bool enables_tls(const ConfigEntry& gateway) { return std::ranges::any_of(gateway.listeners, [&](const GatewayListener& one) { return enables_tls(gateway, one); }); }
+
+ListOf<std::string> hosts_of(const IngressService& service) { return service.hosts.empty() ? ListOf<std::string>{service.name + ".ingress.*"} : service.hosts; }
+
+std::vector<std::string> tls_hosts_of(const ConfigEntry& gateway) {
+  std::set<std::string> hosts;
+  for (const GatewayListener& listener : gateway.listeners) {
+    if (!enables_tls(gateway, listener)) continue;
+    for (const IngressService& service : listener.services)
+      for (const std::string& host : service.hosts) hosts.insert(fold_name(host));
+  }
+  hosts.erase("*");
+  return {hosts.begin(), hosts.end()};
+}
+
+}  // namespace mesh::model

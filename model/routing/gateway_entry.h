@@ -1,0 +1,155 @@
+// The parts of Consul's entries for gateways (config_entry.h), which are named as the service whose hosts are the gateway:
+//
+//   api-gateway       listeners; an http-route or tcp-route names it as its parent and says where requests or connections go
+//   ingress-gateway   listeners with their services, by host
+//
+// model/routing/gateway.h reads them. Plain values; any thread.
+#pragma once
+
+#include <string>
+
+#include "base/schema/message.h"
+#include "model/routing/header_changes.h"
+#include "model/policy/intention.h"
+#include "model/service/service.h"
+
+namespace mesh::model {
+
+struct ConfigEntry;
+struct ServiceRoute;
+
+#define MESH_ENTRY_REFERENCE_FIELDS(F)                                                                       \
+  F(1, std::string, kind, "Kind", "api-gateway; of a certificate not looked at", kOmitEmpty)                 \
+  F(2, std::string, name, "Name", "", kShorthand)                                                            \
+  F(3, std::string, section_name, "SectionName", "the listener; empty: all that speak the route's protocol", kOmitEmpty)
+struct EntryReference {
+  MESH_MESSAGE(EntryReference, MESH_ENTRY_REFERENCE_FIELDS)
+};
+
+#define MESH_GATEWAY_TLS_FIELDS(F)                                                                           \
+  F(1, bool, enabled, "Enabled", "of an ingress-gateway: by the host's files, else by a certificate of the mesh's authority", kOmitEmpty) \
+  F(2, ListOf<EntryReference>, certificates, "Certificates", "of an api-gateway: one, whose files the host names", kOmitEmpty)
+struct GatewayTls {
+  MESH_MESSAGE(GatewayTls, MESH_GATEWAY_TLS_FIELDS)
+};
+
+#define MESH_INGRESS_SERVICE_FIELDS(F)                                                                       \
+  F(1, std::string, name, "Name", "", kShorthand)                                                            \
+  F(2, ListOf<std::string>, hosts, "Hosts", "names, or *.DOMAIN, or * for all; none: NAME.ingress.*", kOmitEmpty) \
+  F(3, HeaderChanges, request_headers, "RequestHeaders", "", kOmitEmpty)                                     \
+  F(4, HeaderChanges, response_headers, "ResponseHeaders", "", kOmitEmpty)
+struct IngressService {
+  MESH_MESSAGE(IngressService, MESH_INGRESS_SERVICE_FIELDS)
+};
+
+#define MESH_GATEWAY_LISTENER_FIELDS(F)                                                                      \
+  F(1, std::string, name, "Name", "of an api-gateway: for routes", kOmitEmpty)                               \
+  F(2, std::string, hostname, "Hostname", "of an api-gateway: a name, or *.DOMAIN; empty: any", kOmitEmpty)  \
+  F(3, std::uint16_t, port, "Port", "")                                                                      \
+  F(4, Protocol, protocol, "Protocol", "http, http2 and grpc are one here")                                  \
+  F(5, GatewayTls, tls, "TLS", "ends here", kOmitEmpty)                                                      \
+  F(6, ListOf<IngressService>, services, "Services", "of an ingress-gateway", kOmitEmpty)
+struct GatewayListener {
+  MESH_MESSAGE(GatewayListener, MESH_GATEWAY_LISTENER_FIELDS)
+};
+
+#define MESH_MATCH_KIND_VALUES(E) E(0, None, "") E(1, Exact, "exact") E(2, Prefix, "prefix") E(3, Regex, "regex") E(4, Present, "present") E(5, Suffix, "suffix")
+MESH_ENUM(MatchKind, std::uint8_t, MESH_MATCH_KIND_VALUES)
+
+// A test of the path, a header or a parameter of the query.
+#define MESH_VALUE_MATCH_FIELDS(F)                                                                           \
+  F(1, MatchKind, match, "Match", "", kOmitEmpty)                                                            \
+  F(2, std::string, name, "Name", "not of a path", kOmitEmpty)                                               \
+  F(3, std::string, value, "Value", "", kOmitEmpty)
+struct ValueMatch {
+  MESH_MESSAGE(ValueMatch, MESH_VALUE_MATCH_FIELDS)
+};
+
+#define MESH_GATEWAY_MATCH_FIELDS(F)                                                                         \
+  F(1, ValueMatch, path, "Path", "none: any", kOmitEmpty)                                                    \
+  F(2, std::string, method, "Method", "empty: any", kOmitEmpty)                                              \
+  F(3, ListOf<ValueMatch>, headers, "Headers", "", kOmitEmpty)                                               \
+  F(4, ListOf<ValueMatch>, query, "Query", "", kOmitEmpty)
+struct GatewayMatch {
+  MESH_MESSAGE(GatewayMatch, MESH_GATEWAY_MATCH_FIELDS)
+};
+
+#define MESH_URL_REWRITE_FIELDS(F)                                                                           \
+  F(1, std::string, path, "Path", "for what the match of the path has taken", kOmitEmpty)
+struct UrlRewrite {
+  MESH_MESSAGE(UrlRewrite, MESH_URL_REWRITE_FIELDS)
+};
+
+// This and the next one: as in the destination of a route.
+#define MESH_RETRY_FILTER_FIELDS(F)                                                                          \
+  F(1, std::uint32_t, num_retries, "NumRetries", "", kOmitEmpty)                                             \
+  F(2, ListOf<std::string>, retry_on, "RetryOn", "", kOmitEmpty)                                             \
+  F(3, ListOf<std::uint32_t>, retry_on_status_codes, "RetryOnStatusCodes", "", kOmitEmpty)                   \
+  F(4, bool, retry_on_connect_failure, "RetryOnConnectFailure", "", kOmitEmpty)
+struct RetryFilter {
+  MESH_MESSAGE(RetryFilter, MESH_RETRY_FILTER_FIELDS)
+};
+
+#define MESH_TIMEOUT_FILTER_FIELDS(F)                                                                        \
+  F(1, Duration, request_timeout, "RequestTimeout", "", kOmitEmpty)                                          \
+  F(2, Duration, idle_timeout, "IdleTimeout", "", kOmitEmpty)
+struct TimeoutFilter {
+  MESH_MESSAGE(TimeoutFilter, MESH_TIMEOUT_FILTER_FIELDS)
+};
+
+#define MESH_GATEWAY_FILTERS_FIELDS(F)                                                                       \
+  F(1, ListOf<HeaderChanges>, headers, "Headers", "in order", kOmitEmpty)                                    \
+  F(2, UrlRewrite, url_rewrite, "URLRewrite", "", kOmitEmpty)                                                \
+  F(3, RetryFilter, retry_filter, "RetryFilter", "", kOmitEmpty)                                             \
+  F(4, TimeoutFilter, timeout_filter, "TimeoutFilter", "", kOmitEmpty)
+struct GatewayFilters {
+  MESH_MESSAGE(GatewayFilters, MESH_GATEWAY_FILTERS_FIELDS)
+};
+
+#define MESH_RESPONSE_FILTERS_FIELDS(F)                                                                      \
+  F(1, ListOf<HeaderChanges>, headers, "Headers", "in order", kOmitEmpty)
+struct ResponseFilters {
+  MESH_MESSAGE(ResponseFilters, MESH_RESPONSE_FILTERS_FIELDS)
+};
+
+#define MESH_GATEWAY_BACKEND_FIELDS(F)                                                                       \
+  F(1, std::string, name, "Name", "of the service", kShorthand)                                              \
+  F(2, std::uint32_t, weight, "Weight", "against those of the others; 0: 1", kOmitEmpty)                     \
+  F(3, GatewayFilters, filters, "Filters", "headers after those of the rule, all else instead of what that says", kOmitEmpty) \
+  F(4, ResponseFilters, response_filters, "ResponseFilters", "", kOmitEmpty)
+struct GatewayBackend {
+  MESH_MESSAGE(GatewayBackend, MESH_GATEWAY_BACKEND_FIELDS)
+};
+
+#define MESH_GATEWAY_RULE_FIELDS(F)                                                                          \
+  F(1, ListOf<GatewayMatch>, matches, "Matches", "one of them holds; none: every request", kOmitEmpty)       \
+  F(2, GatewayFilters, filters, "Filters", "", kOmitEmpty)                                                   \
+  F(3, ResponseFilters, response_filters, "ResponseFilters", "", kOmitEmpty)                                 \
+  F(4, ListOf<GatewayBackend>, services, "Services", "")
+struct GatewayRule {
+  MESH_MESSAGE(GatewayRule, MESH_GATEWAY_RULE_FIELDS)
+};
+
+inline constexpr std::size_t kGatewayListenersMax = 64;
+inline constexpr std::size_t kGatewayServicesMax = 64;  // of a listener, or of a rule
+inline constexpr std::size_t kGatewayParentsMax = 16;
+inline constexpr std::size_t kGatewayMatchesMax = 16;   // of a rule
+inline constexpr std::size_t kGatewayFiltersMax = 16;   // of headers, each way
+inline constexpr std::size_t kGatewayTlsHostsMax = 24;  // of an ingress-gateway: all stand in one certificate
+
+// Of the four kinds; nothing of others.
+void gateway_entry_faults(const ConfigEntry& entry, Faults& faults);
+
+// The rule's matches; one for every request if it has none.
+[[nodiscard]] ListOf<GatewayMatch> matches_of(const GatewayRule& rule);
+// What a service-router would say to the same effect, but for headers.
+[[nodiscard]] ServiceRoute route_of(const GatewayRule& rule, const GatewayMatch& match, const GatewayBackend& backend);
+// Of an ingress-gateway: whether this listener ends TLS; whether one does.
+[[nodiscard]] bool enables_tls(const ConfigEntry& gateway, const GatewayListener& listener);
+[[nodiscard]] bool enables_tls(const ConfigEntry& gateway);
+// Its Hosts, or the one that it has without.
+[[nodiscard]] ListOf<std::string> hosts_of(const IngressService& service);
+// The names of an ingress-gateway's listeners with TLS that a certificate can have, folded and sorted.
+[[nodiscard]] std::vector<std::string> tls_hosts_of(const ConfigEntry& gateway);
+
+}  // namespace mesh::model

@@ -1,0 +1,49 @@
+#include "model/routing/header_changes.h"
+
+#include <algorithm>
+
+#include "base/ascii.h"
+#include "model/faults.h"
+
+namespace mesh::model {
+
+MESH_MESSAGE_TABLE(HeaderChanges, MESH_HEADER_CHANGES_FIELDS)
+
+bool is_header_name(std::string_view name) {
+  constexpr std::string_view kMarks = "!#$%&'*+-.^_`|~";  // RFC 9110 section 5.6.2
+  const auto good = [&](char c) { return is_letter(c) || is_digit(c) || kMarks.find(c) != kMarks.npos; };
+  return !name.empty() && std::all_of(name.begin(), name.end(), good);
+}
+
+bool is_framing_header(std::string_view name) {
+  const std::string folded = fold_name(name);
+  constexpr std::string_view kFraming[] = {"connection", "content-length", "keep-alive", "proxy-connection", "te", "trailer", "transfer-encoding", "upgrade"};
+  return folded.starts_with("x-meshd-") || std::find(std::begin(kFraming), std::end(kFraming), folded) != std::end(kFraming);
+}
+
+bool is_authority(std::string_view host) {
+  const auto in_host = [](char c) { return is_letter(c) || is_digit(c) || std::string_view("-._:[]").find(c) != std::string_view::npos; };
+  return host.size() <= kDnsNameMax && std::all_of(host.begin(), host.end(), in_host);
+}
+
+void header_faults(std::string_view field, const HeaderChanges& changes, Faults& faults) {
+  const auto name = [&](const std::string& header) {
+    if (!is_header_name(header)) faults.add("{}: '{}' is no name of a header", field, header.substr(0, 64));
+    else if (is_framing_header(header)) faults.add("{}: {} is not for a route to change", field, header);
+  };
+  faults.at_most(field, changes.add.size() + changes.set.size() + changes.remove.size(), kHeaderChangesMax);
+  for (const std::string& header : changes.remove) name(header);
+  const auto is_host = [](const std::string& header) { return same_name(header, "host"); };
+  if (std::any_of(changes.remove.begin(), changes.remove.end(), is_host) || std::any_of(changes.add.begin(), changes.add.end(), [&](const auto& one) { return is_host(one.first); }))
+    faults.add("{}: a request has one Host; Set gives it another one", field);
+  for (const MapOf<std::string>* values : {&changes.set, &changes.add}) {
+    for (const auto& [header, value] : *values) {
+      name(header);
+      if (const std::string fault = text_fault(value, kServiceMetaValueMax); !fault.empty()) faults.add("{}: the value of {} {}", field, header, fault);
+      if (is_host(header) && (value.empty() || !is_authority(value))) faults.add("{}: the Host {} is no name or address", field, value.substr(0, 64));
+      if (value.find('%') != value.rfind('%')) faults.add("{}: {} holds a variable of Envoy, which is not known here", field, header);
+    }
+  }
+}
+
+}  // namespace mesh::model

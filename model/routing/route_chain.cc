@@ -1,0 +1,396 @@
+#include "model/routing/route_chain.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "model/routing/gateway.h"
+#include "model/names.h"
+
+namespace mesh::model {
+
+namespace {
+
+constexpr std::size_t kStepsMax = 16;           // from a service to the last one that it leads to
+constexpr std::size_t kSharesMax = 1024;        // of one route
+constexpr std::size_t kSharesOfAllMax = 16384;  // of all entries
+
+// Walks through the entries from one service on. Regular expressions are for others.
+class Walk {
+ public:
+  explicit Walk(const Catalog& catalog)
+      : catalog_(catalog), datacenter_(catalog.cluster() == nullptr ? std::string() : catalog.cluster()->datacenter) {}
+
+  // A part of the requests, and the changes to them on the way.
+  struct Part {
+    double percent = 100;
+    std::vector<RouteTarget> targets{};
+    std::string told{};
+    HeaderChangeList request_headers{};
+    HeaderChangeList response_headers{};
+    std::vector<CanaryPart> canaries{};
+  };
+
+  [[nodiscard]] std::shared_ptr<const ConfigEntry> entry(ConfigKind kind, const std::string& service) const { return catalog_.share_config_entry(kind, service); }
+
+  // The instances that stand for this target, and those that stand in for them.
+  Result<std::vector<RouteTarget>> resolve(RouteTarget target) const {
+    MESH_TRY(first, follow(std::move(target)));
+    std::vector<RouteTarget> out = {first};
+    const auto resolver = first.datacenter.empty() ? entry(ConfigKind::ServiceResolver, first.service) : nullptr;
+    if (resolver == nullptr) return out;
+    auto failover = resolver->failover.find(first.subset);
+    if (failover == resolver->failover.end()) failover = resolver->failover.find(std::string(kAnyService));
+    if (failover == resolver->failover.end()) return out;
+    for (const ServiceTarget& next : targets_of(failover->second)) {
+      MESH_TRY(stand_in, follow(moved(first, next)));
+      if (std::find(out.begin(), out.end(), stand_in) == out.end()) out.push_back(std::move(stand_in));
+    }
+    return out;
+  }
+
+  // How the requests to a service are shared out.
+  Status split(const std::string& service, Part so_far, std::vector<Part>& out, std::size_t steps = 0) const {
+    if (steps > kStepsMax) return error(Code::Invalid, "the splitters of {} lead in a circle", service);
+    const auto splitter = entry(ConfigKind::ServiceSplitter, service);
+    if (splitter == nullptr) return end(RouteTarget{service}, std::move(so_far), out);
+    for (const ServiceSplit& share : splitter->splits) {
+      Part part = so_far;
+      const double weight = weight_now(*splitter, share);
+      part.percent *= weight / 100;
+      const bool begins = splitter->canary && !splitter->canary_status;  // then each of them will have a part
+      if (weight == 0 && !begins) continue;
+      part.told += fmt::format("{}{:.4g} % of {}", part.told.empty() ? "" : ", ", weight, service);
+      if (splitter->canary_status && splitter->canary_status->state == CanaryState::Running) part.canaries.push_back({splitter, is_canary(*splitter, share)});
+      part.request_headers.emplace_back(splitter, &share.request_headers);
+      part.response_headers.emplace_back(splitter, &share.response_headers);
+      const std::string to = share.service.empty() ? service : fold_name(share.service);
+      const bool on = share.service_subset.empty() && to != service;
+      MESH_TRY_STATUS(on ? split(to, std::move(part), out, steps + 1) : end(RouteTarget{to, share.service_subset}, std::move(part), out));
+    }
+    return {};
+  }
+
+  [[nodiscard]] std::vector<HashPolicy> sticky_by(const std::string& service) const {
+    const auto resolver = entry(ConfigKind::ServiceResolver, service);
+    return resolver == nullptr ? std::vector<HashPolicy>() : resolver->load_balancer.hash_policies;
+  }
+
+  // Empty: the route has no mirror.
+  Result<std::vector<RouteTarget>> mirror(const std::string& service, const RouteDestination& to) const {
+    const RequestMirror& mirror = to.request_mirror;
+    if (mirror == RequestMirror{}) return std::vector<RouteTarget>();
+    const std::string& name = !mirror.service.empty() ? mirror.service : !to.service.empty() ? to.service : service;
+    return resolve(RouteTarget{fold_name(name), mirror.service_subset});
+  }
+
+  // The requests that a route matches.
+  Status route(const std::string& service, const RouteDestination& to, Part so_far, std::vector<Part>& out) const {
+    const std::string next = to.service.empty() ? service : fold_name(to.service);
+    return to.service_subset.empty() ? split(next, std::move(so_far), out) : end(RouteTarget{next, to.service_subset}, std::move(so_far), out);
+  }
+
+ private:
+  Status end(RouteTarget target, Part part, std::vector<Part>& out) const {
+    if (out.size() >= kSharesMax) return error(Code::Invalid, "the splitters make over {} shares", kSharesMax);
+    MESH_TRY(targets, resolve(std::move(target)));
+    part.targets = std::move(targets);
+    out.push_back(std::move(part));
+    return {};
+  }
+
+  static std::vector<ServiceTarget> targets_of(const ServiceFailover& failover) {
+    if (!failover.targets.empty()) return failover.targets;
+    std::vector<ServiceTarget> out;
+    for (const std::string& datacenter : failover.datacenters) out.push_back({failover.service, failover.service_subset, datacenter});
+    if (out.empty()) out.push_back({failover.service, failover.service_subset, {}});
+    return out;
+  }
+
+  // What is empty in `to` stays as it is, but a subset belongs to its service.
+  [[nodiscard]] RouteTarget moved(const RouteTarget& from, const ServiceTarget& to) const {
+    RouteTarget out = from;
+    if (!to.service.empty() && fold_name(to.service) != from.service) out = {fold_name(to.service), {}, from.datacenter};
+    if (!to.service_subset.empty()) out.subset = to.service_subset;
+    if (!to.datacenter.empty()) out.datacenter = same_name(to.datacenter, datacenter_) ? std::string() : to.datacenter;
+    return out;
+  }
+
+  // Redirects and the default subset.
+  Result<RouteTarget> follow(RouteTarget target) const {
+    const std::string from = target.text();
+    for (std::size_t steps = 0; steps <= kStepsMax; ++steps) {
+      const auto resolver = target.datacenter.empty() ? entry(ConfigKind::ServiceResolver, target.service) : nullptr;
+      if (resolver == nullptr && !target.subset.empty() && target.datacenter.empty()) return error(Code::Invalid, "{} has no subsets, so no {}", target.service, target.subset);
+      if (resolver == nullptr) return target;
+      RouteTarget next = moved(target, resolver->redirect);
+      if (next.subset.empty() && next.service == target.service) next.subset = resolver->default_subset;
+      if (next == target) return checked(std::move(target), *resolver);
+      target = std::move(next);
+    }
+    return error(Code::Invalid, "the redirects of {} lead in a circle", from);
+  }
+
+  static Result<RouteTarget> checked(RouteTarget target, const ConfigEntry& resolver) {
+    if (target.subset.empty() || resolver.subsets.contains(target.subset)) return target;
+    return error(Code::Invalid, "{} has no subset {}", target.service, target.subset);
+  }
+
+  const Catalog& catalog_;
+  const std::string datacenter_;
+};
+
+// What a route says of retries and time; null: nothing.
+std::shared_ptr<const ServiceHttp> http_of(const Walk& walk, const std::string& service, const RouteDestination& to) {
+  const auto resolver = walk.entry(ConfigKind::ServiceResolver, service);
+  ServiceHttp http;
+  http.timeout = to.request_timeout != Duration{} || resolver == nullptr ? to.request_timeout : resolver->request_timeout;
+  const bool told = to.retry_on_connect_failure || !to.retry_on.empty() || !to.retry_on_status_codes.empty();
+  http.retries = to.num_retries != 0 || !told ? to.num_retries : 1;
+  http.hedge = to.hedge;
+  http.idle_timeout = to.idle_timeout;
+  if (http == ServiceHttp{}) return nullptr;
+  if (auto statuses = retry_statuses(to); told && statuses.ok()) http.retry_on = std::move(*statuses);
+  else if (http.retries != 0) http.retry_on = default_retry_on();
+  return std::make_shared<const ServiceHttp>(std::move(http));
+}
+
+// Null: it sends requests on, and no more.
+std::shared_ptr<const RouteDestination> acts_of(const std::shared_ptr<const ServiceRoute>& route) {
+  const RouteDestination& to = route->destination;
+  return to.fault != RouteFault{} || to.request_mirror != RequestMirror{} || answers_itself(to) ? std::shared_ptr<const RouteDestination>(route, &to) : nullptr;
+}
+
+std::vector<RouteChain::Share> shares_of(const Walk& walk, const std::string& service, std::vector<Walk::Part> parts, const std::shared_ptr<const ServiceRoute>& route, const std::shared_ptr<const ServiceHttp>& http,
+                                         const std::shared_ptr<const RouteWay>& mirror) {
+  const RouteDestination& to = route->destination;
+  std::vector<RouteChain::Share> out;
+  double percent = 0;
+  for (Walk::Part& part : parts) {
+    percent += part.percent;
+    RouteWay way{std::move(part.targets), std::move(part.told)};
+    const auto changes = [&](const HeaderChanges& first, HeaderChangeList others) {
+      others.emplace(others.begin(), route, &first);
+      std::erase_if(others, [](const auto& one) { return *one == HeaderChanges{}; });
+      return others;
+    };
+    way.request_headers = changes(to.request_headers, std::move(part.request_headers));
+    way.response_headers = changes(to.response_headers, std::move(part.response_headers));
+    way.prefix_rewrite = to.prefix_rewrite.empty() ? to.request_redirect.prefix_rewrite : to.prefix_rewrite;
+    if (!way.prefix_rewrite.empty()) way.prefix = route->match.http.path_prefix + route->match.http.path_exact;
+    way.http = http;
+    way.by_path = route->match.http != HttpMatch{} || walk.entry(ConfigKind::ServiceRouter, service) != nullptr;
+    way.acts = acts_of(route);
+    way.mirror = mirror;
+    way.priority = to.priority;
+    way.canaries = std::move(part.canaries);
+    way.sticky_by = walk.sticky_by(way.targets.front().service);
+    const auto end = static_cast<std::uint32_t>(std::llround(percent / 100 * RouteChain::kDraws));
+    out.push_back({end, std::make_shared<const RouteWay>(std::move(way))});
+  }
+  if (!out.empty()) out.back().draws_end = RouteChain::kDraws;  // whatever rounding has left
+  return out;
+}
+
+// Else the authorizer would be asked about its own questions.
+Status check_authorizer(const Walk& walk, const ConfigEntry& entry) {
+  const ExtAuthz* const authz = ext_authz_of(entry);
+  if (authz == nullptr || authz->http_service->target.service.name.empty()) return {};
+  MESH_TRY(targets, walk.resolve(RouteTarget{fold_name(authz->http_service->target.service.name)}));
+  for (const RouteTarget& target : targets)
+    if (const auto defaults = walk.entry(ConfigKind::ServiceDefaults, target.service); defaults != nullptr && ext_authz_of(*defaults) != nullptr)
+      return error(Code::Invalid, "{} decides on requests to {}: no EnvoyExtensions can be on those to it", target.service, entry.name);
+  return {};
+}
+
+// Those of an http-route, on a gateway's host.
+Result<std::size_t> http_route_shares(const Catalog& catalog, const Walk& walk, const ConfigEntry& entry) {
+  std::size_t shares = 0;
+  for (std::size_t i = 0; i < entry.rules.size() && shares <= kSharesOfAllMax; ++i) {
+    std::vector<Walk::Part> parts;
+    for (const GatewayBackend& backend : entry.rules[i].services) MESH_TRY_STATUS(walk.split(fold_name(backend.name), {}, parts).context("the http-route {}", entry.name));
+    shares += parts.size() * std::max<std::size_t>(entry.rules[i].matches.size(), 1);
+  }
+  return shares == 0 ? 0 : shares * sites_of(catalog, entry);
+}
+
+// An ingress-gateway has a copy of the chain of each service whose headers it changes.
+Result<std::size_t> ingress_gateway_shares(const Walk& walk, const ConfigEntry& entry) {
+  std::size_t shares = 0;
+  for (const GatewayListener& listener : entry.listeners) {
+    for (const IngressService& service : listener.services) {
+      if (shares > kSharesOfAllMax || (service.request_headers == HeaderChanges{} && service.response_headers == HeaderChanges{})) continue;
+      const auto router = walk.entry(ConfigKind::ServiceRouter, service.name);
+      for (std::size_t i = 0, count = router ? router->routes.size() : 0; i <= count; ++i) {
+        std::vector<Walk::Part> parts;
+        MESH_TRY_STATUS(walk.route(fold_name(service.name), i < count ? router->routes[i].destination : RouteDestination(), {}, parts));
+        shares += parts.size();
+      }
+    }
+  }
+  return shares;
+}
+
+}  // namespace
+
+std::string RouteTarget::text() const {
+  std::string out = subset.empty() ? service : subset + '.' + service;
+  return datacenter.empty() ? out : out + " in " + datacenter;
+}
+
+Result<std::string> RouteWay::rewritten(std::string_view path) const {
+  if (prefix_rewrite.empty()) return std::string(path);
+  const std::string plain = without_parameters(path);
+  if (!same_name(path.substr(0, prefix.size()), prefix)) path = plain;  // it has matched so
+  auto made = normal_path(prefix_rewrite + std::string(path.substr(prefix.size())));
+  if (made.ok() && made->starts_with(prefix_rewrite)) return made;
+  return error(Code::Invalid, "{} behind {} is no path", path.substr(prefix.size()), prefix_rewrite);
+}
+
+void change(std::vector<std::pair<std::string, std::string>>& headers, const HeaderChangeList& changes) {
+  const auto remove = [&](std::string_view name) { std::erase_if(headers, [&](const auto& field) { return same_to_programs(field.first, name); }); };
+  for (const auto& one : changes) {
+    for (const std::string& name : one->remove) remove(name);
+    for (const auto& [name, value] : one->set) remove(name);
+    for (const MapOf<std::string>* added : {&one->set, &one->add}) headers.insert(headers.end(), added->begin(), added->end());
+  }
+}
+
+RouteChain::RouteChain(std::vector<Rule> rules, std::vector<HashPolicy> sticky_by, std::vector<Site> sites)
+    : rules_(std::move(rules)), sticky_by_(std::move(sticky_by)), sites_(std::move(sites)) {
+  for (const Site& site : sites_) {
+    if (site.host.empty() || site.host.find('*') != std::string::npos) break;
+    by_name_.emplace(site.host, site.chain.get());
+    ++first_pattern_;
+  }
+}
+
+Result<std::shared_ptr<const RouteChain>> RouteChain::compile(const Catalog& catalog, std::string_view name) {
+  const std::string service = fold_name(name);
+  const Walk walk(catalog);
+  const auto router = walk.entry(ConfigKind::ServiceRouter, service);
+  if (router == nullptr && walk.entry(ConfigKind::ServiceSplitter, service) == nullptr && walk.entry(ConfigKind::ServiceResolver, service) == nullptr)
+    return std::shared_ptr<const RouteChain>();
+  MESH_TRY(opaque, walk.resolve(RouteTarget{service}));
+  std::vector<Rule> rules;
+  const std::size_t count = router == nullptr ? 0 : router->routes.size();
+  for (std::size_t i = 0; i <= count; ++i) {
+    // The last one is the service itself, for every request that is left.
+    auto rule = Rule::of(i == count ? std::make_shared<const ServiceRoute>() : std::shared_ptr<const ServiceRoute>(router, &router->routes[i]));
+    if (!rule) continue;
+    MESH_TRY(made, shares(catalog, service, rule->route, i == count ? std::string() : fmt::format("route {} of {}", i + 1, service)));
+    rule->shares = std::move(made);
+    rules.push_back(std::move(*rule));
+  }
+  auto chain = std::make_shared<RouteChain>(std::move(rules), walk.sticky_by(service));
+  chain->opaque_ = std::move(opaque);
+  return std::shared_ptr<const RouteChain>(std::move(chain));
+}
+
+Result<std::shared_ptr<const RouteChain>> RouteChain::of(const Catalog& catalog, std::string_view service) {
+  if (auto compiled = compile(catalog, service); !compiled.ok() || *compiled) return compiled;
+  const auto way = std::make_shared<const RouteWay>(RouteWay{{{fold_name(service)}}, {}});
+  auto chain = std::make_shared<RouteChain>(std::vector{Rule{nullptr, std::make_shared<const ServiceRoute>(), {{kDraws, way}}}});
+  chain->opaque_ = way->targets;
+  return std::shared_ptr<const RouteChain>(std::move(chain));
+}
+
+Result<std::vector<RouteChain::Share>> RouteChain::shares(const Catalog& catalog, const std::string& service, const std::shared_ptr<const ServiceRoute>& route, const std::string& told) {
+  const Walk walk(catalog);
+  const RouteDestination& to = route->destination;
+  std::shared_ptr<const RouteWay> mirror;
+  MESH_TRY(mirrored_to, walk.mirror(service, to));
+  if (!mirrored_to.empty()) mirror = std::make_shared<const RouteWay>(RouteWay{std::move(mirrored_to), "mirror of " + told});
+  std::vector<Walk::Part> parts;
+  MESH_TRY_STATUS(walk.route(service, to, {.told = told}, parts));
+  return shares_of(walk, service, std::move(parts), route, http_of(walk, to.service.empty() ? service : fold_name(to.service), to), mirror);
+}
+
+std::optional<RouteChain::Rule> RouteChain::Rule::of(std::shared_ptr<const ServiceRoute> route) {
+  if (route->match.http == HttpMatch{}) return Rule{nullptr, std::move(route), {}};
+  auto matcher = HttpMatcher::compile(route->match.http);
+  return matcher.ok() ? std::optional(Rule{std::make_shared<const HttpMatcher>(std::move(*matcher)), std::move(route), {}}) : std::nullopt;
+}
+
+bool RouteChain::Rule::is_for(std::string_view source) const {
+  const ListOf<std::string>& sources = route->match.sources;
+  return sources.empty() || std::any_of(sources.begin(), sources.end(), [source](const std::string& one) { return same_name(one, source); });
+}
+
+bool RouteChain::Rule::matches(const HttpFacts& request) const {
+  const ListOf<std::string>& hosts = route->match.hosts;
+  if (!is_for(request.source) || (matcher && !matcher->selects(request))) return false;
+  return hosts.empty() || std::any_of(hosts.begin(), hosts.end(), [host = host_of(request.headers)](const std::string& one) { return host_matches(one, host); });
+}
+
+double RouteChain::Rule::percent(std::size_t share) const { return 100.0 * (shares[share].draws_end - (share == 0 ? 0 : shares[share - 1].draws_end)) / kDraws; }
+
+const RouteChain& RouteChain::site_for(const HttpFacts& request) const {
+  if (sites_.empty()) return *this;
+  const std::string_view host = host_of(request.headers);
+  if (const auto named = by_name_.find(host_name(host)); named != by_name_.end()) return *named->second;
+  const auto site = std::find_if(sites_.begin() + static_cast<std::ptrdiff_t>(first_pattern_), sites_.end(), [host](const Site& one) { return host_matches(one.host, host); });
+  return site == sites_.end() ? *this : *site->chain;
+}
+
+const RouteChain::Rule& RouteChain::rule_for(const HttpFacts& request) const {
+  return *std::find_if(rules_.begin(), rules_.end(), [&](const Rule& rule) { return rule.matches(request); });
+}
+
+bool RouteChain::has_one_way(HttpFacts request) const {
+  const auto by_path = [](const Rule& rule) {
+    const HttpMatch& match = rule.route->match.http;
+    return !match.path_exact.empty() || !match.path_regex.empty() || match.path_prefix.size() > 1;
+  };
+  const Rule& rule = rule_for(request);
+  if (!rule.route->destination.prefix_rewrite.empty()) return false;
+  if (std::none_of(rules_.begin(), rules_.end(), by_path)) return true;
+  const auto plain = with_plain_slashes(request.path);
+  if (plain) request.path = *plain;
+  return plain && &rule == &rule_for(request);
+}
+
+std::shared_ptr<const RouteWay> RouteChain::way(const HttpFacts& request, std::uint32_t draw) const {
+  const std::vector<Share>& shares = rule_for(request).shares;
+  return std::upper_bound(shares.begin(), shares.end(), draw, [](std::uint32_t at, const Share& share) { return at < share.draws_end; })->way;
+}
+
+Status check_chains(const Catalog& catalog) {
+  MESH_TRY_STATUS(check_gateways(catalog));
+  const Walk walk(catalog);
+  std::vector<Walk::Part> parts;
+  std::size_t shares = 0;
+  for (const ConfigEntry* entry : catalog.config_entries()) {
+    const std::string service = fold_name(entry->name);
+    parts.clear();
+    if (entry->kind == ConfigKind::ServiceResolver) {
+      const auto targets = walk.resolve(RouteTarget{service});
+      if (!targets.ok()) return Error(targets.error()).context("the resolver of {}", entry->name);
+      for (const auto& [subset, unused] : entry->subsets) {
+        const auto some = walk.resolve(RouteTarget{service, subset});
+        if (!some.ok()) return Error(some.error()).context("the subset {} of {}", subset, entry->name);
+      }
+    }
+    if (entry->kind == ConfigKind::ServiceDefaults) MESH_TRY_STATUS(check_authorizer(walk, *entry));
+    if (entry->kind == ConfigKind::ServiceSplitter) MESH_TRY_STATUS(walk.split(service, {}, parts).context("the splitter of {}", entry->name));
+    shares += parts.size();
+    for (std::size_t i = 0; i < entry->routes.size(); ++i) {
+      parts.clear();
+      MESH_TRY_STATUS(walk.route(service, entry->routes[i].destination, {}, parts).context("route {} of {}", i + 1, entry->name));
+      if (const auto mirror = walk.mirror(service, entry->routes[i].destination); !mirror.ok()) return Error(mirror.error()).context("the mirror of route {} of {}", i + 1, entry->name);
+      shares += parts.size();
+    }
+    MESH_TRY(of_gateways, entry->kind == ConfigKind::HttpRoute ? http_route_shares(catalog, walk, *entry) : ingress_gateway_shares(walk, *entry));
+    shares += of_gateways;
+    if (shares > kSharesOfAllMax) return error(Code::Invalid, "all routes and splitters together make over {} shares", kSharesOfAllMax);
+  }
+  return {};
+}
+
+Protocol default_protocol(const Catalog& catalog, std::string_view service) {
+  const ConfigEntry* own = catalog.config_entry(ConfigKind::ServiceDefaults, service);
+  if (own != nullptr && own->protocol) return *own->protocol;
+  const ConfigEntry* all = catalog.config_entry(ConfigKind::ProxyDefaults, kProxyDefaultsName);
+  return all == nullptr ? Protocol::Tcp : all->config.protocol.value_or(Protocol::Tcp);
+}
+
+}  // namespace mesh::model

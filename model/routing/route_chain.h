@@ -1,0 +1,136 @@
+// RouteChain: what the configuration entries (config_entry.h) make of a request, or of another connection, to one service, or to a port of a gateway (gateway.h). Consul calls
+// it a discovery chain. Compiled once from a version of the catalog, then immutable: any thread.
+//
+// Service -> router: the first route that matches -> splitter: by share -> resolver: redirect, default subset, failover. A route or
+// split that names a subset goes past the splitter. Splitters may send to services with splitters of their own; a router is looked at for the
+// service that was asked for alone.
+//
+// Glossary: target = the instances of a service, or of a subset of it; way = what becomes of a request; site = a gateway's rules for one host.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/result.h"
+#include "model/catalog/catalog.h"
+#include "model/routing/config_entry.h"
+#include "model/routing/http_match.h"
+#include "model/names.h"
+#include "model/service/service.h"
+
+namespace mesh::model {
+
+struct RouteTarget {
+  std::string service;       // folded
+  std::string subset{};      // empty: all instances
+  std::string datacenter{};  // empty: the own one
+
+  // "v2.web", "web": what its instances are found by, and for people.
+  [[nodiscard]] std::string text() const;
+  friend bool operator==(const RouteTarget&, const RouteTarget&) = default;
+};
+
+// Shared with the entries in which they stand.
+using HeaderChangeList = std::vector<std::shared_ptr<const HeaderChanges>>;
+
+// Of a splitter with a canary that runs.
+struct CanaryPart {
+  std::shared_ptr<const ConfigEntry> splitter;
+  bool is_canary = false;  // or one of the others
+};
+
+struct RouteWay {
+  std::vector<RouteTarget> targets;  // at least one; the first that has a healthy instance
+  std::string told;                  // for people: "route 2 of web, 10 % of web"
+  std::string prefix{};              // of the path, which is replaced
+  std::string prefix_rewrite{};      // by this; empty: nothing is
+  HeaderChangeList request_headers{};   // in order
+  HeaderChangeList response_headers{};  // likewise
+  std::shared_ptr<const ServiceHttp> http{};      // what is set counts instead of what the service declares; null: nothing is
+  bool by_path = false;                           // paths were compared: the request goes on with its plain one
+  std::shared_ptr<const RouteDestination> acts{};  // has more to do than to send the request on; null: nothing
+  std::shared_ptr<const RouteWay> mirror{};        // by which a share of the requests goes as well; null: none does
+  std::vector<HashPolicy> sticky_by{};            // of its first target: what decides which instance it is; empty: load does
+  std::vector<CanaryPart> canaries{};             // whose figures its requests belong to; mostly empty
+  Priority priority = Priority::Normal;
+
+  // REQUIRES a normal path (http_match.h) that the route has matched. Normal, too. Error Invalid: it would leave prefix_rewrite.
+  [[nodiscard]] Result<std::string> rewritten(std::string_view path) const;
+};
+
+// What routes do to headers, in order.
+void change(std::vector<std::pair<std::string, std::string>>& headers, const HeaderChangeList& changes);
+
+class RouteChain {
+ public:
+  static constexpr std::uint32_t kDraws = 1'000'000;
+  struct Share {
+    std::uint32_t draws_end = 0;  // it has the draws from the end of the share before up to this
+    std::shared_ptr<const RouteWay> way;
+  };
+  struct Rule {
+    std::shared_ptr<const HttpMatcher> matcher;  // null: every request of the route's sources
+    std::shared_ptr<const ServiceRoute> route;  // as it was written; an empty one: the last
+    std::vector<Share> shares;
+
+    // Without shares. None: this version of the library refuses its regular expression, which another one has taken.
+    [[nodiscard]] static std::optional<Rule> of(std::shared_ptr<const ServiceRoute> route);
+    [[nodiscard]] bool is_for(std::string_view source) const;
+    [[nodiscard]] bool matches(const HttpFacts& request) const;
+    [[nodiscard]] double percent(std::size_t share) const;
+  };
+  // Of a gateway (gateway.h): requests for this host go by rules of their own.
+  struct Site {
+    std::string host;  // as host_matches() takes it
+    std::shared_ptr<const RouteChain> chain;
+  };
+
+  // REQUIRES that the last rule matches every request.
+  explicit RouteChain(std::vector<Rule> rules, std::vector<HashPolicy> sticky_by = {}, std::vector<Site> sites = {});
+
+  // Null: no entry says anything of the service. Errors Invalid, in words for people: it leads in a circle, or to a subset that does not exist.
+  [[nodiscard]] static Result<std::shared_ptr<const RouteChain>> compile(const Catalog& catalog, std::string_view service);
+  // Never null: without entries it leads straight to the service.
+  [[nodiscard]] static Result<std::shared_ptr<const RouteChain>> of(const Catalog& catalog, std::string_view service);
+  // What becomes of the requests to a service that a route has matched. told: the route, for people. Errors as above.
+  [[nodiscard]] static Result<std::vector<Share>> shares(const Catalog& catalog, const std::string& service, const std::shared_ptr<const ServiceRoute>& route, const std::string& told);
+
+  // That of the first site that the request is for, else this one.
+  [[nodiscard]] const RouteChain& site_for(const HttpFacts& request) const;
+  // draw: a random number below kDraws. Never null.
+  [[nodiscard]] std::shared_ptr<const RouteWay> way(const HttpFacts& request, std::uint32_t draw) const;
+  // The first that matches.
+  [[nodiscard]] const Rule& rule_for(const HttpFacts& request) const;
+  // Of a request whose path has no normal form, and is given as it came: however programs read it, it goes by one rule, and unchanged.
+  [[nodiscard]] bool has_one_way(HttpFacts request) const;
+  // What decides on the draw, if the service is to treat a client alike; empty: chance does.
+  [[nodiscard]] const std::vector<HashPolicy>& sticky_by() const { return sticky_by_; }
+  // Of connections that are no HTTP: at least one; none for a gateway.
+  [[nodiscard]] const std::vector<RouteTarget>& targets() const { return opaque_; }
+
+  [[nodiscard]] const std::vector<Rule>& rules() const { return rules_; }  // the last one matches every request
+  [[nodiscard]] const std::vector<Site>& sites() const { return sites_; }
+
+ private:
+  std::vector<Rule> rules_;
+  std::vector<RouteTarget> opaque_;
+  std::vector<HashPolicy> sticky_by_;
+  std::vector<Site> sites_;
+  std::map<std::string, const RouteChain*, NameLess> by_name_;  // the sites before the first pattern
+  std::size_t first_pattern_ = 0;
+};
+
+// Whether every chain of the catalog can be compiled: for the state machine, before an entry is written or deleted. The same on every
+// server: no regular expression is looked at.
+[[nodiscard]] Status check_chains(const Catalog& catalog);
+
+// What a service speaks where its definition does not say: by its service-defaults, else by proxy-defaults, else Tcp.
+[[nodiscard]] Protocol default_protocol(const Catalog& catalog, std::string_view service);
+
+}  // namespace mesh::model

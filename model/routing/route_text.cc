@@ -1,0 +1,49 @@
+#include "model/routing/route_text.h"
+
+#include <fmt/ranges.h>
+
+#include <utility>
+
+namespace mesh::model {
+
+namespace {
+
+std::string own_answer(const RouteDestination& to) {
+  const RequestRedirect& redirect = to.request_redirect;
+  if (redirect == RequestRedirect{}) return fmt::format("is answered with {} by the route: no instance is asked", to.direct_response.status);
+  const auto or_same = [](const std::string& given) { return given.empty() ? std::string_view("the same") : std::string_view(given); };
+  return fmt::format("is sent elsewhere by the route, no instance is asked: scheme {}, host {}, path {}", or_same(redirect.scheme), or_same(redirect.host),
+                     redirect.path.empty() && !redirect.prefix_rewrite.empty() ? fmt::format("from {}", redirect.prefix_rewrite) : std::string(or_same(redirect.path)));
+}
+
+}  // namespace
+
+std::string describe_match(const RouteChain::Rule& rule) {
+  const RouteMatch& match = rule.route->match;
+  std::string out = rule.matcher ? describe(match.http) : "/*";
+  if (!match.hosts.empty()) out += fmt::format(" at {}", fmt::join(match.hosts, ", "));
+  if (!match.sources.empty()) out += fmt::format(" from {}", fmt::join(match.sources, ", "));
+  return out;
+}
+
+std::string describe_ways(const RouteChain::Rule& rule) {
+  if (answers_itself(rule.route->destination)) return own_answer(rule.route->destination);
+  std::vector<std::string> parts;
+  for (std::size_t i = 0; i < rule.shares.size(); ++i)
+    parts.push_back(fmt::format("{}to {}", rule.shares.size() > 1 ? fmt::format("{:.4g} % ", rule.percent(i)) : "", describe(rule.shares[i].way->targets)));
+  const RouteWay& way = *rule.shares.front().way;
+  if (!way.prefix_rewrite.empty()) parts.push_back(fmt::format("{} becomes {}", way.prefix, way.prefix_rewrite));
+  std::vector<std::pair<std::string, std::string>> headers;
+  change(headers, way.request_headers);
+  if (const std::string_view host = host_of(headers); !host.empty()) parts.push_back(fmt::format("its host becomes {}", host));
+  if (way.priority != Priority::Normal) parts.push_back(fmt::format("with {} priority", enum_text(way.priority)));
+  return fmt::format("{}", fmt::join(parts, "; "));
+}
+
+std::string describe(const std::vector<RouteTarget>& targets) {
+  std::vector<std::string> names;
+  for (const RouteTarget& target : targets) names.push_back(target.text());
+  return fmt::format("{}", fmt::join(names, ", without a healthy instance to "));
+}
+
+}  // namespace mesh::model

@@ -1,0 +1,18 @@
+// Routes in words, for people. Pure; any thread.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "model/routing/route_chain.h"
+
+namespace mesh::model {
+
+// "GET /admin* at shop.example.com from web"
+[[nodiscard]] std::string describe_match(const RouteChain::Rule& rule);
+// "90 % to v1.web; 10 % to v2.web; /admin/ becomes /", or what the route answers itself.
+[[nodiscard]] std::string describe_ways(const RouteChain::Rule& rule);
+// "web, without a healthy instance to web-backup"
+[[nodiscard]] std::string describe(const std::vector<RouteTarget>& targets);
+
+}  // namespace mesh::model

@@ -1,0 +1,175 @@
+#include "model/rpc/command.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace mesh::model {
+
+MESH_ENUM_TABLE(CommandKind, MESH_COMMAND_KIND_VALUES)
+MESH_ENUM_TABLE(KvOp, MESH_KV_OP_VALUES)
+MESH_MESSAGE_TABLE(RegisterCommand, MESH_REGISTER_FIELDS)
+MESH_MESSAGE_TABLE(DeregisterCommand, MESH_DEREGISTER_FIELDS)
+MESH_MESSAGE_TABLE(CheckUpdateCommand, MESH_CHECK_UPDATE_FIELDS)
+MESH_MESSAGE_TABLE(KvCommand, MESH_KV_COMMAND_FIELDS)
+MESH_MESSAGE_TABLE(IntentionUpsertCommand, MESH_INTENTION_UPSERT_FIELDS)
+MESH_MESSAGE_TABLE(IntentionDeleteCommand, MESH_INTENTION_DELETE_FIELDS)
+MESH_MESSAGE_TABLE(IntentionDefaultCommand, MESH_INTENTION_DEFAULT_FIELDS)
+MESH_MESSAGE_TABLE(CertificateRevokeCommand, MESH_CERTIFICATE_REVOKE_FIELDS)
+MESH_MESSAGE_TABLE(AgentLevelCommand, MESH_AGENT_LEVEL_FIELDS)
+MESH_MESSAGE_TABLE(InitCommand, MESH_INIT_FIELDS)
+MESH_MESSAGE_TABLE(JoinTokenPutCommand, MESH_JOIN_TOKEN_PUT_FIELDS)
+MESH_MESSAGE_TABLE(JoinTokenDeleteCommand, MESH_JOIN_TOKEN_DELETE_FIELDS)
+MESH_MESSAGE_TABLE(AdmitCommand, MESH_ADMIT_FIELDS)
+MESH_MESSAGE_TABLE(LeafIssuedCommand, MESH_LEAF_ISSUED_FIELDS)
+MESH_MESSAGE_TABLE(MemberRevokeCommand, MESH_MEMBER_REVOKE_FIELDS)
+MESH_MESSAGE_TABLE(ServerUpdateCommand, MESH_SERVER_UPDATE_FIELDS)
+MESH_MESSAGE_TABLE(NodeVerdict, MESH_NODE_VERDICT_FIELDS)
+MESH_MESSAGE_TABLE(NodeHealthCommand, MESH_NODE_HEALTH_FIELDS)
+MESH_MESSAGE_TABLE(ReapCommand, MESH_REAP_FIELDS)
+MESH_ENUM_TABLE(RestoreOp, MESH_RESTORE_OP_VALUES)
+MESH_MESSAGE_TABLE(RestoreCommand, MESH_RESTORE_FIELDS)
+MESH_MESSAGE_TABLE(RecoverCommand, MESH_RECOVER_FIELDS)
+MESH_MESSAGE_TABLE(GossipKeysCommand, MESH_GOSSIP_KEYS_FIELDS)
+MESH_MESSAGE_TABLE(SessionCreateCommand, MESH_SESSION_CREATE_FIELDS)
+MESH_MESSAGE_TABLE(DelayOver, MESH_DELAY_OVER_FIELDS)
+MESH_MESSAGE_TABLE(SessionEndCommand, MESH_SESSION_END_FIELDS)
+MESH_MESSAGE_TABLE(LevelRaiseCommand, MESH_LEVEL_RAISE_FIELDS)
+MESH_MESSAGE_TABLE(GrantPutCommand, MESH_GRANT_PUT_FIELDS)
+MESH_MESSAGE_TABLE(GrantEndCommand, MESH_GRANT_END_FIELDS)
+MESH_MESSAGE_TABLE(RootReplaceCommand, MESH_ROOT_REPLACE_FIELDS)
+MESH_MESSAGE_TABLE(RootRevokeCommand, MESH_ROOT_REVOKE_FIELDS)
+MESH_MESSAGE_TABLE(ConfigPutCommand, MESH_CONFIG_PUT_FIELDS)
+MESH_MESSAGE_TABLE(ConfigDeleteCommand, MESH_CONFIG_DELETE_FIELDS)
+MESH_MESSAGE_TABLE(AclPutCommand, MESH_ACL_PUT_FIELDS)
+MESH_MESSAGE_TABLE(AclDeleteCommand, MESH_ACL_DELETE_FIELDS)
+MESH_MESSAGE_TABLE(AclModeCommand, MESH_ACL_MODE_FIELDS)
+MESH_MESSAGE_TABLE(AutopilotPutCommand, MESH_AUTOPILOT_PUT_FIELDS)
+MESH_ENUM_TABLE(TxnVerb, MESH_TXN_VERB_VALUES)
+MESH_MESSAGE_TABLE(TxnRow, MESH_TXN_ROW_FIELDS)
+MESH_MESSAGE_TABLE(TxnOp, MESH_TXN_OP_FIELDS)
+MESH_MESSAGE_TABLE(TxnCommand, MESH_TXN_FIELDS)
+MESH_MESSAGE_TABLE(TxnError, MESH_TXN_ERROR_FIELDS)
+MESH_MESSAGE_TABLE(TxnOutcome, MESH_TXN_OUTCOME_FIELDS)
+MESH_MESSAGE_TABLE(QueryPutCommand, MESH_QUERY_PUT_FIELDS)
+MESH_MESSAGE_TABLE(QueryDeleteCommand, MESH_QUERY_DELETE_FIELDS)
+MESH_MESSAGE_TABLE(Command, MESH_COMMAND_FIELDS)
+MESH_MESSAGE_TABLE(CommandResult, MESH_COMMAND_RESULT_FIELDS)
+
+namespace {
+
+template <class Body>
+Command with_body(CommandKind kind, std::optional<Body> Command::*place, Body body) {
+  Command command;
+  command.kind = kind;
+  command.*place = std::move(body);
+  command.level = level_of(command);
+  return command;
+}
+
+bool is_new(const Intention& intention) {
+  const auto& permissions = intention.permissions;
+  return intention.audit || !intention.updated_by.empty() || intention.jwt || std::any_of(permissions.begin(), permissions.end(), [](const Permission& one) { return one.jwt.has_value(); });
+}
+
+}  // namespace
+
+Status status_of(const CommandResult& result) {
+  if (result.code == 0) return {};
+  const bool known = result.code <= static_cast<std::uint32_t>(Code::Internal);
+  return Error(known ? static_cast<Code>(result.code) : Code::Internal, result.message);
+}
+
+// Level 2: sessions and locks, trees that are deleted in steps, timeouts, limits, proxy_protocol, exposure, ingress, tls and
+// http of a service, forgetting of old join tokens, roots that are replaced, grants, configuration entries, access control, transactions, prepared queries, owners, and what an intention says of audits, tokens
+// and its author.
+// A raise of the level is of none: a refused one stays in the log, which a server of the older release may get that joined
+// in the same moment.
+std::uint32_t level_of(const Command& command) {
+  switch (command.kind) {
+    case CommandKind::SessionCreate:
+    case CommandKind::SessionEnd:
+    case CommandKind::GrantEnd:
+    case CommandKind::RootReplace:
+    case CommandKind::RootRevoke:
+    case CommandKind::ConfigPut:
+    case CommandKind::ConfigDelete:
+    case CommandKind::AclPut:
+    case CommandKind::AclDelete:
+    case CommandKind::AclMode:
+    case CommandKind::Txn:
+    case CommandKind::QueryPut:
+    case CommandKind::QueryDelete:
+    case CommandKind::AutopilotPut:
+      return 2;
+    case CommandKind::IntentionUpsert:
+      if (command.intention_upsert->intention.all_nodes.value_or(false)) return 3;
+      return is_new(command.intention_upsert->intention) || command.intention_upsert->only_new ? 2 : 1;
+    case CommandKind::IntentionDefault:
+    case CommandKind::CertificateRevoke:
+    case CommandKind::AgentLevel:
+      return 3;
+    case CommandKind::GrantPut:
+      return command.grant_put->grant.all_nodes ? 3 : 2;
+    case CommandKind::Kv:
+      if (command.kv->op == KvOp::DeleteTree) return command.kv->index == 0 ? 1 : 2;
+      return command.kv->op == KvOp::Lock || command.kv->op == KvOp::Unlock ? 2 : 1;
+    case CommandKind::Register: {
+      const auto& services = command.registration->services;
+      const auto is_new = [](const ServiceInstance& one) {
+        return one.timeouts != Timeouts{} || one.limits != ServiceLimits{} || one.proxy_protocol != ProxyProtocol::None ||
+               one.exposure != Exposure::Open || !one.exposure_except.empty() || !one.ingress.empty() || one.tls != ServiceTls{} ||
+               one.http != ServiceHttp{} || one.kind != ServiceKind::Typical || one.proxy != ServiceProxy{} || one.connect != ServiceConnect{} ||
+               one.owner != Owner::Agent;
+      };
+      const auto& checks = command.registration->checks;
+      const auto is_defined = [](const Check& one) { return one.definition != CheckDefinition{} || one.owner != Owner::Agent; };  // perhaps by what is new
+      return std::any_of(services.begin(), services.end(), is_new) || std::any_of(checks.begin(), checks.end(), is_defined) ? 2 : 1;
+    }
+    case CommandKind::Reap:
+      return kReapLevel;
+    case CommandKind::JoinTokenPut:
+      return command.join_token_put->token.ephemeral ? kReapLevel : 1;
+    case CommandKind::Deregister:
+      return command.deregistration->withdraw ? 2 : 1;
+    case CommandKind::Init:
+      return std::max(command.init->level, std::uint32_t{1});
+    default:
+      return 1;
+  }
+}
+
+void set_owner(RegisterCommand& body, Owner owner) {
+  for (ServiceInstance& instance : body.services) instance.owner = owner;
+  for (Check& check : body.checks) check.owner = owner;
+}
+
+bool is_whole(const Command& command) {
+#define MESH_BODY_FITS(Kind, member) &&command.member.has_value() == (command.kind == CommandKind::Kind)
+  return command.kind != CommandKind::None MESH_COMMAND_BODIES(MESH_BODY_FITS);
+#undef MESH_BODY_FITS
+}
+
+Bytes encode_command(const Command& command) {
+  Bytes out(1, static_cast<char>(kCommandVersion));
+  encode_to(out, command);
+  return out;
+}
+
+Result<Command> decode_command(ByteView payload) {
+  if (payload.empty()) return error(Code::Corrupt, "an empty command");
+  const auto version = static_cast<std::uint8_t>(payload.front());
+  if (version != kCommandVersion)
+    return error(Code::Unsupported, "a command of layout {}; this release knows {}", version, kCommandVersion);
+  MESH_TRY(command, decode<Command>(payload.substr(1)).context("while decoding a command"));
+  if (command.level == 0 || command.level > kCommandLevel)
+    return error(Code::Unsupported, "a command of level {}; this release applies up to {}", command.level, kCommandLevel);
+  if (!is_whole(command)) return error(Code::Corrupt, "a command of kind '{}' without that body alone", enum_text(command.kind));
+  return command;
+}
+
+#define MESH_DEFINE_MAKE(Kind, member) \
+  Command make_command(Kind##Command body) { return with_body(CommandKind::Kind, &Command::member, std::move(body)); }
+MESH_COMMAND_BODIES(MESH_DEFINE_MAKE)
+#undef MESH_DEFINE_MAKE
+
+}  // namespace mesh::model

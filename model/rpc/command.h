@@ -1,0 +1,618 @@
+// Commands: the payload of a Raft entry that changes the replicated state. docs/formats/state.md is the specification.
+//
+// A command is deterministic: whatever is not in the state comes with it (time and random bytes from the leader). The
+// state machine is the only interpreter. Values; any thread.
+//
+// To add a command: a kind, a body and its member here, its apply() and validate_body() in server/, a row in
+// docs/formats/state.md. What servers of the release before do not know, or do otherwise, is of a new level: raise kCommandLevel
+// once a release, and let level_of() say where it is used. It is proposed only when every server knows it (server/levels.h).
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/bytes.h"
+#include "base/check.h"
+#include "base/schema/message.h"
+#include "base/result.h"
+#include "base/time.h"
+#include "model/acl/acl.h"
+#include "model/identity/authority.h"
+#include "model/service/check.h"
+#include "model/routing/config_entry.h"
+#include "model/policy/grant.h"
+#include "model/policy/intention.h"
+#include "model/kv/kv.h"
+#include "model/cluster/member.h"
+#include "model/service/node.h"
+#include "model/service/prepared_query.h"
+#include "model/cluster/server.h"
+#include "model/service/service.h"
+#include "model/kv/session.h"
+#include "model/catalog/tables.h"
+#include "model/identity/token.h"
+
+namespace mesh::model {
+
+inline constexpr std::uint8_t kCommandVersion = 1;  // first byte of a payload
+inline constexpr std::uint32_t kCommandLevel = 3;   // the highest level that this release can apply
+inline constexpr std::size_t kRequestIdBytes = 16;
+inline constexpr std::size_t kCommandRandomBytes = 32;
+
+#define MESH_COMMAND_KIND_VALUES(E)          \
+  E(0, None, "none")                         \
+  E(1, Register, "register")                 \
+  E(2, Deregister, "deregister")             \
+  E(3, CheckUpdate, "check-update")          \
+  E(4, Kv, "kv")                             \
+  E(5, IntentionUpsert, "intention-upsert")  \
+  E(6, IntentionDelete, "intention-delete")  \
+  E(7, Init, "init")                         \
+  E(8, JoinTokenPut, "join-token-put")       \
+  E(9, JoinTokenDelete, "join-token-delete") \
+  E(10, Admit, "admit")                      \
+  E(11, LeafIssued, "leaf-issued")           \
+  E(12, MemberRevoke, "member-revoke")       \
+  E(13, ServerUpdate, "server-update")       \
+  E(14, NodeHealth, "node-health")           \
+  E(15, Restore, "restore")                  \
+  E(16, Recover, "recover")                  \
+  E(17, GossipKeys, "gossip-keys")           \
+  E(18, SessionCreate, "session-create")     \
+  E(19, SessionEnd, "session-end")           \
+  E(20, LevelRaise, "level-raise")           \
+  E(21, GrantPut, "grant-put")               \
+  E(22, GrantEnd, "grant-end")               \
+  E(23, RootReplace, "root-replace")         \
+  E(24, RootRevoke, "root-revoke")           \
+  E(25, ConfigPut, "config-put")             \
+  E(26, ConfigDelete, "config-delete")       \
+  E(27, AclPut, "acl-put")                   \
+  E(28, AclDelete, "acl-delete")             \
+  E(29, AclMode, "acl-mode")                 \
+  E(30, Txn, "txn")                          \
+  E(31, QueryPut, "query-put")               \
+  E(32, QueryDelete, "query-delete")         \
+  E(33, AutopilotPut, "autopilot-put")       \
+  E(70, IntentionDefault, "intention-default") \
+  E(71, CertificateRevoke, "certificate-revoke") \
+  E(72, AgentLevel, "agent-level") \
+  E(82, Reap, "reap")
+MESH_ENUM(CommandKind, std::uint8_t, MESH_COMMAND_KIND_VALUES)
+
+// A node with any number of its instances and checks, in one step (Consul's catalog/register). An empty node id: the
+// node is found by name, else it gets a new id. The node id inside instances and checks is filled in here.
+#define MESH_REGISTER_FIELDS(F)                                                                       \
+  F(1, Node, node, "Node", "the node; its id may be empty")                                    \
+  F(2, std::vector<ServiceInstance>, services, "Services", "instances to add or replace")      \
+  F(3, std::vector<Check>, checks, "Checks", "checks to add or replace")                       \
+  F(4, bool, skip_node_update, "SkipNodeUpdate", "leave an existing node row as it is")
+struct RegisterCommand {
+  MESH_MESSAGE(RegisterCommand, MESH_REGISTER_FIELDS)
+};
+
+// Without service and check ids the node goes with all that is on it. What is not there is no error.
+#define MESH_DEREGISTER_FIELDS(F)                                           \
+  F(1, std::string, node, "Node", "id or name of the node")                 \
+  F(2, std::string, service_id, "ServiceID", "this instance and its checks") \
+  F(3, std::string, check_id, "CheckID", "this check")                      \
+  F(4, bool, withdraw, "Withdraw", "its agent is to give the instance up; else: it has, if it is its own")
+struct DeregisterCommand {
+  MESH_MESSAGE(DeregisterCommand, MESH_DEREGISTER_FIELDS)
+};
+
+#define MESH_CHECK_UPDATE_FIELDS(F)                                \
+  F(1, std::string, node, "Node", "id or name of the node")        \
+  F(2, std::string, check_id, "CheckID", "the check")              \
+  F(3, CheckStatus, status, "Status", "its new status")     \
+  F(4, std::string, output, "Output", "its new output")
+struct CheckUpdateCommand {
+  MESH_MESSAGE(CheckUpdateCommand, MESH_CHECK_UPDATE_FIELDS)
+};
+
+#define MESH_KV_OP_VALUES(E)             \
+  E(0, Set, "set")                       \
+  E(1, Cas, "cas")                       \
+  E(2, Delete, "delete")                 \
+  E(3, DeleteTree, "delete-tree")        \
+  E(4, DeleteCas, "delete-cas")          \
+  E(5, Lock, "lock")                     \
+  E(6, Unlock, "unlock")
+MESH_ENUM(KvOp, std::uint8_t, MESH_KV_OP_VALUES)
+
+// Cas and DeleteCas are applied if the entry's modify index is `index`; Cas with 0: if there is no entry. Lock is applied if no
+// other session holds the key and no delay is on it, Unlock if `session` holds it; both set value and flags as well. DeleteTree
+// with an `index` deletes so many keys at most, in their order, and is applied if none is left.
+#define MESH_KV_COMMAND_FIELDS(F)                                                \
+  F(1, KvOp, op, "Op", "what to do")                                             \
+  F(2, std::string, key, "Key", "the key; for DeleteTree a prefix", kBytes)      \
+  F(3, std::string, value, "Value", "new value", kBytes)                         \
+  F(4, std::uint64_t, flags, "Flags", "opaque number of the client")             \
+  F(5, std::uint64_t, index, "Index", "expected modify index; of DeleteTree see above")    \
+  F(6, std::string, session, "Session", "of Lock and Unlock")
+struct KvCommand {
+  MESH_MESSAGE(KvCommand, MESH_KV_COMMAND_FIELDS)
+};
+
+#define MESH_TXN_VERB_VALUES(E)                                                                              \
+  E(0, Get, "get") E(1, Set, "set") E(2, Cas, "cas") E(3, Delete, "delete") E(4, DeleteCas, "delete-cas")    \
+  E(5, DeleteTree, "delete-tree") E(6, Lock, "lock") E(7, Unlock, "unlock") E(8, GetOrEmpty, "get-or-empty") \
+  E(9, GetTree, "get-tree") E(10, CheckIndex, "check-index") E(11, CheckSession, "check-session")            \
+  E(12, CheckNotExists, "check-not-exists")
+MESH_ENUM(TxnVerb, std::uint8_t, MESH_TXN_VERB_VALUES)
+
+// What an operation of a transaction is about, and what it answers with: a key, or a node with at most one instance or check of it.
+#define MESH_TXN_ROW_FIELDS(F)                                                           \
+  F(1, std::optional<KvEntry>, kv, "KV", "")                                             \
+  F(2, std::optional<Node>, node, "Node", "beside an instance or check: its name alone") \
+  F(3, std::optional<ServiceInstance>, service, "Service", "")                           \
+  F(4, std::optional<Check>, check, "Check", "")
+struct TxnRow {
+  MESH_MESSAGE(TxnRow, MESH_TXN_ROW_FIELDS)
+};
+
+#define MESH_TXN_OP_FIELDS(F)                                        \
+  F(1, TxnVerb, verb, "Verb", "those behind DeleteCas are for keys") \
+  F(2, TxnRow, row, "Row", "")                                       \
+  F(3, std::uint64_t, index, "Index", "expected modify index; of Cas 0: there is none")
+struct TxnOp {
+  MESH_MESSAGE(TxnOp, MESH_TXN_OP_FIELDS)
+};
+
+// All operations in order, each seeing those before it, or none (txn.h).
+#define MESH_TXN_FIELDS(F) F(1, ListOf<TxnOp>, ops, "Ops", "")
+struct TxnCommand {
+  MESH_MESSAGE(TxnCommand, MESH_TXN_FIELDS)
+};
+
+#define MESH_TXN_ERROR_FIELDS(F)                     \
+  F(1, std::uint32_t, op_index, "OpIndex", "from 0") \
+  F(2, std::string, what, "What", "")
+struct TxnError {
+  MESH_MESSAGE(TxnError, MESH_TXN_ERROR_FIELDS)
+};
+
+#define MESH_TXN_OUTCOME_FIELDS(F)                                                                 \
+  F(1, ListOf<TxnRow>, rows, "Rows", "read or written; a key has its value only where it was got") \
+  F(2, ListOf<TxnError>, errors, "Errors", "if any, nothing has changed")
+struct TxnOutcome {
+  MESH_MESSAGE(TxnOutcome, MESH_TXN_OUTCOME_FIELDS)
+};
+
+// With an id: that intention is replaced. Without: the one with the same source and destination, else a new one.
+// by, here and in whatever changes a policy: who asks for it. The caller's agent puts the user that its kernel names; the leader adds
+// what it knows, and keeps it in the row.
+#define MESH_INTENTION_UPSERT_FIELDS(F)                                         \
+  F(1, Intention, intention, "Intention", "the new value")                      \
+  F(2, std::string, by, "By", "see above")                                      \
+  F(3, bool, only_new, "OnlyNew", "refused if the pair has one", kOmitEmpty)
+struct IntentionUpsertCommand {
+  MESH_MESSAGE(IntentionUpsertCommand, MESH_INTENTION_UPSERT_FIELDS)
+};
+
+#define MESH_INTENTION_DELETE_FIELDS(F)                                         \
+  F(1, std::string, id, "ID", "by id; or empty and by the two names")           \
+  F(2, std::string, source, "Source", "source service")                         \
+  F(3, std::string, destination, "Destination", "destination service")          \
+  F(4, std::string, by, "By", "as above")
+struct IntentionDeleteCommand {
+  MESH_MESSAGE(IntentionDeleteCommand, MESH_INTENTION_DELETE_FIELDS)
+};
+
+// Sets the action for traffic that no intention matches. The ACL mode stays as it is.
+#define MESH_INTENTION_DEFAULT_FIELDS(F) \
+  F(1, std::optional<IntentionAction>, action, "DefaultAction", "required: allow or deny")
+struct IntentionDefaultCommand {
+  MESH_MESSAGE(IntentionDefaultCommand, MESH_INTENTION_DEFAULT_FIELDS)
+};
+
+// Adds a service certificate to the revocation list. Errors: NotFound, Invalid (a node certificate),
+// Unsupported (an agent could not enforce it), Precondition (the list is full).
+#define MESH_CERTIFICATE_REVOKE_FIELDS(F)                                   \
+  F(1, std::string, serial, "SerialNumber", "as parse_serial() returns it") \
+  F(2, std::string, reason, "Reason", "free text")
+struct CertificateRevokeCommand {
+  MESH_MESSAGE(CertificateRevokeCommand, MESH_CERTIFICATE_REVOKE_FIELDS)
+};
+
+// Records the level that a member's agent has reported (server/agent_levels.h).
+#define MESH_AGENT_LEVEL_FIELDS(F)    \
+  F(1, NodeId, node_id, "NodeID", "") \
+  F(2, std::uint32_t, level, "Level", "")
+struct AgentLevelCommand {
+  MESH_MESSAGE(AgentLevelCommand, MESH_AGENT_LEVEL_FIELDS)
+};
+
+// Lets the source call the destination for a time. The leader fills in when that begins and ends. Overloaded: kGrantsMax are in force.
+#define MESH_GRANT_PUT_FIELDS(F)                                                                             \
+  F(1, Grant, grant, "Grant", "its id is drawn here")                                                        \
+  F(2, Duration, life, "Life", "how long, for the leader")                                                   \
+  F(3, std::string, by, "By", "as above")
+struct GrantPutCommand {
+  MESH_MESSAGE(GrantPutCommand, MESH_GRANT_PUT_FIELDS)
+};
+
+// Ends every grant of this pair that is in force. NotFound: there is none.
+#define MESH_GRANT_END_FIELDS(F)                                                                             \
+  F(1, std::string, source, "Source", "")                                                                    \
+  F(2, std::string, destination, "Destination", "")                                                          \
+  F(3, std::string, by, "By", "as above")                                                                    \
+  F(4, WallTime, at, "At", "by the leader's clock")
+struct GrantEndCommand {
+  MESH_MESSAGE(GrantEndCommand, MESH_GRANT_END_FIELDS)
+};
+
+// Makes the cluster what it is for life; refused with Conflict when it has been done. Rows of a class that is absent are
+// not made (a cluster without root signs nothing).
+#define MESH_INIT_FIELDS(F)                                                                                  \
+  F(1, std::string, cluster_id, "ClusterID", "UUID; the trust domain")                                       \
+  F(2, std::string, datacenter, "Datacenter", "name of this datacenter")                                     \
+  F(3, bool, default_allow, "DefaultAllow", "what no intention decides is allowed")                          \
+  F(4, std::string, domain, "Domain", "last part of the trust domain and of DNS names")                      \
+  F(5, std::optional<CaRoot>, root, "Root", "certificate of the first root")                                 \
+  F(6, std::optional<SealedKey>, sealed_key, "SealedKey", "its key, sealed")                                 \
+  F(7, std::optional<ManagementToken>, management_token, "ManagementToken", "the first one: id and hash")    \
+  F(8, std::optional<Member>, member, "Member", "the first server")                                          \
+  F(9, std::optional<Leaf>, leaf, "Leaf", "the first server's certificate")                                  \
+  F(10, std::optional<Server>, server, "Server", "the first server's row")                                   \
+  F(11, std::optional<SealedKey>, gossip_key, "GossipKey", "the pool's, sealed; its root id is \"gossip\"")  \
+  F(12, std::uint32_t, level, "Level", "of the commands that this cluster uses; 0: 1")                       \
+  F(13, bool, bootstrap_open, "BootstrapOpen", "anybody may have the first token; see Cluster")
+struct InitCommand {
+  MESH_MESSAGE(InitCommand, MESH_INIT_FIELDS)
+};
+
+// Makes or replaces a token for joining. The secret itself never stands in a command.
+#define MESH_JOIN_TOKEN_PUT_FIELDS(F) F(1, JoinToken, token, "Token", "its id is chosen by the leader")
+struct JoinTokenPutCommand {
+  MESH_MESSAGE(JoinTokenPutCommand, MESH_JOIN_TOKEN_PUT_FIELDS)
+};
+#define MESH_JOIN_TOKEN_DELETE_FIELDS(F) F(1, std::string, id, "ID", "of the token")
+struct JoinTokenDeleteCommand {
+  MESH_MESSAGE(JoinTokenDeleteCommand, MESH_JOIN_TOKEN_DELETE_FIELDS)
+};
+
+// Lets a host in: takes a use of the join token, records the member and its first certificate; a server gets its number and
+// its row. A host that is a member with the same key and by the same token takes no further use and keeps its number: it
+// repeats a Join whose answer was lost.
+#define MESH_ADMIT_FIELDS(F)                                                                                 \
+  F(1, std::string, token_id, "TokenID", "of the join token")                                                \
+  F(2, Bytes, secret_hash, "SecretHash", "SHA-256 of the secret that was presented", kBytes | kHidden)       \
+  F(3, Member, member, "Member", "node id, kind, name, key hash; the rest is filled in here")                \
+  F(4, Leaf, leaf, "Leaf", "the node's certificate")                                                         \
+  F(5, std::string, server_address, "ServerAddress", "of a server: ADDRESS:PORT of its RPC")                 \
+  F(6, std::uint32_t, command_level, "CommandLevel", "of a server: the highest that its release applies; 0: 1")
+struct AdmitCommand {
+  MESH_MESSAGE(AdmitCommand, MESH_ADMIT_FIELDS)
+};
+
+// Records a certificate that is about to be signed. Refused unless the node is a member that is not revoked and, for the
+// node's own: the key is the recorded one; for a service: the node may run it and the catalog places it there.
+#define MESH_LEAF_ISSUED_FIELDS(F)                                                                           \
+  F(1, Leaf, leaf, "Leaf", "what is to be signed")                                                           \
+  F(2, Bytes, key_hash, "KeyHash", "SHA-256 of the public key in it", kBytes)                                \
+  F(3, std::string, node_name, "NodeName", "with the node's own: its name from now on; empty: as it is")
+struct LeafIssuedCommand {
+  MESH_MESSAGE(LeafIssuedCommand, MESH_LEAF_ISSUED_FIELDS)
+};
+
+// The host is no member any more: it gets no certificate and no answer, and its node leaves the catalog with all that is on
+// it; so does a server's row. NotFound without such a member; Precondition for the last server.
+#define MESH_MEMBER_REVOKE_FIELDS(F)  \
+  F(1, NodeId, node_id, "NodeID", "") \
+  F(2, std::string, name, "Name", "of a reaped host; the leader replaces it with the ID before proposing")
+struct MemberRevokeCommand {
+  MESH_MESSAGE(MemberRevokeCommand, MESH_MEMBER_REVOKE_FIELDS)
+};
+
+// A server tells where its RPC port is. NotFound without that server on that node.
+#define MESH_SERVER_UPDATE_FIELDS(F)                                                                         \
+  F(1, std::uint64_t, server_id, "ServerID", "")                                                             \
+  F(2, NodeId, node_id, "NodeID", "of the server; only itself may say this")                                 \
+  F(3, std::string, address, "Address", "ADDRESS:PORT")
+struct ServerUpdateCommand {
+  MESH_MESSAGE(ServerUpdateCommand, MESH_SERVER_UPDATE_FIELDS)
+};
+
+// What the leader makes of gossip (server/node_health.h): the check serfHealth of nodes whose host is a member that is not
+// revoked. A node that is not (or no longer) so is left out, and so is a check that says the same already.
+#define MESH_NODE_VERDICT_FIELDS(F)                                          \
+  F(1, NodeId, node_id, "NodeID", "")                                        \
+  F(2, CheckStatus, status, "Status", "")                                    \
+  F(3, std::string, output, "Output", "")
+struct NodeVerdict {
+  MESH_MESSAGE(NodeVerdict, MESH_NODE_VERDICT_FIELDS)
+};
+#define MESH_NODE_HEALTH_FIELDS(F) F(1, ListOf<NodeVerdict>, verdicts, "Verdicts", "at most one for a node")
+struct NodeHealthCommand {
+  MESH_MESSAGE(NodeHealthCommand, MESH_NODE_HEALTH_FIELDS)
+};
+
+// Removes vanished agents from the catalog, and revokes those that are ephemeral. Skips any that has recovered.
+inline constexpr std::uint32_t kReapLevel = 3;
+#define MESH_REAP_FIELDS(F) F(1, ListOf<NodeId>, node_ids, "NodeIDs", "")
+struct ReapCommand {
+  MESH_MESSAGE(ReapCommand, MESH_REAP_FIELDS)
+};
+
+// A saved state comes back (docs/formats/snapshot.md): Rows are staged one after the other, Commit exchanges the state for them
+// in one step, Abort drops them. A restore that begins drops what another one has staged.
+#define MESH_RESTORE_OP_VALUES(E) E(0, Rows, "rows") E(1, Commit, "commit") E(2, Abort, "abort")
+MESH_ENUM(RestoreOp, std::uint8_t, MESH_RESTORE_OP_VALUES)
+#define MESH_RESTORE_FIELDS(F)                                                                               \
+  F(1, RestoreOp, op, "Op", "")                                                                              \
+  F(2, Bytes, restore_id, "RestoreID", "16 random bytes, the same in all its commands", kBytes)              \
+  F(3, std::uint64_t, sequence, "Sequence", "Rows: from 0; Commit: how many there were")                     \
+  F(4, Bytes, rows, "Rows", "Rows: the payload of a record of the file", kBytes)                             \
+  F(5, std::string, cluster_id, "ClusterID", "of the saved state")                                           \
+  F(6, ListOf<TableHash>, hashes, "Hashes", "Commit: of the saved tables")
+struct RestoreCommand {
+  MESH_MESSAGE(RestoreCommand, MESH_RESTORE_FIELDS)
+};
+
+// The cluster goes on with one server alone: every other one is removed from the mesh. It is applied offline, by that server
+// (server/recover.h), and stands in no log.
+#define MESH_RECOVER_FIELDS(F)                                                                               \
+  F(1, std::uint64_t, server_id, "ServerID", "the one that stays")                                           \
+  F(2, NodeId, node_id, "NodeID", "its node")
+struct RecoverCommand {
+  MESH_MESSAGE(RecoverCommand, MESH_RECOVER_FIELDS)
+};
+
+// The gossip pool gets other keys. Conflict, unless the sealed row is still the one that the new keys were made from; Precondition
+// in a cluster without such a row.
+#define MESH_GOSSIP_KEYS_FIELDS(F)                                                                           \
+  F(1, SealedKey, sealed, "Sealed", "all keys of the pool (model/cluster/gossip_keys.h), sealed as \"gossip\"")      \
+  F(2, std::uint64_t, made_from, "MadeFrom", "modify index of the row before")
+struct GossipKeysCommand {
+  MESH_MESSAGE(GossipKeysCommand, MESH_GOSSIP_KEYS_FIELDS)
+};
+
+// Makes a session. Precondition without the node or a check, or if the check is critical; Overloaded at a limit.
+#define MESH_SESSION_CREATE_FIELDS(F) F(1, Session, session, "Session", "node by name or id; its own id is drawn here")
+struct SessionCreateCommand {
+  MESH_MESSAGE(SessionCreateCommand, MESH_SESSION_CREATE_FIELDS)
+};
+
+// Ends sessions, and what the leader has counted down: delays on keys. What is not there (any more) is no error.
+#define MESH_DELAY_OVER_FIELDS(F)                                                                            \
+  F(1, std::string, key, "Key", "", kBytes)                                                                  \
+  F(2, std::uint64_t, index, "Index", "create index of the delay")
+struct DelayOver {
+  MESH_MESSAGE(DelayOver, MESH_DELAY_OVER_FIELDS)
+};
+#define MESH_SESSION_END_FIELDS(F)                                                                           \
+  F(1, ListOf<std::string>, ids, "IDs", "of sessions")                                                       \
+  F(2, ListOf<DelayOver>, delays, "Delays", "from the leader alone")
+struct SessionEndCommand {
+  MESH_MESSAGE(SessionEndCommand, MESH_SESSION_END_FIELDS)
+};
+
+// From here on commands up to this level are proposed: every server applies them. A lower level than that in force changes nothing.
+// Conflict: a server joined while it was decided.
+#define MESH_LEVEL_RAISE_FIELDS(F)                                                                           \
+  F(1, std::uint32_t, level, "Level", "")                                                                    \
+  F(2, std::uint64_t, last_server_id, "LastServerID", "of the cluster when every server was asked")
+struct LevelRaiseCommand {
+  MESH_MESSAGE(LevelRaiseCommand, MESH_LEVEL_RAISE_FIELDS)
+};
+
+// Another root signs from here on. The one before stays trusted until its last leaf has run out; its key goes at once. Conflict: it
+// does not sign (any more); Precondition: one from before that is still trusted.
+#define MESH_ROOT_REPLACE_FIELDS(F)                                                                          \
+  F(1, CaRoot, root, "Root", "the new one, also signed by the one before")                                   \
+  F(2, SealedKey, sealed_key, "SealedKey", "its key, sealed")                                                \
+  F(3, std::string, replaces, "Replaces", "id of the root that signs now")
+struct RootReplaceCommand {
+  MESH_MESSAGE(RootReplaceCommand, MESH_ROOT_REPLACE_FIELDS)
+};
+
+// A root that was replaced is trusted no longer. NotFound; Precondition: it signs.
+#define MESH_ROOT_REVOKE_FIELDS(F) F(1, std::string, root_id, "RootID", "")
+struct RootRevokeCommand {
+  MESH_MESSAGE(RootRevokeCommand, MESH_ROOT_REVOKE_FIELDS)
+};
+
+// Writes or deletes a configuration entry. With `cas` only if its modify index is `index`; 0: if there is none. An entry that is there
+// already, or is not there to be deleted, is no error, whatever the index. Refused if a chain of the catalog would lead nowhere or in a
+// circle after it (check_chains in model/routing/route_chain.h): Invalid, or Conflict of a deletion. Overloaded: there are kConfigEntriesMax.
+#define MESH_CONFIG_PUT_FIELDS(F)                                                                            \
+  F(1, ConfigEntry, entry, "Entry", "the new value")                                                         \
+  F(2, bool, cas, "Cas", "compare the index")                                                                \
+  F(3, std::uint64_t, index, "Index", "expected modify index")                                               \
+  F(4, std::string, by, "By", "as of an intention")
+struct ConfigPutCommand {
+  MESH_MESSAGE(ConfigPutCommand, MESH_CONFIG_PUT_FIELDS)
+};
+
+#define MESH_CONFIG_DELETE_FIELDS(F)                                                                         \
+  F(1, ConfigKind, kind, "Kind", "")                                                                         \
+  F(2, std::string, name, "Name", "")                                                                        \
+  F(3, bool, cas, "Cas", "compare the index")                                                                \
+  F(4, std::uint64_t, index, "Index", "expected modify index")                                               \
+  F(5, std::string, by, "By", "as of an intention")
+struct ConfigDeleteCommand {
+  MESH_MESSAGE(ConfigDeleteCommand, MESH_CONFIG_DELETE_FIELDS)
+};
+
+// Makes a token, policy or role, with the id that it has or a new one; or replaces one, of which a token keeps secret and expiry. Tokens
+// that have expired go. NotFound; Conflict: id, name or secret are taken; Invalid: a link leads nowhere, or it is built in; Overloaded.
+#define MESH_ACL_PUT_FIELDS(F)                                          \
+  F(1, AclObject, object, "Object", "the leader fills in its rules")    \
+  F(2, bool, replace, "Replace", "one that is there")                   \
+  F(3, Duration, life, "Life", "of a new token, instead of its expiry") \
+  F(4, bool, bootstrap, "Bootstrap", "needs no rights; Denied unless it is the first token ever")
+struct AclPutCommand {
+  MESH_MESSAGE(AclPutCommand, MESH_ACL_PUT_FIELDS)
+};
+
+// What is not there is no error; links to it lead nowhere from now on. Invalid: it is built in.
+#define MESH_ACL_DELETE_FIELDS(F) \
+  F(1, AclKind, kind, "Kind", "") \
+  F(2, std::string, id, "ID", "")
+struct AclDeleteCommand {
+  MESH_MESSAGE(AclDeleteCommand, MESH_ACL_DELETE_FIELDS)
+};
+
+#define MESH_ACL_MODE_FIELDS(F) F(1, AclMode, mode, "Mode", "of the API from now on")
+struct AclModeCommand {
+  MESH_MESSAGE(AclModeCommand, MESH_ACL_MODE_FIELDS)
+};
+
+// With an id it replaces that one: NotFound. Conflict: the name is taken; Precondition: there is no such session; Overloaded.
+#define MESH_QUERY_PUT_FIELDS(F) F(1, PreparedQuery, query, "Query", "")
+struct QueryPutCommand {
+  MESH_MESSAGE(QueryPutCommand, MESH_QUERY_PUT_FIELDS)
+};
+#define MESH_QUERY_DELETE_FIELDS(F) F(1, std::string, id, "ID", "NotFound")
+struct QueryDeleteCommand {
+  MESH_MESSAGE(QueryDeleteCommand, MESH_QUERY_DELETE_FIELDS)
+};
+
+#define MESH_AUTOPILOT_PUT_FIELDS(F)                                    \
+  F(1, Autopilot, autopilot, "Autopilot", "of the cluster from now on") \
+  F(2, bool, cas, "Cas", "compare the index")                           \
+  F(3, std::uint64_t, index, "Index", "expected modify index; 0: it was never set")
+struct AutopilotPutCommand {
+  MESH_MESSAGE(AutopilotPutCommand, MESH_AUTOPILOT_PUT_FIELDS)
+};
+
+#define MESH_COMMAND_FIELDS(F)                                                                              \
+  F(1, std::uint32_t, level, "Level", "level_of() it; a server that knows only lower ones stops")           \
+  F(2, CommandKind, kind, "Kind", "which body is set")                                                      \
+  F(3, std::string, request_id, "RequestID", "16 bytes, the same in each retry; or none", kBytes)           \
+  F(4, WallTime, time, "Time", "wall clock of the leader")                                                  \
+  F(5, std::string, random, "Random", "32 bytes drawn by the leader", kBytes)                               \
+  F(6, std::string, by, "By", "for the history: as `by` of a body; empty: the servers themselves")          \
+  F(16, std::optional<RegisterCommand>, registration, "Register", "body of Register")                       \
+  F(17, std::optional<DeregisterCommand>, deregistration, "Deregister", "body of Deregister")               \
+  F(18, std::optional<CheckUpdateCommand>, check_update, "CheckUpdate", "body of CheckUpdate")              \
+  F(19, std::optional<KvCommand>, kv, "Kv", "body of Kv")                                                   \
+  F(20, std::optional<IntentionUpsertCommand>, intention_upsert, "IntentionUpsert", "body")                 \
+  F(21, std::optional<IntentionDeleteCommand>, intention_delete, "IntentionDelete", "body")                 \
+  F(22, std::optional<InitCommand>, init, "Init", "body of Init")                                           \
+  F(23, std::optional<JoinTokenPutCommand>, join_token_put, "JoinTokenPut", "body")                         \
+  F(24, std::optional<JoinTokenDeleteCommand>, join_token_delete, "JoinTokenDelete", "body")                \
+  F(25, std::optional<AdmitCommand>, admit, "Admit", "body")                                                \
+  F(26, std::optional<LeafIssuedCommand>, leaf_issued, "LeafIssued", "body")                                \
+  F(27, std::optional<MemberRevokeCommand>, member_revoke, "MemberRevoke", "body")                          \
+  F(28, std::optional<ServerUpdateCommand>, server_update, "ServerUpdate", "body")                          \
+  F(29, std::optional<NodeHealthCommand>, node_health, "NodeHealth", "body")                                \
+  F(30, std::optional<RestoreCommand>, restore, "Restore", "body of Restore")                               \
+  F(31, std::optional<RecoverCommand>, recover, "Recover", "body of Recover")                               \
+  F(32, std::optional<GossipKeysCommand>, gossip_keys, "GossipKeys", "body")                                \
+  F(33, std::optional<SessionCreateCommand>, session_create, "SessionCreate", "body")                       \
+  F(34, std::optional<SessionEndCommand>, session_end, "SessionEnd", "body")                                \
+  F(35, std::optional<LevelRaiseCommand>, level_raise, "LevelRaise", "body")                                \
+  F(36, std::optional<GrantPutCommand>, grant_put, "GrantPut", "body")                                      \
+  F(37, std::optional<GrantEndCommand>, grant_end, "GrantEnd", "body")                                      \
+  F(38, std::optional<RootReplaceCommand>, root_replace, "RootReplace", "body")                             \
+  F(39, std::optional<RootRevokeCommand>, root_revoke, "RootRevoke", "body")                                \
+  F(40, std::optional<ConfigPutCommand>, config_put, "ConfigPut", "body")                                   \
+  F(41, std::optional<ConfigDeleteCommand>, config_delete, "ConfigDelete", "body")                          \
+  F(42, std::optional<AclPutCommand>, acl_put, "AclPut", "body")                                            \
+  F(43, std::optional<AclDeleteCommand>, acl_delete, "AclDelete", "body")                                   \
+  F(44, std::optional<AclModeCommand>, acl_mode, "AclMode", "body")                                         \
+  F(45, std::optional<TxnCommand>, txn, "Txn", "body")                                                      \
+  F(46, std::optional<QueryPutCommand>, query_put, "QueryPut", "body")                                      \
+  F(47, std::optional<QueryDeleteCommand>, query_delete, "QueryDelete", "body")                             \
+  F(48, std::optional<AutopilotPutCommand>, autopilot_put, "AutopilotPut", "body")                          \
+  F(70, std::optional<IntentionDefaultCommand>, intention_default, "IntentionDefault", "body")              \
+  F(71, std::optional<CertificateRevokeCommand>, certificate_revoke, "CertificateRevoke", "body")           \
+  F(72, std::optional<AgentLevelCommand>, agent_level, "AgentLevel", "body") \
+  F(82, std::optional<ReapCommand>, reap, "Reap", "body")
+struct Command {
+  MESH_MESSAGE(Command, MESH_COMMAND_FIELDS)
+};
+
+// Of all its instances and checks.
+void set_owner(RegisterCommand& body, Owner owner);
+
+// For each kind the member with its body, whose type is KindCommand.
+#define MESH_COMMAND_BODIES(B)          \
+  B(Register, registration)             \
+  B(Deregister, deregistration)         \
+  B(CheckUpdate, check_update)          \
+  B(Kv, kv)                             \
+  B(IntentionUpsert, intention_upsert)  \
+  B(IntentionDelete, intention_delete)  \
+  B(IntentionDefault, intention_default) \
+  B(CertificateRevoke, certificate_revoke) \
+  B(AgentLevel, agent_level)            \
+  B(Init, init)                         \
+  B(JoinTokenPut, join_token_put)       \
+  B(JoinTokenDelete, join_token_delete) \
+  B(Admit, admit)                       \
+  B(LeafIssued, leaf_issued)            \
+  B(MemberRevoke, member_revoke)        \
+  B(ServerUpdate, server_update)        \
+  B(NodeHealth, node_health)            \
+  B(Reap, reap)                         \
+  B(Restore, restore)                   \
+  B(Recover, recover)                   \
+  B(GossipKeys, gossip_keys)            \
+  B(SessionCreate, session_create)      \
+  B(SessionEnd, session_end)            \
+  B(LevelRaise, level_raise)            \
+  B(GrantPut, grant_put)                \
+  B(GrantEnd, grant_end)                \
+  B(RootReplace, root_replace)          \
+  B(RootRevoke, root_revoke)            \
+  B(ConfigPut, config_put)              \
+  B(ConfigDelete, config_delete)        \
+  B(AclPut, acl_put)                    \
+  B(AclDelete, acl_delete)              \
+  B(AclMode, acl_mode)                  \
+  B(Txn, txn)                           \
+  B(QueryPut, query_put)                \
+  B(QueryDelete, query_delete)          \
+  B(AutopilotPut, autopilot_put)
+
+// What a command came to; replicated with its request id.
+#define MESH_COMMAND_RESULT_FIELDS(F)                                                              \
+  F(1, std::uint32_t, code, "Code", "0: done; else a mesh::Code")                                  \
+  F(2, std::string, message, "Message", "why not")                                                 \
+  F(3, std::uint64_t, index, "Index", "Raft index of the command")                                 \
+  F(4, bool, applied, "Applied", "false: refused, or a compare-and-set lost")                      \
+  F(5, std::string, id, "ID", "id of the node, intention, token or session that it was about; KIND/NAME of an entry") \
+  F(6, std::optional<TxnOutcome>, txn, "Txn", "of a transaction; a large one is not kept for a retry")
+struct CommandResult {
+  MESH_MESSAGE(CommandResult, MESH_COMMAND_RESULT_FIELDS)
+};
+
+// What a command came to: ok, or the error that it was refused with. A code of a later release counts as Internal.
+[[nodiscard]] Status status_of(const CommandResult& result);
+
+// The lowest level at which all servers do the same with it.
+[[nodiscard]] std::uint32_t level_of(const Command& command);
+
+// It has the body of its kind and no other.
+[[nodiscard]] bool is_whole(const Command& command);
+
+[[nodiscard]] Bytes encode_command(const Command& command);
+// Errors: Unsupported (version byte, level or kind that this release does not know), Corrupt (does not decode, or the
+// bodies do not agree with the kind). Either stops a server that meets it in its log.
+[[nodiscard]] Result<Command> decode_command(ByteView payload);
+
+// The command with this body, its level and kind set; request id, time and random are still empty.
+#define MESH_DECLARE_MAKE(Kind, member) [[nodiscard]] Command make_command(Kind##Command body);
+MESH_COMMAND_BODIES(MESH_DECLARE_MAKE)
+#undef MESH_DECLARE_MAKE
+
+// visit(body), whatever its type. REQUIRES is_whole().
+template <class Visitor>
+auto visit_body(const Command& command, Visitor visit) {
+  switch (command.kind) {
+#define MESH_VISIT_BODY(Kind, member) \
+  case CommandKind::Kind: return visit(*command.member);
+    MESH_COMMAND_BODIES(MESH_VISIT_BODY)
+#undef MESH_VISIT_BODY
+    case CommandKind::None: break;
+  }
+  CHECK(false, "a command of kind {}", static_cast<int>(command.kind));
+  __builtin_unreachable();  // for GCC without optimisation
+}
+
+}  // namespace mesh::model

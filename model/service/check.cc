@@ -1,0 +1,63 @@
+#include "model/service/check.h"
+
+#include <algorithm>
+#include <array>
+
+#include "model/names.h"
+
+namespace mesh::model {
+
+MESH_ENUM_TABLE(CheckStatus, MESH_CHECK_STATUS_VALUES)
+MESH_MESSAGE_TABLE(TextList, MESH_TEXT_LIST_FIELDS)
+MESH_ENUM_TABLE(ScriptChecks, MESH_SCRIPT_CHECKS_VALUES)
+MESH_MESSAGE_TABLE(Flap, MESH_FLAP_FIELDS)
+MESH_MESSAGE_TABLE(CheckDefinition, MESH_CHECK_DEFINITION_FIELDS)
+MESH_MESSAGE_TABLE(Check, MESH_CHECK_FIELDS)
+
+namespace {
+
+auto check_kinds(const CheckDefinition& check) {
+  using Kind = std::pair<std::string_view, bool>;
+  return std::array{Kind{"http", !check.http.empty()},
+                    Kind{"tcp", !check.tcp.empty()},
+                    Kind{"grpc", !check.grpc.empty()},
+                    Kind{"ttl", check.ttl != Duration{}},
+                    Kind{"udp", !check.udp.empty()},
+                    Kind{"h2ping", !check.h2ping.empty()},
+                    Kind{check.container.empty() ? "script" : "docker", !check.args.empty()},
+                    Kind{"os_service", !check.os_service.empty()},
+                    Kind{"alias", !check.alias_service.empty() || !check.alias_node.empty()}};
+}
+
+}  // namespace
+
+std::string_view check_type(const CheckDefinition& definition) {
+  for (const auto& [name, set] : check_kinds(definition))
+    if (set) return name;
+  return "";
+}
+
+std::string check_definition_fault(const CheckDefinition& definition) {
+  constexpr std::string_view kKinds = "http, tcp, grpc, ttl, udp, h2ping, args, os_service and alias_service";
+  if (const auto fault = text_fault(definition.check_id, kCheckIdMax); !fault.empty()) return "check_id " + fault;
+  const std::string id = fold_name(definition.check_id);
+  if (same_name(id, kSerfHealth) || id == "_node_maintenance" || id.starts_with("_service_maintenance:")) return "check_id is that of a check of the mesh's own";
+  int kinds = 0;
+  for (const auto& [name, set] : check_kinds(definition)) kinds += set;
+  if (kinds != 1) return fmt::format("a check {} one of {}", kinds == 0 ? "needs" : "has only", kKinds);
+  const Flap& flap = definition.flap;
+  if (flap.falls == 1 || flap.falls > kFlapFallsMax) return fmt::format("flap.falls is from 2 to {}", kFlapFallsMax);
+  if (std::min(flap.within, flap.hold) < Duration{} || std::max({flap.within, flap.hold, definition.interval}) > hours(24 * 365))
+    return "flap.within, flap.hold and interval are from 0s to a year";
+  if (definition.ttl < Duration{}) return "ttl is negative";
+  if (definition.timeout < Duration{}) return "timeout is negative";
+  if (definition.deregister_after < Duration{}) return "deregister_critical_service_after is negative";
+  if (definition.interval != Duration{} && definition.interval < kCheckIntervalMin) {
+    return "interval is under 100ms";
+  }
+  const bool web = definition.http.starts_with("http://") || definition.http.starts_with("https://");
+  if (!definition.http.empty() && !web) return "http is not a URL that starts with http:// or https://";
+  return {};
+}
+
+}  // namespace mesh::model

@@ -1,0 +1,78 @@
+#include "model/service/prepared_query.h"
+
+#include "base/ascii.h"
+#include "base/text/regex.h"
+#include "base/text/time_text.h"
+#include "model/names.h"
+
+namespace mesh::model {
+
+MESH_MESSAGE_TABLE(QueryFailover, MESH_QUERY_FAILOVER_FIELDS)
+MESH_MESSAGE_TABLE(ServiceQuery, MESH_SERVICE_QUERY_FIELDS)
+MESH_MESSAGE_TABLE(QueryTemplate, MESH_QUERY_TEMPLATE_FIELDS)
+MESH_MESSAGE_TABLE(QueryDns, MESH_QUERY_DNS_FIELDS)
+MESH_MESSAGE_TABLE(PreparedQuery, MESH_PREPARED_QUERY_FIELDS)
+
+namespace {
+
+struct QueryVariables {
+  std::string_view full, prefix;
+  std::vector<std::string_view> groups{};
+
+  [[nodiscard]] std::optional<std::string_view> value_of(std::string_view name) const {
+    if (name == "name.full") return full;
+    if (name == "name.prefix") return prefix;
+    if (name == "name.suffix") return full.substr(std::min(prefix.size(), full.size()));
+    if (name == "agent.segment") return "";
+    constexpr std::string_view kMatch = "match(";
+    if (name.size() != kMatch.size() + 2 || !name.starts_with(kMatch) || !is_digit(name[kMatch.size()]) || !name.ends_with(')')) return std::nullopt;
+    const auto group = static_cast<std::size_t>(name[kMatch.size()] - '0');
+    return group < groups.size() ? groups[group] : "";
+  }
+
+  // What is filled in is not looked at again.
+  [[nodiscard]] Status fill(std::string& text) const {
+    for (std::size_t at = text.find("${"); at != text.npos; at = text.find("${", at)) {
+      const std::size_t end = text.find('}', at);
+      const auto value = end == text.npos ? std::nullopt : value_of(std::string_view(text).substr(at + 2, end - at - 2));
+      if (!value) return error(Code::Invalid, "Service: \"{}\" has a variable that is none of name.full, name.prefix, name.suffix, match(N)", text.substr(at, 64));
+      text.replace(at, end + 1 - at, *value);
+      at += value->size();
+    }
+    return {};
+  }
+};
+
+}  // namespace
+
+Status check_query(const PreparedQuery& query) {
+  if (encode(query).size() > kQueryBytesMax) return error(Code::Invalid, "a query takes {} bytes at most", kQueryBytesMax);
+  if (const std::string fault = text_fault(query.name, kServiceNameMax); !fault.empty()) return error(Code::Invalid, "Name {}", fault);
+  if (query.selection.service.empty()) return error(Code::Invalid, "Must provide a Service name to query");
+  if (query.is_template() && query.pattern.type != "name_prefix_match") return error(Code::Invalid, "Template.Type: the one there is is name_prefix_match");
+  if (!query.dns.ttl.empty() && parse_duration(query.dns.ttl).value_or(Duration(-1)) < Duration{})
+    return error(Code::Invalid, "DNS.TTL: \"{}\" is not a duration such as 10s", query.dns.ttl);
+  MESH_TRY_STATUS(render_query(query, query.name));
+  return {};
+}
+
+Result<PreparedQuery> render_query(const PreparedQuery& query, std::string_view name) {
+  PreparedQuery out = query;
+  if (!query.is_template()) return out;
+  QueryVariables variables{name, query.name};
+  if (!query.pattern.regexp.empty()) {
+    MESH_TRY(regex, Regex::compile(query.pattern.regexp).context("Template.Regexp"));
+    variables.groups = regex.groups_in(name);
+  }
+  ServiceQuery& selection = out.selection;
+  std::vector<std::string*> texts{&selection.service, &selection.near};
+  for (auto* list : {&selection.tags, &selection.ignored_checks, &selection.failover.datacenters})
+    for (std::string& text : *list) texts.push_back(&text);
+  for (auto* pairs : {&selection.node_meta, &selection.service_meta})
+    for (auto& [key, text] : *pairs) texts.push_back(&text);
+  for (std::string* text : texts) MESH_TRY_STATUS(variables.fill(*text));
+  if (query.pattern.remove_empty_tags) std::erase(selection.tags, "");
+  return out;
+}
+
+}  // namespace mesh::model

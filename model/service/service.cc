@@ -1,0 +1,427 @@
+#include "model/service/service.h"
+
+#include <arpa/inet.h>
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <charconv>
+#include <map>
+
+#include "base/ascii.h"
+#include "base/text/time_text.h"
+#include "model/faults.h"
+#include "model/routing/http_match.h"
+#include "model/names.h"
+
+namespace mesh::model {
+
+MESH_ENUM_TABLE(Protocol, MESH_PROTOCOL_VALUES)
+MESH_ENUM_TABLE(ProxyProtocol, MESH_PROXY_PROTOCOL_VALUES)
+MESH_ENUM_TABLE(Exposure, MESH_EXPOSURE_VALUES)
+MESH_MESSAGE_TABLE(ServicePort, MESH_SERVICE_PORT_FIELDS)
+MESH_MESSAGE_TABLE(Weights, MESH_WEIGHTS_FIELDS)
+MESH_MESSAGE_TABLE(ServiceAddress, MESH_SERVICE_ADDRESS_FIELDS)
+MESH_MESSAGE_TABLE(ProcessMatch, MESH_PROCESS_MATCH_FIELDS)
+MESH_MESSAGE_TABLE(UpstreamSocket, MESH_UPSTREAM_SOCKET_FIELDS)
+MESH_MESSAGE_TABLE(Upstream, MESH_UPSTREAM_FIELDS)
+MESH_MESSAGE_TABLE(Timeouts, MESH_TIMEOUTS_FIELDS)
+MESH_MESSAGE_TABLE(ServiceLimits, MESH_SERVICE_LIMITS_FIELDS)
+MESH_MESSAGE_TABLE(IngressTls, MESH_INGRESS_TLS_FIELDS)
+MESH_MESSAGE_TABLE(ServiceTls, MESH_SERVICE_TLS_FIELDS)
+MESH_MESSAGE_TABLE(Hedge, MESH_HEDGE_FIELDS)
+MESH_ENUM_TABLE(Priority, MESH_PRIORITY_VALUES)
+MESH_MESSAGE_TABLE(ServiceHttp, MESH_SERVICE_HTTP_FIELDS)
+MESH_MESSAGE_TABLE(Ingress, MESH_INGRESS_FIELDS)
+MESH_ENUM_TABLE(ServiceKind, MESH_SERVICE_KIND_VALUES)
+MESH_MESSAGE_TABLE(ProxyUpstream, MESH_PROXY_UPSTREAM_FIELDS)
+MESH_MESSAGE_TABLE(ServiceProxy, MESH_SERVICE_PROXY_FIELDS)
+MESH_MESSAGE_TABLE(Sidecar, MESH_SIDECAR_FIELDS)
+MESH_MESSAGE_TABLE(ServiceConnect, MESH_SERVICE_CONNECT_FIELDS)
+MESH_MESSAGE_TABLE(ServiceDefinition, MESH_SERVICE_DEFINITION_FIELDS)
+MESH_MESSAGE_TABLE(ServiceInstance, MESH_SERVICE_INSTANCE_FIELDS)
+namespace {
+
+constexpr std::size_t kUnixBindBytesMax = 107;  // sun_path with its end
+constexpr std::size_t kUnitNameMax = 255;
+constexpr std::uint32_t kGrpcStatusMax = 16;    // UNAUTHENTICATED
+constexpr std::size_t kCgroupPathMax = 4'096;
+constexpr std::size_t kUserNameMax = 255;
+constexpr std::size_t kFilePathMax = 4'095;
+
+// The start of a wrong value, for a message.
+std::string_view shown(std::string_view value) { return value.substr(0, 64); }
+
+std::string_view port_name_of(const ServicePort& port) {
+  return port.name.empty() ? kMainPort : std::string_view(port.name);
+}
+
+void port_faults(const ServiceDefinition& definition, Faults& faults) {
+  faults.at_most("ports", definition.ports.size(), kServicePortsMax);
+  if (definition.port != 0 && !definition.ports.empty() && definition.ports[0].port != definition.port) {
+    faults.add("port {} and ports[0].port {} differ; give only one of port and ports", definition.port,
+               definition.ports[0].port);
+  }
+  for (std::size_t i = 0; i < definition.ports.size() && i < kServicePortsMax; ++i) {
+    const ServicePort& port = definition.ports[i];
+    if (port.port == 0) faults.add("ports[{}].port is missing", i);
+    for (std::size_t j = 0; j < i; ++j) {
+      const ServicePort& other = definition.ports[j];
+      if (same_name(port_name_of(other), port_name_of(port))) {
+        faults.add("ports[{}].name {} is used twice", i, port_name_of(port));
+      }
+      if (mesh_port_of(other) == mesh_port_of(port)) {
+        faults.add("ports[{}].mesh_port {} is used twice", i, mesh_port_of(port));
+      }
+    }
+  }
+}
+
+void check_faults(const ServiceDefinition& definition, Faults& faults) {
+  faults.at_most("checks", definition.checks.size(), kServiceChecksMax);
+  if (definition.check) {
+    if (const std::string fault = check_definition_fault(*definition.check); !fault.empty()) faults.add("check: {}", fault);
+  }
+  for (std::size_t i = 0; i < definition.checks.size(); ++i) {
+    const std::string fault = check_definition_fault(definition.checks[i]);
+    if (!fault.empty()) faults.add("checks[{}]: {}", i, fault);
+  }
+}
+
+bool is_ip(const std::string& text) {
+  in6_addr buffer{};
+  return inet_pton(AF_INET, text.c_str(), &buffer) == 1 || inet_pton(AF_INET6, text.c_str(), &buffer) == 1;
+}
+
+bool is_port(std::string_view text) {
+  unsigned port = 0;
+  const auto [end, failure] = std::from_chars(text.data(), text.data() + text.size(), port);
+  return failure == std::errc{} && end == text.data() + text.size() && port >= 1 && port <= 65535;
+}
+
+// ADDRESS:PORT, with brackets around IPv6.
+bool is_socket_address(std::string_view text) {
+  const auto colon = text.rfind(':');
+  if (colon == std::string_view::npos || !is_port(text.substr(colon + 1))) return false;
+  const std::string_view ip = text.substr(0, colon);
+  const bool brackets = ip.size() > 2 && ip.front() == '[' && ip.back() == ']';
+  const bool v6 = ip.find(':') != std::string_view::npos;
+  return brackets == v6 && is_ip(std::string(brackets ? ip.substr(1, ip.size() - 2) : ip));
+}
+
+bool is_account_name(std::string_view name) { return name.size() <= kUserNameMax && name.find_first_of(":/ \t\n") == name.npos; }
+
+void socket_faults(const std::string& field, const Upstream& upstream, Faults& faults) {
+  const UpstreamSocket& socket = upstream.socket;
+  if (socket == UpstreamSocket{}) return;
+  if (!upstream.bind.starts_with('/')) faults.add("{} is for a unix socket only; write bind as /run/web/db.sock", field);
+  for (const std::string& fault : socket_permission_faults(field, socket)) faults.add("{}", fault);
+}
+
+// Such an upstream must never reach the local service of the same name.
+bool is_in_other_tenancy(const ProxyUpstream& upstream) {
+  const auto is_other = [](const std::string& name) { return !name.empty() && name != "default"; };
+  return !upstream.peer.empty() || is_other(upstream.ns) || is_other(upstream.partition);
+}
+
+// Catalog rows omit the fields that 0.1 agents would drop, which would invalidate their cached catalog.
+void trim_for_catalog(std::vector<ProxyUpstream>& upstreams) {
+  std::erase_if(upstreams, is_in_other_tenancy);
+  for (ProxyUpstream& upstream : upstreams) upstream.ns = upstream.partition = upstream.socket_mode = "";
+}
+
+// Its own, then those that its sidecar was to open.
+std::vector<Upstream> upstreams_of(const ServiceDefinition& definition) {
+  std::vector<Upstream> all = definition.upstreams;
+  if (!definition.connect.sidecar) return all;
+  for (const ProxyUpstream& one : definition.connect.sidecar->proxy.upstreams) {
+    if ((!one.type.empty() && one.type != "service") || is_in_other_tenancy(one)) continue;
+    const std::string ip = one.address.empty() ? "127.0.0.1" : one.address.find(':') == std::string::npos ? one.address : "[" + one.address + "]";
+    all.push_back({.name = one.name, .bind = one.port == 0 ? one.socket : fmt::format("{}:{}", ip, one.port), .datacenter = one.datacenter});
+    if (all.back().bind.starts_with('/')) all.back().socket.mode = one.socket_mode;
+  }
+  return all;
+}
+
+void upstream_faults(const ServiceDefinition& definition, Faults& faults) {
+  const std::vector<Upstream> upstreams = upstreams_of(definition);
+  faults.at_most("upstreams", upstreams.size(), kServiceUpstreamsMax);
+  std::map<std::string_view, std::size_t> binds;
+  for (std::size_t i = 0; i < upstreams.size() && i < kServiceUpstreamsMax; ++i) {
+    const std::string& bind = upstreams[i].bind;
+    faults.name(fmt::format("upstreams[{}].name", i), upstreams[i].name);
+    socket_faults(fmt::format("upstreams[{}].socket", i), upstreams[i], faults);
+    if (bind.empty()) continue;
+    const bool path = bind.starts_with('/');
+    if (path && bind.size() > kUnixBindBytesMax)
+      faults.add("upstreams[{}].bind is a path of {} bytes; a unix socket's has at most {}", i, bind.size(), kUnixBindBytesMax);
+    else if (path ? !text_fault(bind, kUnixBindBytesMax).empty() || bind.ends_with('/') : !is_socket_address(bind))
+      faults.add("upstreams[{}].bind \"{}\" is no address to listen on; write it as 127.0.0.1:9191, [::1]:9191 or /run/web/db.sock",
+                 i, shown(bind));
+    if (const auto [at, fresh] = binds.emplace(bind, i); !fresh)
+      faults.add("upstreams[{}].bind {} is that of upstreams[{}] too; give each its own", i, shown(bind), at->second);
+  }
+}
+
+bool is_file(std::string_view path) { return path.starts_with('/') && !path.ends_with('/') && text_fault(path, kFilePathMax).empty(); }
+
+void tls_faults(const ServiceDefinition& definition, Faults& faults) {
+  const ServiceTls& tls = definition.tls;
+  if (tls == ServiceTls{}) return;
+  if (!is_dns_name(tls.name))
+    faults.add("tls.name \"{}\" is no server name; write the one in the certificate of its program, as db.example.com", shown(tls.name));
+  if (!tls.ca.empty() && !is_file(tls.ca)) faults.add("tls.ca \"{}\" is no absolute path of a file", shown(tls.ca));
+  if (definition.proxy_protocol != ProxyProtocol::None)
+    faults.add("tls and proxy_protocol are both given; a program that is called by TLS is not told who calls");
+}
+
+void server_name_faults(const std::string& field, const Ingress& ingress, Faults& faults) {
+  faults.at_most(field + ".sni", ingress.sni.size(), kIngressNamesMax);
+  std::map<std::string, std::string_view> seen;
+  for (const auto& [name, service] : ingress.sni) {
+    if (!is_host_pattern(name))
+      faults.add("{}.sni \"{}\" is no server name; write it as shop.example.com or *.example.com", field, shown(name));
+    else if (const auto [at, fresh] = seen.emplace(fold_name(name), name); !fresh)
+      faults.add("{}.sni has {} twice, as {} too", field, name, at->second);
+    faults.name(fmt::format("{}.sni.{}", field, shown(name)), service);
+  }
+}
+
+void key_file_faults(const std::string& field, const IngressTls& tls, Faults& faults) {
+  if (!is_file(tls.certificate) || !is_file(tls.key)) faults.add("{} needs certificate and key, both the absolute path of a file", field);
+}
+
+void bind_faults(const std::string& field, const Ingress& ingress, Faults& faults) {
+  if (!is_socket_address(ingress.bind))
+    faults.add("{}.bind \"{}\" is no address to listen on; write it as 0.0.0.0:443, 10.0.0.11:443 or [::]:443", field, shown(ingress.bind));
+  if (ingress.service.empty() && ingress.sni.empty()) faults.add("{} leads nowhere; write service: NAME, or sni: {{SERVER_NAME: NAME}}", field);
+  if (!ingress.service.empty()) faults.name(field + ".service", ingress.service);
+  server_name_faults(field, ingress, faults);
+  if (!ingress.certificates.empty()) faults.add("{}.certificates are for the listeners of a gateway; beside bind write tls:", field);
+}
+
+void gateway_faults(const std::string& field, const Ingress& ingress, Faults& faults) {
+  if (!is_ip(ingress.gateway)) faults.add("{}.gateway \"{}\" is no IP address; write it as 0.0.0.0, 10.0.0.11 or \"::\", without a port", field, shown(ingress.gateway));
+  if (!ingress.bind.empty() || !ingress.service.empty() || !ingress.port_name.empty() || !ingress.sni.empty())
+    faults.add("{}: beside gateway there is no bind, service, port_name or sni; the gateway's entry says that", field);
+  faults.at_most(field + ".certificates", ingress.certificates.size(), kIngressCertificatesMax);
+  for (const auto& [name, files] : ingress.certificates) key_file_faults(fmt::format("{}.certificates.{}", field, shown(name)), files, faults);
+}
+
+void ingress_faults(const ServiceDefinition& definition, Faults& faults) {
+  faults.at_most("ingress", definition.ingress.size(), kServiceIngressMax);
+  std::map<std::string_view, std::size_t> binds;
+  for (std::size_t i = 0; i < definition.ingress.size() && i < kServiceIngressMax; ++i) {
+    const Ingress& ingress = definition.ingress[i];
+    const std::string field = fmt::format("ingress[{}]", i);
+    ingress.gateway.empty() ? bind_faults(field, ingress, faults) : gateway_faults(field, ingress, faults);
+    if (const auto [at, fresh] = binds.emplace(ingress.gateway.empty() ? ingress.bind : ingress.gateway, i); !fresh && !at->first.empty())
+      faults.add("{}: {} is the address of ingress[{}] too; give each its own, or one of them all server names (sni)", field, shown(at->first), at->second);
+    if (ingress.tls != IngressTls{}) key_file_faults(field + ".tls", ingress.tls, faults);
+    for (const auto& [key, networks] : {std::pair(field + ".allow", &ingress.allow), std::pair(field + ".trusted_proxies", &ingress.trusted_proxies)}) {
+      faults.at_most(key, networks->size(), kIngressNetworksMax);
+      for (const std::string& network : *networks)
+        if (!is_network(network)) faults.add("{} \"{}\" is no network; write it as 10.9.0.0/16, fd00::/8 or one address", key, shown(network));
+    }
+  }
+}
+
+bool is_unit_name(std::string_view unit) {
+  const auto good = [](char c) { return is_letter(c) || is_digit(c) || std::string_view(":-_.\\@").find(c) != std::string_view::npos; };
+  return unit.size() <= kUnitNameMax && std::all_of(unit.begin(), unit.end(), good) &&
+         (unit.ends_with(".service") || unit.ends_with(".scope"));
+}
+
+// Below the root of the tree, each part a name of its own.
+bool is_cgroup_path(std::string_view path) {
+  if (path.size() > kCgroupPathMax) return false;
+  if (path.starts_with('/')) path.remove_prefix(1);
+  for (;;) {
+    const auto slash = path.find('/');
+    const std::string_view part = path.substr(0, slash);
+    if (part.empty() || part == "." || part == ".." || !text_fault(part, kCgroupPathMax).empty()) return false;
+    if (slash == std::string_view::npos) return true;
+    path.remove_prefix(slash + 1);
+  }
+}
+
+void process_faults(const ProcessMatch& process, Faults& faults) {
+  if (!process.unit.empty() && !is_unit_name(process.unit))
+    faults.add("process.unit \"{}\" is no unit that runs processes; write it as web.service or web.scope", shown(process.unit));
+  if (!process.cgroup.empty() && !is_cgroup_path(process.cgroup))
+    faults.add("process.cgroup \"{}\" is no path below the root of the cgroup tree; write it as system.slice/web.service",
+               shown(process.cgroup));
+  if (!process.unit.empty() && !process.cgroup.empty())
+    faults.add("process.unit and process.cgroup are both given; keep one");
+  if (!is_account_name(process.user))
+    faults.add("process.user \"{}\" is no user; write a name or a number", shown(process.user));
+  if (!process.exe.empty())
+    faults.add("process.exe cannot prove who calls: any user can run a program with code of their own loaded into it; "
+               "give the program its own unit or user and write process.unit or process.user");
+}
+
+void timeout_faults(const Timeouts& timeouts, Faults& faults) {
+  const struct {
+    std::string_view name;
+    Duration value, max;
+  } rows[] = {{"idle", timeouts.idle, Duration::max()},
+              {"half_close", timeouts.half_close, Duration::max()},
+              {"tcp_user", timeouts.tcp_user, kTcpUserTimeoutMax},
+              {"tcp_keepalive", timeouts.tcp_keepalive, kTcpKeepaliveMax}};
+  for (const auto& row : rows) {
+    if (row.value == Duration{} || (row.value >= kServiceTimeoutMin && row.value <= row.max)) continue;
+    faults.add("timeouts.{} {} is out of bounds; at least {}{}", row.name, format_duration(row.value), format_duration(kServiceTimeoutMin),
+               row.max == Duration::max() ? "" : fmt::format(", at most {}", format_duration(row.max)));
+  }
+}
+
+void http_faults(const ServiceDefinition& definition, Faults& faults) {
+  const ServiceHttp& http = definition.http;
+  if (http == ServiceHttp{}) return;
+  const auto speaks_http = [](const ServicePort& port) { return port.protocol != Protocol::Tcp; };
+  if (definition.protocol == Protocol::Tcp && std::none_of(definition.ports.begin(), definition.ports.end(), speaks_http))
+    faults.add("http is given, and no port speaks it; write protocol: http, http2 or grpc");
+  for (const auto& [name, value] : {std::pair("timeout", http.timeout), std::pair("try_timeout", http.try_timeout), std::pair("idle_timeout", http.idle_timeout)})
+    if (value != Duration{} && (value < kHttpTimeoutMin || value > kHttpTimeoutMax))
+      faults.add("http.{} {} is out of bounds; from {} to {}", name, format_duration(value), format_duration(kHttpTimeoutMin), format_duration(kHttpTimeoutMax));
+  if (http.timeout != Duration{} && http.try_timeout > http.timeout)
+    faults.add("http.try_timeout {} is over http.timeout {}, which ends all tries", format_duration(http.try_timeout), format_duration(http.timeout));
+  if (const std::string fault = hedge_fault(http.hedge); !fault.empty()) faults.add("http.hedge: {}", fault);
+  if (http.retries > kHttpRetriesMax) faults.add("http.retries {} is over {}", http.retries, kHttpRetriesMax);
+  if (!http.retry_on.empty() && http.retries == 0) faults.add("http.retry_on is given without http.retries; write how many a request may have, as 2");
+  faults.at_most("http.retry_on", http.retry_on.size(), kHttpRetryOnMax);
+  for (const std::uint32_t status : http.retry_on)
+    if (!(status >= 400 && status <= 599) && !(status >= 1 && status <= kGrpcStatusMax))
+      faults.add("http.retry_on {} is no failure; write a status from 400 to 599, or one of gRPC from 1 to {}", status, kGrpcStatusMax);
+}
+
+void exposure_faults(const ServiceDefinition& definition, Faults& faults) {
+  faults.at_most("exposure_except", definition.exposure_except.size(), kExposureExceptMax);
+  for (std::size_t i = 0; i < definition.exposure_except.size() && i < kExposureExceptMax; ++i)
+    if (const std::string& network = definition.exposure_except[i]; !is_network(network))
+      faults.add("exposure_except[{}] \"{}\" is no network; write it as 10.9.0.0/16, fd00::/8 or 10.0.0.7", i, shown(network));
+}
+
+}  // namespace
+
+std::vector<std::string> service_definition_faults(const ServiceDefinition& definition) {
+  Faults faults;
+  faults.name("name", definition.name);
+  std::string id = definition.id;
+  std::replace(id.begin(), id.end(), '/', '-');  // which an id may have: Patroni's is SCOPE/NAME
+  if (!id.empty()) faults.name("id", id);
+  if (is_reserved_name(definition.name)) faults.add("name {} is reserved by DNS", definition.name);
+  if (const auto fault = text_fault(definition.address, kServiceAddressMax); !fault.empty()) faults.add("address {}", fault);
+  faults.at_most("tags", definition.tags.size(), kServiceTagsMax);
+  for (std::size_t i = 0; i < definition.tags.size() && i < kServiceTagsMax; ++i) {
+    if (const auto fault = text_fault(definition.tags[i], definition.tags[i].size()); !fault.empty()) faults.add("tags[{}] {}", i, fault);
+  }
+  upstream_faults(definition, faults);
+  faults.at_most("proxy.upstreams", definition.proxy.upstreams.size(), kServiceUpstreamsMax);
+  if (definition.kind == ServiceKind::ConnectProxy) faults.name("proxy.destination_service_name", definition.proxy.service);
+  ingress_faults(definition, faults);
+  tls_faults(definition, faults);
+  process_faults(definition.process, faults);
+  timeout_faults(definition.timeouts, faults);
+  http_faults(definition, faults);
+  exposure_faults(definition, faults);
+  port_faults(definition, faults);
+  faults.meta("meta", definition.meta);
+  check_faults(definition, faults);
+  return faults.take();
+}
+
+std::string_view connect_warning(const ServiceDefinition& definition) {
+  const auto& upstreams = (definition.connect.sidecar ? definition.connect.sidecar->proxy : definition.proxy).upstreams;
+  if (std::any_of(upstreams.begin(), upstreams.end(), is_in_other_tenancy))
+    return "upstreams with destination_peer, destination_namespace or destination_partition stay closed: "
+           "peers, namespaces and admin partitions are not supported";
+  if (definition.connect.sidecar) return "no sidecar is registered or needed: the agent carries this service's traffic, and opens the sidecar's upstreams, except those in another datacenter";
+  if (definition.kind != ServiceKind::Typical) return "a proxy or gateway of Consul is kept in the catalog only: the agent carries the traffic, and serves no Envoy";
+  return definition.connect.native ? "Connect.Native is kept in the catalog only: the agent makes the mutual TLS, and calls the program without" : "";
+}
+
+std::string hedge_fault(const Hedge& hedge) {
+  if (hedge.percentile >= 100) return fmt::format("the percentile {} is none; write 95", hedge.percentile);
+  if (hedge.after == Duration{} || (hedge.after >= kHttpTimeoutMin && hedge.after <= kHttpTimeoutMax)) return {};
+  return fmt::format("after {} is out of bounds; from {} to {}", format_duration(hedge.after), format_duration(kHttpTimeoutMin), format_duration(kHttpTimeoutMax));
+}
+
+std::optional<std::uint32_t> mode_of(const UpstreamSocket& socket) {
+  if (socket.mode.empty()) return !socket.group.empty() ? 0660 : !socket.user.empty() ? 0600 : 0666;
+  std::uint32_t mode = 0;
+  const char* const last = socket.mode.data() + socket.mode.size();
+  const auto [end, failure] = std::from_chars(socket.mode.data(), last, mode, 8);
+  return failure == std::errc{} && end == last && socket.mode.size() <= 4 && mode <= 0777 ? std::optional(mode) : std::nullopt;
+}
+
+std::vector<std::string> socket_permission_faults(std::string_view field, const UpstreamSocket& socket) {
+  Faults faults;
+  if (const auto mode = mode_of(socket); !mode)
+    faults.add("{}.mode \"{}\" is not a file mode; write it in octal, as \"0660\"", field, shown(socket.mode));
+  else if ((*mode & 0200) == 0)
+    faults.add("{}.mode {} locks out the owner: connecting needs write permission, as in \"0600\"", field, shown(socket.mode));
+  if (!is_account_name(socket.user)) faults.add("{}.user \"{}\" is not a user name or number", field, shown(socket.user));
+  if (!is_account_name(socket.group)) faults.add("{}.group \"{}\" is not a group name or number", field, shown(socket.group));
+  return faults.take();
+}
+
+bool is_network(const std::string& text) {
+  const auto slash = text.find('/');
+  const std::string ip = text.substr(0, slash);
+  if (!is_ip(ip)) return false;
+  if (slash == std::string::npos) return true;
+  unsigned bits = 0;
+  const auto [end, failure] = std::from_chars(text.data() + slash + 1, text.data() + text.size(), bits);
+  return failure == std::errc{} && end == text.data() + text.size() && bits <= (ip.find(':') == std::string::npos ? 32u : 128u);
+}
+
+std::uint16_t mesh_port_of(const ServicePort& port) { return port.mesh_port != 0 ? port.mesh_port : port.port; }
+
+ServiceInstance instance_of(const ServiceDefinition& definition, const NodeId& node_id) {
+  ServiceInstance instance;
+  instance.node_id = node_id;
+  instance.name = definition.name;
+  instance.id = definition.id.empty() ? definition.name : definition.id;
+#define MESH_COPY_FIELD(number, type, member, ...) instance.member = definition.member;
+  MESH_SERVICE_SHARED_FIELDS(MESH_COPY_FIELD)
+  MESH_SERVICE_MORE_FIELDS(MESH_COPY_FIELD)
+#undef MESH_COPY_FIELD
+  instance.upstreams = upstreams_of(definition);
+  instance.connect.sidecar.reset();
+  trim_for_catalog(instance.proxy.upstreams);
+  if (instance.weights == Weights{}) instance.weights = {.passing = 1, .warning = 1};
+  if (instance.ports.empty() && instance.port != 0) {
+    instance.ports.push_back({.name = {}, .port = instance.port, .protocol = definition.protocol, .mesh_port = 0});
+  }
+  for (ServicePort& port : instance.ports) {
+    port.name = port_name_of(port);
+    port.mesh_port = mesh_port_of(port);
+  }
+  if (!instance.ports.empty()) instance.port = instance.ports[0].port;
+  return instance;
+}
+
+std::vector<CheckDefinition> checks_of(const ServiceDefinition& definition) {
+  std::vector<CheckDefinition> checks;
+  if (definition.check) checks.push_back(*definition.check);
+  checks.insert(checks.end(), definition.checks.begin(), definition.checks.end());
+  const std::string& service_id = definition.id.empty() ? definition.name : definition.id;
+  for (std::size_t i = 0; i < checks.size(); ++i) {
+    CheckDefinition& check = checks[i];
+    check.service_id = service_id;
+    if (check.check_id.empty()) {
+      check.check_id = checks.size() == 1 ? "service:" + service_id : fmt::format("service:{}:{}", service_id, i + 1);
+    }
+    if (check.name.empty()) check.name = fmt::format("Service '{}' check", definition.name);
+  }
+  return checks;
+}
+
+const ServicePort* find_port(const ServiceInstance& instance, std::string_view name) {
+  for (const ServicePort& port : instance.ports) {
+    if (name.empty() || same_name(port.name, name)) return &port;
+  }
+  return nullptr;
+}
+
+}  // namespace mesh::model

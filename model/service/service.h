@@ -1,0 +1,310 @@
+// Services: what a host's owner declares (ServiceDefinition: YAML, HTTP API) and what the catalog holds of it
+// (ServiceInstance). Both share most fields, so a field that both have is one line in MESH_SERVICE_SHARED_FIELDS
+// or MESH_SERVICE_MORE_FIELDS.
+// JSON is Consul's agent service and catalog NodeService. Plain values; any thread.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/schema/message.h"
+#include "model/service/check.h"
+#include "model/ids.h"
+#include "model/service/owner.h"
+#include "model/row.h"
+
+namespace mesh::model {
+
+#define MESH_PROTOCOL_VALUES(E) E(0, Tcp, "tcp") E(1, Http, "http") E(2, Http2, "http2") E(3, Grpc, "grpc")
+MESH_ENUM(Protocol, std::uint8_t, MESH_PROTOCOL_VALUES)
+
+// How a program learns who calls it: a header of HAProxy's PROXY protocol before the caller's first byte.
+#define MESH_PROXY_PROTOCOL_VALUES(E) E(0, None, "none") E(1, V1, "v1") E(2, V2, "v2")
+MESH_ENUM(ProxyProtocol, std::uint8_t, MESH_PROXY_PROTOCOL_VALUES)
+
+// What becomes of callers from other hosts that dial a service's own port past the mesh. The later, the stricter.
+#define MESH_EXPOSURE_VALUES(E) E(0, Open, "open") E(1, Count, "count") E(2, Mesh, "mesh")
+MESH_ENUM(Exposure, std::uint8_t, MESH_EXPOSURE_VALUES)
+
+// A port of a service: where the program listens and under which port the service's mesh address answers for it.
+#define MESH_SERVICE_PORT_FIELDS(F)                                                                          \
+  F(1, std::string, name, "Name", "default main; unique in the service")                                     \
+  F(2, std::uint16_t, port, "Port", "where the program listens")                                             \
+  F(3, Protocol, protocol, "Protocol", "what is spoken there, never guessed")                                \
+  F(4, std::uint16_t, mesh_port, "MeshPort", "at the mesh address; default: the port", kOmitEmpty)
+struct ServicePort {
+  MESH_MESSAGE(ServicePort, MESH_SERVICE_PORT_FIELDS)
+};
+
+#define MESH_WEIGHTS_FIELDS(F)                                                                               \
+  F(1, std::uint32_t, passing, "Passing", "share while all checks pass")                                     \
+  F(2, std::uint32_t, warning, "Warning", "share while one warns; 0: none")
+struct Weights {
+  MESH_MESSAGE(Weights, MESH_WEIGHTS_FIELDS)
+};
+
+#define MESH_SERVICE_ADDRESS_FIELDS(F)                                                                       \
+  F(1, std::string, address, "Address", "IP address or host name", kShorthand)                               \
+  F(2, std::uint16_t, port, "Port", "")
+struct ServiceAddress {
+  MESH_MESSAGE(ServiceAddress, MESH_SERVICE_ADDRESS_FIELDS)
+};
+
+// Which local processes are the service. All that is set must hold; nothing set: whatever listens on the port.
+#define MESH_PROCESS_MATCH_FIELDS(F)                                                                         \
+  F(1, std::string, unit, "Unit", "systemd unit, such as web.service", kOmitEmpty)                           \
+  F(2, std::string, cgroup, "Cgroup", "path below the cgroup root", kOmitEmpty)                              \
+  F(3, std::string, user, "User", "name or number", kOmitEmpty)                                              \
+  F(4, std::string, exe, "Exe", "always refused; use unit, cgroup or user", kOmitEmpty)
+struct ProcessMatch {
+  MESH_MESSAGE(ProcessMatch, MESH_PROCESS_MATCH_FIELDS)
+};
+
+// Who may open the unix socket of an upstream.
+#define MESH_UPSTREAM_SOCKET_FIELDS(F)                                                                       \
+  F(1, std::string, mode, "Mode", "octal; default 0660 with a group, else 0600 with a user, else 0666", kOmitEmpty) \
+  F(2, std::string, user, "User", "has the owner's permissions; name or number", kOmitEmpty)                 \
+  F(3, std::string, group, "Group", "has the group's permissions; name or number", kOmitEmpty)
+struct UpstreamSocket {
+  MESH_MESSAGE(UpstreamSocket, MESH_UPSTREAM_SOCKET_FIELDS)
+};
+
+// A service that this one calls.
+#define MESH_UPSTREAM_FIELDS(F)                                                                              \
+  F(1, std::string, name, "Name|DestinationName", "the service called", kShorthand)                          \
+  F(2, std::string, bind, "Bind", "address:port or unix socket for this service alone; empty: none", kOmitEmpty) \
+  F(3, std::string, port_name, "PortName", "port of that service behind bind; default: its main one", kOmitEmpty) \
+  F(4, std::string, datacenter, "Datacenter", "default: the own one", kOmitEmpty)                            \
+  F(5, UpstreamSocket, socket, "Socket", "permissions, if bind is a unix socket", kOmitEmpty)
+struct Upstream {
+  MESH_MESSAGE(Upstream, MESH_UPSTREAM_FIELDS)
+};
+
+// When a connection to the service ends although neither side has ended it. 0: never by this; see docs/configuration.md.
+#define MESH_TIMEOUTS_FIELDS(F)                                                                              \
+  F(1, Duration, idle, "Idle", "without a byte in either direction", kOmitEmpty)                             \
+  F(2, Duration, half_close, "HalfClose", "the same once one side has ended its direction", kOmitEmpty)      \
+  F(3, Duration, tcp_user, "TCPUser", "another host does not acknowledge (TCP_USER_TIMEOUT); 0: the kernel's 15 minutes", kOmitEmpty) \
+  F(4, Duration, tcp_keepalive, "TCPKeepalive", "silence until another host is asked whether it is there; 0: 60s", kOmitEmpty)
+struct Timeouts {
+  MESH_MESSAGE(Timeouts, MESH_TIMEOUTS_FIELDS)
+};
+
+// What a host lets happen to the service before it refuses (OVERLOADED); see docs/configuration.md.
+#define MESH_SERVICE_LIMITS_FIELDS(F)                                                                        \
+  F(1, std::uint32_t, max_connections, "MaxConnections", "open at a time through one host; 0: 16384", kOmitEmpty)
+struct ServiceLimits {
+  MESH_MESSAGE(ServiceLimits, MESH_SERVICE_LIMITS_FIELDS)
+};
+
+// TLS with clients from outside ends here: files of the operator.
+#define MESH_INGRESS_TLS_FIELDS(F)                                                                           \
+  F(1, std::string, certificate, "Certificate", "file: its chain in PEM, the own one first")                 \
+  F(2, std::string, key, "Key", "file: its private key in PEM")
+struct IngressTls {
+  MESH_MESSAGE(IngressTls, MESH_INGRESS_TLS_FIELDS)
+};
+
+// TLS with a program that is none of the mesh begins here.
+#define MESH_SERVICE_TLS_FIELDS(F)                                                                           \
+  F(1, std::string, name, "Name", "the server name: asked for, and looked for in its certificate")           \
+  F(2, std::string, ca, "CA", "file: roots that are believed; default: those of this host", kOmitEmpty)
+struct ServiceTls {
+  MESH_MESSAGE(ServiceTls, MESH_SERVICE_TLS_FIELDS)
+};
+
+// A port of this host where clients from outside the mesh get in; the mesh sees them as the service that declares it.
+#define MESH_INGRESS_FIELDS(F)                                                                               \
+  F(1, std::string, bind, "Bind", "address:port")                                                            \
+  F(2, std::string, service, "Service", "the service called; beside sni: for every other server name, and for none", kOmitEmpty) \
+  F(3, std::string, port_name, "PortName", "port of that service; default: its main one", kOmitEmpty)        \
+  F(4, MapOf<std::string>, sni, "SNI", "the service by server name, or *.DOMAIN, that a TLS client asks for", kOmitEmpty) \
+  F(5, ListOf<std::string>, allow, "Allow", "networks of clients; empty: all", kOmitEmpty)                   \
+  F(6, IngressTls, tls, "TLS", "ends here; without: passed on as it is", kOmitEmpty)                         \
+  F(7, ListOf<std::string>, trusted_proxies, "TrustedProxies", "networks of clients whose Forwarded and X-Forwarded-* are believed", kOmitEmpty) \
+  F(8, std::string, gateway, "Gateway", "instead of bind: the IP address at which the listeners of this service's api-gateway or ingress-gateway open", kOmitEmpty) \
+  F(9, MapOf<IngressTls>, certificates, "Certificates", "by the names that the listeners of an api-gateway give them", kOmitEmpty)
+struct Ingress {
+  MESH_MESSAGE(Ingress, MESH_INGRESS_FIELDS)
+};
+
+// Another instance is asked, too, when an answer takes long; the first answer counts. Requests that do no harm when made twice.
+#define MESH_HEDGE_FIELDS(F)                                                                                 \
+  F(1, std::uint32_t, percentile, "Percentile", "longer than so many of 100 requests took; 0: not looked at", kOmitEmpty) \
+  F(2, Duration, after, "After", "and longer than this", kOmitEmpty)
+struct Hedge {
+  MESH_MESSAGE(Hedge, MESH_HEDGE_FIELDS)
+};
+// Empty: it can be used.
+[[nodiscard]] std::string hedge_fault(const Hedge& hedge);
+
+// Which requests are refused first when their caller has as many under way as it may (agent/proxy/breaker.h).
+#define MESH_PRIORITY_VALUES(E) E(0, Normal, "normal") E(1, Low, "low") E(2, High, "high")
+MESH_ENUM(Priority, std::uint8_t, MESH_PRIORITY_VALUES)
+
+// What becomes of an HTTP request to the service that takes long, or with which an instance fails; see docs/configuration.md.
+#define MESH_SERVICE_HTTP_FIELDS(F)                                                                          \
+  F(1, Duration, timeout, "Timeout", "from the head of a request to the end of its answer; 0: none", kOmitEmpty) \
+  F(2, Duration, try_timeout, "TryTimeout", "from the end of a request to the head of an instance's answer; 0: none", kOmitEmpty) \
+  F(3, std::uint32_t, retries, "Retries", "that a request may have, after instances that failed with it", kOmitEmpty) \
+  F(4, ListOf<std::uint32_t>, retry_on, "RetryOn", "statuses that are a failure, of HTTP, or of gRPC (1 to 16); default 502, 503, 504 and 14", kOmitEmpty) \
+  F(5, Hedge, hedge, "Hedge", "", kOmitEmpty)                                                                \
+  F(6, Duration, idle_timeout, "IdleTimeout", "without a byte of the request or its answer; 0: none", kOmitEmpty) \
+  F(7, std::uint32_t, max_message_bytes, "MaxMessageBytes", "of gRPC, in either direction; 0: no limit", kOmitEmpty) \
+  F(8, bool, allow_overrides, "AllowOverrides", "callers may say timeout, retries and priority of a request in its headers", kOmitEmpty) \
+  F(9, bool, client_cert_header, "ClientCertHeader", "its program is told who calls, in X-Forwarded-Client-Cert", kOmitEmpty)
+struct ServiceHttp {
+  MESH_MESSAGE(ServiceHttp, MESH_SERVICE_HTTP_FIELDS)
+};
+
+// What Consul's clients say of sidecars. There are none here: it is kept, so that they find it again, and upstreams that a sidecar was to
+// open are the service's own (docs/from-consul.md).
+#define MESH_PROXY_UPSTREAM_FIELDS(F)                                                                       \
+  F(1, std::string, type, "DestinationType", "service, or prepared_query, which has no effect", kOmitEmpty) \
+  F(2, std::string, name, "DestinationName", "")                                                            \
+  F(3, std::string, address, "LocalBindAddress", "default 127.0.0.1", kOmitEmpty)                           \
+  F(4, std::uint16_t, port, "LocalBindPort", "", kOmitEmpty)                                                \
+  F(5, std::string, socket, "LocalBindSocketPath", "instead of these two", kOmitEmpty)                      \
+  F(6, std::string, datacenter, "Datacenter", "default: the own one", kOmitEmpty)                           \
+  F(7, std::string, peer, "DestinationPeer", "if set, the upstream stays closed", kOmitEmpty)               \
+  F(8, std::string, ns, "DestinationNamespace", "likewise, unless it is default", kOmitEmpty)               \
+  F(9, std::string, partition, "DestinationPartition", "likewise, unless it is default", kOmitEmpty)        \
+  F(10, std::string, socket_mode, "LocalBindSocketMode", "octal permissions of the socket", kOmitEmpty)
+struct ProxyUpstream {
+  MESH_MESSAGE(ProxyUpstream, MESH_PROXY_UPSTREAM_FIELDS)
+};
+
+#define MESH_SERVICE_PROXY_FIELDS(F)                                                        \
+  F(1, std::string, service, "DestinationServiceName", "that it stands before", kOmitEmpty) \
+  F(2, std::string, service_id, "DestinationServiceID", "", kOmitEmpty)                     \
+  F(3, std::string, address, "LocalServiceAddress", "", kOmitEmpty)                         \
+  F(4, std::uint16_t, port, "LocalServicePort", "", kOmitEmpty)                             \
+  F(5, ListOf<ProxyUpstream>, upstreams, "Upstreams", "", kOmitEmpty)
+struct ServiceProxy {
+  MESH_MESSAGE(ServiceProxy, MESH_SERVICE_PROXY_FIELDS)
+};
+
+#define MESH_SIDECAR_FIELDS(F) F(1, ServiceProxy, proxy, "Proxy", "", kOmitEmpty)
+struct Sidecar {
+  MESH_MESSAGE(Sidecar, MESH_SIDECAR_FIELDS)
+};
+
+#define MESH_SERVICE_CONNECT_FIELDS(F)                                             \
+  F(1, bool, native, "Native", "its program speaks mutual TLS itself", kOmitEmpty) \
+  F(2, std::optional<Sidecar>, sidecar, "SidecarService", "of a definition; no row has it")
+struct ServiceConnect {
+  MESH_MESSAGE(ServiceConnect, MESH_SERVICE_CONNECT_FIELDS)
+};
+
+#define MESH_SERVICE_KIND_VALUES(E)                                                       \
+  E(0, Typical, "") E(1, ConnectProxy, "connect-proxy") E(2, MeshGateway, "mesh-gateway") \
+  E(3, TerminatingGateway, "terminating-gateway") E(4, IngressGateway, "ingress-gateway") E(5, ApiGateway, "api-gateway")
+MESH_ENUM(ServiceKind, std::uint8_t, MESH_SERVICE_KIND_VALUES)
+
+#define MESH_SERVICE_SHARED_FIELDS(F)                                                                        \
+  F(4, ListOf<std::string>, tags, "Tags", "in the order given")                                              \
+  F(5, std::string, address, "Address", "IP address or host name; empty: the node's")                        \
+  F(6, std::uint16_t, port, "Port", "the main port; 0: none")                                                \
+  F(7, MapOf<ServiceAddress>, tagged_addresses, "TaggedAddresses", "further addresses by name", kOmitEmpty)  \
+  F(8, MapOf<std::string>, meta, "Meta", "free pairs")                                                       \
+  F(9, Weights, weights, "Weights", "for balancing and SRV records; default 1 and 1")                        \
+  F(10, bool, enable_tag_override, "EnableTagOverride", "others may change the tags in the catalog")         \
+  F(11, ListOf<ServicePort>, ports, "Ports", "all ports, the main one first", kOmitEmpty)                    \
+  F(12, ProcessMatch, process, "Process", "who may act as the service", kOmitEmpty)                          \
+  F(13, ListOf<Upstream>, upstreams, "Upstreams", "services that it calls", kOmitEmpty)                      \
+  F(14, Timeouts, timeouts, "Timeouts", "of connections to it", kOmitEmpty)                                \
+  F(15, ProxyProtocol, proxy_protocol, "ProxyProtocol", "how its program learns who calls; on all its ports", kOmitEmpty) \
+  F(16, Exposure, exposure, "Exposure", "whether other hosts may dial its ports past the mesh", kOmitEmpty)  \
+  F(17, ListOf<std::string>, exposure_except, "ExposureExcept", "networks that may all the same", kOmitEmpty) \
+  F(18, ServiceLimits, limits, "Limits", "of connections to it", kOmitEmpty) \
+  F(19, ListOf<Ingress>, ingress, "Ingress", "where clients from outside the mesh get in, as this service", kOmitEmpty)
+// Shared, too: with numbers above those that ServiceDefinition has for itself.
+#define MESH_SERVICE_MORE_FIELDS(F)                                                                          \
+  F(24, ServiceTls, tls, "TLS", "its program is called by TLS", kOmitEmpty)                                  \
+  F(25, ServiceHttp, http, "HTTP", "of requests to its ports that speak HTTP", kOmitEmpty)                   \
+  F(26, ServiceKind, kind, "Kind", "of Consul's proxies and gateways; no effect on traffic", kOmitEmpty)     \
+  F(27, ServiceProxy, proxy, "Proxy", "of a connect-proxy; likewise", kOmitEmpty)                            \
+  F(28, ServiceConnect, connect, "Connect", "likewise, but for upstreams of a sidecar", kOmitEmpty)
+
+// As written by a person or program; read from YAML and from PUT /v1/agent/service/register.
+#define MESH_SERVICE_DEFINITION_FIELDS(F)                                                                    \
+  F(2, std::string, id, "ID", "unique on the node; default: the name")                                       \
+  F(3, std::string, name, "Name|Service", "required")                                                        \
+  MESH_SERVICE_SHARED_FIELDS(F)                                                                              \
+  F(20, Protocol, protocol, "Protocol", "of the port given by port", kOmitEmpty)                             \
+  F(21, std::optional<CheckDefinition>, check, "Check", "one check")                                         \
+  F(22, ListOf<CheckDefinition>, checks, "Checks", "further checks")                                         \
+  F(23, std::string, token, "Token", "that allows the registration", kOmitEmpty)                             \
+  MESH_SERVICE_MORE_FIELDS(F)
+struct ServiceDefinition {
+  MESH_MESSAGE(ServiceDefinition, MESH_SERVICE_DEFINITION_FIELDS)
+};
+
+// A row of the catalog. Invariants (instance_of makes them): id, name and weights are set; port == ports[0].port, or 0
+// and no ports; each port has a name and a mesh_port.
+#define MESH_SERVICE_INSTANCE_FIELDS(F)                                                                      \
+  F(1, NodeId, node_id, "NodeID", "where it runs", kHidden)                                                  \
+  F(2, std::string, id, "ID", "unique on its node")                                                          \
+  F(3, std::string, name, "Service", "DNS label for use by DNS and mesh; other names in the catalog only")   \
+  MESH_SERVICE_SHARED_FIELDS(F)                                                                              \
+  MESH_SERVICE_MORE_FIELDS(F)                                                                                \
+  F(29, Owner, owner, "Owner", "", kOutput)                                                                  \
+  MESH_ROW_FIELDS(F)
+struct ServiceInstance {
+  MESH_MESSAGE(ServiceInstance, MESH_SERVICE_INSTANCE_FIELDS)
+  [[nodiscard]] InstanceKey key() const { return {node_id, id}; }
+};
+
+inline constexpr std::size_t kServicePortsMax = 64;
+inline constexpr std::size_t kServiceTagsMax = 256;
+inline constexpr std::size_t kServiceMetaMax = 64;          // pairs, as in Consul
+inline constexpr std::size_t kServiceMetaKeyMax = 128;      // bytes
+inline constexpr std::size_t kServiceMetaValueMax = 512;    // bytes
+inline constexpr std::size_t kServiceAddressMax = 255;     // bytes
+inline constexpr std::size_t kServiceUpstreamsMax = 256;
+inline constexpr std::size_t kServiceChecksMax = 64;
+inline constexpr std::size_t kExposureExceptMax = 16;
+inline constexpr std::size_t kServiceIngressMax = 64;
+inline constexpr std::size_t kIngressNamesMax = 1024;       // server names of one ingress
+inline constexpr std::size_t kIngressNetworksMax = 64;
+inline constexpr std::size_t kIngressCertificatesMax = 64;
+inline constexpr std::uint32_t kHttpRetriesMax = 10;
+inline constexpr std::size_t kHttpRetryOnMax = 32;
+inline constexpr Duration kHttpTimeoutMin = milliseconds(1);
+inline constexpr Duration kHttpTimeoutMax = hours(24);
+inline constexpr Duration kServiceTimeoutMin = seconds(1);
+inline constexpr Duration kTcpUserTimeoutMax = hours(24 * 24);  // the kernel's limits
+inline constexpr Duration kTcpKeepaliveMax = hours(9);
+
+// Statuses that a failure of an instance has when nobody says which do: of HTTP, and UNAVAILABLE of gRPC.
+[[nodiscard]] inline ListOf<std::uint32_t> default_retry_on() { return {502, 503, 504, 14}; }
+
+// All that is wrong with a definition, each fault as one sentence that names the field; empty: it can be registered.
+[[nodiscard]] std::vector<std::string> service_definition_faults(const ServiceDefinition& definition);
+
+// REQUIRES no faults. The row with all defaults filled in (indexes 0).
+[[nodiscard]] ServiceInstance instance_of(const ServiceDefinition& definition, const NodeId& node_id);
+// REQUIRES no faults. All its checks with ids, names and service id filled in, in order.
+[[nodiscard]] std::vector<CheckDefinition> checks_of(const ServiceDefinition& definition);
+
+// What it says that is kept and does nothing, or something else than with Consul, as one line; empty: nothing.
+[[nodiscard]] std::string_view connect_warning(const ServiceDefinition& definition);
+
+// The permission bits, given or default. Nothing: the mode is not an octal number up to 0777.
+[[nodiscard]] std::optional<std::uint32_t> mode_of(const UpstreamSocket& socket);
+
+// Validation errors, each starting with `field`.
+[[nodiscard]] std::vector<std::string> socket_permission_faults(std::string_view field, const UpstreamSocket& socket);
+
+// 10.9.0.0/16, fd00::/8, or one address.
+[[nodiscard]] bool is_network(const std::string& text);
+
+// The name of the main port when nobody gives one.
+inline constexpr std::string_view kMainPort = "main";
+// Where the mesh address answers for the port: mesh_port, by default the port itself.
+[[nodiscard]] std::uint16_t mesh_port_of(const ServicePort& port);
+// The port of that name (empty: the main one); null if there is none. Borrowed from the instance.
+[[nodiscard]] const ServicePort* find_port(const ServiceInstance& instance, std::string_view name = {});
+
+}  // namespace mesh::model

@@ -1,0 +1,114 @@
+#include "model/telemetry/flow.h"
+
+#include <algorithm>
+
+#include "model/telemetry/path_template.h"
+
+namespace mesh::model {
+
+MESH_MESSAGE_TABLE(Flow, MESH_FLOW_FIELDS)
+MESH_MESSAGE_TABLE(FlowReport, MESH_FLOW_REPORT_FIELDS)
+MESH_MESSAGE_TABLE(FlowReportResponse, MESH_FLOW_REPORT_RESPONSE_FIELDS)
+MESH_MESSAGE_TABLE(FlowsRequest, MESH_FLOWS_REQUEST_FIELDS)
+MESH_MESSAGE_TABLE(FlowsResponse, MESH_FLOWS_RESPONSE_FIELDS)
+
+Verdict verdict_of(const Flow& flow) { return flow.refused != 0 ? Verdict::Refused : flow.granted != 0 ? Verdict::Granted : Verdict::Allowed; }
+
+FlowKey key_of(const Flow& flow) { return {flow.destination, flow.source, flow.method, verdict_of(flow), flow.path}; }
+
+void add_flow(Flow& into, const Flow& more) {
+  into.first_seen = std::min(into.first_seen, more.first_seen);
+  into.last_seen = std::max(into.last_seen, more.last_seen);
+  into.count += more.count;
+  into.refused += more.refused;
+  into.audited += more.audited;
+  into.granted += more.granted;
+}
+
+std::vector<Flow> pairs_of(const std::vector<Flow>& flows) {
+  std::map<FlowKey, Flow> pairs;
+  for (Flow flow : flows) {
+    flow.method.clear();
+    flow.path.clear();
+    const auto [at, fresh] = pairs.try_emplace(FlowKey{flow.destination, flow.source, {}, {}, {}}, flow);
+    if (fresh) continue;
+    add_flow(at->second, flow);
+    at->second.protocol = std::max(at->second.protocol, flow.protocol);
+  }
+  std::vector<Flow> out;
+  for (auto& [key, flow] : pairs) out.push_back(std::move(flow));
+  return out;
+}
+
+FlowTable::FlowTable(std::size_t rows_max, const std::vector<Flow>& kept) : rows_max_(rows_max) {
+  for (const Flow& flow : kept)
+    if (rows_.size() < rows_max_) rows_.emplace(key_of(flow), Row{flow, ++revision_});
+  added_at_ = revision_;
+}
+
+void FlowTable::change(Row& row, const Flow& seen) {
+  add_flow(row.flow, seen);
+  row.revision = ++revision_;
+}
+
+FlowTable::Group FlowTable::group_of(const FlowKey& key) {
+  Group group;
+  const auto same = [&](const FlowKey& other) {
+    return other.destination == key.destination && other.source == key.source && other.method == key.method && other.verdict == key.verdict;
+  };
+  for (auto at = rows_.lower_bound({key.destination, key.source, key.method, key.verdict, {}}); at != rows_.end() && same(at->first); ++at) group.push_back(at);
+  return group;
+}
+
+void FlowTable::add(const Flow& seen) {
+  FlowKey key = key_of(seen);
+  if (const auto known = rows_.find(key); known != rows_.end()) return change(known->second, seen);
+  if (!seen.path.empty())
+    for (const auto& row : group_of(key))
+      if (!row->first.path.empty() && covers(row->first.path, seen.path)) return change(row->second, seen);
+  if (rows_.size() >= rows_max_) make_room();
+  added_at_ = ++revision_;
+  rows_.emplace(key, Row{seen, revision_});
+  const Group group = group_of(key);
+  if (group.size() > kSegmentsApartMax || seen.path.find_first_of("{*") != std::string::npos) fold(group);
+}
+
+void FlowTable::fold(const Group& group) {
+  std::vector<std::string> paths;
+  for (const auto& row : group)
+    if (!row->first.path.empty()) paths.push_back(row->first.path);
+  const auto folded = fold_paths(paths);
+  for (const auto& row : group) {
+    const auto to = folded.find(row->first.path);
+    if (to != folded.end() && to->second != to->first) turn(row, to->second);
+  }
+}
+
+void FlowTable::turn(const Rows::iterator& row, const std::string& path) {
+  Flow flow = std::move(row->second.flow);
+  rows_.erase(row);
+  flow.path = path;
+  gone_at_ = ++revision_;
+  const auto [at, fresh] = rows_.try_emplace(key_of(flow), Row{flow, revision_});
+  if (!fresh) change(at->second, flow);
+}
+
+void FlowTable::make_room() {
+  const auto oldest = std::min_element(rows_.begin(), rows_.end(), [](const auto& a, const auto& b) { return a.second.flow.last_seen < b.second.flow.last_seen; });
+  rows_.erase(oldest);
+  gone_at_ = ++revision_;
+  ++left_out_;
+}
+
+void FlowTable::forget(WallTime before) {
+  if (std::erase_if(rows_, [before](const auto& row) { return row.second.flow.last_seen < before; }) != 0) gone_at_ = ++revision_;
+}
+
+std::vector<Flow> FlowTable::rows(std::uint64_t after) const {
+  std::vector<Flow> out;
+  for (const auto& [key, row] : rows_)
+    if (row.revision > after) out.push_back(row.flow);
+  return out;
+}
+
+}  // namespace mesh::model

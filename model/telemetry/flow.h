@@ -1,0 +1,133 @@
+// Flows: who has called whom, as the agents of the called services saw it. Only callers with a proven identity are in it.
+//
+// FlowTable keeps them within bounds: paths as templates (path_template.h), fewer of them where there are many, and the rows that
+// were not seen for longest go when it is full. Values; FlowTable belongs to one thread.
+#pragma once
+
+#include <compare>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/schema/message.h"
+#include "base/time.h"
+#include "model/service/service.h"
+
+namespace mesh::model {
+
+inline constexpr std::size_t kFlowsOfAgentMax = 8'192;
+inline constexpr std::size_t kFlowsToldMax = 16'384;      // in one answer
+inline constexpr Duration kFlowKept = hours(30 * 24);     // since it was seen last
+
+#define MESH_FLOW_FIELDS(F)                                                                                  \
+  F(1, std::string, source, "Source", "who calls: a service, or node/NAME")                                  \
+  F(2, std::string, destination, "Destination", "the service called")                                        \
+  F(3, Protocol, protocol, "Protocol", "tcp: connections; http: requests, of gRPC, too")                     \
+  F(4, std::string, method, "Method", "of HTTP; other: an unusual one", kOmitEmpty)                                              \
+  F(5, std::string, path, "Path", "of HTTP: {} is an id, {*} any segment, * at the end all that follows", kOmitEmpty)\
+  F(6, WallTime, first_seen, "FirstSeen", "")                                                                \
+  F(7, WallTime, last_seen, "LastSeen", "")                                                                  \
+  F(8, std::uint64_t, count, "Count", "since then")                                                          \
+  F(9, std::uint64_t, refused, "Refused", "of these, by policy: all or none", kOmitEmpty)                    \
+  F(10, std::uint64_t, audited, "Audited", "of these, let through by an audit alone", kOmitEmpty)             \
+  F(11, std::uint64_t, granted, "Granted", "of these, let through by a grant: all or none", kOmitEmpty)
+struct Flow {
+  MESH_MESSAGE(Flow, MESH_FLOW_FIELDS)
+};
+
+inline constexpr std::string_view kOtherMethod = "other";
+
+// What policy made of it. Rows of one are never joined with those of another: a path that was refused would hide among others.
+enum class Verdict : std::uint8_t { Allowed, Granted, Refused };
+[[nodiscard]] Verdict verdict_of(const Flow& flow);
+
+// What makes two flows the same.
+struct FlowKey {
+  std::string destination;
+  std::string source;
+  std::string method;  // empty: connections
+  Verdict verdict = Verdict::Allowed;
+  std::string path;
+  friend auto operator<=>(const FlowKey&, const FlowKey&) = default;
+};
+[[nodiscard]] FlowKey key_of(const Flow& flow);
+
+// To have seen both. REQUIRES an `into` that has been seen.
+void add_flow(Flow& into, const Flow& more);
+
+// One for each caller and service, without method and path.
+[[nodiscard]] std::vector<Flow> pairs_of(const std::vector<Flow>& flows);
+
+class FlowTable {
+ public:
+  // kept: the rows of one that there was.
+  explicit FlowTable(std::size_t rows_max, const std::vector<Flow>& kept = {});
+
+  void add(const Flow& seen);
+  // Those that were not seen since.
+  void forget(WallTime before);
+
+  // Those that changed after this revision.
+  [[nodiscard]] std::vector<Flow> rows(std::uint64_t after = 0) const;
+  [[nodiscard]] std::size_t size() const { return rows_.size(); }
+  // Each change has a number: of the last one, of the last new row, of the last row that is gone.
+  [[nodiscard]] std::uint64_t revision() const { return revision_; }
+  [[nodiscard]] std::uint64_t added_at() const { return added_at_; }
+  [[nodiscard]] std::uint64_t gone_at() const { return gone_at_; }
+  // Rows that went since it was full.
+  [[nodiscard]] std::uint64_t left_out() const { return left_out_; }
+
+ private:
+  struct Row {
+    Flow flow;
+    std::uint64_t revision = 0;
+  };
+  using Rows = std::map<FlowKey, Row>;
+  using Group = std::vector<Rows::iterator>;  // one method and verdict between two services
+  void change(Row& row, const Flow& seen);
+  [[nodiscard]] Group group_of(const FlowKey& key);
+  void fold(const Group& group);
+  void turn(const Rows::iterator& row, const std::string& path);
+  void make_room();
+
+  std::size_t rows_max_;
+  Rows rows_;
+  std::uint64_t revision_ = 0;
+  std::uint64_t added_at_ = 0;
+  std::uint64_t gone_at_ = 0;
+  std::uint64_t left_out_ = 0;
+};
+
+// ---- between agents and servers (protocol.h)
+
+inline constexpr std::string_view kFlowReportPath = "/mesh.Server/FlowReport";  // FlowReport -> FlowReportResponse
+inline constexpr std::string_view kFlowsPath = "/mesh.Server/Flows";            // FlowsRequest -> FlowsResponse
+
+// whole: these are all that the agent has; else they take the place of those that it has told before.
+#define MESH_FLOW_REPORT_FIELDS(F)                                                                           \
+  F(1, bool, whole, "Whole", "")                                                                             \
+  F(2, ListOf<Flow>, flows, "Flows", "")
+struct FlowReport {
+  MESH_MESSAGE(FlowReport, MESH_FLOW_REPORT_FIELDS)
+};
+#define MESH_FLOW_REPORT_RESPONSE_FIELDS(F) F(1, bool, wants_all, "WantsAll", "this leader knows nothing of the agent yet")
+struct FlowReportResponse {
+  MESH_MESSAGE(FlowReportResponse, MESH_FLOW_REPORT_RESPONSE_FIELDS)
+};
+
+#define MESH_FLOWS_REQUEST_FIELDS(F)                                                                         \
+  F(1, std::string, service, "Service", "that calls or is called; empty: all")                               \
+  F(2, Duration, since, "Since", "seen at most so long ago; 0: ever")
+struct FlowsRequest {
+  MESH_MESSAGE(FlowsRequest, MESH_FLOWS_REQUEST_FIELDS)
+};
+#define MESH_FLOWS_RESPONSE_FIELDS(F)                                                                        \
+  F(1, ListOf<Flow>, flows, "Flows", "by destination and source")                                            \
+  F(2, std::uint64_t, left_out, "LeftOut", "beyond the most that are told", kOmitEmpty)
+struct FlowsResponse {
+  MESH_MESSAGE(FlowsResponse, MESH_FLOWS_RESPONSE_FIELDS)
+};
+
+}  // namespace mesh::model

@@ -1,0 +1,203 @@
+#include "model/telemetry/path_template.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "base/ascii.h"
+
+namespace mesh::model {
+
+namespace {
+
+constexpr std::string_view kId = "{}";
+constexpr std::string_view kAny = "{*}";  // one segment
+constexpr std::string_view kRest = "*";
+constexpr std::size_t kUuidBytes = 36;
+constexpr std::size_t kSegmentBytesMax = 64;
+// As is_id() has it, but for what needs to look at a segment twice.
+constexpr std::string_view kIdRegex = R"((?:[\d-]+|[\da-fA-F-]{8,}|(?:[^/\d]*\d){4}[^/]*|[^/]+@[^/]*))";
+
+bool is_id(std::string_view segment) {
+  std::size_t digits = 0, hex = 0, dashes = 0;
+  for (const char c : segment) {
+    digits += is_digit(c) ? 1 : 0;
+    hex += hex_value(c) >= 0 ? 1 : 0;
+    dashes += c == '-' ? 1 : 0;
+  }
+  const std::size_t size = segment.size();
+  if (segment.find('@', 1) != segment.npos) return true;
+  if (digits == 0) return false;
+  const bool number = digits + dashes == size, uuid = size == kUuidBytes && dashes == 4 && hex + dashes == size;
+  return number || uuid || (size >= 8 && hex == size) || (size >= 16 && digits >= 4);
+}
+
+std::string_view templated(std::string_view segment) {
+  if (segment.size() > kSegmentBytesMax || segment == kRest || segment.starts_with('{') || segment.find(';') != segment.npos) return kAny;
+  return is_id(segment) ? kId : segment;
+}
+
+// The segment from `at` on; `at` is then behind the slash after it, beyond the end if there is none.
+std::string_view next_segment(std::string_view path, std::size_t& at) {
+  const std::size_t slash = std::min(path.find('/', at), path.size());
+  const std::string_view segment = path.substr(at, slash - at);
+  at = slash + 1;
+  return segment;
+}
+
+std::vector<std::string_view> segments_of(std::string_view path) {
+  std::vector<std::string_view> out;
+  for (std::size_t at = 1; at <= path.size();) out.push_back(next_segment(path, at));
+  return out;
+}
+
+std::string path_of(const std::vector<std::string_view>& segments) {
+  std::string out;
+  for (const std::string_view segment : segments) (out += '/').append(segment);
+  return out;
+}
+
+// The templates that there were, by what has become of them.
+class Folding {
+ public:
+  explicit Folding(const std::vector<std::string>& templates) {
+    for (const std::string& one : templates) now_[one].insert(one);
+  }
+
+  [[nodiscard]] std::size_t size() const { return now_.size(); }
+
+  // True: there was a place with too many names.
+  bool join_crowded() {
+    for (std::size_t place = 0; place < kTemplateDepthMax; ++place) {
+      std::map<std::string, std::vector<std::string>> groups;
+      for (const auto& [path, unused] : now_) {
+        std::vector<std::string_view> segments = segments_of(path);
+        if (place >= segments.size() || segments[place].empty() || segments[place] == kRest) continue;
+        segments[place] = kAny;
+        groups[path_of(segments)].push_back(path);
+      }
+      for (const auto& [to, paths] : groups)
+        if (paths.size() > kSegmentsApartMax) return turn(paths, to), true;
+    }
+    return false;
+  }
+
+  // What has more segments ends behind so many.
+  void cut(std::size_t depth) {
+    std::map<std::string, std::vector<std::string>> groups;
+    for (const auto& [path, unused] : now_) {
+      std::vector<std::string_view> segments = segments_of(path);
+      if (segments.size() <= depth) continue;
+      segments.resize(depth);
+      segments.push_back(kRest);
+      groups[path_of(segments)].push_back(path);
+    }
+    for (const auto& [to, paths] : groups) turn(paths, to);
+  }
+
+  void join_covered() {
+    std::map<std::string, std::vector<std::string>> groups;
+    for (const auto& [whole, unused] : now_)
+      for (const auto& [part, also_unused] : now_)
+        if (whole != part && covers(whole, part)) groups[whole].push_back(part);
+    for (const auto& [to, paths] : groups) turn(paths, to);
+  }
+
+  [[nodiscard]] std::map<std::string, std::string> result() const {
+    std::map<std::string, std::string> out;
+    for (const auto& [to, all] : now_)
+      for (const std::string& from : all) out[from] = to;
+    return out;
+  }
+
+ private:
+  void turn(const std::vector<std::string>& paths, const std::string& to) {
+    std::set<std::string> all;
+    for (const std::string& path : paths) {
+      const auto at = now_.find(path);
+      if (at == now_.end()) continue;  // it has become another one already
+      all.merge(at->second);
+      now_.erase(at);
+    }
+    if (!all.empty()) now_[to].merge(all);
+  }
+
+  std::map<std::string, std::set<std::string>> now_;
+};
+
+std::string regex_of(std::string_view path_template) {
+  std::string out;
+  for (const std::string_view segment : segments_of(path_template)) {
+    out += '/';
+    if (segment == kId) out += kIdRegex;
+    else if (segment == kAny) out += "[^/]+";
+    else if (segment == kRest) out += ".*";
+    else
+      for (const char c : segment) {
+        if (std::string_view(R"(\.+*?()|[]{}^$)").find(c) != std::string_view::npos) out += '\\';
+        out += c;
+      }
+  }
+  return out;
+}
+
+}  // namespace
+
+void append_path_template(std::string& out, std::string_view path) {
+  const std::size_t begin = out.size();
+  std::size_t depth = 0;
+  for (std::size_t at = 1; at <= path.size();) {
+    const std::string_view segment = templated(next_segment(path, at));
+    if (++depth > kTemplateDepthMax || out.size() - begin + segment.size() + 1 > kTemplateBytesMax) {
+      (out += '/').append(kRest);
+      return;
+    }
+    (out += '/').append(segment);
+  }
+}
+
+bool covers(std::string_view whole, std::string_view part) {
+  std::size_t at = 1, part_at = 1;
+  while (at <= whole.size() && part_at <= part.size()) {
+    const std::string_view wanted = next_segment(whole, at);
+    if (wanted == kRest) return true;
+    const std::string_view segment = next_segment(part, part_at);
+    if (wanted != segment && (wanted != kAny || segment.empty() || segment == kRest)) return false;
+  }
+  return at > whole.size() && part_at > part.size();
+}
+
+std::map<std::string, std::string> fold_paths(const std::vector<std::string>& templates, std::size_t max) {
+  Folding all(templates);
+  while (all.join_crowded()) {}
+  all.join_covered();
+  for (std::size_t depth = kTemplateDepthMax; depth-- > 0 && all.size() > max;) {
+    all.cut(depth);
+    all.join_covered();
+  }
+  return all.result();
+}
+
+HttpMatch match_of(std::string_view path_template) {
+  HttpMatch match;
+  const bool prefix = path_template.ends_with("/*");
+  if (path_template.find('{') != path_template.npos) match.path_regex = regex_of(path_template);
+  else if (prefix) match.path_prefix = path_template.substr(0, path_template.size() - kRest.size());
+  else match.path_exact = path_template;
+  return match;
+}
+
+std::vector<std::string> sample_paths(std::string_view path_template) {
+  std::vector<std::string> out;
+  constexpr std::string_view kUuid = "6f1c0a52-7d1e-4b8a-9a53-2f5d3f0c9e71";
+  constexpr std::pair<std::string_view, std::string_view> kSamples[] = {{"1", "name"}, {kUuid, kUuid}, {"5f3e9a0b7c", "7"}};
+  for (const auto& [id, any] : kSamples) {
+    std::vector<std::string_view> segments = segments_of(path_template);
+    for (std::string_view& segment : segments) segment = segment == kId ? id : segment == kAny || segment == kRest ? any : segment;
+    std::string path = path_of(segments);
+    if (out.empty() || path != out.back()) out.push_back(std::move(path));
+  }
+  return out;
+}
+
+}  // namespace mesh::model

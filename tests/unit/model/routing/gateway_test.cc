@@ -1,0 +1,261 @@
+#include "model/routing/gateway.h"
+
+#include <fmt/ranges.h>
+
+#include "base/schema/message_json.h"
+#include "base/schema/message_yaml.h"
+#include "model/routing/route_text.h"
+#include "tests/test.h"
+
+namespace mesh::model::gateway_test {
+
+using Headers = std::vector<std::pair<std::string, std::string>>;
+
+std::vector<ConfigEntry> entries_in(std::string_view yaml) {
+  std::vector<YamlFinding> findings;
+  std::vector<ConfigEntry> out;
+  const YamlNode list = parse_yaml(yaml, "f", findings);
+  for (const YamlNode& item : list.items) out.push_back(from_yaml<ConfigEntry>(item, "f", findings));
+  if (!findings.empty()) FAIL(findings_error(findings).message);
+  return out;
+}
+
+std::string faults_of(std::string_view entry) { return fmt::format("{}", fmt::join(config_entry_faults(entries_in(fmt::format("[{}]", entry)).front()), "; ")); }
+
+// Each entry is younger than those before it.
+Catalog with(std::string_view yaml) {
+  Catalog catalog;
+  REQUIRE(catalog.change({kTableCluster, {}, encode(Cluster{.id = "1234", .datacenter = "dc1", .domain = "mesh"})}, 1).ok());
+  std::uint64_t index = 1;
+  for (ConfigEntry& one : entries_in(yaml)) {
+    EXPECT_EQ(fmt::format("{}", fmt::join(config_entry_faults(one), "; ")), "");
+    one.create_index = ++index;
+    REQUIRE(catalog.change({kTableConfig, config_key(one.kind, one.name), encode(one)}, index).ok());
+  }
+  return catalog;
+}
+
+std::vector<GatewayPort> ports(std::string_view yaml) {
+  const Catalog catalog = with(yaml);
+  REQUIRE(check_chains(catalog).ok());
+  return gateway_ports(catalog, "Edge");
+}
+
+const RouteChain::Rule& rule(const GatewayPort& port, std::string host, std::string_view path, std::string_view method = "GET", Headers headers = {}, std::string_view query = {}) {
+  headers.emplace_back("Host", std::move(host));
+  const HttpFacts request{method, path, headers, query};
+  return port.chain->site_for(request).rule_for(request);
+}
+
+template <class... Request>
+std::string sent(const GatewayPort& port, Request... request) {
+  const RouteChain::Rule& found = rule(port, request...);
+  return answers_itself(found.route->destination) ? std::to_string(found.route->destination.direct_response.status) : describe_ways(found);
+}
+
+constexpr std::string_view kGateway = "- {kind: api-gateway, name: edge, listeners: [{name: web, port: 80, protocol: http}, {name: db, port: 5432}]}\n";
+
+TEST_CASE("a host is matched in any case, with or without its port and last dot") {
+  for (const char* host : {"shop.example.com", "SHOP.example.com:8443", "shop.example.com.", "shop.example.com.:80"})
+    for (const char* pattern : {"Shop.example.com", "*.example.com", "*.com", "shop.*", ""}) EXPECT(host_matches(pattern, host));
+  for (const char* host : {"example.com", ".example.com", "shopexample.com", "shop.example.com.evil", "evil.com,a.example.com", "", ":80", "[::1]:80"})
+    for (const char* pattern : {"shop.example.com", "*.example.com", "web.ingress.*"}) EXPECT_FALSE(host_matches(pattern, host));
+}
+
+TEST_CASE("a route of a service can be for some hosts alone") {
+  const auto chain = *RouteChain::compile(with("- {kind: service-router, name: web, routes: [{match: {hosts: [a.test, '*.b.test']}, destination: {service: other}}]}"), "web");
+  const GatewayPort port{.chain = chain};
+  EXPECT_EQ(sent(port, "A.test:80", "/"), "to other");
+  EXPECT_EQ(sent(port, "x.b.test", "/"), "to other");
+  EXPECT_EQ(sent(port, "b.test", "/"), "to web");
+  EXPECT_EQ(describe_match(chain->rules().front()), "/* at a.test, *.b.test");
+}
+
+TEST_CASE("of the rules of an api-gateway the most exact one counts, then that of the oldest route") {
+  const auto all = ports(std::string(kGateway) + R"(
+- kind: http-route
+  name: z-old
+  parents: [edge]
+  rules:
+    - {services: [any]}
+    - {matches: [{path: {match: prefix, value: /a}}, {path: {match: regex, value: "/[0-9]+"}}], services: [short]}
+    - {matches: [{path: {match: prefix, value: /a/b}}], services: [long]}
+    - {matches: [{path: {match: prefix, value: /a}, query: [{match: exact, name: q, value: "1"}]}], services: [query]}
+    - {matches: [{path: {match: prefix, value: /a}, headers: [{match: present, name: x}]}], services: [header]}
+- kind: http-route
+  name: a-young
+  parents: [{kind: api-gateway, name: edge, section_name: web}]
+  rules:
+    - {matches: [{path: {match: prefix, value: /a}}], services: [never]}
+    - {matches: [{path: {match: prefix, value: /a}, method: POST}], services: [method]}
+    - {matches: [{path: {match: exact, value: /a/b}}], services: [exact]}
+)");
+  REQUIRE_EQ(all.size(), 1);  // no tcp-route
+  EXPECT_EQ(all[0].leads_to, "edge:80");
+  EXPECT_EQ(sent(all[0], "h", "/"), "to any");
+  EXPECT_EQ(sent(all[0], "h", "/a"), "to short");
+  EXPECT_EQ(sent(all[0], "h", "/12"), "to short");
+  EXPECT_EQ(sent(all[0], "h", "/a/b/c", "POST"), "to long");
+  EXPECT_EQ(sent(all[0], "h", "/a/b"), "to exact");
+  EXPECT_EQ(sent(all[0], "h", "/a", "GET", Headers{}, "q=1"), "to query");
+  EXPECT_EQ(sent(all[0], "h", "/a", "GET", Headers{{"X", ""}}, "q=1"), "to header");
+  EXPECT_EQ(sent(all[0], "h", "/a", "POST", Headers{{"X", ""}}), "to method");
+  EXPECT(rule(all[0], "h", "/").shares.front().way->by_path);
+}
+
+TEST_CASE("listeners share a port by their hosts, and a route is for the hosts that it has in common with its listener") {
+  const auto all = ports(R"(
+- kind: api-gateway
+  name: edge
+  listeners:
+    - {name: rest, port: 443, protocol: http, tls: {certificates: [any]}}
+    - {name: wide, port: 443, protocol: http, hostname: "*.example.com", tls: {certificates: [wide]}}
+    - {name: shop, port: 443, protocol: http, hostname: shop.example.com, tls: {certificates: [{kind: file-system-certificate, name: shop}]}}
+    - {name: idle, port: 443, protocol: http, hostname: idle.example.com, tls: {certificates: [wide]}}
+    - {name: db, port: 5432}
+- {kind: http-route, name: a, parents: [{name: edge, section_name: shop}], hostnames: ["*.com"], rules: [{matches: [{method: GET}], services: [shop]}]}
+- {kind: http-route, name: b, parents: [{name: edge, section_name: wide}], hostnames: [api.example.com, api.other.org], rules: [{services: [api]}]}
+- {kind: http-route, name: c, parents: [{name: edge, section_name: rest}], rules: [{services: [rest]}]}
+- {kind: http-route, name: thief, parents: [{name: edge, section_name: rest}], hostnames: [x.example.com, idle.example.com], rules: [{services: [never]}]}
+- {kind: tcp-route, name: d, parents: [edge], services: [DB]}
+)");
+  REQUIRE_EQ(all.size(), 2);
+  EXPECT_EQ(sent(all[0], "shop.example.com:443", "/"), "to shop");
+  EXPECT_EQ(sent(all[0], "shop.example.com", "/", "POST"), "404");
+  EXPECT_EQ(sent(all[0], "api.example.com", "/"), "to api");
+  EXPECT_EQ(sent(all[0], "idle.example.com", "/"), "404");
+  EXPECT_EQ(sent(all[0], "x.example.com", "/"), "404");
+  EXPECT_EQ(sent(all[0], "api.other.org", "/"), "to rest");
+  std::vector<std::string> certificates;
+  for (const auto& [host, name] : all[0].certificates) certificates.push_back(host + '=' + name);
+  EXPECT_EQ(fmt::format("{}", fmt::join(certificates, " ")), "shop.example.com=shop idle.example.com=wide *.example.com=wide =any");
+  EXPECT((all[1].port == 5432 && all[1].leads_to == "db" && all[1].chain == nullptr && all[1].certificates.empty()));
+}
+
+TEST_CASE("a rule shares its requests by weight, then by the splitters of its services, and has its filters before theirs") {
+  const auto all = ports(std::string(kGateway) + R"(
+- {kind: service-splitter, name: a, splits: [{weight: 80}, {weight: 20, service: c, request_headers: {add: {by: split}}}]}
+- kind: http-route
+  name: r
+  parents: [edge]
+  rules:
+    - matches: [{path: {match: prefix, value: /api/}}]
+      filters: {headers: [{set: {by: rule}}], url_rewrite: {path: /}, retry_filter: {num_retries: 2}, timeout_filter: {request_timeout: 5s}}
+      response_filters: {headers: [{remove: [server]}]}
+      services: [{name: a, weight: 3, filters: {headers: [{add: {by: backend}}]}}, {name: b, filters: {url_rewrite: {path: /v2/}}}]
+)");
+  const RouteChain::Rule& found = rule(all[0], "h", "/api/x");
+  EXPECT_EQ(describe_ways(found), "60 % to a; 15 % to c; 25 % to b; /api/ becomes /");
+  EXPECT_EQ(found.shares.back().draws_end, RouteChain::kDraws);
+  Headers headers{{"By", "client"}};
+  change(headers, found.shares[1].way->request_headers);
+  EXPECT((headers == Headers{{"by", "rule"}, {"by", "backend"}, {"by", "split"}}));
+  const RouteWay& last = *found.shares.back().way;
+  EXPECT_EQ(*last.rewritten("/api/x"), "/v2/x");
+  EXPECT((last.http->retries == 2 && last.http->timeout == seconds(5) && last.response_headers.size() == 1));
+  EXPECT_EQ(last.told, "rule 1 of r");
+}
+
+constexpr std::string_view kIngress = R"(
+- {kind: service-router, name: web, routes: [{match: {http: {path_prefix: /admin}}, destination: {service: admin}}]}
+- kind: ingress-gateway
+  name: edge
+  listeners:
+    - {port: 80, protocol: http, services: [{name: web, hosts: [plain.example.com]}, {name: rest, hosts: ["*"]}]}
+    - port: 443
+      protocol: http
+      tls: {enabled: true}
+      services: [{name: web, hosts: [Shop.example.com, server.dc1.1234.mesh], request_headers: {set: {host: web.internal}}}, api]
+    - {port: 5432, services: [db]}
+)";
+
+TEST_CASE("an ingress-gateway leads by host to all routes of a service") {
+  const auto all = ports(kIngress);
+  REQUIRE_EQ(all.size(), 3);
+  EXPECT_EQ(sent(all[0], "plain.example.com", "/admin"), "to admin");
+  EXPECT_EQ(sent(all[0], "other", "/admin"), "to rest");
+  EXPECT_EQ(sent(all[1], "shop.example.com", "/admin"), "to admin; its host becomes web.internal");
+  EXPECT_EQ(sent(all[1], "api.ingress.dc1.mesh:443", "/"), "to api");
+  EXPECT_EQ(sent(all[1], "web.ingress.mesh", "/"), "404");
+  EXPECT((all[0].certificates.empty() && all[1].certificates.size() == 1 && all[1].certificates[0].name.empty()));
+  EXPECT_EQ(all[2].leads_to, "db");
+}
+
+TEST_CASE("the certificate of an ingress-gateway names the hosts of its listeners with TLS, but none of the mesh's own names") {
+  EXPECT_EQ(fmt::format("{}", fmt::join(gateway_host_names(with(kIngress), "edge"), " ")), "*.ingress.mesh shop.example.com");
+  EXPECT(gateway_host_names(with(kIngress), "web").empty());
+  EXPECT(gateway_host_names(with("- {kind: ingress-gateway, name: edge, listeners: [{port: 1, services: [db]}]}"), "edge").empty());
+}
+
+TEST_CASE("what is wrong with an entry of a gateway is named") {
+  const std::pair<std::string_view, std::string_view> cases[] = {
+      {"{kind: api-gateway, name: e, listeners: [{name: a}]}", "Listeners[0].Port is missing"},
+      {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1}, {name: A, port: 2}]}", "has the Name of Listeners[0]"},
+      {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1, protocol: http}, {name: b, port: 1, protocol: http}]}", "has the Port of Listeners[0]"},
+      {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1, protocol: http}, {name: b, port: 1, protocol: http, hostname: b, tls: {certificates: [c]}}]}", "has the Port"},
+      {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1, protocol: http, hostname: 'a:1'}]}", "a:1 is no name of a host"},
+      {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1, tls: {certificates: [b, c]}}]}", "has one certificate"},
+      {"{kind: api-gateway, name: e, tls: {enabled: true}}", "TLS belongs to a ingress-gateway"},
+      {"{kind: ingress-gateway, name: e, listeners: [{port: 1, services: [a, b]}]}", "Services: 2 entries, at most 1"},
+      {"{kind: ingress-gateway, name: e, listeners: [{port: 1, services: [{name: a, hosts: [h]}]}]}", "need the Protocol http"},
+      {"{kind: ingress-gateway, name: e, listeners: [{port: 1, protocol: http, services: ['*']}]}", "name each service"},
+      {"{kind: ingress-gateway, name: e, listeners: [{port: 1, protocol: http, services: [{name: a, hosts: [h]}, {name: b, hosts: [H]}]}]}", "the host H is given twice"},
+      {"{kind: http-route, name: r, rules: [{services: [a]}]}", "Parents is missing"},
+      {"{kind: http-route, name: r, parents: [e], rules: [{}]}", "Rules[0].Services is missing"},
+      {"{kind: http-route, name: r, parents: [e], rules: [{services: [a], matches: [{path: {value: /a}}]}]}", "Path needs a Value"},
+      {"{kind: http-route, name: r, parents: [e], rules: [{services: [a], matches: [{path: {match: regex, value: '('}}]}]}", "Rules[0].Matches: PathRegex"},
+      {"{kind: http-route, name: r, parents: [e], rules: [{services: [a], matches: [{query: [{match: suffix, name: q, value: x}]}]}]}", "QueryParam 'q'"},
+      {"{kind: http-route, name: r, parents: [e], rules: [{services: [a], matches: [{path: {match: regex, value: a}}], filters: {url_rewrite: {path: /}}}]}", "URLRewrite needs an exact path"},
+      {"{kind: http-route, name: r, parents: [e], rules: [{services: [a], filters: {retry_filter: {num_retries: 99}}}]}", "Rules[0].Filters.RetryFilter.NumRetries 99"},
+      {"{kind: http-route, name: r, parents: [e], rules: [{services: [{name: a, filters: {headers: [{set: {x-meshd-source: a}}]}}]}]}", "not for a route to change"},
+      {"{kind: tcp-route, name: r, parents: [e], services: [a, b]}", "has one service"},
+      {"{kind: service-router, name: r, parents: [e]}", "Parents belongs to a http-route"},
+  };
+  for (const auto& [entry, part] : cases) {
+    const std::string told = faults_of(entry);
+    CAPTURE(entry);
+    CAPTURE(told);
+    EXPECT(told.find(part) != std::string::npos);
+  }
+}
+
+TEST_CASE("a route needs a listener of its protocol") {
+  const auto refusal = [](std::string_view more) { return check_chains(with(std::string(kGateway) + std::string(more))).error().message; };
+  EXPECT_EQ(refusal("- {kind: http-route, name: r, parents: [other]}"), "the http-route r: there is no api-gateway other");
+  EXPECT_EQ(refusal("- {kind: http-route, name: r, parents: [{name: edge, section_name: db}]}"), "the http-route r: the api-gateway edge has no listener db of its protocol");
+  EXPECT_EQ(refusal("- {kind: tcp-route, name: a, parents: [edge], services: [x]}\n- {kind: tcp-route, name: b, parents: [edge], services: [y]}"),
+            "the tcp-route b: the listener db of edge has the tcp-route a, too");
+  EXPECT_EQ(refusal("- {kind: ingress-gateway, name: edge}"), "edge is either an api-gateway or an ingress-gateway");
+}
+
+TEST_CASE("what a gateway's host would have to hold counts against the limit of shares") {
+  const auto many = [](int count, std::string_view format) {
+    std::string out;
+    for (int n = 1; n <= count; ++n) out += fmt::format(fmt::runtime(format), n) + ", ";
+    return out;
+  };
+  const std::string router = fmt::format("- {{kind: service-router, name: web, routes: [{}]}}\n", many(256, "{{match: {{http: {{path_prefix: /{}}}}}}}"));
+  const auto ingress = [&](std::string_view service) { return with(router + fmt::format("- {{kind: ingress-gateway, name: edge, listeners: [{{port: 1, protocol: http, services: [{}]}}]}}", many(64, service))); };
+  EXPECT_FALSE(check_chains(ingress("{{name: web, hosts: [h{}], request_headers: {{set: {{a: b}}}}}}")).ok());
+  const Catalog shared = ingress("{{name: web, hosts: [h{}]}}");
+  REQUIRE(check_chains(shared).ok());
+  const auto sites = gateway_ports(shared, "edge").front().chain->sites();
+  EXPECT(sites.front().chain == sites.back().chain);
+  EXPECT_FALSE(check_chains(with(fmt::format("- {{kind: api-gateway, name: edge, listeners: [{}]}}\n- {{kind: http-route, name: r, parents: [edge], hostnames: [{}], rules: [{}]}}",
+                                             many(64, "{{name: l{0}, port: {0}, protocol: http}}"), many(16, "h{}"), many(17, "{{services: [s{}]}}")))).ok());
+}
+
+TEST_CASE("entries are read as Consul's client in Go writes them") {
+  const auto read = [](std::string_view text) { return from_json<ConfigEntry>(*parse_json(text), {.refuse_unknown = true, .allow_idle = true}); };
+  const auto route = read(R"({"Kind": "http-route", "Name": "r", "Parents": [{"Kind": "api-gateway", "Name": "edge", "SectionName": ""}], "Hostnames": null,
+    "Rules": [{"Filters": {"Headers": null, "URLRewrite": null, "RetryFilter": null, "TimeoutFilter": {"RequestTimeout": 5000000000, "IdleTimeout": 0}, "JWT": null},
+               "ResponseFilters": {"Headers": null}, "Matches": [{"Headers": null, "Method": "", "Path": {"Match": "prefix", "Value": "/"}, "Query": null}],
+               "Services": [{"Name": "web", "Weight": 1, "Filters": {"Headers": null}}]}], "CreateIndex": 0, "ModifyIndex": 0, "Status": {"Conditions": null}})");
+  REQUIRE(route.ok());
+  EXPECT(config_entry_faults(*route).empty());
+  EXPECT(route->rules[0].filters.timeout_filter.request_timeout == seconds(5));
+  // A token that nobody would ask for is no harmless field.
+  EXPECT_FALSE(read(R"({"Kind": "api-gateway", "Name": "e", "Listeners": [{"Name": "l", "Port": 1, "Default": {"JWT": {"Providers": [{"Name": "okta"}]}}}]})").ok());
+}
+
+}  // namespace mesh::model::gateway_test
