@@ -30,9 +30,9 @@
 #include "agent/server_client.h"
 #include "agent/view.h"
 #include "base/rng.h"
-#include "net/blocking_worker.h"
-#include "net/loop.h"
-#include "net/timer.h"
+#include "net/loop/blocking_worker.h"
+#include "net/loop/loop.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 

@@ -10,9 +10,9 @@
 #include "base/time.h"
 #include "model/routing/canary.h"
 #include "model/catalog/catalog.h"
-#include "net/loop.h"
-#include "net/rpc.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/rpc/rpc.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 

@@ -5,8 +5,8 @@
 #include "agent/record_file.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
-#include "net/blocking_worker.h"
-#include "net/loop.h"
+#include "net/loop/blocking_worker.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 namespace {

@@ -19,7 +19,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "model/catalog/catalog.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::net {
 class BlockingWorker;

@@ -1,7 +1,7 @@
 #include "agent/catalog_link.h"
 
 #include "base/telemetry/log.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 

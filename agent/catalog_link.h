@@ -14,7 +14,7 @@
 #include "agent/sync.h"
 #include "base/function.h"
 #include "base/rng.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 

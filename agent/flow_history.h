@@ -14,10 +14,10 @@
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
 #include "model/telemetry/flow.h"
-#include "net/blocking_worker.h"
-#include "net/loop.h"
-#include "net/rpc.h"
-#include "net/timer.h"
+#include "net/loop/blocking_worker.h"
+#include "net/loop/loop.h"
+#include "net/rpc/rpc.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 

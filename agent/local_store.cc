@@ -4,8 +4,8 @@
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
-#include "net/blocking_worker.h"
-#include "net/loop.h"
+#include "net/loop/blocking_worker.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 

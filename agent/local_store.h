@@ -20,7 +20,7 @@
 #include "base/schema/message.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::net {
 class BlockingWorker;

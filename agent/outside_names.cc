@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/telemetry/log.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 #include "net/mesh_range.h"
 
 namespace mesh::agent {

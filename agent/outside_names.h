@@ -15,8 +15,8 @@
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
-#include "net/resolver.h"
-#include "net/timer.h"
+#include "net/socket/resolver.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 

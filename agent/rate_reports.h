@@ -9,9 +9,9 @@
 #include "agent/proxy/cluster_rates.h"
 #include "base/telemetry/metrics.h"
 #include "model/catalog/catalog.h"
-#include "net/loop.h"
-#include "net/rpc.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/rpc/rpc.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 

@@ -4,7 +4,7 @@
 
 #include "base/telemetry/log.h"
 #include "base/mutant.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 

@@ -19,8 +19,8 @@
 #include "base/time.h"
 #include "model/catalog/catalog.h"
 #include "model/rpc/protocol.h"
-#include "net/rpc.h"
-#include "net/timer.h"
+#include "net/rpc/rpc.h"
+#include "net/loop/timer.h"
 
 namespace mesh::net {
 class Loop;

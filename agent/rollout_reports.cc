@@ -1,6 +1,6 @@
 #include "agent/rollout_reports.h"
 
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 

@@ -1,6 +1,6 @@
 #include "agent/server_channel.h"
 
-#include "net/rpc_tls.h"
+#include "net/rpc/rpc_tls.h"
 
 namespace mesh::agent {
 

@@ -1,5 +1,5 @@
 // The agent's RPC channel to the servers: one TLS connection to one of them, made again and elsewhere when it fails
-// (net/rpc_redial.h), under the agent's own identity. A loop that asks has a channel of its own.
+// (net/rpc/rpc_redial.h), under the agent's own identity. A loop that asks has a channel of its own.
 //
 // Thread: its loop. Errors while not connected: Unavailable with the reason, at once; ServerClient tries again until its
 // caller's deadline. Only a certificate of a server of our trust domain is talked to.
@@ -14,8 +14,8 @@
 #include "base/rng.h"
 #include "model/identity/spiffe.h"
 #include "net/address.h"
-#include "net/rpc.h"
-#include "net/rpc_redial.h"
+#include "net/rpc/rpc.h"
+#include "net/rpc/rpc_redial.h"
 
 namespace mesh::net {
 struct CertificateInfo;

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <optional>
 
-#include "net/loop.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 namespace {

@@ -27,7 +27,7 @@
 #include "model/acl/login.h"
 #include "model/rpc/protocol.h"
 #include "model/policy/rollout.h"
-#include "net/rpc.h"
+#include "net/rpc/rpc.h"
 
 namespace mesh::net {
 class Loop;

@@ -6,7 +6,7 @@
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
 #include "base/text/time_text.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/tls/identity.h"
 #include "net/tls/system_roots.h"
 

@@ -16,8 +16,8 @@
 #include "base/bytes.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
-#include "net/blocking_worker.h"
-#include "net/timer.h"
+#include "net/loop/blocking_worker.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 

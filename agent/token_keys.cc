@@ -8,7 +8,7 @@
 #include "base/text/base64.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 

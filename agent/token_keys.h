@@ -20,9 +20,9 @@
 #include "base/telemetry/metrics.h"
 #include "base/rng.h"
 #include "model/catalog/catalog.h"
-#include "net/blocking_worker.h"
-#include "net/document_fetch.h"
-#include "net/timer.h"
+#include "net/loop/blocking_worker.h"
+#include "net/http/document_fetch.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "base/telemetry/log.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 

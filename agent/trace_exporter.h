@@ -16,8 +16,8 @@
 #include "base/result.h"
 #include "base/rng.h"
 #include "net/http1/client.h"
-#include "net/reach.h"
-#include "net/timer.h"
+#include "net/socket/reach.h"
+#include "net/loop/timer.h"
 #include "net/url.h"
 
 namespace mesh::agent {

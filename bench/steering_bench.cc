@@ -21,8 +21,8 @@
 #include "base/os/file.h"
 #include "daemon/steer/nftables.h"
 #include "daemon/steer/sk_lookup.h"
-#include "net/socket_owner.h"
-#include "net/sockets.h"
+#include "net/host/socket_owner.h"
+#include "net/socket/sockets.h"
 
 namespace {
 

@@ -7,7 +7,7 @@
 #include <optional>
 
 #include "base/os/fd.h"
-#include "net/readable.h"
+#include "net/loop/readable.h"
 
 namespace mesh::cli {
 

@@ -13,8 +13,8 @@
 #include "cli/output.h"
 #include "model/rpc/protocol.h"
 #include "net/http1/client.h"
-#include "net/loop.h"
-#include "net/sockets.h"
+#include "net/loop/loop.h"
+#include "net/socket/sockets.h"
 
 namespace mesh::cli {
 namespace {

@@ -9,7 +9,7 @@
 #include "base/os/file.h"
 #include "cli/resolver_plan.h"
 #include "net/mesh_range.h"
-#include "net/resolv_conf.h"
+#include "net/host/resolv_conf.h"
 
 namespace mesh::cli {
 namespace {

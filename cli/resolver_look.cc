@@ -10,7 +10,7 @@
 
 #include "cli/program.h"
 #include "cli/resolver_files.h"
-#include "net/resolv_conf.h"
+#include "net/host/resolv_conf.h"
 
 namespace mesh::cli {
 namespace {

@@ -6,7 +6,7 @@
 #include <array>
 
 #include "net/mesh_range.h"
-#include "net/resolv_conf.h"
+#include "net/host/resolv_conf.h"
 
 namespace mesh::cli {
 namespace {

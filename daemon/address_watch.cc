@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "net/own_address.h"
+#include "net/host/own_address.h"
 
 namespace mesh::daemon {
 

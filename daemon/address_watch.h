@@ -9,7 +9,7 @@
 #include "base/function.h"
 #include "model/config/config.h"
 #include "net/address.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::daemon {
 

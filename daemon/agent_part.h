@@ -22,8 +22,8 @@
 #include "daemon/mesh_part.h"
 #include "daemon/server_discovery.h"
 #include "model/config/config.h"
-#include "net/loop.h"
-#include "net/rpc.h"
+#include "net/loop/loop.h"
+#include "net/rpc/rpc.h"
 
 namespace mesh::daemon {
 

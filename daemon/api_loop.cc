@@ -7,7 +7,7 @@
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
 #include "base/mailbox.h"
-#include "net/resolv_conf.h"
+#include "net/host/resolv_conf.h"
 
 namespace mesh::daemon {
 namespace {

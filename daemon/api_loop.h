@@ -18,8 +18,8 @@
 #include "daemon/loop_thread.h"
 #include "model/config/config.h"
 #include "net/http1/server.h"
-#include "net/rpc.h"
-#include "net/timer.h"
+#include "net/rpc/rpc.h"
+#include "net/loop/timer.h"
 #include "net/tls/handshake.h"
 
 namespace mesh::daemon {

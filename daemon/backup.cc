@@ -16,8 +16,8 @@
 #include "daemon/first_server_files.h"
 #include "daemon/gossip_peers.h"
 #include "daemon/host_config.h"
-#include "net/loop.h"
-#include "net/tcp.h"
+#include "net/loop/loop.h"
+#include "net/socket/tcp.h"
 #include "server/backup_restore.h"
 #include "server/leaf_plan.h"
 

@@ -1,9 +1,9 @@
 #include "daemon/caller_proof.h"
 
 #include "base/telemetry/log.h"
-#include "net/cgroup_tree.h"
-#include "net/original_destination.h"
-#include "net/tcp.h"
+#include "net/host/cgroup_tree.h"
+#include "net/host/original_destination.h"
+#include "net/socket/tcp.h"
 
 namespace mesh::daemon {
 

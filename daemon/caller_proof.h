@@ -10,8 +10,8 @@
 
 #include "agent/proxy/caller.h"
 #include "base/result.h"
-#include "net/loop.h"
-#include "net/socket_owner.h"
+#include "net/loop/loop.h"
+#include "net/host/socket_owner.h"
 
 namespace mesh::daemon {
 

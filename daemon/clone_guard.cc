@@ -11,9 +11,9 @@
 #include "daemon/gossip_peers.h"
 #include "gossip/driver.h"
 #include "model/cluster/gossip_keys.h"
-#include "net/crypto.h"
-#include "net/loop.h"
-#include "net/own_address.h"
+#include "net/crypto/crypto.h"
+#include "net/loop/loop.h"
+#include "net/host/own_address.h"
 
 namespace mesh::daemon {
 namespace {

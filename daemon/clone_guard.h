@@ -13,7 +13,7 @@
 #include "agent/identity/host_binding.h"
 #include "gossip/driver_query.h"
 #include "model/config/config.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::daemon {
 

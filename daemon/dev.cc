@@ -13,7 +13,7 @@
 #include "daemon/seed.h"
 #include "daemon/server_part.h"
 #include "net/address.h"
-#include "net/random_uuid.h"
+#include "net/crypto/random_uuid.h"
 #include "server/create_cluster.h"
 
 namespace mesh::daemon {

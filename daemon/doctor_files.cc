@@ -13,8 +13,8 @@
 #include "base/text/time_text.h"
 #include "daemon/https_files.h"
 #include "model/config/config_reload.h"
-#include "net/own_address.h"
-#include "net/port_owner.h"
+#include "net/host/own_address.h"
+#include "net/host/port_owner.h"
 
 namespace mesh::daemon {
 namespace {

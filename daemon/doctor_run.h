@@ -14,8 +14,8 @@
 #include "agent/http_api/call.h"
 #include "agent/proxy/proxy.h"
 #include "daemon/doctor_files.h"
-#include "net/blocking_worker.h"
-#include "net/timer.h"
+#include "net/loop/blocking_worker.h"
+#include "net/loop/timer.h"
 
 namespace mesh::daemon {
 

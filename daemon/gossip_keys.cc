@@ -5,7 +5,7 @@
 #include "base/telemetry/log.h"
 #include "gossip/driver_key.h"
 #include "model/cluster/gossip_keys.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::daemon {
 

@@ -12,8 +12,8 @@
 #include "agent/view.h"
 #include "base/function.h"
 #include "base/rng.h"
-#include "net/blocking_worker.h"
-#include "net/timer.h"
+#include "net/loop/blocking_worker.h"
+#include "net/loop/timer.h"
 
 namespace mesh::daemon {
 

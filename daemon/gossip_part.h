@@ -21,9 +21,9 @@
 #include "daemon/member_search.h"
 #include "gossip/driver.h"
 #include "model/config/config.h"
-#include "net/blocking_worker.h"
-#include "net/loop.h"
-#include "net/timer.h"
+#include "net/loop/blocking_worker.h"
+#include "net/loop/loop.h"
+#include "net/loop/timer.h"
 
 namespace mesh::daemon {
 

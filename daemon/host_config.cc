@@ -11,7 +11,7 @@
 #include "daemon/process.h"
 #include "model/names.h"
 #include "net/address.h"
-#include "net/own_address.h"
+#include "net/host/own_address.h"
 
 namespace mesh::daemon {
 namespace {

@@ -5,7 +5,7 @@
 #include "agent/tls_files.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 
 namespace mesh::daemon {
 

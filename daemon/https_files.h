@@ -8,8 +8,8 @@
 #include "base/bytes.h"
 #include "base/result.h"
 #include "model/config/config.h"
-#include "net/blocking_worker.h"
-#include "net/timer.h"
+#include "net/loop/blocking_worker.h"
+#include "net/loop/timer.h"
 #include "net/tls/handshake.h"
 
 namespace mesh::daemon {

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "base/os/thread.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::daemon {
 

@@ -35,8 +35,8 @@
 #include "daemon/registered_writer.h"
 #include "daemon/steer_client.h"
 #include "model/config/config.h"
-#include "net/loop.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/loop/timer.h"
 #include "net/tls/handshake.h"
 
 namespace mesh::daemon {

@@ -13,9 +13,9 @@
 #include "daemon/process_metrics.h"
 #include "daemon/seed.h"
 #include "model/config/config_reload.h"
-#include "net/kept_sockets.h"
-#include "net/p256.h"
-#include "net/sockets.h"
+#include "net/socket/kept_sockets.h"
+#include "net/crypto/p256.h"
+#include "net/socket/sockets.h"
 
 namespace mesh::daemon {
 

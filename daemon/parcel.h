@@ -14,7 +14,7 @@
 namespace mesh::daemon {
 
 struct Parcel {
-  std::vector<UniqueFd> sockets;  // net/kept_sockets.h
+  std::vector<UniqueFd> sockets;  // net/socket/kept_sockets.h
   std::vector<proxy::HandedConnection> connections;
 };
 

@@ -13,9 +13,9 @@
 #include "base/result.h"
 #include "daemon/notify.h"
 #include "model/config/config.h"
-#include "net/loop.h"
-#include "net/signal.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/loop/signal.h"
+#include "net/loop/timer.h"
 
 namespace mesh::daemon {
 

@@ -3,7 +3,7 @@
 #include "agent/exposure.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
-#include "net/cgroup_tree.h"
+#include "net/host/cgroup_tree.h"
 
 namespace mesh::daemon {
 

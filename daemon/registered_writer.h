@@ -7,9 +7,9 @@
 #include "agent/view.h"
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
-#include "net/blocking_worker.h"
-#include "net/loop.h"
-#include "net/timer.h"
+#include "net/loop/blocking_worker.h"
+#include "net/loop/loop.h"
+#include "net/loop/timer.h"
 
 namespace mesh::daemon {
 

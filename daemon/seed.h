@@ -2,7 +2,7 @@
 #pragma once
 
 #include "base/rng.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 
 namespace mesh::daemon {
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "base/telemetry/log.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::daemon {
 

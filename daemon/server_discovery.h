@@ -8,7 +8,7 @@
 
 #include "agent/identity/server_lookup.h"
 #include "base/rng.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::daemon {
 

@@ -12,7 +12,7 @@
 #include "agent/server_channel.h"
 #include "base/result.h"
 #include "base/rng.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::daemon {
 

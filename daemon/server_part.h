@@ -13,9 +13,9 @@
 #include "base/result.h"
 #include "daemon/loop_thread.h"
 #include "model/config/config.h"
-#include "net/rpc.h"
-#include "net/rpc_local.h"
-#include "net/rpc_tls.h"
+#include "net/rpc/rpc.h"
+#include "net/rpc/rpc_local.h"
+#include "net/rpc/rpc_tls.h"
 #include "server/peer.h"
 #include "server/server.h"
 

@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "base/telemetry/log.h"
-#include "net/own_address.h"
+#include "net/host/own_address.h"
 
 namespace mesh::daemon {
 namespace {

@@ -7,8 +7,8 @@
 
 #include "base/function.h"
 #include "base/time.h"
-#include "net/loop.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/loop/timer.h"
 
 namespace mesh::daemon {
 

@@ -8,9 +8,9 @@
 
 #include "base/os/descriptor_channel.h"
 #include "base/telemetry/log.h"
-#include "net/readable.h"
-#include "net/sockets.h"
-#include "net/timer.h"
+#include "net/loop/readable.h"
+#include "net/socket/sockets.h"
+#include "net/loop/timer.h"
 
 namespace mesh::daemon {
 

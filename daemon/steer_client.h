@@ -15,7 +15,7 @@
 #include "base/function.h"
 #include "base/time.h"
 #include "daemon/steering.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::net {
 class Readable;
@@ -42,7 +42,7 @@ class SteerClient {
  public:
   // The state changed; not called from inside hand_over(). Must not destroy the client.
   using OnChange = UniqueFunction<void(const SteerState& state)>;
-  // Answers to DNS questions over UDP must leave by this socket (net/udp.h: answer_through); a newer one replaces it.
+  // Answers to DNS questions over UDP must leave by this socket (net/socket/udp.h: answer_through); a newer one replaces it.
   using OnDnsAnswers = UniqueFunction<void(UniqueFd raw)>;
   // What egress policies of this host did.
   using OnEgress = UniqueFunction<void(const steer::EgressReport& report)>;

@@ -7,8 +7,8 @@
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "gossip/driver_key.h"
-#include "net/crypto.h"
-#include "net/loop.h"
+#include "net/crypto/crypto.h"
+#include "net/loop/loop.h"
 
 namespace mesh::gossip {
 namespace {

@@ -17,9 +17,9 @@
 #include "gossip/core.h"
 #include "gossip/driver_streams.h"
 #include "net/address.h"
-#include "net/tcp.h"
-#include "net/timer.h"
-#include "net/udp.h"
+#include "net/socket/tcp.h"
+#include "net/loop/timer.h"
+#include "net/socket/udp.h"
 
 namespace mesh::gossip {
 

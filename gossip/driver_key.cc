@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 
 namespace mesh::gossip {
 namespace {

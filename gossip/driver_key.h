@@ -1,4 +1,4 @@
-// A key of the pool, ready to seal packets with: AES-GCM of net/crypto.h. Any thread.
+// A key of the pool, ready to seal packets with: AES-GCM of net/crypto/crypto.h. Any thread.
 #pragma once
 
 #include <memory>

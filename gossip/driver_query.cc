@@ -1,7 +1,7 @@
 #include "gossip/driver_query.h"
 
 #include "gossip/driver.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 
 namespace mesh::gossip {
 namespace {

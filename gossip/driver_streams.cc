@@ -2,9 +2,9 @@
 
 #include <utility>
 
-#include "net/connect_error.h"
-#include "net/loop.h"
-#include "net/timer.h"
+#include "net/socket/connect_error.h"
+#include "net/loop/loop.h"
+#include "net/loop/timer.h"
 
 namespace mesh::gossip {
 

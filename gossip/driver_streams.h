@@ -11,7 +11,7 @@
 #include "gossip/envelope.h"
 #include "gossip/event.h"
 #include "net/address.h"
-#include "net/tcp.h"
+#include "net/socket/tcp.h"
 
 namespace mesh::net {
 class Loop;

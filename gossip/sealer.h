@@ -1,4 +1,4 @@
-// Authenticated encryption under one key, as gossip needs it. gossip/driver implements it with net/crypto.h; the
+// Authenticated encryption under one key, as gossip needs it. gossip/driver implements it with net/crypto/crypto.h; the
 // simulator with a keyed checksum. Immutable; any thread.
 #pragma once
 

@@ -17,7 +17,7 @@ if not llhttp.found()
   llhttp = declare_dependency(link_with: llhttp_lib, compile_args: llhttp_args)
 endif
 
-# AES-GCM for bytes: libipsec-mb where the machine's architecture has it, else nettle (net/gcm.h).
+# AES-GCM for bytes: libipsec-mb where the machine's architecture has it, else nettle (net/crypto/gcm.h).
 net_args = []
 net_crypto = [mbedtls, nettle, dependency('hogweed'), dependency('gmp')]
 if host_machine.cpu_family() == 'x86_64'
@@ -25,7 +25,7 @@ if host_machine.cpu_family() == 'x86_64'
   net_args += '-DMESH_HAVE_IPSEC_MB'
 endif
 
-# P-256 and SHA-256 for mbedTLS by nettle (net/p256.h): calls between two objects of mbedTLS's archives come to us.
+# P-256 and SHA-256 for mbedTLS by nettle (net/crypto/p256.h): calls between two objects of mbedTLS's archives come to us.
 net_link_args = []
 if get_option('p256') == 'nettle'
   net_args += '-DMESH_HAVE_NETTLE_P256'
@@ -34,22 +34,22 @@ if get_option('p256') == 'nettle'
   endforeach
 endif
 
-crypto_sources = files('crypto.cc', 'digest.cc', 'gcm.cc', 'gcm_ipsec_mb.cc', 'gcm_nettle.cc', 'key_set.cc', 'mbedtls.cc', 'p256.cc', 'passphrase_key.cc', 'sha256.cc', 'signature.cc',
+crypto_sources = files('crypto/crypto.cc', 'crypto/digest.cc', 'crypto/gcm.cc', 'crypto/gcm_ipsec_mb.cc', 'crypto/gcm_nettle.cc', 'crypto/key_set.cc', 'crypto/mbedtls.cc', 'crypto/p256.cc', 'crypto/passphrase_key.cc', 'crypto/sha256.cc', 'crypto/signature.cc',
   'tls/alert.cc', 'tls/certificate.cc', 'tls/client_hello.cc', 'tls/handshake.cc', 'tls/handshake_pool.cc', 'tls/handshake_schedule.cc', 'tls/identity.cc', 'tls/record.cc', 'tls/session.cc',
   'tls/signer.cc', 'tls/given_authority.cc', 'tls/system_roots.cc', 'tls/tickets.cc', 'tls/tls_objects.cc', 'tls/tls_stream.cc')
 
 net_kwargs = {'include_directories': root, 'implicit_include_directories': false, 'override_options': together,
   'cpp_pch': pch, 'cpp_args': net_args, 'dependencies': [base, libuv, liburing, llhttp, nghttp2, dependency('zlib')] + net_crypto}
 # A separate unit, because the simulator links its own loop instead.
-net_loop_lib = static_library('net_loop', 'loop.cc', 'timer_uv.cc', kwargs: net_kwargs)
+net_loop_lib = static_library('net_loop', 'loop/loop.cc', 'loop/timer_uv.cc', kwargs: net_kwargs)
 net_crypto_lib = static_library('net_crypto', crypto_sources, kwargs: net_kwargs)
 net_lib = static_library('net',
-  'address.cc', 'cgroup_tree.cc', 'connect.cc', 'document_fetch.cc', 'gunzip.cc', 'gzip.cc',
-  'tar.cc', 'handed_stream.cc', 'ip_network.cc', 'kept_sockets.cc', 'listener.cc', 'original_destination.cc', 'own_address.cc', 'port_owner.cc', 'reach.cc', 'readable.cc', 'resolv_conf.cc', 'resolver.cc',
-  'rpc.cc', 'rpc_dial.cc', 'rpc_grpc.cc', 'rpc_half.cc', 'rpc_http2_channel.cc', 'rpc_http2_listener.cc', 'rpc_local.cc',
-  'rpc_metrics.cc', 'rpc_redial.cc', 'rpc_tls.cc',
-  'send_batch.cc', 'signal.cc', 'socket_access.cc', 'socket_owner.cc', 'sockets.cc', 'stream.cc', 'stream_share.cc', 'tcp_limits.cc',
-  'packet_socket.cc', 'timer.cc', 'udp.cc', 'url.cc',
+  'address.cc', 'host/cgroup_tree.cc', 'socket/connect.cc', 'http/document_fetch.cc', 'http/gunzip.cc', 'http/gzip.cc',
+  'tar.cc', 'socket/handed_stream.cc', 'ip_network.cc', 'socket/kept_sockets.cc', 'socket/listener.cc', 'host/original_destination.cc', 'host/own_address.cc', 'host/port_owner.cc', 'socket/reach.cc', 'loop/readable.cc', 'host/resolv_conf.cc', 'socket/resolver.cc',
+  'rpc/rpc.cc', 'rpc/rpc_dial.cc', 'rpc/rpc_grpc.cc', 'rpc/rpc_half.cc', 'rpc/rpc_http2_channel.cc', 'rpc/rpc_http2_listener.cc', 'rpc/rpc_local.cc',
+  'rpc/rpc_metrics.cc', 'rpc/rpc_redial.cc', 'rpc/rpc_tls.cc',
+  'loop/send_batch.cc', 'loop/signal.cc', 'socket/socket_access.cc', 'host/socket_owner.cc', 'socket/sockets.cc', 'socket/stream.cc', 'socket/stream_share.cc', 'socket/tcp_limits.cc',
+  'socket/packet_socket.cc', 'loop/timer.cc', 'socket/udp.cc', 'url.cc',
   kwargs: net_kwargs)
 net_http_lib = static_library('net_http',
   'http/grpc_web.cc', 'http/headers.cc', 'http/http_any.cc', 'http/http1_client.cc', 'http/http1_server.cc', 'http/http1_stream.cc', 'http/http2.cc', 'http/pool.cc', 'http/websocket.cc',

@@ -4,7 +4,7 @@
 #include "model/names.h"
 #include "model/acl/permit.h"
 #include "model/rpc/protocol.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "server/members.h"
 
 namespace mesh::server {

@@ -19,7 +19,7 @@
 #include "model/cluster/member.h"
 #include "model/rpc/protocol.h"
 #include "model/acl/rights.h"
-#include "net/rpc.h"
+#include "net/rpc/rpc.h"
 #include "server/state.h"
 
 namespace mesh::server {

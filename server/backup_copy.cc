@@ -3,8 +3,8 @@
 
 #include "model/cluster/gossip_keys.h"
 #include "model/identity/spiffe.h"
-#include "net/crypto.h"
-#include "net/random_uuid.h"
+#include "net/crypto/crypto.h"
+#include "net/crypto/random_uuid.h"
 #include "server/apply.h"
 #include "server/backup_restore.h"
 #include "server/levels.h"

@@ -5,8 +5,8 @@
 
 #include "base/check.h"
 #include "base/hash.h"
-#include "net/crypto.h"
-#include "net/passphrase_key.h"
+#include "net/crypto/crypto.h"
+#include "net/crypto/passphrase_key.h"
 
 namespace mesh::server {
 

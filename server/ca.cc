@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/clock.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/tls/identity.h"
 #include "server/root.h"
 

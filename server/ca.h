@@ -15,7 +15,7 @@
 #include "base/function.h"
 #include "base/result.h"
 #include "model/rpc/command.h"
-#include "net/blocking_worker.h"
+#include "net/loop/blocking_worker.h"
 #include "net/tls/certificate.h"
 #include "server/ca_key.h"
 #include "server/leaf_plan.h"

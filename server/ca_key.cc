@@ -7,7 +7,7 @@
 #include "base/text/base64.h"
 #include "base/check.h"
 #include "base/os/file.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 
 namespace mesh::server {
 

@@ -15,7 +15,7 @@
 #include <string>
 
 #include "model/rpc/protocol.h"
-#include "net/rpc.h"
+#include "net/rpc/rpc.h"
 #include "server/leader_calls.h"
 #include "server/rpc_transport.h"
 #include "server/service_parts.h"

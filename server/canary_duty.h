@@ -12,8 +12,8 @@
 
 #include "base/telemetry/metrics.h"
 #include "model/routing/canary.h"
-#include "net/rpc.h"
-#include "net/timer.h"
+#include "net/rpc/rpc.h"
+#include "net/loop/timer.h"
 #include "server/canary_plan.h"
 #include "server/leader_calls.h"
 #include "server/service_parts.h"

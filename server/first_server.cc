@@ -1,6 +1,6 @@
 #include "server/first_server.h"
 
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/tls/certificate.h"
 #include "server/leaf_plan.h"
 

@@ -13,7 +13,7 @@
 
 #include "base/telemetry/metrics.h"
 #include "model/telemetry/flow.h"
-#include "net/rpc.h"
+#include "net/rpc/rpc.h"
 #include "server/leader_calls.h"
 #include "server/service_parts.h"
 

@@ -8,7 +8,7 @@
 #include <string>
 
 #include "base/telemetry/metrics.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 #include "server/node_health.h"
 #include "server/service_parts.h"
 

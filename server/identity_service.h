@@ -21,7 +21,7 @@
 #include "base/telemetry/metrics.h"
 #include "model/identity/join_ticket.h"
 #include "model/rpc/protocol.h"
-#include "net/rpc.h"
+#include "net/rpc/rpc.h"
 #include "server/late_refusals.h"
 #include "server/leader_calls.h"
 #include "server/service_parts.h"

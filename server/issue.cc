@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "model/routing/gateway.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "server/members.h"
 #include "server/server_status.h"
 #include "server/state_machine.h"

@@ -17,8 +17,8 @@
 #include <vector>
 
 #include "model/rpc/protocol.h"
-#include "net/rpc.h"
-#include "net/timer.h"
+#include "net/rpc/rpc.h"
+#include "net/loop/timer.h"
 #include "server/leader_calls.h"
 #include "server/service_parts.h"
 

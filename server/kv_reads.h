@@ -20,9 +20,9 @@
 #include "base/fair_quota.h"
 #include "base/time.h"
 #include "model/rpc/protocol.h"
-#include "net/loop.h"
-#include "net/rpc.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/rpc/rpc.h"
+#include "net/loop/timer.h"
 #include "server/state.h"
 
 namespace mesh::server {

@@ -11,9 +11,9 @@
 
 #include "base/result.h"
 #include "base/time.h"
-#include "net/loop.h"
-#include "net/rpc.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/rpc/rpc.h"
+#include "net/loop/timer.h"
 
 namespace mesh::server {
 

@@ -23,9 +23,9 @@
 
 #include "base/function.h"
 #include "model/rpc/protocol.h"
-#include "net/loop.h"
-#include "net/rpc.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/rpc/rpc.h"
+#include "net/loop/timer.h"
 #include "server/raft_host.h"
 #include "server/rpc_transport.h"
 

@@ -1,7 +1,7 @@
 #include "server/login_keys.h"
 
 #include "base/telemetry/log.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 #include "net/tls/system_roots.h"
 
 namespace mesh::server {

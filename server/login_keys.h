@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "model/acl/acl.h"
-#include "net/blocking_worker.h"
-#include "net/document_fetch.h"
-#include "net/key_set.h"
+#include "net/loop/blocking_worker.h"
+#include "net/http/document_fetch.h"
+#include "net/crypto/key_set.h"
 
 namespace mesh::server {
 

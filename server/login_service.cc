@@ -2,7 +2,7 @@
 
 #include "base/clock.h"
 #include "base/telemetry/log.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 #include "server/authorize.h"
 #include "server/validate.h"
 

@@ -5,7 +5,7 @@
 #include "base/bytes.h"
 #include "model/names.h"
 #include "model/rpc/protocol.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "server/agent_levels.h"
 #include "server/levels.h"
 

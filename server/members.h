@@ -6,7 +6,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "model/rpc/command.h"
-#include "net/rpc.h"
+#include "net/rpc/rpc.h"
 #include "raft/configuration.h"
 #include "server/state.h"
 

@@ -13,7 +13,7 @@
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 #include "server/membership_plan.h"
 #include "server/service_parts.h"
 

@@ -8,9 +8,9 @@
 #include <string>
 
 #include "base/rng.h"
-#include "net/loop.h"
-#include "net/rpc.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/rpc/rpc.h"
+#include "net/loop/timer.h"
 #include "server/identity.h"
 #include "server/state_machine.h"
 

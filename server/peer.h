@@ -4,7 +4,7 @@
 
 #include "base/result.h"
 #include "model/identity/spiffe.h"
-#include "net/rpc.h"
+#include "net/rpc/rpc.h"
 #include "net/tls/certificate.h"
 
 namespace mesh::server {

@@ -13,8 +13,8 @@
 #include <memory>
 #include <string>
 
-#include "net/loop.h"
-#include "net/rpc.h"
+#include "net/loop/loop.h"
+#include "net/rpc/rpc.h"
 #include "raft/configuration.h"
 #include "raft/message.h"
 #include "server/raft_metrics.h"

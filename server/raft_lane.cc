@@ -6,7 +6,7 @@
 
 #include "base/telemetry/log.h"
 #include "model/rpc/protocol.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::server {
 

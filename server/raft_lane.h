@@ -1,5 +1,5 @@
 // RaftLaneSender: one of the two ways by which Raft messages go to another server: a connection of its own, kept up
-// (net/rpc_redial.h), and on it one stream. The other server answers by lanes of its own.
+// (net/rpc/rpc_redial.h), and on it one stream. The other server answers by lanes of its own.
 //
 //   send -> [stream stands and has room] -> encoded, on its way
 //        -> [stream stands, no room] ----> queue, bounded in messages and bytes; over it: lost
@@ -16,9 +16,9 @@
 #include <string>
 
 #include "base/rng.h"
-#include "net/rpc.h"
-#include "net/rpc_redial.h"
-#include "net/timer.h"
+#include "net/rpc/rpc.h"
+#include "net/rpc/rpc_redial.h"
+#include "net/loop/timer.h"
 #include "raft/message.h"
 #include "server/raft_metrics.h"
 #include "server/raft_stream.h"

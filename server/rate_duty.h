@@ -9,7 +9,7 @@
 #include <string>
 
 #include "base/telemetry/metrics.h"
-#include "net/rpc.h"
+#include "net/rpc/rpc.h"
 #include "server/leader_calls.h"
 #include "server/rate_shares.h"
 #include "server/service_parts.h"

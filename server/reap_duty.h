@@ -4,7 +4,7 @@
 #pragma once
 
 #include "base/telemetry/metrics.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 #include "server/membership_duty.h"
 #include "server/reap_plan.h"
 #include "server/service_parts.h"

@@ -9,7 +9,7 @@
 #include "base/uuid.h"
 #include "model/rpc/command.h"
 #include "model/catalog/snapshot_file.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "server/identity.h"
 #include "server/offline_state.h"
 #include "server/raft_host.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/telemetry/log.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 #include "server/agent_levels.h"
 #include "server/authorize.h"
 #include "server/levels.h"

@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "base/text/time_text.h"
 #include "model/names.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/tls/certificate.h"
 #include "server/leaf_plan.h"
 

@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "model/rpc/protocol.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "server/levels.h"
 #include "server/members.h"
 #include "server/policy_change.h"

@@ -27,7 +27,7 @@
 #include <string>
 #include <vector>
 
-#include "net/rpc.h"
+#include "net/rpc/rpc.h"
 #include "server/authorize.h"
 #include "server/ca.h"
 #include "server/ca_service.h"

@@ -19,7 +19,7 @@
 
 #include "base/rng.h"
 #include "net/address.h"
-#include "net/rpc_dial.h"
+#include "net/rpc/rpc_dial.h"
 #include "server/raft_inbound.h"
 #include "server/raft_lane.h"
 #include "server/raft_metrics.h"

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/text/time_text.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 #include "server/saved_state.h"
 
 namespace mesh::server {

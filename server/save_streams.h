@@ -8,8 +8,8 @@
 #include <memory>
 
 #include "model/rpc/protocol.h"
-#include "net/loop.h"
-#include "net/rpc.h"
+#include "net/loop/loop.h"
+#include "net/rpc/rpc.h"
 #include "server/state.h"
 
 namespace mesh::server {

@@ -8,8 +8,8 @@
 
 #include "base/telemetry/metrics.h"
 #include "model/rpc/protocol.h"
-#include "net/rpc.h"
-#include "net/timer.h"
+#include "net/rpc/rpc.h"
+#include "net/loop/timer.h"
 #include "server/leader_calls.h"
 #include "server/service_parts.h"
 #include "server/session_timers.h"

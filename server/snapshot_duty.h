@@ -10,9 +10,9 @@
 
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
-#include "net/blocking_worker.h"
-#include "net/loop.h"
-#include "net/timer.h"
+#include "net/loop/blocking_worker.h"
+#include "net/loop/loop.h"
+#include "net/loop/timer.h"
 #include "server/raft_host.h"
 #include "server/snapshot_folder.h"
 #include "server/state_machine.h"

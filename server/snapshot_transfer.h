@@ -21,9 +21,9 @@
 #include "raft/event.h"
 #include "raft/state_machine.h"
 #include "raft/storage.h"
-#include "net/blocking_worker.h"
-#include "net/loop.h"
-#include "net/timer.h"
+#include "net/loop/blocking_worker.h"
+#include "net/loop/loop.h"
+#include "net/loop/timer.h"
 
 namespace mesh::server {
 

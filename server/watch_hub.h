@@ -19,9 +19,9 @@
 #include "base/time.h"
 #include "model/catalog/catalog.h"
 #include "model/rpc/protocol.h"
-#include "net/loop.h"
-#include "net/rpc.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/rpc/rpc.h"
+#include "net/loop/timer.h"
 
 namespace mesh::server {
 

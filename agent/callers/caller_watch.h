@@ -14,8 +14,8 @@
 #include "agent/local_state.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
-#include "net/blocking_worker.h"
-#include "net/timer.h"
+#include "net/loop/blocking_worker.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "net/own_address.h"
+#include "net/host/own_address.h"
 
 namespace mesh::agent {
 

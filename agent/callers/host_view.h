@@ -10,8 +10,8 @@
 
 #include "base/result.h"
 #include "base/time.h"
-#include "net/cgroup_tree.h"
-#include "net/socket_owner.h"
+#include "net/host/cgroup_tree.h"
+#include "net/host/socket_owner.h"
 
 namespace mesh::agent {
 

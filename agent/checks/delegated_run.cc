@@ -10,7 +10,7 @@
 #include "agent/checks/program_run.h"
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 namespace {

@@ -9,8 +9,8 @@
 #include <string>
 
 #include "agent/checks/run.h"
-#include "net/tcp.h"
-#include "net/timer.h"
+#include "net/socket/tcp.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 

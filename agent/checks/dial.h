@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "model/service/check.h"
-#include "net/reach.h"
-#include "net/timer.h"
+#include "net/socket/reach.h"
+#include "net/loop/timer.h"
 #include "net/tls/handshake.h"
 
 namespace mesh::agent {

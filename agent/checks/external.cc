@@ -5,7 +5,7 @@
 #include "base/hash.h"
 #include "base/telemetry/log.h"
 #include "base/text/utf8.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 

@@ -9,8 +9,8 @@
 
 #include "agent/checks/dial.h"
 #include "agent/checks/run.h"
-#include "net/rpc_http2.h"
-#include "net/timer.h"
+#include "net/rpc/rpc_http2.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 

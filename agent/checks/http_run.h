@@ -15,7 +15,7 @@
 #include "agent/checks/dial.h"
 #include "agent/checks/run.h"
 #include "net/http1/client.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 #include "net/url.h"
 
 namespace mesh::agent {

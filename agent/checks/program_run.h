@@ -14,8 +14,8 @@
 
 #include "agent/checks/run.h"
 #include "base/os/fd.h"
-#include "net/readable.h"
-#include "net/timer.h"
+#include "net/loop/readable.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 

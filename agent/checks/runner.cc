@@ -12,8 +12,8 @@
 #include "agent/checks/udp_run.h"
 #include "base/clock.h"
 #include "base/text/time_text.h"
-#include "net/loop.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 namespace {

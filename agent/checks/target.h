@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "base/result.h"
-#include "net/reach.h"
+#include "net/socket/reach.h"
 #include "net/url.h"
 
 namespace mesh::agent {

@@ -6,7 +6,7 @@
 
 #include "agent/checks/target.h"
 #include "base/os/file.h"
-#include "net/sockets.h"
+#include "net/socket/sockets.h"
 
 namespace mesh::agent {
 

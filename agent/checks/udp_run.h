@@ -8,9 +8,9 @@
 
 #include "agent/checks/run.h"
 #include "base/os/fd.h"
-#include "net/readable.h"
-#include "net/resolver.h"
-#include "net/timer.h"
+#include "net/loop/readable.h"
+#include "net/socket/resolver.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 

@@ -2,7 +2,7 @@
 
 #include "agent/dns/relay.h"
 #include "base/telemetry/log.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::dns {
 namespace {

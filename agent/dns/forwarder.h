@@ -31,7 +31,7 @@
 #include "base/time.h"
 #include "model/config/config.h"
 #include "net/address.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::net {
 class Loop;

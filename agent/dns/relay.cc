@@ -1,8 +1,8 @@
 #include "agent/dns/relay.h"
 
 #include "agent/dns/forwarder.h"
-#include "net/crypto.h"
-#include "net/loop.h"
+#include "net/crypto/crypto.h"
+#include "net/loop/loop.h"
 
 namespace mesh::dns {
 namespace {

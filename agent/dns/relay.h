@@ -12,9 +12,9 @@
 #include "base/function.h"
 #include "base/result.h"
 #include "net/address.h"
-#include "net/tcp.h"
-#include "net/timer.h"
-#include "net/udp.h"
+#include "net/socket/tcp.h"
+#include "net/loop/timer.h"
+#include "net/socket/udp.h"
 
 namespace mesh::dns {
 

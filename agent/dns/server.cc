@@ -7,12 +7,12 @@
 #include "agent/dns/alias.h"
 #include "agent/dns/tcp_session.h"
 #include "base/telemetry/log.h"
-#include "net/kept_sockets.h"
-#include "net/loop.h"
+#include "net/socket/kept_sockets.h"
+#include "net/loop/loop.h"
 #include "net/mesh_range.h"
-#include "net/resolv_conf.h"
-#include "net/tcp.h"
-#include "net/udp.h"
+#include "net/host/resolv_conf.h"
+#include "net/socket/tcp.h"
+#include "net/socket/udp.h"
 
 namespace mesh::dns {
 namespace {

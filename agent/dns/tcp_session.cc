@@ -1,7 +1,7 @@
 #include "agent/dns/tcp_session.h"
 
 #include "agent/dns/server.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::dns {
 namespace {

@@ -5,8 +5,8 @@
 #include <memory>
 
 #include "base/bytes.h"
-#include "net/tcp.h"
-#include "net/timer.h"
+#include "net/socket/tcp.h"
+#include "net/loop/timer.h"
 
 namespace mesh::dns {
 

@@ -10,7 +10,7 @@
 #include "base/time.h"
 #include "model/service/service.h"
 #include "net/address.h"
-#include "net/port_owner.h"
+#include "net/host/port_owner.h"
 
 namespace mesh::agent {
 

@@ -9,7 +9,7 @@
 #include "agent/identity/join.h"
 #include "base/text/time_text.h"
 #include "model/rpc/protocol.h"
-#include "net/resolv_conf.h"
+#include "net/host/resolv_conf.h"
 
 namespace mesh::agent {
 namespace {

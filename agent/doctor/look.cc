@@ -15,8 +15,8 @@
 #include "agent/doctor/findings.h"
 #include "base/clock.h"
 #include "base/os/file.h"
-#include "net/resolv_conf.h"
-#include "net/socket_owner.h"
+#include "net/host/resolv_conf.h"
+#include "net/host/socket_owner.h"
 
 namespace mesh::agent {
 namespace {

@@ -11,8 +11,8 @@
 #include "base/clock.h"
 #include "base/schema/wire.h"
 #include "gossip/envelope.h"
-#include "net/crypto.h"
-#include "net/sockets.h"
+#include "net/crypto/crypto.h"
+#include "net/socket/sockets.h"
 
 namespace mesh::agent::doctor {
 namespace {

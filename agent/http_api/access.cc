@@ -8,7 +8,7 @@
 #include "base/telemetry/log.h"
 #include "base/text/time_text.h"
 #include "model/identity/join_ticket.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/ip_network.h"
 
 namespace mesh::agent {

@@ -10,7 +10,7 @@
 #include "base/hash.h"
 #include "model/acl/login.h"
 #include "model/names.h"
-#include "net/random_uuid.h"
+#include "net/crypto/random_uuid.h"
 
 namespace mesh::agent {
 namespace {

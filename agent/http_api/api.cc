@@ -8,7 +8,7 @@
 #include "base/telemetry/log.h"
 #include "base/near_miss.h"
 #include "model/catalog/snapshot_file.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 namespace {

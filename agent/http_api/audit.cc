@@ -1,7 +1,7 @@
 #include "agent/http_api/audit.h"
 
 #include "base/clock.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 
 namespace mesh::agent {
 namespace {

@@ -6,7 +6,7 @@
 #include "base/text/time_text.h"
 #include "model/acl/permit.h"
 #include "model/rpc/protocol.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 namespace {

@@ -1,6 +1,6 @@
 #include "agent/http_api/catch_up.h"
 
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 

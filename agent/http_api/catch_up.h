@@ -7,7 +7,7 @@
 
 #include "agent/view.h"
 #include "base/function.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 

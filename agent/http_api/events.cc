@@ -5,7 +5,7 @@
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/user_events.h"
-#include "net/random_uuid.h"
+#include "net/crypto/random_uuid.h"
 
 namespace mesh::agent {
 namespace {

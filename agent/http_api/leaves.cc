@@ -1,7 +1,7 @@
 #include "agent/http_api/leaves.h"
 
-#include "net/crypto.h"
-#include "net/loop.h"
+#include "net/crypto/crypto.h"
+#include "net/loop/loop.h"
 #include "net/tls/certificate.h"
 
 namespace mesh::agent {

@@ -12,7 +12,7 @@
 
 #include "agent/server_client.h"
 #include "agent/view.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 

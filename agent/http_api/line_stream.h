@@ -8,7 +8,7 @@
 #include "agent/http_api/call.h"
 #include "agent/http_api/transfers.h"
 #include "base/function.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 

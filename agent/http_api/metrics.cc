@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "base/telemetry/log_watch.h"
 #include "base/text/time_text.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 namespace {

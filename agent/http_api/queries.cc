@@ -5,7 +5,7 @@
 #include "agent/http_api/shapes.h"
 #include "base/rng.h"
 #include "model/catalog/discovery.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 
 namespace mesh::agent {
 namespace {

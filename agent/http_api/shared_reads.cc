@@ -9,7 +9,7 @@
 #include "agent/http_api/reading.h"
 #include "agent/http_api/shapes.h"
 #include "base/mutant.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 namespace {

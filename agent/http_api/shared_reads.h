@@ -32,7 +32,7 @@
 #include "base/telemetry/metrics.h"
 #include "base/rng.h"
 #include "net/http1/message.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::agent {
 

@@ -5,7 +5,7 @@
 #include "agent/http_api/routes.h"
 #include "agent/http_api/snapshot_archive.h"
 #include "model/catalog/snapshot_file.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 
 namespace mesh::agent {
 namespace {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/tar.h"
 
 namespace mesh::agent {

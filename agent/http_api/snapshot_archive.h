@@ -6,9 +6,9 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
-#include "net/digest.h"
-#include "net/gunzip.h"
-#include "net/gzip.h"
+#include "net/crypto/digest.h"
+#include "net/http/gunzip.h"
+#include "net/http/gzip.h"
 
 namespace mesh::agent {
 

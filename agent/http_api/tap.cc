@@ -3,7 +3,7 @@
 #include "agent/http_api/routes.h"
 #include "base/text/time_text.h"
 #include "model/names.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 namespace {

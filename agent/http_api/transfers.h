@@ -6,7 +6,7 @@
 #include <list>
 #include <memory>
 
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 

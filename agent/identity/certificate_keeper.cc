@@ -11,9 +11,9 @@
 #include "base/telemetry/log.h"
 #include "model/routing/gateway.h"
 #include "model/names.h"
-#include "net/blocking_worker.h"
-#include "net/crypto.h"
-#include "net/loop.h"
+#include "net/loop/blocking_worker.h"
+#include "net/crypto/crypto.h"
+#include "net/loop/loop.h"
 #include "net/tls/certificate.h"
 
 namespace mesh::agent {

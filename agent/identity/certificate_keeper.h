@@ -42,7 +42,7 @@
 #include "base/telemetry/metrics.h"
 #include "base/rng.h"
 #include "model/rpc/protocol.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::net {
 class BlockingWorker;

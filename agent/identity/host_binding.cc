@@ -11,9 +11,9 @@
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
-#include "net/crypto.h"
-#include "net/own_address.h"
-#include "net/sockets.h"
+#include "net/crypto/crypto.h"
+#include "net/host/own_address.h"
+#include "net/socket/sockets.h"
 
 namespace mesh::agent {
 

@@ -8,8 +8,8 @@
 #include "base/telemetry/log.h"
 #include "base/text/time_text.h"
 #include "model/rpc/protocol.h"
-#include "net/crypto.h"
-#include "net/random_uuid.h"
+#include "net/crypto/crypto.h"
+#include "net/crypto/random_uuid.h"
 #include "net/tls/certificate.h"
 
 namespace mesh::agent {

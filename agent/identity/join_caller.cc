@@ -6,9 +6,9 @@
 #include "base/clock.h"
 #include "model/rpc/protocol.h"
 #include "model/identity/spiffe.h"
-#include "net/loop.h"
-#include "net/rpc_http2.h"
-#include "net/rpc_tls.h"
+#include "net/loop/loop.h"
+#include "net/rpc/rpc_http2.h"
+#include "net/rpc/rpc_tls.h"
 
 namespace mesh::agent {
 namespace {

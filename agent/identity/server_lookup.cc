@@ -5,7 +5,7 @@
 #include <sstream>
 
 #include "model/config/config.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::agent {
 namespace {

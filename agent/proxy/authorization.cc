@@ -8,7 +8,7 @@
 #include "agent/proxy/worker.h"
 #include "base/text/time_text.h"
 #include "model/routing/config_entry.h"
-#include "net/rpc_grpc.h"
+#include "net/rpc/rpc_grpc.h"
 
 namespace mesh::proxy {
 

@@ -17,7 +17,7 @@
 #include "agent/proxy/connection.h"
 #include "model/policy/ext_authz.h"
 #include "net/http/stream.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::proxy {
 

@@ -4,7 +4,7 @@
 //   connections     ConnectionBudget: as many as the service may have, less a reserve for others;
 //                   those that are being set up likewise (Worker)
 //   waiting bytes   PartyShares: as many as it leaves free; beyond that it goes at its readers' pace
-//   a loop's turn   PartyShares: see net/stream_share.h
+//   a loop's turn   PartyShares: see net/socket/stream_share.h
 //   handshakes      parties take turns: see net/tls/handshake_schedule.h
 //
 // The last three refuse nothing: they make those wait that ask for much.
@@ -18,7 +18,7 @@
 
 #include "base/monitor.h"
 #include "base/result.h"
-#include "net/stream_share.h"
+#include "net/socket/stream_share.h"
 
 namespace mesh::proxy {
 

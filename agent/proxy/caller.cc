@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "net/tcp.h"
+#include "net/socket/tcp.h"
 
 namespace mesh::proxy {
 

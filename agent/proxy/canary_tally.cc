@@ -3,7 +3,7 @@
 #include <optional>
 
 #include "agent/proxy/http_call.h"
-#include "net/rpc_grpc.h"
+#include "net/rpc/rpc_grpc.h"
 
 namespace mesh::proxy {
 

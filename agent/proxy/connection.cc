@@ -6,7 +6,7 @@
 #include "agent/proxy/http_calls.h"
 #include "agent/proxy/worker.h"
 #include "base/telemetry/log.h"
-#include "net/tcp_limits.h"
+#include "net/socket/tcp_limits.h"
 
 namespace mesh::proxy {
 

@@ -24,7 +24,7 @@
 #include "model/policy/authorize.h"
 #include "model/telemetry/connection.h"
 #include "model/service/service.h"
-#include "net/byte_stream.h"
+#include "net/socket/byte_stream.h"
 
 namespace mesh::proxy {
 

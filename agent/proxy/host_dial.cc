@@ -3,7 +3,7 @@
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "model/identity/spiffe.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 #include "net/tls/tls_stream.h"
 
 namespace mesh::proxy {

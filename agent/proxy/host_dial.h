@@ -11,7 +11,7 @@
 #include "agent/proxy/snapshot.h"
 #include "base/function.h"
 #include "model/reason_code.h"
-#include "net/tcp.h"
+#include "net/socket/tcp.h"
 #include "net/tls/handshake.h"
 
 namespace mesh::proxy {

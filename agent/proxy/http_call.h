@@ -28,7 +28,7 @@
 #include "agent/proxy/request_terms.h"
 #include "agent/proxy/sticky.h"
 #include "net/http/stream.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::proxy {
 

@@ -21,7 +21,7 @@
 #include "net/http/headers.h"
 #include "net/http/websocket.h"
 #include "net/http2/time_headers.h"
-#include "net/rpc_grpc.h"
+#include "net/rpc/rpc_grpc.h"
 
 namespace mesh::proxy {
 

@@ -11,7 +11,7 @@
 
 #include "agent/proxy/http_call.h"
 #include "net/http/stream.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::proxy {
 

@@ -14,7 +14,7 @@
 #include "base/clock.h"
 #include "net/http/pool.h"
 #include "net/http1/writer.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::proxy {
 

@@ -8,7 +8,7 @@
 #include "agent/proxy/authorization.h"
 #include "agent/proxy/http_call.h"
 #include "net/http/grpc_web.h"
-#include "net/rpc_grpc.h"
+#include "net/rpc/rpc_grpc.h"
 
 namespace mesh::proxy {
 

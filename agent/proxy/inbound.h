@@ -12,8 +12,8 @@
 #include "agent/proxy/preface.h"
 #include "agent/proxy/probe/responder.h"
 #include "agent/proxy/program_dial.h"
-#include "net/tcp.h"
-#include "net/timer.h"
+#include "net/socket/tcp.h"
+#include "net/loop/timer.h"
 #include "net/tls/handshake.h"
 
 namespace mesh::proxy {

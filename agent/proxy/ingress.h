@@ -15,8 +15,8 @@
 
 #include "agent/proxy/connection.h"
 #include "agent/proxy/forwarded.h"
-#include "net/tcp.h"
-#include "net/timer.h"
+#include "net/socket/tcp.h"
+#include "net/loop/timer.h"
 #include "net/tls/alert.h"
 #include "net/tls/handshake.h"
 

@@ -7,7 +7,7 @@
 #include <optional>
 
 #include "base/bytes.h"
-#include "net/rpc_grpc.h"
+#include "net/rpc/rpc_grpc.h"
 
 namespace mesh::proxy {
 

@@ -6,8 +6,8 @@
 #include "agent/proxy/worker.h"
 #include "base/telemetry/log.h"
 #include "net/ip_network.h"
-#include "net/original_destination.h"
-#include "net/tcp_limits.h"
+#include "net/host/original_destination.h"
+#include "net/socket/tcp_limits.h"
 
 namespace mesh::proxy {
 

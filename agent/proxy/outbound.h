@@ -17,7 +17,7 @@
 #include "agent/proxy/ingress.h"
 #include "agent/proxy/program_dial.h"
 #include "agent/proxy/remote_dial.h"
-#include "net/tcp.h"
+#include "net/socket/tcp.h"
 
 namespace mesh::proxy {
 

@@ -15,9 +15,9 @@
 #include "agent/proxy/snapshot.h"
 #include "base/function.h"
 #include "model/reason_code.h"
-#include "net/byte_stream.h"
-#include "net/tcp.h"
-#include "net/timer.h"
+#include "net/socket/byte_stream.h"
+#include "net/socket/tcp.h"
+#include "net/loop/timer.h"
 #include "net/tls/handshake.h"
 
 namespace mesh::proxy {

@@ -5,7 +5,7 @@
 #include "agent/proxy/handed_connection.h"
 #include "agent/proxy/worker.h"
 #include "base/clock.h"
-#include "net/kept_sockets.h"
+#include "net/socket/kept_sockets.h"
 
 namespace mesh::proxy {
 

@@ -17,7 +17,7 @@
 // while idle; at most kRelayHighMarkBytes and one read (62,500 B) per direction while the reader is slow.
 // Per chunk of bytes in steady state: one read and one write system call, no copy on plain legs (the loop's shared read
 // buffer goes straight to writev), one AEAD pass each on TLS legs, no allocation unless the socket would block. A small chunk
-// is copied and shares its write with others (net/send_batch.h).
+// is copied and shares its write with others (net/loop/send_batch.h).
 // Per connection: route by one hash look-up; same host: accept, connect, 2 closes; between hosts: the handshake (its signatures
 // on the pool) and one extra record each way, no extra round trip for programs that speak first.
 #pragma once
@@ -41,7 +41,7 @@
 #include "base/time.h"
 #include "model/routing/canary.h"
 #include "model/telemetry/connection.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::net {
 class HandshakePool;

@@ -1,6 +1,6 @@
 #include "agent/proxy/refusals.h"
 
-#include "net/tcp_limits.h"
+#include "net/socket/tcp_limits.h"
 
 namespace mesh::proxy {
 

@@ -8,8 +8,8 @@
 #include <memory>
 
 #include "base/time.h"
-#include "net/byte_stream.h"
-#include "net/timer.h"
+#include "net/socket/byte_stream.h"
+#include "net/loop/timer.h"
 
 namespace mesh::proxy {
 

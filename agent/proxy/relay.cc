@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "net/tcp_limits.h"
+#include "net/socket/tcp_limits.h"
 
 namespace mesh::proxy {
 

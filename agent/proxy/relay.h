@@ -28,8 +28,8 @@
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
 #include "model/reason_code.h"
-#include "net/byte_stream.h"
-#include "net/timer.h"
+#include "net/socket/byte_stream.h"
+#include "net/loop/timer.h"
 
 namespace mesh::proxy {
 

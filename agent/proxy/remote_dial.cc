@@ -1,6 +1,6 @@
 #include "agent/proxy/remote_dial.h"
 
-#include "net/loop.h"
+#include "net/loop/loop.h"
 #include "net/tls/tls_stream.h"
 
 namespace mesh::proxy {

@@ -11,8 +11,8 @@
 #include "agent/proxy/peer.h"
 #include "agent/proxy/preface.h"
 #include "base/bytes.h"
-#include "net/byte_stream.h"
-#include "net/timer.h"
+#include "net/socket/byte_stream.h"
+#include "net/loop/timer.h"
 
 namespace mesh::proxy {
 

@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "net/http/grpc_web.h"
-#include "net/rpc_grpc.h"
+#include "net/rpc/rpc_grpc.h"
 
 namespace mesh::proxy {
 

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/time.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::proxy {
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::proxy {
 

@@ -9,7 +9,7 @@
 #include <optional>
 
 #include "net/http/stream.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::proxy {
 

@@ -32,7 +32,7 @@
 #include "model/service/service.h"
 #include "net/address.h"
 #include "net/ip_network.h"
-#include "net/socket_access.h"
+#include "net/socket/socket_access.h"
 #include "net/tls/grace.h"
 
 namespace mesh::net {

@@ -6,8 +6,8 @@
 #include "agent/proxy/http_call.h"
 #include "base/text/base64.h"
 #include "base/clock.h"
-#include "net/crypto.h"
-#include "net/rpc_grpc.h"
+#include "net/crypto/crypto.h"
+#include "net/rpc/rpc_grpc.h"
 
 namespace mesh::proxy {
 

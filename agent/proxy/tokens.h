@@ -1,5 +1,5 @@
 // Tokens of requests (JSON Web Tokens) on the host of the called program: where they stand, whether a jwt-provider has signed them, and
-// what the program gets to see. How they are read is base/text/jwt.h, signatures are net/key_set.h. An API key is a token, too: its claim
+// what the program gets to see. How they are read is base/text/jwt.h, signatures are net/crypto/key_set.h. An API key is a token, too: its claim
 // "sub" is the consumer that has it.
 //
 // A good token is remembered until other keys or providers come, so that it costs the next request a look-up; it is looked at whether it
@@ -22,7 +22,7 @@
 #include "model/names.h"
 #include "model/routing/route_chain.h"
 #include "net/http1/message.h"
-#include "net/key_set.h"
+#include "net/crypto/key_set.h"
 
 namespace mesh::proxy {
 

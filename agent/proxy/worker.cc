@@ -4,7 +4,7 @@
 #include "agent/proxy/outbound.h"
 #include "base/telemetry/log.h"
 #include "net/ip_network.h"
-#include "net/original_destination.h"
+#include "net/host/original_destination.h"
 #include "net/tls/handshake.h"
 
 namespace mesh::proxy {

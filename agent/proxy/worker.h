@@ -29,9 +29,9 @@
 #include "agent/proxy/taps.h"
 #include "agent/proxy/tokens.h"
 #include "base/rng.h"
-#include "net/loop.h"
-#include "net/tcp.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/socket/tcp.h"
+#include "net/loop/timer.h"
 
 namespace mesh::proxy {
 

@@ -1,5 +1,5 @@
 // JSON Web Tokens (RFC 7519, in the compact form of RFC 7515) and key sets (RFC 7517) as text: read strictly, and judged but for the
-// signature, which needs cryptography (net/key_set.h). Pure; any thread.
+// signature, which needs cryptography (net/crypto/key_set.h). Pure; any thread.
 //
 // What is refused, by RFC 8725: "none" and every algorithm with a shared secret; an algorithm that is not that of the key; a name that
 // comes twice in one object; extensions that must be understood (`crit`); base64url with padding, line breaks or spare bits. Keys that a

@@ -10,7 +10,7 @@
 #include "cli/self.h"
 #include "model/names.h"
 #include "net/mesh_range.h"
-#include "net/sockets.h"
+#include "net/socket/sockets.h"
 
 namespace mesh::cli {
 namespace {

@@ -9,7 +9,7 @@
 #include <string>
 
 #include "base/os/fd.h"
-#include "net/sockets.h"
+#include "net/socket/sockets.h"
 
 namespace mesh::cli {
 namespace {

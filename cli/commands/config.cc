@@ -11,7 +11,7 @@
 #include "model/config/config.h"
 #include "model/config/consul_config.h"
 #include "model/names.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 
 namespace mesh::cli {
 namespace {

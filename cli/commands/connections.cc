@@ -11,7 +11,7 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/telemetry/connection.h"
-#include "net/cgroup_tree.h"
+#include "net/host/cgroup_tree.h"
 
 namespace mesh::cli {
 namespace {

@@ -17,7 +17,7 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/telemetry/finding.h"
-#include "net/gzip.h"
+#include "net/http/gzip.h"
 #include "net/tar.h"
 
 namespace mesh::cli {

@@ -16,7 +16,7 @@
 #include "model/config/config.h"
 #include "net/address.h"
 #include "net/mesh_range.h"
-#include "net/resolv_conf.h"
+#include "net/host/resolv_conf.h"
 
 namespace mesh::cli {
 namespace {

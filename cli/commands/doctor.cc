@@ -13,8 +13,8 @@
 #include "cli/stopped_agent.h"
 #include "model/config/config.h"
 #include "model/telemetry/finding.h"
-#include "net/own_address.h"
-#include "net/port_owner.h"
+#include "net/host/own_address.h"
+#include "net/host/port_owner.h"
 
 namespace mesh::cli {
 namespace {

@@ -3,7 +3,7 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/cluster/gossip_keys.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 
 namespace mesh::cli {
 namespace {

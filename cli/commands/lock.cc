@@ -11,9 +11,9 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "net/http1/client.h"
-#include "net/loop.h"
-#include "net/signal.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/loop/signal.h"
+#include "net/loop/timer.h"
 
 namespace mesh::cli {
 namespace {

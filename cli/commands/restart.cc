@@ -10,7 +10,7 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/config/config.h"
-#include "net/packet_socket.h"
+#include "net/socket/packet_socket.h"
 
 namespace mesh::cli {
 namespace {

@@ -13,7 +13,7 @@
 #include "cli/child.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::cli {
 

@@ -11,7 +11,7 @@
 #include "agent/proxy/handed_connection.h"
 #include "daemon/replace/drain_policy.h"
 #include "daemon/replace/protocol.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::daemon {
 

@@ -11,7 +11,7 @@
 #include "agent/proxy/proxy.h"
 #include "daemon/replace/policy_export.h"
 #include "daemon/replace/protocol.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::daemon {
 

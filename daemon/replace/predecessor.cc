@@ -11,7 +11,7 @@
 #include "daemon/https_files.h"
 #include "daemon/memory_file.h"
 #include "daemon/parcel.h"
-#include "net/kept_sockets.h"
+#include "net/socket/kept_sockets.h"
 
 namespace mesh::daemon {
 

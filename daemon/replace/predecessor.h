@@ -22,7 +22,7 @@ class Predecessor {
   [[nodiscard]] const PredecessorInfo& info() const { return info_; }
 
   // Checks what can be checked while the predecessor still runs. Then blocks until it has released the data
-  // directory, and makes its listening sockets available (net/kept_sockets.h).
+  // directory, and makes its listening sockets available (net/socket/kept_sockets.h).
   [[nodiscard]] Status take_over(const model::Config& config);
   // Blocks until the predecessor has stopped gossiping.
   [[nodiscard]] Status report_loaded();

@@ -8,7 +8,7 @@
 #include "base/schema/message.h"
 #include "model/cluster/restart.h"
 #include "model/catalog/tables.h"
-#include "net/packet_socket.h"
+#include "net/socket/packet_socket.h"
 
 namespace mesh::daemon {
 

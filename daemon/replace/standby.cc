@@ -3,7 +3,7 @@
 #include "base/telemetry/log.h"
 #include "daemon/gossip_part.h"
 #include "daemon/seed.h"
-#include "net/kept_sockets.h"
+#include "net/socket/kept_sockets.h"
 
 namespace mesh::daemon {
 

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "daemon/replace/protocol.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::daemon {
 

@@ -11,7 +11,7 @@
 #include "daemon/steer/nft_egress.h"
 #include "daemon/steer/nft_exposure.h"
 #include "net/address.h"
-#include "net/original_destination.h"
+#include "net/host/original_destination.h"
 
 namespace mesh::steer {
 

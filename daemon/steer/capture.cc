@@ -19,7 +19,7 @@
 #include "daemon/steer/nft_egress.h"
 #include "daemon/steer/nftables.h"
 #include "daemon/steer/sk_lookup.h"
-#include "net/resolv_conf.h"
+#include "net/host/resolv_conf.h"
 
 namespace mesh::steer {
 

@@ -14,7 +14,7 @@
 #include "daemon/steer/capture_list.h"
 #include "daemon/steer/capture_programs.h"
 #include "daemon/steer/saved_state.h"
-#include "net/cgroup_tree.h"
+#include "net/host/cgroup_tree.h"
 
 namespace mesh::steer {
 

@@ -21,7 +21,7 @@
 #include "daemon/steer/built_in.h"
 #include "daemon/steer/checks.h"
 #include "daemon/steer/egress_guard.h"
-#include "net/sockets.h"
+#include "net/socket/sockets.h"
 
 namespace mesh::steer {
 

@@ -14,7 +14,7 @@
 #include "agent/registered.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
-#include "net/resolv_conf.h"
+#include "net/host/resolv_conf.h"
 
 namespace mesh::steer {
 

@@ -5,7 +5,7 @@
 
 #include <cerrno>
 
-#include "net/sockets.h"
+#include "net/socket/sockets.h"
 
 namespace mesh::steer {
 

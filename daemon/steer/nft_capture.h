@@ -8,7 +8,7 @@
 #include "base/os/fd.h"
 #include "base/result.h"
 #include "daemon/steer/capture_programs.h"
-#include "net/cgroup_tree.h"
+#include "net/host/cgroup_tree.h"
 
 namespace mesh::steer {
 

@@ -24,7 +24,7 @@ struct RedirectPorts {
   std::uint32_t owner = 0;  // user ID of the sockets
 };
 
-// What to do about source ports that the redirect changes (net/original_destination.h).
+// What to do about source ports that the redirect changes (net/host/original_destination.h).
 enum class ChangedPorts : std::uint8_t { Tell, Refuse };
 
 // A whole ruleset for `nft -f -`: replaces our table in one transaction, whether it exists or not.

@@ -12,7 +12,7 @@
 #include "base/os/descriptor_channel.h"
 #include "base/telemetry/log.h"
 #include "daemon/steer/loopback_address.h"
-#include "net/sockets.h"
+#include "net/socket/sockets.h"
 
 namespace mesh::steer {
 

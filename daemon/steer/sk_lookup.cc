@@ -24,7 +24,7 @@
 #include "daemon/steer/bpf_object.h"
 #include "daemon/steer/built_in.h"
 #include "net/mesh_range.h"
-#include "net/sockets.h"
+#include "net/socket/sockets.h"
 
 namespace mesh::steer {
 

@@ -4,7 +4,7 @@
 
 #include "base/ascii.h"
 #include "base/text/base64.h"
-#include "net/rpc_grpc.h"
+#include "net/rpc/rpc_grpc.h"
 
 namespace mesh::net {
 

@@ -6,7 +6,7 @@
 #include "net/http/http1_stream.h"
 #include "net/http1/parser.h"
 #include "net/http1/writer.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::net {
 

@@ -11,8 +11,8 @@
 #include "net/http/http1_stream.h"
 #include "net/http1/parser.h"
 #include "net/http1/writer.h"
-#include "net/loop.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/loop/timer.h"
 
 namespace mesh::net {
 

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "net/http1/writer.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::net {
 

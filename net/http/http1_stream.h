@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "net/byte_stream.h"
+#include "net/socket/byte_stream.h"
 #include "net/http/stream.h"
 
 namespace mesh::net {

@@ -1,7 +1,7 @@
 // A connection whose client may speak HTTP/1.1 or HTTP/2 (with prior knowledge): its first four bytes tell.
 #include "net/http/stream.h"
-#include "net/loop.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/loop/timer.h"
 
 namespace mesh::net {
 

@@ -13,7 +13,7 @@
 
 #include "base/function.h"
 #include "net/http/stream.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::net {
 

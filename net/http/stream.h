@@ -11,7 +11,7 @@
 // stream breaks.
 //
 // Thread: the loop of the connection. Each call of an observer may destroy the stream, the session, or both. Completions:
-// net/loop.h. To add a version: implement both sessions; http1_server.cc is the one to read first.
+// net/loop/loop.h. To add a version: implement both sessions; http1_server.cc is the one to read first.
 #pragma once
 
 #include <cstddef>
@@ -21,7 +21,7 @@
 #include "base/bytes.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "net/byte_stream.h"
+#include "net/socket/byte_stream.h"
 #include "net/http1/message.h"
 #include "net/http2/session.h"
 

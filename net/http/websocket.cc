@@ -1,7 +1,7 @@
 #include "net/http/websocket.h"
 
 #include "base/text/base64.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 
 namespace mesh::net {
 

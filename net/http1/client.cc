@@ -2,9 +2,9 @@
 
 #include "net/http1/parser.h"
 #include "net/http1/writer.h"
-#include "net/loop.h"
-#include "net/tcp.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/socket/tcp.h"
+#include "net/loop/timer.h"
 
 namespace mesh::net {
 

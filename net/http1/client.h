@@ -10,7 +10,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "net/address.h"
-#include "net/byte_stream.h"
+#include "net/socket/byte_stream.h"
 #include "net/http1/message.h"
 
 namespace mesh::net {

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "net/ip_network.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::net {
 

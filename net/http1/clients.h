@@ -7,7 +7,7 @@
 //
 // A turn of the loop gives each client kClientTurnTime. Beyond that its connections read once more and queue, with what they have read or with
 // their end; each turn works as long again on the queues, an equal part on each. So who asks for much delays itself, not the others. A request is never
-// interrupted. Not net/stream_share.h: its streams are asked in each turn while they wait, too dear with thousands of them.
+// interrupted. Not net/socket/stream_share.h: its streams are asked in each turn while they wait, too dear with thousands of them.
 //
 // Belongs to the server's loop. Cost: a question to the kernel for each local TCP connection (about 1.5 us).
 #pragma once
@@ -23,8 +23,8 @@
 #include "base/function.h"
 #include "base/time.h"
 #include "net/http1/server.h"
-#include "net/socket_owner.h"
-#include "net/timer.h"
+#include "net/host/socket_owner.h"
+#include "net/loop/timer.h"
 
 namespace mesh::net {
 

@@ -3,7 +3,7 @@
 #include <fmt/core.h>
 
 #include "base/telemetry/log.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::net {
 

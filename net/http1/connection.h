@@ -11,7 +11,7 @@
 #include "net/http1/parser.h"
 #include "net/http1/server.h"
 #include "net/http1/writer.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::net {
 

@@ -3,7 +3,7 @@
 #include "base/clock.h"
 #include "net/http1/clients.h"
 #include "net/http1/connection.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 #include "net/tls/handshake.h"
 #include "net/tls/tls_stream.h"
 

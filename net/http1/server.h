@@ -25,11 +25,11 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "net/address.h"
-#include "net/gzip.h"
+#include "net/http/gzip.h"
 #include "net/http1/message.h"
 #include "net/http1/writer.h"
-#include "net/tcp.h"
-#include "net/timer.h"
+#include "net/socket/tcp.h"
+#include "net/loop/timer.h"
 
 namespace mesh::net {
 

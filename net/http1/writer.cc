@@ -6,7 +6,7 @@
 #include <array>
 #include <ctime>
 
-#include "net/byte_stream.h"
+#include "net/socket/byte_stream.h"
 
 namespace mesh::net {
 

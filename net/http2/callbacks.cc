@@ -6,7 +6,7 @@
 
 #include "net/http2/core.h"
 #include "net/http2/nv.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 
 namespace mesh::net {
 

@@ -10,7 +10,7 @@
 
 #include "net/http2/output.h"
 #include "net/http2/session.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 struct nghttp2_session;
 

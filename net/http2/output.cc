@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "base/check.h"
-#include "net/byte_stream.h"
+#include "net/socket/byte_stream.h"
 
 namespace mesh::net {
 

@@ -8,8 +8,8 @@
 
 #include "net/http2/core.h"
 #include "net/http2/nv.h"
-#include "net/loop.h"
-#include "net/stream_share.h"
+#include "net/loop/loop.h"
+#include "net/socket/stream_share.h"
 
 namespace mesh::net {
 

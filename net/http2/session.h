@@ -3,7 +3,7 @@
 //
 // Glossary: session = the connection; stream = one request and its response; half = one direction of a stream; head =
 // the headers that begin a half, trailers = those that end it; window = what the peer may still send before we consume.
-// Thread: everything belongs to the ByteStream's loop. Completions: net/loop.h; every observer call may destroy the
+// Thread: everything belongs to the ByteStream's loop. Completions: net/loop/loop.h; every observer call may destroy the
 // stream, the session or both.
 //
 // Flow control: bytes of a stream's body count against its window until consume(); the window of the connection is
@@ -33,7 +33,7 @@
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "net/byte_stream.h"
+#include "net/socket/byte_stream.h"
 #include "net/shared_bytes.h"
 
 namespace mesh::net {

@@ -6,7 +6,7 @@
 
 #include <array>
 
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/tls/tls_objects.h"
 
 namespace mesh::net {

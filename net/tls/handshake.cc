@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "base/clock.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/ip_network.h"
-#include "net/loop.h"
-#include "net/timer.h"
+#include "net/loop/loop.h"
+#include "net/loop/timer.h"
 #include "net/tls/alert.h"
 #include "net/tls/client_hello.h"
 #include "net/tls/handshake_pool.h"

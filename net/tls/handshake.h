@@ -35,7 +35,7 @@
 #include "base/function.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "net/tcp.h"
+#include "net/socket/tcp.h"
 #include "net/tls/certificate.h"
 #include "net/tls/grace.h"
 #include "net/tls/identity.h"

@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "net/mbedtls.h"
+#include "net/crypto/mbedtls.h"
 
 namespace mesh::net {
 

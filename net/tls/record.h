@@ -19,8 +19,8 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
-#include "net/gcm.h"
-#include "net/handed_stream.h"
+#include "net/crypto/gcm.h"
+#include "net/socket/handed_stream.h"
 #include "net/tls/alert.h"
 
 namespace mesh::net {

@@ -10,7 +10,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/tls/tls_objects.h"
 
 namespace mesh::net {

@@ -6,7 +6,7 @@
 #include <chrono>
 
 #include "base/text/time_text.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/tls/certificate.h"
 #include "net/tls/given_authority.h"
 #include "net/tls/tls_objects.h"

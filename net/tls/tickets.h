@@ -15,7 +15,7 @@
 #include "base/schema/message.h"
 #include "base/monitor.h"
 #include "base/time.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 
 namespace mesh::net {
 

@@ -7,7 +7,7 @@
 #include <chrono>
 
 #include "base/text/time_text.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 
 namespace mesh::net {
 

@@ -10,7 +10,7 @@
 #include "base/bytes.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "net/mbedtls.h"
+#include "net/crypto/mbedtls.h"
 #include "net/tls/certificate.h"
 #include "net/tls/identity.h"
 #include "net/tls/tickets.h"

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "base/check.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 #include "net/tls/record.h"
 #include "net/tls/session.h"
 

@@ -24,8 +24,8 @@
 #include <string>
 
 #include "base/bytes.h"
-#include "net/byte_stream.h"
-#include "net/tcp.h"
+#include "net/socket/byte_stream.h"
+#include "net/socket/tcp.h"
 #include "net/tls/certificate.h"
 
 namespace mesh::net {

@@ -14,13 +14,13 @@
 #include "base/check.h"
 #include "base/schema/message.h"
 #include "daemon/steer_client.h"
-#include "net/loop.h"
+#include "net/loop/loop.h"
 #include "net/mesh_range.h"
-#include "net/original_destination.h"
-#include "net/signal.h"
-#include "net/socket_owner.h"
-#include "net/tcp.h"
-#include "net/udp.h"
+#include "net/host/original_destination.h"
+#include "net/loop/signal.h"
+#include "net/host/socket_owner.h"
+#include "net/socket/tcp.h"
+#include "net/socket/udp.h"
 
 namespace {
 

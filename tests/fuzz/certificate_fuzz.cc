@@ -3,7 +3,7 @@
 #include <cstdint>
 
 #include "base/check.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/tls/certificate.h"
 
 namespace {

@@ -9,7 +9,7 @@
 #include "agent/http_api/api.h"
 #include "base/telemetry/log.h"
 #include "net/http1/parser.h"
-#include "net/rpc_local.h"
+#include "net/rpc/rpc_local.h"
 #include "server/kv_reads.h"
 #include "server/state_machine.h"
 #include "server/validate.h"

@@ -3,7 +3,7 @@
 // must hold: no crash, each call is answered once, memory stays near what was fed.
 #include <cstdint>
 
-#include "net/rpc_http2.h"
+#include "net/rpc/rpc_http2.h"
 #include "tests/fuzz/stream_feed.h"
 
 using namespace mesh;

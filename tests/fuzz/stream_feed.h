@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "net/loop.h"
+#include "net/loop/loop.h"
 #include "tests/unit/net/memory_stream.h"
 
 namespace mesh::net {

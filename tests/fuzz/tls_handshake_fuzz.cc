@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/tls/session.h"
 
 namespace {

@@ -29,8 +29,8 @@ EVERYTHING = {"tests", "bench"}  # include anything of ours and of others; nobod
 WALLS = [
     (r"uv\.h|uv/.*", ["net/*"]),
     (r"(mbedtls|psa|nettle)/.*|(intel-)?ipsec-mb\.h|gmp\.h", ["net/*"]),
-    (r"liburing\.h", ["net/send_batch.cc"]),
-    (r"zlib\.h", ["net/gzip.cc", "net/gunzip.cc"]),
+    (r"liburing\.h", ["net/loop/send_batch.cc"]),
+    (r"zlib\.h", ["net/http/gzip.cc", "net/http/gunzip.cc"]),
     (r"llhttp\.h", ["net/*"]),
     (r"nghttp2/.*", ["net/*"]),
     (r"rocksdb/.*", ["storage/*"]),

@@ -32,7 +32,7 @@ sim_mesh_lib = static_library('sim_mesh',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [sim_raft, server, agent, agent_http_api])
 sim_mesh = declare_dependency(link_with: sim_mesh_lib, include_directories: root, dependencies: [sim_raft, server, agent, agent_http_api])
 
-# mesh/virtual_loop.cc stands in for net/loop.cc and net/timer_uv.cc, so it belongs to the program: the linker meets it first.
+# mesh/virtual_loop.cc stands in for net/loop/loop.cc and net/loop/timer_uv.cc, so it belongs to the program: the linker meets it first.
 sim = executable('sim', 'main.cc', 'minimise.cc', 'mesh/virtual_loop.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [sim_raft, sim_member, sim_gossip, sim_mesh])
 test('sim_raft', sim, args: ['--seeds', '15', '--stop-at-failure'], suite: 'sim', timeout: 300)

@@ -36,15 +36,15 @@ subdir('proxy')
 
 
 unit_net = executable('unit_net',
-  'net/address_test.cc', 'net/cgroup_tree_test.cc', 'net/conformance_http1_test.cc', 'net/conformance_http2_test.cc', 'net/ip_network_test.cc', 'net/http1_client_test.cc', 'net/http1_parser_test.cc', 'net/http1_server_test.cc',
-  'net/http2_session_test.cc', 'net/http_stream_test.cc',
-  'net/loop_test.cc', 'net/resolv_conf_test.cc', 'net/rpc_grpc_test.cc', 'net/rpc_http2_test.cc', 'net/rpc_redial_test.cc', 'net/rpc_test.cc', 'net/rpc_tls_test.cc',
-  'net/send_batch_test.cc', 'net/socket_owner_test.cc', 'net/stream_share_test.cc', 'net/stream_test.cc', 'net/tcp_limits_test.cc', 'net/udp_test.cc', 'net/url_test.cc',
+  'net/address_test.cc', 'net/host/cgroup_tree_test.cc', 'net/http1/conformance_http1_test.cc', 'net/http2/conformance_http2_test.cc', 'net/ip_network_test.cc', 'net/http1/http1_client_test.cc', 'net/http1/http1_parser_test.cc', 'net/http1/http1_server_test.cc',
+  'net/http2/http2_session_test.cc', 'net/http/http_stream_test.cc',
+  'net/loop/loop_test.cc', 'net/host/resolv_conf_test.cc', 'net/rpc/rpc_grpc_test.cc', 'net/rpc/rpc_http2_test.cc', 'net/rpc/rpc_redial_test.cc', 'net/rpc/rpc_test.cc', 'net/rpc/rpc_tls_test.cc',
+  'net/loop/send_batch_test.cc', 'net/host/socket_owner_test.cc', 'net/socket/stream_share_test.cc', 'net/socket/stream_test.cc', 'net/socket/tcp_limits_test.cc', 'net/socket/udp_test.cc', 'net/url_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [net, unit_test_dep])
 test('unit_net', unit_net)
 
 unit_net_tls = executable('unit_net_tls',
-  'net/crypto_test.cc', 'net/p256_test.cc', 'net/tls/certificate_test.cc', 'net/tls/client_hello_test.cc', 'net/tls/handshake_overload_test.cc', 'net/tls/handshake_schedule_test.cc', 'net/tls/handshake_test.cc', 'net/tls/openssl_test.cc', 'net/tls/outside_test.cc', 'net/tls/tickets_test.cc',
+  'net/crypto/crypto_test.cc', 'net/crypto/p256_test.cc', 'net/tls/certificate_test.cc', 'net/tls/client_hello_test.cc', 'net/tls/handshake_overload_test.cc', 'net/tls/handshake_schedule_test.cc', 'net/tls/handshake_test.cc', 'net/tls/openssl_test.cc', 'net/tls/outside_test.cc', 'net/tls/tickets_test.cc',
   'net/tls/tls_stream_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [net, mbedtls, unit_test_dep])
 test('unit_net_tls', unit_net_tls)

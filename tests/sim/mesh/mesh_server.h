@@ -11,8 +11,8 @@
 #include <memory>
 #include <string>
 
-#include "net/rpc.h"
-#include "net/timer.h"
+#include "net/rpc/rpc.h"
+#include "net/loop/timer.h"
 #include "server/kv_reads.h"
 #include "server/watch_hub.h"
 #include "tests/sim/mesh/mesh_checker.h"

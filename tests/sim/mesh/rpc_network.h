@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "base/rng.h"
-#include "net/rpc.h"
+#include "net/rpc/rpc.h"
 #include "tests/sim/network.h"
 #include "tests/sim/process.h"
 
@@ -74,7 +74,7 @@ class RpcConnection final : public std::enable_shared_from_this<RpcConnection> {
 
 class RpcNetwork {
  public:
-  // high_mark_bytes: of a stream (net/rpc.h).
+  // high_mark_bytes: of a stream (net/rpc/rpc.h).
   RpcNetwork(EventQueue& queue, Network& network, Rng rng, std::size_t high_mark_bytes)
       : queue_(queue), network_(network), rng_(rng), high_mark_bytes_(high_mark_bytes) {}
 

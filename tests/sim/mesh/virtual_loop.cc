@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
-#include "net/timer.h"
+#include "net/loop/timer.h"
 
 namespace mesh::sim {
 namespace {

@@ -1,4 +1,4 @@
-// The product's event loop and timers in virtual time: virtual_loop.cc takes the place of net/loop.cc and net/timer_uv.cc in
+// The product's event loop and timers in virtual time: virtual_loop.cc takes the place of net/loop/loop.cc and net/loop/timer_uv.cc in
 // the simulator's program (the linker never looks at those two). What is written against net::Loop and net::Timer runs as
 // it is: by the clock of a simulated host, paused with its process, over when that crashes.
 //
@@ -7,7 +7,7 @@
 
 #include <memory>
 
-#include "net/loop.h"
+#include "net/loop/loop.h"
 #include "tests/sim/process.h"
 
 namespace mesh::sim {

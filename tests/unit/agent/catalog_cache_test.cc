@@ -3,7 +3,7 @@
 #include "agent/record_file.h"
 #include "base/clock.h"
 #include "base/os/file.h"
-#include "net/blocking_worker.h"
+#include "net/loop/blocking_worker.h"
 #include "tests/unit/agent/catalog_rows.h"
 #include "tests/unit/net/net_fixture.h"
 

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "base/schema/message.h"
-#include "net/loop.h"
-#include "net/rpc.h"
+#include "net/loop/loop.h"
+#include "net/rpc/rpc.h"
 
 namespace mesh::agent {
 

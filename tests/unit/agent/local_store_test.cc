@@ -2,7 +2,7 @@
 
 #include "agent/record_file.h"
 #include "base/os/file.h"
-#include "net/blocking_worker.h"
+#include "net/loop/blocking_worker.h"
 #include "tests/unit/net/net_fixture.h"
 
 namespace mesh::agent::local_store_test {

@@ -1,7 +1,7 @@
 #include "agent/server_channel.h"
 
 #include "model/identity/spiffe.h"
-#include "tests/unit/net/rpc_tls_fixture.h"
+#include "tests/unit/net/rpc/rpc_tls_fixture.h"
 
 namespace mesh::agent::server_channel_test {
 

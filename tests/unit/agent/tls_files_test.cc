@@ -2,7 +2,7 @@
 
 #include "base/clock.h"
 #include "base/os/file.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/tls/identity.h"
 #include "tests/unit/net/net_fixture.h"
 

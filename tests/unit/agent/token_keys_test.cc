@@ -5,11 +5,11 @@
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/tls/certificate.h"
 #include "net/tls/identity.h"
 #include "tests/unit/agent/catalog_rows.h"
-#include "tests/unit/net/http_fixture.h"
+#include "tests/unit/net/http/http_fixture.h"
 
 namespace mesh::agent::token_keys_test {
 

@@ -4,7 +4,7 @@
 #include "base/os/file.h"
 #include "cli/resolver_files.h"
 #include "cli/resolver_plan.h"
-#include "net/resolv_conf.h"
+#include "net/host/resolv_conf.h"
 #include "tests/test.h"
 
 namespace mesh::cli::resolver_test {

@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "daemon/steer/nftables.h"
-#include "net/sockets.h"
+#include "net/socket/sockets.h"
 #include "tests/test.h"
 
 namespace mesh::steer::steer_checks_test {

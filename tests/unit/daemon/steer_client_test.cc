@@ -8,7 +8,7 @@
 #include "base/os/file.h"
 #include "base/os/thread.h"
 #include "daemon/steer/service.h"
-#include "net/sockets.h"
+#include "net/socket/sockets.h"
 #include "tests/unit/net/net_fixture.h"
 
 namespace mesh::daemon::steer_client_test {

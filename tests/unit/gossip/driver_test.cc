@@ -7,8 +7,8 @@
 #include "base/telemetry/metrics.h"
 #include "base/rng.h"
 #include "gossip/driver.h"
-#include "net/connect_error.h"
-#include "net/loop.h"
+#include "net/socket/connect_error.h"
+#include "net/loop/loop.h"
 #include "tests/test.h"
 
 namespace mesh::gossip::driver_test {

@@ -4,8 +4,8 @@
 
 #include <span>
 
-#include "net/byte_stream.h"
-#include "net/loop.h"
+#include "net/socket/byte_stream.h"
+#include "net/loop/loop.h"
 
 namespace mesh::net {
 

@@ -6,8 +6,8 @@
 #include <string>
 
 #include "base/result.h"
-#include "net/loop.h"
-#include "net/tcp.h"
+#include "net/loop/loop.h"
+#include "net/socket/tcp.h"
 #include "tests/test.h"
 
 namespace mesh::net {

@@ -1,7 +1,7 @@
 // web on one host calls db by HTTP, which runs on another; for tests of what happens to requests.
 #pragma once
 
-#include "tests/unit/net/http_fixture.h"
+#include "tests/unit/net/http/http_fixture.h"
 #include "tests/unit/proxy/proxy_fixture.h"
 
 namespace mesh::proxy {

@@ -10,7 +10,7 @@
 #include "agent/proxy/proxy.h"
 #include "base/clock.h"
 #include "model/identity/spiffe.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/tls/certificate.h"
 #include "net/tls/handshake.h"
 #include "net/tls/identity.h"

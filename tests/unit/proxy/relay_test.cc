@@ -3,7 +3,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "net/sockets.h"
+#include "net/socket/sockets.h"
 #include "tests/unit/net/net_fixture.h"
 
 namespace mesh::proxy::relay_test {

@@ -2,7 +2,7 @@
 #include "agent/proxy/http_call.h"
 #include "base/text/base64.h"
 #include "base/telemetry/log.h"
-#include "tests/unit/net/http2_frames.h"
+#include "tests/unit/net/http2/http2_frames.h"
 #include "tests/unit/proxy/http_site.h"
 
 namespace mesh::proxy::routes_test {

@@ -1,5 +1,5 @@
 #include "base/clock.h"
-#include "net/passphrase_key.h"
+#include "net/crypto/passphrase_key.h"
 #include "server/backup_restore.h"
 #include "server/offline_state.h"
 #include "server/saved_state.h"

@@ -1,7 +1,7 @@
 // The certificate authority over RPC, on a whole server: it is replaced while hosts live by it.
 #include "server/ca_service.h"
 
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "server/root.h"
 #include "tests/unit/server/join_rig.h"
 

@@ -13,7 +13,7 @@
 #include "base/os/file.h"
 #include "base/telemetry/metrics.h"
 #include "model/identity/spiffe.h"
-#include "net/rpc_tls.h"
+#include "net/rpc/rpc_tls.h"
 #include "server/join_cluster.h"
 #include "server/peer.h"
 #include "tests/unit/net/tls/tls_fixture.h"

@@ -7,7 +7,7 @@
 #include "base/mailbox.h"
 #include "model/identity/join_ticket.h"
 #include "model/identity/spiffe.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/tls/identity.h"
 #include "tests/test.h"
 #include "tests/unit/server/join_rig.h"

@@ -3,7 +3,7 @@
 #include <optional>
 #include <vector>
 
-#include "net/rpc_local.h"
+#include "net/rpc/rpc_local.h"
 #include "tests/test.h"
 
 namespace mesh::server::late_refusals_test {

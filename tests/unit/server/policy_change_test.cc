@@ -1,6 +1,6 @@
 #include "server/policy_change.h"
 
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "server/levels.h"
 #include "server/validate.h"
 #include "tests/test.h"

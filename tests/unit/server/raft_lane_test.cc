@@ -1,7 +1,7 @@
 // The two ways to another server: what one of them cannot take does not hold up the other.
 #include "server/raft_lane.h"
 
-#include "tests/unit/net/rpc_fixture.h"
+#include "tests/unit/net/rpc/rpc_fixture.h"
 
 namespace mesh::server::raft_lane_test {
 

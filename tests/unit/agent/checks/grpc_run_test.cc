@@ -1,7 +1,7 @@
 #include "agent/checks/grpc_run.h"
 
 #include "net/http1/client.h"
-#include "net/rpc_http2.h"
+#include "net/rpc/rpc_http2.h"
 #include "tests/unit/net/net_fixture.h"
 
 namespace mesh::agent::grpc_run_test {

@@ -4,9 +4,9 @@
 #include <set>
 
 #include "agent/dns/writer.h"
-#include "net/loop.h"
-#include "net/tcp.h"
-#include "net/udp.h"
+#include "net/loop/loop.h"
+#include "net/socket/tcp.h"
+#include "net/socket/udp.h"
 #include "tests/test.h"
 #include "tests/unit/agent/dns/dns_text.h"
 #include "tests/unit/agent/dns/fake_zone.h"

@@ -1,7 +1,7 @@
 #include "tests/unit/agent/http_api/api_fixture.h"
 
 #include "base/schema/wire.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 
 namespace mesh::agent {
 namespace {

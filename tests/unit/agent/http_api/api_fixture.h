@@ -14,9 +14,9 @@
 #include "model/catalog/tables.h"
 #include "net/http1/client.h"
 #include "net/http1/server.h"
-#include "net/loop.h"
-#include "net/rpc.h"
-#include "net/rpc_local.h"
+#include "net/loop/loop.h"
+#include "net/rpc/rpc.h"
+#include "net/rpc/rpc_local.h"
 #include "tests/test.h"
 
 namespace mesh::agent {

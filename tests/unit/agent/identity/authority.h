@@ -6,7 +6,7 @@
 #include "agent/identity/node_files.h"
 #include "base/clock.h"
 #include "model/cluster/gossip_keys.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/tls/certificate.h"
 #include "tests/test.h"
 

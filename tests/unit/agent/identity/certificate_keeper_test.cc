@@ -3,7 +3,7 @@
 #include <atomic>
 
 #include "base/os/file.h"
-#include "net/blocking_worker.h"
+#include "net/loop/blocking_worker.h"
 #include "tests/unit/agent/fake_channel.h"
 #include "tests/unit/agent/identity/authority.h"
 #include "tests/unit/net/net_fixture.h"

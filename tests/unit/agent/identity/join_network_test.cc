@@ -5,8 +5,8 @@
 #include "base/mailbox.h"
 #include "base/os/thread.h"
 #include "model/rpc/protocol.h"
-#include "net/loop.h"
-#include "net/rpc_tls.h"
+#include "net/loop/loop.h"
+#include "net/rpc/rpc_tls.h"
 #include "tests/unit/agent/identity/authority.h"
 
 namespace mesh::agent::join_network_test {

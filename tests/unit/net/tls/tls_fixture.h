@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "net/crypto.h"
+#include "net/crypto/crypto.h"
 #include "net/tls/certificate.h"
 #include "net/tls/handshake.h"
 #include "net/tls/identity.h"

@@ -1,0 +1,87 @@
+#include "net/crypto/key_set.h"
+
+#include "net/crypto/mbedtls.h"
+
+namespace mesh::net {
+
+namespace {
+
+Result<std::shared_ptr<const PublicKey>> public_key(const JsonWebKey& key) {
+  switch (key.type) {
+    case JwtKeyType::Rsa: return rsa_key(key.first, key.second);
+    case JwtKeyType::P256: return elliptic_key(EllipticCurve::P256, key.first, key.second);
+    case JwtKeyType::P384: return elliptic_key(EllipticCurve::P384, key.first, key.second);
+    case JwtKeyType::Ed25519: break;
+  }
+  return ed25519_key(key.first);
+}
+
+SignatureKind signature_kind(JwtAlgorithm algorithm) {
+  switch (algorithm) {
+    case JwtAlgorithm::Rs256: return SignatureKind::RsaSha256;
+    case JwtAlgorithm::Rs384: return SignatureKind::RsaSha384;
+    case JwtAlgorithm::Rs512: return SignatureKind::RsaSha512;
+    case JwtAlgorithm::Ps256: return SignatureKind::RsaPssSha256;
+    case JwtAlgorithm::Es256: return SignatureKind::EcdsaSha256;
+    case JwtAlgorithm::Es384: return SignatureKind::EcdsaSha384;
+    case JwtAlgorithm::EdDsa: break;
+  }
+  return SignatureKind::Ed25519;
+}
+
+Bytes bytes_of(const mbedtls_mpi& number, std::size_t size) {
+  Bytes out(size, '\0');
+  CHECK(mbedtls_mpi_write_binary(&number, reinterpret_cast<unsigned char*>(out.data()), size) == 0, "a number of a key is too long");
+  return out;
+}
+
+Result<JsonWebKey> key_in_pem(const std::string& pem) {
+  PkKey key;
+  const int code = mbedtls_pk_parse_public_key(key.get(), mbedtls_bytes(pem), pem.size() + 1);  // PEM is known by its NUL
+  if (code != 0) return mbedtls_error(Code::Invalid, "it is no public key in PEM", code);
+  if (const mbedtls_rsa_context* rsa = mbedtls_pk_get_type(key.get()) == MBEDTLS_PK_RSA ? mbedtls_pk_rsa(*key.get()) : nullptr)
+    return JsonWebKey{.id = {}, .first = bytes_of(rsa->N, mbedtls_mpi_size(&rsa->N)), .second = bytes_of(rsa->E, mbedtls_mpi_size(&rsa->E))};
+  const mbedtls_ecp_keypair& pair = *mbedtls_pk_ec(*key.get());
+  if (pair.grp.id != MBEDTLS_ECP_DP_SECP256R1 && pair.grp.id != MBEDTLS_ECP_DP_SECP384R1) return error(Code::Invalid, "its curve is neither P-256 nor P-384");
+  const std::size_t size = pair.grp.pbits / 8;
+  return JsonWebKey{.id = {}, .type = pair.grp.id == MBEDTLS_ECP_DP_SECP256R1 ? JwtKeyType::P256 : JwtKeyType::P384, .first = bytes_of(pair.Q.X, size), .second = bytes_of(pair.Q.Y, size)};
+}
+
+}  // namespace
+
+Result<KeySet> KeySet::from_jwks(std::string_view text, std::vector<std::string>& faults) {
+  MESH_TRY(keys, parse_jwks(text, faults));
+  KeySet set;
+  for (const JsonWebKey& key : keys)
+    if (const Status added = set.add(key); !added.ok()) faults.push_back(fmt::format("the key '{}': {}", key.id.substr(0, 64), added.error().message));
+  return set;
+}
+
+Result<KeySet> KeySet::from_pems(std::span<const std::string> pems) {
+  KeySet set;
+  for (const std::string& pem : pems) {
+    MESH_TRY(key, key_in_pem(pem).context("key {}", set.size() + 1));
+    MESH_TRY_STATUS(set.add(std::move(key)).context("key {}", set.size() + 1));
+  }
+  return set;
+}
+
+Status KeySet::add(JsonWebKey what) {
+  MESH_TRY(key, public_key(what));
+  keys_.push_back({std::move(what), std::move(key)});
+  return {};
+}
+
+Status KeySet::check_signature(const JsonWebToken& token) const {
+  std::size_t tried = 0;
+  for (const Key& key : keys_) {
+    const bool named = token.key_id.empty() || key.what.id.empty() || key.what.id == token.key_id;
+    if (!named || !key.what.serves(token.algorithm)) continue;
+    if (key.key->has_signed(signature_kind(token.algorithm), token.signed_part, token.signature)) return {};
+    if (++tried == kTokenKeysTriedMax) break;
+  }
+  if (tried != 0) return error(Code::Unauthenticated, "its signature is wrong");
+  return error(Code::Unauthenticated, "no key of its issuer has its kid and is for {}", enum_text(token.algorithm));
+}
+
+}  // namespace mesh::net

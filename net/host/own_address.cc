@@ -1,0 +1,53 @@
+#include "net/host/own_address.h"
+
+#include <ifaddrs.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
+
+#include <string_view>
+
+#include "base/os/fd.h"
+#include "net/socket/sockets.h"
+
+namespace mesh::net {
+namespace {
+
+// Connecting a datagram socket makes the kernel choose a route and a source address, without a packet.
+Result<IpAddress> source_towards(const IpAddress& ip) {
+  const SocketName to = to_socket_name(Endpoint(ip, 9));
+  const UniqueFd probe(socket(to.get()->sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+  if (!probe || connect(probe.get(), to.get(), to.size) != 0)
+    return error(Code::NotFound, "there is no route to {}", ip.to_string());
+  return local_endpoint(probe.get()).address().ip;
+}
+
+}  // namespace
+
+Result<IpAddress> own_address() {
+  // Set aside for documentation (RFC 5737, RFC 3849): reached by the default route alone.
+  for (const std::string_view address : {"192.0.2.1", "2001:db8::1"})
+    if (auto source = source_towards(*IpAddress::parse(address)); source.ok()) return source;
+  return error(Code::NotFound, "there is no default route");
+}
+
+// The way to an address of its own begins there.
+bool is_own_address(const IpAddress& ip) {
+  if (ip.is_loopback() || ip.is_any()) return true;
+  const auto source = source_towards(ip);
+  return source.ok() && *source == ip;
+}
+
+bool is_assigned(const IpAddress& ip) {
+  ifaddrs* list = nullptr;
+  if (is_own_address(ip) || getifaddrs(&list) != 0) return true;
+  const socklen_t size = ip.is_v4() ? sizeof(sockaddr_in) : sizeof(sockaddr_in6);
+  bool found = false;
+  for (const ifaddrs* entry = list; entry != nullptr && !found; entry = entry->ifa_next) {
+    if (entry->ifa_addr == nullptr || entry->ifa_addr->sa_family != (ip.is_v4() ? AF_INET : AF_INET6)) continue;
+    found = from_socket_name(entry->ifa_addr, size).address().ip == ip;
+  }
+  freeifaddrs(list);
+  return found;
+}
+
+}  // namespace mesh::net

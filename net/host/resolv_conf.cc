@@ -1,0 +1,36 @@
+#include "net/host/resolv_conf.h"
+
+#include <algorithm>
+
+#include "net/mesh_range.h"
+
+namespace mesh::net {
+
+std::vector<std::string> nameservers_of(std::string_view text) {
+  constexpr std::string_view kBlank = " \t\r";
+  std::vector<std::string> out;
+  while (!text.empty()) {
+    std::string_view line = text.substr(0, text.find('\n'));
+    text.remove_prefix(std::min(line.size() + 1, text.size()));
+    constexpr std::string_view kWord = "nameserver";
+    if (!line.starts_with(kWord) || line.size() == kWord.size() || kBlank.find(line[kWord.size()]) == line.npos) continue;
+    line.remove_prefix(std::min(line.find_first_not_of(kBlank, kWord.size()), line.size()));
+    const std::string_view address = line.substr(0, line.find_first_of(kBlank));
+    if (!address.empty()) out.emplace_back(address);
+  }
+  return out;
+}
+
+std::vector<Address> recursors_of(std::string_view resolv_conf) {
+  std::vector<Address> others;
+  bool is_there = false;
+  for (const std::string& server : nameservers_of(resolv_conf)) {
+    const auto ip = IpAddress::parse(server);
+    if (!ip.ok()) continue;
+    is_there = is_there || *ip == kMeshDnsAddress;
+    if (!ip->is_loopback()) others.push_back({*ip, kDnsPort});
+  }
+  return is_there ? others : std::vector<Address>();
+}
+
+}  // namespace mesh::net

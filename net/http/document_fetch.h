@@ -1,0 +1,63 @@
+// DocumentFetch: a small document by http or https, such as a key set. The answer must have status 200; it is never sent elsewhere. By
+// https the host's certificate must be for its name and vouched for by the given roots.
+//
+// One loop. on_done is called once, never from inside the constructor, and may destroy the object. Destroying cancels.
+// Errors: those of resolving, connecting and TLS; Timeout; Overloaded: it is too large; Unavailable: another status.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "base/function.h"
+#include "base/result.h"
+#include "net/http/stream.h"
+#include "net/socket/reach.h"
+#include "net/socket/tcp.h"
+#include "net/loop/timer.h"
+#include "net/tls/handshake.h"
+#include "net/url.h"
+
+namespace mesh::net {
+
+struct DocumentFetchOptions {
+  HttpUrl url;
+  std::shared_ptr<const TrustBundle> roots{};  // for https; null: an error
+  MonoTime deadline = kNever;                       // REQUIRES a real time
+  std::size_t bytes_max = 0;
+};
+
+class DocumentFetch final : HttpStreamObserver, HttpClientObserver {
+ public:
+  using OnDone = UniqueFunction<void(Result<std::string>)>;
+
+  // pool outlives this.
+  DocumentFetch(Loop& loop, HandshakePool& pool, DocumentFetchOptions options, OnDone on_done);
+  ~DocumentFetch() override = default;
+  DocumentFetch(const DocumentFetch&) = delete;
+  DocumentFetch& operator=(const DocumentFetch&) = delete;
+
+ private:
+  void connect(const Endpoint& to);
+  void secure(std::unique_ptr<Stream> stream);
+  void ask(std::unique_ptr<ByteStream> stream);
+  void on_answer(HttpResponse head, bool ends) override;
+  void on_data(ByteView data) override;
+  void on_end(HttpHeaders trailers) override;
+  void on_reset(HttpReset reset) override { finish(std::move(reset.why)); }
+  void on_closed(const Status&) override {}
+  void finish(Result<std::string> result);
+
+  Loop& loop_;
+  HandshakePool& pool_;
+  DocumentFetchOptions options_;
+  OnDone on_done_;
+  std::string body_;
+  Timer deadline_;
+  Reach reach_;
+  std::unique_ptr<StreamConnect> connect_;
+  std::unique_ptr<TlsHandshake> handshake_;
+  std::unique_ptr<HttpClientSession> session_;
+  std::unique_ptr<HttpStream> stream_;
+};
+
+}  // namespace mesh::net

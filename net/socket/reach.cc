@@ -1,0 +1,42 @@
+#include "net/socket/reach.h"
+
+#include "net/loop/loop.h"
+
+namespace mesh::net {
+
+Reach::Reach(Loop& loop, const HostPort& where, MonoTime deadline, OnDone on_done)
+    : loop_(loop),
+      port_(where.port),
+      deadline_(deadline),
+      on_done_(std::move(on_done)),
+      resolve_(loop, where.host, deadline,
+               [this](Result<std::vector<IpAddress>> addresses) { resolved(std::move(addresses)); }) {}
+
+void Reach::resolved(Result<std::vector<IpAddress>> addresses) {
+  if (!addresses.ok()) return finish(std::move(addresses).error());
+  addresses_ = std::move(*addresses);
+  if (addresses_.size() == 1) return finish(Endpoint(addresses_[0], port_));
+  try_next();
+}
+
+void Reach::try_next() {
+  const MonoTime now = loop_.now();
+  const auto left = static_cast<Duration::rep>(addresses_.size() - next_);
+  const MonoTime deadline = deadline_ > now ? now + (deadline_ - now) / left : now;
+  attempt_ = std::make_unique<StreamConnect>(
+      loop_, Endpoint(addresses_[next_], port_), ConnectOptions{.deadline = deadline},
+      [this](const Result<std::unique_ptr<Stream>>& stream) { connected(stream); });
+}
+
+void Reach::connected(const Result<std::unique_ptr<Stream>>& stream) {
+  if (stream.ok()) return finish(Endpoint(addresses_[next_], port_));
+  if (++next_ == addresses_.size()) return finish(stream.error());
+  try_next();
+}
+
+void Reach::finish(Result<Endpoint> result) {
+  OnDone fn = std::exchange(on_done_, nullptr);
+  fn(std::move(result));
+}
+
+}  // namespace mesh::net
