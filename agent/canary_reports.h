@@ -1,4 +1,4 @@
-// CanaryReports: tells the leader what became of this host's requests to services with a canary that runs (server/canary_duty.h).
+// CanaryReports: tells the leader what became of this host's requests to services with a canary that runs (server/traffic/canary_duty.h).
 // Each report is sent once: one that is lost is missing on both sides of the comparison.
 //
 // Thread: the agent loop. Loop and channel outlive it.

@@ -1,5 +1,5 @@
 // FlowHistory: who has called the services of this host, for a month: taken from the data plane, kept on disk (cache/flows), and told
-// to the leader, which knows that of all hosts (server/flow_service.h). A new caller or path is told at once, counts each minute;
+// to the leader, which knows that of all hosts (server/traffic/flow_service.h). A new caller or path is told at once, counts each minute;
 // a leader that knows nothing yet is told all.
 //
 // Thread: the agent loop; written on the disk thread. What it is given outlives it. Destroying it writes the file.

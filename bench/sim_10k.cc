@@ -14,8 +14,8 @@
 
 #include "agent/catalog_link.h"
 #include "base/telemetry/log.h"
-#include "server/state_machine.h"
-#include "server/watch_hub.h"
+#include "server/fsm/state_machine.h"
+#include "server/rpc/watch_hub.h"
 #include "tests/sim/mesh/rpc_network.h"
 #include "tests/sim/mesh/virtual_loop.h"
 #include "tests/sim/profile.h"

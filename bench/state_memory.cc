@@ -4,7 +4,7 @@
 #include <malloc.h>
 
 #include "raft/log_tail.h"
-#include "server/state_machine.h"
+#include "server/fsm/state_machine.h"
 
 namespace {
 

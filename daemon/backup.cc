@@ -18,8 +18,8 @@
 #include "daemon/host_config.h"
 #include "net/loop/loop.h"
 #include "net/socket/tcp.h"
-#include "server/backup_restore.h"
-#include "server/leaf_plan.h"
+#include "server/backup/backup_restore.h"
+#include "server/ca/leaf_plan.h"
 
 namespace mesh::daemon {
 

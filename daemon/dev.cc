@@ -14,7 +14,7 @@
 #include "daemon/server_part.h"
 #include "net/address.h"
 #include "net/crypto/random_uuid.h"
-#include "server/create_cluster.h"
+#include "server/bootstrap/create_cluster.h"
 
 namespace mesh::daemon {
 namespace {

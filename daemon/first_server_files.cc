@@ -1,7 +1,7 @@
 #include "daemon/first_server_files.h"
 
 #include "net/tls/certificate.h"
-#include "server/identity.h"
+#include "server/bootstrap/identity.h"
 
 namespace mesh::daemon {
 namespace {

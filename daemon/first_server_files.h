@@ -5,7 +5,7 @@
 
 #include "agent/identity/node_files.h"
 #include "base/result.h"
-#include "server/create_cluster.h"
+#include "server/bootstrap/create_cluster.h"
 
 namespace mesh::daemon {
 

@@ -6,7 +6,7 @@
 #include "daemon/first_server_files.h"
 #include "daemon/host_config.h"
 #include "daemon/membership.h"
-#include "server/create_cluster.h"
+#include "server/bootstrap/create_cluster.h"
 
 namespace mesh::daemon {
 namespace {

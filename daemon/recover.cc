@@ -7,7 +7,7 @@
 #include "base/schema/message_json.h"
 #include "daemon/host_config.h"
 #include "daemon/membership.h"
-#include "server/recover.h"
+#include "server/bootstrap/recover.h"
 
 namespace mesh::daemon {
 

@@ -1,7 +1,7 @@
 #include "daemon/server_folder.h"
 
-#include "server/join_cluster.h"
-#include "server/server_folder.h"
+#include "server/bootstrap/join_cluster.h"
+#include "server/bootstrap/server_folder.h"
 
 namespace mesh::daemon {
 namespace {

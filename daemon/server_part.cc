@@ -37,7 +37,7 @@ Status ServerPart::listen(const model::Config& config, const agent::NodeRecord& 
   return {};
 }
 
-// A caller without a certificate may join, nothing else: server/authorize.h.
+// A caller without a certificate may join, nothing else: server/rpc/authorize.h.
 net::TlsServerOptions ServerPart::tls_options(const model::ClusterName& cluster) const {
   net::TlsServerOptions options;
   options.trust = trust_;

@@ -16,7 +16,7 @@
 #include "net/rpc/rpc.h"
 #include "net/rpc/rpc_local.h"
 #include "net/rpc/rpc_tls.h"
-#include "server/peer.h"
+#include "server/rpc/peer.h"
 #include "server/server.h"
 
 namespace mesh::daemon {

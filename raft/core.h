@@ -4,7 +4,7 @@
 //
 //   recovered state --> Core      step(now, event) -> Actions      next_deadline()
 //
-// The driver (server/raft_host, tests/sim) calls step for each event, carries out the Actions, and calls step with
+// The driver (server/consensus/raft_host, tests/sim) calls step for each event, carries out the Actions, and calls step with
 // Tick when next_deadline() passes. docs/decisions/raft-core.md gives the choices, raft/README.md the glossary.
 //
 // Thread: one (the raft loop). Ownership: the core owns all its state; events and actions are moved.

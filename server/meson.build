@@ -1,22 +1,22 @@
 # Alone, for the simulation of calls (tests/sim/calls).
-rate_shares_lib = static_library('rate_shares', 'rate_shares.cc',
+rate_shares_lib = static_library('rate_shares', 'traffic/rate_shares.cc',
   include_directories: root, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h', dependencies: [base, model])
 rate_shares = declare_dependency(link_with: rate_shares_lib, include_directories: root, dependencies: [base, model])
 
 server_lib = static_library('server',
-  'agent_levels.cc', 'apply_revocations.cc', 'certificate_list.cc',
-  'apply_acl.cc', 'apply_catalog.cc', 'apply_config.cc', 'apply_grants.cc', 'apply_health.cc', 'apply_init.cc', 'apply_intentions.cc', 'apply_kv.cc', 'apply_members.cc',
-  'apply_names.cc', 'apply_queries.cc', 'apply_restore.cc', 'apply_roots.cc', 'apply_sessions.cc', 'apply_txn.cc', 'authorize.cc', 'ca.cc', 'ca_key.cc', 'ca_service.cc', 'create_cluster.cc', 'disk_speed.cc',
-  'health_duty.cc', 'history_table.cc', 'host_metrics.cc', 'identity.cc', 'identity_service.cc', 'issue.cc', 'join_cluster.cc',
-  'keyring_service.cc', 'kv_limit.cc', 'kv_reads.cc', 'kv_row.cc', 'kv_table.cc', 'late_refusals.cc', 'leader_calls.cc', 'leaf_plan.cc', 'levels.cc', 'login_keys.cc', 'login_service.cc', 'members.cc',
-  'membership_duty.cc', 'membership_plan.cc', 'node_health.cc', 'own_row.cc', 'peer.cc', 'policy_change.cc', 'raft_host.cc',
-  'raft_host_storage.cc', 'raft_inbound.cc', 'raft_lane.cc', 'raft_peers.cc', 'raft_stream.cc', 'recover.cc', 'request_table.cc', 'retry_window.cc', 'rollout_service.cc', 'root.cc', 'root_use.cc', 'rpc_service.cc',
-  'rpc_transport.cc', 'save_streams.cc', 'saved_state.cc', 'scrub.cc', 'server.cc', 'server_folder.cc', 'server_status.cc',
-  'apply_reap.cc', 'reap_duty.cc', 'reap_plan.cc',
-  'backup_copy.cc', 'backup_file.cc', 'backup_restore.cc', 'first_server.cc', 'offline_state.cc',
-  'session_service.cc', 'session_table.cc', 'session_timers.cc',
-  'snapshot_duty.cc', 'snapshot_folder.cc', 'snapshot_transfer.cc', 'state.cc',
-  'state_machine.cc', 'transaction.cc', 'validate.cc', 'watch_hub.cc', 'canary_duty.cc', 'canary_plan.cc', 'rate_duty.cc', 'flow_service.cc',
+  'state/agent_levels.cc', 'fsm/apply_revocations.cc', 'ca/certificate_list.cc',
+  'fsm/apply_acl.cc', 'fsm/apply_catalog.cc', 'fsm/apply_config.cc', 'fsm/apply_grants.cc', 'fsm/apply_health.cc', 'fsm/apply_init.cc', 'fsm/apply_intentions.cc', 'fsm/apply_kv.cc', 'fsm/apply_members.cc',
+  'fsm/apply_names.cc', 'fsm/apply_queries.cc', 'fsm/apply_restore.cc', 'fsm/apply_roots.cc', 'fsm/apply_sessions.cc', 'fsm/apply_txn.cc', 'rpc/authorize.cc', 'ca/ca.cc', 'ca/ca_key.cc', 'ca/ca_service.cc', 'bootstrap/create_cluster.cc', 'consensus/disk_speed.cc',
+  'membership/health_duty.cc', 'state/history_table.cc', 'consensus/host_metrics.cc', 'bootstrap/identity.cc', 'auth/identity_service.cc', 'auth/issue.cc', 'bootstrap/join_cluster.cc',
+  'auth/keyring_service.cc', 'kv/kv_limit.cc', 'kv/kv_reads.cc', 'state/kv_row.cc', 'state/kv_table.cc', 'auth/late_refusals.cc', 'rpc/leader_calls.cc', 'ca/leaf_plan.cc', 'state/levels.cc', 'auth/login_keys.cc', 'auth/login_service.cc', 'state/members.cc',
+  'membership/membership_duty.cc', 'membership/membership_plan.cc', 'membership/node_health.cc', 'membership/own_row.cc', 'rpc/peer.cc', 'rpc/policy_change.cc', 'consensus/raft_host.cc',
+  'consensus/raft_host_storage.cc', 'consensus/raft_inbound.cc', 'consensus/raft_lane.cc', 'consensus/raft_peers.cc', 'consensus/raft_stream.cc', 'bootstrap/recover.cc', 'state/request_table.cc', 'rpc/retry_window.cc', 'traffic/rollout_service.cc', 'ca/root.cc', 'ca/root_use.cc', 'rpc_service.cc',
+  'consensus/rpc_transport.cc', 'backup/save_streams.cc', 'backup/saved_state.cc', 'consensus/scrub.cc', 'server.cc', 'bootstrap/server_folder.cc', 'membership/server_status.cc',
+  'fsm/apply_reap.cc', 'membership/reap_duty.cc', 'membership/reap_plan.cc',
+  'backup/backup_copy.cc', 'backup/backup_file.cc', 'backup/backup_restore.cc', 'bootstrap/first_server.cc', 'backup/offline_state.cc',
+  'kv/session_service.cc', 'state/session_table.cc', 'kv/session_timers.cc',
+  'backup/snapshot_duty.cc', 'backup/snapshot_folder.cc', 'consensus/snapshot_transfer.cc', 'state/state.cc',
+  'fsm/state_machine.cc', 'state/transaction.cc', 'rpc/validate.cc', 'rpc/watch_hub.cc', 'traffic/canary_duty.cc', 'traffic/canary_plan.cc', 'traffic/rate_duty.cc', 'traffic/flow_service.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h',
   dependencies: [base, model, net, gossip_driver, raft, storage, rate_shares])
 server = declare_dependency(link_with: server_lib, include_directories: root, dependencies: [base, model, net, gossip_driver, raft, storage, rate_shares])

@@ -6,12 +6,12 @@
 #include "base/clock.h"
 #include "model/rpc/protocol.h"
 #include "net/crypto/crypto.h"
-#include "server/levels.h"
-#include "server/members.h"
-#include "server/policy_change.h"
-#include "server/raft_peers.h"
-#include "server/server_status.h"
-#include "server/validate.h"
+#include "server/state/levels.h"
+#include "server/state/members.h"
+#include "server/rpc/policy_change.h"
+#include "server/consensus/raft_peers.h"
+#include "server/membership/server_status.h"
+#include "server/rpc/validate.h"
 
 namespace mesh::server {
 

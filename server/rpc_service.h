@@ -16,7 +16,7 @@
 // leader has said how far this server's state must be (ReadIndex), blocking ones from then on by this server's own state,
 // so that a wait costs the leader nothing. Status and Watch are any server's.
 //
-// Each call is decided by server/authorize.h first; a refusal by a state that may be behind is decided again by a fresh one.
+// Each call is decided by server/rpc/authorize.h first; a refusal by a state that may be behind is decided again by a fresh one.
 // A member that is removed loses its watch and Raft streams at once.
 //
 // Thread: the raft loop. Ownership: it registers its handlers in an RpcServer that must not be used after it;
@@ -28,30 +28,30 @@
 #include <vector>
 
 #include "net/rpc/rpc.h"
-#include "server/authorize.h"
-#include "server/ca.h"
-#include "server/ca_service.h"
-#include "server/canary_duty.h"
-#include "server/flow_service.h"
-#include "server/health_duty.h"
-#include "server/identity_service.h"
-#include "server/keyring_service.h"
-#include "server/kv_limit.h"
-#include "server/kv_reads.h"
-#include "server/leader_calls.h"
-#include "server/login_service.h"
-#include "server/membership_duty.h"
-#include "server/policy_change.h"
-#include "server/raft_host.h"
-#include "server/rate_duty.h"
-#include "server/reap_duty.h"
-#include "server/rollout_service.h"
-#include "server/rpc_transport.h"
-#include "server/save_streams.h"
-#include "server/retry_window.h"
-#include "server/session_service.h"
-#include "server/state_machine.h"
-#include "server/watch_hub.h"
+#include "server/rpc/authorize.h"
+#include "server/ca/ca.h"
+#include "server/ca/ca_service.h"
+#include "server/traffic/canary_duty.h"
+#include "server/traffic/flow_service.h"
+#include "server/membership/health_duty.h"
+#include "server/auth/identity_service.h"
+#include "server/auth/keyring_service.h"
+#include "server/kv/kv_limit.h"
+#include "server/kv/kv_reads.h"
+#include "server/rpc/leader_calls.h"
+#include "server/auth/login_service.h"
+#include "server/membership/membership_duty.h"
+#include "server/rpc/policy_change.h"
+#include "server/consensus/raft_host.h"
+#include "server/traffic/rate_duty.h"
+#include "server/membership/reap_duty.h"
+#include "server/traffic/rollout_service.h"
+#include "server/consensus/rpc_transport.h"
+#include "server/backup/save_streams.h"
+#include "server/rpc/retry_window.h"
+#include "server/kv/session_service.h"
+#include "server/fsm/state_machine.h"
+#include "server/rpc/watch_hub.h"
 
 namespace mesh::server {
 

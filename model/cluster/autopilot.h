@@ -1,4 +1,4 @@
-// Autopilot: by what the leader of the servers gives and takes votes (server/membership_plan.h), and by what a server counts as well.
+// Autopilot: by what the leader of the servers gives and takes votes (server/membership/membership_plan.h), and by what a server counts as well.
 // What was set for the cluster stands in its row; until then the leader goes by its own configuration. JSON is Consul's. Plain value;
 // any thread.
 #pragma once

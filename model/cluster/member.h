@@ -18,7 +18,7 @@ namespace mesh::model {
   F(6, std::string, token_id, "TokenID", "of the join token that admitted it; empty: the first server", kOmitEmpty) \
   F(7, WallTime, joined_at, "JoinedAt", "command time", kOutput)                                             \
   F(8, std::optional<WallTime>, revoked_at, "RevokedAt", "absent: not revoked")                              \
-  F(70, std::uint32_t, agent_level, "AgentLevel", "see server/agent_levels.h", kOmitEmpty)                   \
+  F(70, std::uint32_t, agent_level, "AgentLevel", "see server/state/agent_levels.h", kOmitEmpty)                   \
   F(82, bool, ephemeral, "Ephemeral", "revoked when it is reaped", kOmitEmpty)                               \
   F(83, std::optional<WallTime>, down_since, "DownSince", "when serfHealth became critical", kHidden)        \
   MESH_ROW_FIELDS(F)

@@ -1,5 +1,5 @@
 // Canaries of a service-splitter (config_entry.h): one split gets more and more of the requests while it does as well as the others, and
-// none once it does not. Agents count what became of the requests, the leader decides (server/canary_plan.h). Plain values; any thread.
+// none once it does not. Agents count what became of the requests, the leader decides (server/traffic/canary_plan.h). Plain values; any thread.
 #pragma once
 
 #include <cstdint>

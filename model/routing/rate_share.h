@@ -1,5 +1,5 @@
 // A rate limit that holds over all instances of a service (ClusterLevel of RateLimits) is shared out between their hosts: the leader gives
-// each a part for a short while, by how much it is asked for (server/rate_shares.h). A part is of 1, the whole limit, so that the leader
+// each a part for a short while, by how much it is asked for (server/traffic/rate_shares.h). A part is of 1, the whole limit, so that the leader
 // needs to know nothing of limits. What is not given anew moves to an equal part for each instance: limits hold without servers, too.
 // Plain values; any thread.
 #pragma once

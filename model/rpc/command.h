@@ -5,7 +5,7 @@
 //
 // To add a command: a kind, a body and its member here, its apply() and validate_body() in server/, a row in
 // docs/formats/state.md. What servers of the release before do not know, or do otherwise, is of a new level: raise kCommandLevel
-// once a release, and let level_of() say where it is used. It is proposed only when every server knows it (server/levels.h).
+// once a release, and let level_of() say where it is used. It is proposed only when every server knows it (server/state/levels.h).
 #pragma once
 
 #include <cstdint>
@@ -217,7 +217,7 @@ struct CertificateRevokeCommand {
   MESH_MESSAGE(CertificateRevokeCommand, MESH_CERTIFICATE_REVOKE_FIELDS)
 };
 
-// Records the level that a member's agent has reported (server/agent_levels.h).
+// Records the level that a member's agent has reported (server/state/agent_levels.h).
 #define MESH_AGENT_LEVEL_FIELDS(F)    \
   F(1, NodeId, node_id, "NodeID", "") \
   F(2, std::uint32_t, level, "Level", "")
@@ -316,7 +316,7 @@ struct ServerUpdateCommand {
   MESH_MESSAGE(ServerUpdateCommand, MESH_SERVER_UPDATE_FIELDS)
 };
 
-// What the leader makes of gossip (server/node_health.h): the check serfHealth of nodes whose host is a member that is not
+// What the leader makes of gossip (server/membership/node_health.h): the check serfHealth of nodes whose host is a member that is not
 // revoked. A node that is not (or no longer) so is left out, and so is a check that says the same already.
 #define MESH_NODE_VERDICT_FIELDS(F)                                          \
   F(1, NodeId, node_id, "NodeID", "")                                        \
@@ -353,7 +353,7 @@ struct RestoreCommand {
 };
 
 // The cluster goes on with one server alone: every other one is removed from the mesh. It is applied offline, by that server
-// (server/recover.h), and stands in no log.
+// (server/bootstrap/recover.h), and stands in no log.
 #define MESH_RECOVER_FIELDS(F)                                                                               \
   F(1, std::uint64_t, server_id, "ServerID", "the one that stays")                                           \
   F(2, NodeId, node_id, "NodeID", "its node")

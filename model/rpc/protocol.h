@@ -48,7 +48,7 @@ inline constexpr std::string_view kForwardPath = "/mesh.Server/Forward";  // For
 MESH_ENUM(ReadMode, std::uint8_t, MESH_READ_MODE_VALUES)
 
 // The servers fill in time and random. `token`, here and below: the secret of the token of whoever asked the agent,
-// kAnonymousSecret if that one has none; empty: the agent itself asks, or somebody whom its kernel vouches for (server/authorize.h).
+// kAnonymousSecret if that one has none; empty: the agent itself asks, or somebody whom its kernel vouches for (server/rpc/authorize.h).
 #define MESH_APPLY_REQUEST_FIELDS(F)                                                              \
   F(1, Command, command, "Command", "what to do")                                                 \
   F(2, std::string, token, "Token", "see above", kHidden)                                                        \
@@ -450,7 +450,7 @@ inline constexpr std::string_view kLoginHeader = "X-Mesh-Login";
 // How a node is refused that is no member any more: Denied, with a message that has these words.
 inline constexpr std::string_view kRemovedWords = "was removed from the cluster";
 [[nodiscard]] bool says_removed(const Error& error);
-// How a server is refused that the others have lost and gone on without (server/recover.h): Denied, with a message that ends so.
+// How a server is refused that the others have lost and gone on without (server/bootstrap/recover.h): Denied, with a message that ends so.
 inline constexpr std::string_view kLeftBehindWords = "the cluster goes on without it: 'meshctl leave --force' there, then join again";
 [[nodiscard]] bool says_left_behind(const Error& error);
 

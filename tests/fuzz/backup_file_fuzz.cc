@@ -7,7 +7,7 @@
 #include "base/hash.h"
 #include "net/crypto/crypto.h"
 #include "net/crypto/passphrase_key.h"
-#include "server/backup_restore.h"
+#include "server/backup/backup_restore.h"
 
 using namespace mesh;
 

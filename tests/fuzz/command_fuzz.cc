@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "model/rpc/command.h"
-#include "server/state_machine.h"
+#include "server/fsm/state_machine.h"
 
 namespace {
 

@@ -10,9 +10,9 @@
 #include "base/telemetry/log.h"
 #include "net/http1/parser.h"
 #include "net/rpc/rpc_local.h"
-#include "server/kv_reads.h"
-#include "server/state_machine.h"
-#include "server/validate.h"
+#include "server/kv/kv_reads.h"
+#include "server/fsm/state_machine.h"
+#include "server/rpc/validate.h"
 #include "tests/fuzz/stream_feed.h"
 #include "tests/random_command.h"
 

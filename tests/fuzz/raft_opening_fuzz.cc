@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 #include "net/address.h"
-#include "server/raft_stream.h"
+#include "server/consensus/raft_stream.h"
 
 using namespace mesh;
 using namespace mesh::server;

@@ -148,7 +148,7 @@ void GossipPool::look_now_and_then() {
   });
 }
 
-// The three steps of a rotation, each on all hosts that run before the next one (server/keyring_service.h sees to that); a process
+// The three steps of a rotation, each on all hosts that run before the next one (server/auth/keyring_service.h sees to that); a process
 // that is stopped or down catches up.
 void GossipPool::rotate_key() {
   Duration when = rng_.between(seconds(1), seconds(4));

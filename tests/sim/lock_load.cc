@@ -4,7 +4,7 @@
 
 #include "base/text/time_text.h"
 #include "model/kv/kv.h"
-#include "server/levels.h"
+#include "server/state/levels.h"
 #include "tests/sim/outcome.h"
 
 namespace mesh::sim {

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "model/catalog/snapshot_file.h"
-#include "server/levels.h"
-#include "server/members.h"
-#include "server/saved_state.h"
+#include "server/state/levels.h"
+#include "server/state/members.h"
+#include "server/backup/saved_state.h"
 #include "tests/sim/outcome.h"
 
 namespace mesh::sim {

@@ -1,7 +1,7 @@
 #include "tests/sim/member_host.h"
 
-#include "server/levels.h"
-#include "server/members.h"
+#include "server/state/levels.h"
+#include "server/state/members.h"
 #include "tests/sim/outcome.h"
 
 namespace mesh::sim {

@@ -1,5 +1,5 @@
 // MemberHost: what a server does for the members of its cluster while it leads, by the product's plan and rules
-// (server/membership_plan.h, server/levels.h, server/node_health.h), over a simulated server and the rows that it has applied. It stands in
+// (server/membership/membership_plan.h, server/state/levels.h, server/membership/node_health.h), over a simulated server and the rows that it has applied. It stands in
 // for MembershipDuty, HealthDuty and ReapDuty, which do the same on a loop.
 //
 // One thread; queue and server must outlive it.
@@ -9,9 +9,9 @@
 #include <optional>
 #include <string>
 
-#include "server/membership_plan.h"
-#include "server/node_health.h"
-#include "server/reap_plan.h"
+#include "server/membership/membership_plan.h"
+#include "server/membership/node_health.h"
+#include "server/membership/reap_plan.h"
 #include "tests/sim/event_queue.h"
 #include "tests/sim/server.h"
 

@@ -2,7 +2,7 @@
 
 #include "base/check.h"
 #include "base/hash.h"
-#include "server/levels.h"
+#include "server/state/levels.h"
 #include "tests/random_command.h"
 #include "tests/sim/outcome.h"
 

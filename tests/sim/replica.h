@@ -8,7 +8,7 @@
 
 #include "base/rng.h"
 #include "raft/state_machine.h"
-#include "server/state_machine.h"
+#include "server/fsm/state_machine.h"
 #include "tests/sim/kv.h"
 
 namespace mesh::sim {

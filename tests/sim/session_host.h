@@ -1,4 +1,4 @@
-// SessionHost: what a server does for sessions while it leads, by the product's own timers (server/session_timers.h), over a
+// SessionHost: what a server does for sessions while it leads, by the product's own timers (server/kv/session_timers.h), over a
 // simulated server and the rows that it has applied. It stands in for SessionService, which does the same on a loop.
 //
 // One thread; queue and server must outlive it.
@@ -8,7 +8,7 @@
 #include <string>
 
 #include "raft/types.h"
-#include "server/session_timers.h"
+#include "server/kv/session_timers.h"
 #include "tests/sim/event_queue.h"
 #include "tests/sim/server.h"
 

@@ -89,18 +89,18 @@ unit_protobuf = executable('unit_protobuf', 'protobuf/protobuf_test.cc',
 test('unit_protobuf', unit_protobuf)
 
 unit_server = executable('unit_server',
-  'server/authorize_test.cc', 'server/config_entries_test.cc', 'server/ca_key_test.cc', 'server/ca_service_test.cc', 'server/canary_duty_test.cc', 'server/canary_plan_test.cc', 'server/create_cluster_test.cc', 'server/identity_service_test.cc',
-  'server/disk_speed_test.cc', 'server/join_cluster_test.cc', 'server/keyring_service_test.cc', 'server/kv_limit_test.cc', 'server/kv_reads_test.cc',
-  'server/late_refusals_test.cc', 'server/leaf_plan_test.cc', 'server/levels_test.cc', 'server/security_rules_test.cc', 'server/members_test.cc', 'server/membership_plan_test.cc',
-  'server/node_health_test.cc', 'server/peer_test.cc', 'server/policy_change_test.cc', 'server/raft_host_test.cc', 'server/rate_shares_test.cc', 'server/raft_lane_test.cc', 'server/restore_test.cc', 'server/roots_test.cc',
-  'server/backup_test.cc', 'server/reap_plan_test.cc',
-  'server/save_streams_test.cc', 'server/server_test.cc', 'server/session_service_test.cc', 'server/sessions_test.cc', 'server/snapshot_folder_test.cc', 'server/snapshot_transfer_test.cc',
-  'server/state_machine_test.cc', 'server/watch_hub_test.cc', 'server/flow_service_test.cc', 'server/acl_test.cc', 'server/history_test.cc', 'server/txn_test.cc', 'server/owners_test.cc',
+  'server/rpc/authorize_test.cc', 'server/fsm/config_entries_test.cc', 'server/ca/ca_key_test.cc', 'server/ca/ca_service_test.cc', 'server/traffic/canary_duty_test.cc', 'server/traffic/canary_plan_test.cc', 'server/bootstrap/create_cluster_test.cc', 'server/auth/identity_service_test.cc',
+  'server/consensus/disk_speed_test.cc', 'server/bootstrap/join_cluster_test.cc', 'server/auth/keyring_service_test.cc', 'server/kv/kv_limit_test.cc', 'server/kv/kv_reads_test.cc',
+  'server/auth/late_refusals_test.cc', 'server/ca/leaf_plan_test.cc', 'server/state/levels_test.cc', 'server/fsm/security_rules_test.cc', 'server/state/members_test.cc', 'server/membership/membership_plan_test.cc',
+  'server/membership/node_health_test.cc', 'server/rpc/peer_test.cc', 'server/rpc/policy_change_test.cc', 'server/consensus/raft_host_test.cc', 'server/traffic/rate_shares_test.cc', 'server/consensus/raft_lane_test.cc', 'server/fsm/restore_test.cc', 'server/ca/roots_test.cc',
+  'server/backup/backup_test.cc', 'server/membership/reap_plan_test.cc',
+  'server/backup/save_streams_test.cc', 'server/server_test.cc', 'server/kv/session_service_test.cc', 'server/fsm/sessions_test.cc', 'server/backup/snapshot_folder_test.cc', 'server/consensus/snapshot_transfer_test.cc',
+  'server/fsm/state_machine_test.cc', 'server/rpc/watch_hub_test.cc', 'server/traffic/flow_service_test.cc', 'server/fsm/acl_test.cc', 'server/fsm/history_test.cc', 'server/fsm/txn_test.cc', 'server/fsm/owners_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [server, unit_test_dep])
 test('unit_server', unit_server, timeout: 120)
 
 unit_cluster = executable('unit_cluster',
-  'server/cluster_faults_test.cc', 'server/cluster_membership_test.cc', 'server/cluster_test.cc', 'server/recover_test.cc',
+  'server/cluster_faults_test.cc', 'server/cluster_membership_test.cc', 'server/cluster_test.cc', 'server/bootstrap/recover_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [server, unit_test_dep])
 test('unit_cluster', unit_cluster, timeout: 120)
 

@@ -6,7 +6,7 @@
 
 #include "agent/proxy/cluster_rates.h"
 #include "base/rng.h"
-#include "server/rate_shares.h"
+#include "server/traffic/rate_shares.h"
 #include "tests/sim/event_queue.h"
 
 namespace mesh::sim {

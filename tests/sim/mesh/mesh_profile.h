@@ -5,7 +5,7 @@
 #include <string>
 
 #include "base/rng.h"
-#include "server/watch_hub.h"
+#include "server/rpc/watch_hub.h"
 #include "tests/sim/cuts.h"
 #include "tests/sim/profile.h"
 

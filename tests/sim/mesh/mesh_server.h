@@ -13,8 +13,8 @@
 
 #include "net/rpc/rpc.h"
 #include "net/loop/timer.h"
-#include "server/kv_reads.h"
-#include "server/watch_hub.h"
+#include "server/kv/kv_reads.h"
+#include "server/rpc/watch_hub.h"
 #include "tests/sim/mesh/mesh_checker.h"
 #include "tests/sim/mesh/rpc_network.h"
 #include "tests/sim/server.h"

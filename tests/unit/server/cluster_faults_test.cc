@@ -3,7 +3,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "server/server_folder.h"
+#include "server/bootstrap/server_folder.h"
 #include "storage/rocks_tables.h"
 #include "tests/test.h"
 #include "tests/unit/server/cluster_rig.h"

@@ -1,5 +1,5 @@
 // Servers that join and leave a running cluster: rows, Raft's configuration and those who ask, over TLS.
-#include "server/members.h"
+#include "server/state/members.h"
 #include "tests/unit/server/member_rig.h"
 
 namespace mesh::server::cluster_membership_test {

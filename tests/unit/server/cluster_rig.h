@@ -14,8 +14,8 @@
 #include "base/telemetry/metrics.h"
 #include "model/identity/spiffe.h"
 #include "net/rpc/rpc_tls.h"
-#include "server/join_cluster.h"
-#include "server/peer.h"
+#include "server/bootstrap/join_cluster.h"
+#include "server/rpc/peer.h"
 #include "tests/unit/net/tls/tls_fixture.h"
 #include "tests/unit/server/server_rig.h"
 

@@ -256,7 +256,7 @@ TEST_CASE("answers that other servers wait for count as under way") {
   EXPECT_EQ(rig.server(leading).under_way(), 0u);
 }
 
-// A root is revoked only when every server is seen to live without it (server/ca_service.h).
+// A root is revoked only when every server is seen to live without it (server/ca/ca_service.h).
 TEST_CASE("a server shows the root of its certificate as long as it is here") {
   ClusterRig rig;
   rig.grow();

@@ -6,7 +6,7 @@
 
 #include "base/rng.h"
 #include "model/rpc/command.h"
-#include "server/state_machine.h"
+#include "server/fsm/state_machine.h"
 #include "tests/random_command.h"
 #include "tests/test.h"
 

@@ -9,7 +9,7 @@
 #include "base/os/file.h"
 #include "base/uuid.h"
 #include "net/rpc/rpc_local.h"
-#include "server/create_cluster.h"
+#include "server/bootstrap/create_cluster.h"
 #include "server/server.h"
 #include "tests/test.h"
 #include "tests/unit/server/command_maker.h"

@@ -3,7 +3,7 @@
 
 #include "tests/test.h"
 
-#include "server/create_cluster.h"
+#include "server/bootstrap/create_cluster.h"
 #include "tests/unit/server/server_rig.h"
 
 namespace mesh::server::server_test {

@@ -1,0 +1,233 @@
+#include "server/auth/keyring_service.h"
+
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/text/base64.h"
+#include "base/telemetry/log.h"
+#include "gossip/driver_key.h"
+#include "model/cluster/gossip_keys.h"
+#include "server/rpc/authorize.h"
+#include "server/fsm/state_machine.h"
+
+namespace mesh::server {
+
+namespace {
+
+constexpr DecodeLimits kKeyringMax{.size_max = 16 * 1024, .memory_max = 256 * 1024};
+constexpr std::size_t kHostsListedMax = 5;
+
+std::uint32_t id_of_key(const Bytes& key) { return gossip::key_id(key).value(); }
+
+std::vector<std::uint32_t> ids_of(const Bytes& keys) {
+  std::vector<std::uint32_t> out;
+  for (const Bytes& key : model::split_gossip_keys(keys)) out.push_back(id_of_key(key));
+  return out;
+}
+
+std::string id_text(std::uint32_t id) { return fmt::format("{:08x}", id); }
+
+bool has(const std::vector<std::uint32_t>& ids, std::uint32_t id) { return std::find(ids.begin(), ids.end(), id) != ids.end(); }
+
+// By the id of one that is there, or as it is.
+Result<Bytes> key_named(const std::string& text, const Bytes& keys) {
+  for (Bytes& key : model::split_gossip_keys(keys)) {
+    if (id_text(id_of_key(key)) == text) return std::move(key);
+  }
+  const Result<Bytes> key = base64_decode(text);
+  if (key.ok() && key->size() == model::kGossipKeyBytes) return *key;
+  return error(Code::Invalid, "Key: neither {} bytes in base64 ('meshctl keyring install' makes such a key) nor the id of a key that is installed",
+               model::kGossipKeyBytes);
+}
+
+}  // namespace
+
+KeyringService::KeyringService(ServiceParts parts) : parts_(std::move(parts)), timer_(parts_.loop, [this] { look(); }) {}
+
+void KeyringService::serve(net::RpcServer& server, LeaderCalls& calls) {
+  calls.handle(
+      server, model::kGossipKeysPath,
+      [this](const net::RpcRequest& request, net::RpcReply reply) { gossip_keys(request, std::move(reply)); },
+      [](const Bytes&) { return true; });
+  // To remove a key again would find none.
+  calls.handle(
+      server, model::kKeyringPath,
+      [this](const net::RpcRequest& request, net::RpcReply reply) { keyring(request, std::move(reply)); },
+      [](const Bytes& request) {
+        const auto message = decode<model::KeyringRequest>(request, kKeyringMax);
+        return message.ok() && message->op != model::KeyringOp::Remove;
+      });
+}
+
+// All of them, as in model/cluster/gossip_keys.h.
+Result<Bytes> KeyringService::keys() const {
+  if (!parts_.host.serves()) return error(Code::Unavailable, "this server is not the leader");
+  const model::SealedKey* sealed = parts_.state().sealed_key(model::kGossipKeyId);
+  if (sealed == nullptr) return error(Code::Precondition, "this mesh does not gossip: it has no keys for that");
+  if (!parts_.ca.has_key()) return error(Code::Precondition, "this server has no ca.key in its data directory, which opens the gossip keys");
+  return parts_.ca.open(*sealed).context("while opening the gossip keys");
+}
+
+// --- hosts
+
+void KeyringService::gossip_keys(const net::RpcRequest& request, net::RpcReply reply) {
+  const auto handle = [&]() -> Result<model::GossipKeysResponse> {
+    MESH_TRY(message, read_request<model::GossipKeysRequest>(request, kKeyringMax));
+    MESH_TRY(caller, authorized(parts_.state(), request.peer, {}, Wish::HaveGossipKeys));
+    MESH_TRY(all, keys());
+    const std::string node = caller.kind == net::RpcPeer::Kind::Local ? message.node_id.text() : caller.node_id;
+    message.held.resize(std::min(message.held.size(), model::kGossipKeysMax));
+    if (parts_.state().member(node) != nullptr) told_[node] = std::move(message.held);
+    model::GossipKeysResponse response;
+    response.keys = std::move(all);
+    return response;
+  };
+  reply.finish(encoded(handle()));
+}
+
+bool KeyringService::lives(const model::NodeId& node_id) const {
+  const model::Catalog& catalog = parts_.state().catalog();
+  const model::Check* health = catalog.check(node_id, model::kSerfHealth);
+  return catalog.node(node_id) != nullptr && (health == nullptr || health->status != model::CheckStatus::Critical);
+}
+
+std::string KeyringService::fault_of(const model::Member& member, const KeyIds& wanted) const {
+  const auto told = told_.find(member.node_id.text());
+  const std::string_view away = lives(member.node_id) ? "" : "does not answer: it takes the keys over when it is back";
+  if (!away.empty()) return std::string(away);
+  if (told == told_.end() || told->second.empty()) return "has not told its keys yet";
+  const KeyIds& held = told->second;
+  for (const std::uint32_t id : wanted) {
+    if (!has(held, id)) return "lacks key " + id_text(id);
+  }
+  for (const std::uint32_t id : held) {
+    if (!has(wanted, id)) return "still has key " + id_text(id);
+  }
+  return held.front() == wanted.front() ? "" : "still uses key " + id_text(held.front());
+}
+
+std::vector<model::KeyringNode> KeyringService::nodes(const KeyIds& wanted) const {
+  std::vector<model::KeyringNode> out;
+  parts_.state().members().each({}, [&](const Bytes&, const model::Member& member) {
+    if (member.revoked_at) return;
+    model::KeyringNode& node = out.emplace_back();
+    node.name = member.name;
+    node.id = member.node_id;
+    node.fault = fault_of(member, wanted);
+  });
+  std::sort(out.begin(), out.end(), [](const auto& a, const auto& b) { return a.name < b.name; });
+  return out;
+}
+
+// Hosts that live and do not have the keys as they are, each with its fault.
+std::vector<std::string> KeyringService::behind() const {
+  std::vector<std::string> out;
+  const Result<Bytes> all = keys();
+  if (!all.ok()) return {all.error().message};
+  for (const model::KeyringNode& node : nodes(ids_of(*all))) {
+    if (!node.fault.empty() && lives(node.id)) out.push_back(node.name + " " + node.fault);
+  }
+  return out;
+}
+
+// --- operators
+
+void KeyringService::keyring(const net::RpcRequest& request, net::RpcReply reply) {
+  const auto check = [&]() -> Result<model::KeyringRequest> {
+    MESH_TRY(message, read_request<model::KeyringRequest>(request, kKeyringMax));
+    MESH_TRY_STATUS(authorized(parts_.state(), request.peer, message.token, message.op == model::KeyringOp::List ? Wish::ReadKeyring : Wish::ManageKeyring));
+    MESH_TRY(all, keys());
+    if (message.op != model::KeyringOp::List) {
+      MESH_TRY(after, changed(message, all));  // what is impossible is told at once
+      (void)after;
+    }
+    if (waiting_.size() < kWorkMax) return message;
+    return error(Code::Overloaded, "{} operations on the gossip keys are under way", kWorkMax);
+  };
+  Result<model::KeyringRequest> asked = check();
+  if (!asked.ok()) return reply.finish(std::move(asked).error());
+  Work work{std::move(*asked), std::move(reply)};
+  if (work.asked.op == model::KeyringOp::Install) return change(std::move(work));
+  const bool lists = work.asked.op == model::KeyringOp::List;
+  settle(std::move(work), lists ? &KeyringService::answer : &KeyringService::change);
+}
+
+// Goes on when every host that lives has the keys as they are, or after kSettleMax.
+void KeyringService::settle(Work work, Next next) {
+  if (behind().empty()) return (this->*next)(std::move(work));
+  waiting_.push_back({std::move(work), parts_.loop.now() + kSettleMax, next});
+  if (timer_.deadline() == kNever) timer_.start_after(kLook);
+}
+
+void KeyringService::look() {
+  const bool settled = behind().empty();
+  std::list<Waiting> over;
+  for (auto next = waiting_.begin(); next != waiting_.end();) {
+    const auto each = next++;
+    if (settled || parts_.loop.now() >= each->until) over.splice(over.end(), waiting_, each);
+  }
+  for (Waiting& each : over) (this->*each.next)(std::move(each.work));
+  if (!waiting_.empty()) timer_.start_after(kLook);
+}
+
+Result<Bytes> KeyringService::changed(const model::KeyringRequest& asked, const Bytes& keys) const {
+  MESH_TRY(key, key_named(asked.key, keys));
+  switch (asked.op) {
+    case model::KeyringOp::Install: return model::with_gossip_key(keys, key);
+    case model::KeyringOp::Use: return model::with_primary_gossip_key(keys, key);
+    case model::KeyringOp::Remove: return model::without_gossip_key(keys, key);
+    case model::KeyringOp::List: break;
+  }
+  return keys;
+}
+
+void KeyringService::change(Work work) {
+  const auto make = [&]() -> Result<model::GossipKeysCommand> {
+    MESH_TRY(before, keys());
+    MESH_TRY(after, changed(work.asked, before));
+    model::GossipKeysCommand command;
+    if (after == before) return command;
+    std::vector<std::string> late = behind();
+    if (work.asked.op != model::KeyringOp::Install && !work.asked.force && !late.empty()) {
+      late.resize(std::min(late.size(), kHostsListedMax));
+      return error(Code::Precondition, "this would cut hosts off that live: {}; wait, see 'meshctl keyring list', or use --force: they come back when they reach a server",
+                   fmt::join(late, ", "));
+    }
+    command.made_from = parts_.state().sealed_key(model::kGossipKeyId)->modify_index;
+    command.sealed = parts_.ca.seal(model::kGossipKeyId, after);
+    return command;
+  };
+  Result<model::GossipKeysCommand> command = make();
+  if (!command.ok()) return work.reply.finish(std::move(command).error());
+  if (command->sealed.sealed.empty()) return settle(std::move(work), &KeyringService::answer);
+  parts_.propose(model::make_command(std::move(*command)), [this, work = std::move(work)](const Result<Bytes>& result) mutable {
+    const Status done = status_of(result);
+    if (!done.ok()) return work.reply.finish(done.error());
+    LOG_INFO("the gossip keys were changed", {"what", enum_text(work.asked.op)});
+    settle(std::move(work), &KeyringService::answer);
+  });
+}
+
+void KeyringService::answer(Work work) {
+  const Result<Bytes> all = keys();
+  if (!all.ok()) return work.reply.finish(all.error());
+  model::KeyringResponse response;
+  response.nodes = nodes(ids_of(*all));
+  for (const Bytes& key : model::split_gossip_keys(*all)) {
+    model::KeyringKey& row = response.keys.emplace_back();
+    const std::uint32_t id = id_of_key(key);
+    row.id = id_text(id);
+    row.key = base64_encode(key);
+    for (const model::KeyringNode& node : response.nodes) {
+      const auto told = told_.find(node.id.text());
+      if (told == told_.end() || !lives(node.id)) continue;
+      row.nodes += has(told->second, id) ? 1 : 0;
+      row.users += !told->second.empty() && told->second.front() == id ? 1 : 0;
+    }
+  }
+  work.reply.finish(encode(response));
+}
+
+}  // namespace mesh::server

@@ -1,0 +1,90 @@
+#include "server/auth/login_keys.h"
+
+#include "base/telemetry/log.h"
+#include "net/loop/loop.h"
+#include "net/tls/system_roots.h"
+
+namespace mesh::server {
+namespace {
+
+const std::string& own_roots(const model::JwtLogin& config) { return config.jwks_url.empty() ? config.discovery_roots : config.jwks_roots; }
+
+std::string first_url(const model::JwtLogin& config) {
+  const std::string& issuer = config.discovery_url;
+  return issuer.empty() ? config.jwks_url : issuer.substr(0, issuer.size() - issuer.ends_with('/')) + "/.well-known/openid-configuration";
+}
+
+}  // namespace
+
+Status check_key_source(const model::JwtLogin& config) {
+  if (config.public_keys.size() > net::kTokenKeysTriedMax) return error(Code::Invalid, "JWTValidationPubKeys: at most {}", net::kTokenKeysTriedMax);
+  MESH_TRY_STATUS(net::KeySet::from_pems(config.public_keys).context("JWTValidationPubKeys"));
+  if (!own_roots(config).empty()) MESH_TRY_STATUS(net::TrustBundle::from_pem({own_roots(config)}, net::TlsWorld::Outside).context("JWKSCACert, OIDCDiscoveryCACert"));
+  if (config.public_keys.empty()) MESH_TRY_STATUS(net::HttpUrl::parse(first_url(config), net::HttpUrl::Schemes::HttpAndHttps).context("JWKSURL, OIDCDiscoveryURL"));
+  return {};
+}
+
+LoginFetching::LoginFetching(net::Loop& loop) : pool({.threads = 1, .thread_name = "login-tls"}), disk(loop.ref(), "login-disk") {}
+
+LoginKeys::LoginKeys(net::Loop& loop, std::optional<LoginFetching>& fetching, model::AclObjectPtr method)
+    : loop_(loop), fetching_(fetching), method_(std::move(method)), keys_(net::KeySet::from_pems(config().public_keys)) {}
+
+void LoginKeys::check_signature(const JsonWebToken& token, Done done) {
+  const Status known = check_now(token);
+  const bool due = !tried_at_ || loop_.now() >= *tried_at_ + (known.ok() ? kLoginKeysKept : kLoginFetchPause);
+  if (!config().public_keys.empty() || !due) return done(known);
+  if (waiting_.size() >= kLoginsWaitingMax) return done(error(Code::Overloaded, "{} logins wait for the keys of {} already", waiting_.size(), method_->name));
+  waiting_.emplace_back(&token, std::move(done));
+  if (waiting_.size() == 1) find_roots();
+}
+
+Status LoginKeys::check_now(const JsonWebToken& token) const {
+  if (keys_.ok()) return keys_->check_signature(token);
+  return error(Code::Precondition, "the keys of {} cannot be had: {}", method_->name, keys_.error().message);
+}
+
+// Off the loop: a host's list takes long to read.
+void LoginKeys::find_roots() {
+  const auto begin = [this] { fetch(first_url(config()), config().jwks_url.empty() ? &LoginKeys::on_discovery : &LoginKeys::on_key_set); };
+  if (!fetching_) fetching_.emplace(loop_);
+  if (roots_ != nullptr) return begin();
+  fetching_->disk.run([pem = own_roots(config())] { return pem.empty() ? net::load_system_roots() : net::TrustBundle::from_pem({pem}, net::TlsWorld::Outside); },
+                      [this, begin, alive = std::weak_ptr(alive_)](const Result<std::shared_ptr<const net::TrustBundle>>& roots) {
+                        if (alive.expired()) return;
+                        roots_ = roots.ok() ? *roots : nullptr;  // the fetch says so, if it needs them
+                        begin();
+                      });
+}
+
+void LoginKeys::fetch(std::string_view url, void (LoginKeys::*then)(const std::string&)) {
+  auto parsed = net::HttpUrl::parse(url, net::HttpUrl::Schemes::HttpAndHttps);
+  if (!parsed.ok()) return finish(parsed.error());
+  net::DocumentFetchOptions options{.url = std::move(*parsed), .roots = roots_, .deadline = loop_.now() + kLoginFetchTime, .bytes_max = kJwksBytesMax};
+  fetch_ = std::make_unique<net::DocumentFetch>(loop_, fetching_->pool, std::move(options), [this, then](const Result<std::string>& text) {
+    loop_.destroy_later(std::move(fetch_));
+    text.ok() ? (this->*then)(*text) : finish(text.error());
+  });
+}
+
+// OpenID Connect Discovery 1.0, section 4.
+void LoginKeys::on_discovery(const std::string& text) {
+  const auto document = parse_json(text);
+  const JsonValue* url = document.ok() ? document->find("jwks_uri") : nullptr;
+  const std::string_view scheme = config().discovery_url.starts_with("https:") ? "https:" : "http";
+  if (url == nullptr || !url->string().value_or("").starts_with(scheme)) return finish(error(Code::Invalid, "its openid-configuration has no jwks_uri that begins with {}", scheme));
+  fetch(*url->string(), &LoginKeys::on_key_set);
+}
+
+void LoginKeys::on_key_set(const std::string& text) {
+  std::vector<std::string> left_out;
+  finish(net::KeySet::from_jwks(text, left_out));
+}
+
+void LoginKeys::finish(Result<net::KeySet> keys) {
+  tried_at_ = loop_.now();
+  if (!keys.ok()) LOG_WARN("the keys of an auth method cannot be had", {"method", method_->name}, {"why", keys.error()});
+  if (keys.ok() || !keys_.ok() || keys_->size() == 0) keys_ = std::move(keys);
+  for (auto& [token, done] : std::exchange(waiting_, {})) done(check_now(*token));
+}
+
+}  // namespace mesh::server

@@ -1,0 +1,81 @@
+#include "server/auth/login_service.h"
+
+#include "base/clock.h"
+#include "base/telemetry/log.h"
+#include "net/loop/loop.h"
+#include "server/rpc/authorize.h"
+#include "server/rpc/validate.h"
+
+namespace mesh::server {
+
+struct LoginService::Login {
+  net::RpcReply reply;
+  model::LoginRequest asked{};
+  JsonWebToken token{};  // borrows from `asked`
+  model::AclObjectPtr method{};
+  std::string node{};  // name of the one whose agent asks
+};
+
+void LoginService::serve(net::RpcServer& server, LeaderCalls& calls) {
+  const auto handler = [this](const net::RpcRequest& request, net::RpcReply reply) {
+    auto login = std::make_unique<Login>(Login{std::move(reply)});
+    Login& same = *login;
+    if (const Status good = read(request, same); !good.ok()) return finish(same, good);
+    keys_of(same.method).check_signature(same.token, [this, login = std::move(login)](const Status& verified) { finish(*login, verified); });
+  };
+  calls.handle(server, model::kLoginPath, handler, [](const Bytes&) { return true; });
+}
+
+// What costs least comes first.
+Status LoginService::read(const net::RpcRequest& request, Login& login) {
+  MESH_TRY(caller, authorized(parts_.state(), request.peer, {}, Wish::CheckToken));
+  if (const model::Member* member = parts_.state().member(caller.node_id.empty() ? parts_.node_id : caller.node_id)) login.node = member->name;
+  MESH_TRY(asked, read_request<model::LoginRequest>(request, {.size_max = 2 * kJwtBytesMax}));
+  login.asked = std::move(asked);
+  login.method = parts_.state().catalog().acl_named(model::AclKind::AuthMethod, login.asked.method);
+  if (login.method == nullptr) return error(Code::Unauthenticated, "there is no such auth method");
+  MESH_TRY(token, parse_jwt(login.asked.bearer));
+  login.token = std::move(token);
+  MESH_TRY_STATUS(model::check_claims(login.method->method->config, login.token, wall_now()));
+  return count();
+}
+
+Status LoginService::count() {
+  if (parts_.loop.now() >= counted_since_ + seconds(1)) counted_since_ = parts_.loop.now(), counted_ = 0;
+  return ++counted_ <= kLoginsPerSecond ? Status() : error(Code::Overloaded, "over {} logins in this second: try again", kLoginsPerSecond);
+}
+
+// Those of methods that have changed go.
+LoginKeys& LoginService::keys_of(const model::AclObjectPtr& method) {
+  std::erase_if(keys_, [this](const auto& one) { return parts_.state().catalog().acl_object(model::AclKind::AuthMethod, one.first) != one.second->method(); });
+  std::unique_ptr<LoginKeys>& keys = keys_[method->id];
+  if (keys == nullptr) keys = std::make_unique<LoginKeys>(parts_.loop, fetching_, method);
+  return *keys;
+}
+
+Result<model::Command> LoginService::command_of(const Login& login) const {
+  const model::Catalog& catalog = parts_.state().catalog();
+  if (catalog.acl_object(model::AclKind::AuthMethod, login.method->id) != login.method) return error(Code::Unavailable, "the auth method has changed meanwhile");
+  MESH_TRY(token, model::bound_token(catalog, *login.method, login.token.claims));
+  token.secret_hash = login.asked.secret_hash;
+  token.description = "token created via login";
+  for (const auto& [key, value] : login.asked.meta) token.description += fmt::format(", {}={}", key, value);
+  MESH_TRY(rules, model::rules_of(token, catalog.cluster()->datacenter));
+  token.rules = std::move(rules);
+  model::Command command = model::make_command(model::AclPutCommand{.object = std::move(token), .life = login.method->method->token_life});
+  command.request_id = login.asked.secret_hash.substr(0, model::kRequestIdBytes);
+  command.by = fmt::format("a login by {} on {}", login.method->name, login.node);
+  MESH_TRY_STATUS(validate(command));
+  return command;
+}
+
+void LoginService::finish(Login& login, const Status& verified) {
+  auto command = verified.ok() ? command_of(login) : verified.error();
+  if (command.ok()) return parts_.propose(std::move(*command), [reply = std::move(login.reply)](Result<Bytes> result) mutable { reply.finish(std::move(result)); });
+  const Error& why = command.error();
+  LOG_INFO("login refused", {"method", login.asked.method}, {"node", login.node}, {"why", why});
+  const bool of_token = why.code == Code::Unauthenticated || why.code == Code::Denied || why.code == Code::Invalid;
+  login.reply.finish(of_token ? error(Code::Denied, "Permission denied: no login with this token: {}", why.message) : why);
+}
+
+}  // namespace mesh::server

@@ -1,0 +1,43 @@
+// LoginService: the leader's side of a login (model/acl/login.h): claims, signature, binding rules, and then the command that makes the token.
+//
+// Thread: the raft loop. Everything that it is given outlives it. Limit: kLoginsPerSecond, since anybody may ask and a signature costs the
+// loop up to 2 ms; more: Overloaded.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "model/acl/login.h"
+#include "server/rpc/leader_calls.h"
+#include "server/auth/login_keys.h"
+#include "server/rpc/service_parts.h"
+
+namespace mesh::server {
+
+inline constexpr std::size_t kLoginsPerSecond = 100;
+
+class LoginService {
+ public:
+  explicit LoginService(ServiceParts parts) : parts_(std::move(parts)) {}
+
+  void serve(net::RpcServer& server, LeaderCalls& calls);
+
+ private:
+  struct Login;
+
+  [[nodiscard]] Status read(const net::RpcRequest& request, Login& login);
+  [[nodiscard]] Status count();
+  [[nodiscard]] LoginKeys& keys_of(const model::AclObjectPtr& method);
+  [[nodiscard]] Result<model::Command> command_of(const Login& login) const;
+  void finish(Login& login, const Status& verified);
+
+  ServiceParts parts_;
+  std::optional<LoginFetching> fetching_;
+  std::map<std::string, std::unique_ptr<LoginKeys>> keys_;  // by id of the method
+  MonoTime counted_since_{};
+  std::size_t counted_ = 0;
+};
+
+}  // namespace mesh::server

@@ -1,0 +1,57 @@
+// SnapshotDuty: each server keeps saved states of its own, at regular times: whichever hosts are lost, the others have them.
+//
+//   due -> a read that a leader confirms, so that the state is not an old one -> the file, on a thread of its own -> due again
+//
+// Thread: the raft loop. Ownership: loop, host and machine outlive it. A failure is logged, counted and
+// tried again after kRetry. The first one comes kFirst after the start.
+#pragma once
+
+#include <memory>
+
+#include "base/telemetry/metrics.h"
+#include "base/time.h"
+#include "net/loop/blocking_worker.h"
+#include "net/loop/loop.h"
+#include "net/loop/timer.h"
+#include "server/consensus/raft_host.h"
+#include "server/backup/snapshot_folder.h"
+#include "server/fsm/state_machine.h"
+
+namespace mesh::server {
+
+class SnapshotDuty {
+ public:
+  static constexpr Duration kFirst = seconds(20);
+  static constexpr Duration kRetry = minutes(1);
+
+  struct Options {
+    Duration interval{};  // zero: none are kept
+    SnapshotFolder folder{};
+    Duration first = kFirst;
+  };
+  struct Parts {
+    net::Loop& loop;
+    RaftHost& host;
+    const StateMachine& machine;
+    MetricRegistry* metrics = nullptr;
+  };
+  SnapshotDuty(Parts parts, Options options);
+  SnapshotDuty(const SnapshotDuty&) = delete;
+  SnapshotDuty& operator=(const SnapshotDuty&) = delete;
+
+ private:
+  void begin();
+  void write();
+  void on_written(const Result<KeptState>& kept);
+
+  Parts parts_;
+  Options options_;
+  Gauge last_success_;
+  Gauge bytes_;
+  Counter failures_;
+  std::shared_ptr<char> alive_ = std::make_shared<char>();
+  net::Timer timer_;
+  std::unique_ptr<net::BlockingWorker> worker_;
+};
+
+}  // namespace mesh::server

@@ -1,0 +1,173 @@
+#include "server/ca/ca_service.h"
+
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/clock.h"
+#include "base/telemetry/log.h"
+#include "model/identity/spiffe.h"
+#include "server/rpc/authorize.h"
+#include "server/ca/certificate_list.h"
+#include "server/ca/leaf_plan.h"
+#include "server/state/levels.h"
+#include "server/ca/root_use.h"
+#include "server/fsm/state_machine.h"
+#include "server/rpc/validate.h"
+
+namespace mesh::server {
+
+namespace {
+
+constexpr std::size_t kRequestBytesMax = 64 * 1024;
+constexpr std::size_t kNamesTold = 5;
+
+Result<Bytes> certificates_response(const State& state, const net::RpcRequest& request) {
+  MESH_TRY_STATUS(authorized(state, request.peer, {}, Wish::ReadCatalog));
+  MESH_TRY(message, read_request<model::CertificatesRequest>(request, {.size_max = kRequestBytesMax}));
+  return encode(list_certificates(state, message, wall_now()));
+}
+
+}  // namespace
+
+void CaService::serve(net::RpcServer& server, LeaderCalls& calls) {
+  calls.handle(
+      server, model::kCertificatesPath,
+      [this](const net::RpcRequest& request, net::RpcReply reply) { reply.finish(certificates_response(parts_.state(), request)); },
+      [](const Bytes&) { return true; });
+  calls.handle(
+      server, model::kCaPath, [this](const net::RpcRequest& request, net::RpcReply reply) { handle(request, std::move(reply)); },
+      [](const Bytes& request) {
+        const auto message = decode<model::CaRequest>(request, {.size_max = kRequestBytesMax});
+        if (!message.ok()) return false;
+        return message->op == model::CaOp::Status || message->op == model::CaOp::Drill || message->op == model::CaOp::Request;
+      });
+}
+
+Result<model::CaRequest> CaService::read(const net::RpcRequest& request) const {
+  MESH_TRY(message, read_request<model::CaRequest>(request, {.size_max = kRequestBytesMax, .memory_max = 16 * kRequestBytesMax}));
+  MESH_TRY_STATUS(authorized(parts_.state(), request.peer, message.token, message.op == model::CaOp::Status ? Wish::ReadCatalog : Wish::ManageRoots));
+  if (parts_.host.serves() && parts_.state().catalog().cluster() != nullptr) return message;
+  return error(Code::Unavailable, "this server is not the leader");
+}
+
+void CaService::handle(const net::RpcRequest& request, net::RpcReply reply) {
+  const Result<model::CaRequest> asked = read(request);
+  if (!asked.ok()) return reply.finish(asked.error());
+  std::string by = request.peer.id.empty() ? "this server" : request.peer.id;
+  if (asked->op == model::CaOp::Rotate || asked->op == model::CaOp::Adopt) return rotate(*asked, std::move(by), std::move(reply));
+  if (asked->op == model::CaOp::Request) return make_request(std::move(reply));
+  if (asked->op == model::CaOp::Drill) return drill(std::move(reply));
+  if (asked->op == model::CaOp::Status) return reply.finish(encode(root_use(parts_.state(), wall_now())));
+  Result<model::RootRevokeCommand> command = revocation(*asked);
+  if (!command.ok()) return reply.finish(std::move(command).error());
+  change(model::make_command(std::move(*command)), std::move(by), std::move(reply));
+}
+
+// --- rotate
+
+Result<Ca::Replacement> CaService::replacement() const {
+  if (making_) return error(Code::Conflict, "the root is being replaced already");
+  const State& state = parts_.state();
+  const auto roots = state.catalog().roots();
+  const model::CaRoot* signing = active_root(roots);
+  const model::SealedKey* sealed = signing == nullptr ? nullptr : state.sealed_key(signing->id);
+  if (sealed == nullptr || !parts_.ca.has_key())
+    return error(Code::Precondition, "this server cannot sign certificates: it has no {}", parts_.ca.has_key() ? "root" : "ca.key in its data directory");
+  if (roots.size() > 1)
+    return error(Code::Precondition, "the root before this one is still trusted: see 'meshctl ca status', and revoke it or wait until it goes");
+  MESH_TRY_STATUS(check_level(state, model::make_command(model::RootReplaceCommand{})));
+  const model::Cluster& cluster = *state.catalog().cluster();
+  return Ca::Replacement{*signing, *sealed, model::trust_domain(cluster.id, cluster.domain)};
+}
+
+void CaService::make_request(net::RpcReply reply) {
+  if (making_) return reply.finish(error(Code::Conflict, "another key is being made: try again"));
+  if (!parts_.ca.has_key()) return reply.finish(error(Code::Precondition, "this server has no ca.key in its data directory"));
+  making_ = true;
+  parts_.ca.make_request([this, reply = std::move(reply)](Result<Ca::Request> made) mutable {
+    making_ = false;
+    if (!made.ok()) return reply.finish(std::move(made).error());
+    model::CaResponse response;
+    response.csr = std::move(made->csr);
+    response.sealed_key = std::move(made->sealed_key);
+    reply.finish(encode(response));
+  });
+}
+
+void CaService::rotate(const model::CaRequest& asked, std::string by, net::RpcReply reply) {
+  Result<Ca::Replacement> wanted = replacement();
+  if (!wanted.ok()) return reply.finish(std::move(wanted).error());
+  if (asked.op == model::CaOp::Adopt) wanted->given = net::Signer::Root{asked.certificate, asked.key};
+  making_ = true;
+  parts_.ca.make_root(std::move(*wanted), [this, by = std::move(by), reply = std::move(reply)](Result<model::RootReplaceCommand> made) mutable {
+    making_ = false;
+    if (!made.ok()) return reply.finish(std::move(made).error());
+    change(model::make_command(std::move(*made)), std::move(by), std::move(reply));
+  });
+}
+
+void CaService::drill(net::RpcReply reply) {
+  Result<Ca::Replacement> wanted = replacement();
+  if (!wanted.ok()) return reply.finish(std::move(wanted).error());
+  wanted->trust_domain = "drill." + wanted->trust_domain;
+  making_ = true;
+  parts_.ca.rehearse(std::move(*wanted), [this, reply = std::move(reply)](const Result<std::string>& made) mutable {
+    making_ = false;
+    if (!made.ok()) return reply.finish(made.error());
+    model::CaResponse response = root_use(parts_.state(), wall_now());
+    response.risks = root_risks(parts_.state(), wall_now());
+    reply.finish(encode(response));
+  });
+}
+
+// --- revoke
+
+Result<model::RootRevokeCommand> CaService::revocation(const model::CaRequest& asked) const {
+  const model::CaResponse use = root_use(parts_.state(), wall_now());
+  std::vector<const model::RootUse*> named;
+  for (const model::RootUse& root : use.roots)
+    if (!asked.root.empty() && root.id.starts_with(asked.root)) named.push_back(&root);
+  if (named.empty()) return error(Code::NotFound, "the mesh trusts no root \"{}\": see 'meshctl ca status'", asked.root.substr(0, 64));
+  if (named.size() > 1) return error(Code::Invalid, "more than one root begins with {}", asked.root);
+  if (named.front()->state == model::RootState::Signing) return error(Code::Precondition, "this root signs: 'meshctl ca rotate' replaces it first");
+  MESH_TRY_STATUS(check_servers_follow());
+  std::vector<std::string> late;
+  for (const model::RootLaggard& each : use.behind)
+    if (late.size() < kNamesTold) late.push_back(each.name);
+  if (!late.empty() && !asked.force)
+    return error(Code::Precondition, "this would cut off {} of {} hosts that have not taken up the new root yet ({}): see 'meshctl ca status', or use --force",
+                 use.behind.size(), parts_.state().members().size(), fmt::join(late, ", "));
+  const model::RootRevokeCommand command{named.front()->id};
+  MESH_TRY_STATUS(check_level(parts_.state(), model::make_command(command)));
+  return command;
+}
+
+// Without them there is no quorum, and nobody to give them another certificate. What was signed may still be on its way, or never have been written: what they show counts.
+Status CaService::check_servers_follow() const {
+  const State& state = parts_.state();
+  std::vector<std::string> late = servers_behind(state, wall_now());
+  const std::string& root = active_root(state.catalog().roots())->key_id;
+  for (const model::Server* server : state.catalog().servers())
+    if (!transport_.shows(raft::ServerId(server->server_id), root)) late.push_back(server->name);
+  if (late.empty()) return {};
+  std::sort(late.begin(), late.end());
+  late.erase(std::unique(late.begin(), late.end()), late.end());
+  return error(Code::Precondition, "this would cut off servers, which --force does not do either: {} shows no certificate of the new root yet; wait until it does, or "
+               "take it out of the cluster ('meshctl cluster remove')", fmt::join(late, ", "));
+}
+
+void CaService::change(model::Command command, std::string by, net::RpcReply reply) {
+  if (const Status valid = validate(command); !valid.ok()) return reply.finish(valid.error());
+  const std::string what(enum_text(command.kind));
+  parts_.propose(std::move(command), [this, what, by = std::move(by), reply = std::move(reply)](const Result<Bytes>& result) mutable {
+    const Status done = status_of(result);
+    if (!done.ok()) return reply.finish(done.error());
+    const model::CaResponse use = root_use(parts_.state(), wall_now());
+    LOG_WARN("the certificate authority was changed", {"what", what}, {"signs", use.roots.front().id}, {"roots", use.roots.size()}, {"asked_by", by});
+    reply.finish(encode(use));
+  });
+}
+
+}  // namespace mesh::server

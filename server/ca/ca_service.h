@@ -1,0 +1,49 @@
+// CaService: the roots of the mesh: which there are, who lives by them, and their rotation under load.
+//
+//   operator -> Ca rotate -> a new key and root (worker), signed by the present root, too -> propose RootReplace -> committed: it signs,
+//   and both are trusted -> each agent renews its certificates, spread over time (agent/identity) -> when the last certificate of the old
+//   root has run out a later command takes that root away (apply_roots.cc), or an operator does before: Ca revoke
+//
+// Ca adopt is the same with a certificate and key that the operator gives (docs/decisions/own-authority.md).
+//
+// One command is the whole change, so no leader has to remember where a rotation is. Nobody waits for hosts that have not heard of the
+// new root: what it signs comes with the way back to the old one (chain_above).
+//
+// Thread: the raft loop. Ownership as IdentityService's. One rotation at a time (Conflict).
+#pragma once
+
+#include <string>
+
+#include "model/rpc/protocol.h"
+#include "net/rpc/rpc.h"
+#include "server/rpc/leader_calls.h"
+#include "server/consensus/rpc_transport.h"
+#include "server/rpc/service_parts.h"
+
+namespace mesh::server {
+
+class CaService {
+ public:
+  CaService(ServiceParts parts, const RpcTransport& transport) : parts_(std::move(parts)), transport_(transport) {}
+  CaService(const CaService&) = delete;
+  CaService& operator=(const CaService&) = delete;
+
+  void serve(net::RpcServer& server, LeaderCalls& calls);
+
+ private:
+  void handle(const net::RpcRequest& request, net::RpcReply reply);
+  [[nodiscard]] Result<model::CaRequest> read(const net::RpcRequest& request) const;
+  [[nodiscard]] Result<Ca::Replacement> replacement() const;
+  void make_request(net::RpcReply reply);
+  void rotate(const model::CaRequest& asked, std::string by, net::RpcReply reply);
+  void drill(net::RpcReply reply);
+  [[nodiscard]] Result<model::RootRevokeCommand> revocation(const model::CaRequest& asked) const;
+  [[nodiscard]] Status check_servers_follow() const;
+  void change(model::Command command, std::string by, net::RpcReply reply);
+
+  ServiceParts parts_;
+  const RpcTransport& transport_;
+  bool making_ = false;
+};
+
+}  // namespace mesh::server

@@ -1,0 +1,82 @@
+// What each kind of command does, as functions of the state (through the transaction) and the body.
+// Deterministic: no clock, no randomness, no order of hashing. Raft loop.
+//
+// An error is the command's result; the transaction is dropped then, so a refused command changes nothing.
+// Values come checked by the leader (server/rpc/validate.h); here only what depends on the state is decided.
+#pragma once
+
+#include <string>
+
+#include "base/result.h"
+#include "model/rpc/command.h"
+#include "model/catalog/snapshot_file.h"
+#include "server/state/transaction.h"
+
+namespace mesh::server {
+
+struct Applied {
+  bool applied = true;  // false: a compare-and-set lost
+  std::string id;       // of the node, intention, grant, token or session that it was about; KIND/NAME of an entry
+  std::optional<model::TxnOutcome> txn{};
+};
+
+#define MESH_DECLARE_APPLY(Kind, member) [[nodiscard]] Result<Applied> apply(Transaction& tx, const model::Kind##Command& body);
+MESH_COMMAND_BODIES(MESH_DECLARE_APPLY)
+#undef MESH_DECLARE_APPLY
+
+// change(model::Cluster&) makes of the cluster's row the next one. Precondition: there is none yet.
+template <class Change>
+[[nodiscard]] Status change_cluster(Transaction& tx, Change change) {
+  if (tx.catalog().cluster() == nullptr) return error(Code::Precondition, "there is no cluster yet");
+  const model::Cluster before = *tx.catalog().cluster();
+  model::Cluster cluster = before;
+  change(cluster);
+  tx.upsert(model::kTableCluster, {}, std::move(cluster), &before);
+  return {};
+}
+
+// From command level 2 on they are tokens of the catalog like others, with the policy global-management.
+void move_management_tokens(Transaction& tx);
+
+// Roots that were replaced and whose last leaf has run out by command time.
+void drop_ended_roots(Transaction& tx);
+// Removes the revocations of certificates that no agent would accept any more.
+void drop_expired_revocations(Transaction& tx);
+
+// Stores the level of a member's agent (server/state/agent_levels.h). Does nothing below kAgentLevelsSince.
+void set_agent_level(Transaction& tx, const model::NodeId& node_id, std::uint32_t level);
+
+// Ends the sessions whose node or check went, or whose check turned critical, by what this command has changed so far.
+void end_broken_sessions(Transaction& tx);
+// One command ends all sessions of a node and writes each row that they hold once more, with its value: both are bounded.
+inline constexpr std::size_t kSessionsMax = 64 * 1024;
+inline constexpr std::size_t kSessionsOnNodeMax = 1024;
+inline constexpr std::size_t kSessionLocksMax = 64;
+
+// What a restore has staged and not finished for kRestoreKept of command time goes.
+void drop_stale_restore(Transaction& tx);
+inline constexpr Duration kRestoreKept = hours(1);
+inline constexpr std::uint64_t kRestoreBytesMax = model::kSnapshotBytesMax;  // staged
+
+// The host is no member of the mesh any more, nor a server, and its node leaves the catalog with all that is on it.
+void revoke_member(Transaction& tx, const model::NodeId& node_id);
+
+// Records when a host went down, or that it is up. No effect below kReapLevel. REQUIRES such a member.
+void set_down_since(Transaction& tx, const model::NodeId& node_id, std::optional<WallTime> since);
+
+// A node goes from the catalog with all that is on it. REQUIRES such a node, or nothing happens.
+void erase_node(Transaction& tx, const model::NodeId& node_id);
+
+// Brings the mesh name of a service in line with its instances: gives it an address, updates its ports, or
+// releases it. Mesh addresses are the lowest free of kMeshAddressFirst .. kMeshAddressLast; a released one
+// stays with its name for kQuarantine of command time. When none is free the service has no mesh name.
+void update_mesh_name(Transaction& tx, std::string_view service);
+// Whether that would change nothing if this instance came as well; it spares a walk over all the others.
+[[nodiscard]] bool fits_mesh_name(const model::Catalog& catalog, const model::ServiceInstance& instance);
+
+inline constexpr std::uint32_t kMeshAddressFirst = 0x7f800005;  // 127.128.0.5
+inline constexpr std::uint32_t kMeshAddressLast = 0x7fbffffe;   // 127.191.255.254
+inline constexpr std::uint32_t kMeshAddressDns = 0x7f800035;    // 127.128.0.53: answers DNS, never allocated
+inline constexpr Duration kQuarantine = hours(30 * 24);
+
+}  // namespace mesh::server

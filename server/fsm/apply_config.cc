@@ -1,0 +1,43 @@
+// Configuration entries: where requests to a service go.
+#include "model/routing/route_chain.h"
+#include "server/fsm/apply.h"
+
+namespace mesh::server {
+
+Result<Applied> apply(Transaction& tx, const model::ConfigPutCommand& body) {
+  const model::Catalog before = tx.catalog();
+  model::ConfigEntry next = body.entry;
+  const Applied done{true, model::config_name(next.kind, next.name)};
+  const model::ConfigEntry* existing = before.config_entry(next.kind, next.name);
+  next.create_index = existing != nullptr ? existing->create_index : 0;
+  next.modify_index = existing != nullptr ? existing->modify_index : 0;
+  next.updated_by = existing != nullptr ? existing->updated_by : std::string();
+  const bool by_canary = next.canary_status.has_value();
+  if (existing != nullptr && !by_canary) keep_canary_status(*existing, next);
+  if (existing != nullptr && next == *existing) return done;
+  if (body.cas && body.index != next.modify_index) return Applied{false, done.id};
+  if (existing == nullptr && before.config_entries().size() >= model::kConfigEntriesMax)
+    return error(Code::Overloaded, "there are {} configuration entries: delete some", model::kConfigEntriesMax);
+  std::size_t bytes = encode(next).size();
+  for (const model::ConfigEntry* entry : before.config_entries()) bytes += entry == existing ? 0 : encode(*entry).size();
+  if (bytes > model::kConfigBytesMax && !by_canary) return error(Code::Overloaded, "the configuration entries have over {} MiB together: delete some", model::kConfigBytesMax >> 20);
+  next.updated_by = body.entry.updated_by;
+  tx.upsert(model::kTableConfig, model::config_key(next.kind, next.name), next, existing);
+  MESH_TRY_STATUS(model::check_chains(tx.catalog()));
+  update_mesh_name(tx, next.name);
+  return done;
+}
+
+Result<Applied> apply(Transaction& tx, const model::ConfigDeleteCommand& body) {
+  const model::Catalog before = tx.catalog();
+  const Applied done{true, model::config_name(body.kind, body.name)};
+  const model::ConfigEntry* existing = before.config_entry(body.kind, body.name);
+  if (existing == nullptr) return done;
+  if (body.cas && body.index != existing->modify_index) return Applied{false, done.id};
+  tx.erase(model::kTableConfig, model::config_key(body.kind, body.name));
+  update_mesh_name(tx, body.name);
+  const Status left = model::check_chains(tx.catalog());
+  return left.ok() ? Result<Applied>(done) : error(Code::Conflict, "{} is still needed: {}", done.id, left.error().message);
+}
+
+}  // namespace mesh::server

@@ -1,0 +1,51 @@
+// Reaping of vanished agents, and the record of when a host went down.
+#include "server/fsm/apply.h"
+#include "server/state/levels.h"
+#include "server/state/members.h"
+
+namespace mesh::server {
+
+namespace {
+
+// Long after the last certificate has expired. Without pruning, autoscaling would grow the table forever.
+constexpr Duration kEphemeralRetention = hours(30 * 24);
+constexpr std::size_t kEphemeralPrunedMax = 128;
+
+void prune_ephemeral_members(Transaction& tx) {
+  std::vector<Bytes> expired;
+  tx.state().members().each({}, [&](const Bytes& id, const model::Member& member) {
+    if (member.ephemeral && member.revoked_at && *member.revoked_at + kEphemeralRetention <= tx.time())
+      expired.push_back(id);
+    return expired.size() < kEphemeralPrunedMax;
+  });
+  for (Bytes& id : expired) tx.erase(model::kTableMembers, std::move(id));
+}
+
+}  // namespace
+
+void set_down_since(Transaction& tx, const model::NodeId& node_id, std::optional<WallTime> since) {
+  if (level_in_force(tx.state()) < model::kReapLevel) return;
+  const std::shared_ptr<const model::Member> existing = tx.state().share_member(node_id);
+  if (existing->down_since == since) return;
+  // The modify index stays: this is not a change of membership, and the history does not record it.
+  model::Member member = *existing;
+  member.down_since = since;
+  tx.put(model::kTableMembers, node_id.text(), encode(member));
+}
+
+Result<Applied> apply(Transaction& tx, const model::ReapCommand& body) {
+  for (const model::NodeId& id : body.node_ids) {
+    const std::shared_ptr<const model::Member> member = tx.state().share_member(id);
+    if (member == nullptr || !is_reapable(tx.state(), *member)) continue;
+    if (member->ephemeral) {
+      revoke_member(tx, id);
+    } else {
+      set_down_since(tx, id, member->down_since.value_or(tx.time()));
+      erase_node(tx, id);
+    }
+  }
+  prune_ephemeral_members(tx);
+  return Applied{};
+}
+
+}  // namespace mesh::server

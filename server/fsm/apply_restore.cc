@@ -1,0 +1,196 @@
+// A saved state comes back into a running cluster (docs/formats/snapshot.md), and a cluster that lost its quorum goes on with
+// one server.
+#include <algorithm>
+#include <tuple>
+
+#include "base/mutant.h"
+#include "server/state/agent_levels.h"
+#include "server/fsm/apply.h"
+
+namespace mesh::server {
+
+namespace {
+
+constexpr std::size_t kPieceBytes = 1024 * 1024;  // of the present state at a time
+
+// What a restore brings back. The rest says who is in the mesh now, and stays.
+bool is_restored(model::TableId table) {
+  if (MESH_MUTANT(RestoreTakesServers) && table == model::kTableServers) return true;
+  return table <= model::kTableIntentions || table == model::kTableConfig || table == model::kTableAcl || table == model::kTableQueries ||
+         table == model::kTableKv || table == model::kTableJoinTokens ||
+         table == model::kTableManagementTokens;
+}
+
+auto place_of(const model::RowChange& row) { return std::tie(row.table_id, row.key); }
+
+Status check_cluster(const Transaction& tx, const model::RestoreCommand& body) {
+  const model::Cluster* cluster = tx.catalog().cluster();
+  if (cluster != nullptr && cluster->id == body.cluster_id) return {};
+  return error(Code::Precondition, "the saved state is of cluster {}, and this is {}: a state comes back into its own cluster only",
+               body.cluster_id, cluster == nullptr ? "none yet" : cluster->id);
+}
+
+void drop_staged(Transaction& tx) {
+  std::vector<Bytes> keys;
+  tx.state().restore_chunks().each({}, [&](const Bytes& key, const RestoreChunk&) { keys.push_back(key); });
+  for (Bytes& key : keys) tx.erase(model::kTableRestore, std::move(key));
+}
+
+// The last chunk that this restore has staged; null: none.
+std::shared_ptr<const RestoreChunk> last_chunk(const Transaction& tx, ByteView restore_id) {
+  const model::RowTable<RestoreChunk>& staged = tx.state().restore_chunks();
+  Bytes key;
+  if (staged.size() != 0) append_be64(key, staged.size() - 1);
+  std::shared_ptr<const RestoreChunk> last = staged.size() == 0 ? nullptr : staged.share(key);
+  return last != nullptr && last->restore_id == restore_id ? last : nullptr;
+}
+
+Status stage(Transaction& tx, const model::RestoreCommand& body) {
+  if (body.sequence == 0) drop_staged(tx);
+  const std::shared_ptr<const RestoreChunk> last = last_chunk(tx, body.restore_id);
+  if (body.sequence != (last == nullptr ? 0 : last->sequence + 1))
+    return error(Code::Conflict, "this restore was overtaken by another one, or took too long: begin again");
+  RestoreChunk chunk;
+  chunk.sequence = body.sequence;
+  chunk.restore_id = body.restore_id;
+  chunk.begun_at = last == nullptr ? tx.time() : last->begun_at;
+  chunk.bytes = body.rows.size() + (last == nullptr ? 0 : last->bytes);
+  chunk.rows = body.rows;
+  if (chunk.bytes > kRestoreBytesMax) return error(Code::Overloaded, "a saved state of more than {} bytes", kRestoreBytesMax);
+  Bytes key;
+  append_be64(key, chunk.sequence);
+  tx.put(model::kTableRestore, std::move(key), encode(chunk));
+  return {};
+}
+
+// What was staged and is to come back, in order of place; checked against the hashes of the file's end.
+Result<std::vector<model::RowChange>> staged_rows(const Transaction& tx, const model::RestoreCommand& body) {
+  std::vector<model::RowChange> out;
+  model::SnapshotTally tally;
+  Status status;
+  tx.state().restore_chunks().each({}, [&](const Bytes&, const RestoreChunk& chunk) {
+    auto changes = decode<model::ChangeSet>(chunk.rows);
+    if (!changes.ok()) status = changes.error();
+    if (!status.ok()) return false;
+    for (model::RowChange& row : changes->rows) {
+      if (!row.value || (!out.empty() && place_of(row) <= place_of(out.back()))) status = error(Code::Corrupt, "rows of a saved state are out of order");
+      if (!status.ok()) return false;
+      if (!is_restored(row.table_id)) continue;
+      tally.add(row);
+      out.push_back(std::move(row));
+    }
+    return true;
+  });
+  if (!status.ok()) return status.error();
+  std::vector<model::TableHash> expected;
+  for (const model::TableHash& each : body.hashes)
+    if (is_restored(each.table_id)) expected.push_back(each);
+  std::vector<model::TableHash> found;
+  for (const model::SnapshotTable& each : tally.end().tables) found.push_back({each.table_id, each.hash});
+  if (found != expected) return error(Code::Corrupt, "the rows that arrived are not those of the saved state");
+  return out;
+}
+
+// Changes what differs and nothing else.
+Status exchange_rows(Transaction& tx, std::vector<model::RowChange> saved) {
+  const State before = tx.state();
+  auto next = saved.begin();
+  for (model::RowCursor cursor; !cursor.done;) {
+    for (model::RowChange& row : before.next_rows(cursor, kPieceBytes)) {
+      if (!is_restored(row.table_id)) continue;
+      for (; next != saved.end() && place_of(*next) < place_of(row); ++next) MESH_TRY_STATUS(tx.put_foreign(std::move(*next)));
+      if (next == saved.end() || place_of(*next) != place_of(row)) {
+        const bool held = row.table_id == model::kTableKv && !before.kv().find(row.key)->session().empty();
+        if (!held) tx.erase(row.table_id, std::move(row.key));
+        continue;
+      }
+      if (next->value != row.value) MESH_TRY_STATUS(tx.put_foreign(std::move(*next)));
+      ++next;
+    }
+  }
+  for (; next != saved.end(); ++next) MESH_TRY_STATUS(tx.put_foreign(std::move(*next)));
+  return {};
+}
+
+// Who holds which lock stays as it is, since the saved state does not know who lives. So does a key that is held.
+void keep_locks(const State& now, std::vector<model::RowChange>& saved) {
+  for (model::RowChange& row : saved) {
+    if (row.table_id != model::kTableKv) continue;
+    Result<model::KvEntry> entry = decode<model::KvEntry>(*row.value);
+    if (!entry.ok()) continue;  // refused when it is written
+    const model::KvEntry lock = now.kv().entry(row.key).value_or(model::KvEntry{});
+    if (entry->session == lock.session && entry->lock_index >= lock.lock_index) continue;
+    entry->session = lock.session;
+    entry->lock_index = std::max(entry->lock_index, lock.lock_index);
+    row.value = encode(*entry);
+  }
+}
+
+Status raise_generation(Transaction& tx, std::uint64_t at_least = 0) {
+  return change_cluster(tx, [&](model::Cluster& cluster) {
+    cluster.generation = std::max(cluster.generation + 1, at_least);
+    cluster.restored_index = tx.index();
+  });
+}
+
+// Nodes that were removed from the mesh since the state was saved.
+void erase_removed_nodes(Transaction& tx) {
+  std::vector<model::NodeId> gone;
+  tx.state().members().each({}, [&](const Bytes&, const model::Member& member) {
+    if (member.revoked_at && tx.catalog().node(member.node_id) != nullptr) gone.push_back(member.node_id);
+  });
+  for (const model::NodeId& node : gone) erase_node(tx, node);
+}
+
+Status commit(Transaction& tx, const model::RestoreCommand& body) {
+  const std::shared_ptr<const RestoreChunk> last = last_chunk(tx, body.restore_id);
+  if (last == nullptr || last->sequence + 1 != body.sequence)
+    return error(Code::Conflict, "this restore was overtaken by another one, or took too long: begin again");
+  MESH_TRY(saved, staged_rows(tx, body));
+  keep_locks(tx.state(), saved);
+  MESH_TRY_STATUS(exchange_rows(tx, std::move(saved)));
+  MESH_TRY_STATUS(check_restored_rules(tx.state()));
+  erase_removed_nodes(tx);
+  MESH_TRY_STATUS(raise_generation(tx));
+  drop_staged(tx);
+  return {};
+}
+
+}  // namespace
+
+Result<Applied> apply(Transaction& tx, const model::RestoreCommand& body) {
+  MESH_TRY_STATUS(check_cluster(tx, body));
+  switch (body.op) {
+    case model::RestoreOp::Rows:
+      MESH_TRY_STATUS(stage(tx, body));
+      break;
+    case model::RestoreOp::Commit:
+      MESH_TRY_STATUS(commit(tx, body));
+      break;
+    case model::RestoreOp::Abort:
+      if (last_chunk(tx, body.restore_id) != nullptr) drop_staged(tx);
+      break;
+  }
+  return Applied{true, body.cluster_id};
+}
+
+void drop_stale_restore(Transaction& tx) {
+  const model::RowTable<RestoreChunk>& staged = tx.state().restore_chunks();
+  if (staged.size() != 0 && tx.time() - staged.rows().begin()->second.value->begun_at > kRestoreKept) drop_staged(tx);
+}
+
+Result<Applied> apply(Transaction& tx, const model::RecoverCommand& body) {
+  const model::Server* stays = tx.catalog().server_on(body.node_id);
+  if (stays == nullptr || stays->server_id != body.server_id)
+    return error(Code::Precondition, "server {} on node {} is none of this cluster", body.server_id, body.node_id.text());
+  std::vector<model::NodeId> lost;
+  for (const model::Server* server : tx.catalog().servers())
+    if (server->node_id != body.node_id) lost.push_back(server->node_id);
+  for (const model::NodeId& node : lost) revoke_member(tx, node);
+  // The state may be an old one, and agents may have seen later generations: no clock has seen the present.
+  MESH_TRY_STATUS(raise_generation(tx, static_cast<std::uint64_t>(std::chrono::floor<seconds>(tx.time().time_since_epoch()).count())));
+  drop_staged(tx);
+  return Applied{true, body.node_id.text()};
+}
+
+}  // namespace mesh::server

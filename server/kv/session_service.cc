@@ -1,0 +1,101 @@
+#include "server/kv/session_service.h"
+
+#include <utility>
+
+#include "base/telemetry/log.h"
+#include "server/rpc/authorize.h"
+#include "server/fsm/state_machine.h"
+
+namespace mesh::server {
+
+namespace {
+
+constexpr DecodeLimits kRenewMax{.size_max = 4 * 1024};
+
+}  // namespace
+
+SessionService::SessionService(ServiceParts parts) : parts_(std::move(parts)), timer_(parts_.loop, [this] { look(); }) {
+  if (parts_.metrics == nullptr) return;
+  sessions_ = parts_.metrics->gauge({"meshd_sessions", "Sessions that there are, as this server knows"});
+  expired_ = parts_.metrics->counter({"meshd_sessions_expired_total", "Sessions that this leader ended because nobody renewed them"});
+}
+
+void SessionService::serve(net::RpcServer& server, LeaderCalls& calls) {
+  calls.handle(
+      server, model::kSessionRenewPath,
+      [this](net::RpcRequest request, net::RpcReply reply) { renew(std::move(request), std::move(reply)); },
+      [](const Bytes&) { return true; });
+}
+
+void SessionService::renew(net::RpcRequest request, net::RpcReply reply) {
+  if (request.peer.kind == net::RpcPeer::Kind::Joining) return reply.finish(error(Code::Denied, "a host that has not joined may only join"));
+  parts_.host.read(model::ReadMode::Default, [this, request = std::move(request), reply = std::move(reply)](const Result<raft::Index>& index) mutable {
+    if (!index.ok()) return reply.finish(index.error());
+    reply.finish(encoded(renew_now(request)));
+  });
+}
+
+Result<model::SessionRenewResponse> SessionService::renew_now(const net::RpcRequest& request) {
+  MESH_TRY(asked, read_request<model::SessionRenewRequest>(request, kRenewMax));
+  const State& state = parts_.state();
+  MESH_TRY(caller, authorized(state, request.peer, asked.token, Wish::ReadCatalog));
+  const MonoTime now = parts_.loop.now();
+  if (!leads_) return error(Code::Unavailable, "this server does not lead any more");
+  const model::Session* session = state.sessions().find(asked.id);
+  if (session == nullptr) return error(Code::NotFound, "Session id '{}' not found", asked.id);
+  MESH_TRY_STATUS(caller.rights.require(need_of(state, *session, model::AclAccess::Write)));
+  if (!timers_.renew(now, *session)) return error(Code::Unavailable, "the time of session {} is over, and its end under way", asked.id);
+  model::SessionRenewResponse response;
+  response.session = *session;
+  if (const model::Node* node = state.catalog().node(session->node_id)) response.session.node = node->name;
+  return response;
+}
+
+void SessionService::on_role() {
+  const bool leads = parts_.host.is_leader();
+  const std::uint64_t term = parts_.host.core().term().value();
+  if (leads == leads_ && term == term_) return;
+  leads_ = leads;
+  term_ = term;
+  begin();
+}
+
+void SessionService::on_loaded() {
+  sessions_.set(static_cast<double>(parts_.state().sessions().size()));
+  begin();
+}
+
+void SessionService::begin() {
+  if (leads_) timers_.lead(parts_.loop.now(), parts_.state());
+  else timers_.stop();
+  timer_.start_at(timers_.next_deadline());
+}
+
+void SessionService::on_changes(const model::ChangeSet& changes) {
+  sessions_.set(static_cast<double>(parts_.state().sessions().size()));
+  if (!leads_) return;
+  timers_.on_changes(parts_.loop.now(), changes, parts_.state());
+  timer_.start_at(timers_.next_deadline());
+}
+
+void SessionService::look() {
+  std::optional<model::SessionEndCommand> command = timers_.due(parts_.loop.now(), parts_.state());
+  if (!command) return timer_.start_at(timers_.next_deadline());
+  for (const std::string& id : command->ids) {
+    const model::Session* session = parts_.state().sessions().find(id);
+    LOG_INFO("a session was not renewed and ends", {"session", id}, {"name", session->name}, {"ttl", session->ttl});
+  }
+  const std::size_t ended = command->ids.size();
+  parts_.propose(model::make_command(std::move(*command)), [this, ended, term = term_](Result<Bytes> result) {
+    if (leads_ && term == term_) on_result(status_of(result), ended);
+  });
+}
+
+void SessionService::on_result(const Status& status, std::size_t ended) {
+  timers_.settled(status.ok() ? MonoTime{} : parts_.loop.now() + kRetry);
+  if (status.ok()) expired_.add(ended);
+  else LOG_WARN("sessions whose time is over could not be ended; it is tried again", {"why", status.error()});
+  timer_.start_at(timers_.next_deadline());
+}
+
+}  // namespace mesh::server

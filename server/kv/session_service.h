@@ -1,0 +1,48 @@
+// SessionService: the leader's duty to sessions: it renews them (the Renew call, which writes nothing) and proposes the end of
+// those whose time is over, and of delays on keys (server/kv/session_timers.h). docs/decisions/sessions.md says why so.
+//
+// A renewal is a default read first, by the leader's lease or a quorum's answer: who leads next counts from a later moment on.
+//
+// Thread: the raft loop. Everything that it is given outlives it. Limits: one command at a time, kSessionEndsMax sessions in it.
+#pragma once
+
+#include "base/telemetry/metrics.h"
+#include "model/rpc/protocol.h"
+#include "net/rpc/rpc.h"
+#include "net/loop/timer.h"
+#include "server/rpc/leader_calls.h"
+#include "server/rpc/service_parts.h"
+#include "server/kv/session_timers.h"
+
+namespace mesh::server {
+
+class SessionService {
+ public:
+  static constexpr Duration kRetry = seconds(1);  // after a command that failed
+
+  explicit SessionService(ServiceParts parts);
+  SessionService(const SessionService&) = delete;
+  SessionService& operator=(const SessionService&) = delete;
+
+  void serve(net::RpcServer& server, LeaderCalls& calls);
+  void on_role();
+  void on_changes(const model::ChangeSet& changes);
+  void on_loaded();
+
+ private:
+  void renew(net::RpcRequest request, net::RpcReply reply);
+  [[nodiscard]] Result<model::SessionRenewResponse> renew_now(const net::RpcRequest& request);
+  void look();
+  void on_result(const Status& status, std::size_t ended);
+  void begin();
+
+  ServiceParts parts_;
+  SessionTimers timers_;
+  bool leads_ = false;
+  std::uint64_t term_ = 0;  // what was proposed in an earlier one is not listened to
+  Gauge sessions_;
+  Counter expired_;
+  net::Timer timer_;
+};
+
+}  // namespace mesh::server

@@ -1,0 +1,68 @@
+#include "server/membership/reap_plan.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/state/levels.h"
+#include "server/state/members.h"
+
+namespace mesh::server {
+
+void ReapPlan::observe(MonoTime now, const State& state, const NodeHealth& health) {
+  std::map<std::string, Downtime> down;
+  std::size_t reachable = 0;
+  std::size_t unreachable = 0;
+  state.members().each({}, [&](const Bytes& id, const model::Member& member) {
+    // An ephemeral host can vanish between joining and its first registration.
+    const bool registered = state.catalog().node(id) != nullptr;
+    if (member.revoked_at || (!registered && !member.ephemeral)) return;
+    const NodeHealth::Standing standing = health.standing_of(id);
+    if (standing == NodeHealth::Standing::Well) {
+      ++reachable;
+      return;
+    }
+    const auto known = down_.find(id);
+    Downtime downtime = known == down_.end() ? Downtime{now, false} : known->second;
+    if (standing != NodeHealth::Standing::Unknown) downtime.stopped = standing == NodeHealth::Standing::Left;
+    if (registered && !downtime.stopped) ++unreachable;
+    down.emplace(id, downtime);
+  });
+  down_ = std::move(down);
+  if (std::exchange(paused_, unreachable > reachable)) resumed_at_ = now;
+}
+
+std::vector<model::NodeId> ReapPlan::decide(MonoTime now, WallTime wall, const State& state,
+                                            const NodeHealth& health) {
+  observe(now, state, health);
+  std::vector<model::NodeId> due;
+  if (paused_ || level_in_force(state) < model::kReapLevel) return due;
+  for (const auto& [id, downtime] : down_) {
+    const model::Member& member = *state.member(id);
+    const Duration timeout = member.ephemeral ? timeouts_.ephemeral : timeouts_.ordinary;
+    if (timeout == Duration{} || !is_reapable(state, member)) continue;
+    const Duration total = std::max<Duration>(now - downtime.since, wall - member.down_since.value_or(wall));
+    const Duration confirmed = now - std::max(downtime.since, resumed_at_);
+    if (total >= timeout && confirmed >= std::min(timeout, kReapConfirmation)) due.push_back(member.node_id);
+    if (due.size() == kReapBatchMax) break;
+  }
+  return due;
+}
+
+const model::Server* dead_server_to_remove(const MembershipView& view, const State& state,
+                                           const MembershipOptions& options) {
+  const model::Autopilot autopilot = view.autopilot.value_or(options.autopilot);
+  if (options.remove_dead_after == Duration{} || !autopilot.cleanup_dead_servers) return nullptr;
+  if (!view.settled || view.leaving) return nullptr;
+  const auto live =
+      std::ranges::count_if(view.configuration.voters, [&](raft::ServerId id) { return is_live(view, id); });
+  if (static_cast<std::uint64_t>(live) < std::max(kLiveVotersMin, autopilot.min_quorum)) return nullptr;
+  for (const raft::FollowerView& peer : view.followers) {
+    const Duration silence = view.now - std::max(peer.heard, view.led_since);
+    const model::Server* server = state.servers().find(model::server_key(peer.id.value()));
+    if (server == nullptr || silence < options.remove_dead_after || is_live(view, peer.id)) continue;
+    if (is_down(state, server->node_id) && check_may_leave(view, peer.id).ok()) return server;
+  }
+  return nullptr;
+}
+
+}  // namespace mesh::server

@@ -1,0 +1,90 @@
+#include "server/state/agent_levels.h"
+
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <vector>
+
+#include "server/fsm/apply.h"
+#include "server/state/levels.h"
+
+namespace mesh::server {
+
+std::uint32_t agent_level(const State& state, const model::Member& member) {
+  // A server below the cluster's level does not start, so servers need not have reported.
+  const bool server = member.kind == model::JoinKind::Server;
+  return std::max(member.agent_level, server ? level_in_force(state) : kUnreportedAgentLevel);
+}
+
+std::string rule_beyond(const State& state, std::uint32_t level, WallTime now) {
+  const model::Catalog& catalog = state.catalog();
+  if (level < kNodeWildcardLevel) {
+    for (const model::Intention* rule : catalog.intentions())
+      if (rule->all_nodes.value_or(false))
+        return fmt::format("the intention node/* -> {}", rule->destination);
+    for (const model::Grant* grant : catalog.grants())
+      if (grant->all_nodes && is_in_force(*grant, now))
+        return fmt::format("the grant node/* -> {}", grant->destination);
+  }
+  if (level < kRevocationLevel && catalog.revocations().size() != 0) return "certificate revocations";
+  return {};
+}
+
+Status check_agents_enforce(const State& state, std::uint32_t level, std::string_view rule) {
+  constexpr std::size_t kHostsNamedMax = 10;
+  std::vector<std::string_view> hosts;
+  state.members().each({}, [&](const Bytes&, const model::Member& member) {
+    if (!member.revoked_at && agent_level(state, member) < level) hosts.emplace_back(member.name);
+  });
+  if (hosts.empty()) return {};
+  std::sort(hosts.begin(), hosts.end());
+  const std::size_t more = hosts.size() - std::min(hosts.size(), kHostsNamedMax);
+  hosts.resize(hosts.size() - more);
+  return error(Code::Unsupported,
+               "hosts that run an older release cannot enforce {}: {}{}; upgrade them, or remove them with "
+               "'meshctl cluster remove NAME'",
+               rule, fmt::join(hosts, ", "),
+               more == 0 ? "" : fmt::format(" and {} more (see 'meshctl rollout')", more));
+}
+
+Status check_restored_rules(const State& state) {
+  if (level_in_force(state) < kAgentLevelsSince) return {};
+  for (const model::Intention* rule : state.catalog().intentions())
+    if (rule->all_nodes.value_or(false))
+      return check_agents_enforce(state, kNodeWildcardLevel, "the snapshot's rules for node/*");
+  return {};
+}
+
+Status check_agent_level(const State& state, std::string_view host, std::uint32_t level, WallTime now) {
+  if (level_in_force(state) < kAgentLevelsSince) return {};
+  const std::string rule = rule_beyond(state, level, now);
+  if (rule.empty()) return {};
+  return error(Code::Unsupported,
+               "{} runs an older release that cannot enforce {}; install the release that the servers run",
+               host, rule);
+}
+
+void set_agent_level(Transaction& tx, const model::NodeId& node_id, std::uint32_t level) {
+  const std::shared_ptr<const model::Member> existing = tx.state().share_member(node_id);
+  if (existing == nullptr || level_in_force(tx.state()) < kAgentLevelsSince) return;
+  model::Member member = *existing;
+  member.agent_level = level;
+  tx.upsert(model::kTableMembers, node_id.text(), std::move(member), existing.get());
+  if (level >= kNodeWildcardLevel) return;
+  // Release 0.1 discards a catalog cache in which a row had an unknown field, and expired grants stay on
+  // record.
+  const model::Catalog before = tx.catalog();
+  for (const model::Grant* grant : before.grants()) {
+    if (!grant->all_nodes || is_in_force(*grant, tx.time())) continue;
+    model::Grant plain = *grant;
+    plain.all_nodes = false;
+    tx.upsert(model::kTableGrants, grant->id, std::move(plain), grant);
+  }
+}
+
+Result<Applied> apply(Transaction& tx, const model::AgentLevelCommand& body) {
+  set_agent_level(tx, body.node_id, body.level);
+  return Applied{true, body.node_id.text()};
+}
+
+}  // namespace mesh::server

@@ -1,0 +1,44 @@
+// Which security rules each agent can enforce.
+//
+// An agent's level is the command level (model/rpc/command.h) of its release. The agent sends it when it joins
+// and in every rollout report, and the servers store it in the member's row. Release 0.1 does not report a
+// level and counts as level 2. An agent ignores rules above its level, so the servers keep the two apart:
+//
+//   - a rule is rejected while any member could not enforce it (check_agents_enforce);
+//   - while a rule is in effect, such a host cannot join, and a member that was downgraded gets no service
+//     certificates (check_agent_level).
+//
+// To add a kind of rule, call check_agents_enforce where it is applied and add it to rule_beyond().
+// Pure functions of the state; any thread.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "base/result.h"
+#include "server/state/state.h"
+
+namespace mesh::server {
+
+inline constexpr std::uint32_t kUnreportedAgentLevel = 2;
+inline constexpr std::uint32_t kAgentLevelsSince = 3;  // the command level from which members store theirs
+inline constexpr std::uint32_t kNodeWildcardLevel = 3;
+inline constexpr std::uint32_t kRevocationLevel = 3;
+
+[[nodiscard]] std::uint32_t agent_level(const State& state, const model::Member& member);
+
+// Describes a rule in effect that an agent of this level would ignore. Empty if there is none.
+[[nodiscard]] std::string rule_beyond(const State& state, std::uint32_t level, WallTime now);
+
+// Unsupported, naming the hosts, if any member is below `level`. `rule` describes the rule for the message.
+[[nodiscard]] Status check_agents_enforce(const State& state, std::uint32_t level, std::string_view rule);
+
+// The same check for the intentions of a state that has just been restored.
+[[nodiscard]] Status check_restored_rules(const State& state);
+
+// Unsupported if a host of this level could not enforce a rule that is in effect.
+[[nodiscard]] Status check_agent_level(const State& state, std::string_view host, std::uint32_t level,
+                                       WallTime now);
+
+}  // namespace mesh::server

@@ -1,0 +1,117 @@
+#include "server/state/history_table.h"
+
+#include "server/state/transaction.h"
+
+namespace mesh::server {
+namespace {
+
+using model::HistoryEntry;
+using model::HistoryPart;
+
+constexpr std::size_t kHistoryDropMin = 64;  // entries at a time, so that the start is not written anew with each command
+
+std::size_t entry_bytes(const HistoryEntry& entry) {
+  constexpr std::size_t kOverhead = 512;  // the entry itself, its key, its place in the table, the allocator's
+  return kOverhead + entry.by.size() + entry.key.size() + entry.node.size() + (entry.before ? entry.before->size() : 0) + (entry.after ? entry.after->size() : 0);
+}
+
+std::optional<Bytes> row_in(const State& state, model::TableId table, ByteView key) {
+  if (table != model::kTableMembers) return state.catalog().row(table, key);
+  return state.member(key) == nullptr ? std::nullopt : std::optional(encode(*state.member(key)));
+}
+
+// Tokens of logins come and go as instances do.
+HistoryPart part_of(const HistoryEntry& entry) {
+  if (entry.table_id != model::kTableAcl) return *model::history_part(entry.table_id);
+  const auto object = decode<model::AclObject>(entry.after ? *entry.after : *entry.before);
+  return object.ok() && object->kind == model::AclKind::Token && !object->auth_method.empty() ? HistoryPart::Catalog : HistoryPart::Policy;
+}
+
+bool is_withdrawal(const model::Node* before, const model::Node* now) { return before != nullptr && now != nullptr && before->withdrawn != now->withdrawn; }
+
+// set_down_since() is the only change to a member that keeps its modify index.
+bool is_downtime_update(const model::Member* before, const model::Member* now) {
+  return before != nullptr && now != nullptr && before->modify_index == now->modify_index;
+}
+
+bool is_output_alone(const model::Catalog& before, const model::Catalog& now, ByteView key) {
+  const ByteView node = key.substr(0, key.find('\0')), id = key.substr(node.size() + 1);
+  const model::Check *old = before.check(node, id), *next = now.check(node, id);
+  if (old == nullptr || next == nullptr || old->status != next->status) return false;
+  model::Check same = *old;
+  same.output = next->output;
+  same.modify_index = next->modify_index;
+  return same == *next;
+}
+
+void put_history_start(Transaction& tx, HistoryPart part, WallTime time) { tx.put(model::kTableHistory, model::history_key(part), encode(HistoryEntry{.time = time})); }
+
+void drop_old_history(Transaction& tx, HistoryPart part) {
+  const HistoryTable before = tx.state().history();  // keeps alive what the loop looks at
+  const Bytes start = model::history_key(part);
+  const bool full = before.bytes(part) > model::kHistoryBytesMax;
+  std::size_t dropped = 0;
+  WallTime last{};
+  before.rows().each(start, [&](const Bytes& key, const HistoryEntry& entry) {
+    if (key == start) return true;
+    const bool too_many = tx.state().history().bytes(part) > model::kHistoryBytesMax;
+    const bool may_go = dropped < kHistoryDropMin && ((full && entry.index != tx.index()) || tx.time() - entry.time > model::kHistoryKept);
+    if (!too_many && !may_go) return false;
+    ++dropped;
+    last = entry.time;
+    tx.erase(model::kTableHistory, key);
+    return true;
+  });
+  if (dropped != 0) put_history_start(tx, part, std::max(last, before.rows().find(start) == nullptr ? last : before.rows().find(start)->time));
+}
+
+}  // namespace
+
+Status HistoryTable::change(const model::RowChange& row) {
+  MESH_TRY(prepared, model::RowTable<HistoryEntry>::prepare(row).context("while reading a row of the history"));
+  if (row.key.empty() || static_cast<unsigned char>(row.key.front()) >= bytes_.size()) return error(Code::Corrupt, "a row of the history belongs to no part");
+  const auto change = rows_.put(row.key, std::move(prepared));
+  if (change.same) return {};
+  hash_ += change.hash_added;
+  bytes_[static_cast<unsigned char>(row.key.front())] += (change.after ? entry_bytes(*change.after) : 0) - (change.before ? entry_bytes(*change.before) : 0);
+  return {};
+}
+
+model::HistoryResponse HistoryTable::page(const model::HistoryRequest& request) const {
+  const Bytes start = model::history_key(request.part);
+  model::HistoryResponse response;
+  if (const HistoryEntry* first = rows_.find(start)) response.start = first->time;
+  std::size_t bytes = 0;
+  for (auto it = rows_.rows().lower_bound(std::max(request.from, start + '\0')); it != rows_.rows().end() && it->first.starts_with(start); ++it) {
+    if (bytes >= kHistoryPageBytes) {
+      response.next = it->first;
+      break;
+    }
+    bytes += entry_bytes(response.entries.emplace_back(*it->second.value));
+  }
+  return response;
+}
+
+void record_history(Transaction& tx, const State& before, const std::string& by) {
+  if (tx.catalog().cluster() == nullptr || tx.catalog().cluster()->level < 2) return;
+  std::vector<HistoryEntry> entries;
+  for (const model::RowChange& row : tx.changes()) {
+    if (!model::history_part(row.table_id) || entries.size() > kHistoryCommandRowsMax) continue;
+    if (row.table_id == model::kTableNodes && is_withdrawal(before.catalog().node(row.key), tx.catalog().node(row.key))) continue;
+    if (row.table_id == model::kTableChecks && is_output_alone(before.catalog(), tx.catalog(), row.key)) continue;
+    if (row.table_id == model::kTableMembers && is_downtime_update(before.member(row.key), tx.state().member(row.key))) continue;
+    HistoryEntry entry{tx.index(), tx.time(), by, row.table_id, row.key, row_in(before, row.table_id, row.key), row.value,
+                       model::node_of_row(row.value ? tx.catalog() : before.catalog(), row.table_id, row.key)};
+    if (entry.before != entry.after) entries.push_back(std::move(entry));
+  }
+  if (entries.empty()) return;
+  const bool too_many = entries.size() > kHistoryCommandRowsMax;
+  for (std::uint32_t i = 0; i < entries.size() && !too_many; ++i)
+    tx.put(model::kTableHistory, model::history_key(part_of(entries[i]), tx.time(), tx.index(), i), encode(entries[i]));
+  for (const HistoryPart part : {HistoryPart::Policy, HistoryPart::Catalog}) {
+    if (too_many || tx.state().history().rows().find(model::history_key(part)) == nullptr) put_history_start(tx, part, tx.time());
+    drop_old_history(tx, part);
+  }
+}
+
+}  // namespace mesh::server

@@ -1,0 +1,142 @@
+#include "server/state/state.h"
+
+#include "model/names.h"
+
+namespace mesh::server {
+
+MESH_MESSAGE_TABLE(Clock, MESH_CLOCK_FIELDS)
+MESH_MESSAGE_TABLE(RestoreChunk, MESH_RESTORE_CHUNK_FIELDS)
+
+namespace {
+
+// The key that a row of this value has to have.
+Bytes key_of(const Clock&) { return {}; }
+Bytes key_of(const model::JoinToken& token) { return token.id; }
+Bytes key_of(const model::ManagementToken& token) { return token.id; }
+Bytes key_of(const model::SealedKey& key) { return key.root_id; }
+Bytes key_of(const model::Member& member) { return member.node_id.text(); }
+Bytes key_of(const model::Leaf& leaf) { return model::leaf_key(leaf.not_after, leaf.serial); }
+
+Bytes key_of(const model::LockDelay& delay) { return delay.key; }
+
+Bytes key_of(const RestoreChunk& chunk) {
+  Bytes key;
+  append_be64(key, chunk.sequence);
+  return key;
+}
+
+template <class T>
+Result<typename model::RowTable<T>::Row> read_row(const model::RowChange& row) {
+  MESH_TRY(read, model::RowTable<T>::prepare(row).context("while reading a row of {}", T::table().name));
+  if (read.value == nullptr || key_of(*read.value) == row.key) return read;
+  return error(Code::Corrupt, "a row of {} does not belong to its key", T::table().name);
+}
+
+}  // namespace
+
+Status State::change(const model::RowChange& row, std::uint64_t index) {
+  if (row.table_id <= model::kTableCatalogKnown) return change_catalog(row, index);
+  switch (row.table_id.value()) {
+    case model::kTableKv.value():
+      return kv_.change(row, index);
+    case model::kTableRequests.value():
+      return requests_.change(row);
+    case model::kTableClock.value():
+      return change_in(clock_, row);
+    case model::kTableJoinTokens.value():
+      return change_in(join_tokens_, row);
+    case model::kTableManagementTokens.value():
+      return change_in(management_tokens_, row);
+    case model::kTableSealedKeys.value():
+      return change_in(sealed_keys_, row);
+    case model::kTableMembers.value():
+      return change_member(row);
+    case model::kTableLeaves.value():
+      return change_in(leaves_, row);
+    case model::kTableRestore.value():
+      return change_in(restore_, row);
+    case model::kTableSessions.value():
+      return sessions_.change(row, index);
+    case model::kTableLockDelays.value():
+      return change_in(lock_delays_, row);
+    case model::kTableHistory.value():
+      return history_.change(row);
+    default:
+      return error(Code::Unsupported, "table {} is of a later release", row.table_id.value());
+  }
+}
+
+Status State::change_catalog(const model::RowChange& row, std::uint64_t index) {
+  MESH_TRY_STATUS(catalog_.change(row, index));
+  if (row.table_id == model::kTableCluster && catalog_.cluster() != nullptr) kv_.restored_at(catalog_.cluster()->restored_index);
+  return {};
+}
+
+template <class T>
+Status State::change_in(model::RowTable<T>& table, const model::RowChange& row) {
+  MESH_TRY(prepared, read_row<T>(row));
+  const auto change = table.put(row.key, std::move(prepared));
+  if (!change.same) own_hash_ += change.hash_added;
+  return {};
+}
+
+Status State::change_member(const model::RowChange& row) {
+  MESH_TRY(prepared, read_row<model::Member>(row));
+  const auto change = members_.put(row.key, std::move(prepared));
+  if (change.same) return {};
+  own_hash_ += change.hash_added;
+  if (change.before && !change.before->revoked_at) {
+    const std::string name = model::fold_name(change.before->name);
+    const model::NodeId* holder = member_names_.find(name);
+    if (holder != nullptr && *holder == change.before->node_id) member_names_.erase(name);
+  }
+  if (change.after && !change.after->revoked_at) {
+    member_names_.set(model::fold_name(change.after->name), change.after->node_id);
+  }
+  return {};
+}
+
+const model::NodeId* State::member_named(std::string_view name) const {
+  return member_names_.find(model::fold_name(name));
+}
+
+const Bytes* State::oldest_leaf_key() const {
+  return leaves_.size() == 0 ? nullptr : &leaves_.rows().begin()->first;
+}
+
+std::vector<model::RowChange> State::next_rows(model::RowCursor& cursor, std::size_t bytes_max) const {
+  std::vector<model::RowChange> out;
+  if (cursor.done) return out;
+  if (cursor.table <= model::kTableCatalogKnown) {
+    out = catalog_.next_rows(cursor, bytes_max);
+    if (!cursor.done) return out;
+    cursor = {model::kTableKv, {}, false};
+  }
+  kv_.next_rows(cursor, bytes_max, out);
+  requests_.next_rows(cursor, bytes_max, out);
+  model::next_rows(clock_, model::kTableClock, cursor, bytes_max, out);
+  model::next_rows(join_tokens_, model::kTableJoinTokens, cursor, bytes_max, out);
+  model::next_rows(management_tokens_, model::kTableManagementTokens, cursor, bytes_max, out);
+  model::next_rows(sealed_keys_, model::kTableSealedKeys, cursor, bytes_max, out);
+  model::next_rows(members_, model::kTableMembers, cursor, bytes_max, out);
+  model::next_rows(leaves_, model::kTableLeaves, cursor, bytes_max, out);
+  model::next_rows(restore_, model::kTableRestore, cursor, bytes_max, out);
+  model::next_rows(sessions_.rows(), model::kTableSessions, cursor, bytes_max, out);
+  model::next_rows(lock_delays_, model::kTableLockDelays, cursor, bytes_max, out);
+  model::next_rows(history_.rows(), model::kTableHistory, cursor, bytes_max, out);
+  cursor.done = cursor.table > model::kTableLast;
+  return out;
+}
+
+void State::loaded_at(std::uint64_t index) {
+  catalog_.loaded_at(index);
+  kv_.loaded_at(index);
+  sessions_.loaded_at(index);
+}
+
+WallTime State::time() const {
+  const Clock* clock = clock_.find({});
+  return clock == nullptr ? WallTime() : clock->time;
+}
+
+}  // namespace mesh::server

@@ -1,0 +1,122 @@
+// State: one version of everything that is replicated: the catalog, the key-value store, and the tables that
+// only servers have. Made by rows alone (from commands, from the disk, from a snapshot), so equal rows are
+// equal states.
+//
+// A version is a value: copies are O(1) and may be read by any thread. Times and limits:
+// docs/formats/state.md.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "base/schema/message.h"
+#include "base/persistent_map.h"
+#include "base/result.h"
+#include "base/time.h"
+#include "model/identity/authority.h"
+#include "model/catalog/catalog.h"
+#include "model/rpc/command.h"
+#include "model/cluster/member.h"
+#include "model/catalog/row_table.h"
+#include "model/identity/token.h"
+#include "server/state/history_table.h"
+#include "server/state/kv_table.h"
+#include "server/state/request_table.h"
+#include "server/state/session_table.h"
+
+namespace mesh::server {
+
+// Command time so far.
+#define MESH_CLOCK_FIELDS(F) F(1, WallTime, time, "Time", "never goes back")
+struct Clock {
+  MESH_MESSAGE(Clock, MESH_CLOCK_FIELDS)
+};
+
+// Rows that a restore under way has staged; the key is `sequence`, 8 bytes big-endian.
+#define MESH_RESTORE_CHUNK_FIELDS(F)                                                     \
+  F(1, std::uint64_t, sequence, "Sequence", "from 0")                                    \
+  F(2, Bytes, restore_id, "RestoreID", "of the restore", kBytes)                         \
+  F(3, WallTime, begun_at, "BegunAt", "command time of its first rows")                  \
+  F(4, std::uint64_t, bytes, "Bytes", "staged with this one and all before it")          \
+  F(5, Bytes, rows, "Rows", "as RestoreCommand has them", kBytes)
+struct RestoreChunk {
+  MESH_MESSAGE(RestoreChunk, MESH_RESTORE_CHUNK_FIELDS)
+};
+
+class State {
+ public:
+  // One row of any table. Errors: Corrupt, or Unsupported (a table that this release does not know); the
+  // state may be used no further then.
+  [[nodiscard]] Status change(const model::RowChange& row, std::uint64_t index);
+  // All rows so far came from a snapshot of `index`.
+  void loaded_at(std::uint64_t index);
+
+  [[nodiscard]] const model::Catalog& catalog() const { return catalog_; }
+  [[nodiscard]] model::Catalog& catalog() { return catalog_; }
+  [[nodiscard]] const KvTable& kv() const { return kv_; }
+  [[nodiscard]] const SessionTable& sessions() const { return sessions_; }
+  [[nodiscard]] const model::RowTable<model::LockDelay>& lock_delays() const { return lock_delays_; }  // by key
+  [[nodiscard]] WallTime time() const;
+
+  [[nodiscard]] const RequestTable& requests() const { return requests_; }
+  [[nodiscard]] const HistoryTable& history() const { return history_; }
+
+  // By server id (model::server_key).
+  [[nodiscard]] const model::RowTable<model::Server>& servers() const { return catalog_.server_rows(); }
+
+  // --- identity; null: there is none
+  [[nodiscard]] const model::JoinToken* join_token(std::string_view id) const { return join_tokens_.find(id); }
+  [[nodiscard]] std::shared_ptr<const model::JoinToken> share_join_token(std::string_view id) const {
+    return join_tokens_.share(id);
+  }
+  [[nodiscard]] const model::RowTable<model::JoinToken>& join_tokens() const { return join_tokens_; }
+  [[nodiscard]] const model::RowTable<model::ManagementToken>& management_tokens() const {
+    return management_tokens_;
+  }
+  [[nodiscard]] const model::Member* member(std::string_view node_id) const { return members_.find(node_id); }
+  [[nodiscard]] std::shared_ptr<const model::Member> share_member(std::string_view node_id) const {
+    return members_.share(node_id);
+  }
+  [[nodiscard]] const model::RowTable<model::Member>& members() const { return members_; }
+  // Who holds the name, in any case, among those that are not revoked.
+  [[nodiscard]] const model::NodeId* member_named(std::string_view name) const;
+  [[nodiscard]] const model::SealedKey* sealed_key(std::string_view root_id) const {
+    return sealed_keys_.find(root_id);
+  }
+  [[nodiscard]] std::shared_ptr<const model::Leaf> leaf(ByteView key) const { return leaves_.share(key); }
+  [[nodiscard]] std::size_t leaf_count() const { return leaves_.size(); }
+  [[nodiscard]] const model::RowTable<model::Leaf>& leaves() const { return leaves_; }
+  [[nodiscard]] const Bytes* oldest_leaf_key() const;  // the first to expire
+
+  [[nodiscard]] const model::RowTable<RestoreChunk>& restore_chunks() const { return restore_; }
+
+  // The next rows of all tables, in table and key order, at least one and about bytes_max of values, until cursor.done.
+  [[nodiscard]] std::vector<model::RowChange> next_rows(model::RowCursor& cursor, std::size_t bytes_max) const;
+
+  // Sum of row_hash over all rows.
+  [[nodiscard]] std::uint64_t hash() const { return catalog_.hash() + kv_.hash() + requests_.hash() + sessions_.hash() + history_.hash() + own_hash_; }
+
+ private:
+  template <class T>
+  Status change_in(model::RowTable<T>& table, const model::RowChange& row);
+  Status change_catalog(const model::RowChange& row, std::uint64_t index);
+  Status change_member(const model::RowChange& row);
+
+  model::Catalog catalog_;
+  KvTable kv_;
+  SessionTable sessions_;
+  model::RowTable<model::LockDelay> lock_delays_;
+  RequestTable requests_;
+  HistoryTable history_;
+  model::RowTable<Clock> clock_;
+  model::RowTable<model::JoinToken> join_tokens_;
+  model::RowTable<model::ManagementToken> management_tokens_;
+  model::RowTable<model::SealedKey> sealed_keys_;
+  model::RowTable<model::Member> members_;
+  PersistentMap<std::string, model::NodeId> member_names_;  // folded, of those that are not revoked
+  model::RowTable<model::Leaf> leaves_;
+  model::RowTable<RestoreChunk> restore_;
+  std::uint64_t own_hash_ = 0;  // of the tables declared here
+};
+
+}  // namespace mesh::server

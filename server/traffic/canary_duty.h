@@ -1,0 +1,67 @@
+// CanaryDuty: the leader's duty to move the weights of canaries: adds up what agents report, decides (canary_plan.h), and writes each
+// step into the splitter, unless somebody else has written it meanwhile: then the canary begins anew, or there is none.
+//
+// Figures are remembered by the leader alone, in memory, for the present step of each canary: who leads next begins that step anew.
+//
+// Thread: the raft loop. Everything that it is given outlives it. Limits: one command at a time.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+
+#include "base/telemetry/metrics.h"
+#include "model/routing/canary.h"
+#include "net/rpc/rpc.h"
+#include "net/loop/timer.h"
+#include "server/traffic/canary_plan.h"
+#include "server/rpc/leader_calls.h"
+#include "server/rpc/service_parts.h"
+
+namespace mesh::server {
+
+class CanaryDuty {
+ public:
+  static constexpr Duration kLook = seconds(1);
+  static constexpr Duration kRetry = seconds(10);  // after a command that failed
+  static constexpr Duration kRecent = minutes(1);
+
+  explicit CanaryDuty(ServiceParts parts);
+  CanaryDuty(const CanaryDuty&) = delete;
+  CanaryDuty& operator=(const CanaryDuty&) = delete;
+
+  void serve(net::RpcServer& server, LeaderCalls& calls);
+  void on_role();
+  void on_changes(const model::ChangeSet& changes);
+  void on_loaded() { find_canaries(); }
+
+ private:
+  struct Step {
+    MonoTime began{};
+    MonoTime not_before{};         // after a command that failed
+    std::uint64_t step_before = 0;  // its index: what was asked then and ends now counts, too, since the slowest requests are the last
+    model::CanaryCounts counts{};  // index: of the splitter
+    MonoTime recent_since{};
+    model::CanaryCounts recent{};  // of the last kRecent at most: who fails after hours without an error is not to get hours for it
+    bool told = false;             // that it lasts longer than it should, and why
+  };
+
+  [[nodiscard]] Status take(const net::RpcRequest& request);
+  void find_canaries();
+  void look();
+  void consider(const std::string& service, Step& step);
+  void retry_later(const std::string& service);
+  [[nodiscard]] CanaryDecision decide(const model::ConfigEntry& splitter, Step& step) const;
+  void move(const model::ConfigEntry& splitter, const CanaryDecision& decision);
+  void written(const model::ConfigEntry& splitter, const Result<Bytes>& result);
+
+  ServiceParts parts_;
+  bool leads_ = false;
+  std::uint64_t term_ = 0;
+  bool proposing_ = false;
+  std::map<std::string, Step> steps_;  // by service
+  CounterFamily changes_;
+  net::Timer timer_;
+};
+
+}  // namespace mesh::server

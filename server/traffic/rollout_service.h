@@ -1,0 +1,36 @@
+// RolloutService: which member has which policy (model/policy/rollout.h), at the leader. In memory alone: agents tell each new one.
+// A report also carries the agent's level, which is replicated (server/state/agent_levels.h).
+//
+// Thread: the raft loop. Everything that it is given outlives it. Limit: one row for each member.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "model/policy/rollout.h"
+#include "server/rpc/leader_calls.h"
+#include "server/rpc/service_parts.h"
+
+namespace mesh::server {
+
+class RolloutService {
+ public:
+  explicit RolloutService(ServiceParts parts) : parts_(std::move(parts)) {}
+
+  void serve(net::RpcServer& server, LeaderCalls& calls);
+
+ private:
+  struct Told {
+    model::RolloutReport report;
+    MonoTime at;
+  };
+
+  void take(const net::RpcRequest& request, net::RpcReply reply);
+  void record_level(const std::string& node_id, std::uint32_t level, net::RpcReply reply);
+  [[nodiscard]] Result<model::Rollout> read(const net::RpcRequest& request) const;
+
+  ServiceParts parts_;
+  std::map<std::string, Told, std::less<>> told_;  // by node id; what is of an earlier leadership is true still, if not the latest
+};
+
+}  // namespace mesh::server

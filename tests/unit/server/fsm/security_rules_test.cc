@@ -1,0 +1,143 @@
+// Rules that older agents cannot enforce: node/* and certificate revocations. Also the default action.
+#include "model/policy/authorize.h"
+#include "model/config/config.h"
+#include "server/state/agent_levels.h"
+#include "server/ca/certificate_list.h"
+#include "server/rpc/policy_change.h"
+#include "tests/test.h"
+#include "tests/unit/server/command_maker.h"
+
+namespace mesh::server::security_rules_test {
+
+using model::IntentionAction;
+
+constexpr WallTime kExpiry{hours(24)};
+
+model::NodeId host_id(int number) {
+  return model::NodeId(fmt::format("{:08}-0000-4000-8000-000000000000", number));
+}
+
+model::Intention every_host(IntentionAction action) {
+  return {.source = "node/*", .destination = "db", .action = action};
+}
+
+// A cluster with default deny whose member host-1 is current and runs web.
+struct Cluster : Applier {
+  Cluster() {
+    model::InitCommand init = first_init();
+    init.level = model::kCommandLevel;
+    init.default_allow = false;
+    REQUIRE_EQ(run(init).code, 0);
+    model::JoinTokenPutCommand put;
+    put.token.id = "token";
+    put.token.secret_hash = "hash";
+    put.token.services = {"*"};
+    put.token.uses_left = 99;
+    put.token.expires_at = kExpiry;
+    REQUIRE_EQ(run(put).code, 0);
+    REQUIRE_EQ(join(1, model::kCommandLevel).code, 0);
+    model::RegisterCommand web = registration("host-1", "web");
+    web.node.id = host_id(1);
+    REQUIRE_EQ(run(web).code, 0);
+  }
+
+  model::CommandResult join(int number, std::uint32_t level) {
+    model::AdmitCommand body{.token_id = "token", .secret_hash = "hash", .command_level = level};
+    body.member.node_id = host_id(number);
+    body.member.name = fmt::format("host-{}", number);
+    body.leaf = {.serial = fmt::format("f{}", number), .node_id = host_id(number), .not_after = kExpiry};
+    return run(body);
+  }
+  model::CommandResult issue(const std::string& serial) {
+    return run(model::LeafIssuedCommand{
+        .leaf = {.serial = serial, .node_id = host_id(1), .service = "web", .not_after = kExpiry}});
+  }
+  model::CommandResult revoke(const std::string& serial) {
+    return run(model::CertificateRevokeCommand{.serial = serial});
+  }
+  // As the leader does it. run() alone stores a rule as release 0.1 did.
+  Status write(const model::Intention& rule) {
+    model::Command command = model::make_command(model::IntentionUpsertCommand{.intention = rule});
+    MESH_TRY_STATUS(prepare_rule(state(), command));
+    return model::status_of(run(command));
+  }
+  [[nodiscard]] bool allows(std::string_view source) const {
+    return model::rules_at(catalog(), time).decide(source, "db").allowed;
+  }
+};
+
+TEST_CASE("a stored allow for every host stays inactive until it is activated explicitly") {
+  Cluster cluster;
+  model::Intention rule = every_host(IntentionAction::Allow);
+  cluster.run(model::IntentionUpsertCommand{.intention = rule});
+  cluster.run(model::GrantPutCommand{.grant = {.source = "node/*", .destination = "db", .until = kExpiry}});
+  EXPECT_EQ(cluster.catalog().intentions().front()->precedence, 9);
+  rule.description = "rewritten";
+  EXPECT(cluster.write(rule).ok());
+  model::Intention edited = rule;
+  edited.audit = true;
+  EXPECT(!cluster.write(edited).ok());
+  EXPECT(!cluster.allows("node/host-1"));
+  rule.all_nodes = true;
+  EXPECT(cluster.write(rule).ok());
+  EXPECT(cluster.write(every_host(IntentionAction::Allow)).ok());
+  EXPECT(cluster.allows("node/host-1"));
+  EXPECT(!cluster.allows("web"));
+  EXPECT_EQ(cluster.catalog().intentions().front()->precedence, 8);
+}
+
+TEST_CASE("default allow does not open the API, and a stored deny for every host overrides it") {
+  Cluster cluster;
+  cluster.run(model::IntentionDefaultCommand{IntentionAction::Allow});
+  EXPECT(cluster.allows("node/host-1"));
+  EXPECT(cluster.catalog().acl_mode() == model::AclMode::Deny);
+  cluster.run(model::IntentionUpsertCommand{.intention = every_host(IntentionAction::Deny)});
+  EXPECT(!cluster.allows("node/host-1"));
+}
+
+TEST_CASE("new rules and older agents exclude each other") {
+  Cluster cluster;
+  cluster.issue("a1");
+  REQUIRE_EQ(cluster.join(2, 2).code, 0);
+  REQUIRE_EQ(cluster.join(3, 2).code, 0);
+  EXPECT(cluster.revoke("a1").message.find(": host-2, host-3;") != std::string::npos);
+  cluster.run(model::AgentLevelCommand{host_id(2), 3});
+  EXPECT(!cluster.write(every_host(IntentionAction::Deny)).ok());
+  cluster.run(model::MemberRevokeCommand{host_id(3)});
+  EXPECT(cluster.write(every_host(IntentionAction::Deny)).ok());
+  EXPECT(cluster.join(4, 2).message.find("node/* -> db") != std::string::npos);
+  EXPECT_EQ(cluster.join(4, 3).code, 0);
+  cluster.run(model::AgentLevelCommand{host_id(1), 2});
+  EXPECT(cluster.issue("a2").message.find("older release") != std::string::npos);
+}
+
+TEST_CASE("a grant for every host keeps older agents out only until it expires") {
+  Cluster cluster;
+  cluster.run(model::GrantPutCommand{
+      .grant = {
+          .source = "node/*", .destination = "db", .until = cluster.time + hours(1), .all_nodes = true}});
+  EXPECT(cluster.join(2, 2).code != 0);
+  cluster.time += hours(1);
+  EXPECT_EQ(cluster.join(2, 2).code, 0);
+  EXPECT(!cluster.catalog().grants().front()->all_nodes);
+}
+
+TEST_CASE("the revocation list is bounded, and entries outlive the longest grace period") {
+  Cluster cluster;
+  cluster.issue("a1");
+  for (std::size_t i = model::kRevocationsMax; i > 0; --i) {
+    const std::string serial = fmt::format("1{:04}", i);
+    cluster.issue(serial);
+    REQUIRE_EQ(cluster.revoke(serial).code, 0);
+  }
+  EXPECT(cluster.revoke("a1").message.find("is full") != std::string::npos);
+  EXPECT_EQ(list_certificates(cluster.state(), {.service = "web"}, cluster.time).omitted, 1);
+  cluster.time = kExpiry + model::kTlsGraceMax;
+  cluster.issue("a2");
+  EXPECT_EQ(cluster.catalog().revocations().size(), model::kRevocationsMax);
+  cluster.time += seconds(1);
+  cluster.issue("a3");
+  EXPECT_EQ(cluster.catalog().revocations().size(), 0);
+}
+
+}  // namespace mesh::server::security_rules_test

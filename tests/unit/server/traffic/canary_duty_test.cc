@@ -1,0 +1,91 @@
+// Canaries at a whole server: reports come in, and the splitter's weights move.
+#include "server/traffic/canary_duty.h"
+
+#include "tests/unit/server/server_rig.h"
+
+namespace mesh::server::canary_duty_test {
+
+using model::CanaryState;
+
+struct Rig {
+  TempDir dir = TempDir::make().value();
+  ServerRig at{new_cluster(dir)};
+  model::ConfigPutCommand wanted;
+
+  Rig() {
+    model::ConfigPutCommand resolver;
+    resolver.entry.kind = model::ConfigKind::ServiceResolver;
+    resolver.entry.name = "web";
+    resolver.entry.subsets = {{"v1", {}}, {"v2", {}}};
+    REQUIRE(at.apply(resolver).ok());
+    wanted.entry.kind = model::ConfigKind::ServiceSplitter;
+    wanted.entry.name = "Web";
+    wanted.entry.splits.resize(2);
+    wanted.entry.splits[0].weight = 100;
+    wanted.entry.splits[0].service_subset = "v1";
+    wanted.entry.splits[1].service_subset = "v2";
+    wanted.entry.canary.emplace().service_subset = "v2";
+    wanted.entry.canary->interval = model::kCanaryIntervalMin;
+    wanted.entry.canary->min_requests = 10;
+  }
+  void write() {
+    const auto result = at.apply(wanted);
+    REQUIRE(result.ok());
+    EXPECT(result->applied);
+  }
+  [[nodiscard]] const model::ConfigEntry& splitter() const { return *at.server->state().catalog().config_entry(model::ConfigKind::ServiceSplitter, "web"); }
+  [[nodiscard]] model::CanaryStatus status() const { return splitter().canary_status.value_or(model::CanaryStatus{}); }
+  bool reaches(CanaryState state, double weight) {
+    return at.wait([&] { return status().state == state && status().weight == weight; });
+  }
+  Status report(std::uint64_t index, std::uint64_t failed) {
+    model::CanaryReport body;
+    model::CanaryCounts& counts = body.counts.emplace_back();
+    counts.service = "web";
+    counts.index = index;
+    counts.canary = {.requests = 100, .failed = failed, .latencies = {}};
+    counts.others = {.requests = 900, .failed = 0, .latencies = {}};
+    const auto answer = at.call<model::CanaryReport>(model::kCanaryReportPath, body);
+    return answer.ok() ? Status() : Status(answer.error());
+  }
+};
+
+TEST_CASE("a canary begins, goes on while it does well, and is rolled back by itself") {
+  Rig rig;
+  rig.write();
+  REQUIRE(rig.reaches(CanaryState::Running, 5));
+  const std::uint64_t first = rig.splitter().modify_index;
+  EXPECT(rig.report(first, 0).ok());
+  REQUIRE(rig.reaches(CanaryState::Running, 25));
+  const std::uint64_t second = rig.splitter().modify_index;
+  EXPECT(rig.report(first - 1, 100).ok());  // of nothing
+  EXPECT_EQ(rig.splitter().modify_index, second);
+  EXPECT(rig.report(first, 90).ok());  // late: they were asked in the step before, and have not answered
+  REQUIRE(rig.reaches(CanaryState::RolledBack, 0));
+  const auto history = rig.status().history;
+  REQUIRE_EQ(history.size(), 3u);
+  EXPECT_EQ(history[0].reason, "it begins");
+  EXPECT_EQ(history[2].reason, "90 of 100 (90 %) requests failed, of the others 0 of 900 (0 %)");
+
+  const std::uint64_t end = rig.splitter().modify_index;
+  rig.wanted.entry.canary_status.emplace().weight = 50;  // nobody's but the leader's to say
+  rig.write();
+  EXPECT_EQ(rig.splitter().modify_index, end);  // a script writes the same every hour
+  rig.wanted.entry.meta["team"] = "shop";
+  rig.write();
+  EXPECT(rig.status().state == CanaryState::RolledBack);
+  rig.wanted.entry.canary->version = "2.1";
+  rig.write();
+  REQUIRE(rig.reaches(CanaryState::Running, 5));
+  rig.wanted.entry.canary.reset();
+  rig.write();
+  EXPECT_FALSE(rig.splitter().canary_status.has_value());
+}
+
+TEST_CASE("a host that has not joined tells nothing of canaries") {
+  Rig rig;
+  rig.at.act_as({net::RpcPeer::Kind::Joining, ""});
+  EXPECT(rig.report(1, 0).error().code == Code::Denied);
+}
+
+}  // namespace mesh::server::canary_duty_test

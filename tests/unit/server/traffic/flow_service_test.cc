@@ -1,0 +1,86 @@
+// Who calls whom, as agents tell it and as it is told.
+#include "server/traffic/flow_service.h"
+
+#include "base/clock.h"
+#include "tests/unit/server/server_rig.h"
+
+namespace mesh::server::flow_service_test {
+
+model::Flow flow(std::string path, std::uint64_t count, Duration ago = {}) {
+  model::Flow out;
+  out.source = "web";
+  out.destination = "api";
+  out.protocol = model::Protocol::Http;
+  out.method = "GET";
+  out.path = std::move(path);
+  out.first_seen = out.last_seen = wall_now() - ago;
+  out.count = count;
+  return out;
+}
+
+struct Rig {
+  TempDir dir = TempDir::make().value();
+  ServerRig at{new_cluster(dir)};
+
+  Result<model::FlowReportResponse> report(bool whole, std::vector<model::Flow> flows) {
+    model::FlowReport body;
+    body.whole = whole;
+    body.flows = std::move(flows);
+    return at.call<model::FlowReportResponse>(model::kFlowReportPath, body);
+  }
+  // "path count" of each row.
+  std::vector<std::string> flows(std::string service = {}, Duration since = {}) {
+    model::FlowsRequest request;
+    request.service = std::move(service);
+    request.since = since;
+    std::vector<std::string> out;
+    const auto answer = at.call<model::FlowsResponse>(model::kFlowsPath, request);
+    REQUIRE(answer.ok());
+    for (const model::Flow& one : answer->flows) out.push_back(fmt::format("{} {}", one.path, one.count));
+    return out;
+  }
+};
+
+TEST_CASE("a leader wants all of an agent first, and takes each row as the agent's last word") {
+  Rig rig;
+  EXPECT(rig.report(false, {flow("/a", 1)})->wants_all);
+  EXPECT(rig.flows().empty());
+  EXPECT_FALSE(rig.report(true, {flow("/a", 1), flow("/b", 2, hours(2))})->wants_all);
+  EXPECT_FALSE(rig.report(false, {flow("/a", 5)})->wants_all);
+  EXPECT_EQ(rig.flows(), (std::vector<std::string>{"/a 5", "/b 2"}));
+  EXPECT_EQ(rig.flows("WEB", hours(1)), (std::vector<std::string>{"/a 5"}));
+  EXPECT(rig.flows("db").empty());
+
+  rig.at.act_as({net::RpcPeer::Kind::Local, "server-2"});  // passed on by another server, for its own agent
+  EXPECT(rig.report(true, {flow("/a", 10)}).ok());
+  EXPECT_EQ(rig.flows(), (std::vector<std::string>{"/a 15", "/b 2"}));
+  EXPECT(rig.report(true, {}).ok());
+  EXPECT_EQ(rig.flows(), (std::vector<std::string>{"/a 5", "/b 2"}));
+}
+
+TEST_CASE("one agent has so many rows, of names and paths as agents have them; the known ones are always brought up to date") {
+  Rig rig;
+  std::vector<model::Flow> all;
+  for (std::size_t n = 0; n < model::kFlowsOfAgentMax; ++n) all.push_back(flow("/" + std::to_string(n), 1));
+  EXPECT(rig.report(true, all).ok());
+  EXPECT(rig.report(false, {flow("/more", 1), flow("/7", 5)}).ok());
+  auto rows = rig.flows();
+  EXPECT_EQ(rows.size(), model::kFlowsOfAgentMax);
+  EXPECT(std::find(rows.begin(), rows.end(), "/7 5") != rows.end());
+
+  model::Flow any = flow("/a", 1), method = any, future = any;
+  any.source = "*";
+  method.method.assign(33, 'X');
+  future.last_seen += hours(24 * 365);
+  EXPECT(rig.report(true, {any, method, flow("/" + std::string(300, 'a'), 1), future}).ok());
+  EXPECT_EQ(rig.flows(), std::vector<std::string>{"/a 1"});
+}
+
+TEST_CASE("a host that has not joined neither tells nor hears who calls whom") {
+  Rig rig;
+  rig.at.act_as({net::RpcPeer::Kind::Joining, ""});
+  EXPECT(rig.report(true, {flow("/a", 1)}).error().code == Code::Denied);
+  EXPECT(rig.at.call<model::FlowsResponse>(model::kFlowsPath, model::FlowsRequest{}).error().code == Code::Denied);
+}
+
+}  // namespace mesh::server::flow_service_test
