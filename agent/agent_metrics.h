@@ -4,9 +4,9 @@
 #include <chrono>
 #include <cstdint>
 
-#include "agent/catalog_cache.h"
+#include "agent/state/catalog_cache.h"
 #include "agent/checks/runner.h"
-#include "agent/local_store.h"
+#include "agent/state/local_store.h"
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
 

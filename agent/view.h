@@ -7,9 +7,9 @@
 #include <optional>
 #include <string>
 
-#include "agent/local_state.h"
-#include "agent/member.h"
-#include "agent/user_events.h"
+#include "agent/state/local_state.h"
+#include "agent/membership/member.h"
+#include "agent/membership/user_events.h"
 #include "base/time.h"
 #include "model/catalog/catalog.h"
 

@@ -12,7 +12,7 @@
 #include <memory>
 #include <vector>
 
-#include "agent/catalog_link.h"
+#include "agent/state/catalog_link.h"
 #include "base/telemetry/log.h"
 #include "server/fsm/state_machine.h"
 #include "server/rpc/watch_hub.h"

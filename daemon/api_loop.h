@@ -11,7 +11,7 @@
 #include "agent/agent.h"
 #include "agent/dns/server.h"
 #include "agent/http_api/api.h"
-#include "agent/server_client.h"
+#include "agent/rpc/server_client.h"
 #include "base/telemetry/metrics.h"
 #include "daemon/https_files.h"
 #include "daemon/line_log.h"

@@ -8,7 +8,7 @@
 #include <span>
 #include <unordered_map>
 
-#include "agent/proxy/caller.h"
+#include "agent/proxy/auth/caller.h"
 #include "base/result.h"
 #include "net/loop/loop.h"
 #include "net/host/socket_owner.h"

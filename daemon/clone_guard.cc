@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "agent/catalog_cache.h"
+#include "agent/state/catalog_cache.h"
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "agent/doctor/finding.h"
-#include "agent/local_state.h"
+#include "agent/state/local_state.h"
 #include "daemon/node.h"
 
 namespace mesh::daemon {

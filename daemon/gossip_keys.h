@@ -8,7 +8,7 @@
 #include <string>
 
 #include "agent/identity/node_files.h"
-#include "agent/server_client.h"
+#include "agent/rpc/server_client.h"
 #include "agent/view.h"
 #include "base/function.h"
 #include "base/rng.h"

@@ -12,7 +12,7 @@
 
 #include "agent/doctor/facts.h"
 #include "agent/identity/node_files.h"
-#include "agent/member.h"
+#include "agent/membership/member.h"
 #include "agent/view.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"

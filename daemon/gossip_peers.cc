@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "agent/record_file.h"
+#include "agent/state/record_file.h"
 #include "base/schema/message.h"
 #include "gossip/driver.h"
 

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "agent/tls_files.h"
+#include "agent/proxy_config/tls_files.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
 #include "net/crypto/crypto.h"

@@ -8,7 +8,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "agent/member.h"
+#include "agent/membership/member.h"
 #include "base/time.h"
 #include "model/catalog/catalog.h"
 #include "net/address.h"

@@ -1,6 +1,6 @@
 #include "daemon/registered_writer.h"
 
-#include "agent/exposure.h"
+#include "agent/capture/exposure.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
 #include "net/host/cgroup_tree.h"

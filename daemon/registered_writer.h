@@ -1,9 +1,9 @@
-// Keeps RUN_DIR/registered as catalog and configured services are, for meshd-steer (agent/registered.h). Agent loop only.
+// Keeps RUN_DIR/registered as catalog and configured services are, for meshd-steer (agent/capture/registered.h). Agent loop only.
 #pragma once
 
 #include <string>
 
-#include "agent/registered_feed.h"
+#include "agent/capture/registered_feed.h"
 #include "agent/view.h"
 #include "base/telemetry/metrics.h"
 #include "base/time.h"

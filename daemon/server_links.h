@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "agent/proxy/snapshot.h"
-#include "agent/server_channel.h"
+#include "agent/rpc/server_channel.h"
 #include "base/result.h"
 #include "base/rng.h"
 #include "net/loop/loop.h"

@@ -2,7 +2,7 @@
 
 #include <vector>
 
-#include "agent/proxy/peer.h"
+#include "agent/proxy/auth/peer.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "base/mailbox.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "agent/proxy_feed.h"
+#include "agent/proxy_config/proxy_feed.h"
 #include "base/telemetry/log.h"
 #include "model/names.h"
 

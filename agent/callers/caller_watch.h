@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "agent/callers/rule_finder.h"
-#include "agent/local_state.h"
+#include "agent/state/local_state.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
 #include "net/loop/blocking_worker.h"

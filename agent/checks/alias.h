@@ -3,7 +3,7 @@
 #pragma once
 
 #include "agent/checks/run.h"
-#include "agent/local_state.h"
+#include "agent/state/local_state.h"
 #include "model/catalog/catalog.h"
 
 namespace mesh::agent {

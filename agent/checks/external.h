@@ -8,7 +8,7 @@
 #include <string>
 
 #include "agent/checks/runner.h"
-#include "agent/server_client.h"
+#include "agent/rpc/server_client.h"
 #include "model/catalog/catalog.h"
 
 namespace mesh::agent {

@@ -24,7 +24,7 @@
 #include "agent/checks/dial.h"
 #include "agent/checks/program_run.h"
 #include "agent/checks/run.h"
-#include "agent/local_state.h"
+#include "agent/state/local_state.h"
 #include "base/function.h"
 #include "base/rng.h"
 #include "model/service/check.h"

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "agent/dns/zone.h"
-#include "agent/nearness.h"
+#include "agent/membership/nearness.h"
 #include "model/catalog/catalog.h"
 #include "model/acl/rights.h"
 

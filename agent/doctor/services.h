@@ -2,7 +2,7 @@
 #pragma once
 
 #include "agent/doctor/finding.h"
-#include "agent/local_state.h"
+#include "agent/state/local_state.h"
 #include "agent/proxy/snapshot.h"
 
 namespace mesh::agent::doctor {

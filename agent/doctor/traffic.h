@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "agent/doctor/path.h"
-#include "agent/proxy/recent_failures.h"
+#include "agent/proxy/telemetry/recent_failures.h"
 
 namespace mesh::agent::doctor {
 

@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "agent/http_api/target.h"
-#include "agent/nearness.h"
+#include "agent/membership/nearness.h"
 #include "agent/view.h"
 #include "base/text/filter.h"
 #include "base/text/json.h"

@@ -7,7 +7,7 @@
 #include "agent/http_api/call.h"
 #include "agent/http_api/read_headers.h"
 #include "agent/http_api/reading.h"
-#include "agent/http_api/shapes.h"
+#include "agent/http_api/v1/shapes.h"
 #include "base/mutant.h"
 #include "net/loop/loop.h"
 

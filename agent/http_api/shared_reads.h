@@ -26,7 +26,7 @@
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/target.h"
-#include "agent/server_client.h"
+#include "agent/rpc/server_client.h"
 #include "agent/view.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"

@@ -5,7 +5,7 @@
 
 #include "agent/identity/join.h"
 #include "agent/identity/service_file.h"
-#include "agent/proxy/peer.h"
+#include "agent/proxy/auth/peer.h"
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"

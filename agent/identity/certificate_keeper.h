@@ -36,7 +36,7 @@
 #include "agent/identity/node_files.h"
 #include "agent/identity/renewal.h"
 #include "agent/proxy/snapshot.h"
-#include "agent/server_client.h"
+#include "agent/rpc/server_client.h"
 #include "agent/view.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"

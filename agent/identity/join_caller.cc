@@ -2,7 +2,7 @@
 
 #include <optional>
 
-#include "agent/server_channel.h"
+#include "agent/rpc/server_channel.h"
 #include "base/clock.h"
 #include "model/rpc/protocol.h"
 #include "model/identity/spiffe.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "agent/proxy/handed_connection.h"
-#include "agent/proxy/http_calls.h"
+#include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/worker.h"
 #include "base/telemetry/log.h"
 #include "net/socket/tcp_limits.h"

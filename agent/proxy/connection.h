@@ -12,12 +12,12 @@
 #include <span>
 #include <string>
 
-#include "agent/proxy/breaker.h"
-#include "agent/proxy/budgets.h"
-#include "agent/proxy/candidates.h"
-#include "agent/proxy/metrics.h"
-#include "agent/proxy/peer.h"
-#include "agent/proxy/relay.h"
+#include "agent/proxy/limits/breaker.h"
+#include "agent/proxy/limits/budgets.h"
+#include "agent/proxy/balancing/candidates.h"
+#include "agent/proxy/telemetry/metrics.h"
+#include "agent/proxy/auth/peer.h"
+#include "agent/proxy/tcp/relay.h"
 #include "agent/proxy/rounds.h"
 #include "agent/proxy/snapshot.h"
 #include "base/schema/message.h"

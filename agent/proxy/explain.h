@@ -6,7 +6,7 @@
 
 #include <string>
 
-#include "agent/proxy/caller.h"
+#include "agent/proxy/auth/caller.h"
 #include "agent/proxy/snapshot.h"
 #include "model/telemetry/connection.h"
 #include "model/telemetry/finding.h"

@@ -6,9 +6,9 @@
 #include <string>
 
 #include "agent/proxy/connection.h"
-#include "agent/proxy/forwarded.h"
-#include "agent/proxy/peer.h"
-#include "agent/proxy/relay.h"
+#include "agent/proxy/http/forwarded.h"
+#include "agent/proxy/auth/peer.h"
+#include "agent/proxy/tcp/relay.h"
 #include "base/os/fd.h"
 #include "base/schema/message.h"
 #include "model/telemetry/connection.h"

@@ -1,9 +1,9 @@
 agent_proxy_lib = static_library('agent_proxy',
-  'attempts.cc', 'authorization.cc', 'budgets.cc', 'caller.cc', 'caller_header.cc', 'canary_tally.cc', 'candidates.cc', 'connection.cc', 'explain.cc',
-  'handed_connection.cc', 'host_dial.cc', 'http_call.cc', 'http_calls.cc', 'http_pools.cc', 'http_trace.cc', 'inbound.cc', 'ingress.cc',
-  'mesh_tax.cc', 'metrics.cc', 'mirrors.cc', 'otlp.cc', 'outbound.cc', 'outliers.cc', 'peer.cc', 'preface.cc', 'process_rules.cc', 'program_dial.cc',
-  'probe/application_check.cc', 'probe/path_probe.cc', 'probe/responder.cc', 'recent_failures.cc',
-  'proxy.cc', 'refusals.cc', 'relay.cc', 'remote_dial.cc', 'request_rates.cc', 'retire.cc', 'rounds.cc', 'route_actions.cc', 'slow_answer.cc', 'snapshot.cc', 'sticky.cc', 'tokens.cc', 'taps.cc',
-  'trace_context.cc', 'worker.cc', 'adaptive_limit.cc', 'cluster_rates.cc', 'http_hedge.cc', 'flow_tally.cc', 'forwarded.cc', 'going_away.cc', 'request_terms.cc',
+  'balancing/attempts.cc', 'auth/authorization.cc', 'limits/budgets.cc', 'auth/caller.cc', 'tcp/caller_header.cc', 'telemetry/canary_tally.cc', 'balancing/candidates.cc', 'connection.cc', 'explain.cc',
+  'handed_connection.cc', 'tcp/host_dial.cc', 'http/http_call.cc', 'http/http_calls.cc', 'http/http_pools.cc', 'http/http_trace.cc', 'tcp/inbound.cc', 'tcp/ingress.cc',
+  'telemetry/mesh_tax.cc', 'telemetry/metrics.cc', 'http/mirrors.cc', 'telemetry/otlp.cc', 'tcp/outbound.cc', 'balancing/outliers.cc', 'auth/peer.cc', 'tcp/preface.cc', 'auth/process_rules.cc', 'tcp/program_dial.cc',
+  'probe/application_check.cc', 'probe/path_probe.cc', 'probe/responder.cc', 'telemetry/recent_failures.cc',
+  'proxy.cc', 'limits/refusals.cc', 'tcp/relay.cc', 'tcp/remote_dial.cc', 'limits/request_rates.cc', 'retire.cc', 'rounds.cc', 'http/route_actions.cc', 'http/slow_answer.cc', 'snapshot.cc', 'balancing/sticky.cc', 'auth/tokens.cc', 'telemetry/taps.cc',
+  'telemetry/trace_context.cc', 'worker.cc', 'limits/adaptive_limit.cc', 'limits/cluster_rates.cc', 'http/http_hedge.cc', 'telemetry/flow_tally.cc', 'http/forwarded.cc', 'http/going_away.cc', 'http/request_terms.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [base, model, net])
 agent_proxy = declare_dependency(link_with: agent_proxy_lib, include_directories: root, dependencies: [base, model, net])

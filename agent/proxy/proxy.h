@@ -29,11 +29,11 @@
 #include <string>
 #include <vector>
 
-#include "agent/proxy/caller.h"
-#include "agent/proxy/candidates.h"
-#include "agent/proxy/flow_tally.h"
+#include "agent/proxy/auth/caller.h"
+#include "agent/proxy/balancing/candidates.h"
+#include "agent/proxy/telemetry/flow_tally.h"
 #include "agent/proxy/probe/probe.h"
-#include "agent/proxy/recent_failures.h"
+#include "agent/proxy/telemetry/recent_failures.h"
 #include "agent/proxy/snapshot.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"

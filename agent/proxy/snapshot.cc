@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "agent/proxy/tokens.h"
+#include "agent/proxy/auth/tokens.h"
 
 namespace mesh::proxy {
 

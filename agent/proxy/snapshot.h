@@ -1,5 +1,5 @@
 // ProxySnapshot: all that the data plane knows, as one immutable value. The agent loop makes a new one when something
-// changed (agent/proxy_feed.h) and publishes it to every worker; a worker holds the newest, a connection holds the parts it
+// changed (agent/proxy_config/proxy_feed.h) and publishes it to every worker; a worker holds the newest, a connection holds the parts it
 // works with. Nothing here is asked from anybody at the time of a connection, so traffic goes on without servers and
 // without the agent loop.
 //
@@ -21,9 +21,9 @@
 #include <unordered_set>
 #include <vector>
 
-#include "agent/proxy/process_rules.h"
+#include "agent/proxy/auth/process_rules.h"
 #include "agent/proxy/registered_address.h"
-#include "agent/proxy/request_rates.h"
+#include "agent/proxy/limits/request_rates.h"
 #include "model/policy/authorize.h"
 #include "model/routing/config_entry.h"
 #include "model/ids.h"

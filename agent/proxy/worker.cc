@@ -1,7 +1,7 @@
 #include "agent/proxy/worker.h"
 
-#include "agent/proxy/inbound.h"
-#include "agent/proxy/outbound.h"
+#include "agent/proxy/tcp/inbound.h"
+#include "agent/proxy/tcp/outbound.h"
 #include "base/telemetry/log.h"
 #include "net/ip_network.h"
 #include "net/host/original_destination.h"

@@ -5,10 +5,10 @@
 #include <memory>
 
 #include "agent/proxy/proxy.h"
-#include "agent/proxy_feed.h"
-#include "agent/tls_files.h"
-#include "agent/token_keys.h"
-#include "agent/trace_exporter.h"
+#include "agent/proxy_config/proxy_feed.h"
+#include "agent/proxy_config/tls_files.h"
+#include "agent/proxy_config/token_keys.h"
+#include "agent/reports/trace_exporter.h"
 #include "daemon/replace/policy_export.h"
 #include "daemon/replace/protocol.h"
 #include "model/config/config.h"

@@ -1,5 +1,5 @@
 // Transparent capture and egress policies: makes the kernel do what three things say: the list of programs (capture_list.h), the
-// addresses that the agent has written down (agent/registered.h), and the control groups that there are now. All is in files and in the
+// addresses that the agent has written down (agent/capture/registered.h), and the control groups that there are now. All is in files and in the
 // kernel, so whoever calls brings it about: the helper when one of the three changes, `meshd-steer capture` at once.
 //
 // Blocks for some milliseconds; one thread uses an object. Processes take turns by a lock on the list's folder.
@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "agent/registered.h"
+#include "agent/capture/registered.h"
 #include "base/result.h"
 #include "daemon/steer/capture_list.h"
 #include "daemon/steer/capture_programs.h"

@@ -11,7 +11,7 @@
 
 #include <fmt/format.h>
 
-#include "agent/registered.h"
+#include "agent/capture/registered.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "net/host/resolv_conf.h"

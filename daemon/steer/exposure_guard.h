@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "agent/registered.h"
+#include "agent/capture/registered.h"
 #include "daemon/steer/trouble.h"
 #include "net/address.h"
 

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "agent/registered.h"
+#include "agent/capture/registered.h"
 #include "base/text/json.h"
 #include "base/telemetry/log.h"
 #include "base/version.h"

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <utility>
 
-#include "agent/registered.h"
+#include "agent/capture/registered.h"
 #include "base/result.h"
 #include "daemon/steer/capture_list.h"
 

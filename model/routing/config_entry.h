@@ -200,7 +200,7 @@ struct HashPolicy {
 MESH_ENUM(Balancer, std::uint8_t, MESH_BALANCER_VALUES)
 
 #define MESH_LOAD_BALANCER_FIELDS(F)                                                                         \
-  F(1, Balancer, policy, "Policy", "ring_hash and maglev: by hash_policies; all others are one here (agent/proxy/candidates.h)", kOmitEmpty) \
+  F(1, Balancer, policy, "Policy", "ring_hash and maglev: by hash_policies; all others are one here (agent/proxy/balancing/candidates.h)", kOmitEmpty) \
   F(2, ListOf<HashPolicy>, hash_policies, "HashPolicies", "all together; none has a value: as without", kOmitEmpty)
 struct LoadBalancer {
   MESH_MESSAGE(LoadBalancer, MESH_LOAD_BALANCER_FIELDS)
@@ -243,7 +243,7 @@ struct UpstreamLimits {
   MESH_MESSAGE(UpstreamLimits, MESH_UPSTREAM_LIMITS_FIELDS)
 };
 
-// When an instance is left out for a while (agent/proxy/candidates.h). 0 or none: as without this.
+// When an instance is left out for a while (agent/proxy/balancing/candidates.h). 0 or none: as without this.
 #define MESH_PASSIVE_HEALTH_CHECK_FIELDS(F)                                                                  \
   F(1, Duration, interval, "Interval", "between two comparisons of an instance with the others", kOmitEmpty) \
   F(2, std::uint32_t, max_failures, "MaxFailures", "requests in a row", kOmitEmpty)                          \

@@ -139,7 +139,7 @@ struct Hedge {
 // Empty: it can be used.
 [[nodiscard]] std::string hedge_fault(const Hedge& hedge);
 
-// Which requests are refused first when their caller has as many under way as it may (agent/proxy/breaker.h).
+// Which requests are refused first when their caller has as many under way as it may (agent/proxy/limits/breaker.h).
 #define MESH_PRIORITY_VALUES(E) E(0, Normal, "normal") E(1, Low, "low") E(2, High, "high")
 MESH_ENUM(Priority, std::uint8_t, MESH_PRIORITY_VALUES)
 

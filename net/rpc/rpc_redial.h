@@ -1,9 +1,9 @@
 // An RPC channel that keeps one connection to one of several servers: dials, moves to the next server when a connection
 // fails or its server goes away, pauses with back-off and jitter after each round of failures, and tells how it is.
-// The agent's way to the servers (agent/server_channel.h) and a server's to its peers.
+// The agent's way to the servers (agent/rpc/server_channel.h) and a server's to its peers.
 //
 // Thread: its loop. While not connected, calls and streams fail at once (on the next turn) with Unavailable and the
-// reason; callers that want to wait try again, as agent/server_client.h does.
+// reason; callers that want to wait try again, as agent/rpc/server_client.h does.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// FlowService: who calls whom in the whole mesh, at the leader: agents tell it what they have seen (agent/flow_history.h), anybody may
+// FlowService: who calls whom in the whole mesh, at the leader: agents tell it what they have seen (agent/reports/flow_history.h), anybody may
 // ask. In memory alone: who leads next knows nothing, and has every agent tell all; that takes a minute.
 //
 // Thread: the raft loop. Everything that it is given outlives it.

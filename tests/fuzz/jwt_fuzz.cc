@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <cstdint>
 
-#include "agent/proxy/tokens.h"
+#include "agent/proxy/auth/tokens.h"
 #include "base/check.h"
-#include "tests/unit/proxy/token_samples.h"
+#include "tests/unit/agent/proxy/auth/token_samples.h"
 
 using namespace mesh;
 using namespace mesh::proxy;

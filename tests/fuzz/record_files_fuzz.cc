@@ -4,9 +4,9 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "agent/catalog_cache.h"
-#include "agent/local_store.h"
-#include "agent/record_file.h"
+#include "agent/state/catalog_cache.h"
+#include "agent/state/local_store.h"
+#include "agent/state/record_file.h"
 #include "base/check.h"
 
 using namespace mesh;

@@ -2,7 +2,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "agent/registered.h"
+#include "agent/capture/registered.h"
 #include "base/check.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {

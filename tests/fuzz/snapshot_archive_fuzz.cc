@@ -1,7 +1,7 @@
 // The archive around a saved state: the input as gzip, as the tar in it, and as a state that is wrapped and comes out the same.
 #include <cstdint>
 
-#include "agent/http_api/snapshot_archive.h"
+#include "agent/http_api/v1/snapshot_archive.h"
 #include "base/check.h"
 
 using namespace mesh;

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 
-#include "agent/proxy/trace_context.h"
+#include "agent/proxy/telemetry/trace_context.h"
 #include "base/check.h"
 
 using namespace mesh;

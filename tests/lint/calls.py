@@ -16,13 +16,13 @@ CORES = [
     # The log runs in the simulator on a simulated disk: it reaches the real one through storage/disk.h only.
     "storage/log_*", "storage/segment_*", "storage/hard_state*", "storage/base_format*",
     "server/fsm/apply*", "server/fsm/state*", "server/state/state*", "server/state/history_table*", "server/state/kv_row*", "server/state/kv_table*", "server/membership/reap_plan*", "server/state/transaction*",
-    "agent/identity/renewal*", "agent/local_state*", "agent/record_file*", "agent/sync*", "agent/checks/alias*", "agent/checks/status*", "agent/checks/target*",
+    "agent/identity/renewal*", "agent/state/local_state*", "agent/state/record_file*", "agent/state/sync*", "agent/checks/alias*", "agent/checks/status*", "agent/checks/target*",
     "agent/dns/answer*", "agent/dns/locate*", "agent/dns/message*", "agent/dns/name*", "agent/dns/resolve*",
     "agent/dns/reply_cache*", "agent/dns/writer*", "agent/dns/*zone*",
-    "agent/proxy/balance*", "agent/proxy/retry*", "agent/proxy/breaker*", "agent/proxy/route*", "agent/proxy/authorize*",
-    "agent/proxy/candidates*", "agent/proxy/mesh_tax*", "agent/proxy/peer*", "agent/proxy/preface*", "agent/proxy/trace_context*", "agent/proxy/otlp*",
-    "agent/proxy/adaptive_limit*", "agent/proxy/answer_times*", "agent/proxy/cluster_rates*", "server/traffic/rate_shares*",
-    "agent/local_config*", "agent/proxy_config/publish_schedule*", "agent/proxy_feed*", "agent/span_delivery*",
+    "agent/proxy/balance*", "agent/proxy/limits/retry*", "agent/proxy/limits/breaker*", "agent/proxy/http/route*", "agent/proxy/authorize*",
+    "agent/proxy/balancing/candidates*", "agent/proxy/telemetry/mesh_tax*", "agent/proxy/auth/peer*", "agent/proxy/tcp/preface*", "agent/proxy/telemetry/trace_context*", "agent/proxy/telemetry/otlp*",
+    "agent/proxy/limits/adaptive_limit*", "agent/proxy/balancing/answer_times*", "agent/proxy/limits/cluster_rates*", "server/traffic/rate_shares*",
+    "agent/state/local_config*", "agent/proxy_config/publish_schedule*", "agent/proxy_config/proxy_feed*", "agent/reports/span_delivery*",
     "net/http1/parse*", "net/http1/codec*", "net/tls/handshake_schedule*",
 ]
 EXCEPT = ["gossip/driver*", "raft/driver*",

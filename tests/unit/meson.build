@@ -32,7 +32,7 @@ unit_sim = executable('unit_sim',
 test('unit_sim', unit_sim)
 subdir('agent/dns')
 subdir('agent/http_api')
-subdir('proxy')
+subdir('agent/proxy')
 
 
 unit_net = executable('unit_net',
@@ -107,7 +107,7 @@ test('unit_cluster', unit_cluster, timeout: 120)
 unit_agent = executable('unit_agent',
   'agent/agent_test.cc',
   'agent/callers/rule_finder_test.cc', 'agent/callers/caller_watch_test.cc',
-  'agent/catalog_cache_test.cc',
+  'agent/state/catalog_cache_test.cc',
   'agent/checks/external_test.cc',
   'agent/checks/grpc_run_test.cc',
   'agent/checks/http_run_test.cc',
@@ -121,22 +121,22 @@ unit_agent = executable('unit_agent',
   'agent/identity/join_test.cc',
   'agent/identity/node_files_test.cc',
   'agent/identity/renewal_test.cc',
-  'agent/local_state_test.cc',
-  'agent/outside_names_test.cc',
-  'agent/server_channel_test.cc',
-  'agent/server_client_test.cc',
-  'agent/local_store_test.cc',
-  'agent/proxy_feed_test.cc',
-  'agent/publish_schedule_test.cc',
-  'agent/registered_test.cc',
-  'agent/catalog_link_test.cc',
-  'agent/replica_test.cc',
-  'agent/span_delivery_test.cc',
-  'agent/tls_files_test.cc',
-  'agent/token_keys_test.cc',
-  'agent/trace_exporter_test.cc',
-  'agent/sync_test.cc',
-  'agent/flow_history_test.cc',
+  'agent/state/local_state_test.cc',
+  'agent/proxy_config/outside_names_test.cc',
+  'agent/rpc/server_channel_test.cc',
+  'agent/rpc/server_client_test.cc',
+  'agent/state/local_store_test.cc',
+  'agent/proxy_config/proxy_feed_test.cc',
+  'agent/proxy_config/publish_schedule_test.cc',
+  'agent/capture/registered_test.cc',
+  'agent/state/catalog_link_test.cc',
+  'agent/state/replica_test.cc',
+  'agent/reports/span_delivery_test.cc',
+  'agent/proxy_config/tls_files_test.cc',
+  'agent/proxy_config/token_keys_test.cc',
+  'agent/reports/trace_exporter_test.cc',
+  'agent/state/sync_test.cc',
+  'agent/reports/flow_history_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [agent, unit_test_dep])
 test('unit_agent', unit_agent)
 

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "agent/proxy/caller_header.h"
+#include "agent/proxy/tcp/caller_header.h"
 #include "agent/proxy/worker.h"
 
 namespace mesh::proxy {

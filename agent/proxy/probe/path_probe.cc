@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "agent/proxy/host_dial.h"
+#include "agent/proxy/tcp/host_dial.h"
 #include "agent/proxy/probe/application_check.h"
 #include "agent/proxy/worker.h"
 #include "net/tls/tls_stream.h"

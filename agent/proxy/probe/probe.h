@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "agent/proxy/preface.h"
+#include "agent/proxy/tcp/preface.h"
 #include "agent/proxy/snapshot.h"
 #include "base/function.h"
 

@@ -6,9 +6,9 @@
 #include <limits>
 #include <memory>
 
-#include "agent/proxy/answer_times.h"
-#include "agent/proxy/breaker.h"
-#include "agent/proxy/retry_budget.h"
+#include "agent/proxy/balancing/answer_times.h"
+#include "agent/proxy/limits/breaker.h"
+#include "agent/proxy/limits/retry_budget.h"
 #include "base/hash.h"
 #include "base/rng.h"
 #include "tests/sim/event_queue.h"

@@ -10,7 +10,7 @@
 #include <optional>
 #include <vector>
 
-#include "agent/proxy/candidates.h"
+#include "agent/proxy/balancing/candidates.h"
 #include "base/time.h"
 
 namespace mesh::sim {

@@ -120,7 +120,7 @@ void panic() {
   CallPlan plan;
   for (std::size_t n = 1; n < plan.instances.size(); ++n) plan.instances[n].healthy = false;
   row("checks of 4 in 5 fail, programs work", "none", plan);
-  for (CalledInstance& one : plan.instances) one.healthy = true;  // what agent/proxy_feed makes of them
+  for (CalledInstance& one : plan.instances) one.healthy = true;  // what agent/proxy_config/proxy_feed makes of them
   row("", "PanicThreshold 50", plan);
 }
 

@@ -4,7 +4,7 @@
 #include <cmath>
 #include <string>
 
-#include "agent/proxy/cluster_rates.h"
+#include "agent/proxy/limits/cluster_rates.h"
 #include "base/rng.h"
 #include "server/traffic/rate_shares.h"
 #include "tests/sim/event_queue.h"

@@ -5,10 +5,10 @@
 #include <utility>
 #include <vector>
 
-#include "agent/catalog_cache.h"
-#include "agent/catalog_link.h"
+#include "agent/state/catalog_cache.h"
+#include "agent/state/catalog_link.h"
 #include "agent/http_api/shared_reads.h"
-#include "agent/server_client.h"
+#include "agent/rpc/server_client.h"
 #include "model/rpc/protocol.h"
 #include "tests/random_command.h"
 #include "tests/sim/mesh/readers.h"

@@ -8,7 +8,7 @@
 #include <memory>
 #include <string>
 
-#include "agent/local_state.h"
+#include "agent/state/local_state.h"
 #include "base/rng.h"
 #include "model/catalog/catalog.h"
 #include "model/rpc/command.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "agent/catalog_link.h"
+#include "agent/state/catalog_link.h"
 #include "tests/sim/outcome.h"
 
 namespace mesh::sim {

@@ -10,7 +10,7 @@
 #include <string>
 
 #include "agent/http_api/shared_reads.h"
-#include "agent/server_client.h"
+#include "agent/rpc/server_client.h"
 #include "base/rng.h"
 #include "tests/sim/mesh/mesh_checker.h"
 #include "tests/sim/process.h"

@@ -2,7 +2,7 @@
 
 #include "base/clock.h"
 #include "base/os/file.h"
-#include "tests/unit/agent/catalog_rows.h"
+#include "tests/unit/agent/state/catalog_rows.h"
 #include "tests/unit/net/net_fixture.h"
 
 namespace mesh::agent::agent_test {

@@ -4,7 +4,7 @@
 #include "agent/identity/join.h"
 #include "base/clock.h"
 #include "model/identity/join_ticket.h"
-#include "tests/unit/agent/fake_channel.h"
+#include "tests/unit/agent/rpc/fake_channel.h"
 #include "tests/unit/server/server_rig.h"
 
 namespace mesh::agent::with_server_test {

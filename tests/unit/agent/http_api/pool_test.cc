@@ -1,5 +1,5 @@
 // What gossip gives the HTTP API: distances, user events, and its keys.
-#include "agent/user_events.h"
+#include "agent/membership/user_events.h"
 #include "tests/unit/agent/http_api/api_fixture.h"
 
 namespace mesh::agent::pool_test {

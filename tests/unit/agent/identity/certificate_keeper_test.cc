@@ -4,7 +4,7 @@
 
 #include "base/os/file.h"
 #include "net/loop/blocking_worker.h"
-#include "tests/unit/agent/fake_channel.h"
+#include "tests/unit/agent/rpc/fake_channel.h"
 #include "tests/unit/agent/identity/authority.h"
 #include "tests/unit/net/net_fixture.h"
 

@@ -1,4 +1,4 @@
-// Tokens and key sets as text, and the configuration that names them. Signatures: tests/unit/proxy/tokens_test.cc.
+// Tokens and key sets as text, and the configuration that names them. Signatures: tests/unit/agent/proxy/auth/tokens_test.cc.
 
 #include "base/text/base64.h"
 #include "base/text/jwt.h"

@@ -1,0 +1,16 @@
+// Whether other hosts may dial a service's own port, past the mesh: `exposure:` where it is declared. Pure.
+#pragma once
+
+#include <vector>
+
+#include "agent/capture/registered.h"
+
+namespace mesh::agent {
+
+// The ports of the configured services that are not open. Where services share a port the stricter word holds,
+// with the exceptions that they have in common. REQUIRES valid definitions.
+//
+// Guards follow the configuration, not the registrations: deregistering a service must not open its port.
+[[nodiscard]] std::vector<GuardedPort> guarded_ports(const std::vector<model::ServiceDefinition>& services);
+
+}  // namespace mesh::agent

@@ -1,0 +1,88 @@
+#include "agent/capture/registered.h"
+
+#include <algorithm>
+
+#include "net/mesh_range.h"
+
+namespace mesh::agent {
+
+namespace {
+
+constexpr std::string_view kAgent = "agent ";
+constexpr std::string_view kGuard = "guard ";
+constexpr std::string_view kAddressesUnknown = "addresses unknown";
+
+std::string_view take_word(std::string_view& line) {
+  const std::string_view word = line.substr(0, line.find(' '));
+  line.remove_prefix(std::min(word.size() + 1, line.size()));
+  return word;
+}
+
+// PORT count|mesh [NETWORK...]
+Result<GuardedPort> parse_guard(std::string_view line) {
+  GuardedPort guard;
+  const auto port = net::parse_port(take_word(line));
+  guard.exposure = enum_from_text<model::Exposure>(take_word(line)).value_or(model::Exposure::Open);
+  if (!port.ok() || *port == 0 || guard.exposure == model::Exposure::Open) return error(Code::Invalid, "no port and exposure");
+  guard.port = *port;
+  while (!line.empty()) {
+    const auto network = net::IpNetwork::parse(take_word(line));
+    if (!network.ok() || guard.exceptions.size() == model::kExposureExceptMax) return error(Code::Invalid, "no network, or too many");
+    guard.exceptions.push_back(*network);
+  }
+  return guard;
+}
+
+Result<RegisteredAddress> parse_pair(std::string_view line) {
+  const std::size_t space = line.find(' ');
+  const auto address = net::Address::parse(line.substr(0, space));
+  const auto mesh = net::Address::parse(space == std::string_view::npos ? "" : line.substr(space + 1));
+  if (!address.ok() || !mesh.ok() || address->ip.is_loopback() || !net::is_mesh_address(mesh->ip))
+    return error(Code::Invalid, "no address and mesh address");
+  return RegisteredAddress{*address, *mesh};
+}
+
+}  // namespace
+
+std::string to_text(const Registered& registered) {
+  std::string out;
+  if (!registered.agent_cgroup.empty()) out += fmt::format("{}{}\n", kAgent, registered.agent_cgroup);
+  if (!registered.addresses_known) out += fmt::format("{}\n", kAddressesUnknown);
+  for (const GuardedPort& guard : registered.guards) {
+    out += fmt::format("{}{} {}", kGuard, guard.port, enum_text(guard.exposure));
+    for (const net::IpNetwork& network : guard.exceptions) out += " " + network.to_string();
+    out += "\n";
+  }
+  for (const RegisteredAddress& one : registered.addresses) out += fmt::format("{} {}\n", one.address.to_string(), one.mesh.to_string());
+  return out;
+}
+
+Result<Registered> parse_registered(std::string_view text) {
+  Registered registered;
+  for (std::size_t number = 1; !text.empty(); ++number) {
+    const std::size_t end = text.find('\n');
+    if (end == std::string_view::npos) return error(Code::Invalid, "line {} has no end", number);
+    const std::string_view line = text.substr(0, end);
+    text.remove_prefix(end + 1);
+    if (line == kAddressesUnknown) {
+      registered.addresses_known = false;
+      continue;
+    }
+    if (line.starts_with(kAgent)) {
+      registered.agent_cgroup = line.substr(kAgent.size());
+      continue;
+    }
+    if (line.starts_with(kGuard)) {
+      if (registered.guards.size() == kGuardedPortsMax) return error(Code::Invalid, "more than {} guarded ports", kGuardedPortsMax);
+      MESH_TRY(guard, parse_guard(line.substr(kGuard.size())).context("while reading line {}", number));
+      registered.guards.push_back(std::move(guard));
+      continue;
+    }
+    if (registered.addresses.size() == kRegisteredMax) return error(Code::Invalid, "more than {} addresses", kRegisteredMax);
+    MESH_TRY(pair, parse_pair(line).context("while reading line {}", number));
+    registered.addresses.push_back(pair);
+  }
+  return registered;
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,182 @@
+// Handlers that read what is on this agent.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "agent/http_api/reading.h"
+#include "agent/http_api/routes.h"
+#include "agent/http_api/v1/shapes.h"
+#include "base/schema/message_json.h"
+#include "base/version.h"
+
+namespace mesh::agent {
+namespace {
+
+// Whose API this is. Clients compare it with what they need (Nomad places no service below 1.8.0); of meshd they know
+// nothing.
+constexpr std::string_view kConsulVersion = "1.21.0";
+
+bool is_server(const AgentView& view) {
+  const model::NodeId& id = view.local.node().id;
+  return view.catalog.server_on(id) != nullptr ||
+         (view.members != nullptr && !view.members->empty() && view.members->front().server);
+}
+
+void write_config(JsonWriter& out, const AgentView& view) {
+  out.begin_object();
+  write_text(out, "Datacenter", view.datacenter);
+  write_text(out, "PrimaryDatacenter", view.datacenter);
+  write_text(out, "NodeName", view.local.node().name);
+  write_text(out, "NodeID", view.local.node().id);
+  out.key("Server");
+  out.boolean(is_server(view));
+  write_text(out, "Revision", fmt::format("meshd {}", version()));
+  write_text(out, "Version", kConsulVersion);
+  out.end_object();
+}
+
+// Consul writes all of these as text.
+void write_stats(JsonWriter& out, const AgentView& view) {
+  out.begin_object();
+  out.key("agent");
+  out.begin_object();
+  write_text(out, "checks", std::to_string(view.local.checks().size()));
+  write_text(out, "services", std::to_string(view.local.services().size()));
+  out.end_object();
+  const std::vector<const model::Server*> servers = view.catalog.servers();
+  const auto own = std::find_if(servers.begin(), servers.end(), [&view](const model::Server* one) { return one->node_id == view.local.node().id; });
+  out.key("consul");
+  out.begin_object();
+  write_text(out, "known_servers", std::to_string(servers.size()));
+  write_text(out, "leader", own != servers.end() && (*own)->address == view.leader ? "true" : "false");
+  write_text(out, "leader_addr", view.leader);
+  write_text(out, "server", own != servers.end() ? "true" : "false");
+  out.end_object();
+  out.key("mesh");
+  out.begin_object();
+  write_text(out, "catalog_index", std::to_string(view.catalog.index()));
+  write_text(out, "connected", view.connected ? "true" : "false");
+  write_text(out, "domain", view.domain);
+  out.end_object();
+  out.end_object();
+}
+
+// This agent's own entry.
+Member own_member(const AgentView& view) {
+  if (view.members != nullptr && !view.members->empty()) return view.members->front();
+  Member own = member_of(view.catalog, view.local.node());
+  own.status = MemberStatus::Alive;
+  return own;
+}
+
+}  // namespace
+
+Status handlers::agent_self(Reading& reading) {
+  const AgentView& view = reading.view();
+  JsonWriter& out = reading.json();
+  out.begin_object();
+  out.key("Config");
+  write_config(out, view);
+  out.key("DebugConfig");
+  out.raw(R"({"ConnectEnabled":false,"GRPCPort":-1,"GRPCTLSPort":-1})");  // so that Nomad places no Envoy here
+  const Member own = own_member(view);
+  out.key("Coord");
+  own.coordinate ? write_json(out, *own.coordinate) : out.null();
+  out.key("Member");
+  write_member(out, own, view.datacenter);
+  out.key("Stats");
+  write_stats(out, view);
+  out.key("Meta");
+  out.begin_object();
+  for (const auto& [key, value] : view.local.node().meta) write_text(out, key, value);
+  out.end_object();
+  out.end_object();
+  return {};
+}
+
+Status handlers::agent_version(Reading& reading) {
+  JsonWriter& out = reading.json();
+  out.begin_object();
+  write_text(out, "SHA", "");
+  write_text(out, "BuildDate", "");
+  write_text(out, "HumanVersion", fmt::format("{} (meshd {})", kConsulVersion, version()));
+  write_text(out, "FIPS", "");
+  out.end_object();
+  return {};
+}
+
+Status handlers::agent_members(Reading& reading) {
+  MESH_TRY(selection, Selection::of(reading));
+  const AgentView& view = reading.view();
+  JsonWriter& out = reading.json();
+  const auto write = [&](const Member& member) {
+    if (reading.shows(model::AclResource::Node, member.name)) selection.write(out, [&](JsonWriter& json) { write_member(json, member, view.datacenter); });
+  };
+  out.begin_list();
+  if (!reading.target().flag("wan")) {
+    if (view.members != nullptr) {
+      for (Member member : *view.members) {
+        if (view.catalog.removal(member.node_id) != nullptr) member.status = MemberStatus::Left;  // gossip only knows that it failed
+        const bool reaped = member.status == MemberStatus::Failed && view.replica_ready && view.catalog.node(member.node_id) == nullptr;
+        if (reaped) member.status = MemberStatus::Left;
+        write(member);
+      }
+    } else {
+      for (const model::Node* node : view.catalog.nodes())
+        if (node->id == view.local.node().id || view.catalog.check(node->id, model::kSerfHealth) != nullptr) write(member_of(view.catalog, *node));
+    }
+  }
+  out.end_list();
+  return {};
+}
+
+Status handlers::agent_services(Reading& reading) {
+  MESH_TRY(selection, Selection::of(reading));
+  JsonWriter& out = reading.json();
+  out.begin_object();
+  for (const auto& [id, service] : reading.view().local.services()) {
+    if (!reading.shows(service.instance)) continue;
+    selection.write(out, id, [&, &row = service.instance](JsonWriter& json) {
+      write_local_service(json, row, reading.view().datacenter);
+    });
+  }
+  out.end_object();
+  return {};
+}
+
+Status handlers::agent_service(Reading& reading) {
+  const auto found = reading.view().local.services().find(reading.argument(0));
+  if (found == nullptr) return error(Code::NotFound, "unknown service ID: {}", reading.argument(0));
+  MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Service, found->instance.name)));
+  if (!reading.other_than(to_json(found->instance))) return {};
+  JsonWriter& out = reading.json();
+  out.begin_object();
+  write_members(out, found->instance);
+  write_text(out, "Datacenter", reading.view().datacenter);
+  write_text(out, "ContentHash", content_hash_text(reading.index()));
+  out.end_object();
+  return {};
+}
+
+Status handlers::agent_checks(Reading& reading) {
+  MESH_TRY(selection, Selection::of(reading));
+  const LocalState& local = reading.view().local;
+  JsonWriter& out = reading.json();
+  out.begin_object();
+  for (const auto& [id, check] : local.checks()) {
+    if (!(check.row.service_id.empty() ? reading.shows(local.node()) : reading.shows(model::AclResource::Service, check.row.service_name))) continue;
+    selection.write(out, id, [&, &row = check.row](JsonWriter& json) { write_local_check(json, local, row); });
+  }
+  out.end_object();
+  return {};
+}
+
+Status handlers::catalog_datacenters(Reading& reading) {
+  JsonWriter& out = reading.json();
+  out.begin_list();
+  out.string(reading.view().datacenter);
+  out.end_list();
+  return {};
+}
+
+}  // namespace mesh::agent

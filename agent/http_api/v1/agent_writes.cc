@@ -1,0 +1,145 @@
+// Handlers that change what is on this agent. The agent loop does it and answers when the catalog has it.
+#include "agent/http_api/v1/bodies.h"
+#include "agent/http_api/call.h"
+#include "agent/http_api/routes.h"
+
+namespace mesh::agent {
+namespace {
+
+// Of an instance of this node: of its service. Without one: of the node. One that is not there is nobody's; the agent loop says so.
+bool may_change(Call& call, std::string_view service_id) {
+  const LocalState& local = call.view().local;
+  if (service_id.empty()) return call.permits(to_write(model::AclResource::Node, local.node().name));
+  const LocalService* service = local.services().find(service_id);
+  const model::ServiceInstance* instance = service != nullptr ? &service->instance : call.view().catalog.instance(local.node().id, service_id);
+  if (instance != nullptr) return call.permits(to_write(model::AclResource::Service, instance->name));
+  return call.permits({model::AclResource::Service, model::AclAccess::Write, {}, model::Need::Of::Some});
+}
+
+bool may_change_check(Call& call, std::string_view check_id) {
+  const LocalCheck* check = call.view().local.checks().find(check_id);
+  if (check != nullptr) return may_change(call, check->row.service_id);
+  return call.rights().allows(to_write(model::AclResource::Node, call.view().local.node().name)) || may_change(call, check_id);
+}
+
+// What it takes the place of in the catalog, and what an alias tells of.
+bool may_add_check(Call& call, const model::CheckDefinition& check) {
+  const AgentView& view = call.view();
+  const model::Check* present = view.catalog.check(view.local.node().id, check.check_id.empty() ? check.name : check.check_id);
+  if (present != nullptr && !may_change(call, present->service_id)) return false;
+  if (!check.alias_node.empty() && !call.permits(to_read(model::AclResource::Node, check.alias_node))) return false;
+  if (check.alias_service.empty()) return true;
+  const model::Node* node = view.catalog.find_node(check.alias_node.empty() ? view.local.node().name : check.alias_node);
+  const model::ServiceInstance* other = node == nullptr ? nullptr : view.catalog.instance(node->id, check.alias_service);
+  return call.permits(other != nullptr ? to_read(model::AclResource::Service, other->name) : model::Need{model::AclResource::Service, model::AclAccess::Read, {}, model::Need::Of::All});
+}
+
+void report(std::unique_ptr<Call> call, model::CheckStatus status) {
+  if (!may_change_check(*call, call->argument(0))) return;
+  AgentControl::CheckReport report{.check_id = call->argument(0),
+                                   .status = status,
+                                   .output = std::string(call->target().query.get("note").value_or(""))};
+  AgentControl& control = call->parts().control;
+  control.report_check(std::move(report), answer_with_ok(std::move(call)));
+}
+
+void maintain(std::unique_ptr<Call> call, std::string service_id) {
+  if (!may_change(*call, service_id)) return;
+  const net::QueryParameters& query = call->target().query;
+  const std::string enable = model::fold_name(query.get("enable").value_or(""));
+  if (enable.empty()) return call->fail(error(Code::Invalid, "Missing value for enable"));
+  const bool begins = enable == "true" || enable == "1" || enable == "t";
+  if (!begins && enable != "false" && enable != "0" && enable != "f")
+    return call->fail(error(Code::Invalid, "Invalid value for enable: \"{}\"", enable));
+  AgentControl::Maintenance maintenance{
+      .service_id = std::move(service_id), .begins = begins, .reason = std::string(query.get("reason").value_or(""))};
+  AgentControl& control = call->parts().control;
+  control.maintain(std::move(maintenance), answer_with_ok(std::move(call)));
+}
+
+}  // namespace
+
+void handlers::agent_service_register(std::unique_ptr<Call> call) {
+  auto definition = call->body_as<model::ServiceDefinition>();
+  if (!definition.ok()) return call->fail(definition.error());
+  if (!call->permits(to_write(model::AclResource::Service, definition->name))) return;
+  if (const std::string& behind = definition->proxy.service; !behind.empty() && !call->permits(to_write(model::AclResource::Service, behind))) return;
+  if (definition->check == model::CheckDefinition{}) definition->check.reset();  // some clients always send one
+  if (!may_change(*call, definition->id.empty() ? definition->name : definition->id)) return;
+  for (const model::CheckDefinition& check : model::checks_of(*definition))
+    if (!may_add_check(*call, check)) return;
+  const std::string_view warning = model::connect_warning(*definition);
+  AgentControl::ServiceRegistration registration{
+      .definition = std::move(*definition), .replace_existing_checks = call->target().flag("replace-existing-checks")};
+  AgentControl& control = call->parts().control;
+  control.register_service(std::move(registration), [call = std::move(call), warning](const Status& registered) {
+    if (!registered.ok()) return call->fail(registered.error());
+    net::HttpResponse response;
+    if (!warning.empty()) response.headers.add("X-Mesh-Warning", std::string(warning));
+    call->reply(std::move(response));
+  });
+}
+
+void handlers::agent_service_deregister(std::unique_ptr<Call> call) {
+  if (!may_change(*call, call->argument(0))) return;
+  AgentControl& control = call->parts().control;
+  std::string id = call->argument(0);
+  control.deregister_service(std::move(id), answer_with_ok(std::move(call)));
+}
+
+void handlers::agent_check_register(std::unique_ptr<Call> call) {
+  auto definition = call->body_as<model::CheckDefinition>();
+  if (!definition.ok()) return call->fail(definition.error());
+  if (!may_change(*call, definition->service_id) || !may_add_check(*call, *definition)) return;
+  AgentControl& control = call->parts().control;
+  control.register_check(std::move(*definition), answer_with_ok(std::move(call)));
+}
+
+void handlers::agent_check_deregister(std::unique_ptr<Call> call) {
+  if (!may_change_check(*call, call->argument(0))) return;
+  AgentControl& control = call->parts().control;
+  std::string id = call->argument(0);
+  control.deregister_check(std::move(id), answer_with_ok(std::move(call)));
+}
+
+void handlers::agent_check_pass(std::unique_ptr<Call> call) { report(std::move(call), model::CheckStatus::Passing); }
+
+void handlers::agent_check_warn(std::unique_ptr<Call> call) { report(std::move(call), model::CheckStatus::Warning); }
+
+void handlers::agent_check_fail(std::unique_ptr<Call> call) { report(std::move(call), model::CheckStatus::Critical); }
+
+void handlers::agent_check_update(std::unique_ptr<Call> call) {
+  if (!may_change_check(*call, call->argument(0))) return;
+  auto body = call->body_as<CheckStatusBody>();
+  if (!body.ok()) return call->fail(body.error());
+  if (!body->status) return call->fail(error(Code::Invalid, "Status: required, one of passing, warning, critical"));
+  AgentControl::CheckReport report{
+      .check_id = call->argument(0), .status = *body->status, .output = std::move(body->output)};
+  AgentControl& control = call->parts().control;
+  control.report_check(std::move(report), answer_with_ok(std::move(call)));
+}
+
+void handlers::agent_service_maintenance(std::unique_ptr<Call> call) {
+  std::string id = call->argument(0);
+  maintain(std::move(call), std::move(id));
+}
+
+void handlers::agent_maintenance(std::unique_ptr<Call> call) { maintain(std::move(call), {}); }
+
+void handlers::agent_reload(std::unique_ptr<Call> call) {
+  Reload& reload = call->parts().host.reload;
+  if (!reload) return call->fail(error(Code::Unsupported, "this agent has no configuration to read again"));
+  reload([call = std::move(call)](const ReloadResult& keys) {
+    if (!keys.ok()) return call->fail(keys.error());
+    net::HttpResponse response;
+    if (!keys->empty()) response.headers.set("X-Mesh-Restart-Required", fmt::format("{}", fmt::join(*keys, ",")));
+    call->reply(std::move(response));
+  });
+}
+
+void handlers::agent_leave(std::unique_ptr<Call> call) {
+  AgentControl& control = call->parts().control;
+  control.leave(answer_with_ok(std::move(call)));
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,211 @@
+// Handlers that read nodes and services of the catalog, /v1/health/service among them. Each says its index first (Reading::newer).
+#include <algorithm>
+#include <map>
+#include <set>
+
+#include "agent/http_api/reading.h"
+#include "agent/http_api/routes.h"
+#include "agent/http_api/v1/shapes.h"
+#include "base/schema/message_json.h"
+#include "model/catalog/discovery.h"
+#include "model/names.h"
+
+namespace mesh::agent {
+namespace {
+
+void write_tags(JsonWriter& out, const std::string& service, const auto& tags) {
+  out.key(service);
+  out.begin_list();
+  for (const std::string& tag : tags) out.string(tag);
+  out.end_list();
+}
+
+// Names and tags of the instances that are selected by what the catalog's own list does not know.
+void write_services_of(Reading& reading, const Selection& selection) {
+  const model::Catalog& catalog = reading.catalog();
+  std::map<std::string, std::set<std::string>, model::NameLess> services;
+  for (const model::Node* node : catalog.nodes()) {
+    if (!selection.has(*node)) continue;
+    for (const model::ServiceInstance* instance : catalog.instances_on(node->id)) {
+      const model::InstanceView view{.node = node, .instance = instance, .checks = {}};
+      if (!reading.shows(*node) || !reading.shows(*instance) || !selection.has_written([&](JsonWriter& json) { write_catalog_service(json, view); })) continue;
+      services[instance->name].insert(instance->tags.begin(), instance->tags.end());
+    }
+  }
+  for (const auto& [name, tags] : services) write_tags(reading.json(), name, tags);
+}
+
+void write_gateway_service(JsonWriter& out, const model::ConfigEntry& gateway, const model::GatewayListener& listener, const model::IngressService& service) {
+  out.begin_object();
+  for (const auto& [key, name] : {std::pair("Gateway", &gateway.name), std::pair("Service", &service.name)}) {
+    out.key(key);
+    out.begin_object();
+    write_text(out, "Name", *name);
+    out.end_object();
+  }
+  write_text(out, "GatewayKind", enum_text(gateway.kind));
+  write_text(out, "Protocol", enum_text(listener.protocol));
+  out.key("Port");
+  out.unsigned_integer(listener.port);
+  write_tags(out, "Hosts", service.hosts);
+  out.end_object();
+}
+
+using InstancesOf = std::vector<model::InstanceView> (*)(const model::Catalog&, std::string_view service);
+std::vector<model::InstanceView> own_instances(const model::Catalog& catalog, std::string_view service) { return catalog.instances_of(service); }
+std::vector<model::InstanceView> connect_instances(const model::Catalog& catalog, std::string_view service) { return catalog.connect_instances_of(service); }
+
+// Of instances of other services than the one that is asked for.
+std::uint64_t any_instance_index(const model::Catalog& catalog) { return std::max({catalog.instances_index(), catalog.checks_index(), catalog.config_index()}); }
+
+// Those of the service that is asked for. index: of what `write` shows of them.
+Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonWriter&, const model::InstanceView&), InstancesOf find = own_instances) {
+  if (!reading.newer(index)) return {};
+  MESH_TRY(selection, Selection::of(reading));
+  JsonWriter& out = reading.json();
+  out.begin_list();
+  std::vector<model::InstanceView> instances = find(reading.catalog(), reading.argument(0));
+  reading.nearness().sort(instances, [](const model::InstanceView& view) { return std::string_view(view.node->id); });
+  if (reading.view().members == nullptr && reading.target().query.get("near") == "_agent")  // without gossip nobody has a coordinate
+    std::stable_partition(instances.begin(), instances.end(), [&reading](const model::InstanceView& view) { return view.node->id == reading.view().local.node().id; });
+  for (const model::InstanceView& view : instances) {
+    if (selection.has(view) && shows(reading.rights(), view)) selection.write(out, [&](JsonWriter& json) { write(json, view); });
+  }
+  out.end_list();
+  return {};
+}
+
+}  // namespace
+
+Status handlers::catalog_nodes(Reading& reading) {
+  if (!reading.newer(reading.catalog().nodes_index())) return {};
+  MESH_TRY(selection, Selection::of(reading));
+  JsonWriter& out = reading.json();
+  out.begin_list();
+  std::vector<const model::Node*> nodes = reading.catalog().nodes();
+  reading.nearness().sort(nodes, [](const model::Node* node) { return std::string_view(node->id); });
+  for (const model::Node* node : nodes) {
+    if (reading.shows(*node) && selection.has(*node)) selection.write(out, [&](JsonWriter& json) { write_json(json, *node); });
+  }
+  out.end_list();
+  return {};
+}
+
+Status handlers::catalog_services(Reading& reading) {
+  const bool by_instance = reading.target().query.has("node-meta") || reading.target().query.has("filter");
+  const model::Catalog& catalog = reading.catalog();
+  if (!reading.newer(by_instance ? catalog.instances_index() : catalog.services_index())) return {};
+  MESH_TRY(selection, Selection::of(reading));
+  JsonWriter& out = reading.json();
+  out.begin_object();
+  if (by_instance) {
+    write_services_of(reading, selection);
+  } else {
+    for (const model::ServiceSummary& service : catalog.services())
+      if (reading.shows(model::AclResource::Service, service.name)) write_tags(out, service.name, service.tags);
+  }
+  out.end_object();
+  return {};
+}
+
+Status handlers::catalog_service(Reading& reading) {
+  return list_instances(reading, reading.catalog().service_index(reading.argument(0)), write_catalog_service);
+}
+
+Status handlers::health_service(Reading& reading) {
+  return list_instances(reading, reading.catalog().service_health_index(reading.argument(0)), write_health_entry);
+}
+
+Status handlers::catalog_connect(Reading& reading) { return list_instances(reading, reading.catalog().instances_index(), write_catalog_service, connect_instances); }
+Status handlers::health_connect(Reading& reading) { return list_instances(reading, any_instance_index(reading.catalog()), write_health_entry, connect_instances); }
+Status handlers::health_ingress(Reading& reading) { return list_instances(reading, any_instance_index(reading.catalog()), write_health_entry, model::ingress_instances_of); }
+
+Status handlers::catalog_gateway_services(Reading& reading) {
+  MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Service, reading.argument(0))));
+  if (!reading.newer(reading.catalog().config_index())) return {};
+  const model::ConfigEntry* gateway = reading.catalog().config_entry(model::ConfigKind::IngressGateway, reading.argument(0));
+  JsonWriter& out = reading.json();
+  out.begin_list();
+  for (std::size_t i = 0; gateway != nullptr && i < gateway->listeners.size(); ++i)
+    for (const model::IngressService& service : gateway->listeners[i].services)
+      if (reading.shows(model::AclResource::Service, service.name)) write_gateway_service(out, *gateway, gateway->listeners[i], service);
+  out.end_list();
+  return {};
+}
+
+// An unknown node is null, not an error. A filter is for the services.
+Status handlers::catalog_node(Reading& reading) {
+  if (!reading.newer(reading.catalog().node_index(reading.argument(0)))) return {};
+  MESH_TRY(selection, Selection::of(reading));
+  JsonWriter& out = reading.json();
+  const model::Node* node = reading.catalog().find_node(reading.argument(0));
+  if (node == nullptr || !reading.shows(*node)) {
+    out.null();
+    return {};
+  }
+  out.begin_object();
+  out.key("Node");
+  write_json(out, *node);
+  out.key("Services");
+  out.begin_object();
+  for (const model::ServiceInstance* instance : reading.catalog().instances_on(node->id)) {
+    if (reading.shows(*instance)) selection.write(out, instance->id, [&](JsonWriter& json) { write_json(json, *instance); });
+  }
+  out.end_object();
+  out.end_object();
+  return {};
+}
+
+Status handlers::catalog_node_services(Reading& reading) {
+  if (!reading.newer(reading.catalog().node_index(reading.argument(0)))) return {};
+  MESH_TRY(selection, Selection::of(reading));
+  JsonWriter& out = reading.json();
+  const model::Node* node = reading.catalog().find_node(reading.argument(0));
+  if (node != nullptr && !reading.shows(*node)) node = nullptr;
+  out.begin_object();
+  out.key("Node");
+  node != nullptr ? write_json(out, *node) : out.null();
+  out.key("Services");
+  out.begin_list();
+  if (node != nullptr) {
+    for (const model::ServiceInstance* instance : reading.catalog().instances_on(node->id)) {
+      if (reading.shows(*instance)) selection.write(out, [&](JsonWriter& json) { write_json(json, *instance); });
+    }
+  }
+  out.end_list();
+  out.end_object();
+  return {};
+}
+
+Status handlers::operator_usage(Reading& reading) {
+  const model::Catalog& catalog = reading.catalog();
+  if (!reading.newer(catalog.instances_index())) return {};
+  JsonWriter& out = reading.json();
+  const auto count = [&out](std::string_view name, std::size_t number) {
+    out.key(name);
+    out.unsigned_integer(number);
+  };
+  out.begin_object();
+  out.key("Usage");
+  out.begin_object();
+  out.key(reading.view().datacenter);
+  out.begin_object();
+  count("Nodes", catalog.node_count());
+  count("Services", catalog.services().size());
+  count("ServiceInstances", catalog.instance_count());
+  std::map<std::string_view, std::size_t> kinds;
+  for (const model::Node* node : catalog.nodes())
+    for (const model::ServiceInstance* one : catalog.instances_on(node->id)) ++kinds[enum_text(one->kind)], kinds["connect-native"] += one->connect.native;
+  count("BillableServiceInstances", kinds[""]);
+  out.key("ConnectServiceInstances");
+  out.begin_object();
+  for (const char* kind : {"api-gateway", "connect-native", "connect-proxy", "ingress-gateway", "mesh-gateway", "terminating-gateway"}) count(kind, kinds[kind]);
+  out.end_object();
+  out.end_object();
+  out.end_object();
+  count("Index", reading.index());
+  out.end_object();
+  return {};
+}
+
+}  // namespace mesh::agent

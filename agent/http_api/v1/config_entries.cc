@@ -1,0 +1,97 @@
+// Handlers of configuration entries: where requests to a service go. Reads from the view, writes by the servers.
+#include "agent/http_api/call.h"
+#include "agent/http_api/reading.h"
+#include "agent/http_api/routes.h"
+#include "agent/http_api/v1/service_intentions.h"
+#include "agent/http_api/v1/shapes.h"
+#include "base/schema/message_json.h"
+#include "model/acl/attribution.h"
+#include "model/routing/config_entry.h"
+#include "model/acl/permit.h"
+#include "model/policy/service_intentions.h"
+
+namespace mesh::agent {
+namespace {
+
+Result<std::string> kind_in(const Call& call) {
+  MESH_TRY(json, call.json_body());
+  const JsonValue* kind = json.find("Kind") != nullptr ? json.find("Kind") : json.find("kind");
+  if (kind == nullptr) return error(Code::Invalid, "Kind: required");
+  return std::string(kind->string().value_or(""));
+}
+
+// A name that is not known is refused: who sets a field is not to believe that it does something.
+Result<model::ConfigPutCommand> put_command(const Call& call, const std::string& kind) {
+  MESH_TRY(cas, call.target().number("cas"));
+  MESH_TRY_STATUS(model::config_kind(kind));
+  MESH_TRY(json, call.json_body());
+  MESH_TRY(entry, from_json<model::ConfigEntry>(json, {.refuse_unknown = true, .allow_idle = true}));
+  model::ConfigPutCommand command;
+  command.entry = std::move(entry);
+  command.cas = cas.has_value();
+  command.index = cas.value_or(0);
+  command.by = user_of(call);
+  return command;
+}
+
+Result<model::ConfigDeleteCommand> delete_command(const Call& call) {
+  MESH_TRY(cas, call.target().number("cas"));
+  MESH_TRY(kind, model::config_kind(call.argument(0)));
+  model::ConfigDeleteCommand command;
+  command.kind = kind;
+  command.name = call.argument(1);
+  command.cas = cas.has_value();
+  command.index = cas.value_or(0);
+  command.by = user_of(call);
+  return command;
+}
+
+// Who goes through all of Consul's kinds finds no entry of those that are not here.
+Result<model::ConfigKind> kind_to_read(std::string_view text) { return model::is_foreign_kind(text) ? model::ConfigKind::None : model::config_kind(text); }
+
+// Without a compare-and-set Consul answers an empty object.
+void answer_deleted(Call& call, const model::CommandResult&) { call.reply_json("{}"); }
+
+}  // namespace
+
+Status handlers::config_list(Reading& reading) {
+  if (reading.argument(0) == model::kServiceIntentions) return list_service_intentions(reading);
+  MESH_TRY(kind, kind_to_read(reading.argument(0)));
+  if (!reading.newer(reading.catalog().config_index())) return {};
+  MESH_TRY(selection, Selection::of(reading));
+  reading.json().begin_list();
+  for (const model::ConfigEntry* entry : kind == model::ConfigKind::None ? std::vector<const model::ConfigEntry*>() : reading.catalog().config_entries(kind))
+    if (reading.rights().shows(need_of(kind, entry->name, model::AclAccess::Read))) selection.write(reading.json(), [&](JsonWriter& json) { write_json(json, model::redacted(reading.rights(), *entry)); });
+  reading.json().end_list();
+  return {};
+}
+
+Status handlers::config_show(Reading& reading) {
+  if (reading.argument(0) == model::kServiceIntentions) return show_service_intentions(reading);
+  MESH_TRY(kind, kind_to_read(reading.argument(0)));
+  MESH_TRY_STATUS(reading.rights().require(need_of(kind, reading.argument(1), model::AclAccess::Read)));
+  if (!reading.newer(reading.catalog().config_index())) return {};
+  const model::ConfigEntry* entry = reading.catalog().config_entry(kind, reading.argument(1));
+  if (entry == nullptr) return error(Code::NotFound, "Config entry not found for \"{}\" / \"{}\"", reading.argument(0), reading.argument(1));
+  write_json(reading.json(), model::redacted(reading.rights(), *entry));
+  return {};
+}
+
+void handlers::config_put(std::unique_ptr<Call> call) {
+  const auto kind = kind_in(*call);
+  if (!kind.ok()) return call->fail(kind.error());
+  if (*kind == model::kServiceIntentions) return put_service_intentions(std::move(call));
+  auto command = put_command(*call, *kind);
+  if (!command.ok()) return call->fail(command.error());
+  apply(std::move(call), model::make_command(std::move(command).value()));
+}
+
+void handlers::config_delete(std::unique_ptr<Call> call) {
+  if (call->argument(0) == model::kServiceIntentions) return delete_service_intentions(std::move(call));
+  auto command = delete_command(*call);
+  if (!command.ok()) return call->fail(command.error());
+  const auto answer = command->cas ? answer_applied : answer_deleted;
+  apply(std::move(call), model::make_command(std::move(command).value()), answer);
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,112 @@
+// Handlers of the certificates of the mesh for programs that look at them themselves, as Consul's clients do.
+#include <algorithm>
+
+#include "agent/http_api/v1/bodies.h"
+#include "agent/http_api/call.h"
+#include "agent/http_api/read_headers.h"
+#include "agent/http_api/reading.h"
+#include "agent/http_api/routes.h"
+#include "agent/http_api/v1/shapes.h"
+#include "base/schema/message_json.h"
+#include "model/policy/authorize.h"
+#include "model/identity/spiffe.h"
+
+namespace mesh::agent {
+namespace {
+
+// The caller that the certificate names, as intentions have it.
+Result<std::string> caller_in(const model::Catalog& catalog, const std::string& uri) {
+  MESH_TRY(id, model::SpiffeId::parse(uri).context("ClientCertURI"));
+  const model::Cluster* cluster = catalog.cluster();
+  if (cluster == nullptr) return error(Code::Unavailable, "this agent has no catalog yet");
+  if (id.trust_domain != model::trust_domain(cluster->id, cluster->domain))
+    return error(Code::Denied, "the certificate is of another mesh: {}", id.trust_domain);
+  if (id.kind == model::SpiffeId::Kind::Service) return id.name;
+  const model::Node* node = catalog.node(id.name);
+  if (node == nullptr) return error(Code::Denied, "the mesh has no node {}", id.name);
+  return model::node_source(node->name);
+}
+
+// The serial number is optional, as in Consul.
+Result<std::string> unrevoked_caller(const model::Catalog& catalog, const AuthorizeBody& body) {
+  if (!body.serial.empty() && catalog.revocations().size() != 0) {
+    MESH_TRY(serial, model::parse_serial(body.serial).context("ClientCertSerial"));
+    if (catalog.revocations().find(serial) != nullptr) return error(Code::Denied, "certificate {} was revoked", serial);
+  }
+  return caller_in(catalog, body.uri);
+}
+
+}  // namespace
+
+Status handlers::connect_ca_roots(Reading& reading) {
+  const model::Cluster* cluster = reading.catalog().cluster();
+  if (cluster == nullptr) return error(Code::Unavailable, "this agent has no catalog yet");
+  if (!reading.newer(reading.catalog().roots_index())) return {};
+  const std::vector<const model::CaRoot*> roots = reading.catalog().roots();
+  const auto active = std::find_if(roots.begin(), roots.end(), [](const model::CaRoot* root) { return root->active; });
+  JsonWriter& out = reading.json();
+  out.begin_object();
+  write_text(out, "ActiveRootID", active == roots.end() ? std::string_view() : std::string_view((*active)->id));
+  write_text(out, "TrustDomain", model::trust_domain(cluster->id, cluster->domain));
+  out.key("Roots");
+  out.begin_list();
+  for (const model::CaRoot* root : roots) {
+    out.begin_object();
+    write_members(out, *root);
+    out.key("IntermediateCerts");
+    out.null();
+    write_text(out, "PrivateKeyType", "ec");
+    out.key("PrivateKeyBits");
+    out.integer(256);
+    out.end_object();
+  }
+  out.end_list();
+  out.end_object();
+  return {};
+}
+
+Status handlers::connect_ca_configuration(Reading& reading) {
+  if (reading.newer(reading.catalog().roots_index()))
+    reading.json().raw(fmt::format(R"({{"Provider":"consul","Config":{{"PrivateKeyType":"ec","PrivateKeyBits":256}},"State":null,"CreateIndex":1,"ModifyIndex":{}}})", reading.index()));
+  return {};
+}
+
+void handlers::connect_ca_leaf(std::unique_ptr<Call> call) {
+  const auto options = read_options(call->target());
+  if (!options.ok()) return call->fail(options.error());
+  const std::string service = call->argument(0);
+  if (!call->permits(by_rule(to_write(model::AclResource::Service, service)))) return;
+  Leaves& leaves = call->parts().leaves;
+  const MonoTime deadline = call->parts().loop.now() + (options->min_index != 0 ? options->wait : kWriteTime);
+  leaves.get(service, options->min_index, deadline, [service, call = std::move(call)](const Result<IssuedLeaf>& leaf, const AgentView& view) {
+    const Status still = rights_of(view, call->target().bearer).require(by_rule(to_write(model::AclResource::Service, service)));
+    if (!still.ok() || !leaf.ok()) return call->fail(still.ok() ? leaf.error() : still.error());
+    net::HttpResponse response = call->json([&leaf](JsonWriter& out) { write_json(out, *leaf); });
+    add_read_headers(response, {.index = leaf->modify_index, .known_leader = !view.leader.empty()});
+    call->reply(std::move(response));
+  });
+}
+
+// Of a whole connection: an intention with permissions for requests denies it, as Consul answers.
+void handlers::connect_authorize(std::unique_ptr<Call> call) {
+  const auto body = call->body_as<AuthorizeBody>();
+  if (!body.ok()) return call->fail(body.error());
+  if (body->target.empty() || body->uri.empty())
+    return call->fail(error(Code::Invalid, "Target, ClientCertURI: both are required"));
+  if (!call->permits(model::intentions_to(body->target, model::AclAccess::Read))) return;
+  AuthorizeAnswer answer;
+  const auto source = unrevoked_caller(call->view().catalog, *body);
+  if (!source.ok() && source.error().code != Code::Denied) return call->fail(source.error());
+  if (source.ok()) {
+    const model::Decision decision =
+        model::rules_at(call->view().catalog, call->view().made_at).decide(*source, body->target);
+    answer.authorized = decision.allowed;
+    answer.reason = decision.rule.empty() ? "no intention names them: the default decides"
+                                          : fmt::format("Matched intention: {}", decision.rule);
+  } else {
+    answer.reason = source.error().message;
+  }
+  call->reply_message(answer);
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,60 @@
+// Handlers that read checks; instances with theirs: catalog_reads.cc.
+#include <algorithm>
+
+#include "agent/http_api/reading.h"
+#include "agent/http_api/routes.h"
+#include "agent/http_api/v1/shapes.h"
+
+namespace mesh::agent {
+namespace {
+
+void write_checks(Reading& reading, const Selection& selection, std::vector<const model::Check*> checks) {
+  reading.nearness().sort(checks, [](const model::Check* check) { return std::string_view(check->node_id); });
+  JsonWriter& out = reading.json();
+  out.begin_list();
+  for (const model::Check* check : checks) {
+    const model::Node* node = reading.catalog().node(check->node_id);
+    if (node == nullptr || !reading.shows(*node, *check) || !selection.has(*node)) continue;
+    selection.write(out, [&](JsonWriter& json) { write_check(json, *check, node->name, reading.catalog().instance(node->id, check->service_id)); });
+  }
+  out.end_list();
+}
+
+Result<std::optional<model::CheckStatus>> state_of(const std::string& text) {
+  if (text == "any") return std::optional<model::CheckStatus>();
+  if (const auto status = enum_from_text<model::CheckStatus>(text)) return status;
+  return error(Code::Invalid, "state: \"{}\" is none of any, passing, warning, critical", text);
+}
+
+}  // namespace
+
+Status handlers::health_node(Reading& reading) {
+  const std::string& name = reading.argument(0);
+  if (!reading.newer(std::max(reading.catalog().node_checks_index(name), reading.target().query.has("filter") ? reading.catalog().node_index(name) : 0))) return {};
+  MESH_TRY(selection, Selection::of(reading));
+  const model::Node* node = reading.catalog().find_node(name);
+  write_checks(reading, selection,
+               node != nullptr ? reading.catalog().checks_on(node->id) : std::vector<const model::Check*>());
+  return {};
+}
+
+Status handlers::health_checks(Reading& reading) {
+  const std::string& service = reading.argument(0);
+  if (!reading.newer(reading.catalog().service_health_index(service))) return {};
+  MESH_TRY(selection, Selection::of(reading));
+  write_checks(reading, selection, reading.catalog().checks_of_service(service));
+  return {};
+}
+
+Status handlers::health_state(Reading& reading) {
+  MESH_TRY(state, state_of(reading.argument(0)));
+  // What a selection looks at may change while no check does.
+  const bool selects = reading.target().query.has("filter") || reading.target().query.has("node-meta");
+  const std::uint64_t checks = reading.catalog().checks_index();
+  if (!reading.newer(selects ? std::max(checks, reading.catalog().instances_index()) : checks)) return {};
+  MESH_TRY(selection, Selection::of(reading));
+  write_checks(reading, selection, reading.catalog().checks_in(state));
+  return {};
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,234 @@
+// Handlers of the history: /v1/mesh/history. The servers hand it out page by page, whatever is asked for; selecting, and going back in
+// time, is this agent's work, so that it delays no leader.
+#include "base/clock.h"
+#include "model/acl/attribution.h"
+#include "model/catalog/history.h"
+
+#include <map>
+
+#include "agent/http_api/call.h"
+#include "agent/http_api/routes.h"
+#include "agent/http_api/v1/shapes.h"
+#include "base/text/time_text.h"
+#include "model/names.h"
+
+namespace mesh::agent {
+namespace {
+
+using model::HistoryEntry;
+
+constexpr long kHistoryReadsMax = 4;             // at a time: each holds up to the whole history
+constexpr std::size_t kHistoryShownUsual = 100;  // the last entries
+
+struct History {
+  std::vector<HistoryEntry> entries{};  // oldest first
+  WallTime start{};                     // no change behind it is missing
+};
+
+// Reads all entries from a time on, part after part. Owned by the completion that it waits for.
+struct HistoryRead {
+  using Done = UniqueFunction<void(std::unique_ptr<Call>, History)>;
+
+  static void begin(std::unique_ptr<Call> call, WallTime since, Done done) {
+    const std::shared_ptr<char> place = call->parts().history_reads;
+    if (place.use_count() > kHistoryReadsMax + 1) return call->fail(error(Code::Overloaded, "{} reads of the history are under way: try again", kHistoryReadsMax));
+    ask(HistoryRead{std::move(call), since, std::move(done), place}, {model::HistoryPart::Policy, model::history_key(model::HistoryPart::Policy, since, 0, 0)});
+  }
+
+  static void ask(HistoryRead read, model::HistoryRequest request) {
+    ServerClient& servers = read.call->parts().servers;
+    const MonoTime deadline = read.call->deadline(kReadTime);
+    servers.history(request, deadline, [read = std::move(read), part = request.part](Result<model::HistoryResponse> page) mutable {
+      page.ok() ? on_page(std::move(read), part, std::move(*page)) : read.call->fail(page.error());
+    });
+  }
+
+  static void on_page(HistoryRead read, model::HistoryPart part, model::HistoryResponse page) {
+    History& all = read.history;
+    std::move(page.entries.begin(), page.entries.end(), std::back_inserter(all.entries));
+    all.start = std::max(all.start, page.start);
+    if (!page.next.empty()) return ask(std::move(read), {part, std::move(page.next)});
+    const Bytes from = model::history_key(model::HistoryPart::Catalog, read.since, 0, 0);
+    if (part == model::HistoryPart::Policy) return ask(std::move(read), {model::HistoryPart::Catalog, from});
+    std::stable_sort(all.entries.begin(), all.entries.end(), [](const HistoryEntry& a, const HistoryEntry& b) { return a.index < b.index; });
+    read.done(std::move(read.call), std::move(all));
+  }
+
+  std::unique_ptr<Call> call;
+  WallTime since;
+  Done done;
+  std::shared_ptr<char> place;
+  History history{};
+};
+
+// A time, or how long ago. `otherwise`: if it is not given.
+Result<WallTime> time_asked(const Call& call, std::string_view parameter, WallTime otherwise) {
+  const std::string_view text = call.target().query.get(parameter).value_or("");
+  if (text.empty()) return otherwise;
+  if (const auto time = parse_time(text)) return *time;
+  const auto ago = parse_duration(text);
+  if (ago && *ago >= Duration{} && *ago <= model::kHistoryKept * 12) return wall_now() - call.view().clock_ahead.value_or(Duration{}) - *ago;
+  return error(Code::Invalid, "{}: \"{}\" is neither a time such as 2024-05-01T12:00:00Z nor how long ago, as 1h30m", parameter, text);
+}
+
+// None: the request does not ask for it, or may not see it.
+std::optional<model::HistorySubject> subject_wanted(Call& call, const HistoryEntry& entry) {
+  const auto subject = model::subject_of(entry);
+  if (!subject.ok()) return std::nullopt;  // of a later release
+  const auto fits = [&call](std::string_view parameter, const std::vector<std::string>& own) {
+    const std::string_view wanted = call.target().query.get(parameter).value_or("");
+    return wanted.empty() || std::any_of(own.begin(), own.end(), [wanted](const std::string& one) { return model::same_name(one, wanted); });
+  };
+  const bool wanted = fits("service", subject->services) && fits("node", {subject->kind == "member" ? subject->name : entry.node}) && fits("kind", {subject->kind}) &&
+                      fits("change", {std::to_string(entry.index)});
+  return wanted && shows(call.rights(), entry, *subject) ? std::optional(*subject) : std::nullopt;
+}
+
+// The last `most` of those that are wanted.
+void reply_history(Call& call, const History& history, std::size_t most) {
+  std::vector<std::pair<const HistoryEntry*, model::HistorySubject>> shown;
+  for (auto entry = history.entries.rbegin(); entry != history.entries.rend() && shown.size() < most; ++entry)
+    if (auto subject = subject_wanted(call, *entry)) shown.emplace_back(&*entry, std::move(*subject));
+  call.reply(call.json([&](JsonWriter& out) {
+    out.begin_object();
+    write_text(out, "Start", format_time(history.start));
+    out.key("Entries");
+    out.begin_list();
+    for (auto one = shown.rbegin(); one != shown.rend(); ++one) {
+      const auto& [entry, subject] = *one;
+      out.begin_object();
+      if (entry->index != 0) write_members(out, model::redacted(call.rights(), *entry));
+      else if (!entry->node.empty()) write_text(out, "Node", entry->node);
+      write_text(out, "Kind", subject.kind);
+      write_text(out, "Name", subject.name);
+      out.key("Before");
+      model::write_history_row(out, call.rights(), entry->table_id, entry->before);
+      out.key("After");
+      model::write_history_row(out, call.rights(), entry->table_id, entry->after);
+      out.end_object();
+    }
+    out.end_list();
+    out.end_object();
+  }));
+}
+
+using NetChanges = std::map<std::pair<model::TableId, Bytes>, HistoryEntry>;
+
+// Each row that changed behind `from` and up to `to`, once: as it was before the first change and after the last.
+Result<NetChanges> net_changes(History& history, WallTime from, WallTime to) {
+  if (from < history.start) return error(Code::NotFound, "the history reaches back to {} only", format_time(history.start));
+  NetChanges rows;
+  for (HistoryEntry& entry : history.entries) {
+    if (entry.time <= from || entry.time > to) continue;
+    const auto [place, first] = rows.try_emplace({entry.table_id, entry.key});
+    if (!first) entry.before = std::move(place->second.before);
+    place->second = std::move(entry);
+  }
+  history.entries.clear();
+  return rows;
+}
+
+void with_fresh_view(std::unique_ptr<Call> call, UniqueFunction<void(std::unique_ptr<Call>, AgentViewPtr)> then) {
+  ApiParts& parts = call->parts();
+  const MonoTime deadline = call->deadline(kReadTime);
+  auto on_view = [call = std::move(call), then = std::move(then)](const Result<AgentViewPtr>& view) mutable { view.ok() ? then(std::move(call), *view) : call->fail(view.error()); };
+  parts.servers.barrier(model::ReadMode::Default, deadline, [&parts, deadline, on_view = std::move(on_view)](const Result<std::uint64_t>& index) mutable {
+    index.ok() ? parts.catch_up.await(*index, deadline, std::move(on_view)) : on_view(index.error());
+  });
+}
+
+// The catalog with the later changes undone.
+void reply_state_at(Call& call, const model::Catalog& catalog, History history, WallTime time) {
+  auto rows = net_changes(history, time, WallTime::max());
+  if (!rows.ok()) return call.fail(rows.error());
+  for (model::RowCursor cursor; !cursor.done;)
+    for (model::RowChange& row : catalog.next_rows(cursor, kBodyBytesMax))
+      if (model::history_part(row.table_id))
+        rows->try_emplace({row.table_id, row.key}, HistoryEntry{.table_id = row.table_id, .before = std::move(row.value), .node = model::node_of_row(catalog, row.table_id, row.key)});
+  for (auto& [place, row] : *rows)
+    if (row.before && row.table_id != model::kTableMembers) history.entries.push_back({.table_id = row.table_id, .after = std::move(row.before), .node = std::move(row.node)});
+  reply_history(call, history, SIZE_MAX);
+}
+
+template <Message M>
+Result<M> rolled_back_row(const HistoryEntry& entry, bool undo) {
+  const std::optional<Bytes>&wanted = undo ? entry.before : entry.after, &other = undo ? entry.after : entry.before;
+  return decode<M>(wanted ? *wanted : other.value_or(""));
+}
+
+// What makes the row what it was after the change or, with `undo`, before.
+Result<model::Command> rollback_of(const model::Catalog& catalog, const HistoryEntry& entry, bool undo, const std::string& by) {
+  const bool exists = (undo ? entry.before : entry.after).has_value();
+  if (entry.table_id == model::kTableIntentions) {
+    MESH_TRY(rule, rolled_back_row<model::Intention>(entry, undo));
+    if (!exists) return model::make_command(model::IntentionDeleteCommand{.source = rule.source, .destination = rule.destination, .by = by});
+    if (catalog.intention(rule.id) == nullptr) rule.id.clear();
+    if (is_inactive(rule)) rule.all_nodes = false;
+    return model::make_command(model::IntentionUpsertCommand{std::move(rule), by});
+  }
+  if (entry.table_id == model::kTableConfig) {
+    MESH_TRY(config, rolled_back_row<model::ConfigEntry>(entry, undo));
+    if (!exists) return model::make_command(model::ConfigDeleteCommand{.kind = config.kind, .name = config.name, .by = by});
+    return model::make_command(model::ConfigPutCommand{.entry = std::move(config), .by = by});
+  }
+  const auto object = entry.table_id == model::kTableAcl ? rolled_back_row<model::AclObject>(entry, undo) : model::AclObject{};
+  if (!object.ok() || object->kind == model::AclKind::Token)
+    return error(Code::Invalid, "change {} is of no intention, configuration entry, policy or role: only those are rolled back", entry.index);
+  if (!exists) return model::make_command(model::AclDeleteCommand{object->kind, object->id});
+  return model::make_command(model::AclPutCommand{.object = *object, .replace = catalog.acl_object(object->kind, object->id) != nullptr});
+}
+
+void roll_back(std::unique_ptr<Call> call, const History& history, std::uint64_t index, const std::string& why) {
+  const auto entry = std::find_if(history.entries.rbegin(), history.entries.rend(), [index](const HistoryEntry& one) { return one.index == index; });
+  if (entry == history.entries.rend() || !subject_wanted(*call, *entry)) return call->fail(error(Code::NotFound, "the history has no change {}", index));
+  const bool undo = call->target().flag("undo");
+  const std::string by = fmt::format("{}, {} {} for \"{}\",", user_of(*call), undo ? "undoing" : "going back to", index, why);
+  auto command = rollback_of(call->view().catalog, *entry, undo, by);
+  if (!command.ok()) return call->fail(command.error());
+  command->by = by;
+  apply_and_show(std::move(call), std::move(*command), [](Call& done, const AgentView&, const model::CommandResult& result) {
+    done.reply_json(fmt::format(R"({{"Index":{}}})", result.index));
+  });
+}
+
+}  // namespace
+
+void handlers::history_list(std::unique_ptr<Call> call) {
+  const auto since = time_asked(*call, "since", {});
+  const auto limit = call->target().number("limit");
+  if (!since.ok() || !limit.ok()) return call->fail(since.ok() ? limit.error() : since.error());
+  HistoryRead::begin(std::move(call), *since, [most = limit->value_or(kHistoryShownUsual)](std::unique_ptr<Call> done, const History& history) { reply_history(*done, history, most); });
+}
+
+void handlers::history_diff(std::unique_ptr<Call> call) {
+  const auto from = time_asked(*call, "from", {}), to = time_asked(*call, "to", WallTime::max());
+  if (!from.ok() || !to.ok()) return call->fail((from.ok() ? to : from).error());
+  if (*from > *to) return call->fail(error(Code::Invalid, "from is later than to"));
+  HistoryRead::begin(std::move(call), *from, [from = *from, to = *to](std::unique_ptr<Call> done, History history) {
+    auto rows = net_changes(history, from, to);
+    if (!rows.ok()) return done->fail(rows.error());
+    for (auto& [place, row] : *rows)
+      if (row.before != row.after) history.entries.push_back(std::move(row));
+    reply_history(*done, history, SIZE_MAX);
+  });
+}
+
+// First a fresh catalog, then the history: every change in the one is in the other.
+void handlers::history_state(std::unique_ptr<Call> call) {
+  const auto time = time_asked(*call, "at", WallTime::max());
+  if (!time.ok()) return call->fail(time.error());
+  with_fresh_view(std::move(call), [time = *time](std::unique_ptr<Call> goes_on, AgentViewPtr view) {
+    HistoryRead::begin(std::move(goes_on), time, [view, time](std::unique_ptr<Call> done, History history) { reply_state_at(*done, view->catalog, std::move(history), time); });
+  });
+}
+
+void handlers::history_rollback(std::unique_ptr<Call> call) {
+  constexpr std::size_t kWhyBytesMax = 128;
+  const auto index = call->target().number("change");
+  const std::string why(call->target().query.get("reason").value_or(""));
+  if (!index.ok()) return call->fail(index.error());
+  if (!*index || why.empty() || why.size() > kWhyBytesMax) return call->fail(error(Code::Invalid, "change, and a reason of at most {} bytes, are required", kWhyBytesMax));
+  HistoryRead::begin(std::move(call), {}, [index = **index, why](std::unique_ptr<Call> goes_on, const History& history) { roll_back(std::move(goes_on), history, index, why); });
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,111 @@
+// Handlers that take nodes and servers out of the mesh, and the one by which Consul's agents join. Whoever is taken out
+// has to join anew, by a token: unlike Consul's, a host of this mesh is a member by its certificate.
+#include <algorithm>
+
+#include "agent/http_api/call.h"
+#include "agent/http_api/routes.h"
+#include "agent/http_api/v1/shapes.h"
+#include "base/uuid.h"
+#include "model/names.h"
+#include "net/address.h"
+
+namespace mesh::agent {
+namespace {
+
+// The node's id, by id or name: also of a server that the catalog has as a server only.
+Result<model::NodeId> node_named(const model::Catalog& catalog, const std::string& node) {
+  if (Uuid::parse(node).ok()) return model::NodeId(model::fold_name(node));
+  if (const model::Node* found = catalog.node_by_name(node)) return found->id;
+  for (const model::Server* server : catalog.servers()) {
+    if (model::same_name(server->name, node)) return server->node_id;
+  }
+  return error(Code::NotFound, "the mesh has no node {}", node);
+}
+
+void revoke(std::unique_ptr<Call> call, const model::NodeId& node, void (*answer)(Call&, const model::CommandResult&)) {
+  model::MemberRevokeCommand command;
+  command.node_id = node;
+  apply(std::move(call), model::make_command(std::move(command)), answer);
+}
+
+// By gossip or, where this agent does not gossip, by the catalog.
+bool lives(const AgentView& view, const model::NodeId& id) {
+  if (view.members != nullptr) {
+    return std::any_of(view.members->begin(), view.members->end(), [&](const Member& member) {
+      return member.node_id == id.text() && member.status == MemberStatus::Alive;
+    });
+  }
+  const model::Node* node = view.catalog.node(id);
+  return node != nullptr && member_of(view.catalog, *node).status == MemberStatus::Alive;
+}
+
+// With Consul a host that lives comes back by itself after this.
+void remove_failed(std::unique_ptr<Call> call, const Result<model::NodeId>& node) {
+  if (!node.ok()) return call->fail(node.error());
+  if (lives(call->view(), *node))
+    return call->fail(
+        error(Code::Precondition,
+              "{} lives, and would have to join anew: 'meshctl leave' there, or 'meshctl cluster remove' takes it out",
+              node->text()));
+  revoke(std::move(call), *node, [](Call& done, const model::CommandResult&) { done.ok(); });
+}
+
+Result<model::NodeId> server_asked(const Call& call) {
+  MESH_TRY_STATUS(call.check_datacenter());
+  const std::string_view id = call.target().query.get("id").value_or(""),
+                         address = call.target().query.get("address").value_or("");
+  if (id.empty() == address.empty())
+    return error(Code::Invalid,
+                 "Must specify either ?id with the server's ID or ?address with IP:port of peer to remove");
+  for (const model::Server* server : call.view().catalog.servers()) {
+    if (id.empty() ? server->address == address : model::same_name(server->node_id.text(), id)) return server->node_id;
+  }
+  return error(Code::Precondition, "{} \"{}\" was not found in the Raft configuration", id.empty() ? "address" : "id",
+               id.empty() ? address : id);
+}
+
+// "10.0.0.1", "10.0.0.1:8301", "fd00::1" or "[fd00::1]:8301".
+std::string ip_of(const std::string& address) {
+  const auto with_port = net::Address::parse(address);
+  const auto ip = with_port.ok() ? Result<net::IpAddress>(with_port->ip) : net::IpAddress::parse(address);
+  return ip.ok() ? ip->to_string() : address;
+}
+
+}  // namespace
+
+void handlers::mesh_member_delete(std::unique_ptr<Call> call) {
+  const Result<model::NodeId> node = node_named(call->view().catalog, call->argument(0));
+  // Only the servers know the name of a reaped host. Older servers ignore it and report the nil ID as not found.
+  model::MemberRevokeCommand command;
+  command.node_id = node.ok() ? *node : model::NodeId(Uuid().to_string());
+  if (!node.ok()) command.name = call->argument(0);
+  apply(std::move(call), model::make_command(std::move(command)),
+        [](Call& done, const model::CommandResult&) { done.reply_bool(true); });
+}
+
+void handlers::agent_force_leave(std::unique_ptr<Call> call) {
+  if (call->target().flag("wan")) return call->ok();  // there is no second pool to leave
+  const Result<model::NodeId> node = node_named(call->view().catalog, call->argument(0));
+  remove_failed(std::move(call), node);
+}
+
+void handlers::raft_peer_delete(std::unique_ptr<Call> call) {
+  const Result<model::NodeId> server = server_asked(*call);
+  remove_failed(std::move(call), server);
+}
+
+void handlers::agent_join(std::unique_ptr<Call> call) {
+  const AgentView& view = call->view();
+  const std::string ip = ip_of(call->argument(0));
+  const bool joined =
+      view.members != nullptr && std::any_of(view.members->begin(), view.members->end(), [&](const Member& member) {
+        return member.status == MemberStatus::Alive && (member.address == ip || model::same_name(member.name, ip));
+      });
+  if (joined) return call->ok();
+  call->fail(error(
+      Code::Unsupported,
+      "{} is no member of this mesh, which hosts join by a token: 'meshctl token join' here, 'meshctl join' there",
+      ip));
+}
+
+}  // namespace mesh::agent

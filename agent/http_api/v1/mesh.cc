@@ -1,0 +1,188 @@
+// Handlers of what Consul does not have: /v1/mesh/.
+#include <algorithm>
+
+#include "agent/http_api/v1/bodies.h"
+#include "agent/http_api/call.h"
+#include "agent/http_api/routes.h"
+#include "base/clock.h"
+#include "base/text/time_text.h"
+#include "model/routing/http_match.h"
+#include "model/config/join_source.h"
+#include "model/identity/join_ticket.h"
+#include "model/names.h"
+
+namespace mesh::agent {
+namespace {
+
+// A warning with the catalog's age while no server is reached.
+std::optional<model::Finding> staleness(const AgentView& view) {
+  if (view.connected) return std::nullopt;
+  const Duration age = std::chrono::floor<std::chrono::seconds>(std::max(mono_now() - view.fresh_at, Duration{}));
+  return model::Finding{model::FindingLevel::Warning, "catalog", "this host",
+                        fmt::format("no server is reached: instances and intentions are those of {} ago", format_duration(age)), "meshctl doctor"};
+}
+
+ClusterAnswer cluster_of(const AgentView& view, model::StatusResponse status) {
+  ClusterAnswer out;
+  if (const model::Cluster* cluster = view.catalog.cluster()) {
+    out.domain = cluster->domain;
+    out.default_action = cluster->default_action;
+    out.command_level = std::max(cluster->level, std::uint32_t{1});
+  }
+  out.datacenter = view.datacenter;
+  out.cluster_id = std::move(status.cluster_id);
+  out.leader = std::move(status.leader);
+  out.voters = std::move(status.peers);
+  out.term = status.term;
+  out.commit_index = status.commit_index;
+  out.applied_index = status.applied_index;
+  out.servers = std::move(status.servers);
+  out.state_hash = std::move(status.state_hash);
+  out.kv_bytes = status.kv_bytes;
+  out.kv_bytes_max = status.kv_bytes_max;
+  return out;
+}
+
+void answer_any_server(std::unique_ptr<Call> call) {
+  ServerClient& servers = call->parts().servers;
+  const MonoTime deadline = call->deadline(kReadTime);
+  servers.status(deadline, [call = std::move(call)](Result<model::StatusResponse> any) {
+    if (!any.ok()) return call->fail(any.error());
+    call->reply_message(cluster_of(call->view(), std::move(any).value()));
+  });
+}
+
+constexpr Duration kLeaderTime = seconds(2);
+
+Error no_data_plane() { return error(Code::Unsupported, "this agent carries no connections"); }
+
+// As the data plane names services; empty: not given.
+std::string service_named(const Call& call, std::string_view parameter) {
+  return model::fold_name(call.target().query.get(parameter).value_or(""));
+}
+
+void answer_explain(std::unique_ptr<Call> call, Explain& explain) {
+  if (!explain) return call->fail(no_data_plane());
+  const auto text = [&](std::string_view name) { return std::string(call->target().query.get(name).value_or("")); };
+  model::ExplainQuestion question{service_named(*call, "source"), service_named(*call, "destination"), text("method"), text("path")};
+  for (const std::string_view header : call->target().query.all("header")) {
+    auto field = model::parse_header(header);
+    if (!field.ok()) return call->fail(field.error());
+    question.headers.push_back(std::move(*field));
+  }
+  if (question.source.empty() || question.destination.empty()) return call->fail(error(Code::Invalid, "source and destination are needed"));
+  if (question.method.empty() != question.path.empty()) return call->fail(error(Code::Invalid, "a request has a method and a path"));
+  auto stale = staleness(call->view());
+  explain(std::move(question), [stale = std::move(stale), answer = answer_with_message(std::move(call))](Result<model::Diagnosis> steps) mutable {
+    if (steps.ok() && stale) steps->findings.insert(steps->findings.begin(), std::move(*stale));
+    answer(std::move(steps));
+  });
+}
+
+}  // namespace
+
+// The leader knows how the others are; without one, or with `stale`, a server says what it knows itself.
+void handlers::mesh_cluster(std::unique_ptr<Call> call) {
+  if (call->target().flag("stale")) return answer_any_server(std::move(call));
+  ServerClient& servers = call->parts().servers;
+  const MonoTime deadline = call->deadline(kLeaderTime);
+  servers.leader_status(deadline, [call = std::move(call)](Result<model::StatusResponse> status) mutable {
+    if (!status.ok()) return answer_any_server(std::move(call));
+    call->reply_message(cluster_of(call->view(), std::move(status).value()));
+  });
+}
+
+void handlers::mesh_doctor(std::unique_ptr<Call> call) {
+  Examine& examine = call->parts().host.examine;
+  if (!examine) return call->fail(error(Code::Unsupported, "this agent does not look at its host"));
+  examine(answer_with_message(std::move(call)));
+}
+
+void handlers::mesh_ready(std::unique_ptr<Call> call) {
+  CheckReady& check = call->parts().host.ready;
+  if (!check) return call->fail(no_data_plane());
+  check([call = std::move(call)](const Status& ready) {
+    if (ready.ok()) return call->reply_bool(true);
+    call->reply(plain_text(503, ready.error().message));
+  });
+}
+
+void handlers::mesh_connections(std::unique_ptr<Call> call) {
+  ListConnections& list = call->parts().host.connections;
+  if (!list) return call->fail(no_data_plane());
+  std::string source = service_named(*call, "source"), destination = service_named(*call, "destination");
+  list(std::move(source), std::move(destination), answer_with_message(std::move(call)));
+}
+
+void handlers::mesh_flows(std::unique_ptr<Call> call) {
+  model::FlowsRequest request;
+  request.service = service_named(*call, "service");
+  if (const auto since = call->target().query.get("since")) {
+    const auto duration = parse_duration(*since);
+    if (!duration || *duration < Duration{}) return call->fail(error(Code::Invalid, "since: \"{}\" is no duration such as 24h", *since));
+    request.since = *duration;
+  }
+  ServerClient& servers = call->parts().servers;
+  const MonoTime deadline = call->deadline(kReadTime);
+  servers.flows(request, deadline, answer_with_message(std::move(call)));
+}
+
+void handlers::mesh_explain(std::unique_ptr<Call> call) {
+  Explain& explain = call->parts().host.explain;
+  answer_explain(std::move(call), explain);
+}
+
+void handlers::mesh_probe(std::unique_ptr<Call> call) {
+  Explain& probe = call->parts().host.probe;
+  answer_explain(std::move(call), probe);
+}
+
+void handlers::mesh_whoami(std::unique_ptr<Call> call) {
+  Identify& identify = call->parts().host.identify;
+  if (!identify) return call->fail(no_data_plane());
+  const auto uid = call->target().number("uid"), cgroup = call->target().number("cgroup");
+  if (!uid.ok() || !cgroup.ok()) return call->fail((uid.ok() ? cgroup : uid).error());
+  if (!*uid || **uid > UINT32_MAX) return call->fail(error(Code::Invalid, "uid is needed, as a number"));
+  identify(static_cast<uid_t>(**uid), *cgroup, answer_with_message(std::move(call)));
+}
+
+void handlers::mesh_join_token_create(std::unique_ptr<Call> call) {
+  auto body = call->body_as<JoinTokenBody>();
+  if (!body.ok()) return call->fail(body.error());
+  if (const Status valid = model::check_server_names(body->server_names); !valid.ok()) return call->fail(valid.error());
+  model::JoinTokenCreateRequest request;
+  request.token = call->caller().token;
+  request.kind = body->kind;
+  request.services = std::move(body->services);
+  request.uses = body->uses;
+  request.life = body->life;
+  request.ephemeral = body->ephemeral;
+  request.description = std::move(body->description);
+  ServerClient& servers = call->parts().servers;
+  const MonoTime deadline = call->deadline(kWriteTime);
+  servers.create_join_token(request, deadline, [call = std::move(call), names = body->server_names](Result<model::JoinTokenCreateResponse> made) {
+    if (!made.ok()) return call->fail(made.error());
+    JoinTokenAnswer out;
+    out.text = std::move(made->text);
+    if (!names.empty()) {  // added here, so that it works with servers of any release
+      auto ticket = model::JoinTicket::parse(out.text);
+      if (!ticket.ok()) return call->fail(ticket.error());
+      ticket->server_names = names;
+      out.text = ticket->text();
+    }
+    out.token = std::move(made->token);
+    call->reply_message(out);
+  });
+}
+
+void handlers::mesh_rollout(std::unique_ptr<Call> call) {
+  ServerClient& servers = call->parts().servers;
+  const MonoTime deadline = call->deadline(kReadTime);
+  servers.rollout(deadline, [call = std::move(call)](Result<model::Rollout> rollout) {
+    if (!rollout.ok()) return call->fail(rollout.error());
+    if (!call->rights().allows({model::AclResource::Service, model::AclAccess::Read, {}, model::Need::Of::All})) rollout->entries.clear();
+    call->reply_message(*rollout);
+  });
+}
+
+}  // namespace mesh::agent

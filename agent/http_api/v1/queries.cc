@@ -1,0 +1,118 @@
+// Handlers of prepared queries: /v1/query. Written by the servers, run by this agent.
+#include "agent/http_api/call.h"
+#include "agent/http_api/reading.h"
+#include "agent/http_api/routes.h"
+#include "agent/http_api/v1/shapes.h"
+#include "base/rng.h"
+#include "model/catalog/discovery.h"
+#include "net/crypto/crypto.h"
+
+namespace mesh::agent {
+namespace {
+
+constexpr std::string_view kHiddenToken = "<hidden>";
+
+void write_query(JsonWriter& out, const model::PreparedQuery& query) {
+  out.begin_object();
+  write_members(out, query);
+  write_text(out, "Token", query.token_hash.empty() ? std::string_view() : kHiddenToken);
+  out.end_object();
+}
+
+// A token that comes back as it was shown stays.
+Result<model::Command> query_command(const Call& call, std::string id) {
+  MESH_TRY(json, call.json_body());
+  MESH_TRY(query, from_request_json<model::PreparedQuery>(json));
+  const JsonValue* given = json.find("Token") != nullptr ? json.find("Token") : json.find("token");
+  const std::string_view token = given == nullptr ? "" : given->string().value_or("");
+  const model::PreparedQuery* present = call.view().catalog.queries().find(id);
+  if (token == kHiddenToken && (present == nullptr || present->selection != query.selection || present->pattern != query.pattern || (query.is_template() && present->name != query.name)))
+    return error(Code::Invalid, "Token: a query that selects something else needs its secret again");
+  if (!token.empty()) query.token_hash = token == kHiddenToken ? present->token_hash : net::sha256(token);
+  query.id = std::move(id);
+  return model::make_command(model::QueryPutCommand{std::move(query)});
+}
+
+void write_query_command(std::unique_ptr<Call> call, Result<model::Command> command) {
+  if (!command.ok()) return call->fail(command.error());
+  apply_and_show(std::move(call), std::move(*command), [](Call& done, const AgentView&, const model::CommandResult& result) {
+    done.target().arguments.empty() ? done.reply_message(model::QueryDeleteCommand{result.id}) : done.ok();
+  });
+}
+
+}  // namespace
+
+void handlers::query_put(std::unique_ptr<Call> call) {
+  auto command = query_command(*call, call->target().arguments.empty() ? "" : call->argument(0));
+  write_query_command(std::move(call), std::move(command));
+}
+
+void handlers::query_delete(std::unique_ptr<Call> call) {
+  model::Command command = model::make_command(model::QueryDeleteCommand{call->argument(0)});
+  write_query_command(std::move(call), std::move(command));
+}
+
+Status handlers::query_list(Reading& reading) {
+  if (!reading.newer(reading.catalog().queries_index())) return {};
+  reading.json().begin_list();
+  reading.catalog().queries().each({}, [&reading](const Bytes&, const model::PreparedQuery& query) {
+    const bool by_id_alone = query.name.empty() && !query.is_template();  // who knows it may run it, with its token
+    if (reading.rights().shows(by_id_alone ? to_write(model::AclResource::Query) : to_read(model::AclResource::Query, query.name))) write_query(reading.json(), query);
+  });
+  reading.json().end_list();
+  return {};
+}
+
+Status handlers::query_show(Reading& reading) {
+  if (!reading.newer(reading.catalog().queries_index())) return {};
+  const model::PreparedQuery* query = reading.catalog().queries().find(reading.argument(0));
+  if (query == nullptr) return error(Code::NotFound, "Query not found");
+  MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Query, query->name)));
+  reading.json().begin_list();
+  write_query(reading.json(), *query);
+  reading.json().end_list();
+  return {};
+}
+
+Status handlers::query_explain(Reading& reading) {
+  if (!reading.newer(reading.catalog().queries_index())) return {};
+  MESH_TRY(query, model::find_query(reading.catalog(), reading.argument(0)));
+  MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Query, query.name)));
+  reading.json().begin_object();
+  reading.json().key("Query");
+  write_query(reading.json(), query);
+  reading.json().end_object();
+  return {};
+}
+
+Status handlers::query_execute(Reading& reading) {
+  const model::Catalog& catalog = reading.catalog();
+  MESH_TRY(query, model::find_query(catalog, reading.argument(0)));
+  MESH_TRY(limit, reading.target().number("limit"));
+  if (!reading.newer(std::max(catalog.queries_index(), catalog.service_health_index(query.selection.service)))) return {};
+  query.selection.connect = query.selection.connect || reading.target().flag("connect");
+  std::vector<model::InstanceView> views = model::run_query(catalog, query, reading.rights(), reading.view().made_at);
+  reading.vary();
+  Rng(read_be32(net::random_bytes(4))).shuffle(std::span(views));
+  reading.nearness(query.selection.near).sort(views, [](const model::InstanceView& view) { return std::string_view(view.node->id); });
+  const std::string_view near = reading.target().query.get("near").value_or(query.selection.near);
+  const std::string_view first = near == "_agent" ? std::string_view(reading.view().local.node().name) : near;  // with or without a coordinate
+  std::stable_partition(views.begin(), views.end(), [first](const model::InstanceView& view) { return model::same_name(view.node->name, first); });
+  if (limit.value_or(0) != 0 && *limit < views.size()) views.resize(*limit);
+  JsonWriter& out = reading.json();
+  out.begin_object();
+  write_text(out, "Service", query.selection.service);
+  out.key("Nodes");
+  out.begin_list();
+  for (const model::InstanceView& view : views) write_health_entry(out, view);
+  out.end_list();
+  out.key("DNS");
+  write_json(out, query.dns);
+  write_text(out, "Datacenter", reading.view().datacenter);
+  out.key("Failovers");
+  out.integer(0);
+  out.end_object();
+  return {};
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,133 @@
+// The handler of transactions: /v1/txn. One that only reads is a read of the servers, any other a command.
+#include "model/rpc/txn.h"
+
+#include "agent/http_api/call.h"
+#include "agent/http_api/routes.h"
+#include "agent/http_api/v1/shapes.h"
+#include "base/ascii.h"
+#include "model/names.h"
+
+namespace mesh::agent {
+namespace {
+
+// Names are read without case, as Consul reads them. Null if it is not there.
+const JsonValue& txn_member(const JsonValue& object, std::string_view name) {
+  static const JsonValue none;
+  for (const auto& [key, value] : object.members())
+    if (same_text(key, name)) return value;
+  return none;
+}
+
+Result<model::ServiceInstance> txn_instance(const JsonValue& json, model::TxnVerb verb) {
+  MESH_TRY(definition, from_request_json<model::ServiceDefinition>(json, {.allow_idle = true}));
+  const auto faults = verb == model::TxnVerb::Set || verb == model::TxnVerb::Cas ? model::service_definition_faults(definition) : std::vector<std::string>();
+  if (!faults.empty()) return error(Code::Invalid, "Service: {}", faults.front());
+  return model::instance_of(definition, {});
+}
+
+// kind: KV, Node, Service or Check, which is also the name of the row inside.
+Result<model::TxnOp> txn_op_of(std::string_view kind, const JsonValue& json) {
+  const auto verb = enum_from_text<model::TxnVerb>(txn_member(json, "Verb").string().value_or(""));
+  if (!verb) return error(Code::Invalid, "Verb: {} is none of get, set, cas, delete and the others of docs/api.md", txn_member(json, "Verb").describe());
+  const JsonValue& inner = kind == "KV" ? json : txn_member(json, kind);
+  model::TxnOp op{.verb = *verb, .index = txn_member(inner, kind == "KV" ? "Index" : "ModifyIndex").unsigned_integer().value_or(0)};
+  if (kind == "KV") {
+    MESH_TRY(entry, from_request_json<model::KvEntry>(inner));
+    if (const std::string fault = model::text_fault(entry.key, model::kKvKeyMax); !fault.empty()) return error(Code::Invalid, "Key {}", fault);
+    op.row.kv = std::move(entry);
+  } else if (kind == "Node") {
+    MESH_TRY(node, from_request_json<model::Node>(inner));
+    op.row.node = std::move(node);
+  } else if (kind == "Service") {
+    MESH_TRY(instance, txn_instance(inner, *verb));
+    op.row.service = std::move(instance);
+  } else {
+    MESH_TRY(check, from_request_json<model::Check>(inner, {.allow_idle = true}));
+    op.row.check = std::move(check);
+  }
+  if (op.row.service || op.row.check) op.row.node = model::Node{.name = std::string(txn_member(op.row.check ? inner : json, "Node").string().value_or(""))};
+  return op;
+}
+
+Result<model::TxnCommand> txn_of(const Call& call) {
+  MESH_TRY_STATUS(call.check_datacenter());
+  MESH_TRY(json, call.any_json_body());
+  if (!json.is_list()) return error(Code::Invalid, "body: {} where a list of operations is expected", json.describe());
+  model::TxnCommand txn;
+  for (const JsonValue& item : json.items()) {
+    const std::size_t index = txn.ops.size();
+    for (const std::string_view kind : {"KV", "Node", "Service", "Check"}) {
+      if (txn_member(item, kind).is_null()) continue;
+      MESH_TRY(op, txn_op_of(kind, txn_member(item, kind)).context("operation {}", index));
+      txn.ops.push_back(std::move(op));
+    }
+    if (txn.ops.size() != index + 1) return error(Code::Invalid, "operation {} needs one of KV, Node, Service and Check", index);
+    if (txn.ops.size() > model::kTxnOpsMax) break;
+  }
+  return txn;
+}
+
+// Empty: it is not.
+std::string why_too_large(const model::TxnCommand& txn) {
+  if (txn.ops.size() > model::kTxnOpsMax) return fmt::format("Transaction contains too many operations (more than {})", model::kTxnOpsMax);
+  for (const model::TxnOp& op : txn.ops)
+    if (op.row.kv && op.row.kv->value.size() > model::kKvValueMax)
+      return fmt::format("Value for key \"{}\" is too large ({} > {} bytes)", op.row.kv->key, op.row.kv->value.size(), model::kKvValueMax);
+  return {};
+}
+
+// As the transaction has it, or else this agent.
+const model::ServiceInstance* instance_checked(const model::Catalog& catalog, const model::TxnOutcome& outcome, const model::Check& check) {
+  for (const model::TxnRow& row : outcome.rows)
+    if (row.service && row.service->key() == model::InstanceKey{check.node_id, check.service_id}) return &*row.service;
+  return catalog.instance(check.node_id, check.service_id);
+}
+
+void write_txn_row(JsonWriter& out, const model::Catalog& catalog, const model::TxnOutcome& outcome, const model::TxnRow& row) {
+  out.begin_object();
+  out.key(row.kv ? "KV" : row.service ? "Service" : row.check ? "Check" : "Node");
+  if (row.kv) write_json(out, *row.kv);
+  else if (row.service) write_json(out, *row.service);
+  else if (row.check) write_check(out, *row.check, row.node.value_or(model::Node{}).name, instance_checked(catalog, outcome, *row.check));
+  else write_json(out, row.node.value_or(model::Node{}));
+  out.end_object();
+}
+
+net::HttpResponse txn_response(const Call& call, const model::TxnOutcome& outcome) {
+  const bool failed = !outcome.errors.empty();
+  net::HttpResponse response = call.json([&](JsonWriter& out) {
+    out.begin_object();
+    out.key(failed ? "Results" : "Errors");
+    out.null();
+    out.key(failed ? "Errors" : "Results");
+    out.begin_list();
+    for (const model::TxnError& one : outcome.errors) write_json(out, one);
+    for (const model::TxnRow& row : outcome.rows) write_txn_row(out, call.view().catalog, outcome, row);
+    out.end_list();
+    out.end_object();
+  });
+  if (failed) response.status = 409;
+  return response;
+}
+
+void answer_txn(Call& call, const model::CommandResult& result) {
+  if (result.txn) return call.reply(txn_response(call, *result.txn));
+  call.fail(error(Code::Internal, "the transaction was {} at index {}; its results were lost with a server's answer", result.applied ? "applied" : "rolled back", result.index));
+}
+
+}  // namespace
+
+void handlers::txn(std::unique_ptr<Call> call) {
+  auto txn = txn_of(*call);
+  if (!txn.ok()) return call->fail(txn.error());
+  if (const std::string why = why_too_large(*txn); !why.empty()) return call->reply(plain_text(413, why));
+  if (!model::only_reads(*txn)) return apply(std::move(call), model::make_command(std::move(*txn)), answer_txn);
+  auto request = stored_request(*call);
+  if (!request.ok()) return call->fail(request.error());
+  request->subject = model::KvSubject::Txn;
+  request->min_index = 0;
+  request->txn = std::move(*txn);
+  read_stored(std::move(call), std::move(*request), [](Call& done, model::KvReadResponse answer) { reply_stored(done, txn_response(done, answer.txn), answer); });
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,34 @@
+// The order of answers of the API (?near=) and of DNS: from the nearest node on, by the estimated round trips of gossip (gossip/coordinate.h), which
+// every agent knows of every member. Nodes that it knows nothing of come last; otherwise the order stays. Values; any thread.
+#pragma once
+
+#include <algorithm>
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "agent/membership/member.h"
+#include "base/time.h"
+
+namespace mesh::agent {
+
+class Nearness {
+ public:
+  // near: a node's name or id, or _agent or _ip: this one. Empty, or a node that nobody can place: nothing is reordered.
+  Nearness(const MembersPtr& members, std::string_view near);
+
+  // node_of(item): the id of its node.
+  template <class Items, class NodeOf>
+  void sort(Items& items, NodeOf node_of) const {
+    if (distances_.empty()) return;
+    std::stable_sort(items.begin(), items.end(),
+                     [&](const auto& a, const auto& b) { return distance_to(node_of(a)) < distance_to(node_of(b)); });
+  }
+
+  [[nodiscard]] Duration distance_to(std::string_view node_id) const;
+
+ private:
+  std::map<std::string, Duration, std::less<>> distances_;  // by node id
+};
+
+}  // namespace mesh::agent

@@ -1,0 +1,70 @@
+#include "agent/proxy/auth/peer.h"
+
+#include <algorithm>
+
+#include "net/tls/identity.h"
+
+namespace mesh::proxy {
+
+using model::SpiffeId;
+
+MESH_MESSAGE_TABLE(Peer, MESH_PEER_FIELDS)
+
+Status check_caller(std::span<const std::string> uris, const model::ClusterName& cluster) {
+  const auto id = model::identity_in(uris, cluster);
+  return id.ok() ? Status{} : Status{id.error()};
+}
+
+Status check_called(std::span<const std::string> uris, const model::ClusterName& cluster, const std::string& service) {
+  MESH_TRY(id, model::identity_in(uris, cluster));
+  if (id.kind == SpiffeId::Kind::Service && id.name == service) return {};
+  return error(Code::Unauthenticated, "{} is not the service {}", uris[0], service);
+}
+
+Result<std::string> source_of(std::span<const std::string> uris, const ProxySnapshot& snapshot) {
+  MESH_TRY(id, model::identity_in(uris, model::ClusterName{snapshot.trust_domain, snapshot.datacenter}));
+  if (id.kind == SpiffeId::Kind::Service) return id.name;
+  return model::node_source(node_name(snapshot, id.name));
+}
+
+Result<std::string> service_of(std::string_view server_name, const model::ClusterName& cluster) {
+  MESH_TRY(sni, model::parse_sni(server_name));
+  if (sni.trust_domain != cluster.trust_domain || !model::same_name(sni.datacenter, cluster.datacenter))
+    return error(Code::NotFound, "{} is not of {} in {}", server_name, cluster.trust_domain, cluster.datacenter);
+  return sni.service;
+}
+
+Peer peer_of(const net::CertificateInfo& certificate, Bytes root_key_hash, const model::ClusterName& cluster) {
+  Peer peer{std::move(root_key_hash), model::node_in(certificate.dns_names, cluster), certificate.serial};
+  const auto id = model::identity_in(certificate.uris, cluster);
+  if (id.ok() && id->kind != SpiffeId::Kind::Service) peer.node_id = id->name;
+  return peer;
+}
+
+std::string_view why_untrusted(const Peer& peer, const TrustNow& now) {
+  if (now.removed_nodes.contains(peer.node_id)) return "its node was removed from the mesh";
+  if (is_revoked(peer, now.revoked)) return "its certificate was revoked";
+  const auto& roots = now.removed_roots;
+  if (std::find(roots.begin(), roots.end(), peer.root_key_hash) != roots.end()) return "its root is not trusted any more";
+  return {};
+}
+
+bool is_revoked(const Peer& peer, const RevokedCertificates* revoked) {
+  if (revoked == nullptr) return false;
+  return peer.serial.empty() ? revoked->node_ids.contains(peer.node_id) : revoked->serials.contains(peer.serial);
+}
+
+std::vector<Bytes> removed_roots(const net::TrustBundle* before, const net::TrustBundle* after) {
+  std::vector<Bytes> removed;
+  if (before == nullptr || after == nullptr || before == after) return removed;
+  for (const net::CertificateInfo& root : before->roots())
+    if (!has_root(*after, root.key_hash)) removed.push_back(root.key_hash);
+  return removed;
+}
+
+bool has_root(const net::TrustBundle& trust, const Bytes& key_hash) {
+  const auto& roots = trust.roots();
+  return std::any_of(roots.begin(), roots.end(), [&](const net::CertificateInfo& root) { return root.key_hash == key_hash; });
+}
+
+}  // namespace mesh::proxy

@@ -1,0 +1,70 @@
+#include "agent/proxy/balancing/attempts.h"
+
+#include <algorithm>
+
+#include "agent/proxy/worker.h"
+
+namespace mesh::proxy {
+
+bool Attempts::next(Worker& worker, const Asked& asked, MonoTime now) {
+  chosen_ = {};
+  const std::size_t count = std::max<std::size_t>(asked.targets.size(), 1);
+  for (bool used_up = failed() - tried_before_ >= worker.limits().attempts_max; at_ < count; ++at_, tried_before_ = tried_.size(), used_up = false) {
+    more_ = at_ + 1 < count;
+    if (used_up) continue;
+    find_candidates(worker, asked);
+    if (candidates_ != nullptr) chosen_ = candidates_->choose(std::span(tried_).subspan(tried_before_), now, worker.rng(), asked.sticky);
+    if (has_chosen()) return true;
+    if (reached_) return false;
+  }
+  return false;
+}
+
+void Attempts::find_candidates(Worker& worker, const Asked& asked) {
+  target_ = asked.targets.empty() ? nullptr : &asked.targets[at_];
+  const auto find = [&] {
+    const std::string pool = target_ == nullptr ? asked.service : target_->text();
+    if (asked.upstream == nullptr || !asked.upstream->passive_health_check) return worker.candidates(asked.service, pool, port_);
+    return worker.candidates(asked.service, pool, port_, *asked.caller, *asked.upstream->passive_health_check);
+  };
+  port_ = asked.port;
+  candidates_ = find();
+  if (candidates_ != nullptr || service(asked.service) == asked.service) return;
+  port_.clear();  // another service names its ports otherwise: its main one
+  candidates_ = find();
+}
+
+void Attempts::exclude(bool reached) {
+  tried_.push_back(chosen_.id);
+  reached_ = reached_ || reached;
+}
+
+void Attempts::start_over() {
+  at_ = tried_before_ = 0;
+  reached_ = false;
+  tried_.clear();
+}
+
+Attempts Attempts::beside() const {
+  Attempts out;
+  out.at_ = at_;
+  out.tried_ = tried_;
+  out.tried_before_ = tried_before_;
+  out.tried_.push_back(chosen_.id);
+  out.reached_ = true;  // no next target
+  return out;
+}
+
+bool Attempts::is_last(std::size_t attempts_max) const {
+  const std::size_t here = failed() - tried_before_ + 1;
+  return !more_ && (here >= attempts_max || here >= candidates_->usable());
+}
+
+EndReport Attempts::nobody() const {
+  const std::string_view why = target_ != nullptr && !target_->datacenter.empty() ? "other datacenters cannot be joined yet"
+                               : candidates_ == nullptr                           ? "there is no instance, or none with this port"
+                                                                                  : "no instance is healthy";
+  return {model::ReasonCode::NoHealthyInstance, target_ == nullptr ? std::string(why) : fmt::format("{}: {}", target_->text(), why), {}};
+}
+
+}  // namespace mesh::proxy

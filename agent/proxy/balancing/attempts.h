@@ -1,0 +1,76 @@
+// Attempts: the instances that are asked for one connection or request, one after the other: those of the service, or of the targets
+// that its routes give it, of the next target once all of one were tried. Worker loop only.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "agent/proxy/balancing/candidates.h"
+#include "model/routing/route_chain.h"
+
+namespace mesh::proxy {
+
+class Worker;
+struct EndReport;
+
+// What was asked for. The targets outlive the attempts; none: the service itself.
+struct Asked {
+  const std::string& service;  // to which the connection is admitted
+  const std::string& port;
+  std::span<const model::RouteTarget> targets{};
+  std::optional<std::uint64_t> sticky{};  // see Candidates::choose
+  const std::string* caller = nullptr;    // with upstream
+  const model::UpstreamSettings* upstream = nullptr;  // what it says of the service; null: nothing
+};
+
+class Attempts {
+ public:
+  // Chooses another instance. False: everybody who can be asked has been; nobody() says why.
+  [[nodiscard]] bool next(Worker& worker, const Asked& asked, MonoTime now);
+  // The one that was chosen is not chosen again. reached: it can be had, so the next target does not stand in for this one.
+  void exclude(bool reached = false);
+  void start_over();
+  // For a try of the same request at the same time, at another instance of the target. REQUIRES that one was chosen. Once next() has
+  // chosen the other one, set_reached() says whether this one can be had.
+  [[nodiscard]] Attempts beside() const;
+  void set_reached(bool reached) { reached_ = reached; }
+  // What was chosen there is not chosen here again.
+  void exclude_too(const Attempts& other) { tried_.push_back(other.chosen_.id); }
+
+  [[nodiscard]] std::size_t failed() const { return tried_.size(); }
+  // attempts_max: of each target.
+  [[nodiscard]] bool may_go_on(std::size_t attempts_max) const { return failed() - tried_before_ < attempts_max || (more_ && !reached_); }
+  // No other instance is left, or the attempts are used up.
+  [[nodiscard]] bool is_last(std::size_t attempts_max) const;
+  [[nodiscard]] EndReport nobody() const;
+
+  // These REQUIRE that next() has chosen one.
+  [[nodiscard]] const MeshEndpoint& endpoint() const { return *chosen_.endpoint; }
+  [[nodiscard]] Candidates& candidates() const { return *candidates_; }
+  [[nodiscard]] Candidate& chosen() { return chosen_; }
+
+  [[nodiscard]] bool has_chosen() const { return chosen_.endpoint != nullptr; }
+  // Its target is not the first one.
+  [[nodiscard]] bool stands_in() const { return has_chosen() && at_ != 0; }
+  // Of the instance; `asked` if no route says otherwise.
+  [[nodiscard]] const std::string& service(const std::string& asked) const { return target_ == nullptr ? asked : target_->service; }
+  [[nodiscard]] const std::string& port() const { return port_; }
+
+ private:
+  void find_candidates(Worker& worker, const Asked& asked);
+
+  std::size_t at_ = 0;                         // of the targets
+  const model::RouteTarget* target_ = nullptr;
+  std::string port_;
+  Candidates* candidates_ = nullptr;           // the worker's
+  Candidate chosen_;
+  std::vector<std::uint32_t> tried_;
+  std::size_t tried_before_ = 0;               // of other targets
+  bool more_ = false;                          // targets behind this one
+  bool reached_ = false;                       // an instance of this one
+};
+
+}  // namespace mesh::proxy

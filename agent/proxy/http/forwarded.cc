@@ -1,0 +1,63 @@
+#include "agent/proxy/http/forwarded.h"
+
+#include <algorithm>
+
+#include "base/ascii.h"
+#include "model/routing/http_match.h"
+#include "model/names.h"
+
+namespace mesh::proxy {
+
+MESH_MESSAGE_TABLE(Outsider, MESH_OUTSIDER_FIELDS)
+
+namespace {
+
+constexpr std::string_view kClientCertHeader = "x-forwarded-client-cert";
+
+bool may_not_say(const Outsider& client, std::string_view header) {
+  if (!header.starts_with('x') && !header.starts_with('X')) return !client.is_proxy && net::equals_ignore_case(header, "forwarded");
+  const std::string name = model::as_programs_read(header);
+  if (name.starts_with("x-meshd-") || name == kClientCertHeader) return true;
+  const bool of_addresses = name.starts_with("x-forwarded") || name == "x-real-ip";
+  return of_addresses && (!client.is_proxy || !net::equals_ignore_case(header, name));
+}
+
+// In one field: many programs read the first alone.
+void append_member(net::HttpHeaders& headers, std::string_view name, std::string_view member) {
+  std::string list;
+  for (const auto& [field, value] : headers.fields())
+    if (net::equals_ignore_case(field, name) && !value.empty()) list.append(value).append(", ");
+  headers.set(name, list.append(member));
+}
+
+}  // namespace
+
+void drop_forwarding(const Outsider& client, net::HttpHeaders& headers) {
+  std::erase_if(headers.fields(), [&](const auto& field) { return may_not_say(client, field.first); });
+}
+
+void forward(const Outsider& client, const net::IpAddress& address, net::HttpHeaders& headers) {
+  drop_forwarding(client, headers);
+  const std::string ip = address.to_string();
+  const std::string host(headers.get("host").value_or(""));  // no quote is valid in it
+  const std::string scheme = client.tls ? "https" : "http";
+  append_member(headers, "x-forwarded-for", ip);
+  append_member(headers, "forwarded", fmt::format("for={};proto={};host=\"{}\"", address.is_v6() ? fmt::format("\"[{}]\"", ip) : ip, scheme, host));
+  if (!headers.get("x-forwarded-proto")) headers.add("x-forwarded-proto", scheme);
+  if (!headers.get("x-forwarded-host")) headers.add("x-forwarded-host", host);
+}
+
+bool is_misdirected(const Outsider& client, std::string_view host) {
+  return !client.only_host.empty() && !same_text(model::host_name(client.only_host), model::host_name(host));
+}
+
+void tell_caller(const model::ClusterName& cluster, const std::string& source, const std::string& service, net::HttpHeaders& headers) {
+  std::erase_if(headers.fields(), [](const auto& field) { return model::same_to_programs(field.first, kClientCertHeader); });
+  const auto uri = [&](const std::string& name) { return model::SpiffeId{model::SpiffeId::Kind::Service, cluster.trust_domain, cluster.datacenter, name}.uri(); };
+  std::string told = model::is_mesh_name(service) ? fmt::format("By={};", uri(service)) : std::string();
+  told += fmt::format("Subject=\"CN={}\"", source);
+  if (model::is_mesh_name(source)) told += ";URI=" + uri(source);
+  headers.add(std::string(kClientCertHeader), std::move(told));
+}
+
+}  // namespace mesh::proxy

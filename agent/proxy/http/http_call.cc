@@ -1,0 +1,585 @@
+#include "agent/proxy/http/http_call.h"
+
+#include <algorithm>
+
+#include "agent/proxy/auth/authorization.h"
+#include "agent/proxy/http/forwarded.h"
+#include "agent/proxy/tcp/host_dial.h"
+#include "agent/proxy/http/http_calls.h"
+#include "agent/proxy/http/http_hedge.h"
+#include "agent/proxy/http/http_trace.h"
+#include "agent/proxy/http/mirrors.h"
+#include "agent/proxy/tcp/program_dial.h"
+#include "agent/proxy/auth/tokens.h"
+#include "agent/proxy/worker.h"
+#include "base/text/time_text.h"
+#include "net/http/grpc_web.h"
+#include "net/http/headers.h"
+#include "net/http/websocket.h"
+#include "net/http2/time_headers.h"
+#include "net/rpc/rpc_grpc.h"
+
+namespace mesh::proxy {
+
+using model::ReasonCode;
+
+namespace {
+
+// As HAProxy and Envoy have them: 403 policy, 404 no route, 503 nobody to ask, 504 nobody answers in time, 502 a broken answer.
+int status_of(ReasonCode reason) {
+  switch (reason) {
+    case ReasonCode::DeniedByIntention:
+    case ReasonCode::DeniedByDefault:
+    case ReasonCode::CallerNotAllowed:
+    case ReasonCode::ClaimsNotAllowed:
+    case ReasonCode::DeniedByAuthorizer:
+    case ReasonCode::NoAuthorizer:
+    case ReasonCode::NoLongerAllowed: return 403;
+    case ReasonCode::TokenRequired: return 401;
+    case ReasonCode::NoRoute: return 404;
+    case ReasonCode::ConnectTimeout:
+    case ReasonCode::AnswerTimeout:
+    case ReasonCode::IdleTimeout:
+    case ReasonCode::HostTimeout: return 504;
+    case ReasonCode::ResetByDestination:
+    case ReasonCode::ProtocolError: return 502;
+    case ReasonCode::MessageTooLarge: return 413;
+    case ReasonCode::RateLimited: return 429;
+    default: return 503;
+  }
+}
+
+// Before everybody is asked again; the first one, doubled by each that follows.
+constexpr Duration kPause = milliseconds(25);
+constexpr Duration kPauseMax = seconds(1);
+constexpr std::size_t kGrpcMessageBytesMax = 1024;
+constexpr int kSwitchingStatus = 101;  // from here on another protocol is spoken
+constexpr unsigned kInformationalMax = 32;  // before an answer: nothing holds back who sends them
+
+// What another agent says of a request that it has refused. Nothing: the answer is a program's.
+std::optional<ReasonCode> refusal_in(const net::HttpResponse& answer) {
+  const auto name = answer.headers.get(kReasonHeader);
+  return name ? enum_from_text<ReasonCode>(*name) : std::nullopt;
+}
+
+// `endpoint` is "INSTANCE at ADDRESS", with the address of the destination agent.
+std::string refusal_text(ReasonCode reason, std::string_view endpoint) {
+  if (reason != ReasonCode::ConnectRefused && reason != ReasonCode::ConnectTimeout)
+    return fmt::format("the agent of {} rejected the request", endpoint);
+  const std::size_t at = std::min(endpoint.rfind(" at "), endpoint.size());
+  return fmt::format("the application {} {}; its agent{} is reachable", endpoint.substr(0, at),
+                     reason == ReasonCode::ConnectRefused ? "refused the connection" : "did not accept the connection in time",
+                     endpoint.substr(at));
+}
+
+// In trailers, or in the only head of a call that failed at once.
+std::optional<int> grpc_status_in(const net::HttpHeaders& headers) {
+  const auto text = headers.get("grpc-status");
+  const auto status = text ? net::parse_grpc_status(*text) : Result<int>(error(Code::NotFound, "none"));
+  return status.ok() ? std::optional(*status) : std::nullopt;
+}
+
+void add_grpc_status(net::HttpHeaders& headers, int status, std::string_view text) {
+  headers.add("grpc-status", std::to_string(status));
+  headers.add("grpc-message", net::encode_grpc_message(text, kGrpcMessageBytesMax));
+}
+
+std::string text_of(const EndReport& report) {
+  const std::string text = fmt::format("{}: {}", enum_text(report.reason), report.text);
+  return report.rule.empty() ? text : fmt::format("{} (rule {})", text, report.rule);
+}
+
+// Policy is the same everywhere, so is a caller without a certificate; a program that broke off may have done what it was asked to; who
+// asks for too much is not to take from the other instances, too.
+bool may_go_elsewhere(ReasonCode refused) {
+  const int status = status_of(refused);
+  return status != 401 && status != 403 && status != 429 && status != 502 && refused != ReasonCode::NoRoute && refused != ReasonCode::NoIdentity && refused != ReasonCode::UpstreamLimit;
+}
+
+// The instance is to blame, also where the service declares nothing. gRPC: UNAVAILABLE;
+// INTERNAL is what some programs say of a request that they cannot read.
+bool is_failure(int status, int grpc) { return is_server_failure(status) || grpc == 14; }
+
+}  // namespace
+
+bool was_reached(ReasonCode reason) {
+  return reason == ReasonCode::FailureAnswered || reason == ReasonCode::AnswerTimeout || reason == ReasonCode::IdleTimeout || reason == ReasonCode::ResetByDestination ||
+         reason == ReasonCode::ProtocolError;
+}
+
+bool broke_off(ReasonCode reason) { return reason != ReasonCode::Connected && reason != ReasonCode::ResetBySource; }
+
+bool is_server_failure(int status) { return status >= 500 && status != 501 && status != 505; }
+
+EndReport answered_with(OwnAnswer answer, ReasonCode reason, std::string text) { return {reason, std::move(text), {}, {}, std::make_shared<const OwnAnswer>(std::move(answer))}; }
+
+EndReport HttpCall::Attempt::failure(net::HttpReset reset) const {
+  const Code code = reset.why.code;
+  const ReasonCode reason = reset.again != net::HttpReset::Again::Elsewhere ? (code == Code::Corrupt ? ReasonCode::ProtocolError : ReasonCode::ResetByDestination)
+                            : code == kOverloadedHere                       ? ReasonCode::Overloaded
+                            : instance.empty()                              ? handshake_reason(reset.why)
+                                                                            : dial_reason(reset.why);
+  return {reason, std::move(reset.why.message), {}, endpoint};
+}
+
+HttpCall::HttpCall(HttpCalls& calls, std::unique_ptr<net::HttpStream> client, net::HttpRequest request, bool ends)
+    : head(std::move(request)), calls_(calls), client_(std::move(client)), ends_(ends), arrived_at_(calls.worker_.loop().turn_began()), received_at_(arrived_at_) {
+  client_->set_observer(&client_side_);
+}
+
+HttpCall::~HttpCall() = default;
+
+std::string HttpCall::path_fault() const {
+  const auto normal = model::normal_path(head.path());
+  return normal.ok() ? std::string() : normal.error().message;
+}
+
+void HttpCall::go_by(std::shared_ptr<const model::RouteWay> chosen, Sticky to_instance) {
+  way = std::move(chosen);
+  sticky = std::move(to_instance);
+  change(head.headers.fields(), way->request_headers);
+  if (!way->by_path || path.empty()) return;
+  auto sent_on = way->rewritten(path);
+  if (!sent_on.ok()) turn_down({ReasonCode::NoRoute, std::move(sent_on).error().message, {}});
+  else path = std::move(*sent_on);
+  use_normal_path();
+}
+
+void HttpCall::use_normal_path() {
+  if (!path.empty()) head.target.replace(0, head.path().size(), path);
+}
+
+void HttpCall::speak_grpc() {
+  grpc_web_ = true;
+  client_ = net::as_grpc(std::move(client_), head);
+  client_->set_observer(&client_side_);
+}
+
+void HttpCall::start(std::shared_ptr<const model::ServiceHttp> declared) {
+  declared_ = std::move(declared);
+  if (terms.timeout != Duration{}) deadline_ = arrived_at_ + terms.timeout;
+  if (declared_ && head.upgrade.empty()) idle_time_ = declared_->idle_timeout;
+  if (declared_ && declared_->max_message_bytes != 0 && (to_grpc || is_grpc(head.headers))) request_messages_.emplace(declared_->max_message_bytes);
+  moved();
+  const Duration delay = fault ? fault->delay : Duration{};
+  wake_at(delay == Duration{} ? kNever : arrived_at_ + delay);
+  if (delay == Duration{}) attempt();
+}
+
+// ---- which instance, and when ----
+
+void HttpCall::attempt() {
+  ++tries;
+  current = {.began = calls_.worker_.loop().now()};
+  current.asked = current.began;
+  opened(calls_.open(*this));
+}
+
+void HttpCall::opened(Opened found) {
+  if (std::holds_alternative<std::monostate>(found)) {  // neither the time nor the second try of the instance before goes on beside it
+    hedge_.reset();
+    return wake_at(kNever);
+  }
+  if (auto* why_not = std::get_if<EndReport>(&found)) {
+    if (!instances.has_chosen() && instances.failed() != 0) {
+      --tries;  // nobody was asked
+      return start_over();
+    }
+    return may_go_elsewhere(why_not->reason) && instances.has_chosen() ? try_elsewhere(std::move(*why_not)) : refuse(*why_not);
+  }
+  server_ = std::move(std::get<std::unique_ptr<net::HttpStream>>(found));
+  retry_taken_ = false;
+  send_kept();
+  if (request_ended_ || ends_) await_answer();
+}
+
+void HttpCall::go_on(Opened found) {
+  Authorization::Held held = std::exchange(authorization->held, {});
+  current.asked = calls_.worker_.loop().now();
+  opened(std::move(found));
+  if (finished_ && client_) client_->consume(held.body.size());
+  if (!finished_ && !held.body.empty()) request_data(held.body);
+  if (!finished_ && held.trailers) request_ended(std::move(*held.trailers));
+}
+
+void HttpCall::send_kept() {
+  if (!replay_.empty() && server_->send(replay_)) client_->consume(std::exchange(owed_to_client_, 0));
+  if (authorization) authorization->clean(trailers_);  // they may have come before it was asked
+  if (request_ended_ && !ends_) server_->end(trailers_);
+}
+
+// The instance could not be asked, or has failed with the request.
+void HttpCall::try_elsewhere(EndReport why) {
+  if (hedge_ && hedge_->take_over(why)) return;
+  calls_.failed(*this, why);
+  server_.reset();
+  current.waits.release();
+  instances.exclude(was_reached(why.reason));
+  last_failure_ = std::make_unique<EndReport>(std::move(why));
+  if (!replayable_) return refuse(last_failure());
+  if (!calls_.may_try_again(*this)) return start_over();
+  calls_.try_ended(*this, last_failure());
+  attempt();
+}
+
+// The instance has the request and failed with it; undone: it says that it has done nothing. False: the request is not made again.
+bool HttpCall::try_again(const EndReport& why, bool undone) {
+  if (hedge_ && hedge_->take_over(why)) return true;
+  if (!replayable_ || !(undone || may_be_repeated()) || !take_retry()) return false;
+  try_elsewhere(why);
+  return true;
+}
+
+void HttpCall::failed_here(const EndReport& why) {
+  if (try_again(why)) return;
+  calls_.failed(*this, why);
+  refuse(why);
+}
+
+bool HttpCall::take_retry() {
+  if (retries_ == terms.retries || !calls_.grant_retry(*this)) return false;
+  ++retries_;
+  return retry_taken_ = true;
+}
+
+// Everybody who can be asked has been.
+void HttpCall::start_over() {
+  if (!retry_taken_ && !take_retry()) return refuse(last_failure());
+  calls_.try_ended(*this, last_failure());
+  retry_taken_ = false;
+  instances.start_over();
+  const Duration pause = std::min<Duration>(kPause * (1 << std::min(retries_ - 1, 6U)), kPauseMax);
+  wake_at(calls_.worker_.loop().now() + calls_.worker_.rng().between(pause / 2, pause));
+}
+
+bool HttpCall::declares_failure(std::uint32_t status) const {
+  if (declared_ == nullptr || terms.retries == 0) return false;
+  return std::find(declared_->retry_on.begin(), declared_->retry_on.end(), status) != declared_->retry_on.end();
+}
+
+// The instance has the whole request.
+void HttpCall::await_answer() {
+  if (server_ && !server_->waits()) current.asked = calls_.worker_.loop().now();
+  if (declared_ && declared_->try_timeout != Duration{}) wake_at(calls_.worker_.loop().now() + declared_->try_timeout);
+  if (declared_ && declared_->hedge != model::Hedge{} && HttpHedge::allows(*this)) hedge_ = std::make_unique<HttpHedge>(calls_, *this, declared_->hedge);
+}
+
+// The deadline is kept where the request has entered the mesh: a second clock would race with that one.
+void HttpCall::wake_at(MonoTime step) {
+  step_at_ = step;
+  const MonoTime next = std::min({step_at_, idle_at_, calls_.from_.direction == Direction::Outbound ? deadline_ : kNever});
+  if (next == kNever && !timer_) return;
+  if (!timer_) timer_ = std::make_unique<net::Timer>(calls_.worker_.loop(), [this] { time_passed(); });
+  timer_->start_at(next);
+}
+
+void HttpCall::time_passed() {
+  if (owed_to_server_ != 0) moved();  // the program is held back for a client that reads slowly, maybe from megabytes in its kernel
+  const MonoTime due = std::min({step_at_, idle_at_, deadline_});
+  if (calls_.worker_.loop().now() < due) return wake_at(step_at_);  // bytes have moved meanwhile
+  wake_at(kNever);
+  if (hedge_) hedge_->time_passed();
+  hedge_.reset();
+  if (due == deadline_) return out_of_time({ReasonCode::AnswerTimeout, "no answer within " + format_duration(terms.timeout), {}, current.endpoint});
+  if (due == idle_at_) return out_of_time({ReasonCode::IdleTimeout, "no byte for " + format_duration(idle_time_), {}, current.endpoint});
+  if (server_ == nullptr) return attempt();
+  try_timed_out();
+}
+
+void HttpCall::try_timed_out() {
+  const std::string limit = format_duration(declared_->try_timeout);
+  if (!server_->waits()) return failed_here({ReasonCode::AnswerTimeout, "no answer within " + limit, {}, current.endpoint});
+  try_elsewhere({current.instance.empty() ? ReasonCode::HostTimeout : ReasonCode::ConnectTimeout, "no connection within " + limit, {}, current.endpoint});
+}
+
+void HttpCall::out_of_time(EndReport report) {
+  if (status_ == 0 && instance_has_all()) {
+    if (report.reason == ReasonCode::AnswerTimeout && terms.timeout_is_callers) calls_.given_up(*this);
+    else calls_.failed(*this, report);
+  }
+  break_off(std::move(report), Code::Timeout);
+}
+
+// No byte costs a look at the timer: that finds the new time when it fires.
+void HttpCall::moved() {
+  if (idle_time_ != Duration{}) idle_at_ = calls_.worker_.loop().turn_began() + idle_time_;
+}
+
+// ---- the request ----
+
+void HttpCall::request_data(ByteView data) {
+  if (!finished_ && tries == 0 && replay_.size() + data.size() > kReplayBytesMax) {  // no more is kept: its delay is over
+    wake_at(kNever);
+    attempt();
+  }
+  if (finished_) {  // what was read together with the piece that ended it
+    if (client_) client_->consume(data.size());
+    return;
+  }
+  moved();
+  if (authorization && authorization->waits()) return void(authorization->held.body.append(data));
+  if (request_messages_ && request_messages_->take(data)) return too_large(*request_messages_);
+  calls_.sent(data.size());
+  sent += data.size();
+  if (mirror) mirror->data(data);
+  keep_for_replay(data);
+  if (server_ == nullptr) {  // kept until the next try
+    client_->consume(data.size());
+    if (status_ == 0 && !replayable_) refuse(last_failure());
+    return;
+  }
+  if (server_->send(data)) client_->consume(data.size());
+  else owed_to_client_ += data.size();
+}
+
+void HttpCall::keep_for_replay(ByteView data) {
+  if (status_ != 0 || !replayable_) return;
+  replayable_ = replay_.size() + data.size() <= kReplayBytesMax;
+  if (replayable_) replay_.append(data);
+  else free_bytes(replay_);
+}
+
+void HttpCall::request_ended(net::HttpHeaders trailers) {
+  if (authorization && authorization->waits()) return void(authorization->held.trailers = std::move(trailers));
+  request_ended_ = true;
+  drop_payload_headers(*calls_.worker_.snapshot()->tokens, trailers);
+  drop_forwarding({}, trailers);
+  if (authorization) authorization->clean(trailers);
+  if (mirror) mirror->end(trailers);
+  if (ends_ && status_ != kSwitchingStatus) return;
+  received_at_ = calls_.worker_.loop().turn_began();
+  trailers_ = trailers;
+  if (server_ == nullptr) return;
+  server_->end(std::move(trailers));
+  if (status_ == 0) await_answer();
+}
+
+void HttpCall::ClientSide::on_writable() {
+  call.moved();
+  if (call.server_) call.server_->consume(std::exchange(call.owed_to_server_, 0));
+}
+
+void HttpCall::ClientSide::on_reset(net::HttpReset reset) {
+  if (call.status_ == 0 && call.instance_has_all()) call.calls_.given_up(call);
+  call.client_.reset();
+  call.finish({ReasonCode::ResetBySource, std::move(reset.why.message), {}});
+}
+
+void HttpCall::ServerSide::on_connection() {
+  call.current.waits.release();
+  call.current.asked = call.calls_.worker_.loop().now();
+}
+
+// ---- the answer ----
+
+void HttpCall::answered(net::HttpResponse answer, bool ends) {
+  moved();
+  if (answer.status == kSwitchingStatus) return switch_protocol(std::move(answer));
+  if (answer.status < 200 && ++informed_ > kInformationalMax) return refuse({ReasonCode::ProtocolError, "informational answers without end", {}, current.endpoint});
+  if (answer.status < 200) return client_->answer(std::move(answer), false);
+  if (!current.instance.empty()) {  // no program speaks for an agent
+    answer.headers.remove(kReasonHeader);
+    answer.headers.remove(net::kTimesHeader);
+  }
+  if (!answer.headers.get("date")) answer.headers.add("date", calls_.worker_.http().date());
+  refused = refusal_in(answer);
+  if (refused && may_go_elsewhere(*refused)) return try_elsewhere({*refused, refusal_text(*refused, current.endpoint), {}, current.endpoint});
+  const auto grpc_only = ends ? grpc_status_in(answer.headers) : std::nullopt;
+  const int grpc = grpc_only.value_or(0);
+  const auto status = static_cast<std::uint32_t>(grpc != 0 ? grpc : answer.status);
+  if (answer.status == 503) calls_.heed_retry_after(*this, answer.headers);
+  const bool broke_there = refused && status_of(*refused) == 502;
+  if (const bool declared = broke_there || (!refused && declares_failure(status)); declared || (!refused && is_failure(answer.status, grpc))) {
+    const EndReport report{broke_there ? *refused : ReasonCode::FailureAnswered, fmt::format("{} answers with status {}", current.endpoint, status), {}, current.endpoint};
+    if (hedge_ && hedge_->take_over(report)) return;
+    if (declared && try_again(report, grpc != 0)) return;
+    calls_.failed(*this, report);
+  } else if (refused) {
+    if (hedge_ && hedge_->take_over()) return;
+  } else {
+    calls_.answered(*this);
+  }
+  if (step_at_ != kNever) wake_at(kNever);
+  if (hedge_) hedge_->answered();
+  hedge_.reset();
+  status_ = answer.status;
+  free_bytes(replay_);
+  answer_ended_ = ends;
+  if (calls_.from_.direction == Direction::Outbound && is_grpc(answer.headers)) answer_messages_.emplace(declared_ ? declared_->max_message_bytes : 0);
+  if (grpc_only) calls_.count_grpc(*this, *grpc_only);
+  calls_.pass_on(*this, answer.headers);
+  if (way) change(answer.headers.fields(), way->response_headers);
+  if (!sticky.set_cookie.empty()) answer.headers.add("set-cookie", std::move(sticky.set_cookie));
+  client_->answer(std::move(answer), ends);
+}
+
+// Both connections are the programs' from here on. One that others share (HTTP/2) stays: then bodies carry the other protocol.
+void HttpCall::switch_protocol(net::HttpResponse answer) {
+  if (head.upgrade.empty()) return refuse({ReasonCode::ProtocolError, "another protocol was accepted that nobody asked for", {}, current.endpoint});
+  if (const std::string accept = net::websocket_accept(head); !accept.empty() && answer.headers.get("sec-websocket-accept") != accept)
+    return refuse({ReasonCode::ProtocolError, "the program accepts WebSocket with a wrong Sec-WebSocket-Accept", {}, current.endpoint});
+  status_ = answer.status;
+  timer_.reset();
+  const bool apart = client_->has_own_connection() && server_->has_own_connection();
+  client_->answer(std::move(answer), false);
+  if (!apart) return stay_for_upgrade();
+  auto server = server_->take_connection();
+  auto client = client_->take_connection();
+  if (!server || !client) return cut({ReasonCode::ResetBySource, "the client is gone", {}});
+  calls_.switched(*this, std::move(*client), std::move(*server));
+}
+
+// With the limits of a connection, not of a request.
+void HttpCall::stay_for_upgrade() {
+  calls_.answered(*this);
+  if (net::is_websocket(head)) going_away_ = std::make_unique<GoingAway>();
+  if (calls_.ending_) go_away();
+  if (const LocalInstance* instance = calls_.instance_here(*this)) idle_time_ = instance->timeouts.idle;
+  deadline_ = kNever;
+  moved();
+  wake_at(kNever);
+}
+
+void HttpCall::go_away() {
+  if (going_away_ && !finished_) client_->send(going_away_->leave());
+}
+
+void HttpCall::answer_data(ByteView data) {
+  moved();
+  calls_.received(data.size());
+  received += data.size();
+  if (const auto before = answer_messages_ ? answer_messages_->take(data) : std::nullopt) {
+    client_->send(data.substr(0, *before));
+    return too_large(*answer_messages_);
+  }
+  const GoingAway::Passing passing = going_away_ ? going_away_->pass(data) : GoingAway::Passing{data};
+  const bool room = client_->send(passing.data);
+  if (!passing.close.empty()) client_->send(passing.close);
+  if (room) server_->consume(data.size());
+  else owed_to_server_ += data.size();
+}
+
+void HttpCall::too_large(const MessageLimit& limit) {
+  const std::string text = fmt::format("a message of {} bytes; the service allows {} (http.max_message_bytes)", limit.found_bytes(), declared_->max_message_bytes);
+  break_off({ReasonCode::MessageTooLarge, text, {}, current.endpoint}, Code::Overloaded);
+}
+
+// So that the client learns why, where that can still be said: by an answer, or by the trailers of gRPC between two messages.
+void HttpCall::break_off(EndReport report, Code for_grpc) {
+  const int grpc = net::grpc_status_of(for_grpc);
+  report.answer = std::make_shared<const OwnAnswer>(OwnAnswer{.grpc_status = grpc});
+  if (status_ == 0) return refuse(report);
+  if (answer_ended_ || !answer_messages_ || !answer_messages_->between_messages()) return cut(std::move(report));
+  end_with_grpc_status(grpc, std::move(report));
+}
+
+// A gRPC client reports a reset stream as CANCELLED, which applications do not retry, so send UNAVAILABLE.
+void HttpCall::response_lost(EndReport report) {
+  constexpr Duration kDeadlineSlack = milliseconds(5);  // a server resets the stream when the deadline passes
+  // gRPC-Web carries its trailers in the body, where they cannot follow a partial message.
+  if (answer_ended_ || !answer_messages_ || (grpc_web_ && !answer_messages_->between_messages()))
+    return cut(std::move(report));
+  const bool expired = calls_.worker_.loop().now() + kDeadlineSlack >= deadline_;
+  end_with_grpc_status(net::grpc_status_of(expired ? Code::Timeout : Code::Unavailable), std::move(report));
+}
+
+void HttpCall::end_with_grpc_status(int grpc, EndReport report) {
+  net::HttpHeaders trailers;
+  add_grpc_status(trailers, grpc, text_of(report));
+  calls_.count_grpc(*this, grpc);
+  client_->end(std::move(trailers));
+  finish(std::move(report));
+}
+
+void HttpCall::ServerSide::on_end(net::HttpHeaders trailers) {
+  if (const auto grpc = grpc_status_in(trailers)) call.calls_.count_grpc(call, *grpc);
+  if (!call.answer_ended_) call.client_->end(std::move(trailers));
+  call.finish({ReasonCode::Connected, {}, {}});
+}
+
+void HttpCall::ServerSide::on_writable() {
+  call.moved();
+  call.client_->consume(std::exchange(call.owed_to_client_, 0));
+}
+
+void HttpCall::server_reset(net::HttpReset reset) {
+  if (status_ != 0) return response_lost({ReasonCode::ResetByDestination, std::move(reset.why.message), {}, current.endpoint});
+  if (reset.again == net::HttpReset::Again::Here && replayable_ && !std::exchange(asked_again_, true)) {
+    server_.reset();
+    return attempt();
+  }
+  const bool reached = reset.again != net::HttpReset::Again::Elsewhere;
+  const bool ours = reset.why.code == kOverloadedHere;
+  EndReport report = current.failure(std::move(reset));
+  if (reached) return failed_here(report);
+  if (!ours) return try_elsewhere(std::move(report));
+  if (!hedge_ || !hedge_->take_over()) refuse(report);
+}
+
+// ---- the end ----
+
+void HttpCall::refuse(const EndReport& report) {
+  const bool has_body = report.answer && report.answer->body;
+  if (has_body && report.reason == ReasonCode::Connected) return answer_by_route(report);
+  const std::string text = text_of(report);
+  const bool by_grpc = report.answer && report.answer->grpc_status != 0 && is_grpc(head.headers);
+  net::HttpResponse answer;
+  answer.status = by_grpc ? 200 : report.answer && report.answer->status != 0 ? report.answer->status : status_of(report.reason);
+  if (report.answer) answer.headers = report.answer->headers;
+  answer.headers.add(std::string(kReasonHeader), std::string(enum_text(report.reason)));
+  if (!has_body || by_grpc) answer.headers.set("content-type", by_grpc ? "application/grpc" : "text/plain; charset=utf-8");
+  if (by_grpc) {
+    add_grpc_status(answer.headers, report.answer->grpc_status, text);
+    calls_.count_grpc(*this, report.answer->grpc_status);
+  }
+  answer_with(std::move(answer), by_grpc ? std::string() : has_body ? *report.answer->body : text + '\n');
+  finish(report);
+}
+
+void HttpCall::answer_by_route(const EndReport& report) {
+  net::HttpResponse answer;
+  answer.status = report.answer->status;
+  answer.headers = report.answer->headers;
+  change(answer.headers.fields(), way->response_headers);
+  answer_with(std::move(answer), *report.answer->body);
+  finish(report);
+}
+
+void HttpCall::answer_with(net::HttpResponse answer, std::string_view text) {
+  status_ = answer.status;
+  answer.headers.add("date", calls_.worker_.http().date());
+  if (!text.empty()) answer.headers.add("content-length", std::to_string(text.size()));
+  answer.body = text;
+  net::answer_whole(*client_, std::move(answer), head.method == net::HttpMethod::Head);
+}
+
+void HttpCall::drop() {
+  client_.reset();
+  let_go();
+}
+
+// Of all but the client.
+void HttpCall::let_go() {
+  finished_ = true;
+  if (authorization) authorization->stop();
+  if (mirror) mirror->stop();
+  place.release();  // the client's next request may come before this is destroyed
+  timer_.reset();
+  hedge_.reset();
+  server_.reset();
+}
+
+void HttpCall::cut(EndReport report) {
+  client_.reset();
+  finish(std::move(report));
+}
+
+void HttpCall::finish(EndReport report) {
+  if (finished_) return;
+  let_go();
+  calls_.finished(*this, report);
+}
+
+Duration HttpCall::took() const { return (status_ == kSwitchingStatus ? current.answered : calls_.worker_.loop().now()) - arrived_at_; }
+
+}  // namespace mesh::proxy

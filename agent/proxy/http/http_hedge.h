@@ -1,0 +1,60 @@
+// HttpHedge: the second try of a request whose instance takes long to answer (Hedge of a service or route), at another instance. Who answers
+// first has answered; the other try is given up. Each costs a place in the retry budget of the service.
+//
+// The call has one try of its own, as always; this holds the other one, and changes places with it when that is the better one. Made for
+// requests that may be hedged, when their instance has all of them.
+//
+// Worker loop only. Belongs to the HttpCall; on_answer and take_over may destroy it.
+#pragma once
+
+#include <memory>
+
+#include "agent/proxy/http/http_call.h"
+#include "net/http/stream.h"
+#include "net/loop/timer.h"
+
+namespace mesh::proxy {
+
+class HttpHedge final : public net::HttpStreamObserver {
+ public:
+  HttpHedge(HttpCalls& calls, HttpCall& call, const model::Hedge& declared);
+  ~HttpHedge() override;
+  HttpHedge(const HttpHedge&) = delete;
+  HttpHedge& operator=(const HttpHedge&) = delete;
+
+  // May it be made twice at the same time?
+  [[nodiscard]] static bool allows(const HttpCall& call);
+  // The call's own try has an answer that counts.
+  void answered();
+  // The call's own try has failed. True: the other one is its own now, and is waited for.
+  [[nodiscard]] bool take_over(const EndReport& why);
+  // Likewise, where its instance is not to blame.
+  [[nodiscard]] bool take_over();
+  // Both took too long: the call's own is the older one from here on, which is to blame.
+  void time_passed();
+
+ private:
+  void ask();
+  void change_places();
+  [[nodiscard]] bool other_may_answer();
+  void give_up();
+
+  void on_answer(net::HttpResponse answer, bool ends) override;
+  void on_connection() override;
+  void on_data(ByteView) override {}  // not before an answer, from which on the call has it
+  void on_end(net::HttpHeaders) override {}
+  void on_reset(net::HttpReset reset) override;
+
+  HttpCalls& calls_;
+  HttpCall& call_;
+  const std::uint32_t percentile_;
+  const MonoTime began_;
+  net::Timer timer_;
+  // The other try, while there is one.
+  std::unique_ptr<net::HttpStream> server_;
+  Attempts instances_;
+  HttpCall::Attempt now_;
+  bool own_is_second_ = false;
+};
+
+}  // namespace mesh::proxy

@@ -1,0 +1,89 @@
+// A worker's connections by HTTP, kept for the next request: to programs of this host, and to other agents, one for each caller,
+// service and host. Worker loop only.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <span>
+#include <string>
+#include <tuple>
+#include <vector>
+
+#include "agent/proxy/auth/peer.h"
+#include "agent/proxy/snapshot.h"
+#include "base/clock.h"
+#include "net/http/pool.h"
+#include "net/http1/writer.h"
+#include "net/loop/timer.h"
+
+namespace mesh::proxy {
+
+class Worker;
+
+inline constexpr std::string_view kMeshHttpAlpn = "h2";
+inline constexpr std::string_view kMeshUpgradeAlpn = "http/1.1";  // for a request after which another protocol is spoken
+inline constexpr Duration kAgentIdleTimeMax = seconds(60);
+inline constexpr std::size_t kAgentHeadersBytesMax = 96 * 1024;  // the longest head of a client, as HTTP/2 counts it, and what agents add
+inline constexpr std::size_t kCallersOwnConnectionsMax = 64;
+// Of programs by HTTP/2: servers of gRPC close a connection whose client asks often whether they are there.
+inline constexpr Duration kNoPings = hours(24 * 365);
+// Of an error of agent(): our own handshakes are what is short, no other instance would do better.
+inline constexpr Code kOverloadedHere = Code::Precondition;
+
+class HttpPools {
+ public:
+  explicit HttpPools(Worker& worker);
+  ~HttpPools();
+  HttpPools(const HttpPools&) = delete;
+  HttpPools& operator=(const HttpPools&) = delete;
+
+  // REQUIRES an instance of the worker's snapshot, and find_dial() of the port. greeting: what tells the program of its caller before the first byte (caller_header.h).
+  // All callers share its connections; while those are taken each has kCallersOwnConnectionsMax more, so that none shuts out the others.
+  [[nodiscard]] net::HttpClientPool& program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, const std::string& caller);
+  struct AgentCall {
+    std::string source;
+    std::string service;
+    net::Address host;
+    net::HttpPoolOptions::Version version;
+    friend auto operator<=>(const AgentCall&, const AgentCall&) = default;
+  };
+  [[nodiscard]] net::HttpClientPool& agent(const AgentCall& call);
+  // Of a program at this port of the host, which is asked about requests (authorization.h).
+  [[nodiscard]] net::HttpClientPool& authorizer(std::uint16_t port);
+  // What the certificate proved with which that agent answered last.
+  [[nodiscard]] std::optional<Peer> peer(const AgentCall& call) const;
+
+  // Ends connections to agents whose certificate does not count any more (peer.h).
+  void recheck_peers(std::span<const Bytes> removed_roots);
+  [[nodiscard]] std::string date() { return std::string(date_.at(wall_now())); }  // for answers without one (RFC 9110 section 6.6.1)
+
+ private:
+  using ProgramKey = std::tuple<std::string_view, std::string_view, ByteView, std::string_view>;  // instance, port, greeting, whose own
+  struct ProgramOrder {
+    using is_transparent = void;
+    bool operator()(const ProgramKey& a, const ProgramKey& b) const { return a < b; }
+  };
+  struct Program {
+    LocalInstance instance;                         // as its connections reach it
+    std::shared_ptr<const LocalInstances> seen_in;  // with that
+    std::unique_ptr<net::HttpClientPool> pool;
+  };
+  struct Agent {
+    std::unique_ptr<net::HttpClientPool> pool;
+    std::vector<Peer> peers{};  // of its connections, the newest last
+  };
+  [[nodiscard]] net::HttpClientPool& program_pool(const LocalInstance& instance, const std::string& port, const Bytes& greeting, std::string_view owner);
+  [[nodiscard]] std::shared_ptr<void> dial_program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, net::HttpClientPool::OnConnected done);
+  [[nodiscard]] std::shared_ptr<void> dial_agent(const AgentCall& call, net::HttpClientPool::OnConnected done);
+  void forget_idle();
+
+  Worker& worker_;
+  std::map<std::tuple<std::string, std::string, Bytes, std::string>, Program, ProgramOrder> programs_;  // as in ProgramKey
+  std::vector<std::unique_ptr<net::HttpClientPool>> former_;  // to programs as they were reached before: until their requests end
+  std::map<AgentCall, Agent> agents_;
+  std::map<std::uint16_t, std::unique_ptr<net::HttpClientPool>> authorizers_;  // by port
+  net::Timer timer_;
+  net::HttpDate date_;
+};
+
+}  // namespace mesh::proxy

@@ -1,0 +1,101 @@
+#include "agent/proxy/tcp/host_dial.h"
+
+#include "base/clock.h"
+#include "base/telemetry/log.h"
+#include "model/identity/spiffe.h"
+#include "net/loop/loop.h"
+#include "net/tls/tls_stream.h"
+
+namespace mesh::proxy {
+
+using model::ReasonCode;
+
+ReasonCode handshake_reason(const Error& error) {
+  switch (error.code) {
+    case Code::Unauthenticated:
+    case Code::Denied: return ReasonCode::PeerUntrusted;
+    case Code::Timeout: return ReasonCode::HostTimeout;
+    case Code::Unavailable: return ReasonCode::HostUnreachable;
+    case Code::Overloaded: return ReasonCode::Overloaded;
+    case Code::NotFound: return ReasonCode::InstanceUnknown;  // no certificate for the service asked for
+    default: return ReasonCode::HandshakeFailed;
+  }
+}
+
+HostTarget target_for(const ProxySnapshot& snapshot, const std::string& source, const std::string& service, const net::Address& host) {
+  HostTarget target;
+  target.host = host;
+  target.service = service;
+  target.trust_domain = snapshot.trust_domain;
+  target.datacenter = snapshot.datacenter;
+  target.identity = identity_for(snapshot, source);
+  target.trust = snapshot.identities->trust;
+  target.grace = snapshot.identities->grace;
+  target.revoked = snapshot.revoked;
+  return target;
+}
+
+MonoTime attempt_deadline(const HostTarget& target, MonoTime now) {
+  return target.attempt_time < target.deadline - now ? now + target.attempt_time : target.deadline;
+}
+
+HostDial::HostDial(net::Loop& loop, net::HandshakePool& pool, const HostTarget& target, OnDone on_done)
+    : loop_(loop), pool_(pool), target_(target), on_done_(std::move(on_done)), asked_at_(loop.now()) {
+  connect_ = std::make_unique<net::StreamConnect>(
+      loop, net::Endpoint(target.host), net::ConnectOptions{.deadline = attempt_deadline(target, asked_at_)},
+      [this](Result<std::unique_ptr<net::Stream>> result) { connected(std::move(result)); });
+}
+
+HostDial::~HostDial() = default;
+
+void HostDial::connected(Result<std::unique_ptr<net::Stream>> result) {
+  connect_.reset();
+  connect_time_ = loop_.now() - asked_at_;
+  if (result.ok()) return shake_hands(std::move(*result));
+  const auto reason = result.error().code == Code::Timeout ? ReasonCode::HostTimeout : ReasonCode::HostUnreachable;
+  finish(DialFailure{reason, result.error().message, {}});
+}
+
+void HostDial::shake_hands(std::unique_ptr<net::Stream> stream) {
+  net::TlsClientOptions options;
+  options.identity = target_.identity;
+  options.trust = target_.trust;
+  options.grace = target_.grace;
+  options.server_name = model::service_sni(target_.service, target_.datacenter, target_.trust_domain);
+  options.alpn = {target_.alpn};
+  options.verify = [domain = model::ClusterName{target_.trust_domain, target_.datacenter},
+                    service = target_.service](const net::CertificateInfo& certificate) {
+    return check_called(certificate.uris, domain, service);
+  };
+  options.deadline = target_.deadline;
+  options.time_begun = target_.attempt_time;
+  options.party = target_.party;
+  handshake_ = std::make_unique<net::TlsHandshake>(
+      pool_, std::move(stream), std::move(options),
+      [this](Result<std::unique_ptr<net::TlsStream>> result) { secured(std::move(result)); });
+}
+
+void HostDial::secured(Result<std::unique_ptr<net::TlsStream>> result) {
+  const bool begun = handshake_->begun();
+  handshake_.reset();
+  if (!result.ok())
+    return finish(DialFailure{handshake_reason(result.error()), result.error().message, {}, true, !begun && result.error().code == Code::Overloaded});
+  if ((*result)->alpn() != target_.alpn)
+    return finish(DialFailure{ReasonCode::HandshakeFailed, fmt::format("the other agent does not speak {}", target_.alpn), {}, true});
+  const net::CertificateInfo* certificate = (*result)->peer();
+  if (certificate == nullptr) return finish(DialFailure{ReasonCode::PeerUntrusted, "the other agent shows no certificate", {}, true});
+  if (target_.grace.covers(certificate->not_after, wall_now()))
+    LOG_WARN("an expired certificate is accepted (tls.grace)", {"destination", target_.service}, {"serial", certificate->serial});
+  Peer peer = peer_of(*certificate, (*result)->peer_root_key_hash(), {target_.trust_domain, target_.datacenter});
+  if (is_revoked(peer, target_.revoked.get()))  // before any application data is sent
+    return finish(DialFailure{ReasonCode::PeerUntrusted, fmt::format("certificate {} was revoked", peer.serial), {}, true});
+  (*result)->forget_handshake();
+  finish(SecuredHost{std::move(*result), std::move(peer), connect_time_});
+}
+
+void HostDial::finish(std::variant<SecuredHost, DialFailure> result) {
+  OnDone done = std::move(on_done_);
+  done(std::move(result));
+}
+
+}  // namespace mesh::proxy

@@ -1,0 +1,84 @@
+// HostDial: a TLS connection to another host's agent, as who calls one of its services: connect, handshake, its certificate checked.
+// Worker loop only. on_done is called once, never from inside the constructor, and may hand the object to destroy_later().
+// Destroying cancels.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <variant>
+
+#include "agent/proxy/auth/peer.h"
+#include "agent/proxy/snapshot.h"
+#include "base/function.h"
+#include "model/reason_code.h"
+#include "net/socket/tcp.h"
+#include "net/tls/handshake.h"
+
+namespace mesh::proxy {
+
+struct DialFailure {
+  model::ReasonCode reason = model::ReasonCode::Internal;
+  std::string text;
+  std::string rule;
+  bool in_handshake = false;
+  bool overloaded_here = false;  // our own handshakes are what is short: no other instance would do better
+  bool maybe_delivered = false;  // the instance may have got bytes of the program: no other one may get them too
+};
+
+// Why a handshake failed, by the code of its error.
+[[nodiscard]] model::ReasonCode handshake_reason(const Error& error);
+
+struct HostTarget {
+  net::Address host;
+  std::string service;
+  std::string trust_domain;
+  std::string datacenter;
+  std::shared_ptr<const net::TlsIdentity> identity;  // the caller's
+  std::shared_ptr<const net::TrustBundle> trust;
+  net::Grace grace{};
+  std::shared_ptr<const RevokedCertificates> revoked{};
+  std::string alpn;       // of net/tls: what is spoken behind the handshake
+  MonoTime deadline;      // of all of it, the wait of the handshake for its turn included
+  std::string party;      // whose handshakes may hold this one up
+  Duration attempt_time;  // for the host to answer: connect; handshake, once it has begun
+};
+
+// To the agent at this address, as this source (model/policy/authorize.h) that calls the service; alpn and times are for who asks.
+[[nodiscard]] HostTarget target_for(const ProxySnapshot& snapshot, const std::string& source, const std::string& service, const net::Address& host);
+
+struct SecuredHost {
+  std::unique_ptr<net::TlsStream> stream;
+  Peer peer;
+  Duration connect_time;  // without the handshake, which is mostly this host's own work
+};
+
+class HostDial {
+ public:
+  using OnDone = UniqueFunction<void(std::variant<SecuredHost, DialFailure>)>;
+
+  // REQUIRES that `target` outlives the dial.
+  HostDial(net::Loop& loop, net::HandshakePool& pool, const HostTarget& target, OnDone on_done);
+  ~HostDial();
+  HostDial(const HostDial&) = delete;
+  HostDial& operator=(const HostDial&) = delete;
+
+ private:
+  void connected(Result<std::unique_ptr<net::Stream>> result);
+  void shake_hands(std::unique_ptr<net::Stream> stream);
+  void secured(Result<std::unique_ptr<net::TlsStream>> result);
+  void finish(std::variant<SecuredHost, DialFailure> result);
+
+  net::Loop& loop_;
+  net::HandshakePool& pool_;
+  const HostTarget& target_;
+  OnDone on_done_;
+  MonoTime asked_at_;
+  Duration connect_time_{};
+  std::unique_ptr<net::StreamConnect> connect_;
+  std::unique_ptr<net::TlsHandshake> handshake_;
+};
+
+// When an attempt that begins now is over.
+[[nodiscard]] MonoTime attempt_deadline(const HostTarget& target, MonoTime now);
+
+}  // namespace mesh::proxy

@@ -1,0 +1,65 @@
+// A connection that another agent made to this host's mesh port. Worker loop only.
+//
+// Steps: TLS (the server name chooses the certificate, so it names the service) -> preface -> who calls (certificate) -> is it
+// allowed -> dial the program -> status -> relay. Until the preface has been read the connection counts as pending, which
+// is bounded apart and in time; nothing that the peer says before its certificate is checked is stored or logged as a name.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "agent/proxy/connection.h"
+#include "agent/proxy/tcp/preface.h"
+#include "agent/proxy/probe/responder.h"
+#include "agent/proxy/tcp/program_dial.h"
+#include "net/socket/tcp.h"
+#include "net/loop/timer.h"
+#include "net/tls/handshake.h"
+
+namespace mesh::proxy {
+
+inline constexpr Duration kRefusedLingerTime = seconds(2);  // for the status to be read
+
+class InboundConnection final : public Connection, net::StreamObserver {
+ public:
+  // host: for which the connection is counted while it is pending.
+  InboundConnection(Worker& worker, std::unique_ptr<net::Stream> accepted, std::string host);
+  ~InboundConnection() override;
+
+  void start() override;
+
+ private:
+  void secured(Result<std::unique_ptr<net::TlsStream>> result);
+  void read_peer();
+  void on_data(ByteView data) override;
+  void on_end() override;
+  void on_failed(const Error& error) override;
+  void preface_read(ByteView rest);
+  void call(const Preface& preface);
+  void serve_probe(const Preface& preface);
+  [[nodiscard]] net::Endpoint caller_address(const Preface& preface) const;
+  void dialled(Result<std::unique_ptr<net::ByteStream>> result);
+  void answer(const EndReport& report);
+  void refuse(EndReport report);
+  void time_over();
+  void no_longer_pending();
+  void release() override;
+
+  std::unique_ptr<net::Stream> accepted_;
+  std::shared_ptr<const net::TrustBundle> trust_;  // of the time of the accept
+  std::unique_ptr<net::TlsHandshake> handshake_;
+  std::unique_ptr<net::TlsStream> stream_;
+  std::unique_ptr<net::Timer> timer_;
+  std::unique_ptr<ProgramDial> connect_;
+  std::unique_ptr<ProbeResponder> probe_;
+  FrameReader reader_;
+  Bytes early_;  // of the calling program, until its destination is connected
+  model::Timeouts timeouts_;
+  EndReport refused_;
+  std::optional<std::string> pending_host_;
+  bool preface_done_ = false;
+  bool refusing_ = false;
+  bool peer_ended_ = false;
+};
+
+}  // namespace mesh::proxy

@@ -1,0 +1,163 @@
+#include "agent/proxy/tcp/ingress.h"
+
+#include <algorithm>
+
+#include "agent/proxy/worker.h"
+#include "model/identity/spiffe.h"
+#include "net/ip_network.h"
+#include "net/tls/client_hello.h"
+#include "net/tls/tls_stream.h"
+
+namespace mesh::proxy {
+
+using model::ReasonCode;
+
+namespace {
+
+bool is_in(const std::vector<net::IpNetwork>& networks, const net::IpAddress& client) {
+  return std::any_of(networks.begin(), networks.end(), [&](const net::IpNetwork& network) { return network.holds(client); });
+}
+
+// The protocol is agreed on before the server name is looked at.
+bool leads_to_http_alone(const ProxySnapshot& snapshot, const ServiceBind& bind) {
+  const auto& names = bind.ingress->names;
+  const auto speaks_it = [&](const std::string& service) { return leads_to_http(snapshot, {service, bind.to.port, bind.to.protocol}); };
+  return (bind.to.service.empty() || speaks_it(bind.to.service)) && std::all_of(names.begin(), names.end(), [&](const auto& one) { return speaks_it(one.second); });
+}
+
+// It may be the service's own in the mesh: an agent that was led here is not to believe that it has reached that.
+std::shared_ptr<const net::TlsIdentity> certificate_for(const Ingress& ingress, std::string_view server_name) {
+  if (model::parse_sni(server_name).ok()) return nullptr;
+  const auto found = std::ranges::find_if(ingress.certificates, [&](const IngressCertificate& one) { return model::host_matches(one.host, server_name); });
+  return found == ingress.certificates.end() ? nullptr : found->identity;
+}
+
+ReasonCode reason_of(const Error& handshake) {
+  switch (handshake.code) {
+    case Code::NotFound: return ReasonCode::NoRoute;
+    case Code::Timeout: return ReasonCode::PrefaceTimeout;
+    case Code::Unavailable: return ReasonCode::ResetBySource;
+    case Code::Overloaded: return ReasonCode::Overloaded;
+    default: return ReasonCode::HandshakeFailed;
+  }
+}
+
+}  // namespace
+
+const std::string* service_for(const ServiceBind& bind, std::string_view server_name) {
+  if (server_name.ends_with('.')) server_name.remove_suffix(1);
+  const std::string name = model::fold_name(server_name);
+  const auto& names = bind.ingress->names;
+  auto found = names.find(name);
+  if (const std::size_t dot = name.find('.'); found == names.end() && dot != std::string::npos)
+    found = names.find("*" + name.substr(dot));  // one label, as in certificates
+  if (found != names.end()) return &found->second;
+  return bind.to.service.empty() ? nullptr : &bind.to.service;
+}
+
+IngressGreeting::IngressGreeting(Worker& worker, std::unique_ptr<net::Stream> client, ServiceBind bind, OnDone on_done)
+    : worker_(worker), client_(std::move(client)), bind_(std::move(bind)), on_done_(std::move(on_done)), timer_(worker.loop(), [this] { on_timer(); }) {
+  client_->set_observer(this);
+  at_once_ = begin();
+  if (at_once_) timer_.start_after({});
+  else if (!bind_.ingress->certificates.empty()) end_tls();
+  else ask();
+}
+
+IngressGreeting::~IngressGreeting() {
+  if (host_) worker_.ingress_pending().leave(*host_);
+  if (client_) client_->reset();
+}
+
+// Nothing: the client has to say more.
+std::optional<IngressGreeting::Outcome> IngressGreeting::begin() {
+  const Ingress& ingress = *bind_.ingress;
+  const net::IpAddress& from = client_->remote().address().ip;
+  if (!ingress.allow.empty() && !is_in(ingress.allow, from))
+    return EndReport{ReasonCode::CallerNotAllowed, fmt::format("{} is in none of the networks that ingress {} allows", from.to_string(), bind_.at.to_string()), {}};
+  const bool ends_tls = !ingress.certificates.empty();
+  if (ends_tls && std::ranges::none_of(ingress.certificates, [](const IngressCertificate& one) { return one.identity != nullptr; }))
+    return EndReport{ReasonCode::NoIdentity, fmt::format("certificate or key of ingress {} cannot be read (see the agent's log), or the host names no files for that of a gateway (certificates:)", bind_.at.to_string()), {}};
+  if (!ends_tls && ingress.names.empty()) return Guest{bind_.to.service};
+  std::string host = net::host_network(from);
+  Places& pending = worker_.ingress_pending();
+  if (!pending.take(host, worker_.limits().inbound_pending_max))
+    return EndReport{ReasonCode::Overloaded, fmt::format("{} clients from outside have not said yet whom they want, {} of them of {}", pending.taken(), pending.of(host), host), {}};
+  host_ = std::move(host);
+  return std::nullopt;
+}
+
+// ---- TLS that ends here ----
+
+void IngressGreeting::end_tls() {
+  net::TlsServerOptions options;
+  options.clients = net::TlsWorld::Outside;
+  options.select = [bind = bind_](std::string_view name) { return service_for(bind, name) == nullptr ? nullptr : certificate_for(*bind.ingress, name); };
+  if (leads_to_http_alone(*worker_.snapshot(), bind_)) options.alpn = {"h2", "http/1.1", "http/1.0"};
+  options.deadline = worker_.loop().now() + worker_.limits().preface_time;
+  handshake_ = std::make_unique<net::TlsHandshake>(worker_.outside_pool(), std::move(client_), std::move(options),
+                                                   [this](Result<std::unique_ptr<net::TlsStream>> result) { secured(std::move(result)); });
+}
+
+void IngressGreeting::secured(Result<std::unique_ptr<net::TlsStream>> result) {
+  if (!result.ok()) return finish(EndReport{reason_of(result.error()), result.error().message, {}});
+  const std::string name = (*result)->server_name();
+  const bool may_be_shared = (*result)->alpn() == "h2" && !bind_.ingress->names.empty();
+  finish(Guest{*service_for(bind_, name), std::move(*result), {}, {.tls = true, .only_host = may_be_shared ? name : std::string()}});
+}
+
+// ---- TLS that is passed on ----
+
+void IngressGreeting::ask() {
+  timer_.start_after(worker_.limits().preface_time);
+  client_->resume_reading();
+}
+
+void IngressGreeting::on_data(ByteView data) {
+  early_.append(data);
+  if (early_.size() < wanted_) return;
+  const auto hello = net::read_client_hello(early_);
+  if (!hello.ok())
+    return refuse({ReasonCode::ProtocolError, hello.error().message, {}},
+                  hello.error().code == Code::Corrupt ? std::optional(net::Alert::DecodeError) : std::nullopt);
+  wanted_ = hello->wanted;
+  if (wanted_ != 0) return;
+  const std::string* service = service_for(bind_, hello->server_name);
+  if (service == nullptr)
+    return refuse({ReasonCode::NoRoute, fmt::format("ingress {} leads nowhere for the server name '{}'", bind_.at.to_string(), hello->server_name), {}},
+                  net::Alert::UnrecognizedName);
+  client_->pause_reading();
+  finish(Guest{*service, std::move(client_), std::move(early_)});
+}
+
+void IngressGreeting::on_end() {
+  if (early_.empty()) return refuse({ReasonCode::ResetBySource, "it sent nothing", {}});  // as load balancers do to see who is there
+  refuse({ReasonCode::ProtocolError, "the client ended within its first message", {}});
+}
+
+void IngressGreeting::on_failed(const Error& error) { refuse({ReasonCode::ResetBySource, error.message, {}}); }
+
+void IngressGreeting::on_timer() {
+  if (!at_once_) return refuse({ReasonCode::PrefaceTimeout, "the client did not say in time whom it wants (TLS ClientHello)", {}});
+  if (Guest* guest = std::get_if<Guest>(&*at_once_)) guest->client = std::move(client_);
+  finish(std::move(*at_once_));
+}
+
+// ---- the end ----
+
+// With an alert it ends without a reset, which could take the alert with it.
+void IngressGreeting::refuse(EndReport report, std::optional<net::Alert> alert) {
+  if (alert) {
+    client_->write(net::plain_alert(*alert));
+    client_.reset();
+  }
+  finish(std::move(report));
+}
+
+void IngressGreeting::finish(Outcome result) {
+  if (Guest* guest = std::get_if<Guest>(&result)) guest->outsider.is_proxy = is_in(bind_.ingress->trusted_proxies, guest->client->remote().address().ip);
+  OnDone done = std::move(on_done_);
+  done(std::move(result));
+}
+
+}  // namespace mesh::proxy

@@ -1,0 +1,305 @@
+#include "agent/proxy/tcp/outbound.h"
+
+#include <algorithm>
+
+#include "agent/proxy/tcp/caller_header.h"
+#include "agent/proxy/worker.h"
+#include "base/telemetry/log.h"
+#include "net/ip_network.h"
+#include "net/host/original_destination.h"
+#include "net/socket/tcp_limits.h"
+
+namespace mesh::proxy {
+
+using model::ReasonCode;
+
+namespace {
+
+// Then none of them gains anything by passing for another caller. Routes may lead anywhere.
+bool all_services_may_call(const ProxySnapshot& snapshot, const std::string& service) {
+  const auto& rules = snapshot.processes->rules();
+  if (find_chain(snapshot, service) != nullptr) return rules.empty();
+  return std::all_of(rules.begin(), rules.end(), [&](const ProcessRule& rule) {
+    const model::Decision decision = authorize(snapshot, rule.service, service);
+    return decision.allowed && !decision.by_request;
+  });
+}
+
+}  // namespace
+
+OutboundConnection::OutboundConnection(Worker& worker, std::unique_ptr<net::Stream> client, const ServiceBind* bind)
+    : Connection(worker, Direction::Outbound), accepted_(std::move(client)), snapshot_(worker.snapshot()) {
+  if (bind != nullptr) bind_ = std::make_unique<const ServiceBind>(*bind);
+}
+
+OutboundConnection::~OutboundConnection() = default;
+
+void OutboundConnection::start() {
+  if (from_elsewhere()) return let_in();
+  const net::Stream& client = *accepted_;
+  client_ = std::move(accepted_);
+  client_->set_observer(this);
+  if (auto why_not = find_way(client)) return refuse(std::move(*why_not));
+  call(model::is_node_source(source_) && caller_.uid ? fmt::format("{} uid {}", source_, *caller_.uid) : source_);
+}
+
+// caller: for whom the connection counts.
+void OutboundConnection::call(const std::string& caller) {
+  Status place = admit(caller, destination_);
+  if (place.ok() && http_port_) {
+    snapshot_.reset();
+    return serve_http(port_, std::move(client_), std::move(early_));
+  }
+  tries_ = std::make_unique<Tries>();
+  tries_->upstream = find_upstream(*snapshot_, source_, destination_);
+  if (auto why_not = place.ok() ? take_place() : std::nullopt) return refuse(std::move(*why_not));
+  if (place.ok()) place = worker_.begin_setup(party_);
+  if (!place.ok()) {
+    worker_.refusals().add(std::move(client_));
+    return refuse({ReasonCode::Overloaded, place.error().message, {}});
+  }
+  pending_ = true;
+  tries_->chain = find_chain(*snapshot_, destination_);
+  tries_->deadline = worker_.loop().now() + worker_.limits().setup_time;
+  next_attempt();
+}
+
+// Of those that the caller's service-defaults let it have open.
+std::optional<EndReport> OutboundConnection::take_place() {
+  if (tries_->upstream == nullptr || !tries_->upstream->limits || !tries_->upstream->limits->max_connections) return std::nullopt;
+  auto place = worker_.take_place(worker_.breaker(party_.caller, destination_), BreakerKind::Connections, tries_->upstream->limits->max_connections, source_, destination_);
+  if (!place.ok()) return EndReport{ReasonCode::UpstreamLimit, place.error().message, {}};
+  upstream_place_ = std::move(*place);
+  return std::nullopt;
+}
+
+// ---- clients from outside ----
+
+void OutboundConnection::let_in() {
+  source_ = bind_->owner;
+  port_ = bind_->to.port;
+  greeting_ = std::make_unique<IngressGreeting>(worker_, std::move(accepted_), *bind_,
+                                                [this](IngressGreeting::Outcome outcome) { greeted(std::move(outcome)); });
+}
+
+void OutboundConnection::greeted(IngressGreeting::Outcome outcome) {
+  if (auto* refused = std::get_if<EndReport>(&outcome)) return refuse(std::move(*refused));
+  auto& guest = std::get<IngressGreeting::Guest>(outcome);
+  client_ = std::move(guest.client);
+  client_->set_observer(this);
+  greeting_.reset();
+  early_ = std::move(guest.early);
+  outsider_ = std::make_shared<const Outsider>(std::move(guest.outsider));
+  destination_ = std::move(guest.service);
+  http_port_ = leads_to_http(*snapshot_, {destination_, port_, bind_->to.protocol});
+  call(fmt::format("{} for {}", source_, net::host_network(client_->remote().address().ip)));
+}
+
+// ---- where to ----
+
+std::optional<EndReport> OutboundConnection::find_way(const net::Stream& client) {
+  net::Endpoint dialled = client.local();
+  const Route* route = bind_ ? &bind_->to : find_mesh_route(dialled);
+  if (route != nullptr) destination_ = route->service;
+  if (auto why_not = find_caller(worker_.proof().ask(client, dialled))) return why_not;
+  if (route == nullptr)
+    return EndReport{ReasonCode::NoRoute, fmt::format("nothing answers at {}", dialled.to_string()), {}, dialled.to_string()};
+  port_ = route->port;
+  http_port_ = leads_to_http(*snapshot_, *route);
+  return std::nullopt;
+}
+
+std::optional<EndReport> OutboundConnection::find_caller(const CallerFacts& facts) {
+  if (facts.foreign) return EndReport{ReasonCode::CallerNotAllowed, "the kernel knows no process of this host that holds the other end", {}};
+  caller_ = facts;
+  Caller caller = caller_of(*snapshot_, facts, worker_.cgroups());
+  source_ = std::move(caller.source);
+  if (!caller.unsure.empty())
+    return EndReport{ReasonCode::CallerAmbiguous,
+                     fmt::format("{} may be {}: its control group is younger than the last look at the host, and that of {} holds more "
+                                 "than {}; call again after the next look", describe(facts), caller.unsure, caller.unsure, kCgroupWalkMax), {}};
+  if (!caller.rival.empty())
+    return EndReport{ReasonCode::CallerAmbiguous,
+                     fmt::format("the process rules of {} and {} match {} alike; make one of them narrower (process: unit and user)",
+                                 source_, caller.rival, describe(facts)), {}};
+  const bool user_unknown = facts.closed && (model::is_node_source(source_) || !why_no_service(*snapshot_, facts, worker_.cgroups()).empty());
+  if (user_unknown && !destination_.empty() && !all_services_may_call(*snapshot_, destination_))
+    return EndReport{ReasonCode::CallerAmbiguous,
+                     fmt::format("the caller closed its socket before the kernel could say who it is, and not every service of this host may "
+                                 "call {}; let it wait for the other side's end before it closes", destination_), {}};
+  if (bind_ && !may_use_bind(*snapshot_, source_, bind_->owner))
+    return EndReport{ReasonCode::CallerNotAllowed,
+                     fmt::format("{} is for the processes of {} only, and {} is none of them; run it as one of them or name it in "
+                                 "the process rule of {}", bind_->at.to_string(), bind_->owner, describe(facts), bind_->owner), {}};
+  return std::nullopt;
+}
+
+// Where sk_lookup steers, the socket's own address is the mesh address; where nftables redirects, the kernel remembers it.
+const Route* OutboundConnection::find_mesh_route(net::Endpoint& dialled) const {
+  if (dialled.is_unix()) return nullptr;
+  if (const Route* route = find_route(*snapshot_, dialled.address()); route != nullptr) return route;
+  const auto before = net::original_destination(client_->descriptor());
+  if (!before) return nullptr;
+  dialled = *before;
+  return find_redirected_route(*snapshot_, *before);
+}
+
+// ---- attempts ----
+
+// The instances are looked at anew each time: what has become unhealthy meanwhile is not tried.
+void OutboundConnection::next_attempt() {
+  const MonoTime now = worker_.loop().now();
+  const std::size_t attempts_max = worker_.limits().attempts_max;
+  if (tries_->attempts.failed() != 0 && (!tries_->attempts.may_go_on(attempts_max) || now >= tries_->deadline)) return refuse(std::move(tries_->last_failure));
+  if (!tries_->attempts.next(worker_, asked(), now)) return refuse(tries_->attempts.failed() == 0 ? tries_->attempts.nobody() : std::move(tries_->last_failure));
+  destination_ = tries_->attempts.service(party_.service);
+  tries_->began = now;
+  if (tries_->attempts.endpoint().local) return try_local(tries_->attempts.endpoint());
+  try_remote(tries_->attempts.endpoint(), tries_->attempts.is_last(attempts_max));
+}
+
+Asked OutboundConnection::asked() const {
+  return {party_.service, port_, tries_->chain == nullptr ? std::span<const model::RouteTarget>() : std::span(tries_->chain->targets()), std::nullopt, &source_, tries_->upstream.get()};
+}
+
+void OutboundConnection::try_local(const MeshEndpoint& endpoint) {
+  const ProxySnapshot& now = *worker_.snapshot();
+  const LocalInstance* instance = find_instance(now, endpoint.instance_id);
+  if (instance == nullptr || instance->service != destination_)
+    return attempt_failed({ReasonCode::InstanceUnknown, "the instance is gone", {}});
+  const net::Endpoint* where = find_dial(*instance, tries_->attempts.port());
+  if (where == nullptr) return attempt_failed({ReasonCode::PortUnknown, "the instance has no such port", {}});
+  if (const auto why = why_not_opaque(*instance, tries_->attempts.port()); !why.empty()) return attempt_failed({ReasonCode::PortUnknown, std::string(why), {}});
+  const model::Decision decision = decide(instance->id);
+  if (!decision.allowed) return refuse({decision.reason, "policy of this host", decision.rule});
+  connect_ = std::make_unique<ProgramDial>(
+      worker_, *instance, *where, tries_->deadline,
+      [this, header = instance->proxy_protocol](Result<std::unique_ptr<net::ByteStream>> result) { local_connected(std::move(result), header); });
+}
+
+void OutboundConnection::local_connected(Result<std::unique_ptr<net::ByteStream>> result, model::ProxyProtocol header) {
+  connect_.reset();
+  if (!result.ok()) return attempt_failed({dial_reason(result.error()), result.error().message, {}});
+  early_.insert(0, caller_header(header, client_->remote(), (*result)->remote(), source_));
+  on_dial_done(std::move(*result), {});
+}
+
+void OutboundConnection::try_remote(const MeshEndpoint& endpoint, bool is_last) {
+  leave_local();
+  HostTarget target = target_for(*worker_.snapshot(), source_, destination_, endpoint.mesh);
+  target.alpn = kMeshTcpAlpn;
+  target.deadline = tries_->deadline;
+  // The time of one attempt leaves room for others; the last one may use up what there is.
+  target.attempt_time = is_last ? Duration::max() : worker_.limits().attempt_time;
+  target.party = party_.name();
+  if (target.identity == nullptr || target.trust == nullptr)
+    return refuse({ReasonCode::NoIdentity, fmt::format("{} has no certificate (yet)", source_), {}});
+  Preface preface{endpoint.instance_id, tries_->attempts.port(), {}, {}};
+  if (!client_->remote().is_unix()) preface.source_address = client_->remote().to_string();
+  dial_ = std::make_unique<RemoteDial>(worker_.loop(), worker_.pool(), std::move(target), preface, *this);
+  if (!client_ended_ && early_.size() < kEarlyBytesMax) client_->resume_reading();
+}
+
+void OutboundConnection::attempt_failed(EndReport report) {
+  worker_.metrics().attempt_failed(destination_, report.reason);
+  const MonoTime now = worker_.loop().now();
+  if (tries_->attempts.candidates().failed(tries_->attempts.chosen().use, now - tries_->began, now)) {
+    worker_.metrics().ejected(destination_, "unreachable");
+    LOG_INFO("an instance that does not connect is left out for a while", {"destination", destination_}, {"endpoint", tries_->attempts.endpoint().instance_id},
+             {"reason", enum_text(report.reason)}, {"text", report.text});
+  }
+  tries_->last_failure = std::move(report);
+  tries_->attempts.exclude();
+  next_attempt();
+}
+
+void OutboundConnection::attempt_succeeded(Duration took) {
+  if (tries_->attempts.candidates().connected(tries_->attempts.chosen().use, took, worker_.loop().now()))
+    LOG_INFO("an instance that was left out connects again", {"destination", destination_}, {"endpoint", tries_->attempts.endpoint().instance_id});
+}
+
+void OutboundConnection::refuse(EndReport report) {
+  const bool policy = report.reason == ReasonCode::DeniedByIntention || report.reason == ReasonCode::DeniedByDefault ||
+                      report.reason == ReasonCode::CallerNotAllowed;
+  if (policy && model::is_node_source(source_)) report.text = with_caller(std::move(report.text));
+  cut(std::move(report));
+}
+
+// Whoever is denied as node/NAME wants to know why it is not the service that it should be.
+std::string OutboundConnection::with_caller(std::string text) const {
+  const std::string why = why_no_service(*worker_.snapshot(), caller_, worker_.cgroups());
+  return why.empty() ? text : fmt::format("{}; {}", text, why);
+}
+
+// ---- the program's first bytes, from the dial until the status ----
+
+void OutboundConnection::on_data(ByteView data) {
+  net::set_on_close(client_->descriptor(), net::OnClose::Reset);  // as the relay will: bytes are taken that may never arrive
+  early_.append(data);
+  if (early_.size() >= kEarlyBytesMax) client_->pause_reading();
+  if (dial_) dial_->write_early(data);
+}
+
+void OutboundConnection::on_end() { client_ended_ = true; }
+
+void OutboundConnection::on_failed(const Error& error) { cut({ReasonCode::ResetBySource, error.message, {}}); }
+
+// ---- the result of an attempt ----
+
+void OutboundConnection::on_dial_done(std::unique_ptr<net::ByteStream> stream, ByteView rest) {
+  const bool remote = dial_ != nullptr;
+  attempt_succeeded(remote ? dial_->answer_time() : worker_.loop().now() - tries_->began);
+  client_->pause_reading();
+  if (remote) {
+    auto fault = take_peer(dial_->trust(), dial_->peer());
+    worker_.loop().destroy_later(std::move(dial_));
+    if (fault) return cut(std::move(*fault));
+  }
+  if (client_->failed()) return cut({ReasonCode::ResetBySource, {}, {}});
+  no_longer_pending();
+  snapshot_.reset();
+  model::Timeouts timeouts = tries_->attempts.endpoint().timeouts;
+  if (!tries_->attempts.endpoint().local) timeouts.idle = timeouts.half_close = {};
+  use_ = std::move(tries_->attempts.chosen().use);
+  tries_.reset();
+  const Bytes early = std::exchange(early_, Bytes());
+  RelayStart start{.for_source = rest, .source_ended = client_ended_};
+  if (remote) start.destination_has = early.size();
+  else start.for_destination = early;  // read for another host, which refused or was not reached; and what tells of the caller
+  relay(std::move(client_), std::move(stream), start, timeouts);
+}
+
+void OutboundConnection::on_dial_failed(DialFailure failure) {
+  if (dial_) worker_.loop().destroy_later(std::move(dial_));
+  client_->pause_reading();
+  if (failure.in_handshake) worker_.metrics().handshake_failed(Direction::Outbound, failure.reason);
+  EndReport report{failure.reason, std::move(failure.text), std::move(failure.rule),
+                   fmt::format("{} at {}", tries_->attempts.endpoint().instance_id, tries_->attempts.endpoint().mesh.to_string())};
+  // Other instances would say the same.
+  constexpr ReasonCode kPolicy[] = {ReasonCode::DeniedByIntention, ReasonCode::DeniedByDefault, ReasonCode::TokenRequired, ReasonCode::DeniedByAuthorizer};
+  const bool policy = std::find(std::begin(kPolicy), std::end(kPolicy), report.reason) != std::end(kPolicy);
+  if (policy || failure.overloaded_here) return refuse(std::move(report));
+  if (failure.maybe_delivered) tries_->deadline = worker_.loop().now();  // it counts against the instance, and was the last attempt
+  attempt_failed(std::move(report));
+}
+
+void OutboundConnection::no_longer_pending() {
+  if (std::exchange(pending_, false)) worker_.set_up(party_);
+}
+
+void OutboundConnection::release() {
+  no_longer_pending();
+  greeting_.reset();
+  if (client_) client_->reset();
+  client_.reset();
+  connect_.reset();
+  if (dial_) {
+    dial_->cancel();
+    worker_.loop().destroy_later(std::move(dial_));
+  }
+  tries_.reset();
+  use_ = {};
+  snapshot_.reset();
+}
+
+}  // namespace mesh::proxy

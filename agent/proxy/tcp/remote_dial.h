@@ -1,0 +1,66 @@
+// One attempt to reach an instance on another host: TLS to its agent, preface, status. The
+// program's first bytes may follow the preface before the status is known; who calls keeps them for the next attempt, which only
+// a status that refuses allows then.
+// Worker loop only. Destroying cancels; the observer may hand it to destroy_later() from its own call.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "agent/proxy/tcp/host_dial.h"
+#include "agent/proxy/auth/peer.h"
+#include "agent/proxy/tcp/preface.h"
+#include "base/bytes.h"
+#include "net/socket/byte_stream.h"
+#include "net/loop/timer.h"
+
+namespace mesh::proxy {
+
+class DialObserver {
+ public:
+  virtual ~DialObserver() = default;
+  // All that the program has sent so far. Asked once, when the preface is sent: they leave in one write.
+  [[nodiscard]] virtual ByteView early_bytes() const = 0;
+  // Connected. rest: what the called program has sent already, borrowed for the call.
+  virtual void on_dial_done(std::unique_ptr<net::ByteStream> stream, ByteView rest) = 0;
+  virtual void on_dial_failed(DialFailure failure) = 0;
+};
+
+class RemoteDial final : net::StreamObserver {
+ public:
+  RemoteDial(net::Loop& loop, net::HandshakePool& pool, HostTarget target, const Preface& preface, DialObserver& observer);
+  ~RemoteDial() override;
+  RemoteDial(const RemoteDial&) = delete;
+  RemoteDial& operator=(const RemoteDial&) = delete;
+
+  // What the program has sent since. Ignored until the preface is sent: early_bytes() has it then.
+  void write_early(ByteView data);
+  [[nodiscard]] const net::TrustBundle& trust() const { return *target_.trust; }
+  [[nodiscard]] const Peer& peer() const { return peer_; }  // once the dial is open
+  // What host and program took to answer, without the handshake, which is mostly this host's own work.
+  [[nodiscard]] Duration answer_time() const { return answer_time_; }
+  // Nothing is called from here on.
+  void cancel();
+
+ private:
+  void secured(std::variant<SecuredHost, DialFailure> result);
+  void on_data(ByteView data) override;
+  void on_end() override;
+  void on_failed(const Error& error) override;
+  void fail(DialFailure failure);
+
+  net::Loop& loop_;
+  const HostTarget target_;
+  const Bytes preface_;
+  DialObserver* observer_;  // null once it has been told the result
+  std::unique_ptr<HostDial> dial_;
+  std::unique_ptr<net::TlsStream> stream_;
+  Peer peer_;
+  FrameReader reader_;
+  net::Timer status_timer_;
+  MonoTime asked_at_;
+  Duration answer_time_{};
+  bool has_early_ = false;  // bytes of the program follow the preface, and no status has refused them
+};
+
+}  // namespace mesh::proxy

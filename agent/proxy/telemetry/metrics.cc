@@ -1,0 +1,214 @@
+#include "agent/proxy/telemetry/metrics.h"
+
+#include <algorithm>
+
+namespace mesh::proxy {
+
+namespace {
+
+std::string key_of(Direction direction, std::string_view source, std::string_view destination) {
+  std::string key;
+  key.reserve(source.size() + destination.size() + 3);
+  key += direction == Direction::Outbound ? 'o' : 'i';
+  key.append(source);
+  key += '\0';
+  key.append(destination);
+  return key;
+}
+
+template <class Handles, class Make>
+const Handles& remembered(std::unordered_map<std::string, Handles>& known, std::string key, Make make) {
+  if (known.size() >= kPairHandlesMax) known.clear();
+  const auto [at, fresh] = known.try_emplace(std::move(key));
+  if (fresh) at->second = make();
+  return at->second;
+}
+
+// Labels with names of services, which come and go.
+MetricOptions expiring(std::string name, std::string help, std::vector<std::string> labels, std::size_t series_max = kPairSeriesMax) {
+  return {.name = std::move(name), .help = std::move(help), .labels = std::move(labels), .series_max = series_max, .expires = true};
+}
+
+MetricOptions pairs(std::string name, std::string help, std::vector<std::string> more = {}) {
+  more.insert(more.begin(), {"direction", "source", "destination"});
+  return expiring(std::move(name), std::move(help), std::move(more));
+}
+
+// What the mesh adds is tens of microseconds, what a program takes may be seconds.
+HistogramScale tax_scale() {
+  HistogramScale scale{.bounds = {}, .raw_per_unit = 1e9};
+  for (const std::uint64_t us : {5, 10, 15, 20, 30, 40, 60, 80, 120, 200, 500, 1'000, 2'000, 5'000, 10'000, 25'000, 50'000, 100'000, 250'000, 500'000, 1'000'000, 2'500'000, 10'000'000})
+    scale.bounds.push_back(us * 1'000);
+  return scale;
+}
+
+}  // namespace
+
+std::string_view direction_name(Direction direction) {
+  return direction == Direction::Outbound ? "outbound" : "inbound";
+}
+
+model::ConnectionSide side_of(Direction direction) { return direction == Direction::Outbound ? model::ConnectionSide::Source : model::ConnectionSide::Destination; }
+
+ProxyMetrics::ProxyMetrics(MetricRegistry& registry)
+    : accepted(registry.counters({.name = "meshd_proxy_accepted_total",
+                                  .help = "Connections accepted by the data plane.",
+                                  .labels = {"direction"}})),
+      open(registry.gauges({.name = "meshd_proxy_open_connections",
+                            .help = "Connections accepted and not yet closed.",
+                            .labels = {"direction"}})),
+      closed(registry.counters(pairs("meshd_proxy_closed_total", "Connections ended or refused, by reason code.", {"reason"}))),
+      audited(registry.counters(expiring(
+          "meshd_proxy_audited_total",
+          "Connections let through by an audit that would be denied, by reason code.",
+          {"source", "destination", "reason"}))),
+      sent_bytes(registry.counters(pairs("meshd_proxy_sent_bytes_total", "Bytes from the source to the destination; of HTTP, those of bodies."))),
+      received_bytes(
+          registry.counters(pairs("meshd_proxy_received_bytes_total", "Bytes from the destination to the source; of HTTP, those of bodies."))),
+      handshake_failures(registry.counters({.name = "meshd_proxy_handshake_failures_total",
+                                            .help = "TLS connections that did not come about.",
+                                            .labels = {"direction", "reason"}})),
+      graced(registry.counter({.name = "meshd_proxy_grace_connections_total",
+                               .help = "Inbound connections accepted with an expired certificate (tls.grace)."})),
+      http_rests(registry.counter({.name = "meshd_proxy_http_rests_total",
+                                   .help = "Times a client of HTTP/1.1 was silent between two requests, and its memory for HTTP was let go."})),
+      attempt_failures(registry.counters(expiring(
+          "meshd_proxy_attempt_failures_total",
+          "Instances that were tried and did not connect, or failed with an HTTP request.",
+          {"destination", "reason"}))),
+      ejections(registry.counters(expiring(
+          "meshd_proxy_ejections_total",
+          "Times a worker has left out an instance for a while, by cause: it did not connect, failed with requests in a row, or did worse than the others.",
+          {"destination", "cause"}))),
+      setup_seconds(registry.histograms({.name = "meshd_proxy_setup_seconds",
+                                         .help = "Time from accept until bytes flow.",
+                                         .labels = {"direction"}},
+                                        HistogramScale::latency())),
+      http_requests(registry.counters(pairs("meshd_proxy_http_requests_total", "HTTP requests, by the status of their answer; 499: the client did not wait for it; 0: none.", {"code"}))),
+      http_failures(registry.counters(pairs("meshd_proxy_http_failures_total", "HTTP requests that this agent refused or broke off, by reason code.", {"reason"}))),
+      http_seconds(registry.histograms(pairs("meshd_proxy_http_request_seconds", "Time from the head of an HTTP request to the end of its answer."),
+                                       HistogramScale::latency())),
+      http_times(registry.histograms(expiring(
+          "meshd_proxy_http_time_seconds",
+          "Time from the last byte of an HTTP request to the head of its answer, of calls of this host's programs that went well at once: "
+          "in the agents (mesh), in the program (application), the rest (network).",
+          {"source", "destination", "part"}, 3 * kPairSeriesMax), tax_scale())),
+      grpc_calls(registry.counters(pairs("meshd_proxy_grpc_calls_total", "gRPC calls that a program answered, by gRPC's status.", {"code"}))),
+      http_retries(registry.counters(expiring(
+          "meshd_proxy_http_retries_total",
+          "HTTP requests that would be made again because an instance failed with them, and whether the budget for that let them.",
+          {"destination", "granted"}))),
+      http_hedged(registry.counters(expiring(
+          "meshd_proxy_http_hedged_total",
+          "HTTP requests of which a second instance was asked since the first one took long, and which of them answered.",
+          {"destination", "answered"}))),
+      http_rate_limited(registry.counters(expiring(
+          "meshd_proxy_http_rate_limited_total",
+          "HTTP requests refused by a rate limit of an instance of this host, or of all instances together.",
+          {"source", "destination"}))),
+      http_faults_injected(registry.counters(expiring(
+          "meshd_proxy_http_faults_injected_total",
+          "HTTP requests that a route delayed, aborted or slowed down on purpose.",
+          {"source", "destination", "kind"}))),
+      http_mirrored(registry.counters(expiring(
+          "meshd_proxy_http_mirrored_total",
+          "HTTP requests that a route has sent to this service, too, and whether it answered or was given up.",
+          {"destination", "answered"}))),
+      http_authorized(registry.counters(expiring(
+          "meshd_proxy_http_authorized_total",
+          "HTTP requests about which another program was asked (EnvoyExtensions of service-defaults), and what it said; failed: nothing that counts.",
+          {"destination", "result"}))),
+      tokens_checked(registry.counters(expiring(
+          "meshd_proxy_tokens_checked_total",
+          "Signatures of tokens (JWT) that were checked, and what came of it; a good token is remembered. API keys are checked each time.",
+          {"provider", "result"}))),
+      limited(registry.counters(expiring(
+          "meshd_proxy_upstream_limited_total",
+          "Connections and HTTP requests refused by a limit of the caller's service-defaults.",
+          {"source", "destination", "limit"}))),
+      panics(registry.gauge({.name = "meshd_proxy_panic_services",
+                             .help = "Services and subsets with so few healthy instances that all are used (PanicThreshold)."})),
+      binds_failed(registry.gauge({.name = "meshd_proxy_binds_failed",
+                                    .help = "Addresses of upstreams and ingress that could not be opened."})) {}
+
+WorkerMetrics::WorkerMetrics(ProxyMetrics& metrics) : metrics_(metrics) {
+  for (const Direction direction : {Direction::Outbound, Direction::Inbound}) {
+    const std::string_view name = direction_name(direction);
+    sides_[static_cast<std::size_t>(direction)] = {metrics.accepted.with({name}), metrics.open.with({name}),
+                                                   metrics.setup_seconds.with({name})};
+  }
+}
+
+void WorkerMetrics::accepted(Direction direction) const {
+  side(direction).accepted.add();
+  side(direction).open.add(1);
+  metrics_.open_now.fetch_add(1, std::memory_order_relaxed);
+}
+
+void WorkerMetrics::closed(Direction direction, const std::string& source, const std::string& destination,
+                           model::ReasonCode reason) {
+  side(direction).open.add(-1);
+  metrics_.open_now.fetch_sub(1, std::memory_order_relaxed);
+  remembered(closed_, key_of(direction, source, destination) + static_cast<char>(reason),
+             [&] { return metrics_.closed.with({direction_name(direction), source, destination, enum_text(reason)}); }).add();
+}
+
+void WorkerMetrics::audited(const std::string& source, const std::string& destination, model::ReasonCode reason) {
+  remembered(audited_, key_of(Direction::Inbound, source, destination) + static_cast<char>(reason),
+             [&] { return metrics_.audited.with({source, destination, enum_text(reason)}); }).add();
+}
+
+void WorkerMetrics::attempt_failed(const std::string& destination, model::ReasonCode reason) const {
+  metrics_.attempt_failures.with({destination, enum_text(reason)}).add();
+}
+
+void WorkerMetrics::ejected(const std::string& destination, std::string_view cause) const { metrics_.ejections.with({destination, cause}).add(); }
+
+void WorkerMetrics::handshake_failed(Direction direction, model::ReasonCode reason) const {
+  metrics_.handshake_failures.with({direction_name(direction), enum_text(reason)}).add();
+}
+
+void WorkerMetrics::set_up(Direction direction, Duration took) const { side(direction).setup.observe(took); }
+
+void WorkerMetrics::forget_handles() {
+  pairs_.clear();
+  http_.clear();
+  closed_.clear();
+  audited_.clear();
+}
+
+PairHandles WorkerMetrics::pair(Direction direction, const std::string& source, const std::string& destination) {
+  return remembered(pairs_, key_of(direction, source, destination), [&] {
+    const std::string_view name = direction_name(direction);
+    return PairHandles{metrics_.sent_bytes.with({name, source, destination}), metrics_.received_bytes.with({name, source, destination})};
+  });
+}
+
+std::shared_ptr<HttpHandles> WorkerMetrics::http(Direction direction, const std::string& source, const std::string& destination) {
+  return remembered(http_, key_of(direction, source, destination),
+                    [&] { return std::make_shared<HttpHandles>(metrics_, direction, source, destination, pair(direction, source, destination)); });
+}
+
+HttpHandles::HttpHandles(const ProxyMetrics& metrics, Direction direction, std::string source, std::string destination, PairHandles pair)
+    : bytes(std::move(pair)),
+      seconds(metrics.http_seconds.with({direction_name(direction), source, destination})),
+      metrics_(metrics),
+      direction_(direction),
+      source_(std::move(source)),
+      destination_(std::move(destination)) {}
+
+void HttpHandles::count(ByCode& known, const CounterFamily& family, int code) const {
+  auto found = std::find_if(known.begin(), known.end(), [code](const auto& one) { return one.first == code; });
+  if (found == known.end()) found = known.insert(found, {code, family.with({direction_name(direction_), source_, destination_, std::to_string(code)})});
+  found->second.add();
+}
+
+void HttpHandles::observe(const TimeShares& shares) {
+  const auto part = [this](std::string_view name) { return metrics_.http_times.with({source_, destination_, name}); };
+  if (!times_) times_ = {part("mesh"), part("application"), part("network")};
+  times_->mesh.observe(shares.mesh);
+  times_->application.observe(shares.application);
+  if (shares.network != Duration{}) times_->network.observe(shares.network);
+}
+
+}  // namespace mesh::proxy

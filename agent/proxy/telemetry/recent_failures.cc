@@ -1,0 +1,33 @@
+#include "agent/proxy/telemetry/recent_failures.h"
+
+#include <algorithm>
+
+namespace mesh::proxy {
+
+void RecentFailures::record(const Event& event, MonoTime now) {
+  if (event.source.empty() || event.destination.empty()) return;
+  const auto matches = [&](const RecentFailure& group) {
+    return group.reason == event.reason && group.inbound == event.inbound && group.source == event.source &&
+           group.destination == event.destination;
+  };
+  const auto update = [&](std::vector<RecentFailure>& groups) {
+    auto group = std::find_if(groups.begin(), groups.end(), matches);
+    if (group == groups.end()) {
+      if (groups.size() == kRecentFailuresMax) groups.pop_back();
+      group = groups.insert(groups.end(), {event.inbound, std::string(event.source),
+                                           std::string(event.destination), event.reason, 0, now});
+    }
+    group->count = now - group->last > kRecentFailureAge ? 1 : group->count + 1;
+    group->last = now;
+    std::rotate(groups.begin(), group, group + 1);
+  };
+  groups_.change(update, Groups::Wake::Nobody);
+}
+
+std::vector<RecentFailure> RecentFailures::list(MonoTime now) const {
+  auto groups = groups_.read([](const std::vector<RecentFailure>& all) { return all; });
+  std::erase_if(groups, [now](const RecentFailure& group) { return now - group.last > kRecentFailureAge; });
+  return groups;
+}
+
+}  // namespace mesh::proxy

@@ -1,0 +1,83 @@
+#include "agent/proxy_config/outside_names.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "base/telemetry/log.h"
+#include "net/loop/loop.h"
+#include "net/mesh_range.h"
+
+namespace mesh::agent {
+
+struct OutsideNames::Name {
+  Name(net::Loop& loop, UniqueFunction<void()> on_due) : due(loop, std::move(on_due)) {}
+  net::Timer due;
+  std::unique_ptr<net::Resolve> question{};
+  bool answered = false;
+  bool told = false;  // that there was no good answer
+};
+
+OutsideNames::OutsideNames(net::Loop& loop, MetricRegistry& metrics, UniqueFunction<void()> on_change)
+    : loop_(loop),
+      on_change_(std::move(on_change)),
+      unknown_(metrics.gauge({.name = "meshd_proxy_names_unknown",
+                              .help = "Host names of services on other machines that have no known address."})),
+      began_(loop.now()) {}
+
+OutsideNames::~OutsideNames() = default;
+
+void OutsideNames::update(const LocalState& local) {
+  if (std::exchange(revision_, local.revision()) == local.revision()) return;
+  std::set<std::string> wanted;
+  for (const auto& [id, service] : local.services())
+    if (!service.instance.ports.empty() && !dial_ip(service.instance.address)) wanted.insert(service.instance.address);
+  std::erase_if(names_, [&](const auto& known) { return !wanted.contains(known.first); });
+  for (const std::string& host : wanted) {
+    auto& name = names_[host];
+    if (name != nullptr) continue;
+    name = std::make_unique<Name>(loop_, [this, host, &name] { look(host, *name); });
+    look(host, *name);
+  }
+  tell_unknown();
+}
+
+bool OutsideNames::first_look() const {
+  const bool waits = std::any_of(names_.begin(), names_.end(), [](const auto& name) { return !name.second->answered; });
+  return waits && loop_.now() - began_ < kNameFirstWait;
+}
+
+void OutsideNames::look(const std::string& host, Name& name) {
+  name.question = std::make_unique<net::Resolve>(loop_, host, loop_.now() + kNameTimeMax,
+                                                 [this, host, &name](Result<std::vector<net::IpAddress>> result) { found(host, name, std::move(result)); });
+}
+
+void OutsideNames::found(const std::string& host, Name& name, Result<std::vector<net::IpAddress>> result) {
+  if (result.ok()) {
+    std::erase_if(*result, [](const net::IpAddress& ip) { return net::is_mesh_address(ip); });  // it would be called for ever
+    if (result->empty()) result = error(Code::NotFound, "{} is a name of the mesh itself", host);
+    else if (result->size() > kNameAddressesMax) result->resize(kNameAddressesMax);
+  }
+  const auto known = addresses_->find(host);
+  if (const bool told = std::exchange(name.told, !result.ok()); !result.ok() && !told)
+    LOG_WARN("the address of a service on another machine cannot be told", {"host", host}, {"why", result.error()},
+             {"meanwhile", known == addresses_->end() ? "it cannot be called" : "it is called at the address known last"});
+  name.due.start_after(result.ok() || known != addresses_->end() ? kNameInterval : kNameRetry);
+  const bool first = !std::exchange(name.answered, true);
+  if (!result.ok()) return first ? on_change_() : void();
+  // Many resolvers turn their list at each question: that is no change.
+  if (known != addresses_->end() && std::is_permutation(known->second.begin(), known->second.end(), result->begin(), result->end())) return;
+  NamedAddresses next = *addresses_;
+  next[host] = std::move(*result);
+  std::erase_if(next, [this](const auto& one) { return !names_.contains(one.first); });
+  addresses_ = std::make_shared<const NamedAddresses>(std::move(next));
+  tell_unknown();
+  on_change_();
+}
+
+void OutsideNames::tell_unknown() {
+  const auto unknown = std::count_if(names_.begin(), names_.end(), [this](const auto& name) { return !addresses_->contains(name.first); });
+  unknown_.set(static_cast<double>(unknown));
+}
+
+}  // namespace mesh::agent

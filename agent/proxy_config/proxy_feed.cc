@@ -1,0 +1,488 @@
+#include "agent/proxy_config/proxy_feed.h"
+
+#include <algorithm>
+#include <set>
+
+#include "base/text/filter.h"
+#include "base/text/json.h"
+#include "base/schema/message_json.h"
+#include "model/names.h"
+#include "model/service/selectors.h"
+
+namespace mesh::agent {
+
+namespace {
+
+using proxy::EndpointTable;
+using proxy::LocalInstance;
+using proxy::MeshEndpoint;
+using proxy::NodeNames;
+using proxy::Route;
+using proxy::RouteTable;
+using proxy::ServiceBind;
+using proxy::ServiceEndpoints;
+
+// Keeps the old pointer if the new value is equal.
+template <class T>
+void assign(std::shared_ptr<const T>& part, T value) {
+  if (!(*part == value)) part = std::make_shared<const T>(std::move(value));
+}
+
+std::uint32_t weight_of(const model::InstanceView& view) {
+  switch (view.status) {
+    case model::CheckStatus::Passing: return view.instance->weights.passing;
+    case model::CheckStatus::Warning: return view.instance->weights.warning;
+    case model::CheckStatus::Critical: break;
+  }
+  return 0;
+}
+
+std::optional<MeshEndpoint> endpoint_of(const model::InstanceView& view, const model::Node& own) {
+  if (view.instance->owner != model::Owner::Agent) return std::nullopt;  // no agent takes connections for it
+  const bool local = view.node->id == own.id;
+  const auto ip = net::IpAddress::parse(view.node->address);
+  if (!local && (!ip.ok() || view.node->mesh_port == 0)) return std::nullopt;
+  MeshEndpoint endpoint;
+  endpoint.node_id = view.node->id;
+  endpoint.instance_id = view.instance->id;
+  if (ip.ok()) endpoint.mesh = net::Address{*ip, view.node->mesh_port};
+  endpoint.weight = weight_of(view);
+  endpoint.healthy = view.status != model::CheckStatus::Critical && endpoint.weight != 0;
+  endpoint.local = local;
+  endpoint.timeouts = view.instance->timeouts;
+  endpoint.own_zone = local || model::zone_of(own).empty() || model::zone_of(own) == model::zone_of(*view.node);
+  return endpoint;
+}
+
+// Its checks fail, but not the one that says that its host is gone.
+bool is_worth_a_try(const model::InstanceView& view) {
+  return std::none_of(view.checks.begin(), view.checks.end(), [](const model::Check* check) {
+    return check->check_id == model::kSerfHealth && check->status == model::CheckStatus::Critical;
+  });
+}
+
+// So few are healthy that they could not carry the load of all, or that the checks may be what is wrong: all that are worth a try are used.
+// While none is healthy a failover is better, if there is one.
+bool is_panic(const std::vector<model::InstanceView>& instances, const model::ConfigEntry* resolver, const std::string& subset) {
+  if (resolver == nullptr || resolver->panic_threshold == 0) return false;
+  const auto healthy = std::count_if(instances.begin(), instances.end(), [](const model::InstanceView& view) { return weight_of(view) != 0; });
+  if (healthy == 0 && (resolver->failover.contains(subset) || resolver->failover.contains(std::string(model::kAnyService)))) return false;
+  return healthy * 100 < std::count_if(instances.begin(), instances.end(), is_worth_a_try) * std::int64_t{resolver->panic_threshold};
+}
+
+// Of all who declare something the last one counts.
+std::shared_ptr<const model::ServiceHttp> http_of(const std::vector<model::InstanceView>& instances) {
+  const model::ServiceInstance* last = nullptr;
+  for (const model::InstanceView& view : instances)
+    if (view.instance->http != model::ServiceHttp{} && (last == nullptr || view.instance->modify_index > last->modify_index)) last = view.instance;
+  if (last == nullptr) return nullptr;
+  auto http = std::make_shared<model::ServiceHttp>(last->http);
+  if ((http->retries != 0 || http->allow_overrides) && http->retry_on.empty()) http->retry_on = model::default_retry_on();
+  return http;
+}
+
+// A service's instances, and their JSON as Consul's filters see it, made once for all subsets.
+class Instances {
+ public:
+  Instances(const model::Catalog& catalog, const std::string& service) : all_(catalog.instances_of(service)) {}
+
+  [[nodiscard]] const std::vector<model::InstanceView>& all() const { return all_; }
+  [[nodiscard]] std::vector<model::InstanceView> in(const model::ServiceSubset& subset) {
+    const auto filter = Filter::compile(subset.filter, model::what_selector_names);  // checked when it was written
+    std::vector<model::InstanceView> out;
+    for (std::size_t i = 0; i < all_.size(); ++i) {
+      const bool passes = !subset.only_passing || all_[i].status == model::CheckStatus::Passing;
+      if (passes && (subset.filter.empty() || (filter.ok() && filter->matches(json(i))))) out.push_back(all_[i]);
+    }
+    return out;
+  }
+
+ private:
+  const JsonValue& json(std::size_t i) {
+    for (std::size_t next = json_.size(); next <= i; ++next) {
+      const model::InstanceView& view = all_[next];
+      std::string text;
+      JsonWriter out(text);
+      out.begin_object();
+      out.key("Node");
+      write_json(out, *view.node);
+      out.key("Service");
+      write_json(out, *view.instance);
+      out.key("Checks");
+      out.begin_list();
+      for (const model::Check* check : view.checks) write_json(out, *check);
+      out.end_list();
+      out.end_object();
+      auto value = parse_json(text);
+      json_.push_back(value.ok() ? std::move(*value) : JsonValue());
+    }
+    return json_[i];
+  }
+
+  std::vector<model::InstanceView> all_;
+  std::vector<JsonValue> json_;
+};
+
+// instances: those of the service, or of a subset of it.
+std::shared_ptr<const ServiceEndpoints> endpoints_of(const std::string& service, const std::vector<model::InstanceView>& instances,
+                                                     std::shared_ptr<const model::ServiceHttp> http, model::Protocol by_default, bool in_panic,
+                                                     const model::Node& own) {
+  auto made = std::make_shared<ServiceEndpoints>();
+  made->service = service;
+  made->http = std::move(http);
+  made->in_panic = in_panic;
+  std::map<std::string, std::set<model::Protocol>> spoken, spoken_by_others;  // by name of the port
+  double usable = 0;
+  double here = 0;  // of these
+  for (const model::InstanceView& view : instances) {
+    auto endpoint = endpoint_of(view, own);
+    if (endpoint && made->in_panic && !endpoint->healthy && is_worth_a_try(view)) {
+      endpoint->weight = view.instance->weights.passing;
+      endpoint->healthy = endpoint->by_panic = endpoint->weight != 0;
+    }
+    if (!endpoint || view.instance->ports.empty()) continue;
+    made->connections_max = std::max(made->connections_max, view.instance->limits.max_connections);
+    made->ports[{}].push_back(*endpoint);  // no name: each instance's main port
+    usable += endpoint->usable() ? 1 : 0;
+    here += endpoint->local && endpoint->usable() ? 1 : 0;
+    for (const model::ServicePort& port : view.instance->ports) made->ports[port.name].push_back(*endpoint);
+    auto& by_port = endpoint->usable() ? spoken : spoken_by_others;
+    by_port[{}].insert(protocol_of(*view.instance, view.instance->ports.front(), by_default));
+    for (const model::ServicePort& port : view.instance->ports) by_port[port.name].insert(protocol_of(*view.instance, port, by_default));
+  }
+  spoken.merge(spoken_by_others);  // an instance that gets no requests does not end the rules for those of the others
+  for (const auto& [port, protocols] : spoken) {
+    if (!protocols.contains(model::Protocol::Tcp)) made->http_ports.insert(port);
+    if (protocols == std::set{model::Protocol::Grpc}) made->grpc_ports.insert(port);
+  }
+  made->here = std::max(here, 1.0) / std::max(usable, 1.0);
+  return made;
+}
+
+// Where the programs of a service with this declared address are dialled, in that order.
+std::vector<net::IpAddress> addresses_of(const std::string& declared, const NamedAddresses* names) {
+  if (const auto ip = dial_ip(declared)) return {*ip};
+  const auto known = names == nullptr ? NamedAddresses::const_iterator() : names->find(declared);
+  return names == nullptr || known == names->end() ? std::vector<net::IpAddress>() : known->second;
+}
+
+// Null: not read, or not wanted.
+const TlsFileContent* content_of(const std::optional<TlsFileNames>& names, const ProxyFeedInput& input) {
+  if (!names || input.files == nullptr) return nullptr;
+  const auto known = input.files->find(*names);
+  return known == input.files->end() ? nullptr : &known->second;
+}
+
+LocalInstance instance_of(const model::ServiceInstance& row, const ProxyFeedInput& input) {
+  LocalInstance instance{.id = row.id, .service = model::fold_name(row.name), .dial = {}, .main_port = {}, .timeouts = row.timeouts, .proxy_protocol = row.proxy_protocol};
+  if (!row.ports.empty()) instance.main_port = row.ports.front().name;
+  if (row.tls != model::ServiceTls{}) {
+    const TlsFileContent* roots = content_of(files_of(row.tls), input);
+    instance.tls = proxy::OutsideServer{row.tls.name, roots == nullptr ? nullptr : roots->roots};
+  }
+  const model::ConfigEntry* defaults = input.catalog.config_entry(model::ConfigKind::ServiceDefaults, row.name);
+  instance.has_request_limits = defaults != nullptr && defaults->rate_limits != model::RateLimits{};
+  instance.has_authorizer = defaults != nullptr && ext_authz_of(*defaults) != nullptr;
+  instance.is_told_caller = row.http.client_cert_header;
+  std::vector<net::IpAddress> ips = addresses_of(row.address, input.names.get());
+  if (ips.empty()) return instance;
+  const model::Protocol by_default = model::default_protocol(input.catalog, row.name);
+  for (const model::ServicePort& port : row.ports) {
+    instance.dial.emplace(port.name, net::Endpoint(ips.front(), port.port));
+    const model::Protocol protocol = protocol_of(row, port, by_default);
+    if (protocol != model::Protocol::Tcp) instance.protocols.emplace(port.name, protocol);
+  }
+  ips.erase(ips.begin());
+  instance.more_addresses = std::move(ips);
+  return instance;
+}
+
+// The permissions of an unknown user or group go to nobody.
+net::SocketAccess access_of(const model::UpstreamSocket& socket, const Accounts& accounts) {
+  net::SocketAccess access{.mode = model::mode_of(socket).value_or(0600)};
+  if (const auto user = accounts.users.find(socket.user); user != accounts.users.end()) access.user = user->second;
+  if (const auto group = accounts.groups.find(socket.group); group != accounts.groups.end()) access.group = group->second;
+  else if (!socket.group.empty()) access.mode &= 0707;
+  return access;
+}
+
+std::optional<ServiceBind> bind_of(const model::ServiceInstance& owner, const model::Upstream& upstream,
+                                   const ProxyFeedInput& input) {
+  if (upstream.bind.empty() || (!upstream.datacenter.empty() && upstream.datacenter != input.datacenter))
+    return std::nullopt;
+  const auto at = upstream.bind.starts_with('/') ? net::Endpoint::parse("unix:" + upstream.bind)
+                                                 : net::Endpoint::parse(upstream.bind);
+  if (!at.ok()) return std::nullopt;
+  return ServiceBind{*at, model::fold_name(owner.name),
+                     Route{model::fold_name(upstream.name), upstream.port_name, model::Protocol::Tcp}, nullptr,
+                     access_of(upstream.socket, input.accounts)};
+}
+
+// Without certificates. Its texts were checked when it was declared.
+std::optional<proxy::Ingress> ingress_of(const model::Ingress& declared) {
+  proxy::Ingress ingress;
+  for (const auto& [name, service] : declared.sni) ingress.names.emplace(model::fold_name(name), model::fold_name(service));
+  for (const auto& [texts, networks] : {std::pair(&declared.allow, &ingress.allow), std::pair(&declared.trusted_proxies, &ingress.trusted_proxies)}) {
+    for (const std::string& text : *texts) {
+      const auto network = net::IpNetwork::parse(text);
+      if (!network.ok()) return std::nullopt;
+      networks->push_back(*network);
+    }
+  }
+  return ingress;
+}
+
+std::shared_ptr<const net::TlsIdentity> identity_of(const model::IngressTls& tls, const ProxyFeedInput& input) {
+  const TlsFileContent* const files = content_of(files_of(tls), input);
+  return files == nullptr ? nullptr : files->identity;
+}
+
+std::optional<ServiceBind> bind_of(const model::ServiceInstance& owner, const model::Ingress& declared, const ProxyFeedInput& input) {
+  const auto at = net::Endpoint::parse(declared.bind);
+  auto ingress = ingress_of(declared);
+  if (!at.ok() || !ingress) return std::nullopt;
+  if (declared.tls != model::IngressTls{}) ingress->certificates = {{{}, identity_of(declared.tls, input)}};
+  return ServiceBind{*at, model::fold_name(owner.name), Route{model::fold_name(declared.service), declared.port_name, model::Protocol::Tcp},
+                     std::make_shared<const proxy::Ingress>(std::move(*ingress))};
+}
+
+// name: as model::GatewayPort has it. Null: the host names no files for it, or has none yet.
+std::shared_ptr<const net::TlsIdentity> gateway_identity(const std::string& gateway, const model::Ingress& declared, const std::string& name, const ProxyFeedInput& input) {
+  for (const auto& [known_as, files] : declared.certificates)
+    if (!name.empty() && model::same_name(known_as, name)) return identity_of(files, input);
+  if (declared.tls != model::IngressTls{}) return identity_of(declared.tls, input);
+  if (!name.empty() || input.identities == nullptr) return nullptr;
+  const auto own = input.identities->services.find(gateway);
+  return own == input.identities->services.end() ? nullptr : own->second;
+}
+
+std::optional<ServiceBind> bind_of(const std::string& gateway, const model::Ingress& declared, const model::GatewayPort& port, const ProxyFeedInput& input) {
+  const auto ip = net::IpAddress::parse(declared.gateway);
+  auto ingress = ingress_of(declared);
+  if (!ip.ok() || !ingress) return std::nullopt;
+  ingress->by_entry = true;
+  for (const auto& [host, name] : port.certificates) ingress->certificates.push_back({host, gateway_identity(gateway, declared, name, input)});
+  return ServiceBind{net::Endpoint(*ip, port.port), gateway, Route{port.leads_to, {}, port.chain ? model::Protocol::Http : model::Protocol::Tcp},
+                     std::make_shared<const proxy::Ingress>(std::move(*ingress))};
+}
+
+bool same_parts(const proxy::ProxySnapshot& a, const proxy::ProxySnapshot& b) {
+  return a.datacenter == b.datacenter && a.trust_domain == b.trust_domain && a.node_id == b.node_id && a.node_name == b.node_name &&
+         a.routes == b.routes && a.endpoints == b.endpoints && a.chains == b.chains && a.request_limits == b.request_limits && a.cluster_limits == b.cluster_limits && a.authorizers == b.authorizers && a.upstreams == b.upstreams &&
+         a.instances == b.instances && a.binds == b.binds && a.processes == b.processes && a.rules == b.rules && a.node_names == b.node_names &&
+         a.removed == b.removed && a.revoked == b.revoked && a.identities == b.identities && a.tokens == b.tokens && a.tracing == b.tracing &&
+         a.registered == b.registered;
+}
+
+}  // namespace
+
+std::optional<net::IpAddress> dial_ip(const std::string& declared) {
+  if (declared.empty() || model::same_name(declared, "localhost")) return net::IpAddress::loopback();
+  const auto ip = net::IpAddress::parse(declared);
+  return ip.ok() ? std::optional(*ip) : std::nullopt;
+}
+
+std::optional<TlsFileNames> files_of(const model::IngressTls& tls) {
+  return tls == model::IngressTls{} ? std::nullopt : std::optional(TlsFileNames{tls.certificate, tls.key});
+}
+
+std::optional<TlsFileNames> files_of(const model::ServiceTls& tls) {
+  if (tls == model::ServiceTls{}) return std::nullopt;
+  return TlsFileNames{tls.ca.empty() ? std::string(kSystemRoots) : tls.ca, {}};
+}
+
+proxy::ProxySnapshotPtr ProxyFeed::update(const ProxyFeedInput& input) {
+  if (input.catalog.index() < marks_.catalog) *this = ProxyFeed{};  // another catalog: nothing can be compared
+  proxy::ProxySnapshot next = last_ ? *last_ : proxy::ProxySnapshot{};
+  next.datacenter = input.datacenter;
+  next.trust_domain = input.trust_domain;
+  next.node_id = input.local.node().id;
+  next.node_name = input.local.node().name;
+  take_routes(input, next);
+  take_chains(input, next);
+  take_endpoints(input, next);
+  take_rules(input, next);
+  take_node_names(input, next);
+  take_removed(input, next);
+  take_revoked(input, next);
+  take_local(input, next);
+  if (input.processes != nullptr) next.processes = input.processes;
+  if (input.identities != nullptr) next.identities = input.identities;
+  if (input.tokens != nullptr) next.tokens = input.tokens;
+  if (input.registered != nullptr) next.registered = input.registered;
+  next.tracing = input.tracing;
+  marks_.catalog = input.catalog.index();
+  if (last_ == nullptr || !same_parts(*last_, next)) last_ = std::make_shared<const proxy::ProxySnapshot>(std::move(next));
+  return last_;
+}
+
+void ProxyFeed::take_routes(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
+  const std::uint64_t index = input.catalog.mesh_names_index();
+  if (last_ != nullptr && marks_.names == index) return;
+  marks_.names = index;
+  RouteTable routes;
+  for (const model::Name* name : input.catalog.mesh_names()) {
+    const auto ip = net::IpAddress::parse(name->address);
+    if (!ip.ok()) continue;
+    for (const model::NamePort& port : name->ports)
+      routes.insert_or_assign(net::Address{*ip, port.mesh_port},
+                              Route{model::fold_name(name->service), port.name, port.protocol});
+  }
+  assign(next.routes, std::move(routes));
+}
+
+// Before take_local(), which moves the mark.
+bool ProxyFeed::take_gateways(const ProxyFeedInput& input) {
+  if (marks_.local == input.local.revision()) return false;
+  decltype(gateways_) now;
+  for (const auto& [id, service] : input.local.services())
+    for (const model::Ingress& one : service.instance.ingress)
+      if (!one.gateway.empty()) now[model::fold_name(service.instance.name)];
+  if (std::equal(now.begin(), now.end(), gateways_.begin(), gateways_.end(), [](const auto& a, const auto& b) { return a.first == b.first; })) return false;
+  gateways_ = std::move(now);
+  return true;
+}
+
+void ProxyFeed::take_chains(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
+  const std::uint64_t index = input.catalog.config_index();
+  const bool other_gateways = take_gateways(input);
+  if (last_ != nullptr && marks_.config == index && !other_gateways) return;
+  marks_.config = index;
+  marks_.local = Marks().local;  // protocols and ports may be others
+  proxy::ChainTable chains;
+  for (auto& [gateway, ports] : gateways_) {
+    ports = model::gateway_ports(input.catalog, gateway);
+    for (const model::GatewayPort& port : ports)
+      if (port.chain) chains.emplace(port.leads_to, port.chain);
+  }
+  for (const model::ConfigEntry* entry : input.catalog.config_entries()) {
+    const std::string service = model::fold_name(entry->name);
+    if (chains.contains(service)) continue;
+    auto chain = model::RouteChain::compile(input.catalog, service);
+    if (chain.ok() && *chain) chains.emplace(service, std::move(*chain));  // the servers have checked it
+  }
+  next.chains = std::make_shared<const proxy::ChainTable>(std::move(chains));
+  proxy::RequestLimitTable limits;
+  proxy::RequestLimitTable together;
+  proxy::AuthorizerTable authorizers;
+  for (const model::ConfigEntry* entry : input.catalog.config_entries(model::ConfigKind::ServiceDefaults)) {
+    const model::RateLimits& both = entry->rate_limits;
+    if (both.instance_level != model::RateLimitLevel{}) limits.emplace(model::fold_name(entry->name), both.instance_level);
+    if (both.cluster_level != model::RateLimitLevel{}) together.emplace(model::fold_name(entry->name), both.cluster_level);
+    if (const model::ExtAuthz* authz = ext_authz_of(*entry)) authorizers.emplace(model::fold_name(entry->name), std::make_shared<const model::ExtAuthz>(*authz));
+  }
+  assign(next.request_limits, std::move(limits));
+  assign(next.cluster_limits, std::move(together));
+  if (!authorizers.empty() || !next.authorizers->empty()) next.authorizers = std::make_shared<const proxy::AuthorizerTable>(std::move(authorizers));
+  proxy::UpstreamTable upstreams;
+  for (const model::ConfigEntry* entry : input.catalog.config_entries())
+    if (entry->upstream_config != model::UpstreamConfig{})
+      upstreams.emplace(model::fold_name(entry->name), std::make_shared<const model::UpstreamConfig>(entry->upstream_config));
+  if (!upstreams.empty() || !next.upstreams->empty()) next.upstreams = std::make_shared<const proxy::UpstreamTable>(std::move(upstreams));
+}
+
+void ProxyFeed::take_endpoints(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
+  if (last_ != nullptr && marks_.catalog_hash == input.catalog.hash()) return;  // heartbeats bring views, too
+  marks_.catalog_hash = input.catalog.hash();
+  EndpointTable table;
+  std::unordered_map<std::string, ServiceMark> marks;
+  bool changed = false;
+  for (const model::Name* name : input.catalog.mesh_names()) {
+    const std::string service = model::fold_name(name->service);
+    const model::ConfigEntry* resolver = input.catalog.config_entry(model::ConfigKind::ServiceResolver, service);
+    const model::Protocol by_default = model::default_protocol(input.catalog, service);
+    const ServiceMark mark{input.catalog.service_health_index(service), resolver == nullptr ? 0 : resolver->modify_index, by_default};
+    const auto known = service_marks_.find(service);
+    marks[service] = mark;
+    const std::map<std::string, model::ServiceSubset> subsets = resolver == nullptr ? std::map<std::string, model::ServiceSubset>() : resolver->subsets;
+    if (known != service_marks_.end() && known->second == mark) {
+      table[service] = next.endpoints->at(service);
+      for (const auto& [subset, what] : subsets) table[model::RouteTarget{service, subset}.text()] = next.endpoints->at(model::RouteTarget{service, subset}.text());
+      continue;
+    }
+    changed = true;
+    Instances instances(input.catalog, service);
+    const auto http = http_of(instances.all());
+    const auto make = [&](const std::vector<model::InstanceView>& those, const std::string& subset) {
+      table[model::RouteTarget{service, subset}.text()] = endpoints_of(service, those, http, by_default, is_panic(those, resolver, subset), input.local.node());
+    };
+    make(instances.all(), {});
+    for (const auto& [subset, what] : subsets) make(instances.in(what), subset);
+  }
+  if (!changed && marks.size() == service_marks_.size()) return;
+  service_marks_ = std::move(marks);
+  next.endpoints = std::make_shared<const EndpointTable>(std::move(table));
+}
+
+void ProxyFeed::take_rules(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
+  const std::uint64_t intentions = input.catalog.intentions_index();
+  const std::uint64_t cluster = input.catalog.cluster_index();
+  const std::uint64_t grants = input.catalog.grants_index();
+  const bool same = marks_.intentions == intentions && marks_.grants == grants && marks_.cluster == cluster;
+  if (last_ != nullptr && same && input.time < next.rules->until()) return;
+  marks_.intentions = intentions;
+  marks_.grants = grants;
+  marks_.cluster = cluster;
+  next.rules = std::make_shared<const model::IntentionRules>(model::rules_at(input.catalog, input.time));
+}
+
+void ProxyFeed::take_node_names(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
+  const std::uint64_t index = input.catalog.nodes_index();
+  if (last_ != nullptr && marks_.nodes == index) return;
+  marks_.nodes = index;
+  NodeNames names;
+  for (const model::Node* node : input.catalog.nodes()) names.emplace(node->id.text(), node->name);
+  assign(next.node_names, std::move(names));
+}
+
+void ProxyFeed::take_removed(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
+  const std::uint64_t index = input.catalog.removals_index();
+  if (last_ != nullptr && marks_.removals == index) return;
+  marks_.removals = index;
+  proxy::RemovedNodes removed;
+  for (const model::Removal* row : input.catalog.removals()) removed.insert(row->node_id.text());
+  assign(next.removed, std::move(removed));
+}
+
+void ProxyFeed::take_revoked(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
+  const std::uint64_t index = input.catalog.revocations_index();
+  if (last_ != nullptr && marks_.revocations == index) return;
+  marks_.revocations = index;
+  proxy::RevokedCertificates revoked;
+  input.catalog.revocations().each({}, [&revoked](const Bytes& serial, const model::Revocation& row) {
+    revoked.serials.insert(serial);
+    revoked.node_ids.insert(row.node_id.text());
+  });
+  assign(next.revoked, std::move(revoked));
+}
+
+void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
+  if (last_ != nullptr && marks_.local == input.local.revision() && names_ == input.names && files_ == input.files &&
+      accounts_ == input.accounts && (gateways_.empty() || identities_ == input.identities))
+    return;
+  marks_.local = input.local.revision();
+  names_ = input.names;
+  files_ = input.files;
+  accounts_ = input.accounts;
+  identities_ = input.identities;
+  proxy::LocalInstances instances;
+  std::vector<ServiceBind> binds;
+  for (const auto& [id, service] : input.local.services()) {
+    instances.emplace(id, instance_of(service.instance, input));
+    for (const model::Upstream& upstream : service.instance.upstreams)
+      if (auto bind = bind_of(service.instance, upstream, input)) binds.push_back(std::move(*bind));
+    for (const model::Ingress& one : service.instance.ingress) {
+      if (one.gateway.empty()) {
+        if (auto bind = bind_of(service.instance, one, input)) binds.push_back(std::move(*bind));
+        continue;
+      }
+      const std::string gateway = model::fold_name(service.instance.name);
+      for (const model::GatewayPort& port : gateways_.at(gateway))
+        if (auto bind = bind_of(gateway, one, port, input)) binds.push_back(std::move(*bind));
+    }
+  }
+  assign(next.instances, std::move(instances));
+  assign(next.binds, std::move(binds));
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,142 @@
+#include "agent/proxy_config/tls_files.h"
+
+#include <utility>
+
+#include "base/clock.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
+#include "base/text/time_text.h"
+#include "net/crypto/crypto.h"
+#include "net/tls/identity.h"
+#include "net/tls/system_roots.h"
+
+namespace mesh::agent {
+
+namespace {
+
+constexpr ByteCount kFileBytesMax{net::kOutsidePemBytesMax};
+
+}  // namespace
+
+// What the disk thread is asked and answers.
+struct TlsFiles::Look {
+  std::set<TlsFileNames> wanted;
+  std::shared_ptr<const OutsideTls> before;
+  OutsideTls now{};
+  std::map<TlsFileNames, std::string> faults{};
+
+  void go() {
+    for (const TlsFileNames& names : wanted) {
+      const auto known = before->find(names);
+      const TlsFileContent* const old = known == before->end() ? nullptr : &known->second;
+      const auto read = names.key.empty() ? roots(names, old) : identity(names, old);
+      if (read.ok()) now[names] = *read;
+      else if (old != nullptr) now[names] = *old;
+      if (!read.ok()) faults[names] = read.error().message;
+      else if (read->identity != nullptr && read->identity->leaf().not_after <= wall_now())
+        faults[names] = fmt::format("the certificate in {} has expired on {}", names.certificate, format_time(read->identity->leaf().not_after));
+    }
+  }
+
+  static Result<TlsFileContent> identity(const TlsFileNames& names, const TlsFileContent* before) {
+    MESH_TRY(chain, read_file(names.certificate, kFileBytesMax));
+    MESH_TRY(key, read_file(names.key, kFileBytesMax));
+    Bytes hash = net::sha256(chain + net::sha256(key));
+    if (before != nullptr && before->hash == hash) {
+      net::wipe(key);
+      return *before;
+    }
+    auto made = net::TlsIdentity::from_pem(chain, key, net::TlsWorld::Outside).context("while reading {} and {}", names.certificate, names.key);
+    net::wipe(key);
+    if (!made.ok()) return made.error();
+    return TlsFileContent{std::move(hash), std::move(*made), nullptr};
+  }
+
+  static Result<TlsFileContent> roots(const TlsFileNames& names, const TlsFileContent* before) {
+    MESH_TRY(text, names.certificate == kSystemRoots ? net::read_system_roots().context("without a file in tls.ca") : read_file(names.certificate, kFileBytesMax));
+    Bytes hash = net::sha256(text);
+    if (before != nullptr && before->hash == hash) return *before;
+    MESH_TRY(made, net::TrustBundle::from_pem({text}, net::TlsWorld::Outside).context("while reading {}", names.certificate));
+    return TlsFileContent{std::move(hash), nullptr, std::move(made)};
+  }
+};
+
+Result<TlsFileContent> TlsFiles::read(const TlsFileNames& names) {
+  return names.key.empty() ? Look::roots(names, nullptr) : Look::identity(names, nullptr);
+}
+
+TlsFiles::TlsFiles(net::Loop& loop, net::BlockingWorker& disk, MetricRegistry& metrics, UniqueFunction<void()> on_change)
+    : disk_(disk),
+      on_change_(std::move(on_change)),
+      unusable_(metrics.gauge({.name = "meshd_proxy_tls_files_unusable",
+                               .help = "Certificates, keys and roots of the configuration that cannot be used or have expired."})),
+      expires_at_(metrics.gauges({.name = "meshd_proxy_tls_file_expires_seconds",
+                                  .help = "Unix time at which the certificate of an ingress expires, by file.",
+                                  .labels = {"file"}})),
+      again_(loop, [this] { look(); }) {}
+
+void TlsFiles::update(const LocalState& local, bool system_roots) {
+  const bool same = std::exchange(system_roots_, system_roots) == system_roots;
+  if (std::exchange(revision_, local.revision()) == local.revision() && same) return;
+  std::set<TlsFileNames> wanted;
+  if (system_roots) wanted.insert({std::string(kSystemRoots), {}});
+  for (const auto& [id, service] : local.services()) {
+    for (const model::Ingress& ingress : service.instance.ingress) {
+      if (const auto names = files_of(ingress.tls)) wanted.insert(*names);
+      for (const auto& [name, files] : ingress.certificates) wanted.insert(*files_of(files));
+    }
+    if (const auto names = files_of(service.instance.tls)) wanted.insert(*names);
+  }
+  if (wanted.empty() && wanted_.empty()) return;
+  wanted_ = std::move(wanted);
+  look();
+}
+
+void TlsFiles::look() {
+  if (looking_) return again_.start_after(seconds(1));
+  looking_ = true;
+  disk_.run([look = Look{wanted_, contents_}]() mutable {
+    look.go();
+    return std::move(look);
+  },
+            [this, alive = std::weak_ptr(alive_)](Look look) {
+              if (!alive.expired()) looked(std::move(look));
+            });
+}
+
+void TlsFiles::looked(Look look) {
+  looking_ = false;
+  if (!wanted_.empty()) again_.start_after(kTlsFilesInterval);
+  for (const auto& [names, fault] : look.faults)
+    if (const auto told = faults_.find(names); told == faults_.end() || told->second != fault)
+      LOG_WARN("a file for TLS is no good", {"why", fault}, {"meanwhile", look.now.contains(names) ? "what was read last stays in use" : "nobody gets through"});
+  for (const auto& [names, fault] : faults_)
+    if (!look.faults.contains(names) && look.now.contains(names)) LOG_INFO("a file for TLS is good now", {"file", names.certificate});
+  faults_ = std::move(look.faults);
+  unusable_.set(static_cast<double>(faults_.size()));
+  const bool first = !std::exchange(looked_, true);
+  const bool changed = look.now != *contents_;
+  if (changed) contents_ = std::make_shared<const OutsideTls>(std::move(look.now));
+  note_ends();
+  if (changed || first) on_change_();
+}
+
+// The warning comes once for each certificate, when its time has come.
+void TlsFiles::note_ends() {
+  std::map<std::string, WallTime> now;
+  for (const auto& [names, content] : *contents_)
+    if (content.identity != nullptr) now[names.certificate] = content.identity->leaf().not_after;
+  for (const auto& [file, end] : now) {
+    const auto before = ends_.find(file);
+    if (before == ends_.end() || before->second != end) expires_at_.with({file}).set(static_cast<double>(to_millis(end.time_since_epoch())) / 1000);
+    const Duration left = end - wall_now();
+    if (left <= Duration{} || left > kTlsFileExpiryWarning || !warned_.insert({file, end}).second) continue;
+    LOG_WARN("the certificate of an ingress ends soon", {"file", file}, {"at", format_time(end)}, {"try", "put a new one there: it is read by itself"});
+  }
+  for (const auto& [file, end] : ends_)
+    if (!now.contains(file)) expires_at_.remove({file});
+  std::erase_if(warned_, [&now](const auto& one) { return !now.contains(one.first); });
+  ends_ = std::move(now);
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,67 @@
+// TlsFiles: what the operator's own files for TLS with others hold: certificate and key of an `ingress`, the roots by which a service
+// outside the mesh is believed. Looked at when the services change (SIGHUP) and every kTlsFilesInterval.
+//
+// A file that cannot be used is told in the log, once; what it held before stays in use. So is a certificate that ends within
+// kTlsFileExpiryWarning. Agent loop; files are read on a thread that may block.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "agent/state/local_state.h"
+#include "agent/proxy_config/proxy_feed.h"
+#include "base/bytes.h"
+#include "base/function.h"
+#include "base/telemetry/metrics.h"
+#include "net/loop/blocking_worker.h"
+#include "net/loop/timer.h"
+
+namespace mesh::agent {
+
+inline constexpr Duration kTlsFilesInterval = seconds(10);
+inline constexpr Duration kTlsFileExpiryWarning = hours(14 * 24);
+
+class TlsFiles {
+ public:
+  // on_change: after contents() has changed; never from inside update(). disk outlives this.
+  TlsFiles(net::Loop& loop, net::BlockingWorker& disk, MetricRegistry& metrics, UniqueFunction<void()> on_change);
+  TlsFiles(const TlsFiles&) = delete;
+  TlsFiles& operator=(const TlsFiles&) = delete;
+
+  // Reads and validates the files. Blocking; any thread.
+  [[nodiscard]] static Result<TlsFileContent> read(const TlsFileNames& names);
+
+  // The services may have changed. system_roots: somebody else needs those that the host believes, too.
+  void update(const LocalState& local, bool system_roots = false);
+  // Never null.
+  [[nodiscard]] const std::shared_ptr<const OutsideTls>& contents() const { return contents_; }
+  // The first look is under way: on_change follows.
+  [[nodiscard]] bool first_look() const { return !looked_ && !wanted_.empty(); }
+
+ private:
+  struct Look;
+  void look();
+  void looked(Look look);
+  void note_ends();
+
+  net::BlockingWorker& disk_;
+  UniqueFunction<void()> on_change_;
+  Gauge unusable_;
+  GaugeFamily expires_at_;
+  std::uint64_t revision_ = ~std::uint64_t{0};
+  bool system_roots_ = false;
+  std::set<TlsFileNames> wanted_;
+  std::shared_ptr<const OutsideTls> contents_ = std::make_shared<const OutsideTls>();
+  std::map<TlsFileNames, std::string> faults_;  // told
+  std::map<std::string, WallTime> ends_;        // of certificates, by file, as the metric has them
+  std::set<std::pair<std::string, WallTime>> warned_;
+  bool looking_ = false;
+  bool looked_ = false;
+  net::Timer again_;
+  std::shared_ptr<char> alive_ = std::make_shared<char>();
+};
+
+}  // namespace mesh::agent

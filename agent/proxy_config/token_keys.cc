@@ -1,0 +1,260 @@
+#include "agent/proxy_config/token_keys.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/text/base64.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
+#include "net/loop/loop.h"
+
+namespace mesh::agent {
+
+namespace {
+
+const model::RemoteKeySet* remote_of(const model::ConfigEntry& entry) {
+  return entry.json_web_key_set && entry.json_web_key_set->remote ? &*entry.json_web_key_set->remote : nullptr;
+}
+const model::LocalKeySet* local_of(const model::ConfigEntry& entry) {
+  return entry.json_web_key_set && entry.json_web_key_set->local ? &*entry.json_web_key_set->local : nullptr;
+}
+
+// A URL, a path or the keys in base64, of which none looks like another.
+std::string_view place_of_keys(const model::ConfigEntry& entry) {
+  if (const model::RemoteKeySet* remote = remote_of(entry)) return remote->uri;
+  const model::LocalKeySet* local = local_of(entry);
+  return local == nullptr ? std::string_view() : local->filename.empty() ? local->jwks : local->filename;
+}
+
+// Older servers have let longer ones through.
+Duration or_default(Duration declared, Duration otherwise) { return std::min(declared == Duration{} ? otherwise : declared, model::kKeySetPauseMax); }
+
+// How long what has come is good for.
+Duration keep_for(const model::ConfigEntry& entry) {
+  const model::RemoteKeySet* remote = remote_of(entry);
+  return remote == nullptr ? kKeyFileInterval : or_default(remote->cache_duration, model::kKeySetCacheDefault);
+}
+
+Duration first_pause(const model::ConfigEntry& entry) {
+  const model::RemoteKeySet* remote = remote_of(entry);
+  return remote == nullptr ? kKeyFileInterval : or_default(remote->retry_policy.retry_policy_back_off.base_interval, model::kKeySetBackOffDefault);
+}
+
+Duration last_pause(const model::ConfigEntry& entry) {
+  const model::RemoteKeySet* remote = remote_of(entry);
+  const Duration declared = remote == nullptr ? kKeyFileInterval : remote->retry_policy.retry_policy_back_off.max_interval;
+  return or_default(declared, 10 * first_pause(entry));
+}
+
+}  // namespace
+
+std::set<std::string> wanted_providers(const model::Catalog& catalog, const LocalState& local) {
+  std::set<std::string> services{std::string(model::kAnyService)}, out;
+  for (const auto& [id, service] : local.services()) services.insert(model::fold_name(service.instance.name));
+  const auto add = [&out](const std::optional<model::JwtRequirement>& requirement) {
+    if (!requirement) return;
+    for (const model::JwtAccepted& one : requirement->providers) out.insert(model::fold_name(one.name));
+  };
+  for (const model::Intention* intention : catalog.intentions()) {
+    if (!services.contains(model::fold_name(intention->destination))) continue;
+    add(intention->jwt);
+    for (const model::Permission& permission : intention->permissions) add(permission.jwt);
+  }
+  return out;
+}
+
+TokenKeys::TokenKeys(net::Loop& loop, net::HandshakePool& pool, net::BlockingWorker& disk, MetricRegistry& metrics, Rng rng, UniqueFunction<void()> on_change)
+    : loop_(loop),
+      pool_(pool),
+      disk_(disk),
+      rng_(std::move(rng)),
+      on_change_(std::move(on_change)),
+      fetches_(metrics.counters({.name = "meshd_token_key_fetches_total",
+                                 .help = "Key sets of jwt-providers that were fetched or read from a file, and what came of it.",
+                                 .labels = {"provider", "result"}})),
+      timer_(loop, [this] { work(); }),
+      patience_(loop, [this] { end_wait(); }) {}
+
+bool TokenKeys::needs_roots() const {
+  return std::any_of(sources_.begin(), sources_.end(), [](const auto& one) {
+    const model::RemoteKeySet* remote = remote_of(*one.second.declared);
+    return remote != nullptr && remote->uri.starts_with("https:") && one.second.next != kNever;
+  });
+}
+
+std::vector<TokenKeys::Fault> TokenKeys::faults() const {
+  std::vector<Fault> out;
+  for (const auto& [name, source] : sources_)
+    if (!source.fault.empty()) out.push_back({source.declared->name, source.fault, !source.text.empty()});
+  return out;
+}
+
+void TokenKeys::update(const model::Catalog& catalog, const LocalState& local, const std::shared_ptr<const OutsideTls>& files) {
+  use_files(files);
+  const bool same = config_ == catalog.config_index() && intentions_ == catalog.intentions_index() && services_ == local.revision();
+  if (same) return;
+  config_ = catalog.config_index();
+  intentions_ = catalog.intentions_index();
+  services_ = local.revision();
+  const auto entries = catalog.config_entries(model::ConfigKind::JwtProvider);
+  if (entries.empty() && sources_.empty()) return;
+  const std::set<std::string> wanted = wanted_providers(catalog, local);
+  std::set<std::string> present;
+  for (const model::ConfigEntry* entry : entries) {
+    const std::string name = model::fold_name(entry->name);
+    present.insert(name);
+    declare(name, sources_[name], catalog.share_config_entry(model::ConfigKind::JwtProvider, name), wanted.contains(name));
+  }
+  changed_ |= std::erase_if(sources_, [&present](const auto& one) { return !present.contains(one.first); }) != 0;
+  if (changed_) rebuild();
+  if (!std::exchange(waited_, true)) {
+    waiting_ = std::any_of(sources_.begin(), sources_.end(), [](const auto& one) { return one.second.next != kNever; });
+    if (waiting_) patience_.start_after(kFirstKeysTimeMax);
+  }
+  schedule();
+}
+
+void TokenKeys::use_files(const std::shared_ptr<const OutsideTls>& files) {
+  const auto found = files->find(TlsFileNames{std::string(kSystemRoots), {}});
+  const auto roots = found == files->end() ? nullptr : found->second.roots;
+  if (std::exchange(roots_, roots) == roots || roots == nullptr) return;
+  for (auto& [name, source] : sources_)
+    if (source.waited_for_roots && !source.tried && source.busy == 0) source.next = std::min(source.next, loop_.now());
+  schedule();
+}
+
+void TokenKeys::declare(const std::string& name, Source& source, const std::shared_ptr<const model::ConfigEntry>& entry, bool wanted) {
+  if (source.declared != entry) {
+    const bool same_keys = source.declared != nullptr && place_of_keys(*source.declared) == place_of_keys(*entry);
+    if (!same_keys) source = Source{};
+    else if (source.busy == 0 && source.declared->json_web_key_set != entry->json_web_key_set) source.next = kNever;  // now, and then as it says
+    source.declared = entry;
+    // Their text was good before.
+    if (auto made = proxy::make_token_provider(entry, source.text); made.ok()) source.provider = std::move(*made);
+    changed_ = true;
+    const model::LocalKeySet* local = local_of(*entry);
+    if (!same_keys && local != nullptr && !local->jwks.empty()) take(name, source, base64_decode(local->jwks));
+  }
+  const model::LocalKeySet* local = local_of(*entry);
+  const bool comes = remote_of(*entry) != nullptr || (local != nullptr && !local->filename.empty());
+  if (!comes || !wanted) {
+    source.next = kNever;
+    source.fetch.reset();
+    source.busy = 0;
+  } else if (source.next == kNever && source.busy == 0) {
+    source.pause = first_pause(*entry);
+    source.next = loop_.now();
+  }
+}
+
+void TokenKeys::schedule() {
+  MonoTime next = kNever;
+  for (const auto& [name, source] : sources_)
+    if (source.busy == 0) next = std::min(next, source.next);
+  timer_.start_at(under_way() < kKeyFetchesMax ? next : kNever);
+}
+
+void TokenKeys::work() {
+  for (auto& [name, source] : sources_)
+    if (source.busy == 0 && source.next <= loop_.now() && under_way() < kKeyFetchesMax) begin(name, source);
+  schedule();
+}
+
+std::size_t TokenKeys::under_way() const {
+  return static_cast<std::size_t>(std::count_if(sources_.begin(), sources_.end(), [](const auto& one) { return one.second.busy != 0; }));
+}
+
+void TokenKeys::begin(const std::string& name, Source& source) {
+  const std::uint64_t number = source.busy = ++tries_;
+  const model::RemoteKeySet* remote = remote_of(*source.declared);
+  if (remote == nullptr) {
+    disk_.run([path = local_of(*source.declared)->filename] { return read_file(path, ByteCount(kJwksBytesMax)); },
+              [this, name, number, alive = std::weak_ptr(alive_)](Result<Bytes> text) {
+                if (!alive.expired()) got(name, number, std::move(text));
+              });
+    return;
+  }
+  auto url = net::HttpUrl::parse(remote->uri, net::HttpUrl::Schemes::HttpAndHttps);
+  if (url.ok()) return fetch(name, source, std::move(*url));
+  loop_.defer([this, name, number, why = url.error(), alive = std::weak_ptr(alive_)] {
+    if (!alive.expired()) got(name, number, why);
+  });
+}
+
+void TokenKeys::fetch(const std::string& name, Source& source, net::HttpUrl url) {
+  if (url.tls && roots_ == nullptr && !std::exchange(source.waited_for_roots, true)) {  // they are being read
+    source.busy = 0;
+    source.next = loop_.now() + kFirstKeysTimeMax / 2;
+    return;
+  }
+  const std::uint32_t timeout_ms = remote_of(*source.declared)->request_timeout_ms;
+  const MonoTime deadline = loop_.now() + (timeout_ms == 0 ? model::kKeySetTimeDefault : Duration(milliseconds(timeout_ms)));
+  net::DocumentFetchOptions options{.url = std::move(url), .roots = roots_, .deadline = deadline, .bytes_max = kJwksBytesMax};
+  source.fetch = std::make_unique<net::DocumentFetch>(loop_, pool_, std::move(options), [this, name, number = source.busy](Result<std::string> text) { got(name, number, std::move(text)); });
+}
+
+void TokenKeys::got(const std::string& name, std::uint64_t number, Result<std::string> text) {
+  const auto found = sources_.find(name);
+  if (found == sources_.end() || found->second.busy != number) return;  // it is not wanted any more
+  Source& source = found->second;
+  source.busy = 0;
+  if (source.fetch) loop_.destroy_later(std::move(source.fetch));
+  take(name, source, std::move(text));
+  fetches_.with({source.declared->name, source.fault.empty() ? "good" : "failed"}).add();
+  // Not all hosts at once.
+  const Duration after = source.fault.empty() ? keep_for(*source.declared) : std::exchange(source.pause, std::min(2 * source.pause, last_pause(*source.declared)));
+  if (source.fault.empty()) source.pause = first_pause(*source.declared);
+  source.next = loop_.now() + rng_.between(after * 9 / 10, after);
+  const bool changed = changed_;
+  if (changed) rebuild();
+  schedule();
+  const bool all_tried = std::all_of(sources_.begin(), sources_.end(), [](const auto& one) { return one.second.next == kNever || one.second.tried; });
+  if (waiting_ && all_tried) end_wait();
+  else if (changed && !waiting_) on_change_();
+}
+
+// What cannot be used leaves in force what was there.
+void TokenKeys::take(const std::string& name, Source& source, Result<std::string> text) {
+  source.tried = true;
+  std::string fault;
+  if (!text.ok()) {
+    fault = text.error().message;
+  } else if (*text != source.text) {
+    auto made = text->empty() ? Result<std::shared_ptr<const proxy::TokenProvider>>(error(Code::Invalid, "it is empty")) : proxy::make_token_provider(source.declared, *text);
+    if (made.ok()) {
+      source.text = std::move(*text);
+      source.provider = std::move(*made);
+      changed_ = true;
+      if (!source.provider->faults.empty() || source.provider->keys.size() == 0)
+        LOG_WARN("keys of a jwt-provider are left out", {"provider", name}, {"why", fmt::format("{}", fmt::join(source.provider->faults, "; "))}, {"left", source.provider->keys.size()});
+    } else {
+      fault = made.error().message;
+    }
+  }
+  const std::string before = std::exchange(source.fault, std::move(fault));
+  if (!source.fault.empty() && source.fault != before)
+    LOG_WARN("the keys of a jwt-provider cannot be had", {"provider", name}, {"why", source.fault}, {"meanwhile", source.text.empty() ? "requests that need its tokens are refused" : "older ones stay in use"});
+  else if (source.fault.empty() && !before.empty())
+    LOG_INFO("the keys of a jwt-provider are there", {"provider", name});
+}
+
+void TokenKeys::end_wait() {
+  patience_.stop();
+  if (std::exchange(waiting_, false)) on_change_();
+}
+
+void TokenKeys::rebuild() {
+  changed_ = false;
+  auto next = std::make_shared<proxy::TokenProviders>();
+  for (const auto& [name, source] : sources_) {
+    next->by_name.emplace(name, source.provider);
+    if (source.declared->forwarding) next->payload_headers.push_back(source.declared->forwarding->header_name);
+    for (const model::JwtLocation& location : source.provider->locations)
+      if (location.header) next->token_headers.push_back(location.header->name);
+  }
+  providers_ = std::move(next);
+}
+
+}  // namespace mesh::agent

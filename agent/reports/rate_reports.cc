@@ -1,0 +1,47 @@
+#include "agent/reports/rate_reports.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/telemetry/log.h"
+#include "model/rpc/protocol.h"
+
+namespace mesh::agent {
+
+namespace {
+
+constexpr Duration kAnswerWithin = milliseconds(900);  // before the next report, which ends the call
+
+}  // namespace
+
+RateReports::RateReports(net::Loop& loop, net::RpcChannel& servers, proxy::ClusterRates& rates, MetricRegistry& metrics)
+    : loop_(loop), servers_(servers), rates_(rates),
+      unanswered_(metrics.counter({"meshd_rate_reports_unanswered_total", "Seconds in which no leader gave this host its parts of cluster-wide rate limits: after some, each instance has an equal one."})),
+      timer_(loop, [this] { report(); }) {}
+
+void RateReports::update(const model::Catalog& catalog) {
+  if (std::exchange(seen_, catalog.config_index()) == catalog.config_index()) return;
+  const auto defaults = catalog.config_entries(model::ConfigKind::ServiceDefaults);
+  const bool any = std::any_of(defaults.begin(), defaults.end(),
+                               [](const model::ConfigEntry* one) { return one->rate_limits.cluster_level != model::RateLimitLevel{}; });
+  if (!any) timer_.stop();
+  else if (timer_.deadline() == kNever) timer_.start_after(model::kRateReportEvery);
+}
+
+void RateReports::report() {
+  timer_.start_after(model::kRateReportEvery);
+  model::RateReport report = rates_.report(loop_.now());
+  if (report.needs.empty()) return;
+  const Bytes body = encode(report);
+  call_ = servers_.call({model::kRateReportPath}, body, loop_.now() + kAnswerWithin,
+                        [this, asked = std::move(report)](const Result<Bytes>& answer) { answered(asked, answer); });
+}
+
+void RateReports::answered(const model::RateReport& asked, const Result<Bytes>& answer) {
+  const auto grants = answer.ok() ? decode<model::RateGrants>(*answer) : Result<model::RateGrants>(answer.error());
+  if (grants.ok()) return rates_.granted(asked, *grants, loop_.now());
+  unanswered_.add();
+  LOG_DEBUG("no parts of cluster-wide rate limits from the leader", {"why", grants.error()});
+}
+
+}  // namespace mesh::agent

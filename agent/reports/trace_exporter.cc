@@ -1,0 +1,140 @@
+#include "agent/reports/trace_exporter.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/telemetry/log.h"
+#include "net/loop/loop.h"
+
+namespace mesh::agent {
+
+namespace {
+
+constexpr std::size_t kRejectionTextMax = 256;
+
+CounterFamily dropped(MetricRegistry& metrics) {
+  return metrics.counters({.name = "meshd_spans_dropped_total",
+                           .help = "Spans of traces that were not delivered: full, too many waited; refused, the collector has not taken them.",
+                           .labels = {"reason"}});
+}
+
+Result<net::HttpUrl> collector_at(const std::string& to) {
+  MESH_TRY(url, net::HttpUrl::parse(to).context("traces.to"));
+  if (url.target.find('?') != std::string::npos) return error(Code::Invalid, "traces.to: {} has a query", to);
+  if (url.target.ends_with('/')) url.target.pop_back();
+  url.target += "/v1/traces";
+  return url;
+}
+
+}  // namespace
+
+TraceExporter::TraceExporter(net::Loop& loop, MetricRegistry& metrics, std::string node, Rng rng)
+    : loop_(loop),
+      node_(std::move(node)),
+      rng_(std::move(rng)),
+      delivered_(metrics.counter({.name = "meshd_spans_delivered_total", .help = "Spans of traces that the collector has taken."})),
+      refused_(dropped(metrics).with({"refused"})),
+      box_(std::make_shared<proxy::SpanBox>(dropped(metrics).with({"full"}))),
+      timer_(loop, [this] { work(); }),
+      ending_(loop, [this] { end(); }),
+      http_(loop) {}
+
+Status TraceExporter::configure(const std::string& to, double share) {
+  const auto share_ppm = static_cast<std::uint32_t>(share * 1e6);
+  if (to.empty()) {
+    tracing_ = nullptr;  // what has been recorded is still delivered, if the collector takes it at once
+    to_.clear();
+    return {};
+  }
+  if (to != to_) {
+    MESH_TRY(url, collector_at(to));
+    url_ = std::move(url);
+    to_ = to;
+    reach_.reset();
+    call_.reset();
+    timer_.start_after(kExportInterval);
+  }
+  if (tracing_ == nullptr || tracing_->share_ppm != share_ppm) tracing_ = std::make_shared<const proxy::Tracing>(proxy::Tracing{share_ppm, box_});
+  return {};
+}
+
+void TraceExporter::work() {
+  if (delivery_.empty()) {
+    std::vector<proxy::EndedSpan> spans;
+    box_->drain(spans);
+    delivery_.take(std::move(spans));
+  }
+  if (delivery_.empty()) {
+    if (on_finished_) return end();
+    if (tracing_ != nullptr) timer_.start_after(kExportInterval);
+    return;
+  }
+  reach_ = std::make_unique<net::Reach>(loop_, net::HostPort{url_->host, url_->port}, loop_.now() + kExportTimeMax,
+                                   [this](Result<net::Endpoint> reached) {
+                                     if (reached.ok()) send(std::move(*reached));
+                                     else take_outcome({}, reached.error().message);
+                                   });
+}
+
+void TraceExporter::send(net::Endpoint to) {
+  net::HttpRequest request;
+  request.method = net::HttpMethod::Post;
+  request.method_text = "POST";
+  request.target = url_->target;
+  request.headers.add("Content-Type", "application/x-protobuf");
+  request.headers.add("User-Agent", "meshd");
+  request.headers.add("b3", "0");  // where it goes through the mesh itself: no spans about spans
+  request.body = proxy::encode_export(delivery_.batch(), node_);
+  net::HttpCallOptions options{.to = std::move(to), .host = url_->host_header(), .deadline = loop_.now() + kExportTimeMax, .body_bytes_max = kExportAnswerBytesMax};
+  call_ = http_.send(std::move(request), std::move(options), [this](const Result<net::HttpResponse>& response) { answered(response); });
+}
+
+void TraceExporter::answered(const Result<net::HttpResponse>& response) {
+  if (!response.ok()) {
+    // An answer that is none is not asked for again.
+    const bool came = response.error().code == Code::Overloaded || response.error().code == Code::Corrupt;
+    return take_outcome({.status = came ? 500 : 0}, response.error().message);
+  }
+  const bool good = response->status >= 200 && response->status <= 299;
+  take_outcome({response->status, response->headers.get("retry-after").value_or(""), response->body},
+               good ? std::string() : fmt::format("it answers {} {}", response->status, net::reason_phrase(response->status)));
+}
+
+void TraceExporter::take_outcome(const SpanDelivery::Answer& answer, const std::string& fault) {
+  const auto [delivered, refused, why] = delivery_.answered(answer, loop_.now(), rng_);
+  delivered_.add(delivered);
+  refused_.add(refused);
+  note_fault(fault.empty() && refused != 0 ? fmt::format("it rejects {} of {} spans: {}", refused, delivered + refused, why.substr(0, kRejectionTextMax)) : fault);
+  const bool later = delivered + refused == 0;
+  if (later && on_finished_) return end();
+  if (later && tracing_ == nullptr) refused_.add(delivery_.drop());
+  const MonoTime next = delivery_.not_before();
+  timer_.start_at(delivery_.empty() && !on_finished_ ? std::max(next, loop_.now() + kExportInterval) : next);
+}
+
+void TraceExporter::note_fault(const std::string& fault) {
+  const bool before = !std::exchange(fault_, fault).empty();
+  if (before == !fault.empty()) return;
+  if (before) LOG_INFO("traces are delivered again", {"to", url_->host_header()});
+  else LOG_WARN("traces are not delivered", {"to", url_->host_header()}, {"why", fault});
+}
+
+void TraceExporter::finish(MonoTime deadline, UniqueFunction<void()> done) {
+  if (!url_) return loop_.defer(std::move(done));
+  on_finished_ = std::move(done);
+  ending_.start_at(deadline);
+  if (!delivery_.empty() && timer_.deadline() == kNever) return;  // under way
+  timer_.start_at(loop_.now());
+}
+
+void TraceExporter::end() {
+  timer_.stop();
+  ending_.stop();
+  reach_.reset();
+  call_.reset();
+  refused_.add(delivery_.drop());
+  if (on_finished_) std::exchange(on_finished_, {})();
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,247 @@
+#include "agent/rpc/server_client.h"
+
+#include <algorithm>
+#include <optional>
+
+#include "net/loop/loop.h"
+#include "net/loop/timer.h"
+
+namespace mesh::agent {
+namespace {
+
+// The outcome of an attempt with these is "not done, or done and recognised by its request id": try again.
+bool may_retry(Code code) { return code == Code::Unavailable || code == Code::Overloaded; }
+
+constexpr std::size_t kSharersOfKeyMax = 64;  // each has a copy of the value made, all in one turn of the loop
+
+template <class Response>
+ServerClient::Done<Bytes> decoding(ServerClient::Done<Response> done) {
+  return [done = std::move(done)](Result<Bytes> reply) mutable { reply.ok() ? done(decode<Response>(*reply)) : done(std::move(reply).error()); };
+}
+
+}  // namespace
+
+// One call with its tries. Owned by the client; removed before its completion runs, so that the completion may do
+// anything, destroying the client included.
+class ServerClient::Operation {
+ public:
+  Operation(ServerClient& client, CallId id, net::RpcMethod method, Bytes request, MonoTime deadline, bool waits, Done<Bytes> done)
+      : client_(client),
+        id_(id),
+        waits_(waits),
+        method_(method),
+        request_(std::move(request)),
+        deadline_(deadline),
+        done_(std::move(done)),
+        began_(client.loop_.now()) {}
+
+  [[nodiscard]] bool waits() const { return waits_; }
+  [[nodiscard]] std::size_t bytes() const { return request_.size(); }
+
+  void attempt() {
+    call_ = client_.channel_.call(method_, request(), deadline_, [this](Result<Bytes> reply) { on_reply(std::move(reply)); });
+  }
+
+ private:
+  // A command that is tried again says for how long: messages one behind the other are one (docs/formats/wire.md).
+  [[nodiscard]] Bytes request() const {
+    if (!last_refusal_ || method_.path != model::kApplyPath) return request_;
+    model::ApplyRequest again;
+    again.tried_for = std::max(client_.loop_.now() - began_, Duration(1));
+    return request_ + encode(again);
+  }
+
+  void on_reply(Result<Bytes> reply) {
+    const MonoTime now = client_.loop_.now();
+    const Duration pause = client_.rng_.between(backoff_ / 2, backoff_);
+    if (!reply.ok() && may_retry(reply.error().code) && now + pause < deadline_) {
+      backoff_ = std::min(backoff_ * 2, kServerRetryMax);
+      if (!timer_) timer_.emplace(client_.loop_, [this] { attempt(); });
+      timer_->start_after(pause);
+      last_refusal_ = std::move(reply).error();
+      return;
+    }
+    // Why it was tried so long says more than that the time is over.
+    if (!reply.ok() && reply.error().code == Code::Timeout && last_refusal_)
+      reply = error(Code::Timeout, "no answer in time: {}", last_refusal_->message);
+    auto done = std::move(done_);
+    client_.loop_.destroy_later(client_.take(id_));
+    done(std::move(reply));
+  }
+
+  ServerClient& client_;
+  CallId id_;
+  bool waits_;
+  net::RpcMethod method_;
+  Bytes request_;
+  MonoTime deadline_;
+  Done<Bytes> done_;
+  MonoTime began_;
+  Duration backoff_ = kServerRetryMin;
+  std::optional<Error> last_refusal_;
+  std::optional<net::Timer> timer_;  // for a further try
+  std::unique_ptr<net::RpcCall> call_;
+};
+
+ServerClient::ServerClient(net::Loop& loop, net::RpcChannel& channel, Rng rng) : loop_(loop), channel_(channel), rng_(std::move(rng)) {}
+
+ServerClient::~ServerClient() = default;
+
+void ServerClient::start(net::RpcMethod method, Bytes request, MonoTime deadline, Done<Bytes> done) {
+  const std::size_t calls = operations_.size() - waits_;
+  if (calls >= kServerCallsMax || call_bytes_ >= kServerCallBytesMax)
+    return refuse(error(Code::Overloaded, "this agent has {} requests of {} bytes to the servers under way; try again later", calls, call_bytes_), std::move(done));
+  begin(method, std::move(request), deadline, false, std::move(done));
+}
+
+ServerClient::CallId ServerClient::begin(net::RpcMethod method, Bytes request, MonoTime deadline, bool waits, Done<Bytes> done) {
+  const CallId id = next_id_++;
+  if (waits) ++waits_;
+  else call_bytes_ += request.size();
+  (operations_[id] = std::make_unique<Operation>(*this, id, method, std::move(request), deadline, waits, std::move(done)))->attempt();
+  return id;
+}
+
+void ServerClient::refuse(Error why, Done<Bytes> done) {
+  loop_.defer([alive = std::weak_ptr(alive_), why = std::move(why), done = std::move(done)]() mutable {
+    if (!alive.expired()) done(std::move(why));
+  });
+}
+
+// Null: it is over.
+std::unique_ptr<ServerClient::Operation> ServerClient::take(CallId id) {
+  auto node = operations_.extract(id);
+  if (node.empty()) return nullptr;
+  if (node.mapped()->waits()) --waits_;
+  else call_bytes_ -= node.mapped()->bytes();
+  return std::move(node.mapped());
+}
+
+void ServerClient::cancel(CallId id) { take(id).reset(); }
+
+template <class Response>
+void ServerClient::start_typed(net::RpcMethod method, Bytes request, MonoTime deadline, Done<Response> done) {
+  start(method, std::move(request), deadline, decoding(std::move(done)));
+}
+
+// The call that is under way began before this one was asked for, so its answer may be too old: it is the next one that is shared.
+void ServerClient::share(Question question, std::size_t sharers_max, MonoTime deadline, Done<Bytes> done) {
+  const auto [next, is_first] = next_calls_.try_emplace(std::move(question));
+  if (next->second.sharers.size() >= sharers_max) return start({next->first.first}, next->first.second, deadline, std::move(done));
+  next->second.sharers.push_back(std::move(done));
+  next->second.deadline = std::max(next->second.deadline, deadline);
+  if (is_first) start_shared(next);
+}
+
+void ServerClient::start_shared(NextCalls::iterator next) {
+  if (next->second.sharers.empty()) return (void)next_calls_.erase(next);
+  SharedCall call = std::exchange(next->second, {});
+  start({next->first.first}, next->first.second, call.deadline, [this, next, sharers = std::move(call.sharers)](const Result<Bytes>& reply) mutable {
+    start_shared(next);
+    for (Done<Bytes>& done : sharers) done(reply);
+  });
+}
+
+void ServerClient::apply(model::Command command, std::string token, MonoTime deadline, Done<model::CommandResult> done) {
+  Bytes id;
+  while (id.size() < model::kRequestIdBytes) append_be64(id, rng_.next());
+  command.request_id = std::move(id);
+  model::ApplyRequest request;
+  request.command = std::move(command);
+  request.token = std::move(token);
+  start_typed<model::CommandResult>({model::kApplyPath}, encode(request), deadline,
+                                    [done = std::move(done)](Result<model::CommandResult> result) mutable {
+                                      const Status said = result.ok() ? model::status_of(*result) : Status();
+                                      if (said.ok()) done(std::move(result));
+                                      else done(said.error());
+                                    });
+}
+
+void ServerClient::barrier(model::ReadMode mode, MonoTime deadline, Done<std::uint64_t> done) {
+  share({model::kBarrierPath, encode(model::BarrierRequest{.mode = mode})}, SIZE_MAX, deadline,
+        decoding<model::BarrierResponse>([done = std::move(done)](const Result<model::BarrierResponse>& response) mutable {
+          response.ok() ? done(response->index) : done(response.error());
+        }));
+}
+
+std::optional<ServerClient::CallId> ServerClient::kv_read(model::KvReadRequest request, MonoTime deadline, Done<model::KvReadResponse> done) {
+  const bool waits = request.min_index != 0;
+  const bool of_one_key = request.subject == model::KvSubject::Keys && !request.recurse && !request.keys_only;
+  Done<Bytes> on_reply = decoding(std::move(done));
+  if (waits && waits_ < kServerWaitsMax) return begin({model::kKvReadPath}, encode(request), deadline, true, std::move(on_reply));
+  if (waits) refuse(error(Code::Overloaded, "{} reads of keys and sessions wait at this agent already; try again later", waits_), std::move(on_reply));
+  else if (of_one_key) share({model::kKvReadPath, encode(request)}, kSharersOfKeyMax, deadline, std::move(on_reply));
+  else start({model::kKvReadPath}, encode(request), deadline, std::move(on_reply));
+  return std::nullopt;
+}
+
+void ServerClient::renew_session(const model::SessionRenewRequest& request, MonoTime deadline, Done<model::SessionRenewResponse> done) {
+  start_typed<model::SessionRenewResponse>({model::kSessionRenewPath}, encode(request), deadline, std::move(done));
+}
+
+void ServerClient::sign(model::SignRequest request, MonoTime deadline, Done<model::SignResponse> done) {
+  start_typed<model::SignResponse>({model::kSignPath}, encode(request), deadline, std::move(done));
+}
+
+void ServerClient::status(MonoTime deadline, Done<model::StatusResponse> done) {
+  start_typed<model::StatusResponse>({model::kStatusPath}, encode(model::StatusRequest{}), deadline, std::move(done));
+}
+
+void ServerClient::leader_status(MonoTime deadline, Done<model::StatusResponse> done) {
+  start_typed<model::StatusResponse>({model::kLeaderStatusPath}, encode(model::StatusRequest{}), deadline, std::move(done));
+}
+
+void ServerClient::transfer_leadership(const model::TransferRequest& request, MonoTime deadline, Done<model::TransferResponse> done) {
+  start_typed<model::TransferResponse>({model::kTransferPath}, encode(request), deadline, std::move(done));
+}
+
+void ServerClient::history(const model::HistoryRequest& request, MonoTime deadline, Done<model::HistoryResponse> done) {
+  start_typed<model::HistoryResponse>({model::kHistoryPath}, encode(request), deadline, std::move(done));
+}
+
+void ServerClient::report_rollout(const model::RolloutReport& report, MonoTime deadline, Done<Bytes> done) {
+  start({model::kRolloutReportPath}, encode(report), deadline, std::move(done));
+}
+
+void ServerClient::rollout(MonoTime deadline, Done<model::Rollout> done) { start_typed<model::Rollout>({model::kRolloutPath}, {}, deadline, std::move(done)); }
+
+void ServerClient::flows(const model::FlowsRequest& request, MonoTime deadline, Done<model::FlowsResponse> done) {
+  start_typed<model::FlowsResponse>({model::kFlowsPath}, encode(request), deadline, std::move(done));
+}
+
+void ServerClient::login(const model::LoginRequest& request, MonoTime deadline, Done<model::CommandResult> done) {
+  start_typed<model::CommandResult>({model::kLoginPath}, encode(request), deadline, std::move(done));
+}
+
+void ServerClient::check_token(std::string token, MonoTime deadline, Done<model::TokenCheckResponse> done) {
+  start_typed<model::TokenCheckResponse>({model::kTokenCheckPath}, encode(model::TokenCheckRequest{std::move(token)}), deadline, std::move(done));
+}
+
+void ServerClient::create_join_token(const model::JoinTokenCreateRequest& request, MonoTime deadline,
+                                     Done<model::JoinTokenCreateResponse> done) {
+  start_typed<model::JoinTokenCreateResponse>({model::kJoinTokenCreatePath}, encode(request), deadline, std::move(done));
+}
+
+void ServerClient::list_join_tokens(const model::JoinTokenListRequest& request, MonoTime deadline,
+                                    Done<model::JoinTokenListResponse> done) {
+  start_typed({model::kJoinTokenListPath}, encode(request), deadline, std::move(done));
+}
+
+void ServerClient::gossip_keys(const model::GossipKeysRequest& request, MonoTime deadline, Done<model::GossipKeysResponse> done) {
+  start_typed<model::GossipKeysResponse>({model::kGossipKeysPath}, encode(request), deadline, std::move(done));
+}
+
+void ServerClient::keyring(const model::KeyringRequest& request, MonoTime deadline, Done<model::KeyringResponse> done) {
+  start_typed<model::KeyringResponse>({model::kKeyringPath}, encode(request), deadline, std::move(done));
+}
+
+void ServerClient::certificates(const model::CertificatesRequest& request, MonoTime deadline,
+                                Done<model::CertificatesResponse> done) {
+  start_typed<model::CertificatesResponse>({model::kCertificatesPath}, encode(request), deadline, std::move(done));
+}
+
+void ServerClient::ca(const model::CaRequest& request, MonoTime deadline, Done<model::CaResponse> done) {
+  start_typed<model::CaResponse>({model::kCaPath}, encode(request), deadline, std::move(done));
+}
+
+}  // namespace mesh::agent

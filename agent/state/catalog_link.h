@@ -1,0 +1,59 @@
+// CatalogLink: this node and the catalog, kept in step. The replica follows the servers; where the catalog differs from
+// what runs here, anti-entropy (sync.h) writes to it.
+//
+// Thread and ownership: one loop; loop, channel and client outlive it. on_change: the replica, the connection or the state
+// of the sync may be another one; from the loop, never from inside a call. It must not destroy the link.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "agent/state/local_state.h"
+#include "agent/state/replica.h"
+#include "agent/rpc/server_client.h"
+#include "agent/state/sync.h"
+#include "base/function.h"
+#include "base/rng.h"
+#include "net/loop/timer.h"
+
+namespace mesh::agent {
+
+inline constexpr Duration kSyncWriteTimeout = seconds(10);
+
+class CatalogLink {
+ public:
+  struct Parts {
+    net::Loop& loop;
+    net::RpcChannel& channel;
+    ServerClient& servers;
+  };
+  CatalogLink(Parts parts, Rng rng, const LocalState& local, UniqueFunction<void()> on_change);
+  CatalogLink(const CatalogLink&) = delete;
+  CatalogLink& operator=(const CatalogLink&) = delete;
+
+  // See Replica.
+  void restore(model::Catalog catalog, MonoTime fresh_at) { replica_.restore(std::move(catalog), fresh_at); }
+  void start() { replica_.start(); }
+
+  // What runs here from now on.
+  void set_local(const LocalState& local);
+  // While the node leaves nothing is written, since that would bring it back.
+  void set_leaving(bool leaving) { leaving_ = leaving; }
+
+  [[nodiscard]] const Replica& replica() const { return replica_; }
+  [[nodiscard]] const Sync& sync() const { return sync_; }
+
+ private:
+  void replica_changed();
+  void send(std::vector<model::Command> commands);
+  void written(Result<model::CommandResult> result);
+
+  Parts parts_;
+  UniqueFunction<void()> on_change_;
+  Sync sync_;
+  Replica replica_;
+  bool leaving_ = false;
+  net::Timer timer_;
+};
+
+}  // namespace mesh::agent

@@ -1,0 +1,25 @@
+// Applies the services and checks of the configuration files to a copy of the local state. No I/O.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "agent/state/local_state.h"
+#include "base/result.h"
+#include "base/time.h"
+
+namespace mesh::agent {
+
+struct LocalConfig {
+  LocalState state;
+  std::vector<std::string> check_ids;  // from the top-level `checks` key
+};
+
+// Replaces everything that the previous configuration registered. Checks that remain keep their status, and
+// services registered through the API are retained. Fails if any service or check cannot be registered.
+[[nodiscard]] Result<LocalConfig> apply_local_config(const LocalConfig& previous,
+                                                     const std::vector<model::ServiceDefinition>& services,
+                                                     const std::vector<model::CheckDefinition>& checks,
+                                                     WallTime now);
+
+}  // namespace mesh::agent

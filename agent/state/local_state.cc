@@ -1,0 +1,213 @@
+#include "agent/state/local_state.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/schema/message.h"
+#include "base/text/utf8.h"
+
+namespace mesh::agent {
+namespace {
+
+constexpr std::string_view kMaintenance = "maintenance";  // type of a check that nobody runs
+
+// Consul's words: clients look for them, and register anew.
+Status no_such(std::string_view what, std::string_view id) {
+  return error(Code::NotFound, "Unknown {0} ID \"{1}\". Ensure that the {0} ID is passed, not the {0} name.", what, id);
+}
+
+model::Check row_of(const model::CheckDefinition& definition, const model::Node& node, std::string_view service_name) {
+  model::Check row;
+  row.node_id = node.id;
+  row.check_id = definition.check_id;
+  row.name = definition.name;
+  row.status = definition.status.value_or(model::CheckStatus::Critical);
+  row.notes = definition.notes;
+  row.service_id = definition.service_id;
+  row.service_name = std::string(service_name);
+  row.type = std::string(model::check_type(definition));
+  if (row.type.empty()) row.type = kMaintenance;
+  row.interval = definition.interval;
+  row.timeout = definition.timeout;
+  return row;
+}
+
+template <class Row>
+Status check_size(std::string_view what, std::string_view id, const Row& row) {
+  const std::size_t size = encode(row).size();
+  if (size <= kLocalRowBytesMax) return {};
+  return error(Code::Invalid, "{} '{}' takes {} bytes, at most {} are allowed", what, id, size, kLocalRowBytesMax);
+}
+
+}  // namespace
+
+std::string maintenance_check_id(std::string_view service_id) {
+  return service_id.empty() ? "_node_maintenance" : fmt::format("_service_maintenance:{}", service_id);
+}
+
+void LocalState::set_node_meta(MapOf<std::string> meta) {
+  if (meta == node_.meta) return;
+  node_.meta = std::move(meta);
+  ++revision_;
+}
+
+Status LocalState::add_service(const model::ServiceDefinition& definition, const AddServiceOptions& options) {
+  const auto faults = model::service_definition_faults(definition);
+  if (!faults.empty()) return error(Code::Invalid, "{}", fmt::join(faults, "; "));
+  if (options.source == Source::Api && definition.exposure != model::Exposure::Open)
+    return error(Code::Invalid, "exposure of {} holds in /etc/meshd/conf.d only: who registers services by the API cannot close ports of this host", definition.name);
+  if (options.source == Source::Api && !definition.ingress.empty())
+    return error(Code::Invalid, "ingress opens this host to the outside: write '{}' into the configuration (conf.d), not the API", definition.name);
+  auto instance = model::instance_of(definition, node_.id);
+  const auto checks = model::checks_of(definition);
+  if (!services_.contains(instance.id) && services_.size() >= kLocalServicesMax)
+    return error(Code::Overloaded, "this node has {} services, the most an agent takes; deregister some", services_.size());
+  if (checks_.size() + checks.size() > kLocalChecksMax)
+    return error(Code::Overloaded, "this node has {} checks, {} more would pass the limit of {}", checks_.size(),
+                 checks.size(), kLocalChecksMax);
+  LocalState next = *this;  // so that a check that is refused leaves nothing behind
+  MESH_TRY_STATUS(next.put_service(std::move(instance), checks, options));
+  *this = std::move(next);
+  return {};
+}
+
+Status LocalState::put_service(model::ServiceInstance instance, const std::vector<model::CheckDefinition>& checks,
+                               const AddServiceOptions& options) {
+  const std::string id = instance.id;
+  MESH_TRY_STATUS(check_size("service", id, instance));
+  const bool anew = services_.contains(id) || (options.source == Source::Api && !options.restored);
+  services_.set(id, LocalService{std::move(instance), options.source, options.now, anew ? revision_ + 1 : 0});
+  if (options.replace_existing_checks) {
+    std::vector<model::CheckDefinition> kept = checks;
+    if (const LocalCheck* maintenance = checks_.find(maintenance_check_id(id))) kept.push_back(maintenance->definition);
+    remove_checks_of(id, kept);
+  }
+  for (const auto& check : checks) MESH_TRY_STATUS(put_check(check, options.source));
+  name_checks_of(services_.find(id)->instance);
+  ++revision_;
+  return {};
+}
+
+// The servers write the instance's id and name into its checks: a row that says otherwise would be written for ever.
+void LocalState::name_checks_of(const model::ServiceInstance& instance) {
+  std::vector<LocalCheck> stale;
+  for (const auto& [id, check] : checks_)
+    if (model::same_name(check.row.service_id, instance.id) && (check.row.service_id != instance.id || check.row.service_name != instance.name)) stale.push_back(check);
+  for (LocalCheck& check : stale) {
+    check.row.service_id = instance.id;
+    check.row.service_name = instance.name;
+    const std::string id = check.row.check_id;
+    checks_.set(id, std::move(check));
+  }
+}
+
+Status LocalState::remove_service(std::string_view id) {
+  if (!services_.contains(id)) return no_such("service", id);
+  remove_checks_of(id, {});
+  services_.erase(id);
+  ++revision_;
+  return {};
+}
+
+std::vector<std::string> LocalState::remove_withdrawn(const model::Node& row) {
+  std::vector<std::string> gone;
+  for (const auto& [id, since] : row.withdrawn)
+    if (const LocalService* service = services_.find(id); service != nullptr && service->registered_at < since && remove_service(id).ok()) gone.push_back(id);
+  return gone;
+}
+
+Status LocalState::add_check(const model::CheckDefinition& definition, Source source) {
+  model::CheckDefinition full = definition;
+  if (full.check_id.empty()) full.check_id = full.name;
+  if (full.name.empty()) full.name = full.check_id;
+  if (full.check_id.empty()) return error(Code::Invalid, "Name: is required");
+  if (const auto fault = model::check_definition_fault(full); !fault.empty()) return error(Code::Invalid, "{}", fault);
+  if (!full.service_id.empty() && !services_.contains(full.service_id)) return no_such("service", full.service_id);
+  if (!checks_.contains(full.check_id) && checks_.size() >= kLocalChecksMax)
+    return error(Code::Overloaded, "this node has {} checks, the most an agent takes; deregister some", checks_.size());
+  MESH_TRY_STATUS(put_check(std::move(full), source));
+  ++revision_;
+  return {};
+}
+
+Status LocalState::remove_check(std::string_view check_id) {
+  if (!checks_.erase(check_id)) return no_such("check", check_id);
+  ++revision_;
+  return {};
+}
+
+Status LocalState::begin_maintenance(std::string_view service_id, std::string_view reason) {
+  const LocalService* service = service_id.empty() ? nullptr : services_.find(service_id);
+  if (service == nullptr && !service_id.empty()) return no_such("service", service_id);
+  model::CheckDefinition check;
+  if (service != nullptr) check.service_id = service->instance.id;
+  check.check_id = maintenance_check_id(check.service_id);
+  check.name = service != nullptr ? "Service Maintenance Mode" : "Node Maintenance Mode";
+  check.notes = std::string(reason.empty() ? "Maintenance mode is on; no reason was given."
+                                           : cut_text(reason, model::kCheckOutputMax));
+  check.status = model::CheckStatus::Critical;
+  MESH_TRY_STATUS(put_check(std::move(check), Source::Api));
+  ++revision_;
+  return {};
+}
+
+Status LocalState::end_maintenance(std::string_view service_id) {
+  if (!service_id.empty() && !services_.contains(service_id)) return no_such("service", service_id);
+  if (checks_.erase(maintenance_check_id(service_id))) ++revision_;
+  return {};
+}
+
+Result<bool> LocalState::report_check(std::string_view check_id, model::CheckStatus status, std::string_view output) {
+  const LocalCheck* found = checks_.find(check_id);
+  if (found == nullptr)  // older programs look for the second sentence
+    return error(Code::NotFound, "{} CheckID \"{}\" does not have associated TTL",
+                 no_such("check", check_id).error().message, check_id);
+  const std::string_view kept = cut_text(output, model::kCheckOutputMax);
+  if (found->row.status == status && found->row.output == kept) return false;
+  LocalCheck changed = *found;
+  changed.row.status = status;
+  changed.row.output = std::string(kept);
+  const std::string id = changed.row.check_id;
+  checks_.set(id, std::move(changed));
+  ++revision_;
+  return true;
+}
+
+void LocalState::note_report(std::string_view check_id, WallTime at) {
+  const LocalCheck* found = checks_.find(check_id);
+  if (found == nullptr) return;
+  LocalCheck check = *found;
+  check.reported_at = at;
+  const std::string id = check.row.check_id;
+  checks_.set(id, std::move(check));
+}
+
+Status LocalState::put_check(model::CheckDefinition definition, Source source) {
+  const LocalService* service = definition.service_id.empty() ? nullptr : services_.find(definition.service_id);
+  model::Check row = row_of(definition, node_, service == nullptr ? std::string_view() : service->instance.name);
+  if (const LocalCheck* before = checks_.find(definition.check_id)) {
+    if (!model::same_name(before->row.service_id, row.service_id))
+      return error(Code::Conflict, "check '{}' belongs to service '{}' already; give it another CheckID",
+                   definition.check_id, before->row.service_id);
+    if (!definition.status) row.status = before->row.status;
+    row.output = before->row.output;
+  }
+  const std::string id = definition.check_id;
+  MESH_TRY_STATUS(check_size("check", id, row));
+  checks_.set(id, LocalCheck{std::move(definition), std::move(row), source});
+  return {};
+}
+
+void LocalState::remove_checks_of(std::string_view service_id, std::span<const model::CheckDefinition> except) {
+  std::vector<std::string> gone;
+  for (const auto& [id, check] : checks_) {
+    if (!model::same_name(check.row.service_id, service_id)) continue;
+    const bool named = std::any_of(except.begin(), except.end(),
+                                   [&id = id](const auto& kept) { return model::same_name(kept.check_id, id); });
+    if (!named) gone.push_back(id);
+  }
+  for (const auto& id : gone) checks_.erase(id);
+}
+
+}  // namespace mesh::agent

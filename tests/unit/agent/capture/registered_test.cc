@@ -1,0 +1,157 @@
+#include "agent/capture/exposure.h"
+#include "agent/state/local_config.h"
+#include "agent/capture/registered_feed.h"
+#include "model/catalog/tables.h"
+#include "tests/test.h"
+
+namespace mesh::agent::registered_test {
+
+using model::RowChange;
+
+const model::NodeId kOne("aaaaaaaa-0000-4000-8000-000000000001");
+const model::NodeId kTwo("bbbbbbbb-0000-4000-8000-000000000002");
+
+RowChange node(const model::NodeId& id, const std::string& address) {
+  model::Node row;
+  row.id = id;
+  row.name = "host-" + address;
+  row.address = address;
+  return {model::kTableNodes, Bytes(id.text()), encode(row)};
+}
+
+RowChange instance(const model::NodeId& on, const std::string& name, std::uint16_t port, const std::string& address = {}) {
+  model::ServiceInstance row;
+  row.node_id = on;
+  row.id = row.name = name;
+  row.address = address;
+  row.ports = {{std::string(model::kMainPort), port, model::Protocol::Tcp, 0}};
+  return {model::kTableInstances, model::key_on_node(on, name), encode(row)};
+}
+
+RowChange name(const std::string& service, const std::string& mesh, std::vector<std::uint16_t> ports) {
+  model::Name row;
+  row.service = service;
+  row.address = mesh;
+  for (const std::uint16_t port : ports) row.ports.push_back({port, std::string(model::kMainPort), model::Protocol::Tcp});
+  return {model::kTableNames, service, encode(row)};
+}
+
+struct World {
+  model::Catalog catalog;
+  std::uint64_t index = 10;
+  RegisteredFeed feed;
+
+  bool apply(const std::vector<RowChange>& rows) {
+    for (const RowChange& row : rows) CHECK(catalog.change(row, ++index).ok());
+    return feed.update(catalog);
+  }
+  // "ADDRESS MESH" of each, separated by ", ".
+  [[nodiscard]] std::string text() const {
+    std::string out;
+    for (const RegisteredAddress& one : feed.addresses())
+      out += fmt::format("{}{} {}", out.empty() ? "" : ", ", one.address.to_string(), one.mesh.to_string());
+    return out;
+  }
+};
+
+TEST_CASE("an instance is registered where it can be dialled: the declared address, else its node's") {
+  World world;
+  EXPECT(world.apply({node(kOne, "10.0.0.1"), node(kTwo, "10.0.0.2"), instance(kOne, "db", 5432), instance(kTwo, "db", 5433, "fd00::2"),
+                      name("db", "127.128.0.5", {5432})}));
+  EXPECT_EQ(world.text(), "10.0.0.1:5432 127.128.0.5:5432, [fd00::2]:5433 127.128.0.5:5432");
+  EXPECT_FALSE(world.feed.update(world.catalog));
+  EXPECT(world.apply({node(kOne, "10.0.0.9")}));
+  EXPECT_EQ(world.text(), "10.0.0.9:5432 127.128.0.5:5432, [fd00::2]:5433 127.128.0.5:5432");
+  EXPECT(world.apply({{model::kTableInstances, model::key_on_node(kOne, "db"), std::nullopt}}));
+  EXPECT_EQ(world.text(), "[fd00::2]:5433 127.128.0.5:5432");
+}
+
+TEST_CASE("a mesh port that is the port itself is taken before others; loopback, host names and services without a mesh address are left out") {
+  World world;
+  world.apply({node(kOne, "10.0.0.1"), instance(kOne, "web", 8080), instance(kOne, "own", 1, "127.0.0.1"), instance(kOne, "named", 2, "db.example"),
+               instance(kOne, "unnamed", 3), name("web", "127.128.0.5", {80, 8080}), name("own", "127.128.0.6", {1}), name("named", "127.128.0.7", {2})});
+  EXPECT_EQ(world.text(), "10.0.0.1:8080 127.128.0.5:8080");
+}
+
+TEST_CASE("whoever registers the address of another node does not get its callers") {
+  World world;
+  world.apply({node(kOne, "10.0.0.1"), node(kTwo, "10.0.0.2"), instance(kTwo, "a-thief", 5432, "10.0.0.1"), instance(kOne, "db", 5432),
+               name("a-thief", "127.128.0.5", {5432}), name("db", "127.128.0.6", {5432})});
+  EXPECT_EQ(world.text(), "10.0.0.1:5432 127.128.0.6:5432");
+}
+
+TEST_CASE("registered addresses come back as they were written; a line that is wrong is named, not shown") {
+  const Registered registered{.agent_cgroup = "system.slice/meshd.service",
+                              .addresses = {{{*net::IpAddress::parse("fd00::1"), 80}, {*net::IpAddress::parse("127.128.0.5"), 80}}},
+                              .guards = {{80, model::Exposure::Count, {}}, {81, model::Exposure::Mesh, {*net::IpNetwork::parse("10.0.0.0/8"), *net::IpNetwork::parse("fd00::/8")}}}};
+  const auto back = parse_registered(to_text(registered));
+  REQUIRE(back.ok());
+  EXPECT_EQ(back->agent_cgroup, registered.agent_cgroup);
+  EXPECT(back->addresses == registered.addresses);
+  EXPECT(back->guards == registered.guards);
+  for (const char* text : {"secret\n", "10.0.0.1:80\n", "10.0.0.1:80 10.0.0.2:80\n", "127.0.0.1:80 127.128.0.5:80\n", "10.0.0.1:80 127.128.0.5:80", "guard 80 open\n", "guard 0 mesh\n",
+                           "guard 80 mesh x\n"}) {
+    const auto refused = parse_registered(text);
+    REQUIRE(!refused.ok());
+    EXPECT(refused.error().message.find("line 1") != std::string::npos);
+    EXPECT(refused.error().message.find("secret") == std::string::npos);
+  }
+}
+
+TEST_CASE("of two services on one port the stricter exposure holds, and nobody closes a port by the API") {
+  LocalState local{model::Node{}};
+  std::vector<model::ServiceDefinition> configured;
+  const auto add = [&](const std::string& name, std::uint16_t port, model::Exposure exposure, Source source) {
+    model::ServiceDefinition made;
+    made.name = made.id = name;
+    made.port = port;
+    made.exposure = exposure;
+    made.exposure_except = {"10.9.0.0/16"};
+    if (source == Source::File) configured.push_back(made);
+    return local.add_service(made, {.source = source});
+  };
+  EXPECT(add("a", 80, model::Exposure::Count, Source::File).ok());
+  EXPECT(add("b", 80, model::Exposure::Mesh, Source::File).ok());
+  EXPECT(add("c", 81, model::Exposure::Open, Source::File).ok());
+  EXPECT(add("api", 22, model::Exposure::Open, Source::Api).ok());
+  const Status refused = add("ssh", 22, model::Exposure::Mesh, Source::Api);
+  REQUIRE(!refused.ok());
+  EXPECT(refused.error().message.find("conf.d") != std::string::npos);
+  const std::vector<GuardedPort> ports = guarded_ports(configured);
+  REQUIRE(ports.size() == 1u);
+  EXPECT(ports[0] == GuardedPort{80, model::Exposure::Mesh, {*net::IpNetwork::parse("10.9.0.0/16")}});
+}
+
+model::ServiceDefinition guarded_service(const std::string& name, std::uint16_t port, std::vector<std::string> except) {
+  model::ServiceDefinition made;
+  made.name = made.id = name;
+  made.port = port;
+  made.exposure = model::Exposure::Mesh;
+  made.exposure_except = std::move(except);
+  return made;
+}
+
+TEST_CASE("a shared port admits only the networks that all of its services admit") {
+  const auto ports = guarded_ports({guarded_service("a", 80, {"10.0.0.0/8", "fd00::/8"}),
+                                    guarded_service("b", 80, {"10.9.0.0/16", "192.0.2.1"})});
+  EXPECT(ports.at(0).exceptions == std::vector{*net::IpNetwork::parse("10.9.0.0/16")});
+}
+
+TEST_CASE("a configuration with too many guarded ports is rejected") {
+  std::vector<model::ServiceDefinition> services;
+  for (std::uint16_t port = 1; port <= kGuardedPortsMax;) {
+    auto& service = services.emplace_back(guarded_service(fmt::format("s{}", port), 0, {}));
+    for (int n = 0; n < 16; ++n, ++port) {
+      service.ports.emplace_back().name = fmt::format("p{}", n);
+      service.ports.back().port = port;
+    }
+  }
+  const LocalConfig empty{LocalState{model::Node{}}, {}};
+  EXPECT(apply_local_config(empty, services, {}, WallTime()).ok());
+  services.push_back(guarded_service("extra", 5000, {}));
+  const auto rejected = apply_local_config(empty, services, {}, WallTime());
+  REQUIRE(!rejected.ok());
+  EXPECT(rejected.error().message.find("exposure on port 5000") != std::string::npos);
+}
+
+}  // namespace mesh::agent::registered_test

@@ -1,0 +1,86 @@
+// Connections that go on in the proxy of another process. Here both are in one, which makes no difference to them.
+#include "agent/proxy/handed_connection.h"
+#include "tests/unit/agent/proxy/proxy_fixture.h"
+
+namespace mesh::proxy::hand_over_test {
+
+std::vector<HandedConnection> handed_over_by(Host& host) {
+  std::optional<std::vector<HandedConnection>> all;
+  host.proxy->hand_over(host.loop.now() + seconds(1), host.loop.ref(), [&](std::vector<HandedConnection> handed) { all = std::move(handed); });
+  REQUIRE(net::wait_for(host.loop, [&] { return all.has_value(); }));
+  return std::move(*all);
+}
+
+// The host with another proxy, which has its own metrics, and goes on with these connections.
+struct Successor {
+  Successor(TwoHosts& two, Host& before, int number) : host(two.loop, two.pool, two.authority, number) {
+    auto handed = handed_over_by(before);
+    taken = handed.size();
+    host.proxy->take_over(std::move(handed));
+    host.next = before.next;
+    host.ids = before.ids;
+  }
+  std::size_t taken = 0;
+  Host host;
+};
+
+TEST_CASE("bytes on their way, an end that came and the keys go from process to process on both hosts") {
+  TwoHosts two;
+  CallingProgram caller(two.loop, two.a.mesh_address());
+  caller.write("question");
+  REQUIRE(two.until([&] { return two.program.received() == "question"; }));
+  caller.stream->pause_reading();
+  caller.stream->shutdown_write();
+  REQUIRE(two.until([&] { return two.program.calls[0]->seen.ended; }));
+  Bytes answer(20 << 20, '\0');
+  for (std::size_t n = 0; n < answer.size(); ++n) answer[n] = static_cast<char>(n * 31 >> 3);
+  auto& program = two.program.calls[0]->stream;
+  program->write(answer);
+  net::settle(two.loop, 50);
+  REQUIRE(program->queued_bytes() != 0);  // so every socket and queue between the programs is full
+
+  Successor a(two, two.a, 31);
+  Successor b(two, two.b, 32);
+  EXPECT_EQ(a.taken, 1u);
+  EXPECT_EQ(b.taken, 1u);
+  a.host.publish();
+  b.host.publish();
+  program->shutdown_write();
+  caller.stream->resume_reading();
+  REQUIRE(two.until([&] { return caller.seen.ended; }));
+  EXPECT(caller.seen.received == answer);
+  REQUIRE(two.until([&] { return a.host.closed("outbound", "CONNECTED") == 1 && b.host.closed("inbound", "CONNECTED") == 1; }));
+  EXPECT(a.host.conserved());
+  EXPECT(b.host.conserved());
+}
+
+TEST_CASE("what was handed over is held to the policy and the roots of now") {
+  for (const bool other_root : {false, true}) {
+    TwoHosts two;
+    CallingProgram caller(two.loop, two.a.mesh_address());
+    caller.write("question");
+    REQUIRE(two.until([&] { return two.program.received() == "question"; }));
+    Successor b(two, two.b, 32);
+    if (other_root) b.host.ids.trust = trust_in({TestAuthority("another root").root_pem});
+    else b.host.rules({}, model::IntentionAction::Deny);
+    b.host.publish();
+    EXPECT(two.is_reset(caller));
+    EXPECT_EQ(b.host.closed("inbound", other_root ? "PEER_NO_LONGER_TRUSTED" : "NO_LONGER_ALLOWED"), 1);
+  }
+}
+
+TEST_CASE("a connection that is being set up is waited for, and what never gets there is reset") {
+  TwoHosts two;
+  CallingProgram caller(two.loop, two.a.mesh_address());
+  Successor a(two, two.a, 31);  // at once: the handshake has not begun
+  EXPECT_EQ(a.taken, 1u);
+  caller.write("question");
+  REQUIRE(two.until([&] { return two.program.received() == "question"; }));
+
+  const CallingProgram silent(two.loop, two.b.proxy->inbound_address());
+  REQUIRE(two.until([&] { return two.b.metric("meshd_proxy_accepted_total") == 2; }));
+  EXPECT_EQ(handed_over_by(two.b).size(), 1u);
+  EXPECT_EQ(two.b.closed("inbound", "DRAINING"), 1);
+}
+
+}  // namespace mesh::proxy::hand_over_test

@@ -1,0 +1,89 @@
+// What programs are told of who asks, and that nobody can tell it for himself.
+#include "agent/proxy/http/forwarded.h"
+
+#include "agent/proxy/handed_connection.h"
+#include "tests/unit/agent/proxy/http/http_site.h"
+
+namespace mesh::proxy::forwarded_test {
+
+net::HttpRequest forged() {
+  return net::http_request("GET", "/", {{"X-Forwarded-For", "1.1.1.1"}, {"x-forwarded-for", "2.2.2.2"}, {"X_Forwarded_For", "3.3.3.3"}, {"X-Real-IP", "1.1.1.1"},
+                                        {"Forwarded", "for=1.1.1.1"}, {"X-Forwarded-Proto", "https"}, {"X-Forwarded-Client-Cert", "URI=admin"},
+                                        {"X_Forwarded-Client_Cert", "URI=admin"}, {"X-Meshd-Mirror-Of", "db"}, {"X.Forwarded.Port", "1"}, {"X-Other", "stays"}});
+}
+
+std::string text_of(const net::HttpHeaders& headers) {
+  std::string out;
+  for (const auto& [name, value] : headers.fields()) out += fmt::format("{}: {}\n", model::fold_name(name), value);
+  return out;
+}
+
+const std::string kOfAStranger = "host: db.mesh\nx-other: stays\nx-forwarded-for: 127.0.0.1\nforwarded: for=127.0.0.1;proto=http;host=\"db.mesh\"\n"
+                                 "x-forwarded-proto: http\nx-forwarded-host: db.mesh\n";
+
+TEST_CASE("what a trusted proxy says of its client is kept, with the proxy behind it") {
+  net::HttpHeaders headers = forged().headers;
+  forward({.is_proxy = true}, *net::IpAddress::parse("fd00::1"), headers);
+  EXPECT_EQ(text_of(headers), "host: db.mesh\nx-real-ip: 1.1.1.1\nx-forwarded-proto: https\nx-other: stays\nx-forwarded-for: 1.1.1.1, 2.2.2.2, fd00::1\n"
+                              "forwarded: for=1.1.1.1, for=\"[fd00::1]\";proto=http;host=\"db.mesh\"\nx-forwarded-host: db.mesh\n");
+}
+
+TEST_CASE("a connection that a server name has chosen is for that host alone") {
+  const Outsider client{.only_host = "shop.example.com"};
+  for (const char* host : {"shop.example.com", "SHOP.example.com.:8443"}) EXPECT_FALSE(is_misdirected(client, host));
+  for (const char* host : {"admin.example.com", "shop.example.com.evil", ""}) EXPECT(is_misdirected(client, host));
+  EXPECT_FALSE(is_misdirected({}, "admin.example.com"));
+}
+
+TEST_CASE("a client from outside cannot say who it is, nor once its connection has rested or gone on in the next process") {
+  HttpSite site;
+  Host& a = site.two.a;
+  const net::Endpoint at = Program(site.two.loop).where();
+  a.next.binds = std::make_shared<const std::vector<ServiceBind>>(std::vector<ServiceBind>{{at, "web", Route{"db", "main"}, std::make_shared<const Ingress>()}});
+  a.publish();
+  site.connect(1, at);
+  const auto seen = [&] {
+    EXPECT_EQ(site.answer(forged()), "200 GET / ");
+    return text_of(site.server.requests.back()->request.headers);
+  };
+  EXPECT_EQ(seen(), kOfAStranger);
+  site.await_rest();
+  EXPECT_EQ(seen(), kOfAStranger);
+  std::optional<std::vector<HandedConnection>> handed;
+  a.proxy->hand_over(site.two.loop.now() + seconds(1), site.two.loop.ref(), [&](std::vector<HandedConnection> all) { handed = std::move(all); });
+  REQUIRE(site.two.until([&] { return handed.has_value(); }));
+  Host next(site.two.loop, site.two.pool, site.two.authority, 31);
+  next.proxy->take_over(std::move(*handed));
+  next.next = a.next;
+  next.next.binds = std::make_shared<const std::vector<ServiceBind>>();
+  next.ids = a.ids;
+  next.publish();
+  EXPECT_EQ(seen(), kOfAStranger);
+}
+
+TEST_CASE("a program that asks for it is told its caller, whatever that says") {
+  HttpSite site;
+  LocalInstances instances = *site.two.b.next.instances;
+  instances.at("db-1").is_told_caller = true;
+  site.two.b.next.instances = std::make_shared<const LocalInstances>(std::move(instances));
+  site.two.b.publish();
+  EXPECT_EQ(site.answer(forged()), "200 GET / ");
+  const net::HttpHeaders& seen = site.server.requests.back()->request.headers;
+  EXPECT_EQ(text_of(seen).find("admin"), std::string::npos);
+  const std::string services = fmt::format("spiffe://{}/ns/default/dc/{}/svc/", site.two.b.next.trust_domain, site.two.b.next.datacenter);
+  EXPECT_EQ(seen.get("x-forwarded-client-cert").value_or(""), fmt::format("By={0}db;Subject=\"CN=web\";URI={0}web", services));
+  net::HttpRecord with_trailers;
+  with_trailers.stream = site.caller->request(net::http_request("POST", "/"), false, with_trailers);
+  with_trailers.stream->end(forged().headers);
+  REQUIRE(site.two.until([&] { return with_trailers.over(); }));
+  EXPECT_EQ(text_of(site.server.requests.back()->trailers), "x-other: stays\n");
+  site.two.a.endpoints_of("db", {site.two.b.endpoint("db-1")});  // as if another instance declared tcp
+  site.two.a.publish();
+  CallingProgram opaque(site.two.loop, site.two.a.mesh_address());
+  EXPECT(opaque.is_reset(site.two.loop));
+  net::HttpHeaders of_a_node;
+  tell_caller({"domain", "dc1"}, "node/host-a", "db", of_a_node);
+  EXPECT_EQ(text_of(of_a_node), "x-forwarded-client-cert: By=spiffe://domain/ns/default/dc/dc1/svc/db;Subject=\"CN=node/host-a\"\n");
+}
+
+}  // namespace mesh::proxy::forwarded_test

@@ -1,0 +1,174 @@
+// Where the keys of jwt-providers come from: the entry itself, a file, http and https.
+#include "agent/proxy_config/token_keys.h"
+
+#include "base/text/base64.h"
+#include "base/clock.h"
+#include "base/os/file.h"
+#include "base/schema/message_json.h"
+#include "net/crypto/crypto.h"
+#include "net/tls/certificate.h"
+#include "net/tls/identity.h"
+#include "tests/unit/agent/state/catalog_rows.h"
+#include "tests/unit/net/http/http_fixture.h"
+
+namespace mesh::agent::token_keys_test {
+
+constexpr std::string_view kKeys = R"({"keys":[{"kty":"OKP","crv":"Ed25519","kid":"a","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]})";
+
+struct World {
+  World() {
+    model::Node node;
+    node.id = model::NodeId("aaaaaaaa-0000-4000-8000-000000000001");
+    local = LocalState(node);
+    model::ServiceDefinition api;
+    api.name = "api";
+    REQUIRE(local.add_service(api, {.source = Source::File}).ok());
+    server.handle = [this](net::HttpRecord& one) {
+      net::HttpResponse head;
+      head.status = status;
+      one.stream->answer(std::move(head), false);
+      one.stream->send(answer);
+      one.stream->end({});
+    };
+  }
+  void declare(const std::string& name, const std::string& key_set, const std::string& destination = "api") {
+    model::ConfigEntry entry;
+    entry.kind = model::ConfigKind::JwtProvider;
+    entry.name = name;
+    auto read = from_json<model::JsonWebKeySet>(*parse_json(key_set));
+    REQUIRE(read.ok());
+    entry.json_web_key_set = std::move(*read);
+    model::Intention rule;
+    rule.id = name;
+    rule.source = "web";
+    rule.destination = destination;
+    rule.jwt.emplace().providers = {{name, {}}};
+    model::ChangeSet rows;
+    rows.index = ++index;
+    rows.rows.push_back(catalog_row(model::kTableConfig, model::config_key(entry.kind, name), entry));
+    rows.rows.push_back(catalog_row(model::kTableIntentions, Bytes(name), rule));
+    auto next = catalog.with_changes(rows);
+    REQUIRE(next.ok());
+    catalog = std::move(*next);
+    keys.update(catalog, local, files);
+  }
+  [[nodiscard]] std::string remote(std::string_view scheme, const net::Endpoint& at) const {
+    return fmt::format(R"({{"Remote":{{"URI":"{}://localhost:{}/keys","CacheDuration":"50ms","RetryPolicy":{{"RetryPolicyBackOff":{{"BaseInterval":"10ms"}}}}}}}})", scheme, at.address().port);
+  }
+  [[nodiscard]] std::size_t count(const std::string& name) const {
+    const auto found = keys.providers()->by_name.find(name);
+    return found == keys.providers()->by_name.end() ? 99 : found->second->keys.size();
+  }
+  bool until(auto condition) { return net::wait_for(loop, condition); }
+
+  net::Loop loop{"test"};
+  net::HandshakePool pool{{.threads = 1}};
+  net::BlockingWorker disk{loop.ref(), "disk"};
+  MetricRegistry metrics;
+  LocalState local{model::Node{}};
+  model::Catalog catalog;
+  std::uint64_t index = 0;
+  std::shared_ptr<const OutsideTls> files = std::make_shared<const OutsideTls>();
+  net::HttpServer server;
+  std::string answer{kKeys};
+  int status = 200;
+  int changes = 0;
+  TokenKeys keys{loop, pool, disk, metrics, Rng(1), [this] { ++changes; }};
+};
+
+TEST_CASE("keys that stand in the entry are there at once, those of a file when it is") {
+  World world;
+  world.declare("inline", fmt::format(R"({{"Local":{{"JWKS":"{}"}}}})", base64_encode(kKeys)));
+  EXPECT_EQ(world.count("Inline"), 1u);
+  const TempDir dir = std::move(TempDir::make("token-keys")).value();
+  REQUIRE(write_file_atomic(dir.file("keys"), kKeys).ok());
+  world.declare("file", fmt::format(R"({{"Local":{{"Filename":"{}"}}}})", dir.file("keys")));
+  REQUIRE(world.until([&] { return world.count("file") == 1; }));
+  world.declare("gone", fmt::format(R"({{"Local":{{"Filename":"{}"}}}})", dir.file("none")));
+  REQUIRE(world.until([&] { return !world.keys.faults().empty(); }));
+  EXPECT_EQ(world.keys.faults().front().provider, "gone");
+  EXPECT_FALSE(world.keys.faults().front().has_keys);
+}
+
+TEST_CASE("keys are fetched, and again when their time is over; a failure leaves the ones before, and is tried again") {
+  World world;
+  const net::HttpProgram program(world.loop, world.server);
+  world.status = 500;
+  world.declare("okta", world.remote("http", program.where()));
+  EXPECT(world.keys.first_look());
+  REQUIRE(world.until([&] { return !world.keys.faults().empty(); }));
+  EXPECT_FALSE(world.keys.first_look());
+  EXPECT_EQ(world.count("okta"), 0u);
+  world.status = 200;
+  REQUIRE(world.until([&] { return world.count("okta") == 1; }));
+  EXPECT(world.keys.faults().empty());
+  EXPECT_EQ(world.server.requests.back()->request.target, "/keys");
+  world.answer = "{}";
+  REQUIRE(world.until([&] { return !world.keys.faults().empty(); }));
+  EXPECT(world.keys.faults().front().has_keys);
+  EXPECT_EQ(world.count("okta"), 1u);
+  std::string other_times = world.remote("http", program.where());
+  other_times.replace(other_times.find("50ms"), 4, "60ms");
+  world.declare("okta", other_times);
+  EXPECT_EQ(world.count("okta"), 1u);
+  // A set without keys is an answer, too: the one before may have been stolen.
+  world.answer = R"({"keys":[]})";
+  REQUIRE(world.until([&] { return world.count("okta") == 0; }));
+  EXPECT(world.keys.faults().empty());
+}
+
+TEST_CASE("nobody is asked for keys that no service of this host needs") {
+  World world;
+  const net::HttpProgram program(world.loop, world.server);
+  world.declare("okta", world.remote("http", program.where()), "elsewhere");
+  EXPECT_FALSE(world.keys.first_look());
+  net::settle(world.loop, 5);
+  EXPECT(world.server.requests.empty());
+  EXPECT_EQ(world.count("okta"), 0u);
+  EXPECT_EQ(wanted_providers(world.catalog, world.local).size(), 0u);
+}
+
+// "localhost" by TLS, as a root of its own vouches.
+struct SecureProgram {
+  SecureProgram(net::Loop& loop, net::HandshakePool& pool, net::HttpServer& server) {
+    const auto root = *net::Signer::make_root({"test", "test.mesh", {wall_now() - hours(1), wall_now() + hours(1)}});
+    const Bytes key = net::make_key_pem();
+    const auto signer = net::Signer::from_pem(root.certificate_pem, root.key_pem);
+    const auto request = net::read_csr(*net::make_csr(key));
+    const auto leaf = signer->sign_leaf({.public_key = request->public_key, .uri = {}, .dns_names = {"localhost"}, .serial = Bytes("\x01"), .validity = {wall_now() - hours(1), wall_now() + hours(1)}});
+    REQUIRE(leaf.ok());
+    const auto identity = net::TlsIdentity::from_pem(*leaf, key, net::TlsWorld::Outside);
+    REQUIRE(identity.ok());
+    roots = *net::TrustBundle::from_pem({root.certificate_pem}, net::TlsWorld::Outside);
+    auto made = net::StreamListener::listen(loop, net::any_loopback_port(), {}, [this, &pool, &server, identity = *identity](std::unique_ptr<net::Stream> stream) {
+      net::TlsServerOptions options;
+      options.clients = net::TlsWorld::Outside;
+      options.select = [identity](std::string_view) { return identity; };
+      handshakes.push_back(std::make_unique<net::TlsHandshake>(pool, std::move(stream), std::move(options), [this, &server](Result<std::unique_ptr<net::TlsStream>> secured) {
+        if (secured.ok()) sessions.push_back(net::serve_http1(std::move(*secured), {}, server));
+      }));
+    });
+    REQUIRE(made.ok());
+    listener = std::move(*made);
+  }
+  std::shared_ptr<const net::TrustBundle> roots;
+  std::vector<std::unique_ptr<net::TlsHandshake>> handshakes;
+  std::vector<std::unique_ptr<net::HttpServerSession>> sessions;
+  std::unique_ptr<net::StreamListener> listener;
+};
+
+TEST_CASE("by https keys come from a host that the system's roots vouch for, and from no other") {
+  World world;
+  const SecureProgram program(world.loop, world.pool, world.server), stranger(world.loop, world.pool, world.server);
+  world.declare("okta", world.remote("https", program.listener->local()));
+  EXPECT(world.keys.needs_roots());
+  world.files = std::make_shared<const OutsideTls>(OutsideTls{{{std::string(kSystemRoots), {}}, {{}, nullptr, program.roots}}});
+  world.keys.update(world.catalog, world.local, world.files);
+  REQUIRE(world.until([&] { return world.count("okta") == 1; }));
+  EXPECT(world.keys.faults().empty());
+  world.declare("stranger", world.remote("https", stranger.listener->local()));
+  REQUIRE(world.until([&] { return !world.keys.faults().empty(); }));
+  EXPECT_EQ(world.count("stranger"), 0u);
+}
+
+}  // namespace mesh::agent::token_keys_test

@@ -1,0 +1,93 @@
+#include "agent/reports/flow_history.h"
+
+#include "base/clock.h"
+#include "base/os/file.h"
+#include "tests/unit/agent/rpc/fake_channel.h"
+#include "tests/unit/net/net_fixture.h"
+
+namespace mesh::agent::flow_history_test {
+
+model::Flow flow(std::string path) {
+  model::Flow out;
+  out.source = "web";
+  out.destination = "api";
+  out.protocol = model::Protocol::Http;
+  out.method = "GET";
+  out.path = std::move(path);
+  out.first_seen = out.last_seen = wall_now();
+  out.count = 1;
+  return out;
+}
+
+struct Fixture {
+  net::Loop loop{"test"};
+  FakeChannel servers;
+  MetricRegistry metrics;
+  TempDir dir = TempDir::make().value();
+  net::BlockingWorker disk{loop.ref(), "disk"};
+  std::vector<model::Flow> seen;  // what the data plane has for the next look
+  std::unique_ptr<FlowHistory> history;
+
+  Fixture() { begin(); }
+  void begin() {
+    history = std::make_unique<FlowHistory>(FlowHistory::Parts{loop, servers, disk, metrics, dir.path(),
+                                                               [this](const FlowHistory::OnTaken& take) { take({std::exchange(seen, {}), 0}); }, milliseconds(1)});
+  }
+  bool until(auto condition) { return net::wait_for(loop, condition); }
+  // The nth report, answered.
+  model::FlowReport report(std::size_t nth, bool wants_all = false) {
+    REQUIRE(until([&] { return servers.calls(model::kFlowReportPath).size() > nth; }));
+    const auto call = servers.calls(model::kFlowReportPath)[nth];
+    model::FlowReportResponse response;
+    response.wants_all = wants_all;
+    FakeChannel::answer(*call, encode(response));
+    return decode<model::FlowReport>(call->request).value();
+  }
+};
+
+TEST_CASE("a leader is told all once, then what is new, and all again if it asks") {
+  Fixture f;
+  f.seen = {flow("/a")};
+  EXPECT(f.report(0).whole);
+  f.seen = {flow("/b")};
+  const auto before = f.report(1);  // /a, which came after the first one was sent
+  EXPECT_FALSE(before.whole);
+  const auto next = f.report(2, true);
+  EXPECT_FALSE(next.whole);
+  EXPECT_EQ(before.flows.size() + next.flows.size(), 2u);
+  const auto all = f.report(3);
+  EXPECT(all.whole);
+  EXPECT_EQ(all.flows.size(), 2u);
+}
+
+TEST_CASE("a report that fails is made up for") {
+  Fixture f;
+  f.seen = {flow("/a")};
+  REQUIRE(f.until([&] { return !f.servers.calls(model::kFlowReportPath).empty(); }));
+  FakeChannel::answer(*f.servers.calls(model::kFlowReportPath)[0], error(Code::Unavailable, "no leader"));
+  REQUIRE(f.until([&] { return f.history->table().size() == 1; }));
+  net::settle(f.loop);
+  EXPECT_EQ(f.servers.calls(model::kFlowReportPath).size(), 1u);  // not at once
+}
+
+TEST_CASE("the history outlives the agent; a damaged file begins it anew") {
+  Fixture f;
+  f.seen = {flow("/a")};
+  REQUIRE(f.until([&] { return f.history->table().size() == 1; }));
+  const auto written = [&] {
+    bool done = false;
+    f.history.reset();
+    f.disk.run([] { return true; }, [&](bool) { done = true; });
+    REQUIRE(f.until([&] { return done; }));
+  };
+  written();
+  f.begin();
+  REQUIRE_EQ(f.history->table().size(), 1u);
+  EXPECT_EQ(f.history->table().rows()[0].path, "/a");
+  written();
+  REQUIRE(write_file_atomic(f.dir.file("cache/flows"), "meshflow no").ok());
+  f.begin();
+  EXPECT_EQ(f.history->table().size(), 0u);
+}
+
+}  // namespace mesh::agent::flow_history_test
