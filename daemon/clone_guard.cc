@@ -7,7 +7,7 @@
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
 #include "base/text/time_text.h"
-#include "cli/fence.h"
+#include "model/cluster/fence.h"
 #include "daemon/gossip_peers.h"
 #include "gossip/driver.h"
 #include "model/cluster/gossip_keys.h"

@@ -4,7 +4,7 @@
 #include <cstdio>
 
 #include "base/os/file.h"
-#include "cli/fence.h"
+#include "model/cluster/fence.h"
 #include "cli/invocation.h"
 #include "daemon/clone_guard.h"
 #include "daemon/host_config.h"

@@ -3,9 +3,9 @@
 #include "cli/commands/commands.h"
 #include "cli/commands/effects.h"
 #include "cli/commands/policy.h"
-#include "cli/config_entries.h"
-#include "cli/intention_file.h"
-#include "cli/intention_notes.h"
+#include "cli/policy/config_entries.h"
+#include "cli/policy/intention_file.h"
+#include "cli/policy/intention_notes.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 

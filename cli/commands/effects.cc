@@ -6,7 +6,7 @@
 #include <map>
 #include <set>
 
-#include "cli/intention_file.h"
+#include "cli/policy/intention_file.h"
 #include "cli/output.h"
 #include "model/routing/route_chain.h"
 

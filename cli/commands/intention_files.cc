@@ -4,7 +4,7 @@
 #include "cli/commands/commands.h"
 #include "cli/commands/effects.h"
 #include "cli/commands/policy.h"
-#include "cli/intention_file.h"
+#include "cli/policy/intention_file.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/telemetry/flow_policy.h"

@@ -2,7 +2,7 @@
 
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
-#include "cli/config_entries.h"
+#include "cli/policy/config_entries.h"
 #include "cli/invocation.h"
 
 namespace mesh::cli {

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "cli/client.h"
-#include "cli/policy_file.h"
+#include "cli/policy/policy_file.h"
 #include "model/catalog/catalog.h"
 
 namespace mesh::cli {

@@ -148,7 +148,7 @@ unit_agent_server = executable('unit_agent_server', 'agent/with_server_test.cc',
   include_directories: root, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [agent, server, unit_test_dep])
 test('unit_agent_server', unit_agent_server)
 
-unit_cli = executable('unit_cli', 'cli/adopt_test.cc', 'cli/cli_test.cc', 'cli/config_entries_test.cc', 'cli/resolver_test.cc', 'cli/tax_test.cc', 'cli/traffic_test.cc', 'cli/intention_file_test.cc',
+unit_cli = executable('unit_cli', 'cli/adopt/adopt_test.cc', 'cli/cli_test.cc', 'cli/policy/config_entries_test.cc', 'cli/resolver/resolver_test.cc', 'cli/tax_test.cc', 'cli/traffic_test.cc', 'cli/policy/intention_file_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [cli, unit_test_dep])
 test('unit_cli', unit_cli)
 

@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "cli/config_entries.h"
+#include "cli/policy/config_entries.h"
 #include "model/policy/service_intentions.h"
 
 namespace mesh::cli {

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "cli/resolver_plan.h"
+#include "cli/resolver/resolver_plan.h"
 #include "net/address.h"
 
 namespace mesh::cli {

@@ -1,4 +1,4 @@
-#include "cli/resolver_plan.h"
+#include "cli/resolver/resolver_plan.h"
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-#include "cli/short_form.h"
+#include "cli/policy/short_form.h"
 
 #include "model/names.h"
 

@@ -1,4 +1,4 @@
-#include "cli/intention_notes.h"
+#include "cli/policy/intention_notes.h"
 
 #include <fmt/format.h>
 

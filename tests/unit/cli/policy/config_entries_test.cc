@@ -1,9 +1,9 @@
-#include "cli/config_entries.h"
+#include "cli/policy/config_entries.h"
 
 #include <fmt/ranges.h>
 
 #include "base/schema/message_json.h"
-#include "cli/policy_file.h"
+#include "cli/policy/policy_file.h"
 #include "tests/test.h"
 
 namespace mesh::cli::config_entries_test {

@@ -1,4 +1,4 @@
-#include "cli/intention_file.h"
+#include "cli/policy/intention_file.h"
 
 #include <fmt/format.h>
 

@@ -1,10 +1,10 @@
-#include "cli/policy_file.h"
+#include "cli/policy/policy_file.h"
 
 #include <algorithm>
 #include <set>
 
 #include "base/schema/message_yaml.h"
-#include "cli/short_form.h"
+#include "cli/policy/short_form.h"
 #include "model/names.h"
 #include "model/policy/service_intentions.h"
 

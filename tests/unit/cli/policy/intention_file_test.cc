@@ -1,6 +1,6 @@
-#include "cli/intention_file.h"
+#include "cli/policy/intention_file.h"
 
-#include "cli/policy_file.h"
+#include "cli/policy/policy_file.h"
 #include "tests/test.h"
 
 namespace mesh::cli::intention_file_test {

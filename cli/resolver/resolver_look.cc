@@ -1,4 +1,4 @@
-#include "cli/resolver_look.h"
+#include "cli/resolver/resolver_look.h"
 
 #include <arpa/inet.h>
 #include <netdb.h>
@@ -9,7 +9,7 @@
 #include <sstream>
 
 #include "cli/program.h"
-#include "cli/resolver_files.h"
+#include "cli/resolver/resolver_files.h"
 #include "net/host/resolv_conf.h"
 
 namespace mesh::cli {

@@ -1,4 +1,4 @@
-#include "cli/resolver_files.h"
+#include "cli/resolver/resolver_files.h"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -7,7 +7,7 @@
 #include <cstdio>
 
 #include "base/os/file.h"
-#include "cli/resolver_plan.h"
+#include "cli/resolver/resolver_plan.h"
 #include "net/mesh_range.h"
 #include "net/host/resolv_conf.h"
 

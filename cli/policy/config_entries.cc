@@ -1,4 +1,4 @@
-#include "cli/config_entries.h"
+#include "cli/policy/config_entries.h"
 
 #include <algorithm>
 #include <map>

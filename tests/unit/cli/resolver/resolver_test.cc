@@ -2,8 +2,8 @@
 #include <unistd.h>
 
 #include "base/os/file.h"
-#include "cli/resolver_files.h"
-#include "cli/resolver_plan.h"
+#include "cli/resolver/resolver_files.h"
+#include "cli/resolver/resolver_plan.h"
 #include "net/host/resolv_conf.h"
 #include "tests/test.h"
 
