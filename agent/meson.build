@@ -62,5 +62,18 @@ agent_lib = static_library('agent',
   'reports/flow_history.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h', dependencies: [base, gossip, model, net, agent_proxy, resolv])
 agent = declare_dependency(link_with: agent_lib, include_directories: root, dependencies: [base, gossip, model, net, agent_proxy, resolv])
+# A separate unit, because the simulator and meshd-steer link the agent without these.
+agent_drivers_lib = static_library('agent_drivers',
+  'callers/caller_proof.cc',
+  'capture/registered_writer.cc',
+  'membership/clone_guard.cc',
+  'membership/gossip_keys.cc',
+  'membership/gossip_part.cc',
+  'membership/gossip_peers.cc',
+  'membership/member_search.cc',
+  'rpc/server_links.cc',
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch,
+  dependencies: [agent, gossip_driver])
+agent_drivers = declare_dependency(link_with: agent_drivers_lib, dependencies: [agent, gossip_driver])
 subdir('dns')
 subdir('http_api')

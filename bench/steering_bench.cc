@@ -19,8 +19,8 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/os/file.h"
-#include "daemon/steer/nftables.h"
-#include "daemon/steer/sk_lookup.h"
+#include "daemon/steer/nft/nftables.h"
+#include "daemon/steer/bpf/sk_lookup.h"
 #include "net/host/socket_owner.h"
 #include "net/socket/sockets.h"
 

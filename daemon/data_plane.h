@@ -6,8 +6,8 @@
 #include <memory>
 
 #include "agent/proxy/proxy.h"
-#include "daemon/caller_proof.h"
-#include "daemon/loop_thread.h"
+#include "agent/callers/caller_proof.h"
+#include "daemon/process/loop_thread.h"
 
 namespace mesh::daemon {
 

@@ -3,7 +3,7 @@
 
 #include "agent/doctor/finding.h"
 #include "agent/state/local_state.h"
-#include "daemon/node.h"
+#include "daemon/commands/node.h"
 
 namespace mesh::daemon {
 

@@ -8,7 +8,7 @@
 #include <cerrno>
 #include <memory>
 
-#include "daemon/process.h"
+#include "daemon/process/process.h"
 #include "model/names.h"
 #include "net/address.h"
 #include "net/host/own_address.h"

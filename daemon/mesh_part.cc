@@ -7,8 +7,8 @@
 #include "agent/proxy/explain.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
-#include "daemon/descriptors.h"
-#include "daemon/seed.h"
+#include "daemon/process/descriptors.h"
+#include "daemon/process/seed.h"
 
 namespace mesh::daemon {
 namespace {

@@ -6,8 +6,8 @@
 #include <string>
 
 #include "base/result.h"
-#include "daemon/agent_verbs.h"
-#include "daemon/command_line.h"
+#include "daemon/commands/agent_verbs.h"
+#include "daemon/commands/command_line.h"
 
 namespace {
 

@@ -1,13 +1,13 @@
 // meshd-server: server and agent in one process.
 #include <unistd.h>
 
-#include "daemon/agent_verbs.h"
-#include "daemon/backup.h"
-#include "daemon/command_line.h"
-#include "daemon/dev.h"
-#include "daemon/membership.h"
-#include "daemon/node.h"
-#include "daemon/server_folder.h"
+#include "daemon/commands/agent_verbs.h"
+#include "daemon/commands/backup.h"
+#include "daemon/commands/command_line.h"
+#include "daemon/commands/dev.h"
+#include "daemon/commands/membership.h"
+#include "daemon/commands/node.h"
+#include "daemon/commands/server_folder.h"
 
 namespace mesh::daemon {
 namespace {

@@ -11,7 +11,7 @@
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
-#include "daemon/loop_thread.h"
+#include "daemon/process/loop_thread.h"
 #include "model/config/config.h"
 #include "net/rpc/rpc.h"
 #include "net/rpc/rpc_local.h"

@@ -1,4 +1,4 @@
-// `meshctl backup`. meshd-server does the work (daemon/backup.h).
+// `meshctl backup`. meshd-server does the work (daemon/commands/backup.h).
 #include <cstdio>
 
 #include "cli/commands/commands.h"

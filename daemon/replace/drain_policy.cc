@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/clock.h"
-#include "daemon/seed.h"
+#include "daemon/process/seed.h"
 #include "net/tls/identity.h"
 
 namespace mesh::daemon {

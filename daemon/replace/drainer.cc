@@ -3,8 +3,8 @@
 #include <utility>
 
 #include "base/telemetry/log.h"
-#include "daemon/memory_file.h"
-#include "daemon/parcel.h"
+#include "daemon/process/memory_file.h"
+#include "daemon/process/parcel.h"
 
 namespace mesh::daemon {
 

@@ -8,8 +8,8 @@
 #include <csignal>
 
 #include "base/telemetry/log.h"
-#include "daemon/memory_file.h"
-#include "daemon/parcel.h"
+#include "daemon/process/memory_file.h"
+#include "daemon/process/parcel.h"
 #include "model/config/config_reload.h"
 #include "net/socket/kept_sockets.h"
 

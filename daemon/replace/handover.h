@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "daemon/data_plane.h"
-#include "daemon/process.h"
+#include "daemon/process/process.h"
 #include "daemon/replace/drainer.h"
 #include "daemon/replace/main_socket.h"
 #include "daemon/replace/standby.h"

@@ -6,7 +6,7 @@
 #include <cerrno>
 
 #include "base/telemetry/log.h"
-#include "daemon/parcel.h"
+#include "daemon/process/parcel.h"
 
 namespace mesh::daemon {
 

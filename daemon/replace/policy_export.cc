@@ -3,7 +3,7 @@
 #include <limits>
 
 #include "base/clock.h"
-#include "daemon/memory_file.h"
+#include "daemon/process/memory_file.h"
 #include "daemon/replace/protocol.h"
 #include "net/tls/identity.h"
 

@@ -9,8 +9,8 @@
 
 #include "agent/identity/node_files.h"
 #include "daemon/https_files.h"
-#include "daemon/memory_file.h"
-#include "daemon/parcel.h"
+#include "daemon/process/memory_file.h"
+#include "daemon/process/parcel.h"
 #include "net/socket/kept_sockets.h"
 
 namespace mesh::daemon {

@@ -4,8 +4,8 @@
 
 #include <memory>
 
-#include "daemon/node.h"
-#include "daemon/process.h"
+#include "daemon/commands/node.h"
+#include "daemon/process/process.h"
 #include "daemon/replace/policy_export.h"
 
 namespace mesh::net {

@@ -1,8 +1,8 @@
 #include "daemon/replace/standby.h"
 
 #include "base/telemetry/log.h"
-#include "daemon/gossip_part.h"
-#include "daemon/seed.h"
+#include "agent/membership/gossip_part.h"
+#include "daemon/process/seed.h"
 #include "net/socket/kept_sockets.h"
 
 namespace mesh::daemon {

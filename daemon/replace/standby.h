@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "daemon/api_loop.h"
-#include "daemon/loop_thread.h"
+#include "daemon/process/loop_thread.h"
 #include "gossip/driver.h"
 
 namespace mesh::daemon {

@@ -13,8 +13,8 @@
 #include <utility>
 
 #include "base/text/time_text.h"
-#include "daemon/memory_file.h"
-#include "daemon/reexec.h"
+#include "daemon/process/memory_file.h"
+#include "daemon/process/reexec.h"
 
 namespace mesh::daemon {
 namespace {

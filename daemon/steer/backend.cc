@@ -6,10 +6,10 @@
 
 #include "base/telemetry/log.h"
 #include "base/version.h"
-#include "daemon/steer/capture_programs.h"
+#include "daemon/steer/bpf/capture_programs.h"
 #include "daemon/steer/loopback_address.h"
-#include "daemon/steer/nft_egress.h"
-#include "daemon/steer/nft_exposure.h"
+#include "daemon/steer/nft/nft_egress.h"
+#include "daemon/steer/nft/nft_exposure.h"
 #include "net/address.h"
 #include "net/host/original_destination.h"
 

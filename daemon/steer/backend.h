@@ -7,9 +7,9 @@
 #include "base/os/fd.h"
 #include "base/result.h"
 #include "daemon/steer/checks.h"
-#include "daemon/steer/nftables.h"
+#include "daemon/steer/nft/nftables.h"
 #include "daemon/steer/protocol.h"
-#include "daemon/steer/sk_lookup.h"
+#include "daemon/steer/bpf/sk_lookup.h"
 
 namespace mesh::steer {
 

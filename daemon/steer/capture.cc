@@ -14,11 +14,11 @@
 #include "base/clock.h"
 #include "base/os/fd.h"
 #include "base/os/file.h"
-#include "daemon/steer/egress_guard.h"
-#include "daemon/steer/nft_capture.h"
-#include "daemon/steer/nft_egress.h"
-#include "daemon/steer/nftables.h"
-#include "daemon/steer/sk_lookup.h"
+#include "daemon/steer/bpf/egress_guard.h"
+#include "daemon/steer/nft/nft_capture.h"
+#include "daemon/steer/nft/nft_egress.h"
+#include "daemon/steer/nft/nftables.h"
+#include "daemon/steer/bpf/sk_lookup.h"
 #include "net/host/resolv_conf.h"
 
 namespace mesh::steer {

@@ -12,7 +12,7 @@
 #include "agent/capture/registered.h"
 #include "base/result.h"
 #include "daemon/steer/capture_list.h"
-#include "daemon/steer/capture_programs.h"
+#include "daemon/steer/bpf/capture_programs.h"
 #include "daemon/steer/saved_state.h"
 #include "net/host/cgroup_tree.h"
 

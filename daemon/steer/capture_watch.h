@@ -13,7 +13,7 @@
 #include "base/time.h"
 #include "daemon/steer/capture.h"
 #include "daemon/steer/egress_watch.h"
-#include "daemon/steer/exposure_guard.h"
+#include "daemon/steer/bpf/exposure_guard.h"
 
 namespace mesh::steer {
 

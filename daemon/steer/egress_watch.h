@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "base/time.h"
-#include "daemon/steer/egress_guard.h"
+#include "daemon/steer/bpf/egress_guard.h"
 
 namespace mesh::steer {
 

@@ -4,7 +4,7 @@ import sys
 
 with open(sys.argv[1], "rb") as source, open(sys.argv[2], "w") as out:
     data = source.read()
-    out.write('#include "daemon/steer/built_in.h"\n\nnamespace mesh::steer {\n\nnamespace {\n\n')
+    out.write('#include "daemon/steer/bpf/built_in.h"\n\nnamespace mesh::steer {\n\nnamespace {\n\n')
     out.write(f"alignas(8) constexpr unsigned char {sys.argv[3]}_bytes[] = {{\n")
     for at in range(0, len(data), 20):
         out.write("    " + ", ".join(str(byte) for byte in data[at:at + 20]) + ",\n")

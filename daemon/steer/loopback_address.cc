@@ -9,7 +9,7 @@
 
 #include <cerrno>
 
-#include "daemon/steer/netlink.h"
+#include "daemon/steer/nft/netlink.h"
 #include "net/mesh_range.h"
 
 namespace mesh::steer {

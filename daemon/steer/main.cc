@@ -17,10 +17,10 @@
 #include "base/version.h"
 #include "cli/command.h"
 #include "cli/help.h"
-#include "daemon/notify.h"
+#include "daemon/process/notify.h"
 #include "daemon/steer/capture_verbs.h"
 #include "daemon/steer/capture_watch.h"
-#include "daemon/steer/exposure_guard.h"
+#include "daemon/steer/bpf/exposure_guard.h"
 #include "daemon/steer/service.h"
 #include "daemon/steer/unit_hooks.h"
 

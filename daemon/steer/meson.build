@@ -3,8 +3,8 @@ clang_bpf = find_program('clang')
 libbpf = dependency('libbpf')
 bpf_headers = '/usr/include' / build_machine.cpu_family() + '-linux-gnu'  # asm/types.h in Debian
 steer_built_in = []
-foreach name, source : {'program': ['steer.bpf.c', []], 'capture': ['capture.bpf.c', ['-DHAVE_SET_RETVAL']],
-                        'capture_eperm': ['capture.bpf.c', []]}
+foreach name, source : {'program': ['bpf/steer.bpf.c', []], 'capture': ['bpf/capture.bpf.c', ['-DHAVE_SET_RETVAL']],
+                        'capture_eperm': ['bpf/capture.bpf.c', []]}
   function = 'built_in_' + name
   # -mcpu=v1: later instruction sets spill 32-bit registers, which old verifiers reject (stack.bpf.h).
   compiled = custom_target(name + '_bpf', input: source[0], output: name + '.bpf.o', depfile: name + '.bpf.d',
@@ -20,13 +20,13 @@ steer_protocol_lib = static_library('steer_protocol', 'protocol.cc',
   include_directories: root, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [base])
 steer_protocol = declare_dependency(link_with: steer_protocol_lib, include_directories: root, dependencies: [base])
 
-steer_lib = static_library('steer', 'backend.cc', 'bpf_object.cc', 'capture.cc', 'capture_list.cc', 'capture_programs.cc', 'capture_verbs.cc', 'capture_watch.cc',
-  'checks.cc', 'egress_guard.cc', 'egress_watch.cc', 'exposure_guard.cc', 'network_key.cc',
-  'loopback_address.cc', 'netlink.cc', 'nft_egress.cc', 'nft_exposure.cc', 'saved_state.cc', 'unit_hooks.cc',
-  'nft_capture.cc', 'nftables.cc', 'service.cc', 'sk_lookup.cc', 'trouble.cc', steer_built_in,
+steer_lib = static_library('steer', 'backend.cc', 'bpf/bpf_object.cc', 'capture.cc', 'capture_list.cc', 'bpf/capture_programs.cc', 'capture_verbs.cc', 'capture_watch.cc',
+  'checks.cc', 'bpf/egress_guard.cc', 'egress_watch.cc', 'bpf/exposure_guard.cc', 'network_key.cc',
+  'loopback_address.cc', 'nft/netlink.cc', 'nft/nft_egress.cc', 'nft/nft_exposure.cc', 'saved_state.cc', 'unit_hooks.cc',
+  'nft/nft_capture.cc', 'nft/nftables.cc', 'service.cc', 'bpf/sk_lookup.cc', 'trouble.cc', steer_built_in,
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h',
   dependencies: [agent, base, cli, net, libbpf, steer_protocol])
 steer = declare_dependency(link_with: steer_lib, include_directories: root, dependencies: [agent, base, cli, net, libbpf, steer_protocol])
 
-meshd_steer = executable('meshd-steer', 'main.cc', '../notify.cc', dependencies: [base, cli, steer],
+meshd_steer = executable('meshd-steer', 'main.cc', '../process/notify.cc', dependencies: [base, cli, steer],
   include_directories: root, implicit_include_directories: false, install: true, install_dir: get_option('sbindir'))

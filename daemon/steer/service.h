@@ -13,7 +13,7 @@
 #include "base/time.h"
 #include "daemon/steer/backend.h"
 #include "daemon/steer/capture_watch.h"
-#include "daemon/steer/netlink.h"
+#include "daemon/steer/nft/netlink.h"
 
 namespace mesh::steer {
 

@@ -31,7 +31,7 @@ def descriptors_allowed():
 
 
 def fitting(descriptors):
-    """How many connections an agent takes with so many descriptors (daemon/descriptors.h), without the eighth that it keeps for callers
+    """How many connections an agent takes with so many descriptors (daemon/process/descriptors.h), without the eighth that it keeps for callers
     that have few (agent/proxy/limits/budgets.h)."""
     return (descriptors - min(4096, descriptors // 4)) // 2 * 7 // 8
 

@@ -13,7 +13,7 @@
 
 #include "base/check.h"
 #include "base/schema/message.h"
-#include "daemon/steer_client.h"
+#include "daemon/steer/client/steer_client.h"
 #include "net/loop/loop.h"
 #include "net/mesh_range.h"
 #include "net/host/original_destination.h"

@@ -153,7 +153,7 @@ unit_cli = executable('unit_cli', 'cli/adopt/adopt_test.cc', 'cli/cli_test.cc', 
 test('unit_cli', unit_cli)
 
 unit_daemon = executable('unit_daemon',
-  'daemon/member_search_test.cc',
-  'daemon/burst_memory_test.cc', 'daemon/capture_list_test.cc', 'daemon/descriptors_test.cc', 'daemon/egress_log_test.cc', 'daemon/gossip_part_test.cc', 'daemon/gossip_peers_test.cc', 'daemon/parcel_test.cc', 'daemon/line_log_test.cc', 'daemon/steer_checks_test.cc', 'daemon/steer_client_test.cc', 'daemon/steer_protocol_test.cc', 'daemon/steering_test.cc',
+  'agent/membership/member_search_test.cc',
+  'daemon/process/burst_memory_test.cc', 'daemon/steer/capture_list_test.cc', 'daemon/process/descriptors_test.cc', 'daemon/steer/client/egress_log_test.cc', 'agent/membership/gossip_part_test.cc', 'agent/membership/gossip_peers_test.cc', 'daemon/process/parcel_test.cc', 'daemon/process/line_log_test.cc', 'daemon/steer/steer_checks_test.cc', 'daemon/steer/client/steer_client_test.cc', 'daemon/steer/steer_protocol_test.cc', 'daemon/steer/client/steering_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [daemon, steer, steering, unit_test_dep])
 test('unit_daemon', unit_daemon)

@@ -27,7 +27,7 @@ class Pool : public Fixture {
     rig.act_as({});
     return answer;
   }
-  // Takes over what it is told, as daemon/gossip_keys.cc does.
+  // Takes over what it is told, as agent/membership/gossip_keys.cc does.
   void follow(std::string_view node = kNode) {
     const Bytes keys = ask(made.gossip_key, node)->keys;
     REQUIRE(ask(keys, node).ok());

@@ -1,0 +1,39 @@
+#include "agent/capture/registered_writer.h"
+
+#include "agent/capture/exposure.h"
+#include "base/os/file.h"
+#include "base/telemetry/log.h"
+#include "net/host/cgroup_tree.h"
+
+namespace mesh::daemon {
+
+RegisteredWriter::RegisteredWriter(net::Loop& loop, net::BlockingWorker& disk, MetricRegistry& metrics, const std::string& run_folder)
+    : disk_(disk),
+      path_(fmt::format("{}/{}", run_folder, agent::kRegisteredFile)),
+      addresses_(metrics.gauge({.name = "meshd_registered_addresses", .help = "Addresses of services that captured programs are led from."})),
+      timer_(loop, [this] { write(); }) {}
+
+void RegisteredWriter::configure(const std::vector<model::ServiceDefinition>& services) {
+  guards_ = agent::guarded_ports(services);
+  timer_.start_after(Duration::zero());
+}
+
+void RegisteredWriter::update(const agent::AgentView& view) {
+  if (!feed_.update(view.catalog) && has_catalog_) return;
+  has_catalog_ = true;
+  if (timer_.deadline() == kNever) timer_.start_after(kRegisteredRest);
+}
+
+void RegisteredWriter::write() {
+  addresses_.set(static_cast<double>(feed_.addresses().size()));
+  // Whoever runs meshd-steer reads it; the catalog is no secret on this host.
+  auto job = [path = path_, text = agent::to_text({.agent_cgroup = net::cgroup_path_of("self").value_or(""), .addresses = feed_.addresses(), .guards = guards_,
+                                                   .addresses_known = has_catalog_})] {
+    return write_file_atomic(path, text, {.mode = 0644});
+  };
+  disk_.run(std::move(job), [](const Status& written) {
+    if (!written.ok()) LOG_WARN("meshd-steer captures and guards by what it knew before", {"cause", written.error()});
+  });
+}
+
+}  // namespace mesh::daemon

@@ -1,0 +1,120 @@
+#include "daemon/commands/dev.h"
+
+#include <cstdio>
+#include <optional>
+
+#include "base/os/file.h"
+#include "base/telemetry/log_writer.h"
+#include "base/uuid.h"
+#include "base/version.h"
+#include "daemon/agent_part.h"
+#include "daemon/process/line_log.h"
+#include "daemon/process/process.h"
+#include "daemon/process/seed.h"
+#include "daemon/server_part.h"
+#include "net/address.h"
+#include "net/crypto/random_uuid.h"
+#include "server/bootstrap/create_cluster.h"
+
+namespace mesh::daemon {
+namespace {
+
+constexpr std::string_view kAddress = "127.0.0.1";
+
+// The node is the server's, so the server vouches for its health.
+agent::AgentOptions agent_options(const model::Config& config, const server::CreatedCluster& cluster) {
+  agent::AgentOptions options;
+  options.node.id = model::NodeId(cluster.node_id);
+  options.node.name = cluster.node_name;
+  options.node.address = std::string(kAddress);
+  options.node.datacenter = config.datacenter;
+  options.node.version = std::string(version());
+  options.domain = config.domain;
+  return options;
+}
+
+class Dev {
+ public:
+  explicit Dev(model::Config config)
+      : config_(std::move(config)), agent_(process_.loop(), process_.metrics(), [this] { tell_ready(); }) {}
+
+  Status start() {
+    MESH_TRY(data, TempDir::make("meshd-dev"));
+    data_.emplace(std::move(data));
+    MESH_TRY(cluster, start_server());
+    AgentPart::Options options{config_, agent_options(config_, cluster)};
+    options.config.node = options.agent.node.name;
+    options.config.run_dir.clear();  // no socket: it would be a real agent's
+    return agent_.open(std::move(options), [this](net::Loop& loop) { return server_.connect(loop); }, rng_.fork());
+  }
+
+  Status run() {
+    server_.start();
+    server_.gossip_started();  // with nobody
+    Status status = agent_.start();
+    if (status.ok()) status = process_.run();
+    agent_.stop();
+    server_.stop();
+    return status;
+  }
+
+ private:
+  Result<server::CreatedCluster> start_server() {
+    server::ServerOptions options;
+    options.data_dir = data_->file("server");
+    options.rpc_address = fmt::format("{}:{}", kAddress, config_.ports.rpc);
+    options.seed = rng_.next();
+    options.metrics = &process_.metrics();
+    MESH_TRY(cluster, server::create_cluster({.data_dir = options.data_dir,
+                                              .cluster_id = net::random_uuid(),
+                                              .datacenter = config_.datacenter,
+                                              .node_name = config_.node.empty() ? host_name() : config_.node,
+                                              .rpc_address = options.rpc_address,
+                                              .default_allow = true,
+                                              .bootstrap_open = true}));
+    MESH_TRY_STATUS(server_.open(options, [this](const Error& reason) { process_.fail(reason); }));
+    return cluster;
+  }
+
+  void tell_ready() {
+    auto http = agent_.api().http_endpoints();
+    std::stable_partition(http.begin(), http.end(), [](const net::Endpoint& one) { return !one.is_unix(); });
+    const auto dns = agent_.api().dns_addresses();
+    std::printf("meshd dev: ready; HTTP %s, DNS %s, data %s\n", http.empty() ? "off" : http[0].to_string().c_str(),
+                dns.empty() ? "off" : dns[0].to_string().c_str(), data_->path().c_str());
+    std::fflush(stdout);
+  }
+
+  model::Config config_;
+  Process process_;  // hears signals before there is a folder to remove
+  std::optional<TempDir> data_;
+  Rng rng_ = random_rng();
+  ServerPart server_{process_.metrics()};
+  AgentPart agent_;
+};
+
+// dev lets every caller write, so only this host may call.
+Status check_loopback(const model::Config& config) {
+  for (const std::string& address : {config.http_address(), config.https_address(), config.dns_address()}) {
+    MESH_TRY(ip, net::IpAddress::parse(address).context("client"));
+    if (ip.is_loopback()) continue;
+    return error(Code::Invalid,
+                 "client: {} is not a loopback address; 'meshd dev' lets everyone write, so it listens on 127.0.0.0/8 or ::1: add --client 127.0.0.1",
+                 address);
+  }
+  return {};
+}
+
+}  // namespace
+
+Status run_dev(const model::Config& config) {
+  MESH_TRY_STATUS(check_loopback(config));
+  MESH_TRY_STATUS(set_log(config));
+  const LogWriter log_writer;  // outlives the threads that log
+  const auto request_log = request_log_of(config);
+  Dev dev(config);
+  MESH_TRY_STATUS(dev.start());
+  return dev.run();
+}
+
+}  // namespace mesh::daemon

@@ -1,0 +1,179 @@
+// `meshd join` and `meshd leave`.
+#include <unistd.h>
+
+#include <cstdio>
+
+#include "agent/identity/join.h"
+#include "agent/identity/node_files.h"
+#include "base/os/file.h"
+#include "base/text/json.h"
+#include "base/text/time_text.h"
+#include "model/cluster/fence.h"
+#include "daemon/host_config.h"
+#include "daemon/commands/membership.h"
+#include "model/config/join_source.h"
+#include "model/identity/join_ticket.h"
+
+namespace mesh::daemon {
+namespace {
+
+constexpr ByteCount kTokenFileBytesMax{model::kJoinTicketTextMax + 1024};
+
+// A token is one line; empty ones before it do not count.
+bool has_line(std::string_view text) {
+  const auto begin = text.find_first_not_of(" \t\r\n");
+  return begin != std::string_view::npos && text.find('\n', begin) != std::string_view::npos;
+}
+
+Result<std::string> read_input() {
+  std::string text;
+  char buffer[4096];
+  for (;;) {
+    const ssize_t size = read(STDIN_FILENO, buffer, sizeof buffer);
+    if (size < 0) return io_error("while reading the join token from standard input", errno);
+    if (size == 0) return text;
+    text.append(buffer, static_cast<std::size_t>(size));
+    if (has_line(text)) return text;  // pasted at a terminal: no Ctrl-D is needed
+    if (ByteCount(text.size()) > kTokenFileBytesMax) return error(Code::Invalid, "what stands on standard input is too long for a join token");
+  }
+}
+
+enum class Outcome : std::uint8_t { Changed, Unchanged };
+
+void print(const agent::NodeRecord& record, Outcome outcome = Outcome::Changed) {
+  std::string text;
+  JsonWriter out(text);
+  write_json(out, JsonValue(JsonMembers{{"ClusterID", JsonValue(record.cluster_id)},
+                                        {"Node", JsonValue(record.name)},
+                                        {"NodeID", JsonValue(record.node_id)},
+                                        {"Kind", JsonValue(std::string(enum_text(record.kind)))},
+                                        {"Changed", JsonValue(outcome == Outcome::Changed)}}));
+  std::printf("%s\n", text.c_str());
+}
+
+Error needs_server_program(std::string_view why) {
+  return error(Code::Precondition, "{}: this needs the program meshd-server (package meshd-server) beside meshd", why);
+}
+
+bool holds_server(const model::Config& config) { return access((config.data_dir + "/server.json").c_str(), F_OK) == 0; }
+
+// The node id of a join that was begun and can go on; empty: there is none.
+std::string begun_node(const agent::NodeFiles& files) {
+  const auto record = files.read_record();
+  return record.ok() ? record->node_id : std::string();
+}
+
+Result<agent::JoinOptions> join_options(const model::Config& config, const model::JoinTicket& ticket, OpenServerFolder open_folder) {
+  agent::JoinOptions options;
+  options.data_dir = config.data_dir;
+  options.node_name = config.node;
+  if (ticket.kind != model::JoinKind::Server) {
+    if (!holds_server(config)) return options;
+    return error(Code::Conflict, "{} is a server's data directory: 'meshctl leave' first, or use another --data-dir", config.data_dir);
+  }
+  if (open_folder == nullptr) return needs_server_program("this token makes a server");
+  std::shared_ptr<ServerFolder> folder = open_folder(config.data_dir);
+  MESH_TRY_STATUS(folder->check(ticket.cluster_id, begun_node(agent::NodeFiles(config.data_dir))));
+  options.rpc_address = rpc_address(config);
+  options.keep = [folder](const agent::NodeRecord& record, const model::JoinResponse& response) {
+    return folder->make(record, response);
+  };
+  return options;
+}
+
+Status set_patience(const std::string& timeout, agent::JoinOptions& options) {
+  options.on_retry = [](const std::string& why, Duration pause) {
+    std::fprintf(stderr, "meshd: no server has let this host in yet (%s); asking again in %s s\n", why.c_str(),
+                 fmt::format("{:.2g}", std::chrono::duration<double>(pause).count()).c_str());
+  };
+  if (timeout.empty()) return {};
+  const auto time = parse_duration(timeout);
+  if (!time || *time <= Duration{}) return error(Code::Invalid, "--timeout: '{}' is not a time such as 10s or 500ms", timeout);
+  options.time_max = *time;
+  options.server_time_max = std::min(options.server_time_max, *time);
+  return {};
+}
+
+void set_discovery(const model::Config& config, const model::JoinTicket& ticket, agent::JoinOptions& options) {
+  const agent::DiscoverySources sources{.join = config.join, .server_names = ticket.server_names, .known = ticket.servers};
+  if (sources.empty()) return;
+  options.discover = [sources](Duration timeout) { return agent::discover_servers(sources, timeout); };
+}
+
+// The first join may have been interrupted before its last step. A daemon that has run needs no such repair.
+Status finish_ownership(const agent::NodeFiles& files) {
+  if (access((files.data_dir() + "/agent.lock").c_str(), F_OK) == 0) return {};
+  return give_to_daemon_user(files.data_dir());
+}
+
+// Contacts no server, so it also succeeds with a token that has since been used up or has expired.
+Status repeat_join(const agent::NodeFiles& files, const model::JoinTicket& ticket) {
+  MESH_TRY(node, files.read());
+  const agent::NodeRecord& record = node.record;
+  if (record.cluster_id != ticket.cluster_id) {
+    return error(Code::Conflict, "{} belongs to node {} of cluster {}, but the token is for cluster {}; run 'meshctl leave' first",
+                 files.data_dir(), record.name, record.cluster_id, ticket.cluster_id);
+  }
+  if (record.kind != ticket.kind) {
+    return error(Code::Conflict, "node {} has the role {}, but the token is for the role {}; run 'meshctl leave' first",
+                 record.name, enum_text(record.kind), enum_text(ticket.kind));
+  }
+  if (access((files.data_dir() + "/cache/removed").c_str(), F_OK) == 0)
+    return error(Code::Precondition, "node {} was removed from the cluster; run 'meshctl leave --force', then join again", record.name);
+  MESH_TRY_STATUS(finish_ownership(files));
+  print(record, Outcome::Unchanged);
+  return {};
+}
+
+}  // namespace
+
+Status run_join(model::Config config, const JoinWish& wish, OpenServerFolder open_folder) {
+  const std::string& token_file = wish.token_file;
+  MESH_TRY_STATUS(complete(config));
+  if (token_file.empty()) return error(Code::Invalid, "'join' needs --token-file FILE, or - for standard input");
+  MESH_TRY(text, token_file == "-" ? read_input() : read_input_file(token_file, kTokenFileBytesMax));
+  MESH_TRY(ticket, model::JoinTicket::parse(text));
+  ticket.server_names.insert(ticket.server_names.end(), wish.server_names.begin(), wish.server_names.end());
+  MESH_TRY_STATUS(model::check_server_names(ticket.server_names));
+  const agent::NodeFiles files(config.data_dir);
+  if (const auto reason = cli::fence_reason(config.data_dir)) return cli::fenced_error(*reason);
+  MESH_TRY(state, files.state());
+  if (state == agent::JoinState::Joined) return repeat_join(files, ticket);
+  MESH_TRY(options, join_options(config, ticket, open_folder));
+  MESH_TRY_STATUS(set_patience(wish.timeout, options));
+  set_discovery(config, ticket, options);
+  MESH_TRY(joined, agent::join_cluster(ticket, options));
+  if (const std::string warning = agent::clock_warning(joined.clock_ahead); !warning.empty())
+    std::fprintf(stderr, "meshd: %s\n", warning.c_str());
+  MESH_TRY_STATUS(bind_identity(config, joined.record.node_id));
+  MESH_TRY_STATUS(give_to_daemon_user(config.data_dir));
+  print(joined.record);
+  return {};
+}
+
+Status run_leave(model::Config config, OpenServerFolder open_folder) {
+  const agent::NodeFiles files(config.data_dir);
+  if (const auto joined = files.state(); joined.ok() && *joined == agent::JoinState::None)
+    return error(Code::Precondition, "{} is in no mesh: there is nothing to leave", config.data_dir);
+  MESH_TRY(record, files.read_record());
+  MESH_TRY_STATUS(remove_identity(config, open_folder));
+  print(record);
+  return {};
+}
+
+Status remove_identity(const model::Config& config, OpenServerFolder open_folder) {
+  if (holds_server(config) && open_folder == nullptr) return needs_server_program("this host is a server");
+  {
+    const auto lock = FileLock::acquire(config.data_dir + "/agent.lock");
+    if (!lock.ok() && lock.error().code == Code::Conflict)
+      return error(Code::Conflict, "meshd still runs on this host ({}): stop it, then 'meshctl leave --force' or 'meshctl identity reset'", lock.error().message);
+    if (!lock.ok()) return lock.error();
+    if (open_folder != nullptr) MESH_TRY_STATUS(open_folder(config.data_dir)->remove());
+    MESH_TRY_STATUS(agent::NodeFiles(config.data_dir).remove_all());
+    MESH_TRY_STATUS(remove_tree(cli::fence_path(config.data_dir)));
+    MESH_TRY_STATUS(remove_tree(cli::unclaimed_path(config.data_dir)));
+  }
+  return remove_tree(config.data_dir + "/agent.lock");
+}
+
+}  // namespace mesh::daemon

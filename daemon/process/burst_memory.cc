@@ -1,0 +1,35 @@
+#include "daemon/process/burst_memory.h"
+
+#include <malloc.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "daemon/process/process_metrics.h"
+
+namespace mesh::daemon {
+
+bool BurstEnd::is_over(std::size_t open, std::size_t bytes) {
+  most_ = std::max(most_, open);
+  const bool have_ended = most_ >= kBurstConnections && open < most_ / 2;
+  const bool is_time = ++looks_ >= kSmallLooks && bytes < kSmallBytes;
+  if (!have_ended && !is_time) return false;
+  looks_ = 0;
+  most_ = open;
+  return true;
+}
+
+BurstMemory::BurstMemory(net::Loop& loop, net::BlockingWorker& disk, UniqueFunction<std::size_t()> open, Gauge idle)
+    : disk_(disk), open_(std::move(open)), idle_(idle), timer_(loop, [this] { look(); }) {
+  timer_.start_after(kBurstLook);
+}
+
+void BurstMemory::look() {
+  timer_.start_after(kBurstLook);
+  const std::size_t open = open_();
+  const Resident memory = resident();
+  if (open == 0) idle_.set(static_cast<double>(memory.bytes));
+  if (end_.is_over(open, memory.anonymous_bytes)) disk_.run([] { return malloc_trim(0); }, [](int) {});
+}
+
+}  // namespace mesh::daemon

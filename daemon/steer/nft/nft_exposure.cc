@@ -1,0 +1,87 @@
+#include "daemon/steer/nft/nft_exposure.h"
+
+#include <sstream>
+
+#include <fmt/core.h>
+
+#include "base/telemetry/log.h"
+#include "daemon/steer/nft/nftables.h"
+
+namespace mesh::steer {
+
+namespace {
+
+// Counting and rejecting are separate rules, so that a full set cannot admit a client.
+constexpr std::string_view kGuardChains = R"(table {0} {{
+  set outsiders4 {{ type ipv4_addr . inet_service; size 1024; flags dynamic, timeout; timeout 7d; }}
+  set outsiders6 {{ type ipv6_addr . inet_service; size 1024; flags dynamic, timeout; timeout 7d; }}
+}}
+flush table {0}
+add chain {0} record
+add chain {0} deny
+add chain {0} denied_ports
+add chain {0} counted_ports
+add chain {0} incoming {{ type filter hook input priority -10; }}
+add rule {0} record update @outsiders4 {{ ip saddr . tcp dport counter }}
+add rule {0} record update @outsiders6 {{ ip6 saddr . tcp dport counter }}
+add rule {0} deny jump record
+add rule {0} deny meta l4proto tcp reject with tcp reset
+add rule {0} incoming {1} jump denied_ports
+)";
+
+// Runs before destination NAT, which forwards a container's published port without a local socket lookup.
+constexpr std::string_view kBeforeNat =
+    R"(add chain {0} before_nat {{ type filter hook prerouting priority -110; }}
+add rule {0} before_nat {1} fib daddr type local jump denied_ports
+add rule {0} before_nat {1} fib daddr type local jump counted_ports
+)";
+
+constexpr std::string_view kOutsideSyn = "iif != lo tcp flags & (syn | ack) == syn";
+
+std::string port_rules(const agent::GuardedPort& port) {
+  const bool deny = port.exposure != model::Exposure::Count;
+  const std::string rule = fmt::format("add rule {} {} tcp dport {}", kNftExposureTable,
+                                       deny ? "denied_ports" : "counted_ports", port.port);
+  std::string out;
+  for (const net::IpNetwork& network : port.exceptions)
+    out += fmt::format("{} {} return\n", rule, nft_match("saddr", network));
+  return out + fmt::format("{} jump {}\n", rule, deny ? "deny" : "record");
+}
+
+// An element is listed as "ADDRESS . PORT counter packets N bytes N", with its expiry before or after the
+// counter.
+void parse_outsiders(const std::string& listing, std::vector<Outsider>& found) {
+  std::istringstream words(listing);
+  Outsider outsider;
+  for (std::string previous, word; words >> word; previous = word) {
+    if (word == "packets" && words >> outsider.connections) found.push_back(outsider);
+    if (word != ".") continue;
+    if (const auto ip = net::IpAddress::parse(previous); ip.ok() && words >> outsider.port)
+      outsider.from = *ip;
+  }
+}
+
+}  // namespace
+
+Status nft_guard(const std::vector<agent::GuardedPort>& ports) {
+  if (ports.empty()) return nft_delete_table(kNftExposureTable);
+  std::string rules = fmt::format(kGuardChains, kNftExposureTable, kOutsideSyn);
+  for (const agent::GuardedPort& port : ports) rules += port_rules(port);
+  const auto complete = nft_run(rules + fmt::format(kBeforeNat, kNftExposureTable, kOutsideSyn));
+  if (complete.ok()) return {};
+  // Kernels before 5.9 cannot reject packets in the prerouting hook.
+  const auto local = nft_run(
+      rules + fmt::format("add rule {} incoming {} jump counted_ports\n", kNftExposureTable, kOutsideSyn));
+  if (!local.ok()) return local.error();
+  LOG_WARN("`exposure` does not cover ports that NAT forwards to containers", {"cause", complete.error()});
+  return {};
+}
+
+std::vector<Outsider> nft_outsiders() {
+  std::vector<Outsider> found;
+  if (const auto listing = nft_run(fmt::format("list table {}\n", kNftExposureTable)); listing.ok())
+    parse_outsiders(listing->substr(0, listing->find("chain ")), found);
+  return found;
+}
+
+}  // namespace mesh::steer

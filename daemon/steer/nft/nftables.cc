@@ -1,0 +1,214 @@
+#include "daemon/steer/nft/nftables.h"
+
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <spawn.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netlink.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+
+#include <fmt/format.h>
+
+#include "base/os/fd.h"
+#include "base/telemetry/log.h"
+#include "daemon/steer/nft/netlink.h"
+
+namespace mesh::steer {
+
+namespace {
+
+constexpr std::size_t kOutputBytesMax = 8 * 1024 * 1024;  // a listing of all registered addresses
+constexpr std::size_t kMessageBytesMax = 2000;
+constexpr const char* kNft = "/usr/sbin/nft";
+
+// The text may be cut at kOutputBytesMax.
+struct NftOutcome {
+  int status = -1;
+  std::string output{};
+};
+
+void read_output(int fd, std::string& out) {
+  std::array<char, 512> buffer;
+  for (ssize_t size = 0; (size = ::read(fd, buffer.data(), buffer.size())) > 0;)
+    if (out.size() < kOutputBytesMax) out.append(buffer.data(), static_cast<std::size_t>(size));
+}
+
+Result<NftOutcome> run_nft(std::vector<std::string> words, const std::string& input) {
+  // A file, not a pipe: nft may print while much of its input is still unread.
+  const UniqueFd commands(memfd_create("nft", MFD_CLOEXEC));
+  if (!commands || ::pwrite(commands.get(), input.data(), input.size(), 0) != static_cast<ssize_t>(input.size()))
+    return io_error("writing the rules for nft", errno);
+  int from[2];
+  if (pipe2(from, O_CLOEXEC) != 0) return io_error("pipe", errno);
+  const UniqueFd from_read(from[0]);
+  UniqueFd from_write(from[1]);
+  posix_spawn_file_actions_t actions;
+  posix_spawn_file_actions_init(&actions);
+  posix_spawn_file_actions_adddup2(&actions, commands.get(), STDIN_FILENO);
+  posix_spawn_file_actions_adddup2(&actions, from_write.get(), STDOUT_FILENO);
+  posix_spawn_file_actions_adddup2(&actions, from_write.get(), STDERR_FILENO);
+  std::vector<char*> arguments{const_cast<char*>(kNft)};
+  for (std::string& word : words) arguments.push_back(word.data());
+  arguments.push_back(nullptr);
+  std::string language = "LC_ALL=C";
+  char* environment[] = {language.data(), nullptr};
+  pid_t child = -1;
+  const int failure = posix_spawn(&child, kNft, &actions, nullptr, arguments.data(), environment);
+  posix_spawn_file_actions_destroy(&actions);
+  if (failure == ENOENT) return error(Code::NotFound, "there is no {}", kNft);
+  if (failure != 0) return io_error(kNft, failure);
+  from_write.reset();
+  NftOutcome outcome;
+  read_output(from_read.get(), outcome.output);
+  int status = 0;
+  while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
+  }
+  outcome.status = WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+  return outcome;
+}
+
+Status failure_of(const NftOutcome& outcome) {
+  if (outcome.status == 0) return {};
+  const bool denied = outcome.output.find("not permitted") != std::string::npos;
+  std::string text = outcome.output.substr(0, std::min(outcome.output.find('\n'), kMessageBytesMax));
+  return error(denied ? Code::Denied : Code::Io, "nft: {}", text.empty() ? "failed" : text);
+}
+
+std::string dnat_to_listeners(const std::vector<std::uint16_t>& ports) {
+  if (ports.size() == 1) return fmt::format("to 127.0.0.1:{}", ports.front());
+  std::string map;
+  for (std::size_t n = 0; n < ports.size(); ++n) map += fmt::format("{}{} : {}", n == 0 ? "" : ", ", n, ports[n]);
+  return fmt::format("to 127.0.0.1:jhash tcp sport mod {} map {{ {} }}", ports.size(), map);
+}
+
+// The port changes between the output and input hooks. nft copies between fields of different types only byte by byte, and
+// compares two fields only bit by bit. Loopback does not verify checksums.
+std::string source_port_chains(const std::string& to_listeners, ChangedPorts changed) {
+  const bool tell = changed == ChangedPorts::Tell;
+  std::string out = "  chain source_port {\n";
+  if (tell) out += "    @th,144,8 set @th,0,8 @th,152,8 set @th,8,8\n";
+  for (unsigned bit = 1; !tell && bit <= 0x8000; bit <<= 1)
+    for (const unsigned now : {0U, bit})
+      out += fmt::format("    tcp sport & {0} == {1} ct original proto-src & {0} != {1} reject with tcp reset\n", bit, now);
+  return out + fmt::format("  }}\n  chain syn {{\n    type filter hook {} priority 0;\n", tell ? "output" : "input") +
+         fmt::format("    {} tcp flags & (syn | ack) == syn jump source_port\n  }}\n", to_listeners);
+}
+
+// While the agent is down, any user can bind its ports. Dropping that user's responses keeps redirected clients from connecting.
+std::string drop_impostors(const RedirectPorts& ports, const std::string& source) {
+  return fmt::format("    {} meta skuid != {} ct status dnat ct direction reply drop\n", source, ports.owner);
+}
+
+std::string capture_listener_rules(const RedirectPorts& ports, ChangedPorts changed) {
+  std::string out = fmt::format("add table {}\n", kNftCaptureTable);
+  // The kernel translates only while a NAT chain exists and some rule needs connection tracking. Without this, captured programs
+  // would bypass the mesh while there is no listener, and their open connections would break after the last `capture off`.
+  out += fmt::format("add chain {0} keep_nat {{ type nat hook output priority -100; }}\nflush chain {0} keep_nat\n"
+                     "add rule {0} keep_nat ct state new\n", kNftCaptureTable);
+  out += fmt::format("add chain {0} responses {{ type filter hook output priority 0; }}\nflush chain {0} responses\n", kNftCaptureTable);
+  if (ports.ipv6 != 0)
+    out += fmt::format("add rule {} responses", kNftCaptureTable) + drop_impostors(ports, fmt::format("ip6 saddr ::1 tcp sport {}", ports.ipv6));
+  for (const char* chain : {"to_agent", "syn", "source_port"})
+    out += fmt::format("add chain {0} {1}\nflush chain {0} {1}\n", kNftCaptureTable, chain);
+  out += fmt::format("delete chain {0} syn\ntable {0} {{\n  chain to_agent {{\n", kNftCaptureTable);
+  if (!ports.listeners.empty()) out += fmt::format("    ip protocol tcp dnat ip {}\n", dnat_to_listeners(ports.listeners));
+  if (ports.ipv6 != 0) out += fmt::format("    meta nfproto ipv6 meta l4proto tcp redirect to :{}\n", ports.ipv6);
+  out += "    meta l4proto tcp reject with tcp reset\n  }\n";
+  if (ports.ipv6 != 0) out += source_port_chains(fmt::format("ip6 daddr ::1 tcp dport {}", ports.ipv6), changed);
+  return out + "}\n";
+}
+
+// Newer kernels do not let rules write to packets inside a user namespace.
+Status apply_rules(std::string (*rules)(const RedirectPorts&, ChangedPorts), const RedirectPorts& ports) {
+  const auto telling = nft_run(rules(ports, ChangedPorts::Tell));
+  if (telling.ok()) return {};
+  const auto refusing = nft_run(rules(ports, ChangedPorts::Refuse));
+  if (!refusing.ok()) return refusing.error();
+  LOG_WARN("connections whose source port the redirect changes will be refused", {"cause", telling.error()});
+  return {};
+}
+
+}  // namespace
+
+std::string nft_rules(const RedirectPorts& ports, ChangedPorts changed) {
+  // A table must exist to be deleted: made first, in the same transaction.
+  std::string out = fmt::format("table ip {0}\ndelete table ip {0}\ntable ip {0} {{\n", kNftTable);
+  out += "  chain to_agent {\n    type nat hook output priority -100;\n";
+  if (ports.dns_udp) out += fmt::format("    ip daddr 127.128.0.53 udp dport 53 dnat to 127.0.0.1:{}\n", *ports.dns_udp);
+  if (ports.dns_tcp) out += fmt::format("    ip daddr 127.128.0.53 tcp dport 53 dnat to 127.0.0.1:{}\n", *ports.dns_tcp);
+  if (!ports.listeners.empty())
+    out += fmt::format("    ip daddr 127.128.0.0/10 ip protocol tcp dnat {}\n", dnat_to_listeners(ports.listeners));
+  out += "  }\n  chain rest {\n    type filter hook output priority 0;\n";
+  if (!ports.listeners.empty())
+    out += drop_impostors(ports, fmt::format("ip saddr 127.0.0.1 tcp sport {{ {} }}", fmt::join(ports.listeners, ", ")));
+  if (ports.dns_udp) out += drop_impostors(ports, fmt::format("ip saddr 127.0.0.1 udp sport {}", *ports.dns_udp));
+  if (ports.dns_tcp) out += drop_impostors(ports, fmt::format("ip saddr 127.0.0.1 tcp sport {}", *ports.dns_tcp));
+  out += "    ip daddr 127.128.0.0/10 ip protocol tcp reject with tcp reset\n";
+  out += "    ip daddr 127.128.0.53 udp dport 53 reject\n  }\n";
+  if (!ports.listeners.empty())
+    out += source_port_chains(fmt::format("ip daddr 127.0.0.1 tcp dport {{ {} }}", fmt::join(ports.listeners, ", ")), changed);
+  return out + "}\n";
+}
+
+Status nft_apply(const RedirectPorts& ports) {
+  MESH_TRY_STATUS(apply_rules(nft_rules, ports));
+  // Separately: mesh addresses also work on kernels that are too old for this table.
+  if (const Status applied = apply_rules(capture_listener_rules, ports); !applied.ok())
+    LOG_WARN("nftables cannot lead captured connections to the agent", {"cause", applied.error()});
+  return {};
+}
+
+Result<std::string> nft_run(const std::string& commands) {
+  MESH_TRY(outcome, run_nft({"-f", "-"}, commands));
+  MESH_TRY_STATUS(failure_of(outcome));
+  return std::move(outcome.output);
+}
+
+Status nft_remove() {
+  std::string commands = fmt::format("table ip {0}\ndelete table ip {0}\n", kNftTable);
+  if (nft_run(fmt::format("list chain {} to_agent\n", kNftCaptureTable)).ok())
+    commands += fmt::format("delete table {}\n", kNftCaptureTable);
+  const auto removed = nft_run(commands);
+  return removed.ok() || removed.error().code == Code::NotFound ? Status() : Status(removed.error());
+}
+
+bool nft_present() { return nft_has_table(fmt::format("ip {}", kNftTable)); }
+
+// Queries the kernel directly, which is much cheaper than starting nft.
+bool nft_has_table(std::string_view table) {
+  if (::access(kNft, X_OK) != 0) return false;  // the query would load the kernel module
+  struct {
+    nlmsghdr header;
+    nfgenmsg family;
+    nlattr attribute;
+    std::array<char, 32> name;
+  } request{};
+  const std::size_t length = table.copy(request.name.data(), request.name.size() - 1, table.find(' ') + 1);
+  request.attribute = {.nla_len = static_cast<std::uint16_t>(sizeof(nlattr) + length + 1), .nla_type = NFTA_TABLE_NAME};
+  request.family.nfgen_family = table.starts_with("inet ") ? NFPROTO_INET : NFPROTO_IPV4;
+  request.header.nlmsg_len = static_cast<std::uint32_t>(sizeof(nlmsghdr) + sizeof(nfgenmsg) + request.attribute.nla_len);
+  request.header.nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETTABLE;
+  request.header.nlmsg_flags = NLM_F_REQUEST;
+  return netlink_request(NETLINK_NETFILTER, std::as_bytes(std::span(&request, 1)).first(request.header.nlmsg_len)) == 0;
+}
+
+Status nft_delete_table(std::string_view table) {
+  if (!nft_has_table(table)) return {};
+  const auto deleted = nft_run(fmt::format("add table {0}\ndelete table {0}\n", table));
+  return deleted.ok() ? Status() : Status(deleted.error());
+}
+
+std::string nft_match(std::string_view field, const net::IpNetwork& network) {
+  return fmt::format("{} {} {}/{}", network.ip.is_v4() ? "ip" : "ip6", field, network.ip.to_string(), network.bits);
+}
+
+}  // namespace mesh::steer

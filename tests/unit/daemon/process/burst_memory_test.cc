@@ -1,0 +1,25 @@
+#include "daemon/process/burst_memory.h"
+
+#include "tests/test.h"
+
+namespace mesh::daemon::burst_memory_test {
+
+TEST_CASE("a burst is over when half of its connections have ended, once") {
+  BurstEnd end;
+  for (const std::size_t open : {0, 5'000, 20'000, 20'000, 10'000}) EXPECT_FALSE(end.is_over(open, kSmallBytes));
+  EXPECT(end.is_over(9'000, kSmallBytes));
+  EXPECT_FALSE(end.is_over(9'000, kSmallBytes));
+  EXPECT_FALSE(end.is_over(4'500, kSmallBytes));
+  EXPECT(end.is_over(0, kSmallBytes));
+  EXPECT_FALSE(end.is_over(0, kSmallBytes));
+  // What comes and goes all the time is no burst.
+  for (const std::size_t open : {200, 3, 250, 0}) EXPECT_FALSE(end.is_over(open, kSmallBytes));
+}
+
+TEST_CASE("a small process gives memory back once a minute, a large one after bursts alone") {
+  BurstEnd end;
+  for (std::size_t look = 1; look <= 3 * kSmallLooks; ++look) EXPECT_EQ(end.is_over(64, kSmallBytes - 1), look % kSmallLooks == 0);
+  for (std::size_t look = 1; look <= 3 * kSmallLooks; ++look) EXPECT_FALSE(end.is_over(64, kSmallBytes));
+}
+
+}  // namespace mesh::daemon::burst_memory_test
