@@ -1,4 +1,4 @@
-# Benchmarks: built on demand (ninja bench/NAME), never part of the tests. Figures go to docs/benchmarks.md.
+# Benchmarks: built on demand (ninja bench/NAME), never part of the tests. Figures go to docs/reference/benchmarks.md.
 executable('persistent_map_bench', 'persistent_map_bench.cc',
   include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [base])
 executable('log_append', 'log_append.cc',

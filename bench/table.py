@@ -1,4 +1,4 @@
-"""Results as docs/benchmarks.md has them."""
+"""Results as docs/reference/benchmarks.md has them."""
 
 
 def print_table(title, columns, rows):

@@ -1,5 +1,5 @@
 // The command table of a program: one description of every verb, flag, argument and example, from which the parser, -h,
-// --help, the man page, the completions and docs/cli.md are made. meshctl's table is meshctl() below, that of the
+// --help, the man page, the completions and docs/reference/cli.md are made. meshctl's table is meshctl() below, that of the
 // daemons stands in daemon/. To add a verb to meshctl: add a Command to the list of its noun in cli/commands/ and, for
 // a new noun, that list to meshctl() in cli/command_table.cc.
 //

@@ -1,4 +1,4 @@
-// Texts made from the command table: help, man page, bash completion and docs/cli.md. Pure functions; any thread.
+// Texts made from the command table: help, man page, bash completion and docs/reference/cli.md. Pure functions; any thread.
 #pragma once
 
 #include <string>
@@ -11,7 +11,7 @@ namespace mesh::cli {
 [[nodiscard]] std::string command_text(const Program& program, const Command& command);  // PROGRAM VERB --help
 [[nodiscard]] std::string man_page(const Program& program);                              // roff
 [[nodiscard]] std::string bash_completion(const Program& program);
-[[nodiscard]] std::string markdown(const Program& program);                              // docs/cli.md
+[[nodiscard]] std::string markdown(const Program& program);                              // docs/reference/cli.md
 
 // For `PROGRAM completion`: its flag, and what it prints for the flag's value.
 [[nodiscard]] Flag completion_format();

@@ -1,4 +1,4 @@
-// What an agent counted between two readings of its metrics in the Prometheus text format (docs/metrics.md). Pure; any thread.
+// What an agent counted between two readings of its metrics in the Prometheus text format (docs/reference/metrics.md). Pure; any thread.
 #pragma once
 
 #include <map>

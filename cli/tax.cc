@@ -13,7 +13,7 @@ MESH_MESSAGE_TABLE(Tax, MESH_TAX_FIELDS)
 
 namespace {
 
-// What costs the data plane as much as a request (docs/benchmarks.md): so many bytes, half a connection.
+// What costs the data plane as much as a request (docs/reference/benchmarks.md): so many bytes, half a connection.
 constexpr double kBytesOfRequest = 32 * 1024;
 constexpr double kRequestsOfConnection = 2;
 

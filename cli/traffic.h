@@ -1,4 +1,4 @@
-// Traffic: what went between callers and services while two readings of an agent's metrics were taken (docs/metrics.md, meshd_proxy_*).
+// Traffic: what went between callers and services while two readings of an agent's metrics were taken (docs/reference/metrics.md, meshd_proxy_*).
 // Pure; any thread.
 #pragma once
 

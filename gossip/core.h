@@ -1,5 +1,5 @@
 // One member's part of the pool: SWIM (Das, Gupta, Motivala 2002) with Lifeguard (Dadgar, Phillips, Currey 2018) and what
-// docs/decisions/gossip.md adds. A pure state machine: no clock, socket or thread inside; the same events at the same
+// docs/internals/decisions/gossip.md adds. A pure state machine: no clock, socket or thread inside; the same events at the same
 // times and the same seed give the same actions.
 //
 // The driver (gossip/driver.h, tests/sim) calls step for each event, carries out the Actions, and calls step with Tick

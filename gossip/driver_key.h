@@ -10,7 +10,7 @@
 
 namespace mesh::gossip {
 
-// docs/formats/gossip.md, "key id".
+// docs/internals/formats/gossip.md, "key id".
 [[nodiscard]] KeyId key_id(ByteView key);
 
 // Invalid unless the key has 16 or 32 bytes.

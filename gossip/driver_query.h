@@ -1,5 +1,5 @@
 // Queries that leave no trace in the pool, so that a host can look for another user of its node ID before it
-// joins. docs/formats/gossip.md, "Identity queries". Loop thread only.
+// joins. docs/internals/formats/gossip.md, "Identity queries". Loop thread only.
 #pragma once
 
 #include <map>

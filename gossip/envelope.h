@@ -1,4 +1,4 @@
-// Sealing: from encoded messages to packets and stream bytes, and back. docs/formats/gossip.md gives the bytes.
+// Sealing: from encoded messages to packets and stream bytes, and back. docs/internals/formats/gossip.md gives the bytes.
 // A Seal is immutable and shared; any thread. A StreamDecoder belongs to one stream.
 #pragma once
 

@@ -14,7 +14,7 @@
 
 namespace mesh::gossip {
 
-// Names a key without telling it; docs/formats/gossip.md says how it is made.
+// Names a key without telling it; docs/internals/formats/gossip.md says how it is made.
 struct KeyIdTag;
 using KeyId = Strong<KeyIdTag, std::uint32_t>;
 

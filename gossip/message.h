@@ -1,4 +1,4 @@
-// The messages between members, before sealing. docs/formats/gossip.md gives their bytes and meaning field by field.
+// The messages between members, before sealing. docs/internals/formats/gossip.md gives their bytes and meaning field by field.
 // Values; any thread. Decoding refuses whatever a correct member cannot send: ids, addresses, incarnations and attributes
 // in a decoded message are valid. A coordinate that is not sane is emptied: what it comes with is true all the same.
 //

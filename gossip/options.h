@@ -1,4 +1,4 @@
-// Times and limits of gossip. How the times were chosen: docs/decisions/gossip.md.
+// Times and limits of gossip. How the times were chosen: docs/internals/decisions/gossip.md.
 #pragma once
 
 #include <cstddef>

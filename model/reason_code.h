@@ -1,5 +1,5 @@
 // Why a connection of the data plane was refused or ended: one stable list, shared by the status record between agents,
-// logs, metrics and `meshctl explain`. docs/reason-codes.md says what each means and what to try. Plain values; any thread.
+// logs, metrics and `meshctl explain`. docs/reference/reason-codes.md says what each means and what to try. Plain values; any thread.
 //
 // To add one: a line here and its row there. Numbers are on the wire and are never used again.
 #pragma once

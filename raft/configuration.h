@@ -20,7 +20,7 @@ inline constexpr std::size_t kServersMax = 64;
 // Sorts and checks: Code::Invalid for duplicates, a server in both lists, ServerId 0, more than kServersMax.
 [[nodiscard]] Result<Configuration> make_configuration(std::vector<ServerId> voters, std::vector<ServerId> learners);
 
-// Payload of a Configuration entry; see docs/formats/raft-messages.md.
+// Payload of a Configuration entry; see docs/internals/formats/raft-messages.md.
 [[nodiscard]] Bytes encode_configuration(const Configuration& configuration);
 [[nodiscard]] Result<Configuration> decode_configuration(ByteView bytes);
 

@@ -5,7 +5,7 @@
 //   recovered state --> Core      step(now, event) -> Actions      next_deadline()
 //
 // The driver (server/consensus/raft_host, tests/sim) calls step for each event, carries out the Actions, and calls step with
-// Tick when next_deadline() passes. docs/decisions/raft-core.md gives the choices, raft/README.md the glossary.
+// Tick when next_deadline() passes. docs/internals/decisions/raft-core.md gives the choices, raft/README.md the glossary.
 //
 // Thread: one (the raft loop). Ownership: the core owns all its state; events and actions are moved.
 // Errors: a message that a correct peer cannot send is contained (dropped and counted); a broken invariant of our own

@@ -1,4 +1,4 @@
-// The messages between servers. docs/formats/raft-messages.md gives their bytes and meaning field by field.
+// The messages between servers. docs/internals/formats/raft-messages.md gives their bytes and meaning field by field.
 // Values; any thread. Transport: heartbeats and votes travel on a connection of their own (is_urgent), so that bulk
 // data never delays them. The core tolerates loss, duplicates, delay and reordering of any message.
 //

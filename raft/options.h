@@ -1,4 +1,4 @@
-// Times and limits of the core. Every bound of raft/ is here; docs/limits.md lists them for users.
+// Times and limits of the core. Every bound of raft/ is here; docs/reference/limits.md lists them for users.
 #pragma once
 
 #include <cstdint>

@@ -5,7 +5,7 @@
 // call may be repeated later". Every other error of a write is final: the store refuses all further writes, and the
 // server leaves the group (an fsync that failed once proves nothing when it succeeds later).
 //
-// To add something durable: a field of PersistBatch, its record in docs/formats/raft-log.md, then storage/.
+// To add something durable: a field of PersistBatch, its record in docs/internals/formats/raft-log.md, then storage/.
 #pragma once
 
 #include <cstdint>

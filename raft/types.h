@@ -1,6 +1,6 @@
 // The vocabulary of raft/: positions in the log, terms, servers, entries and configurations. Plain values: any thread,
 // no ownership. The words are those of Ongaro's thesis ("Consensus: Bridging Theory and Practice", 2014); where this
-// code deviates, docs/decisions/raft-core.md says so.
+// code deviates, docs/internals/decisions/raft-core.md says so.
 //
 //   index      position of an entry, counted from 1; Index(0) is "before the first entry"
 //   term       logical time of an election; Term(0) is "before the first election"

@@ -1,5 +1,5 @@
 // The control file of the Raft log: (term, vote) and what belongs to the log, as two alternating checksummed records of
-// two copies each (docs/formats/raft-log.md, "The control file", which also says why).
+// two copies each (docs/internals/formats/raft-log.md, "The control file", which also says why).
 //
 // Thread: that of the log. After an error of save() the file's newest record is unknown: the owner stops using it.
 #pragma once

@@ -1,4 +1,4 @@
-// The bytes of the Raft log's files, as docs/formats/raft-log.md describes them: encoding and checked decoding of single
+// The bytes of the Raft log's files, as docs/internals/formats/raft-log.md describes them: encoding and checked decoding of single
 // pieces. Pure functions on memory; any thread. Which pieces belong together is decided by log_recovery.h.
 #pragma once
 

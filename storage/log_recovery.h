@@ -1,5 +1,5 @@
 // Reading the segments of a Raft log and judging what is there: whole, torn at the tail, or damaged. The rules and why
-// they hold are in docs/formats/raft-log.md ("Torn tail or damage"). Reads only; segment_log.cc acts on the findings.
+// they hold are in docs/internals/formats/raft-log.md ("Torn tail or damage"). Reads only; segment_log.cc acts on the findings.
 //
 // Thread: that of the log. Memory: the live entries and one segment.
 #pragma once

@@ -1,4 +1,4 @@
-// The state tables in RocksDB: implements raft::TableStore (docs/formats/state-tables.md). RocksDB's headers stay in
+// The state tables in RocksDB: implements raft::TableStore (docs/internals/formats/state-tables.md). RocksDB's headers stay in
 // rocks_tables.cc.
 //
 // Thread: one, the tables thread in the product (snapshots and replacements, too). RocksDB flushes and compacts on threads of its own.

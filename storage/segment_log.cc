@@ -18,7 +18,7 @@ SegmentLog::SegmentLog(Disk& disk, SegmentLogOptions options)
     : disk_(disk), options_(std::move(options)), spare_(disk, options_.folder, options_.segment_bytes) {}
 
 SegmentLog::~SegmentLog() {
-  // Evidence only (docs/formats/raft-log.md): its loss is harmless, so an error of this sync is, too.
+  // Evidence only (docs/internals/formats/raft-log.md): its loss is harmless, so an error of this sync is, too.
   if (marker_ && failure_.ok()) static_cast<void>(marker_->sync_data());
 }
 

@@ -1,5 +1,5 @@
 // The Raft log on disk: implements raft::LogStore with preallocated segments of chained records and a control file
-// (docs/formats/raft-log.md). The simulator runs this very class on a simulated disk.
+// (docs/internals/formats/raft-log.md). The simulator runs this very class on a simulated disk.
 //
 // Glossary: batch = what one write() adds to the log, atomic on disk; base = what the log builds upon; control record =
 // hard state, base and the segments that count. To add something durable: the format page first, then log_format.h.

@@ -1,4 +1,4 @@
-// Keys and values of the state tables in RocksDB, as docs/formats/state-tables.md describes them. Pure; any thread.
+// Keys and values of the state tables in RocksDB, as docs/internals/formats/state-tables.md describes them. Pure; any thread.
 #pragma once
 
 #include <cstdint>

@@ -96,6 +96,6 @@ test('upgrade_fixtures', requires, args: [needs_bpf, '--', files('upgrade/fixtur
 subdir('contract')
 subdir('clients')
 
-# docs/cli.md is what the command table says: build/.../meshctl completion --format markdown > docs/cli.md
+# docs/reference/cli.md is what the command table says: build/.../meshctl completion --format markdown > docs/reference/cli.md
 test('docs_cli', find_program('bash'),
-  args: ['-c', 'diff <("$1" completion --format markdown) "$2"', '--', meshctl, files('../docs/cli.md')])
+  args: ['-c', 'diff <("$1" completion --format markdown) "$2"', '--', meshctl, files('../docs/reference/cli.md')])

@@ -1,5 +1,5 @@
 // What the agent tells meshd-steer of services: their addresses, for transparent capture, and the ports of this host that it
-// guards. The file RUN_DIR/registered (docs/formats/steer.md). Pure: text in, values out; any thread.
+// guards. The file RUN_DIR/registered (docs/internals/formats/steer.md). Pure: text in, values out; any thread.
 #pragma once
 
 #include <cstdint>

@@ -8,7 +8,7 @@
 // Thread: the agent loop. Callbacks come from timers and sockets, never from inside a call to the runner; they may call
 // update(), and may not destroy the runner.
 //
-// Limits (docs/limits.md): kCheckRunsMax runs at a time, further ones wait their turn, first come first served;
+// Limits (docs/reference/limits.md): kCheckRunsMax runs at a time, further ones wait their turn, first come first served;
 // kCheckRunTimeMax for one run, whatever its definition says.
 // To add a kind of check, start in run.h.
 #pragma once

@@ -5,7 +5,7 @@
 //
 // Cost of a UDP question: the receive (batched), one answer into a buffer that is reused, one send. TCP: connections
 // are read into a buffer of at most one query, answered in the order in which answers are ready (RFC 7766 section 7).
-// Limits: the constants below, and docs/limits.md.
+// Limits: the constants below, and docs/reference/limits.md.
 #pragma once
 
 #include <array>
@@ -62,7 +62,7 @@ class Server {
   // Where it listens, with real ports, in the order of listen().
   [[nodiscard]] std::vector<net::Address> addresses() const;
 
-  // Sockets of their own for what meshd-steer steers here, which was sent to another address (docs/formats/steer.md); owned
+  // Sockets of their own for what meshd-steer steers here, which was sent to another address (docs/internals/formats/steer.md); owned
   // by the server. Answers over UDP leave once answer_steered_through() has been called; those of a successor leave at once, by
   // the socket that the process before had for them. REQUIRES called once.
   struct SteeredSockets {

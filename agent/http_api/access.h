@@ -1,4 +1,4 @@
-// Who asks through this agent's HTTP API, and what a route needs of them before its handler sees a request (docs/acl.md). A caller is
+// Who asks through this agent's HTTP API, and what a route needs of them before its handler sees a request (docs/reference/acl.md). A caller is
 // the holder of its token; without one it is root or the trusted group on the unix socket (the kernel says who that is), who may do
 // everything here, or anonymous. Any thread.
 //

@@ -20,7 +20,7 @@ std::string no_such_path(std::string_view path) {
   for (const Route& route : routes()) known.push_back(route.path);
   const auto near = near_miss(path, known);
   return near ? fmt::format("no endpoint {}; did you mean {}?", path, *near)
-              : fmt::format("no endpoint {}; docs/api.md lists them", path);
+              : fmt::format("no endpoint {}; docs/reference/api.md lists them", path);
 }
 
 std::string allow_header(const std::vector<net::HttpMethod>& methods) {

@@ -1,5 +1,5 @@
 // The HTTP API: takes a request apart, finds its route and gets it answered. Consul's paths, shapes and headers; the
-// table of endpoints is route_list.h, documented in docs/api.md.
+// table of endpoints is route_list.h, documented in docs/reference/api.md.
 //
 // Glossary: route = one line of that table; reading = an answer from the agent's view; call = a request that somebody
 // else answers; shared read = a reading of replicated data, which may block.

@@ -1,4 +1,4 @@
-// The audit log: a line for each request to this agent's API that writes, reads secrets, or is refused (docs/acl.md). It has no secret and no body, but
+// The audit log: a line for each request to this agent's API that writes, reads secrets, or is refused (docs/reference/acl.md). It has no secret and no body, but
 // the body's hash: who has a value can show that it was this one. API loop.
 #pragma once
 

@@ -1,4 +1,4 @@
-// The table of routes: one line per endpoint. The declaration of its handler, dispatch, 405 and docs/api.md follow
+// The table of routes: one line per endpoint. The declaration of its handler, dispatch, 405 and docs/reference/api.md follow
 // from the line; a handler is defined as `handlers::NAME`, which does not compile without a line here.
 //
 //   READ(scope, access, method, path, handler, parameters, doc)   answered from the agent's view, at once or when it changes
@@ -10,7 +10,7 @@
 // wait, stale, consistent, cached and dc as well and sets Consul's headers. Pool is what this agent was told: the same,
 // but no server is asked.
 // Access: what the caller needs (access.h).
-// The order is that of docs/api.md: `MESH_UPDATE=1 unit_http_api` writes it anew.
+// The order is that of docs/reference/api.md: `MESH_UPDATE=1 unit_http_api` writes it anew.
 #pragma once
 
 #define MESH_ROUTES(READ, ACT)                                                                                         \

@@ -69,7 +69,7 @@ struct NotOffered {
 // Null: it is none of these.
 [[nodiscard]] const NotOffered* find_not_offered(std::string_view path);
 
-// The page docs/api.md.
+// The page docs/reference/api.md.
 [[nodiscard]] std::string api_page();
 
 struct Parameter {

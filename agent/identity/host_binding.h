@@ -1,5 +1,5 @@
 // Records which machine a node identity belongs to, and ranks two hosts that use the same identity.
-// docs/formats/agent-files.md, "host.json". Blocking; any thread.
+// docs/internals/formats/agent-files.md, "host.json". Blocking; any thread.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // What a joined host keeps in its data directory: which node of which cluster it is, its key, its certificate, the
-// trusted roots. docs/formats/agent-files.md is the specification.
+// trusted roots. docs/internals/formats/agent-files.md is the specification.
 //
 // Blocking; one user of a directory at a time (the daemon's lock). Errors name the file and what to try: Precondition
 // (not joined, a join that was not finished, permissions), Corrupt (damaged, parts that do not fit each other), Unsupported

@@ -1,5 +1,5 @@
 // Whom a host asks to be let into the gossip pool, and the file in which it keeps that for the next start:
-// docs/formats/catalog-cache.md, "cache/peers". Pure; any thread.
+// docs/internals/formats/catalog-cache.md, "cache/peers". Pure; any thread.
 #pragma once
 
 #include <span>

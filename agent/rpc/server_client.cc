@@ -43,7 +43,7 @@ class ServerClient::Operation {
   }
 
  private:
-  // A command that is tried again says for how long: messages one behind the other are one (docs/formats/wire.md).
+  // A command that is tried again says for how long: messages one behind the other are one (docs/internals/formats/wire.md).
   [[nodiscard]] Bytes request() const {
     if (!last_refusal_ || method_.path != model::kApplyPath) return request_;
     model::ApplyRequest again;

@@ -1,5 +1,5 @@
 // The last known catalog on disk, so that an agent that starts while no server answers has a view, and one that starts
-// while they do needs only what changed. docs/formats/catalog-cache.md.
+// while they do needs only what changed. docs/internals/formats/catalog-cache.md.
 //
 // encode and parse are pure (any thread). CatalogCache belongs to the agent loop; bytes are made and written on the disk
 // thread, at most one write at a time. Measured with 5,000 instances and as many checks, -O2: 2.0 MB, made in 25 ms (too long

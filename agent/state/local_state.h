@@ -4,7 +4,7 @@
 // A value with structure sharing: a copy is O(1) and may be read by any thread; one thread changes it. No I/O.
 // Ids are compared without case. Errors leave the state as it was.
 //
-// Limits (docs/limits.md): kLocalServicesMax, kLocalChecksMax; above them registrations are refused with Overloaded.
+// Limits (docs/reference/limits.md): kLocalServicesMax, kLocalChecksMax; above them registrations are refused with Overloaded.
 // A service or check over kLocalRowBytesMax is Invalid: its row would fit no write to the catalog.
 #pragma once
 

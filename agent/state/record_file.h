@@ -1,4 +1,4 @@
-// A file that holds a list of checksummed records (docs/formats/catalog-cache.md): its bytes are made and read here, the
+// A file that holds a list of checksummed records (docs/internals/formats/catalog-cache.md): its bytes are made and read here, the
 // disk is the caller's. Pure; any thread.
 //
 // Limits: kRecordBytesMax per record; the caller bounds the file.

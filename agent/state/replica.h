@@ -1,4 +1,4 @@
-// The agent's copy of the catalog, fed by one watch stream from a server (docs/formats/watch.md). Subscribes, applies
+// The agent's copy of the catalog, fed by one watch stream from a server (docs/internals/formats/watch.md). Subscribes, applies
 // snapshot and deltas, proves itself by the hash in each message, resumes after a broken stream with what it has, and
 // backs off with jitter while no server answers. What it holds stays readable meanwhile; its age is told. While no server
 // is reached the channel refuses at once and costs nobody anything, so that the pause stays short: a server that comes

@@ -1,6 +1,6 @@
 // Messages as JSON, by their field tables. Names are written as the table spells them (CamelCase, Consul's) and read
 // without regard to case and underscores, so ServiceName, service_name and serviceName are one name.
-// docs/formats/wire.md has the mapping. Any thread.
+// docs/internals/formats/wire.md has the mapping. Any thread.
 #pragma once
 
 #include <string>

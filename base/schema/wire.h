@@ -1,5 +1,5 @@
 // The protobuf wire format, below the level of messages: tags, varints, fixed 64-bit values, length-delimited bytes.
-// docs/formats/wire.md has the grammar. Values on the caller's thread; no allocation besides growth of the output.
+// docs/internals/formats/wire.md has the grammar. Values on the caller's thread; no allocation besides growth of the output.
 #pragma once
 
 #include <cstdint>

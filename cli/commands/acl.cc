@@ -1,4 +1,4 @@
-// meshctl acl: tokens, policies and roles of the HTTP API (docs/acl.md).
+// meshctl acl: tokens, policies and roles of the HTTP API (docs/reference/acl.md).
 #include <fmt/ranges.h>
 
 #include "base/os/file.h"

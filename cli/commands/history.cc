@@ -1,4 +1,4 @@
-// meshctl history: who changed what, how it was, and the way back (docs/history.md).
+// meshctl history: who changed what, how it was, and the way back (docs/observability.md).
 #include <map>
 #include <set>
 

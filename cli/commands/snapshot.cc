@@ -1,4 +1,4 @@
-// The whole state of the mesh out into a file, and back (docs/formats/snapshot.md).
+// The whole state of the mesh out into a file, and back (docs/internals/formats/snapshot.md).
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>

@@ -75,7 +75,7 @@ std::vector<Command> tap_commands() {
   return {{.path = "tap",
            .summary = "Requests and connections of this host, live, as they end",
            .details = "A line for each HTTP request: when, who called whom, method, path, status, time, instances tried, reason code\n"
-                      "(docs/reason-codes.md). Connections that carry something else have a line when they open and when they close. The agent\n"
+                      "(docs/reference/reason-codes.md). Connections that carry something else have a line when they open and when they close. The agent\n"
                       "filters, and drops what is not taken in time; it says how many. Needs a token, or root. Ends by itself after an hour.",
            .flags = {{.name = "from", .value = "SOURCE", .help = "only calls of this service, or node/NAME"},
                      {.name = "to", .value = "SERVICE", .help = "only calls to this service"},

@@ -1,4 +1,4 @@
-// The parts of the replacement protocol that only daemons use (docs/formats/restart.md).
+// The parts of the replacement protocol that only daemons use (docs/internals/formats/restart.md).
 #pragma once
 
 #include <cstdint>

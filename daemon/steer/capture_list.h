@@ -1,5 +1,5 @@
 // Which programs of this host are captured, and which may not leave the mesh: the file /etc/meshd/capture, a line each
-// (docs/formats/steer.md). Pure; any thread.
+// (docs/internals/formats/steer.md). Pure; any thread.
 #pragma once
 
 #include <string>

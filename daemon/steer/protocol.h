@@ -1,4 +1,4 @@
-// What the agent and meshd-steer say to each other (docs/formats/steer.md). Pure: bytes in, values out; any thread.
+// What the agent and meshd-steer say to each other (docs/internals/formats/steer.md). Pure: bytes in, values out; any thread.
 #pragma once
 
 #include <cstdint>

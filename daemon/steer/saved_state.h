@@ -1,5 +1,5 @@
 // Copies of the helper's inputs, so that it can enforce them at boot, before the agent or a directory service
-// runs (docs/formats/steer.md). Blocks. Each file has one writer at a time.
+// runs (docs/internals/formats/steer.md). Blocks. Each file has one writer at a time.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// Access control of the HTTP API, in Consul's terms (docs/acl.md). Every agent has all of it, so that it decides by itself, and goes on
+// Access control of the HTTP API, in Consul's terms (docs/reference/acl.md). Every agent has all of it, so that it decides by itself, and goes on
 // deciding without servers. Plain values and pure functions; any thread.
 //
 // Glossary: rule = some access to a resource of one name, or of all with a prefix; policy = named rules; role = named policies;

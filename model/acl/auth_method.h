@@ -1,4 +1,4 @@
-// Auth methods and binding rules: whose JSON Web Tokens are good for a login, and which rights their holders get (docs/acl.md). Parts of an
+// Auth methods and binding rules: whose JSON Web Tokens are good for a login, and which rights their holders get (docs/reference/acl.md). Parts of an
 // AclObject; JSON is Consul's, where they stand beside its fields. Plain values; any thread. What a login makes of them: login.h.
 #pragma once
 

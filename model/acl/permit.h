@@ -1,4 +1,4 @@
-// Which rights a command needs (docs/acl.md has the table). The leader asks; an agent asks before, to spare it the call. Pure.
+// Which rights a command needs (docs/reference/acl.md has the table). The leader asks; an agent asks before, to spare it the call. Pure.
 #pragma once
 
 #include "model/rpc/command.h"

@@ -1,4 +1,4 @@
-// History: what each command changed of the catalog, of health, of policy and of membership, with who asked for it (docs/history.md). A
+// History: what each command changed of the catalog, of health, of policy and of membership, with who asked for it (docs/observability.md). A
 // table of the servers, written by the state machine in the command's own step. Plain values and pure functions; any thread.
 //
 // It has two parts with a limit each, so that instances that come and go do not push out what people did.

@@ -1,4 +1,4 @@
-// A saved state as bytes (docs/formats/snapshot.md): SnapshotWriter makes them piece by piece, SnapshotReader takes them in
+// A saved state as bytes (docs/internals/formats/snapshot.md): SnapshotWriter makes them piece by piece, SnapshotReader takes them in
 // pieces of any size and says where they are damaged or cut.
 //
 // No I/O; one thread at a time. Memory: about one record (kSnapshotRecordBytesMax) besides what the caller feeds.

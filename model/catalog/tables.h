@@ -1,6 +1,6 @@
 // The replicated tables and the one form in which their changes travel. A ChangeSet is what one applied
 // command changed; the same value is the batch for the disk, the delta of a watch stream and the input of the
-// state hash (docs/formats/state.md has the list of tables, keys and values).
+// state hash (docs/internals/formats/state.md has the list of tables, keys and values).
 //
 // Glossary: row = (table, key, value bytes); the key is a function of the value. catalog table = one that
 // agents replicate (ids 1..15). To add a table: an id here, its key below if it has more than one part, and

@@ -3,7 +3,7 @@
 // variables MESHD_*, flags. Lists of later sources are appended, single values replace.
 //
 // All faults are reported at once, each with file, line, column, the value and a hint. No I/O; any thread.
-// To add a key: a field line below, its default in Config, its transfer in config.cc, a row in docs/configuration.md,
+// To add a key: a field line below, its default in Config, its transfer in config.cc, a row in docs/reference/configuration.md,
 // and, if it may be given as a flag, a row in settings().
 #pragma once
 

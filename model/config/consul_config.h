@@ -1,4 +1,4 @@
-// Translates Consul's agent configuration into meshd's (config.h). docs/consul-configuration.md lists the
+// Translates Consul's agent configuration into meshd's (config.h). docs/reference/consul-configuration.md lists the
 // keys. A key without an equivalent produces a warning, or an error if ignoring it would widen access. Pure;
 // any thread.
 #pragma once

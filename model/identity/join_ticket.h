@@ -1,4 +1,4 @@
-// JoinTicket: what one join token carries, and its text form. docs/formats/join-token.md is the specification.
+// JoinTicket: what one join token carries, and its text form. docs/internals/formats/join-token.md is the specification.
 //
 // The text is a secret: it lets a host into the cluster. It is shown once, to whoever made it. Plain value; any thread.
 #pragma once

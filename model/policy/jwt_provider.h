@@ -113,7 +113,7 @@ struct ApiConsumer {
 };
 
 #define MESH_JWT_CACHE_FIELDS(F)                                                                             \
-  F(1, std::uint32_t, size, "Size", "no effect: good tokens are always remembered, as many as docs/limits.md says", kOmitEmpty)
+  F(1, std::uint32_t, size, "Size", "no effect: good tokens are always remembered, as many as docs/reference/limits.md says", kOmitEmpty)
 struct JwtCache {
   MESH_MESSAGE(JwtCache, MESH_JWT_CACHE_FIELDS)
 };

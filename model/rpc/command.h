@@ -1,10 +1,10 @@
-// Commands: the payload of a Raft entry that changes the replicated state. docs/formats/state.md is the specification.
+// Commands: the payload of a Raft entry that changes the replicated state. docs/internals/formats/state.md is the specification.
 //
 // A command is deterministic: whatever is not in the state comes with it (time and random bytes from the leader). The
 // state machine is the only interpreter. Values; any thread.
 //
 // To add a command: a kind, a body and its member here, its apply() and validate_body() in server/, a row in
-// docs/formats/state.md. What servers of the release before do not know, or do otherwise, is of a new level: raise kCommandLevel
+// docs/internals/formats/state.md. What servers of the release before do not know, or do otherwise, is of a new level: raise kCommandLevel
 // once a release, and let level_of() say where it is used. It is proposed only when every server knows it (server/state/levels.h).
 #pragma once
 
@@ -337,7 +337,7 @@ struct ReapCommand {
   MESH_MESSAGE(ReapCommand, MESH_REAP_FIELDS)
 };
 
-// A saved state comes back (docs/formats/snapshot.md): Rows are staged one after the other, Commit exchanges the state for them
+// A saved state comes back (docs/internals/formats/snapshot.md): Rows are staged one after the other, Commit exchanges the state for them
 // in one step, Abort drops them. A restore that begins drops what another one has staged.
 #define MESH_RESTORE_OP_VALUES(E) E(0, Rows, "rows") E(1, Commit, "commit") E(2, Abort, "abort")
 MESH_ENUM(RestoreOp, std::uint8_t, MESH_RESTORE_OP_VALUES)

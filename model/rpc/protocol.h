@@ -1,5 +1,5 @@
 // The messages between agents and servers: what an agent's RPC channel carries and what the servers answer.
-// docs/formats/watch.md specifies the watch stream. Values; any thread.
+// docs/internals/formats/watch.md specifies the watch stream. Values; any thread.
 //
 // To add a call: its path and messages here, its handler in server/rpc_service.cc, its caller in agent/rpc/server_client.cc.
 #pragma once
@@ -153,7 +153,7 @@ struct StatusResponse {
   return bytes_max != 0 && bytes >= bytes_max / 5 * 4;
 }
 
-// The whole state as a file (docs/formats/snapshot.md), as of an index that the mode allows.
+// The whole state as a file (docs/internals/formats/snapshot.md), as of an index that the mode allows.
 #define MESH_SAVE_REQUEST_FIELDS(F)                                                               \
   F(1, ReadMode, mode, "Mode", "how fresh")                                                       \
   F(2, std::string, token, "Token", "see ApplyRequest", kHidden)
@@ -317,7 +317,7 @@ struct JoinTokenListResponse {
   MESH_MESSAGE(JoinTokenListResponse, MESH_JOIN_TOKEN_LIST_RESPONSE_FIELDS)
 };
 
-// ---- the keys of gossip. Their ids: docs/formats/gossip.md
+// ---- the keys of gossip. Their ids: docs/internals/formats/gossip.md
 
 // The keys that a member's host is to have. The leader remembers what the host says that it holds, for the Keyring call.
 // Precondition: the cluster has none.

@@ -1,4 +1,4 @@
-// Whose a row of an instance or check is (docs/owners.md): of the agent of its node, which keeps it as its local state says and takes it
+// Whose a row of an instance or check is (docs/services.md): of the agent of its node, which keeps it as its local state says and takes it
 // away when that has none; or of whoever wrote it to the catalog, and then no agent touches it.
 #pragma once
 

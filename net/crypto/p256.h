@@ -3,7 +3,7 @@
 // p256.cc stands between mbedTLS and two of its functions (the linker's --wrap, net/meson.build): multiplication of points,
 // which is ECDHE and the first half of a signature, and checking a signature. Whatever is not plainly P-256 and well-formed
 // goes on to mbedTLS, which also finds the words for what is wrong. Each thread remembers some signatures that were good. SHA-256 goes with it (sha256.cc).
-// What that rests on: docs/decisions/tls.md.
+// What that rests on: docs/internals/decisions/tls.md.
 #pragma once
 
 #include <cstdint>

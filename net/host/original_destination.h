@@ -13,7 +13,7 @@ namespace mesh::net {
 
 // A redirect changes the source port if another tracked connection to the listener has it. The caller's socket cannot be found
 // by the new port, but a stranger's might. So meshd-steer's rules copy the port into the unused urgent pointer of the SYN
-// (docs/decisions/nftables-capture.md), and the listener keeps SYNs for original_source(). Errors: Io.
+// (docs/internals/decisions/nftables-capture.md), and the listener keeps SYNs for original_source(). Errors: Io.
 [[nodiscard]] Status keep_syn_packets(int listener);
 // The client's own address, given the peer address of a redirected connection. Works once per connection. Nothing: no SYN was
 // kept (SYN cookies), so the client cannot be identified.

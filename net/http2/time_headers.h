@@ -6,7 +6,7 @@
 
 namespace mesh::net {
 
-// docs/formats/http.md.
+// docs/internals/formats/http.md.
 inline constexpr std::string_view kTimesHeader = "x-meshd-times";
 inline constexpr std::string_view kTimeoutHeader = "x-meshd-timeout";  // milliseconds
 inline constexpr std::string_view kGrpcTimeoutHeader = "grpc-timeout";

@@ -1,4 +1,4 @@
-// The pieces of the gRPC protocol that need no connection (docs/formats/rpc.md): message framing, status numbers,
+// The pieces of the gRPC protocol that need no connection (docs/internals/formats/rpc.md): message framing, status numbers,
 // timeouts and error texts. Values and one small parser; any thread, one at a time.
 #pragma once
 

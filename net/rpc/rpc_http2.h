@@ -1,4 +1,4 @@
-// The RPC transport between processes: gRPC framing over HTTP/2 (docs/formats/rpc.md) over any ByteStream, in the
+// The RPC transport between processes: gRPC framing over HTTP/2 (docs/internals/formats/rpc.md) over any ByteStream, in the
 // product TLS. The client's end of one connection is a RpcHttp2Channel; the server's ends are made by a
 // RpcHttp2Listener. A channel that connects by itself, and again, is rpc_redial.h.
 //

@@ -94,7 +94,7 @@ class Signer {
     CertificateInfo given;  // without names
   };
   // A self-signed root with the subject, key and key identifier of a CA certificate that others have made (the first of the
-  // text), so that its leaves are valid below both (docs/decisions/own-authority.md). It ends no later than the given one.
+  // text), so that its leaves are valid below both (docs/internals/decisions/own-authority.md). It ends no later than the given one.
   // Errors say what to try; Precondition: the key is not that of the certificate, or the certificate has expired.
   static Result<Adopted> adopt(const Root& given, const std::string& trust_domain, Validity validity);
   // Precondition if the key is not that of the certificate, or the certificate may not sign others.

@@ -42,7 +42,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: keys take {{ $value | humanize1024 }}B, and more will soon be refused"
-          action: "Delete keys (`meshctl kv`), or raise the limit (docs/limits.md)."
+          action: "Delete keys (`meshctl kv`), or raise the limit (docs/reference/limits.md)."
       - alert: MeshSnapshotFails
         expr: increase(meshd_snapshot_failures_total[1d]) > 0
         labels: {severity: warning}
@@ -103,7 +103,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: connections, handshakes or log lines are dropped"
-          action: "docs/limits.md says which limit each metric counts; the log names the service, and its neighbours are not concerned."
+          action: "docs/reference/limits.md says which limit each metric counts; the log names the service, and its neighbours are not concerned."
 
   - name: meshd-services
     rules:

@@ -1,4 +1,4 @@
-// The encrypted backup file (docs/formats/backup.md): a snapshot plus what is needed to start a server from
+// The encrypted backup file (docs/internals/formats/backup.md): a snapshot plus what is needed to start a server from
 // it. No I/O; any thread. Both directions hold the whole file in memory.
 #pragma once
 

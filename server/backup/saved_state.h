@@ -1,4 +1,4 @@
-// SavedState: one version of the state as the bytes of a file (docs/formats/snapshot.md), made piece by piece while the state
+// SavedState: one version of the state as the bytes of a file (docs/internals/formats/snapshot.md), made piece by piece while the state
 // goes on. Any thread, one at a time. Memory: what changes meanwhile, and a piece.
 #pragma once
 

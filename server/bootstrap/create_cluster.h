@@ -1,5 +1,5 @@
 // Makes a cluster, offline, with this host as its first server: identity, CA, first management token, Raft log. What the
-// state is to begin with waits in the file init.command for the first leadership (docs/formats/server-identity.md).
+// state is to begin with waits in the file init.command for the first leadership (docs/internals/formats/server-identity.md).
 //
 // Blocks; any thread; one at a time per directory (file lock).
 #pragma once

@@ -1,5 +1,5 @@
 // Who a server is: the file server.json in its data directory, written once, by the making of a cluster
-// (server/bootstrap/create_cluster.h) or by joining one. Its presence says that the directory is a server's. docs/formats/server-identity.md.
+// (server/bootstrap/create_cluster.h) or by joining one. Its presence says that the directory is a server's. docs/internals/formats/server-identity.md.
 #pragma once
 
 #include <cstdint>

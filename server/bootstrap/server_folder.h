@@ -1,5 +1,5 @@
 // The making of a server's data directory, whichever way it becomes one (create_cluster.h, join_cluster.h), and its end.
-// docs/formats/server-identity.md gives the files and their order.
+// docs/internals/formats/server-identity.md gives the files and their order.
 //
 // Blocks; any thread. One at a time per directory: callers hold server.lock.
 #pragma once

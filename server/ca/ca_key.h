@@ -1,4 +1,4 @@
-// CaKey: what opens the sealed keys of roots (docs/formats/ca-key.md). The same on every server of a cluster; it is in no
+// CaKey: what opens the sealed keys of roots (docs/internals/formats/ca-key.md). The same on every server of a cluster; it is in no
 // row, log or snapshot. Values; any thread. Never logged.
 #pragma once
 

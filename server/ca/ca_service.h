@@ -4,7 +4,7 @@
 //   and both are trusted -> each agent renews its certificates, spread over time (agent/identity) -> when the last certificate of the old
 //   root has run out a later command takes that root away (apply_roots.cc), or an operator does before: Ca revoke
 //
-// Ca adopt is the same with a certificate and key that the operator gives (docs/decisions/own-authority.md).
+// Ca adopt is the same with a certificate and key that the operator gives (docs/internals/decisions/own-authority.md).
 //
 // One command is the whole change, so no leader has to remember where a rotation is. Nobody waits for hosts that have not heard of the
 // new root: what it signs comes with the way back to the old one (chain_above).

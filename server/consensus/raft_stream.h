@@ -1,4 +1,4 @@
-// What one server tells another first when it opens a stream of Raft messages; docs/formats/raft-messages.md, "The stream".
+// What one server tells another first when it opens a stream of Raft messages; docs/internals/formats/raft-messages.md, "The stream".
 // Values; any thread.
 #pragma once
 

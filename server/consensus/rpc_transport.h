@@ -1,4 +1,4 @@
-// RpcTransport: Raft messages between servers, over the server RPC (docs/formats/raft-messages.md, "The stream").
+// RpcTransport: Raft messages between servers, over the server RPC (docs/internals/formats/raft-messages.md, "The stream").
 //
 //   to each other server two lanes (raft_lane.h), urgent and bulk, dialled by us
 //   from each other server two streams (raft_inbound.h), dialled by it

@@ -1,4 +1,4 @@
-// A saved state comes back into a running cluster (docs/formats/snapshot.md), and a cluster that lost its quorum goes on with
+// A saved state comes back into a running cluster (docs/internals/formats/snapshot.md), and a cluster that lost its quorum goes on with
 // one server.
 #include <algorithm>
 #include <tuple>

@@ -1,4 +1,4 @@
-// Sessions: made and ended. docs/decisions/sessions.md says why the delay of a lock ends by a command.
+// Sessions: made and ended. docs/internals/decisions/sessions.md says why the delay of a lock ends by a command.
 #include <algorithm>
 
 #include "base/mutant.h"

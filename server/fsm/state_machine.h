@@ -2,7 +2,7 @@
 // transaction, keeps the resulting version, remembers the result for retries and hands the change set to an
 // observer.
 //
-// Thread: the raft loop. A payload that this release cannot apply stops the process (docs/formats/state.md):
+// Thread: the raft loop. A payload that this release cannot apply stops the process (docs/internals/formats/state.md):
 // skipping it would let replicas differ.
 #pragma once
 

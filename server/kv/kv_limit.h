@@ -1,4 +1,4 @@
-// KvLimit: how much the keys of the mesh may take (limits.kv_mib, docs/limits.md), and the warning before that.
+// KvLimit: how much the keys of the mesh may take (limits.kv_mib, docs/reference/limits.md), and the warning before that.
 //
 // Whoever leads asks before it proposes a write, so that servers with other limits still apply the same. Refused are new keys and
 // longer values. Deletions, keys that are in use and everything else that servers hold go on: a full store keeps no service out.

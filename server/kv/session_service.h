@@ -1,5 +1,5 @@
 // SessionService: the leader's duty to sessions: it renews them (the Renew call, which writes nothing) and proposes the end of
-// those whose time is over, and of delays on keys (server/kv/session_timers.h). docs/decisions/sessions.md says why so.
+// those whose time is over, and of delays on keys (server/kv/session_timers.h). docs/internals/decisions/sessions.md says why so.
 //
 // A renewal is a default read first, by the leader's lease or a quorum's answer: who leads next counts from a later moment on.
 //

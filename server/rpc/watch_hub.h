@@ -1,4 +1,4 @@
-// WatchHub: the watch streams of all subscribed agents (docs/formats/watch.md). Each change of the catalog is
+// WatchHub: the watch streams of all subscribed agents (docs/internals/formats/watch.md). Each change of the catalog is
 // encoded once and its bytes are shared by all subscribers; a snapshot is made in pieces, as each stream
 // drains, from the immutable version of the time of the subscription.
 //

@@ -1,4 +1,4 @@
-// Who may be a member and which certificates may be signed: the rules of docs/formats/state.md ("Identity") as functions
+// Who may be a member and which certificates may be signed: the rules of docs/internals/formats/state.md ("Identity") as functions
 // of the state. The leader asks them before it proposes, so that a refusal costs no log entry; the state machine asks them
 // again when the command is applied. Pure; any thread.
 #pragma once

@@ -3,7 +3,7 @@
 // equal states.
 //
 // A version is a value: copies are O(1) and may be read by any thread. Times and limits:
-// docs/formats/state.md.
+// docs/internals/formats/state.md.
 #pragma once
 
 #include <cstdint>

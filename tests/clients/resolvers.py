@@ -1,4 +1,4 @@
-"""Resolvers forward the domain to the agent, by the very lines of docs/resolvers.md. Those that can validate do, as Debian has them."""
+"""Resolvers forward the domain to the agent, by the very lines of docs/dns.md. Those that can validate do, as Debian has them."""
 
 import os
 import re

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tokens, policies and roles; the modes; who is trusted; meshctl acl. A server and an agent, as docs/acl.md has them."""
+"""Tokens, policies and roles; the modes; who is trusted; meshctl acl. A server and an agent, as docs/reference/acl.md has them."""
 
 import glob
 import os

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The audit log of an agent (docs/acl.md), and scripts that another process runs for it (script_socket)."""
+"""The audit log of an agent (docs/reference/acl.md), and scripts that another process runs for it (script_socket)."""
 
 import hashlib
 import json

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Ways past the rules that attacks have found, and what stays closed in the modes that allow (docs/acl.md)."""
+"""Ways past the rules that attacks have found, and what stays closed in the modes that allow (docs/reference/acl.md)."""
 
 import contextlib
 import time

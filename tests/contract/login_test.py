@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Auth methods, binding rules, login and logout, asked of an agent that is no server: "Logins" of docs/acl.md."""
+"""Auth methods, binding rules, login and logout, asked of an agent that is no server: "Logins" of docs/reference/acl.md."""
 
 import datetime
 import hmac

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Whose is what in the catalog: what an agent leaves alone, and what it gives up. A server and an agent, as docs/owners.md has them."""
+"""Whose is what in the catalog: what an agent leaves alone, and what it gives up. A server and an agent, as docs/services.md has them."""
 
 import itertools
 

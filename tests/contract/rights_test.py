@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The table of rules in docs/acl.md, row by row, and what each list shows to whom. The mode is deny."""
+"""The table of rules in docs/reference/acl.md, row by row, and what each list shows to whom. The mode is deny."""
 
 import functools
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Is it in force? `meshctl rollout` and `apply --wait` with an agent that is well, frozen, dead and back (docs/history.md)."""
+"""Is it in force? `meshctl rollout` and `apply --wait` with an agent that is well, frozen, dead and back (docs/observability.md)."""
 
 import itertools
 import json

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Clients that abuse HTTP API and DNS of a real daemon: it lives, refuses as docs/limits.md says, and serves another client throughout.
+"""Clients that abuse HTTP API and DNS of a real daemon: it lives, refuses as docs/reference/limits.md says, and serves another client throughout.
 
     api_abuse_test.py BUILD-FOLDER [--full]
 
@@ -38,7 +38,7 @@ IP_BIND_ADDRESS_NO_PORT = 24  # the port is chosen at connect, not at bind
 TCP_REPAIR = 19  # a socket in this mode closes without a word
 NOERROR, NXDOMAIN = 0, 3
 
-# Of docs/limits.md.
+# Of docs/reference/limits.md.
 CONNECTIONS_MAX = 20_000
 BODY_BYTES_MAX = MIB
 HELD_MIB_MAX = 128

@@ -236,7 +236,7 @@ class Attack:
         return "the same user and program is batch in batch's control group and nobody in another one"
 
     def inherited_socket(self):
-        """A socket speaks for who made it, whoever uses it: docs/threat-model.md, "What is relied on"."""
+        """A socket speaks for who made it, whoever uses it: docs/internals/threat-model.md, "What is relied on"."""
         def inherit(maker, user):
             return self.b.host.run(["python3", "-c", INHERIT, str(maker), str(user), "db.mesh", "5432"])[1].strip()
         got, _ = self.denied(lambda: inherit(STRANGER, WEB))

@@ -2,7 +2,7 @@
 """Half of the traffic that the machine carries, for a long time, while all that it depends on changes: instances come and go,
 intentions replace each other, the certificate authority is replaced. No request may fail, but one on each connection that is
 older than the revocation of its authority, which ends it. The agents' memory and descriptors must stay what they are; the
-server's memory grows by what it keeps of each change, until the limits of docs/limits.md are reached.
+server's memory grows by what it keeps of each change, until the limits of docs/reference/limits.md are reached.
 
     endurance_test.py BUILD-FOLDER [--minutes N]
 """

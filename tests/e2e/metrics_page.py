@@ -1,11 +1,11 @@
-"""docs/metrics.md is what a server's /metrics says: each metric with its kind and help text."""
+"""docs/reference/metrics.md is what a server's /metrics says: each metric with its kind and help text."""
 
 import os
 import re
 
 from harness import Failed
 
-DOCS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs")
+DOCS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "reference")
 PAGE = os.path.join(DOCS, "metrics.md")
 HEAD = """# Metrics
 
@@ -44,9 +44,9 @@ def check_page(answer):
     if found != wanted:
         missing = [row for row in rows[0] if row not in rows[1]]
         stale = [row for row in rows[1] if row not in rows[0]]
-        raise Failed(f"docs/metrics.md lacks {missing}, and has {stale}: MESH_WRITE_METRICS=1 makes it anew")
+        raise Failed(f"docs/reference/metrics.md lacks {missing}, and has {stale}: MESH_WRITE_METRICS=1 makes it anew")
     with open(os.path.join(DOCS, "limits.md"), encoding="utf-8") as limits:
         unknown = {name for name in re.findall(r"\bmeshd_\w+[^_\W]\b(?!\*)", limits.read()) if name not in found}
     if unknown:
-        raise Failed(f"docs/limits.md names metrics that are not there: {sorted(unknown)}")
-    return f"docs/metrics.md has all {len(rows[0]) - HEAD.count(chr(10)) - 1} metrics"
+        raise Failed(f"docs/reference/limits.md names metrics that are not there: {sorted(unknown)}")
+    return f"docs/reference/metrics.md has all {len(rows[0]) - HEAD.count(chr(10)) - 1} metrics"

@@ -95,4 +95,4 @@ tests:
           - exp_labels: {severity: warning, job: meshd, instance: a}
             exp_annotations:
               summary: "a: connections, handshakes or log lines are dropped"
-              action: "docs/limits.md says which limit each metric counts; the log names the service, and its neighbours are not concerned."
+              action: "docs/reference/limits.md says which limit each metric counts; the log names the service, and its neighbours are not concerned."

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What packaging/monitoring has for Prometheus and Grafana: each metric is one of docs/metrics.md, the rules are right and fire when they should.
+"""What packaging/monitoring has for Prometheus and Grafana: each metric is one of docs/reference/metrics.md, the rules are right and fire when they should.
 
     monitoring_test.py
 """
@@ -27,7 +27,7 @@ def read(path):
 
 def known_metrics():
     known = set()
-    for name, kind in re.findall(r"^\| (\w+) \| (\w+) \|", read(os.path.join(ROOT, "docs", "metrics.md")), re.MULTILINE):
+    for name, kind in re.findall(r"^\| (\w+) \| (\w+) \|", read(os.path.join(ROOT, "docs", "reference", "metrics.md")), re.MULTILINE):
         known |= {name} if kind != "histogram" else {f"{name}_{part}" for part in ("bucket", "sum", "count")}
     return known
 
@@ -64,7 +64,7 @@ def main():
     for place, text in (("the dashboard", "\n".join(queries)), ("the rules", read(RULES))):
         named = set(METRIC.findall(text))
         expect(len(named) > 10, f"{place}: {len(named)} metrics are too few to be all")
-        expect(named <= known, f"{place}: docs/metrics.md does not know {sorted(named - known)}")
+        expect(named <= known, f"{place}: docs/reference/metrics.md does not know {sorted(named - known)}")
     promtool("check", "rules", RULES)
     promtool("test", "rules", os.path.join(HERE, "monitoring_rules.yaml"))
     # Grafana puts times in; the rest is PromQL, which promtool reads as rules.

@@ -73,7 +73,7 @@ def _check_ours(tree, path, line, name):
         return Finding(path, line, "layers", f"{target}/ is included by nobody outside tests")
     if layer_of(path) in EVERYTHING or target in allowed_layers(path):
         return None
-    return Finding(path, line, "layers", f"{layer_of(path)} may not include {target} (the layers: docs/architecture.md)")
+    return Finding(path, line, "layers", f"{layer_of(path)} may not include {target} (the layers: docs/internals/architecture.md)")
 
 
 def _check_foreign(path, line, name):

@@ -1,4 +1,4 @@
-// Handlers that write to the catalog through the servers: what they write is no agent's (docs/owners.md).
+// Handlers that write to the catalog through the servers: what they write is no agent's (docs/services.md).
 #include "agent/http_api/v1/bodies.h"
 #include "agent/http_api/call.h"
 #include "agent/http_api/routes.h"

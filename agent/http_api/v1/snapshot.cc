@@ -1,4 +1,4 @@
-// Handlers of /v1/snapshot: the whole state out as a file, and one back in (docs/formats/snapshot.md). Both are streamed: at
+// Handlers of /v1/snapshot: the whole state out as a file, and one back in (docs/internals/formats/snapshot.md). Both are streamed: at
 // most a record or a window of it is held here.
 #include "agent/http_api/call.h"
 #include "agent/http_api/read_headers.h"

@@ -1,5 +1,5 @@
 // A saved state in the wrapping that Consul's programs verify: gzip of a ustar archive (POSIX.1-1988) with meta.json, state.bin and SHA256SUMS
-// (docs/formats/snapshot.md). Both ways in pieces, with no I/O; one thread.
+// (docs/internals/formats/snapshot.md). Both ways in pieces, with no I/O; one thread.
 #pragma once
 
 #include <cstdint>

@@ -28,7 +28,7 @@ Result<model::ServiceInstance> txn_instance(const JsonValue& json, model::TxnVer
 // kind: KV, Node, Service or Check, which is also the name of the row inside.
 Result<model::TxnOp> txn_op_of(std::string_view kind, const JsonValue& json) {
   const auto verb = enum_from_text<model::TxnVerb>(txn_member(json, "Verb").string().value_or(""));
-  if (!verb) return error(Code::Invalid, "Verb: {} is none of get, set, cas, delete and the others of docs/api.md", txn_member(json, "Verb").describe());
+  if (!verb) return error(Code::Invalid, "Verb: {} is none of get, set, cas, delete and the others of docs/reference/api.md", txn_member(json, "Verb").describe());
   const JsonValue& inner = kind == "KV" ? json : txn_member(json, kind);
   model::TxnOp op{.verb = *verb, .index = txn_member(inner, kind == "KV" ? "Index" : "ModifyIndex").unsigned_integer().value_or(0)};
   if (kind == "KV") {

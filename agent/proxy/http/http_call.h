@@ -7,7 +7,7 @@
 // in which nobody could be reached. What may do harm when it is made twice is made once (RFC 9110 section 9.2.2).
 //
 // What becomes of a request that no instance answers, or that may not be made: an answer of ours, with the reason code in its header
-// x-meshd-reason and the text for people in its body (docs/reason-codes.md).
+// x-meshd-reason and the text for people in its body (docs/reference/reason-codes.md).
 //
 // One is made for each request, and from 1 KiB on malloc tidies up first: what few of them need stands behind a pointer.
 //

@@ -29,7 +29,7 @@ using model::ReasonCode;
 
 namespace {
 
-// What one agent tells another about a request (docs/formats/http.md). Nobody else's are passed on.
+// What one agent tells another about a request (docs/internals/formats/http.md). Nobody else's are passed on.
 constexpr std::string_view kInstanceHeader = "x-meshd-instance";
 constexpr std::string_view kPortHeader = "x-meshd-port";
 constexpr std::string_view kSourceHeader = "x-meshd-source";

@@ -1,4 +1,4 @@
-// What two agents say to each other on mesh-tcp/1 before the program's bytes: docs/formats/preface.md. Values; any thread.
+// What two agents say to each other on mesh-tcp/1 before the program's bytes: docs/internals/formats/preface.md. Values; any thread.
 //
 // Errors: Unsupported (version), Invalid (too long, a field over its bound or with control characters), Corrupt (does not
 // decode). Any of them ends that connection with PROTOCOL_ERROR.

@@ -1,6 +1,6 @@
 // Mesh tax: what the mesh costs a request. The time from a request's last byte to the head of its answer is split into that of the agents,
 // that of the program and the rest, the network's. The caller's agent knows all of it: the called one tells its part with the answer
-// (docs/formats/http.md). Of requests that go well at once; the others cost what failed.
+// (docs/internals/formats/http.md). Of requests that go well at once; the others cost what failed.
 //
 // Each agent looks at its own clock only. What an agent sends at the end of its loop's turn, TLS and system call, is the network's.
 #pragma once

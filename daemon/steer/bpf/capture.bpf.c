@@ -1,6 +1,6 @@
 // What a program's connections may do. Transparent capture: one to the registered address of a service goes to the service's mesh
 // address instead, and getpeername still tells the address that was dialled. Egress policies: one that leaves the mesh is refused
-// or counted (docs/formats/steer.md). Compiled by clang -target bpf; must pass the verifier of kernels from 5.10.
+// or counted (docs/internals/formats/steer.md). Compiled by clang -target bpf; must pass the verifier of kernels from 5.10.
 #include <linux/bpf.h>
 #include <linux/errno.h>
 #include <linux/in.h>

@@ -46,7 +46,7 @@ class SkLookup {
   std::string folder_;
 };
 
-// The socket by which answers to DNS questions leave (docs/formats/steer.md). Needs CAP_NET_RAW.
+// The socket by which answers to DNS questions leave (docs/internals/formats/steer.md). Needs CAP_NET_RAW.
 [[nodiscard]] Result<UniqueFd> open_dns_answers();
 
 }  // namespace mesh::steer

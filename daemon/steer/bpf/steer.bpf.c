@@ -1,6 +1,6 @@
 // Steering without netfilter: TCP to the mesh's range goes to the agent's listeners, DNS of 127.128.0.53 to its DNS
 // sockets. And the exposure guard: who dials a service's own port from another host is refused or counted
-// (docs/formats/steer.md). Compiled by clang -target bpf; must pass the verifier of kernels from 5.10.
+// (docs/internals/formats/steer.md). Compiled by clang -target bpf; must pass the verifier of kernels from 5.10.
 #include <linux/bpf.h>
 #include <linux/in.h>
 

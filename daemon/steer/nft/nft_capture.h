@@ -1,4 +1,4 @@
-// Transparent capture where mesh addresses are steered by nftables (docs/formats/steer.md). Nothing is held between calls.
+// Transparent capture where mesh addresses are steered by nftables (docs/internals/formats/steer.md). Nothing is held between calls.
 // Waits for nft(8); one thread at a time over all processes (see Capture). Errors are those of nft_run() and change nothing.
 #pragma once
 

@@ -1,5 +1,5 @@
 // What programs that were written for Consul rely on, a line each: the behaviour, who needs it, and how it shows. The names of
-// programs are those that were read or run; docs/compatibility.md says what of Consul's API is here, and is held to the table of routes.
+// programs are those that were read or run; docs/reference/compatibility.md says what of Consul's API is here, and is held to the table of routes.
 #include <algorithm>
 #include <fstream>
 #include <iterator>
@@ -245,8 +245,8 @@ std::vector<std::string> words_of(const std::string& text) {
   return {std::istream_iterator<std::string>(in), {}};
 }
 
-TEST_CASE("docs/compatibility.md says what the table of routes does, and leaves no route of Consul's out") {
-  std::ifstream in(MESH_SOURCE_ROOT "/docs/compatibility.md");
+TEST_CASE("docs/reference/compatibility.md says what the table of routes does, and leaves no route of Consul's out") {
+  std::ifstream in(MESH_SOURCE_ROOT "/docs/reference/compatibility.md");
   std::set<std::string> told;
   for (std::string line; std::getline(in, line);) {
     if (!line.starts_with("| ") || line.find("`/v1/") == std::string::npos) continue;

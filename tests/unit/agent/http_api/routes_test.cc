@@ -62,8 +62,8 @@ TEST_CASE("no two routes have the same method and path") {
   for (const Route& route : routes()) EXPECT(seen.emplace(route.method, route.path).second);
 }
 
-TEST_CASE("docs/api.md is what the table says") {
-  const std::string path = MESH_SOURCE_ROOT "/docs/api.md";
+TEST_CASE("docs/reference/api.md is what the table says") {
+  const std::string path = MESH_SOURCE_ROOT "/docs/reference/api.md";
   if (std::getenv("MESH_UPDATE") != nullptr) std::ofstream(path) << api_page();
   std::ifstream in(path);
   std::ostringstream text;

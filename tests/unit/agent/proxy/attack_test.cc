@@ -1,4 +1,4 @@
-// Who should get nowhere at a host's mesh port, and what is said of it; while others are served. docs/threat-model.md has the list.
+// Who should get nowhere at a host's mesh port, and what is said of it; while others are served. docs/internals/threat-model.md has the list.
 #include "tests/unit/agent/proxy/by_hand.h"
 #include "tests/unit/agent/proxy/auth/same_subject_roots.h"
 #include "tests/unit/agent/proxy/auth/two_names.h"

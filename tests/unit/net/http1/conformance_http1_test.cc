@@ -1,4 +1,4 @@
-// What RFC 9112 and RFC 9110 say of who passes messages on, a row for each statement; docs/conformance.md lists them.
+// What RFC 9112 and RFC 9110 say of who passes messages on, a row for each statement; docs/internals/conformance.md lists them.
 #include "net/http/headers.h"
 #include "tests/unit/net/http/http_between.h"
 

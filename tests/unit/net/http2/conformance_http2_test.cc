@@ -1,4 +1,4 @@
-// What RFC 9113 says of who passes messages on, a row for each statement; docs/conformance.md lists them. Requests come by HTTP/2 and
+// What RFC 9113 says of who passes messages on, a row for each statement; docs/internals/conformance.md lists them. Requests come by HTTP/2 and
 // go on by HTTP/1.1, where a byte too much would be a request of its own.
 #include "tests/unit/net/http/http_between.h"
 
