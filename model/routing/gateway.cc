@@ -37,7 +37,7 @@ bool is_at(const ConfigEntry& route, const ConfigEntry& gateway, const GatewayLi
 }
 
 // Whether all hosts of the one pattern are the wider one's.
-bool covers(const std::string& wider, const std::string& pattern) {
+bool host_pattern_covers(const std::string& wider, const std::string& pattern) {
   return same_name(wider, pattern) || wider.empty() || (wider.starts_with('*') && fold_name(pattern).ends_with(fold_name(wider.substr(1))));
 }
 
@@ -46,15 +46,15 @@ std::set<std::string> common_hosts(const GatewayListener& listener, const Config
   if (route.hostnames.empty()) return {fold_name(listener.hostname)};
   std::set<std::string> out;
   for (const std::string& host : route.hostnames) {
-    if (covers(listener.hostname, host)) out.insert(fold_name(host));
-    else if (covers(host, listener.hostname)) out.insert(fold_name(listener.hostname));
+    if (host_pattern_covers(listener.hostname, host)) out.insert(fold_name(host));
+    else if (host_pattern_covers(host, listener.hostname)) out.insert(fold_name(listener.hostname));
   }
   return out;
 }
 
 // A listener of the same port is for it that has a more exact name.
 bool is_anothers(const std::string& host, const GatewayListener& listener, const std::vector<const GatewayListener*>& all) {
-  return std::any_of(all.begin(), all.end(), [&](const GatewayListener* other) { return is_more_exact_host(other->hostname, listener.hostname) && covers(other->hostname, host); });
+  return std::any_of(all.begin(), all.end(), [&](const GatewayListener* other) { return is_more_exact_host(other->hostname, listener.hostname) && host_pattern_covers(other->hostname, host); });
 }
 
 // The way with changes of a gateway before its own.

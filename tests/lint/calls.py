@@ -19,13 +19,13 @@ CORES = [
     "agent/identity/renewal*", "agent/state/local_state*", "agent/state/record_file*", "agent/state/sync*", "agent/checks/alias*", "agent/checks/status*", "agent/checks/target*",
     "agent/dns/answer*", "agent/dns/locate*", "agent/dns/message*", "agent/dns/name*", "agent/dns/resolve*",
     "agent/dns/reply_cache*", "agent/dns/writer*", "agent/dns/*zone*",
-    "agent/proxy/balance*", "agent/proxy/limits/retry*", "agent/proxy/limits/breaker*", "agent/proxy/http/route*", "agent/proxy/authorize*",
+    "agent/proxy/limits/retry*", "agent/proxy/limits/breaker*", "agent/proxy/http/route*",
     "agent/proxy/balancing/candidates*", "agent/proxy/telemetry/mesh_tax*", "agent/proxy/auth/peer*", "agent/proxy/tcp/preface*", "agent/proxy/telemetry/trace_context*", "agent/proxy/telemetry/otlp*",
     "agent/proxy/limits/adaptive_limit*", "agent/proxy/balancing/answer_times*", "agent/proxy/limits/cluster_rates*", "server/traffic/rate_shares*",
     "agent/state/local_config*", "agent/proxy_config/publish_schedule*", "agent/proxy_config/proxy_feed*", "agent/reports/span_delivery*",
-    "net/http1/parse*", "net/http1/codec*", "net/tls/handshake_schedule*",
+    "net/http1/parse*", "net/tls/handshake_schedule*",
 ]
-EXCEPT = ["gossip/driver*", "raft/driver*",
+EXCEPT = ["gossip/driver*",
           "model/config/config.cc",     # includes base/telemetry/log.h for the names of log levels
           "tests/sim/main.cc"]   # tells how long a run took
 CLOCKLESS = ["storage/*", "tests/sim/*"]

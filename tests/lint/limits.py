@@ -1,12 +1,15 @@
-"""Rule "limits": a file has at most 800 lines, a function at most 70.
+"""Rule "limits": a file has at most 800 lines, a function at most 70, a product folder at most 45 sources.
 
 ratchet.txt may grant an older excess: it may shrink, never grow, and an entry that is no longer needed is a finding.
 """
+import collections
+
 from functions import functions
 from tree import Finding
 
 FILE_LINES_MAX = 800
 FUNCTION_LINES_MAX = 70
+FOLDER_SOURCES_MAX = 45
 RATCHET = "tests/lint/ratchet.txt"
 
 
@@ -36,8 +39,14 @@ def _sized(tree):
         yield f.path, f.name, f.line, f.lines, FUNCTION_LINES_MAX
 
 
+def _crowded_folders(tree):
+    counts = collections.Counter(path.rpartition("/")[0] for path in tree.cpp() if not path.startswith("tests/"))
+    return [Finding(folder, 0, "limits", f"has {count} sources, {FOLDER_SOURCES_MAX} are allowed")
+            for folder, count in counts.items() if count > FOLDER_SOURCES_MAX]
+
+
 def check(tree):
-    findings, granted = [], _granted(tree)
+    findings, granted = _crowded_folders(tree), _granted(tree)
     for path, name, line, lines, maximum in _sized(tree):
         if lines <= maximum:
             continue

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Holds the tree to its rules: layers, limits, calls, texts, headers.
+"""Holds the tree to its rules: layers, limits, calls, texts, unity, patterns, headers.
 
 usage: lint.py [--root DIR] [--cache DIR] [--sizes] [RULE...]
 
@@ -14,10 +14,13 @@ import calls
 import headers
 import layers
 import limits
+import patterns
 import texts
+import unity
 from tree import read_tree
 
-RULES = {"layers": layers.check, "limits": limits.check, "calls": calls.check, "texts": texts.check}
+RULES = {"layers": layers.check, "limits": limits.check, "calls": calls.check, "texts": texts.check, "unity": unity.check,
+         "patterns": patterns.check}
 
 
 def main():

@@ -8,7 +8,9 @@ import calls
 import headers
 import layers
 import limits
+import patterns
 import texts
+import unity
 from functions import functions
 from tree import Tree, bare_code
 
@@ -45,8 +47,8 @@ class Layers(unittest.TestCase):
                              ("daemon/a.cc", "bpf/libbpf.h"), ("raft/a.cc", "xxhash.h"), ("net/a.cc", "boost/asio.hpp")]:
             with self.subTest(path=path, header=header):
                 self.assertEqual(self.found(path, f"<{header}>"), [2])
-        for path, header in [("net/a.cc", "uv.h"), ("storage/a.cc", "rocksdb/db.h"), ("base/json_parse.cc", "rapidjson/reader.h"),
-                             ("base/yaml.cc", "yaml-cpp/yaml.h"), ("cli/a.cc", "CLI/CLI.hpp"), ("base/a.cc", "fmt/core.h"),
+        for path, header in [("net/a.cc", "uv.h"), ("storage/a.cc", "rocksdb/db.h"), ("base/text/json_parse.cc", "rapidjson/reader.h"),
+                             ("base/text/yaml.cc", "yaml-cpp/yaml.h"), ("cli/a.cc", "CLI/CLI.hpp"), ("base/a.cc", "fmt/core.h"),
                              ("raft/a.cc", "vector"), ("net/a.cc", "sys/socket.h"), ("tests/fuzz/a.cc", "rapidjson/reader.h")]:
             with self.subTest(path=path, header=header):
                 self.assertEqual(self.found(path, f"<{header}>"), [])
@@ -117,6 +119,25 @@ class Functions(unittest.TestCase):
         self.assertEqual(bare_code("a /* { */ b // {\n'{' \"{\\\"\" 1'000'0 x"), "a         b     \n\" \" \"   \" 1'000'0 x")
 
 
+class Layout(unittest.TestCase):
+    def test_crowded_folder(self):
+        for count, expected in [(45, []), (46, ["net"])]:
+            tree = Tree({f"net/a{n}.cc": "" for n in range(count)})
+            self.assertEqual([finding.path for finding in limits.check(tree)], expected)
+
+    def test_pattern_without_a_file(self):
+        stale = [finding.message for finding in patterns.check(Tree({"raft/a.cc": ""}))]
+        self.assertIn("gossip/* matches no file", stale)
+        self.assertNotIn("raft/* matches no file", stale)
+
+    def test_overload_from_another_source(self):
+        public = "namespace mesh {\nbool covers(std::string_view a) { return true; }\n}\n"
+        for parameter, expected in [("const std::string& a", ["net/a.cc"]), ("const Route& a", [])]:
+            local = "namespace mesh {\nnamespace {\nbool covers(%s) { return false; }\n}  // namespace\n}\n" % parameter
+            tree = Tree({"net/a.cc": local, "net/b.cc": public})
+            self.assertEqual([finding.path for finding in unity.check(tree)], expected)
+
+
 class Calls(unittest.TestCase):
     def test_bad_calls(self):
         bad = [("net/a.cc", "assert(x);"), ("tests/unit/net/a.cc", "assert(x);"), ("net/a.cc", "#include <cassert>"),
@@ -126,7 +147,7 @@ class Calls(unittest.TestCase):
                ("net/a.cc", "auto t = time(nullptr);"), ("server/a.cc", "clock_gettime(CLOCK_REALTIME, &t);"),
                ("raft/a.cc", "auto n = mono_now();"), ("storage/tables.cc", "wall_now();"), ("storage/log_recovery.cc", "#include <fcntl.h>"), ("tests/sim/a.cc", "mono_now();"), ("raft/a.cc", 'LOG_INFO("x");'),
                ("agent/dns/answer.cc", '#include "base/clock.h"'), ("gossip/swim.cc", "#include <sys/socket.h>"),
-               ("server/state_machine.cc", '#include "base/log.h"'), ("net/a.cc", "std::mutex m;"),
+               ("server/fsm/state_machine.cc", '#include "base/telemetry/log.h"'), ("net/a.cc", "std::mutex m;"),
                ("tests/unit/a.cc", "std::thread t;"), ("agent/a.cc", "std::condition_variable c;"), ("base/a.cc", "t.detach();"),
                ("net/a.cc", "co_await x;"), ("net/a.cc", 'throw std::runtime_error("x");'), ("cli/a.cc", 'std::cout << "x";'),
                ("net/a.cc", "#include <iostream>"), ("net/a.cc", "// TO" + "DO: later"), ("scripts/a", "# FIX" + "ME"),

@@ -34,7 +34,7 @@ Result<model::ConfigPutCommand> put_command(const Call& call, const std::string&
   return command;
 }
 
-Result<model::ConfigDeleteCommand> delete_command(const Call& call) {
+Result<model::ConfigDeleteCommand> delete_entry_command(const Call& call) {
   MESH_TRY(cas, call.target().number("cas"));
   MESH_TRY(kind, model::config_kind(call.argument(0)));
   model::ConfigDeleteCommand command;
@@ -88,7 +88,7 @@ void handlers::config_put(std::unique_ptr<Call> call) {
 
 void handlers::config_delete(std::unique_ptr<Call> call) {
   if (call->argument(0) == model::kServiceIntentions) return delete_service_intentions(std::move(call));
-  auto command = delete_command(*call);
+  auto command = delete_entry_command(*call);
   if (!command.ok()) return call->fail(command.error());
   const auto answer = command->cas ? answer_applied : answer_deleted;
   apply(std::move(call), model::make_command(std::move(command).value()), answer);

@@ -1,0 +1,16 @@
+"""Rule "patterns": every path pattern of the other rules matches a file, so a move cannot disable a check."""
+import fnmatch
+
+import calls
+import layers
+from tree import Finding
+
+
+def check(tree):
+    patterns = {
+        "tests/lint/calls.py": calls.CORES + calls.EXCEPT + calls.CLOCKLESS,
+        "tests/lint/layers.py": [place for _, places in layers.WALLS for place in places]
+        + [pattern for pattern, _ in layers.EXTRA],
+    }
+    return [Finding(path, 0, "patterns", f"{pattern} matches no file")
+            for path, listed in patterns.items() for pattern in listed if not fnmatch.filter(tree, pattern)]
