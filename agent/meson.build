@@ -66,7 +66,6 @@ agent = declare_dependency(link_with: agent_lib, include_directories: root, depe
 agent_drivers_lib = static_library('agent_drivers',
   'callers/caller_proof.cc',
   'capture/registered_writer.cc',
-  'membership/clone_guard.cc',
   'membership/gossip_keys.cc',
   'membership/gossip_part.cc',
   'membership/gossip_peers.cc',

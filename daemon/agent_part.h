@@ -14,6 +14,7 @@
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/rng.h"
+#include "daemon/clone_guard.h"
 #include "daemon/api_loop.h"
 #include "daemon/doctor.h"
 #include "daemon/doctor_run.h"

@@ -5,8 +5,8 @@
 #include <list>
 #include <memory>
 
-#include "agent/proxy/proxy.h"
 #include "agent/callers/caller_proof.h"
+#include "agent/proxy/proxy.h"
 #include "daemon/process/loop_thread.h"
 
 namespace mesh::daemon {

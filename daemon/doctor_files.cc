@@ -7,8 +7,8 @@
 #include <set>
 
 #include "agent/identity/node_files.h"
-#include "agent/state/local_config.h"
 #include "agent/proxy_config/tls_files.h"
+#include "agent/state/local_config.h"
 #include "base/clock.h"
 #include "base/text/time_text.h"
 #include "daemon/https_files.h"

@@ -16,7 +16,7 @@ daemon_lib = static_library('daemon', 'agent_part.cc', 'commands/agent_verbs.cc'
   'doctor_files.cc', 'doctor_run.cc',
   'host_config.cc', 'commands/join.cc', 'process/line_log.cc', 'mesh_part.cc', 'node_process.cc', 'process/notify.cc', 'process/parcel.cc', 'process/process.cc', 'process/process_metrics.cc',
   'https_files.cc', 'startup.cc',
-  'address_watch.cc', 'commands/identity_verbs.cc', 'readiness.cc', 'process/reexec.cc', 'commands/run_agent.cc', 'server_discovery.cc',
+  'address_watch.cc', 'clone_guard.cc', 'commands/identity_verbs.cc', 'readiness.cc', 'process/reexec.cc', 'commands/run_agent.cc', 'server_discovery.cc',
   replace_sources,
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h', dependencies: daemon_deps)
 daemon = declare_dependency(link_with: daemon_lib, dependencies: daemon_deps)

@@ -10,7 +10,7 @@
 #include "base/rng.h"
 #include "daemon/address_watch.h"
 #include "daemon/agent_part.h"
-#include "agent/membership/clone_guard.h"
+#include "daemon/clone_guard.h"
 #include "daemon/process/line_log.h"
 #include "daemon/commands/node.h"
 #include "daemon/process/parcel.h"

@@ -2,8 +2,8 @@
 #pragma once
 
 #include "agent/doctor/finding.h"
-#include "agent/state/local_state.h"
 #include "agent/proxy/snapshot.h"
+#include "agent/state/local_state.h"
 
 namespace mesh::agent::doctor {
 

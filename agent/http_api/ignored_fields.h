@@ -4,9 +4,9 @@
 
 #include <span>
 
-#include "base/text/json.h"
-#include "base/schema/message_json.h"
 #include "base/result.h"
+#include "base/schema/message_json.h"
+#include "base/text/json.h"
 
 namespace mesh::agent {
 

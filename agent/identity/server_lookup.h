@@ -11,8 +11,8 @@
 #include "agent/checks/program_run.h"
 #include "base/function.h"
 #include "model/config/join_source.h"
-#include "net/socket/resolver.h"
 #include "net/loop/timer.h"
+#include "net/socket/resolver.h"
 
 namespace mesh::agent {
 

@@ -17,7 +17,7 @@
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
-#include "agent/membership/clone_guard.h"
+#include "agent/membership/clone_observer.h"
 #include "agent/membership/member_search.h"
 #include "gossip/driver.h"
 #include "model/config/config.h"
@@ -42,7 +42,7 @@ class GossipPart final : private gossip::DriverObserver {
   struct Options {
     const model::Config& config;  // with node, bind and advertise filled in
     const agent::NodeIdentity& node;
-    CloneGuard& clones;  // outlives this object
+    CloneObserver& clones;  // outlives this object
     UniqueFunction<void(agent::MembersPtr)> on_members;         // the pool as it is now: this host, then by name
     UniqueFunction<void(const gossip::MemberEvent&)> on_event;  // may be empty
     UniqueFunction<void(const gossip::UserEvent&)> on_user_event = {};
@@ -98,7 +98,7 @@ class GossipPart final : private gossip::DriverObserver {
 
   net::Loop& loop_;
   net::BlockingWorker& disk_;
-  CloneGuard& clones_;
+  CloneObserver& clones_;
   std::string path_;
   std::string cluster_id_;
   std::uint16_t port_;

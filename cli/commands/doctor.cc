@@ -7,7 +7,7 @@
 #include "base/schema/message_json.h"
 #include "cli/commands/commands.h"
 #include "cli/config_files.h"
-#include "model/cluster/fence.h"
+#include "cli/fence.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "cli/stopped_agent.h"

@@ -8,7 +8,7 @@
 
 #include "cli/commands/commands.h"
 #include "cli/config_files.h"
-#include "model/cluster/fence.h"
+#include "cli/fence.h"
 #include "cli/invocation.h"
 #include "cli/program.h"
 #include "model/config/config.h"

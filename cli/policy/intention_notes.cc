@@ -5,9 +5,9 @@
 #include <set>
 
 #include "cli/output.h"
-#include "model/telemetry/flow_policy.h"
-#include "model/policy/intention_check.h"
 #include "model/names.h"
+#include "model/policy/intention_check.h"
+#include "model/telemetry/flow_policy.h"
 
 namespace mesh::cli {
 

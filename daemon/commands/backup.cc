@@ -6,6 +6,7 @@
 #include <list>
 #include <utility>
 
+#include "agent/membership/gossip_peers.h"
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
@@ -14,7 +15,6 @@
 #include "cli/invocation.h"
 #include "daemon/commands/command_line.h"
 #include "daemon/commands/first_server_files.h"
-#include "agent/membership/gossip_peers.h"
 #include "daemon/host_config.h"
 #include "net/loop/loop.h"
 #include "net/socket/tcp.h"

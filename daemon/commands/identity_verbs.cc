@@ -4,11 +4,11 @@
 #include <cstdio>
 
 #include "base/os/file.h"
-#include "model/cluster/fence.h"
+#include "cli/fence.h"
 #include "cli/invocation.h"
-#include "agent/membership/clone_guard.h"
-#include "daemon/host_config.h"
+#include "daemon/clone_guard.h"
 #include "daemon/commands/membership.h"
+#include "daemon/host_config.h"
 
 namespace mesh::daemon {
 namespace {

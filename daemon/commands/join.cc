@@ -8,7 +8,7 @@
 #include "base/os/file.h"
 #include "base/text/json.h"
 #include "base/text/time_text.h"
-#include "model/cluster/fence.h"
+#include "cli/fence.h"
 #include "daemon/host_config.h"
 #include "daemon/commands/membership.h"
 #include "model/config/join_source.h"

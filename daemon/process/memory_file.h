@@ -5,8 +5,8 @@
 
 #include "base/bytes.h"
 #include "base/os/fd.h"
-#include "base/schema/message.h"
 #include "base/result.h"
+#include "base/schema/message.h"
 
 namespace mesh::daemon {
 

@@ -6,8 +6,8 @@
 #include <string>
 
 #include "base/schema/message.h"
-#include "model/cluster/restart.h"
 #include "model/catalog/tables.h"
+#include "model/cluster/restart.h"
 #include "net/socket/packet_socket.h"
 
 namespace mesh::daemon {

@@ -1,7 +1,7 @@
 #include "daemon/replace/standby.h"
 
-#include "base/telemetry/log.h"
 #include "agent/membership/gossip_part.h"
+#include "base/telemetry/log.h"
 #include "daemon/process/seed.h"
 #include "net/socket/kept_sockets.h"
 

@@ -1,5 +1,6 @@
 // The messages of a graceful replacement, exchanged by meshctl, the main process, its successor and draining
-// processes (docs/internals/formats/restart.md). They cross releases, so fields may be added but never changed.
+// processes (docs/internals/formats/restart.md). They cross releases, so fields may be added but never
+// changed.
 #pragma once
 
 #include <cstdint>

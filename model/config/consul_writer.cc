@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "base/text/hcl.h"
 #include "base/schema/message_tree.h"
+#include "base/text/hcl.h"
 #include "model/config/config.h"
 #include "model/config/unsupported_fields.h"
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <span>
 
-#include "base/schema/message_tree.h"
 #include "base/near_miss.h"
+#include "base/schema/message_tree.h"
 
 namespace mesh::model {
 namespace {

@@ -6,8 +6,8 @@
 #include <string>
 #include <string_view>
 
-#include "base/schema/message.h"
 #include "base/result.h"
+#include "base/schema/message.h"
 #include "model/ids.h"
 #include "model/row.h"
 

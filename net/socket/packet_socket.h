@@ -9,8 +9,8 @@
 #include <string>
 
 #include "base/bytes.h"
-#include "base/os/fd.h"
 #include "base/function.h"
+#include "base/os/fd.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "net/loop/readable.h"

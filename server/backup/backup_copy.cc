@@ -5,10 +5,10 @@
 #include "model/identity/spiffe.h"
 #include "net/crypto/crypto.h"
 #include "net/crypto/random_uuid.h"
-#include "server/fsm/apply.h"
 #include "server/backup/backup_restore.h"
-#include "server/state/levels.h"
 #include "server/ca/root.h"
+#include "server/fsm/apply.h"
+#include "server/state/levels.h"
 
 namespace mesh::server {
 

@@ -1,13 +1,13 @@
-// The encrypted backup file (docs/internals/formats/backup.md): a snapshot plus what is needed to start a server from
-// it. No I/O; any thread. Both directions hold the whole file in memory.
+// The encrypted backup file (docs/internals/formats/backup.md): a snapshot plus what is needed to start a
+// server from it. No I/O; any thread. Both directions hold the whole file in memory.
 #pragma once
 
 #include <cstdint>
 #include <string>
 
 #include "base/bytes.h"
-#include "base/schema/message.h"
 #include "base/result.h"
+#include "base/schema/message.h"
 #include "base/time.h"
 #include "model/catalog/snapshot_file.h"
 

@@ -8,13 +8,13 @@
 #include "model/names.h"
 #include "net/crypto/crypto.h"
 #include "net/crypto/random_uuid.h"
-#include "server/fsm/apply.h"
+#include "server/backup/offline_state.h"
 #include "server/bootstrap/first_server.h"
 #include "server/bootstrap/identity.h"
-#include "server/ca/leaf_plan.h"
-#include "server/state/levels.h"
-#include "server/backup/offline_state.h"
 #include "server/bootstrap/server_folder.h"
+#include "server/ca/leaf_plan.h"
+#include "server/fsm/apply.h"
+#include "server/state/levels.h"
 #include "storage/posix_disk.h"
 
 namespace mesh::server {

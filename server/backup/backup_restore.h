@@ -12,8 +12,8 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "server/backup/backup_file.h"
-#include "server/ca/ca_key.h"
 #include "server/bootstrap/create_cluster.h"
+#include "server/ca/ca_key.h"
 #include "server/state/state.h"
 
 namespace mesh::server {

@@ -7,8 +7,8 @@
 
 #include "base/result.h"
 #include "base/time.h"
-#include "model/identity/authority.h"
 #include "model/cluster/member.h"
+#include "model/identity/authority.h"
 #include "server/bootstrap/create_cluster.h"
 
 namespace mesh::server {

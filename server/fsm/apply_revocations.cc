@@ -1,7 +1,7 @@
 // Adds certificates to the revocation list and removes expired entries.
 #include "model/config/config.h"
-#include "server/state/agent_levels.h"
 #include "server/fsm/apply.h"
+#include "server/state/agent_levels.h"
 
 namespace mesh::server {
 

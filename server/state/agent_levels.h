@@ -1,8 +1,9 @@
 // Which security rules each agent can enforce.
 //
-// An agent's level is the command level (model/rpc/command.h) of its release. The agent sends it when it joins
-// and in every rollout report, and the servers store it in the member's row. Release 0.1 does not report a
-// level and counts as level 2. An agent ignores rules above its level, so the servers keep the two apart:
+// An agent's level is the command level (model/rpc/command.h) of its release. The agent sends it when it
+// joins and in every rollout report, and the servers store it in the member's row. Release 0.1 does not
+// report a level and counts as level 2. An agent ignores rules above its level, so the servers keep the two
+// apart:
 //
 //   - a rule is rejected while any member could not enforce it (check_agents_enforce);
 //   - while a rule is in effect, such a host cannot join, and a member that was downgraded gets no service

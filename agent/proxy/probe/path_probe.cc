@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "agent/proxy/tcp/host_dial.h"
 #include "agent/proxy/probe/application_check.h"
+#include "agent/proxy/tcp/host_dial.h"
 #include "agent/proxy/worker.h"
 #include "net/tls/tls_stream.h"
 

@@ -1,4 +1,5 @@
-// The nftables half of the exposure guard (docs/internals/formats/steer.md). Holds no state; waits for nft(8).
+// The nftables half of the exposure guard (docs/internals/formats/steer.md). Holds no state; waits for
+// nft(8).
 #pragma once
 
 #include <string_view>

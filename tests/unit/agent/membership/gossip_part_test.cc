@@ -5,7 +5,7 @@
 #include "base/rng.h"
 #include "agent/membership/gossip_peers.h"
 #include "model/cluster/gossip_keys.h"
-#include "agent/membership/clone_guard.h"
+#include "daemon/clone_guard.h"
 #include "tests/test.h"
 
 namespace mesh::daemon::gossip_part_test {

@@ -1,9 +1,9 @@
 // Rules that older agents cannot enforce: node/* and certificate revocations. Also the default action.
-#include "model/policy/authorize.h"
 #include "model/config/config.h"
-#include "server/state/agent_levels.h"
+#include "model/policy/authorize.h"
 #include "server/ca/certificate_list.h"
 #include "server/rpc/policy_change.h"
+#include "server/state/agent_levels.h"
 #include "tests/test.h"
 #include "tests/unit/server/command_maker.h"
 

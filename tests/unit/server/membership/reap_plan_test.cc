@@ -1,8 +1,8 @@
 #include "server/membership/reap_plan.h"
 
+#include "server/rpc/validate.h"
 #include "server/state/levels.h"
 #include "server/state/members.h"
-#include "server/rpc/validate.h"
 #include "tests/unit/server/command_maker.h"
 
 namespace mesh::server::reap_plan_test {

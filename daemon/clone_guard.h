@@ -11,6 +11,7 @@
 
 #include "agent/doctor/facts.h"
 #include "agent/identity/host_binding.h"
+#include "agent/membership/clone_observer.h"
 #include "gossip/driver_query.h"
 #include "model/config/config.h"
 #include "net/loop/timer.h"
@@ -37,20 +38,19 @@ struct Rival {
 [[nodiscard]] Status check_not_clone(const model::Config& config, const agent::NodeIdentity& node);
 
 // Catches the conflicts that the startup check could not see, such as across a partition. Agent loop.
-class CloneGuard {
+class CloneGuard final : public CloneObserver {
  public:
   // on_fenced must stop the process without a gossip leave, which would mark the original as gone.
   CloneGuard(net::Loop& loop, const model::Config& config, const agent::NodeIdentity& node,
              UniqueFunction<void(const Error&)> on_fenced);
 
-  void set_keys(ByteView keys);
-  // Gossip places this node at another address.
-  void seen_at(const net::Address& address);
+  void set_keys(ByteView keys) override;
+  void seen_at(const net::Address& address) override;
   // The address that the catalog currently has for this node.
   void catalog_has(const std::string& ip);
 
   // These three reread host.json, which `meshctl identity claim` may have replaced.
-  [[nodiscard]] Bytes respond(ByteView challenge) const;
+  [[nodiscard]] Bytes respond(ByteView challenge) const override;
   [[nodiscard]] agent::CloneFact fact() const;
   // Errors: Precondition if leaving might evict a host that this one was copied from.
   [[nodiscard]] Status check_may_leave() const;

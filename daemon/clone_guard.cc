@@ -1,19 +1,19 @@
-#include "agent/membership/clone_guard.h"
+#include "daemon/clone_guard.h"
 
 #include <utility>
 
+#include "agent/membership/gossip_peers.h"
 #include "agent/state/catalog_cache.h"
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
 #include "base/text/time_text.h"
-#include "model/cluster/fence.h"
-#include "agent/membership/gossip_peers.h"
+#include "cli/fence.h"
 #include "gossip/driver.h"
 #include "model/cluster/gossip_keys.h"
 #include "net/crypto/crypto.h"
-#include "net/loop/loop.h"
 #include "net/host/own_address.h"
+#include "net/loop/loop.h"
 
 namespace mesh::daemon {
 namespace {
