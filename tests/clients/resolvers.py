@@ -12,8 +12,8 @@ MANY = 100  # their addresses do not fit into 1,232 bytes
 
 def documented(heading):
     """The blocks of code under this heading."""
-    with open(os.path.join(ROOT, "docs", "resolvers.md")) as page:
-        section = page.read().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    with open(os.path.join(ROOT, "docs", "dns.md")) as page:
+        section = page.read().split(f"\n### {heading}\n")[1].split("\n##")[0]
     return re.findall(r"```\n(.*?)```", section, re.S)
 
 
