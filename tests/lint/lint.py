@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Holds the tree to its rules: layers, limits, calls, texts, unity, patterns, headers.
+"""Holds the tree to its rules: layers, limits, calls, texts, unity, patterns, docs, headers.
 
 usage: lint.py [--root DIR] [--cache DIR] [--sizes] [RULE...]
 
@@ -11,6 +11,7 @@ import sys
 from pathlib import Path
 
 import calls
+import docs
 import headers
 import layers
 import limits
@@ -20,7 +21,7 @@ import unity
 from tree import read_tree
 
 RULES = {"layers": layers.check, "limits": limits.check, "calls": calls.check, "texts": texts.check, "unity": unity.check,
-         "patterns": patterns.check}
+         "patterns": patterns.check, "docs": docs.check}
 
 
 def main():

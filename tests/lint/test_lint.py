@@ -5,6 +5,7 @@ import unittest
 from pathlib import Path
 
 import calls
+import docs
 import headers
 import layers
 import limits
@@ -184,6 +185,41 @@ class Texts(unittest.TestCase):
         for words in ["/etc/meshd/meshd.yaml", "node_modules/work/main", "work/main.cc", "/var/lib/meshd"]:
             with self.subTest(words=words):
                 self.assertEqual(lines_found(texts, "docs/a.md", f"x\n{words}\n"), [])
+
+
+class Docs(unittest.TestCase):
+    PAGES = {"docs/reference/b.md": "# Title\n## The `max_age` key, [again](b.md)\n## Title\n```\n# Comment\n```\n",
+             "examples/a b/run": ""}
+
+    def found(self, text, path="docs/a.md"):
+        return [finding.line for finding in docs.check(Tree({**self.PAGES, path: f"# Top\n{text}\n"}))]
+
+    def test_links_and_anchors_resolve(self):
+        good = ["reference/b.md", "reference/", "../examples", "..", "../examples/a%20b/run", "#top", "reference/b.md#title-1",
+                "reference/b.md#the-max_age-key-again", 'a.md "Title"', "https://example.com/docs/c.md#d"]
+        bad = ["b.md", "../example", "../../a.md", "/a.md", "#title", "reference/b.md#title-2", "reference/b.md#comment",
+               "reference#title", 'c.md "Title"']
+        for target in good + bad:
+            for link in [f"[`text`]({target})", f"[label]: {target}"]:
+                with self.subTest(link=link):
+                    self.assertEqual(self.found(link), [2] if target in bad else [])
+
+    def test_code_has_no_links(self):
+        self.assertEqual(self.found("`f[0](x)`\n```c\nf[0](x)\n```\n[two\nlines](c.md)"), [7])
+
+    def test_cited_pages_exist(self):
+        for path in ["net/a.cc", "scripts/demo", "net/README.md"]:
+            with self.subTest(path=path):
+                self.assertEqual(self.found("see docs/reference/b.md#title.", path), [])
+                self.assertEqual(self.found("see docs/reference/b.md#gone", path), [2])
+                self.assertEqual(self.found("(docs/b.md)", path), [2])
+                self.assertEqual(self.found("see /usr/share/doc/meshd/docs/b.md", path), [2])
+
+    def test_only_guides_count_toward_the_word_limit(self):
+        tree = Tree({"docs/a.md": "word " * 24_999, "docs/b.md": "word", "docs/reference/c.md": "word", "README.md": "word"})
+        self.assertEqual(docs.check(tree), [])
+        tree["docs/b.md"] += " more"
+        self.assertEqual([finding.path for finding in docs.check(tree)], ["docs"])
 
 
 class Headers(unittest.TestCase):
