@@ -28,3 +28,8 @@ foreach folder : ['ansible', 'cloud-init']
   install_subdir(folder, install_dir: get_option('prefix') / get_option('datadir') / 'meshd')
 endforeach
 install_data('firewall/meshd.xml', 'firewall/meshd-server.xml', install_dir: get_option('prefix') / 'lib/firewalld/services')
+# Side by side, as in the source tree, so that their relative links resolve.
+foreach folder : ['docs', 'examples']
+  install_subdir(meson.project_source_root() / folder, exclude_directories: ['__pycache__'],
+    install_dir: get_option('prefix') / get_option('datadir') / 'doc/meshd')
+endforeach

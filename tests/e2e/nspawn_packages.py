@@ -51,6 +51,8 @@ class Packages:
         for program in (*next(iter(names.values())), "meshd-steer"):
             page = f"{program}.1" if program == "meshctl" else f"{program}.8"
             expect(glob.glob(next(iter(names)).path(f"/usr/share/man/man?/{page}.gz")), f"there is no man page {page}")
+        for page in ("docs/reference/cli.md", "examples/README.md"):
+            expect(glob.glob(next(iter(names)).path(f"/usr/share/doc/meshd/{page}")), f"{page} is not installed")
         return "; ".join(f"{', '.join(wanted)} on {host.name}" for host, wanted in names.items()) + "; nothing runs, listens or is enabled"
 
     def upgrade(self, units):
