@@ -1,150 +1,117 @@
-// RpcService: what agents ask of a server (model/rpc/protocol.h).
+// RpcService: dispatches RPC requests to services. It routes a request to its method's destination, decodes
+// it, checks the permission and then calls the handler. Its only method of its own is Forward, which carries
+// a request from a follower to the leader.
 //
-//   Apply    checks the command, puts in the leader's time and random bytes, proposes it, answers its result
-//   Barrier  answers an index that a fresh enough answer must have reached; callers that wait share one quorum round
-//   KvRead   waits for freshness as Barrier does, then answers or blocks (KvReads)
-//   History  a page of it, as fresh as Barrier
-//   Watch    hands the stream to the WatchHub
-//   Save     the whole state as a file (SaveStreams)
-//   Transfer hands leadership over, to anybody or to the server that is named
-//   Forward  another server's call for somebody else: answered as that caller's own
-//   MemberRevoke, of a server, is refused if too few would be left; Raft lets the server go first (MembershipDuty), and only
-//   then is the command proposed: whoever is in Raft's configuration has a row and is spoken with
-//   Join, Sign and what concerns tokens: IdentityService; the keys of gossip: KeyringService; roots: CaService; SessionRenew: SessionService; CanaryReport: CanaryDuty; RateReport: RateDuty; FlowReport, Flows: FlowService; Login: LoginService; Rollout: RolloutService
-//
-// At a server that does not lead: writes and identity go to the leader (LeaderCalls); reads are answered here, after the
-// leader has said how far this server's state must be (ReadIndex), blocking ones from then on by this server's own state,
-// so that a wait costs the leader nothing. Status and Watch are any server's.
-//
-// Each call is decided by server/rpc/authorize.h first; a refusal by a state that may be behind is decided again by a fresh one.
-// A member that is removed loses its watch and Raft streams at once.
-//
-// Thread: the raft loop. Ownership: it registers its handlers in an RpcServer that must not be used after it;
-// host, machine, CA and loop outlive it.
+// Thread: the raft loop. The RpcServer must not be used after this object or any service is destroyed.
 #pragma once
 
-#include <functional>
-#include <string>
-#include <vector>
+#include <memory>
+#include <utility>
 
-#include "net/rpc/rpc.h"
-#include "server/rpc/authorize.h"
-#include "server/ca/ca.h"
-#include "server/ca/ca_service.h"
-#include "server/traffic/canary_duty.h"
-#include "server/traffic/flow_service.h"
-#include "server/membership/health_duty.h"
-#include "server/auth/identity_service.h"
-#include "server/auth/keyring_service.h"
-#include "server/kv/kv_limit.h"
-#include "server/kv/kv_reads.h"
-#include "server/rpc/leader_calls.h"
-#include "server/auth/login_service.h"
-#include "server/membership/membership_duty.h"
-#include "server/rpc/policy_change.h"
-#include "server/consensus/raft_host.h"
-#include "server/traffic/rate_duty.h"
-#include "server/membership/reap_duty.h"
-#include "server/traffic/rollout_service.h"
-#include "server/consensus/rpc_transport.h"
-#include "server/backup/save_streams.h"
-#include "server/rpc/retry_window.h"
-#include "server/kv/session_service.h"
 #include "server/fsm/state_machine.h"
-#include "server/rpc/watch_hub.h"
+#include "server/rpc/leader_calls.h"
+#include "server/rpc/method.h"
 
 namespace mesh::server {
 
-class RpcService final : private StateObserver {
+// A stream that has not started yet. The client may disconnect in the meantime.
+class PendingStream {
  public:
-  struct Parts {
-    net::Loop& loop;
-    RaftHost& host;
-    StateMachine& machine;
-    Ca& ca;
-    RpcTransport& transport;
-  };
-  struct Options {
-    std::string node_id;      // of this server
-    Duration refusal_delay = LateRefusals::kRefusalDelay;
-    MetricRegistry* metrics = nullptr;
-    Duration hold_max = LeaderCalls::kHoldMax;
-    bool keeps_membership = true;  // see ServerOptions
-    std::uint64_t kv_bytes_max = kKvBytesMax;
-    MembershipOptions membership{};
-    NodeHealthOptions health{};
-    // Of the agent with this node id: the stream of its watch was ended by its side.
-    std::function<void(const std::string& node_id)> on_stream_end = nullptr;
-  };
+  explicit PendingStream(std::unique_ptr<net::RpcServerStream> stream);
+  [[nodiscard]] std::unique_ptr<net::RpcServerStream> take();  // null if the client has disconnected
+  void finish(const Error& why);
 
-  // From here on it observes the machine.
-  RpcService(Parts parts, Options options);
-  ~RpcService() override;
+ private:
+  struct Observer;
+  std::shared_ptr<Observer> observer_;
+};
+
+class RpcService {
+ public:
+  RpcService(net::RpcServer& server, const StateMachine& machine, const RaftHost& host, LeaderCalls& calls);
   RpcService(const RpcService&) = delete;
   RpcService& operator=(const RpcService&) = delete;
 
-  void serve(net::RpcServer& server);
+  [[nodiscard]] Destination& any_server() { return any_server_; }
+  [[nodiscard]] Destination& leader() { return calls_; }
 
-  // Fills in time and random bytes and proposes; also for the server's own commands. The command is checked
-  // already.
-  void propose(model::Command command, RaftHost::OnResult on_result);
-
-  void on_role();
-  // Hears what this host's gossip tells.
-  [[nodiscard]] HealthDuty& health() { return health_; }
-  // By another server, that this one is no member any more. Its own state never says so; the agent beside it is told.
-  void told_removed() { told_removed_ = true; }
-  // The state is not to be relied on until it was loaded anew: watch streams and blocking reads end.
-  void on_state_lost();
-  // Calls that have no answer yet.
-  [[nodiscard]] std::size_t under_way() const { return calls_.under_way(); }
+  // `handler` is a member function of `service` with one of these signatures:
+  //   Result<Response> (Request<M>&), or Status for an empty response
+  //   void (Request<M>&, net::RpcReply)
+  //   void (Request<M>&, PendingStream), which requires any_server()
+  template <class M, class S, class H>
+  void add(Method<M> declaration, S* service, H handler) {
+    constexpr bool kStreaming = std::is_invocable_v<H, S*, Request<M>&, PendingStream>;
+    using Reply = std::conditional_t<kStreaming, PendingStream, net::RpcReply>;
+    const auto method = std::make_shared<const Method<M>>(std::move(declaration));
+    auto local = [this, method, service, handler](net::RpcRequest raw, auto sink) {
+      auto request = std::make_unique<Request<M>>(Request<M>{std::move(raw.peer), raw.deadline});
+      Request<M>* const parsed = request.get();  // owned by `run`
+      auto run = [method, service, handler, owned = std::move(request),
+                  reply = Reply(std::move(sink))](const Status& allowed) mutable {
+        if (allowed.ok()) return call_handler(service, handler, *owned, std::move(reply));
+        reply.finish(method->on_rejected ? method->on_rejected(allowed.error()) : allowed.error());
+      };
+      const Status valid = parse(*method, raw.body, *parsed);
+      if (!valid.ok() || method->permission.unauthenticated) return run(valid);
+      const auto check = [declared = method.get(), parsed](const State& state) -> Status {
+        MESH_TRY(caller, declared->permission.check(state, parsed->peer, parsed->message));
+        parsed->caller = std::move(caller);
+        return {};
+      };
+      this->admit(method->permission.freshness, raw.deadline, check, std::move(run));
+    };
+    if constexpr (kStreaming) {
+      CHECK(&method->destination == &any_server_, "stream {} cannot be forwarded", method->path);
+      server_.handle_stream({method->path}, std::move(local));
+    } else {
+      server_.handle({method->path},
+                     method->destination.route(method->path, std::move(local), method->retry));
+    }
+  }
 
  private:
-  void apply(net::RpcRequest request, net::RpcReply reply);
-  [[nodiscard]] std::optional<PolicyChange> policy_change_in(const net::RpcRequest& request, model::ApplyRequest& message) const;
-  void revoke(model::Command command, MonoTime deadline, net::RpcReply reply);
-  void end_membership(model::Command command, MembershipDuty::Leaving leaving, net::RpcReply reply);
-  void barrier(net::RpcRequest request, net::RpcReply reply);
-  void kv_read(net::RpcRequest request, net::RpcReply reply);
-  void history(net::RpcRequest request, net::RpcReply reply);
-  void status(net::RpcRequest request, net::RpcReply reply);
-  void watch(net::RpcRequest request, std::unique_ptr<net::RpcServerStream> stream);
-  void save(net::RpcRequest request, std::unique_ptr<net::RpcServerStream> stream);
-  void transfer(net::RpcRequest request, net::RpcReply reply);
-  void forward(net::RpcRequest request, net::RpcReply reply);
+  struct AnyServer final : Destination {
+    Handler route(std::string_view /*path*/, Handler local, RetrySafety /*may_repeat*/) override {
+      return local;
+    }
+  };
 
-  [[nodiscard]] ServiceParts service_parts();
+  // A host that has not joined is rejected before any decoding work.
   template <class M>
-  [[nodiscard]] Result<M> read_member_request(const net::RpcRequest& request) const;
-  [[nodiscard]] Status allow(const net::RpcRequest& request, std::string_view token, Wish wish) const;
-  void allow_fresh(const net::RpcRequest& request, const std::string& token, Wish wish, UniqueFunction<void(Status)> then);
-  [[nodiscard]] Status allow_write(const net::RpcRequest& request, const model::ApplyRequest& message) const;
-  void drop_removed_members(const model::ChangeSet& changes, const State& state);
+  static Status parse(const Method<M>& method, [[maybe_unused]] ByteView body, Request<M>& request) {
+    if (!method.permission.unauthenticated && request.peer.kind == net::RpcPeer::Kind::Joining)
+      return not_joined();
+    if constexpr (!std::is_same_v<M, NoMessage>) {
+      const Status decoded = decode_message(body, M::table(), &request.message, method.limits);
+      // Agents match the start of this message.
+      if (!decoded.ok()) return error(Code::Invalid, "a bad request: {}", decoded.error().message);
+    }
+    return {};
+  }
 
-  void on_changes(const model::ChangeSet& changes, const State& state) override;
-  void on_loaded(const State& state) override;
+  template <class S, class H, class M, class Reply>
+  static void call_handler(S* service, H handler, Request<M>& request, Reply reply) {
+    if constexpr (std::is_invocable_v<H, S*, Request<M>&, Reply>) {
+      (service->*handler)(request, std::move(reply));
+    } else {
+      const auto result = (service->*handler)(request);
+      if (!result.ok()) return reply.finish(result.error());
+      Bytes response;
+      if constexpr (!std::is_same_v<decltype(result), const Status>) response = encode(*result);
+      reply.finish(std::move(response));
+    }
+  }
 
-  Parts parts_;
-  Options options_;
-  WatchHub watches_;
-  KvReads kv_reads_;
-  IdentityService identity_;
-  KeyringService keyring_;
-  CaService authority_;
-  LeaderCalls calls_;
-  MembershipDuty duty_;
-  HealthDuty health_;
-  ReapDuty reaper_;
-  SessionService sessions_;
-  CanaryDuty canaries_;
-  FlowService flows_;
-  RateDuty rates_;
-  LoginService logins_;
-  RolloutService rollout_;
-  KvLimit kv_limit_;
-  RetryWindow retries_;
-  bool told_removed_ = false;
-  SaveStreams saves_;
+  void admit(Freshness freshness, MonoTime deadline, const std::function<Status(const State&)>& check,
+             UniqueFunction<void(const Status&)> then);
+  void forward(Request<model::ForwardRequest>& request, net::RpcReply reply);
+
+  net::RpcServer& server_;
+  const StateMachine& machine_;
+  const RaftHost& host_;
+  LeaderCalls& calls_;
+  AnyServer any_server_;
 };
 
 }  // namespace mesh::server

@@ -12,6 +12,18 @@
 #include "server/state/members.h"
 #include "server/rpc/peer.h"
 #include "server/bootstrap/server_folder.h"
+#include "server/auth/identity_service.h"
+#include "server/auth/keyring_service.h"
+#include "server/auth/login_service.h"
+#include "server/ca/ca_service.h"
+#include "server/kv/session_service.h"
+#include "server/membership/reap_duty.h"
+#include "server/rpc/read_service.h"
+#include "server/rpc/write_service.h"
+#include "server/traffic/canary_duty.h"
+#include "server/traffic/flow_service.h"
+#include "server/traffic/rate_duty.h"
+#include "server/traffic/rollout_service.h"
 #include "storage/rocks_tables.h"
 #include "storage/segment_log.h"
 
@@ -66,8 +78,7 @@ Result<std::unique_ptr<Server>> Server::open(net::Loop& loop, const ServerOption
   tell_of_log(opened_log.report());
   MESH_TRY_STATUS(server->check_damage());
   server->ca_ = std::make_unique<Ca>(loop.ref(), std::move(ca_key));
-  server->make_services(loop, options);
-  server->service_->serve(server->rpc_);
+  server->make_services(options);
   server->own_row_ = std::make_unique<OwnRow>(
       OwnRow::Parts{loop, server->rpc_, server->machine_}, server->identity_, options.rpc_address, options.seed + 3);
   server->snapshots_ = std::make_unique<SnapshotDuty>(
@@ -104,23 +115,46 @@ Server::Server(net::Loop& loop, const ServerOptions& options, ServerIdentity ide
                                             .metrics = options.metrics}),
       drain_timer_(loop, [this] { drain(); }) {}
 
-void Server::make_services(net::Loop& loop, const ServerOptions& options) {
-  RpcService::Options service;
-  service.node_id = identity_.node_id;
-  service.refusal_delay = options.refusal_delay;
-  service.metrics = options.metrics;
-  service.hold_max = options.hold_max;
-  service.keeps_membership = options.keeps_membership;
-  service.membership = options.membership;
-  service.health = options.health;
-  service.kv_bytes_max = options.kv_bytes_max;
-  service.on_stream_end = [this](const std::string& node_id) {
+void Server::make_services(const ServerOptions& options) {
+  metrics_ = options.metrics;
+  calls_.emplace(LeaderCalls::Parts{loop_, *host_, transport_, metrics_, options.hold_max});
+  dispatch_.emplace(rpc_, machine_, *host_, *calls_);
+  transport_.serve(rpc_);
+  machine_.set_observer(this);
+  auto& reads = add_service<ReadService>([this](const std::string& node_id) {
     if (on_stream_end_) on_stream_end_(node_id);
-  };
-  service_ = std::make_unique<RpcService>(RpcService::Parts{loop, *host_, machine_, *ca_, transport_}, std::move(service));
+  });
+  auto& membership = add_service<MembershipDuty>(options.membership, options.keeps_membership);
+  add_service<WriteService>(options.kv_bytes_max, reads.watches(), membership);
+  cluster_ = &add_service<ClusterService>(options.membership.autopilot, options.kv_bytes_max);
+  health_ = &add_service<HealthDuty>(options.health);
+  add_service<ReapDuty>(options.membership, health_->node_health(), membership);
+  add_service<IdentityService>(options.refusal_delay);
+  add_service<KeyringService>();
+  add_service<CaService>();
+  add_service<LoginService>();
+  add_service<SessionService>();
+  add_service<CanaryDuty>();
+  add_service<FlowService>();
+  add_service<RateDuty>();
+  add_service<RolloutService>();
 }
 
-Server::~Server() = default;
+ServiceParts Server::service_parts() {
+  return {loop_, *host_, machine_, *ca_, transport_, *calls_, identity_.node_id, metrics_};
+}
+
+Service& Server::install(std::unique_ptr<Service> service) {
+  service->serve(*dispatch_);
+  service->on_loaded();
+  if (host_->is_leader()) service->on_role();
+  return *services_.emplace_back(std::move(service));
+}
+
+Server::~Server() {
+  own_row_.reset();  // a client of the services
+  while (!services_.empty()) services_.pop_back();
+}
 
 // --- other servers
 
@@ -134,7 +168,7 @@ RpcTransport::Parts Server::transport_parts(const ServerOptions& options) {
     return cluster == nullptr ? std::uint64_t{0} : cluster->generation;
   };
   parts.on_removed = [this](const Error& why) {
-    if (service_ != nullptr) service_->told_removed();
+    if (cluster_ != nullptr) cluster_->told_removed();
     if (model::says_left_behind(why) && on_left_behind_) on_left_behind_(why);
   };
   if (options.pool == nullptr) return parts;
@@ -180,7 +214,7 @@ void Server::stop(UniqueFunction<void()> on_stopped) {
 // The calls of this server's clients are answered by the new leader, if there is one.
 void Server::drain() {
   const bool others = host_->core().configuration().voters.size() > 1;
-  if (!failed_ && others && !host_->is_leader() && service_->under_way() != 0 && loop_.now() < drain_until_) {
+  if (!failed_ && others && !host_->is_leader() && under_way() != 0 && loop_.now() < drain_until_) {
     return drain_timer_.start_after(LeaderCalls::kLookAgain);
   }
   host_->stop(std::move(on_stopped_));
@@ -191,12 +225,13 @@ void Server::drain() {
 // The first leader writes down what the cluster is. If that is in the log already and only not yet applied here, the
 // command comes to nothing.
 void Server::on_role(const raft::RoleChange& change) {
-  if (service_ != nullptr) service_->on_role();
+  if (calls_) calls_->on_role();
+  for (const auto& service : services_) service->on_role();
   if (change.role == raft::Role::Leader && init_) init_cluster();
 }
 
 void Server::init_cluster() {
-  service_->propose(*init_, [this](Result<Bytes> result) { on_init(status_of(result)); });
+  service_parts().propose(*init_, [this](Result<Bytes> result) { on_init(status_of(result)); });
 }
 
 void Server::on_init(const Status& status) {

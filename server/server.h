@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/os/file.h"
 #include "base/function.h"
@@ -24,7 +25,11 @@
 #include "server/membership/own_row.h"
 #include "server/consensus/raft_host.h"
 #include "server/consensus/raft_peers.h"
-#include "server/rpc_service.h"
+#include "server/auth/late_refusals.h"
+#include "server/kv/kv_limit.h"
+#include "server/membership/cluster_service.h"
+#include "server/membership/health_duty.h"
+#include "server/membership/membership_plan.h"
 #include "server/consensus/rpc_transport.h"
 #include "server/backup/snapshot_duty.h"
 #include "server/fsm/state_machine.h"
@@ -51,7 +56,7 @@ struct ServerOptions {
   bool keeps_membership = true;        // false: Raft's configuration is changed by hand only (tests)
 };
 
-class Server final : private RaftHostObserver {
+class Server final : private RaftHostObserver, private StateObserver {
  public:
   // on_fatal: a store failed for good; the process should end. Errors: of the identity (Precondition: not a
   // server's directory), Conflict (another process has it), of the stores.
@@ -69,12 +74,19 @@ class Server final : private RaftHostObserver {
 
   [[nodiscard]] RpcTransport& transport() { return transport_; }
 
+  // Constructs S(ServiceParts, args...), registers its methods and subscribes it to events. Services are
+  // destroyed in reverse order, so a service may refer to earlier ones. Must not be called from an event.
+  template <class S, class... Args>
+  S& add_service(Args&&... args) {
+    return static_cast<S&>(install(std::make_unique<S>(service_parts(), std::forward<Args>(args)...)));
+  }
+
   // Who we are to other servers, and whom we believe, from now on; nothing is dialled before. `identity` may be null.
   void set_identity(std::shared_ptr<const net::TlsIdentity> identity, std::shared_ptr<const net::TrustBundle> trust);
 
   // What this host's gossip tells: that it runs, and each event of a member.
-  void gossip_started() { service_->health().gossip_started(); }
-  void on_member(const gossip::MemberEvent& event) { service_->health().on_member(event); }
+  void gossip_started() { health_->gossip_started(); }
+  void on_member(const gossip::MemberEvent& event) { health_->on_member(event); }
   // fn hears which agents' watch streams end by themselves: a sign, sooner than any probe, that the agent is gone.
   void set_on_stream_end(UniqueFunction<void(const std::string& node_id)> fn) { on_stream_end_ = std::move(fn); }
 
@@ -82,7 +94,7 @@ class Server final : private RaftHostObserver {
   void set_on_left_behind(UniqueFunction<void(const Error&)> fn) { on_left_behind_ = std::move(fn); }
 
   // Calls that have no answer yet.
-  [[nodiscard]] std::size_t under_way() const { return service_->under_way(); }
+  [[nodiscard]] std::size_t under_way() const { return calls_->under_way(); }
 
   // A leader hands over first, and calls under way get their answers from the next one, for kHandOverMax at most; then as
   // RaftHost::stop. Connections stay usable meanwhile.
@@ -96,7 +108,9 @@ class Server final : private RaftHostObserver {
   [[nodiscard]] RpcTransport::Parts transport_parts(const ServerOptions& options);
   void drain();
   [[nodiscard]] Status check_damage() const;
-  void make_services(net::Loop& loop, const ServerOptions& options);
+  [[nodiscard]] ServiceParts service_parts();
+  Service& install(std::unique_ptr<Service> service);
+  void make_services(const ServerOptions& options);
   void on_role(const raft::RoleChange& change) override;
   void on_fatal(const Error& error) override {
     failed_ = true;
@@ -105,7 +119,13 @@ class Server final : private RaftHostObserver {
   // The log says where the others are, which the tables did not.
   void on_no_state(std::span<const raft::Entry> log) override { transport_.expect(raft_peers_in(log)); }
   void on_state_lost() override {
-    if (service_ != nullptr) service_->on_state_lost();
+    for (const auto& service : services_) service->on_state_lost();
+  }
+  void on_changes(const model::ChangeSet& changes, const State& /*state*/) override {
+    for (const auto& service : services_) service->on_changes(changes);
+  }
+  void on_loaded(const State& /*state*/) override {
+    for (const auto& service : services_) service->on_loaded();
   }
   void init_cluster();
   void on_init(const Status& status);
@@ -126,7 +146,12 @@ class Server final : private RaftHostObserver {
   net::RpcServer rpc_;
   std::unique_ptr<RaftHost> host_;
   std::unique_ptr<Ca> ca_;
-  std::unique_ptr<RpcService> service_;
+  MetricRegistry* metrics_ = nullptr;
+  std::optional<LeaderCalls> calls_;
+  std::optional<RpcService> dispatch_;
+  std::vector<std::unique_ptr<Service>> services_;
+  ClusterService* cluster_ = nullptr;  // in services_
+  HealthDuty* health_ = nullptr;       // in services_
   std::unique_ptr<OwnRow> own_row_;
   std::unique_ptr<SnapshotDuty> snapshots_;
   net::Timer drain_timer_;

@@ -10,12 +10,10 @@
 #include "model/names.h"
 #include "net/crypto/crypto.h"
 #include "net/crypto/random_uuid.h"
-#include "server/rpc/authorize.h"
 #include "server/auth/issue.h"
 #include "server/state/levels.h"
 #include "server/state/members.h"
 #include "server/membership/server_status.h"
-#include "server/fsm/state_machine.h"
 #include "server/rpc/validate.h"
 
 namespace mesh::server {
@@ -41,19 +39,34 @@ IdentityService::IdentityService(ServiceParts parts, Duration refusal_delay) : p
 
 IdentityService::~IdentityService() = default;
 
-void IdentityService::serve(net::RpcServer& server, LeaderCalls& calls) {
-  const auto unary = [&](std::string_view path, void (IdentityService::*handler)(net::RpcRequest, net::RpcReply),
-                         bool may_repeat = true) {
-    calls.handle(
-        server, path,
-        [this, handler](net::RpcRequest request, net::RpcReply reply) { (this->*handler)(std::move(request), std::move(reply)); },
-        [may_repeat](const Bytes&) { return may_repeat; });
+void IdentityService::serve(RpcService& rpc) {
+  // No caller is known until the cluster's first rows exist, so a denial would be premature.
+  const auto rejected = [this](const Error& why) { return check_serving().ok() ? why : check_serving().error(); };
+  const auto counted = [this, rejected](std::string_view call) {
+    return [this, rejected, call](const Error& why) {
+      requests_.with({call, code_name(rejected(why).code)}).add();
+      return rejected(why);
+    };
   };
-  unary(model::kJoinPath, &IdentityService::join);
-  unary(model::kSignPath, &IdentityService::sign);
-  unary(model::kTokenCheckPath, &IdentityService::token_check);
-  unary(model::kJoinTokenCreatePath, &IdentityService::join_token_create, false);  // another token each time
-  unary(model::kJoinTokenListPath, &IdentityService::join_token_list);
+  // The token in a TokenCheck is the subject of the request, not the caller's credential.
+  const auto any_member = [](const State& current, const net::RpcPeer& peer, model::TokenCheckRequest&) {
+    return authorized(current, peer, {}, Wish::CheckToken);
+  };
+  rpc.add<model::JoinRequest>(
+      {model::kJoinPath, Wish::Join, retry_safe, rpc.leader(), kJoinMax, counted("join")},
+      this, &IdentityService::join);
+  rpc.add<model::SignRequest>(
+      {model::kSignPath, Wish::Sign, retry_safe, rpc.leader(), kJoinMax, counted("sign")},
+      this, &IdentityService::sign);
+  rpc.add<model::TokenCheckRequest>(
+      {model::kTokenCheckPath, {any_member, Freshness::Local}, retry_safe, rpc.leader(), kJoinMax, rejected},
+      this, &IdentityService::token_check);
+  rpc.add<model::JoinTokenCreateRequest>(
+      {model::kJoinTokenCreatePath, Wish::ManageTokens, retry_unsafe, rpc.leader(), kJoinMax, rejected},
+      this, &IdentityService::join_token_create);
+  rpc.add<model::JoinTokenListRequest>(
+      {model::kJoinTokenListPath, Wish::ManageTokens, retry_safe, rpc.leader(), kJoinMax, rejected},
+      this, &IdentityService::join_token_list);
 }
 
 Status IdentityService::check_serving() const {
@@ -70,27 +83,26 @@ Status IdentityService::check_can_sign() const {
 
 // --- certificates
 
-void IdentityService::join(net::RpcRequest request, net::RpcReply reply) {
-  const Result<model::JoinRequest> message = read_request<model::JoinRequest>(request, kJoinMax);
-  if (!message.ok()) return answer(std::move(reply), true, message.error());
-  const Status valid = check_join(*message);
+void IdentityService::join(const Request<model::JoinRequest>& request, net::RpcReply reply) {
+  const model::JoinRequest& message = request.message;
+  const Status valid = check_join(message);
   if (!valid.ok()) return answer(std::move(reply), true, valid.error());
-  if (!may_know(*message)) {
-    LOG_WARN("a host was refused: wrong join token", {"node", message->node_name}, {"id", message->node_id.text()});
+  if (!may_know(message)) {
+    LOG_WARN("a host was refused: wrong join token", {"node", message.node_name}, {"id", message.node_id.text()});
     return refuse_late(std::move(reply), "join", bad_join_token());
   }
-  if (const Status known = check_joins_level(state(), message->kind, message->command_level); !known.ok()) return answer(std::move(reply), true, known.error());
-  const model::Member* member = state().member(message->node_id);
+  if (const Status known = check_joins_level(state(), message.kind, message.command_level); !known.ok()) return answer(std::move(reply), true, known.error());
+  const model::Member* member = state().member(message.node_id);
   Wanted wanted;
   wanted.join = true;
-  wanted.subject.node_id = message->node_id;
-  wanted.subject.kind = message->token_id.empty() ? member->kind : message->kind;
-  wanted.node_name = message->node_name;
-  wanted.token_id = message->token_id;
-  wanted.secret_hash = net::sha256(message->secret);
-  wanted.server_address = message->server_address;
-  wanted.command_level = message->command_level;
-  issue(std::move(wanted), message->csr, std::move(reply));
+  wanted.subject.node_id = message.node_id;
+  wanted.subject.kind = message.token_id.empty() ? member->kind : message.kind;
+  wanted.node_name = message.node_name;
+  wanted.token_id = message.token_id;
+  wanted.secret_hash = net::sha256(message.secret);
+  wanted.server_address = message.server_address;
+  wanted.command_level = message.command_level;
+  issue(std::move(wanted), message.csr, std::move(reply));
 }
 
 Status IdentityService::check_join(const model::JoinRequest& request) const {
@@ -123,28 +135,27 @@ bool IdentityService::may_know(const model::JoinRequest& request) const {
   return token != nullptr && net::equal_constant_time(token->secret_hash, net::sha256(request.secret));
 }
 
-void IdentityService::sign(net::RpcRequest request, net::RpcReply reply) {
-  const auto wanted = [&]() -> Result<std::pair<Wanted, Bytes>> {
-    MESH_TRY(message, read_request<model::SignRequest>(request, kJoinMax));
+void IdentityService::sign(const Request<model::SignRequest>& request, net::RpcReply reply) {
+  const auto wanted = [&]() -> Result<Wanted> {
+    const model::SignRequest& message = request.message;
     MESH_TRY_STATUS(check_serving());
-    MESH_TRY(caller, authorized(state(), request.peer, {}, Wish::Sign));
-    const bool local = caller.kind == net::RpcPeer::Kind::Local;
-    if (!local && !message.node_id.empty() && message.node_id.text() != caller.node_id) {
+    const bool local = request.peer.kind == net::RpcPeer::Kind::Local;
+    if (!local && !message.node_id.empty() && message.node_id.text() != request.peer.id) {
       return error(Code::Denied, "a node asks for its own certificates only");
     }
     Wanted out;
-    out.subject.node_id = local ? message.node_id : model::NodeId(caller.node_id);
+    out.subject.node_id = local ? message.node_id : model::NodeId(request.peer.id);
     out.subject.service = message.service;
     out.node_name = message.node_name;
     MESH_TRY_STATUS(check_can_sign());
     MESH_TRY_STATUS(check_may_have_leaf(state(), out.subject.node_id, out.subject.service));
     out.subject.kind = state().member(out.subject.node_id)->kind;
     MESH_TRY_STATUS(check_csr(message.csr));
-    return std::pair(std::move(out), std::move(message.csr));
+    return out;
   };
-  Result<std::pair<Wanted, Bytes>> checked = wanted();
+  Result<Wanted> checked = wanted();
   if (!checked.ok()) return answer(std::move(reply), false, std::move(checked).error());
-  issue(std::move(checked->first), std::move(checked->second), std::move(reply));
+  issue(std::move(*checked), request.message.csr, std::move(reply));
 }
 
 void IdentityService::issue(Wanted wanted, Bytes csr, net::RpcReply reply) {
@@ -177,16 +188,9 @@ void IdentityService::remove(Issue& issue) {
 
 // --- tokens
 
-void IdentityService::token_check(net::RpcRequest request, net::RpcReply reply) {
-  const auto allowed = [&]() -> Result<model::TokenCheckRequest> {
-    MESH_TRY(message, read_request<model::TokenCheckRequest>(request, kJoinMax));
-    MESH_TRY_STATUS(check_serving());
-    MESH_TRY_STATUS(authorized(state(), request.peer, {}, Wish::CheckToken));
-    return message;
-  };
-  const Result<model::TokenCheckRequest> message = allowed();
-  if (!message.ok()) return reply.finish(message.error());
-  const auto found = find_token(state(), message->token);
+void IdentityService::token_check(const Request<model::TokenCheckRequest>& request, net::RpcReply reply) {
+  if (const Status serving = check_serving(); !serving.ok()) return reply.finish(serving.error());
+  const auto found = find_token(state(), request.message.token);
   if (!found) return refuse_late(std::move(reply), "token_check", model::acl_not_found());
   reply.finish(encode(*found));
 }
@@ -209,15 +213,14 @@ Result<model::JoinTicket> IdentityService::new_ticket(model::JoinKind kind) cons
   return ticket;
 }
 
-void IdentityService::join_token_create(net::RpcRequest request, net::RpcReply reply) {
+void IdentityService::join_token_create(const Request<model::JoinTokenCreateRequest>& request, net::RpcReply reply) {
   struct Made {
     model::JoinTicket ticket;
     model::JoinTokenPutCommand put;
   };
   const auto make = [&]() -> Result<Made> {
-    MESH_TRY(message, read_request<model::JoinTokenCreateRequest>(request, kJoinMax));
+    const model::JoinTokenCreateRequest& message = request.message;
     MESH_TRY_STATUS(check_serving());
-    MESH_TRY_STATUS(authorized(state(), request.peer, message.token, Wish::ManageTokens));
     if (message.life < Duration::zero() || message.life > model::kJoinTokenLifeMax) {
       return error(Code::Invalid, "a join token lives at most {} days", model::kJoinTokenLifeMax / hours(24));
     }
@@ -252,22 +255,17 @@ void IdentityService::join_token_create(net::RpcRequest request, net::RpcReply r
                  });
 }
 
-void IdentityService::join_token_list(net::RpcRequest request, net::RpcReply reply) {
-  const auto list = [&]() -> Result<model::JoinTokenListResponse> {
-    MESH_TRY(message, read_request<model::JoinTokenListRequest>(request, kJoinMax));
-    MESH_TRY_STATUS(check_serving());
-    MESH_TRY_STATUS(authorized(state(), request.peer, message.token, Wish::ManageTokens));
-    model::JoinTokenListResponse response;
-    state().join_tokens().each({}, [&](const Bytes&, const model::JoinToken& token) {
-      response.tokens.push_back(token);
-      response.tokens.back().secret_hash.clear();
-    });
-    state().members().each({}, [&](const Bytes&, const model::Member& member) {
-      if (!member.revoked_at && !member.token_id.empty()) response.hosts.push_back({member.name, member.token_id});
-    });
-    return response;
-  };
-  reply.finish(encoded(list()));
+void IdentityService::join_token_list(const Request<model::JoinTokenListRequest>& /*request*/, net::RpcReply reply) {
+  if (const Status serving = check_serving(); !serving.ok()) return reply.finish(serving.error());
+  model::JoinTokenListResponse response;
+  state().join_tokens().each({}, [&](const Bytes&, const model::JoinToken& token) {
+    response.tokens.push_back(token);
+    response.tokens.back().secret_hash.clear();
+  });
+  state().members().each({}, [&](const Bytes&, const model::Member& member) {
+    if (!member.revoked_at && !member.token_id.empty()) response.hosts.push_back({member.name, member.token_id});
+  });
+  reply.finish(encode(response));
 }
 
 }  // namespace mesh::server

@@ -7,7 +7,7 @@
 // Recording precedes handing out: what was signed is known to every server, and a certificate that was recorded and got lost
 // on its way harms nobody.
 //
-// Thread: the raft loop. Ownership as RpcService's, which owns it. Limits: kIssuingMax requests for certificates under way,
+// Thread: the raft loop. Limits: kIssuingMax requests for certificates under way,
 // kCsrBytesMax; refusals of guesses are delayed (LateRefusals).
 #pragma once
 
@@ -21,14 +21,12 @@
 #include "base/telemetry/metrics.h"
 #include "model/identity/join_ticket.h"
 #include "model/rpc/protocol.h"
-#include "net/rpc/rpc.h"
 #include "server/auth/late_refusals.h"
-#include "server/rpc/leader_calls.h"
 #include "server/rpc/service_parts.h"
 
 namespace mesh::server {
 
-class IdentityService {
+class IdentityService final : public Service {
  public:
   static constexpr std::size_t kIssuingMax = 256;
   static constexpr std::size_t kCsrBytesMax = 4096;
@@ -36,21 +34,19 @@ class IdentityService {
 
   // refusal_delay: of LateRefusals.
   IdentityService(ServiceParts parts, Duration refusal_delay);
-  ~IdentityService();
-  IdentityService(const IdentityService&) = delete;
-  IdentityService& operator=(const IdentityService&) = delete;
+  ~IdentityService() override;
 
-  void serve(net::RpcServer& server, LeaderCalls& calls);
+  void serve(RpcService& rpc) override;
 
  private:
   class Issue;
   struct Wanted;
 
-  void join(net::RpcRequest request, net::RpcReply reply);
-  void sign(net::RpcRequest request, net::RpcReply reply);
-  void token_check(net::RpcRequest request, net::RpcReply reply);
-  void join_token_create(net::RpcRequest request, net::RpcReply reply);
-  void join_token_list(net::RpcRequest request, net::RpcReply reply);
+  void join(const Request<model::JoinRequest>& request, net::RpcReply reply);
+  void sign(const Request<model::SignRequest>& request, net::RpcReply reply);
+  void token_check(const Request<model::TokenCheckRequest>& request, net::RpcReply reply);
+  void join_token_create(const Request<model::JoinTokenCreateRequest>& request, net::RpcReply reply);
+  void join_token_list(const Request<model::JoinTokenListRequest>& request, net::RpcReply reply);
 
   [[nodiscard]] const State& state() const { return parts_.state(); }
   [[nodiscard]] Status check_serving() const;

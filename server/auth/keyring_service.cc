@@ -9,8 +9,6 @@
 #include "base/telemetry/log.h"
 #include "gossip/driver_key.h"
 #include "model/cluster/gossip_keys.h"
-#include "server/rpc/authorize.h"
-#include "server/fsm/state_machine.h"
 
 namespace mesh::server {
 
@@ -42,23 +40,29 @@ Result<Bytes> key_named(const std::string& text, const Bytes& keys) {
                model::kGossipKeyBytes);
 }
 
+Result<Caller> authorize_keyring(const State& state, const net::RpcPeer& peer,
+                                 const model::KeyringRequest& message) {
+  const bool reads = message.op == model::KeyringOp::List;
+  return authorized(state, peer, message.token, reads ? Wish::ReadKeyring : Wish::ManageKeyring);
+}
+
+// To remove a key again would find none.
+bool removes_no_key(const Bytes& request) {
+  const auto message = decode<model::KeyringRequest>(request, kKeyringMax);
+  return message.ok() && message->op != model::KeyringOp::Remove;
+}
+
 }  // namespace
 
 KeyringService::KeyringService(ServiceParts parts) : parts_(std::move(parts)), timer_(parts_.loop, [this] { look(); }) {}
 
-void KeyringService::serve(net::RpcServer& server, LeaderCalls& calls) {
-  calls.handle(
-      server, model::kGossipKeysPath,
-      [this](const net::RpcRequest& request, net::RpcReply reply) { gossip_keys(request, std::move(reply)); },
-      [](const Bytes&) { return true; });
-  // To remove a key again would find none.
-  calls.handle(
-      server, model::kKeyringPath,
-      [this](const net::RpcRequest& request, net::RpcReply reply) { keyring(request, std::move(reply)); },
-      [](const Bytes& request) {
-        const auto message = decode<model::KeyringRequest>(request, kKeyringMax);
-        return message.ok() && message->op != model::KeyringOp::Remove;
-      });
+void KeyringService::serve(RpcService& rpc) {
+  rpc.add<model::GossipKeysRequest>(
+      {model::kGossipKeysPath, Wish::HaveGossipKeys, retry_safe, rpc.leader(), kKeyringMax},
+      this, &KeyringService::gossip_keys);
+  rpc.add<model::KeyringRequest>(
+      {model::kKeyringPath, {authorize_keyring, Freshness::Local}, removes_no_key, rpc.leader(), kKeyringMax},
+      this, &KeyringService::keyring);
 }
 
 // All of them, as in model/cluster/gossip_keys.h.
@@ -72,19 +76,15 @@ Result<Bytes> KeyringService::keys() const {
 
 // --- hosts
 
-void KeyringService::gossip_keys(const net::RpcRequest& request, net::RpcReply reply) {
-  const auto handle = [&]() -> Result<model::GossipKeysResponse> {
-    MESH_TRY(message, read_request<model::GossipKeysRequest>(request, kKeyringMax));
-    MESH_TRY(caller, authorized(parts_.state(), request.peer, {}, Wish::HaveGossipKeys));
-    MESH_TRY(all, keys());
-    const std::string node = caller.kind == net::RpcPeer::Kind::Local ? message.node_id.text() : caller.node_id;
-    message.held.resize(std::min(message.held.size(), model::kGossipKeysMax));
-    if (parts_.state().member(node) != nullptr) told_[node] = std::move(message.held);
-    model::GossipKeysResponse response;
-    response.keys = std::move(all);
-    return response;
-  };
-  reply.finish(encoded(handle()));
+Result<model::GossipKeysResponse> KeyringService::gossip_keys(Request<model::GossipKeysRequest>& request) {
+  model::GossipKeysRequest& message = request.message;
+  MESH_TRY(all, keys());
+  const std::string node = request.peer.kind == net::RpcPeer::Kind::Local ? message.node_id.text() : request.peer.id;
+  message.held.resize(std::min(message.held.size(), model::kGossipKeysMax));
+  if (parts_.state().member(node) != nullptr) told_[node] = std::move(message.held);
+  model::GossipKeysResponse response;
+  response.keys = std::move(all);
+  return response;
 }
 
 bool KeyringService::lives(const model::NodeId& node_id) const {
@@ -134,23 +134,15 @@ std::vector<std::string> KeyringService::behind() const {
 
 // --- operators
 
-void KeyringService::keyring(const net::RpcRequest& request, net::RpcReply reply) {
-  const auto check = [&]() -> Result<model::KeyringRequest> {
-    MESH_TRY(message, read_request<model::KeyringRequest>(request, kKeyringMax));
-    MESH_TRY_STATUS(authorized(parts_.state(), request.peer, message.token, message.op == model::KeyringOp::List ? Wish::ReadKeyring : Wish::ManageKeyring));
-    MESH_TRY(all, keys());
-    if (message.op != model::KeyringOp::List) {
-      MESH_TRY(after, changed(message, all));  // what is impossible is told at once
-      (void)after;
-    }
-    if (waiting_.size() < kWorkMax) return message;
-    return error(Code::Overloaded, "{} operations on the gossip keys are under way", kWorkMax);
-  };
-  Result<model::KeyringRequest> asked = check();
-  if (!asked.ok()) return reply.finish(std::move(asked).error());
-  Work work{std::move(*asked), std::move(reply)};
+void KeyringService::keyring(Request<model::KeyringRequest>& request, net::RpcReply reply) {
+  const bool lists = request.message.op == model::KeyringOp::List;
+  Result<Bytes> all = keys();
+  if (all.ok() && !lists) all = changed(request.message, *all);  // what is impossible is told at once
+  if (!all.ok()) return reply.finish(all.error());
+  if (waiting_.size() >= kWorkMax)
+    return reply.finish(error(Code::Overloaded, "{} operations on the gossip keys are under way", kWorkMax));
+  Work work{std::move(request.message), std::move(reply)};
   if (work.asked.op == model::KeyringOp::Install) return change(std::move(work));
-  const bool lists = work.asked.op == model::KeyringOp::List;
   settle(std::move(work), lists ? &KeyringService::answer : &KeyringService::change);
 }
 

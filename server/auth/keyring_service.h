@@ -6,7 +6,7 @@
 // The state is the truth, and a host takes over all of it at once; so a host that was away needs nothing but a server to be
 // one of the pool again. What hosts hold is remembered by the leader alone, in memory: they tell each new one.
 //
-// Thread: the raft loop. Ownership as IdentityService's. Limits: kWorkMax operations at a time (Overloaded); a host is
+// Thread: the raft loop. Limits: kWorkMax operations at a time (Overloaded); a host is
 // remembered with as many ids as there may be keys.
 #pragma once
 
@@ -17,24 +17,20 @@
 #include <vector>
 
 #include "model/rpc/protocol.h"
-#include "net/rpc/rpc.h"
 #include "net/loop/timer.h"
-#include "server/rpc/leader_calls.h"
 #include "server/rpc/service_parts.h"
 
 namespace mesh::server {
 
-class KeyringService {
+class KeyringService final : public Service {
  public:
   static constexpr std::size_t kWorkMax = 16;
   static constexpr Duration kSettleMax = seconds(4);       // for the hosts, before a change and after it
   static constexpr Duration kLook = milliseconds(50);      // whether they have, while somebody waits
 
   explicit KeyringService(ServiceParts parts);
-  KeyringService(const KeyringService&) = delete;
-  KeyringService& operator=(const KeyringService&) = delete;
 
-  void serve(net::RpcServer& server, LeaderCalls& calls);
+  void serve(RpcService& rpc) override;
 
  private:
   using KeyIds = std::vector<std::uint32_t>;  // the one that is sealed with first
@@ -49,8 +45,8 @@ class KeyringService {
     Next next;
   };
 
-  void gossip_keys(const net::RpcRequest& request, net::RpcReply reply);
-  void keyring(const net::RpcRequest& request, net::RpcReply reply);
+  [[nodiscard]] Result<model::GossipKeysResponse> gossip_keys(Request<model::GossipKeysRequest>& request);
+  void keyring(Request<model::KeyringRequest>& request, net::RpcReply reply);
   void settle(Work work, Next next);
   void look();
   void change(Work work);

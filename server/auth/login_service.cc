@@ -3,7 +3,6 @@
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "net/loop/loop.h"
-#include "server/rpc/authorize.h"
 #include "server/rpc/validate.h"
 
 namespace mesh::server {
@@ -16,22 +15,35 @@ struct LoginService::Login {
   std::string node{};  // name of the one whose agent asks
 };
 
-void LoginService::serve(net::RpcServer& server, LeaderCalls& calls) {
-  const auto handler = [this](const net::RpcRequest& request, net::RpcReply reply) {
-    auto login = std::make_unique<Login>(Login{std::move(reply)});
-    Login& same = *login;
-    if (const Status good = read(request, same); !good.ok()) return finish(same, good);
-    keys_of(same.method).check_signature(same.token, [this, login = std::move(login)](const Status& verified) { finish(*login, verified); });
-  };
-  calls.handle(server, model::kLoginPath, handler, [](const Bytes&) { return true; });
+namespace {
+
+constexpr DecodeLimits kLoginMax{.size_max = 2 * kJwtBytesMax};
+
+Error login_failure(std::string_view method, std::string_view node, const Error& why) {
+  LOG_INFO("login refused", {"method", method}, {"node", node}, {"why", why});
+  const bool of_token = why.code == Code::Unauthenticated || why.code == Code::Denied || why.code == Code::Invalid;
+  return of_token ? error(Code::Denied, "Permission denied: no login with this token: {}", why.message) : why;
+}
+
+}  // namespace
+
+void LoginService::serve(RpcService& rpc) {
+  const auto rejected = [](const Error& why) { return login_failure({}, {}, why); };
+  rpc.add<model::LoginRequest>(
+      {model::kLoginPath, Wish::CheckToken, retry_safe, rpc.leader(), kLoginMax, rejected},
+      this, &LoginService::start);
+}
+
+void LoginService::start(Request<model::LoginRequest>& request, net::RpcReply reply) {
+  auto login = std::make_unique<Login>(Login{std::move(reply), std::move(request.message)});
+  Login& same = *login;
+  if (const model::Member* member = parts_.state().member(request.peer.id.empty() ? parts_.node_id : request.peer.id)) same.node = member->name;
+  if (const Status good = read(same); !good.ok()) return finish(same, good);
+  keys_of(same.method).check_signature(same.token, [this, login = std::move(login)](const Status& verified) { finish(*login, verified); });
 }
 
 // What costs least comes first.
-Status LoginService::read(const net::RpcRequest& request, Login& login) {
-  MESH_TRY(caller, authorized(parts_.state(), request.peer, {}, Wish::CheckToken));
-  if (const model::Member* member = parts_.state().member(caller.node_id.empty() ? parts_.node_id : caller.node_id)) login.node = member->name;
-  MESH_TRY(asked, read_request<model::LoginRequest>(request, {.size_max = 2 * kJwtBytesMax}));
-  login.asked = std::move(asked);
+Status LoginService::read(Login& login) {
   login.method = parts_.state().catalog().acl_named(model::AclKind::AuthMethod, login.asked.method);
   if (login.method == nullptr) return error(Code::Unauthenticated, "there is no such auth method");
   MESH_TRY(token, parse_jwt(login.asked.bearer));
@@ -72,10 +84,7 @@ Result<model::Command> LoginService::command_of(const Login& login) const {
 void LoginService::finish(Login& login, const Status& verified) {
   auto command = verified.ok() ? command_of(login) : verified.error();
   if (command.ok()) return parts_.propose(std::move(*command), [reply = std::move(login.reply)](Result<Bytes> result) mutable { reply.finish(std::move(result)); });
-  const Error& why = command.error();
-  LOG_INFO("login refused", {"method", login.asked.method}, {"node", login.node}, {"why", why});
-  const bool of_token = why.code == Code::Unauthenticated || why.code == Code::Denied || why.code == Code::Invalid;
-  login.reply.finish(of_token ? error(Code::Denied, "Permission denied: no login with this token: {}", why.message) : why);
+  login.reply.finish(login_failure(login.asked.method, login.node, command.error()));
 }
 
 }  // namespace mesh::server

@@ -10,7 +10,6 @@
 #include <string>
 
 #include "model/acl/login.h"
-#include "server/rpc/leader_calls.h"
 #include "server/auth/login_keys.h"
 #include "server/rpc/service_parts.h"
 
@@ -18,16 +17,17 @@ namespace mesh::server {
 
 inline constexpr std::size_t kLoginsPerSecond = 100;
 
-class LoginService {
+class LoginService final : public Service {
  public:
   explicit LoginService(ServiceParts parts) : parts_(std::move(parts)) {}
 
-  void serve(net::RpcServer& server, LeaderCalls& calls);
+  void serve(RpcService& rpc) override;
 
  private:
   struct Login;
 
-  [[nodiscard]] Status read(const net::RpcRequest& request, Login& login);
+  void start(Request<model::LoginRequest>& request, net::RpcReply reply);
+  [[nodiscard]] Status read(Login& login);
   [[nodiscard]] Status count();
   [[nodiscard]] LoginKeys& keys_of(const model::AclObjectPtr& method);
   [[nodiscard]] Result<model::Command> command_of(const Login& login) const;

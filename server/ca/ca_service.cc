@@ -8,12 +8,10 @@
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "model/identity/spiffe.h"
-#include "server/rpc/authorize.h"
 #include "server/ca/certificate_list.h"
 #include "server/ca/leaf_plan.h"
 #include "server/state/levels.h"
 #include "server/ca/root_use.h"
-#include "server/fsm/state_machine.h"
 #include "server/rpc/validate.h"
 
 namespace mesh::server {
@@ -21,46 +19,45 @@ namespace mesh::server {
 namespace {
 
 constexpr std::size_t kRequestBytesMax = 64 * 1024;
+constexpr DecodeLimits kCaMax{.size_max = kRequestBytesMax, .memory_max = 16 * kRequestBytesMax};
 constexpr std::size_t kNamesTold = 5;
 
-Result<Bytes> certificates_response(const State& state, const net::RpcRequest& request) {
-  MESH_TRY_STATUS(authorized(state, request.peer, {}, Wish::ReadCatalog));
-  MESH_TRY(message, read_request<model::CertificatesRequest>(request, {.size_max = kRequestBytesMax}));
-  return encode(list_certificates(state, message, wall_now()));
+Result<Caller> authorize_ca(const State& state, const net::RpcPeer& peer, const model::CaRequest& message) {
+  const bool reads = message.op == model::CaOp::Status;
+  return authorized(state, peer, message.token, reads ? Wish::ReadCatalog : Wish::ManageRoots);
+}
+
+bool changes_no_root(const Bytes& request) {
+  const auto message = decode<model::CaRequest>(request, kCaMax);
+  if (!message.ok()) return false;
+  return message->op == model::CaOp::Status || message->op == model::CaOp::Drill || message->op == model::CaOp::Request;
 }
 
 }  // namespace
 
-void CaService::serve(net::RpcServer& server, LeaderCalls& calls) {
-  calls.handle(
-      server, model::kCertificatesPath,
-      [this](const net::RpcRequest& request, net::RpcReply reply) { reply.finish(certificates_response(parts_.state(), request)); },
-      [](const Bytes&) { return true; });
-  calls.handle(
-      server, model::kCaPath, [this](const net::RpcRequest& request, net::RpcReply reply) { handle(request, std::move(reply)); },
-      [](const Bytes& request) {
-        const auto message = decode<model::CaRequest>(request, {.size_max = kRequestBytesMax});
-        if (!message.ok()) return false;
-        return message->op == model::CaOp::Status || message->op == model::CaOp::Drill || message->op == model::CaOp::Request;
-      });
+void CaService::serve(RpcService& rpc) {
+  rpc.add<model::CertificatesRequest>(
+      {model::kCertificatesPath, Wish::ReadCatalog, retry_safe, rpc.leader(), kCaMax},
+      this, &CaService::certificates);
+  rpc.add<model::CaRequest>(
+      {model::kCaPath, {authorize_ca, Freshness::Local}, changes_no_root, rpc.leader(), kCaMax},
+      this, &CaService::handle);
 }
 
-Result<model::CaRequest> CaService::read(const net::RpcRequest& request) const {
-  MESH_TRY(message, read_request<model::CaRequest>(request, {.size_max = kRequestBytesMax, .memory_max = 16 * kRequestBytesMax}));
-  MESH_TRY_STATUS(authorized(parts_.state(), request.peer, message.token, message.op == model::CaOp::Status ? Wish::ReadCatalog : Wish::ManageRoots));
-  if (parts_.host.serves() && parts_.state().catalog().cluster() != nullptr) return message;
-  return error(Code::Unavailable, "this server is not the leader");
+void CaService::certificates(const Request<model::CertificatesRequest>& request, net::RpcReply reply) const {
+  reply.finish(encode(list_certificates(parts_.state(), request.message, wall_now())));
 }
 
-void CaService::handle(const net::RpcRequest& request, net::RpcReply reply) {
-  const Result<model::CaRequest> asked = read(request);
-  if (!asked.ok()) return reply.finish(asked.error());
+void CaService::handle(const Request<model::CaRequest>& request, net::RpcReply reply) {
+  if (parts_.state().catalog().cluster() == nullptr)
+    return reply.finish(error(Code::Unavailable, "there is no cluster yet"));
+  const model::CaRequest& asked = request.message;
   std::string by = request.peer.id.empty() ? "this server" : request.peer.id;
-  if (asked->op == model::CaOp::Rotate || asked->op == model::CaOp::Adopt) return rotate(*asked, std::move(by), std::move(reply));
-  if (asked->op == model::CaOp::Request) return make_request(std::move(reply));
-  if (asked->op == model::CaOp::Drill) return drill(std::move(reply));
-  if (asked->op == model::CaOp::Status) return reply.finish(encode(root_use(parts_.state(), wall_now())));
-  Result<model::RootRevokeCommand> command = revocation(*asked);
+  if (asked.op == model::CaOp::Rotate || asked.op == model::CaOp::Adopt) return rotate(asked, std::move(by), std::move(reply));
+  if (asked.op == model::CaOp::Request) return make_request(std::move(reply));
+  if (asked.op == model::CaOp::Drill) return drill(std::move(reply));
+  if (asked.op == model::CaOp::Status) return reply.finish(encode(root_use(parts_.state(), wall_now())));
+  Result<model::RootRevokeCommand> command = revocation(asked);
   if (!command.ok()) return reply.finish(std::move(command).error());
   change(model::make_command(std::move(*command)), std::move(by), std::move(reply));
 }
@@ -150,7 +147,7 @@ Status CaService::check_servers_follow() const {
   std::vector<std::string> late = servers_behind(state, wall_now());
   const std::string& root = active_root(state.catalog().roots())->key_id;
   for (const model::Server* server : state.catalog().servers())
-    if (!transport_.shows(raft::ServerId(server->server_id), root)) late.push_back(server->name);
+    if (!parts_.transport.shows(raft::ServerId(server->server_id), root)) late.push_back(server->name);
   if (late.empty()) return {};
   std::sort(late.begin(), late.end());
   late.erase(std::unique(late.begin(), late.end()), late.end());

@@ -9,30 +9,25 @@
 // One command is the whole change, so no leader has to remember where a rotation is. Nobody waits for hosts that have not heard of the
 // new root: what it signs comes with the way back to the old one (chain_above).
 //
-// Thread: the raft loop. Ownership as IdentityService's. One rotation at a time (Conflict).
+// Thread: the raft loop. One rotation at a time (Conflict).
 #pragma once
 
 #include <string>
 
 #include "model/rpc/protocol.h"
-#include "net/rpc/rpc.h"
-#include "server/rpc/leader_calls.h"
-#include "server/consensus/rpc_transport.h"
 #include "server/rpc/service_parts.h"
 
 namespace mesh::server {
 
-class CaService {
+class CaService final : public Service {
  public:
-  CaService(ServiceParts parts, const RpcTransport& transport) : parts_(std::move(parts)), transport_(transport) {}
-  CaService(const CaService&) = delete;
-  CaService& operator=(const CaService&) = delete;
+  explicit CaService(ServiceParts parts) : parts_(std::move(parts)) {}
 
-  void serve(net::RpcServer& server, LeaderCalls& calls);
+  void serve(RpcService& rpc) override;
 
  private:
-  void handle(const net::RpcRequest& request, net::RpcReply reply);
-  [[nodiscard]] Result<model::CaRequest> read(const net::RpcRequest& request) const;
+  void handle(const Request<model::CaRequest>& request, net::RpcReply reply);
+  void certificates(const Request<model::CertificatesRequest>& request, net::RpcReply reply) const;
   [[nodiscard]] Result<Ca::Replacement> replacement() const;
   void make_request(net::RpcReply reply);
   void rotate(const model::CaRequest& asked, std::string by, net::RpcReply reply);
@@ -42,7 +37,6 @@ class CaService {
   void change(model::Command command, std::string by, net::RpcReply reply);
 
   ServiceParts parts_;
-  const RpcTransport& transport_;
   bool making_ = false;
 };
 

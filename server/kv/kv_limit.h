@@ -26,7 +26,6 @@ class KvLimit {
   [[nodiscard]] Status check(const KvTable& kv, const model::Command& command) const;
   // After each change; logs once when the limit is near.
   void show(const KvTable& kv);
-  [[nodiscard]] std::uint64_t bytes_max() const { return bytes_max_; }
 
  private:
   const std::uint64_t bytes_max_;

@@ -3,8 +3,6 @@
 #include <utility>
 
 #include "base/telemetry/log.h"
-#include "server/rpc/authorize.h"
-#include "server/fsm/state_machine.h"
 
 namespace mesh::server {
 
@@ -20,30 +18,20 @@ SessionService::SessionService(ServiceParts parts) : parts_(std::move(parts)), t
   expired_ = parts_.metrics->counter({"meshd_sessions_expired_total", "Sessions that this leader ended because nobody renewed them"});
 }
 
-void SessionService::serve(net::RpcServer& server, LeaderCalls& calls) {
-  calls.handle(
-      server, model::kSessionRenewPath,
-      [this](net::RpcRequest request, net::RpcReply reply) { renew(std::move(request), std::move(reply)); },
-      [](const Bytes&) { return true; });
+void SessionService::serve(RpcService& rpc) {
+  rpc.add<model::SessionRenewRequest>({model::kSessionRenewPath, {Wish::ReadCatalog, Freshness::Current},
+                                       retry_safe, rpc.leader(), kRenewMax},
+                                      this, &SessionService::renew);
 }
 
-void SessionService::renew(net::RpcRequest request, net::RpcReply reply) {
-  if (request.peer.kind == net::RpcPeer::Kind::Joining) return reply.finish(error(Code::Denied, "a host that has not joined may only join"));
-  parts_.host.read(model::ReadMode::Default, [this, request = std::move(request), reply = std::move(reply)](const Result<raft::Index>& index) mutable {
-    if (!index.ok()) return reply.finish(index.error());
-    reply.finish(encoded(renew_now(request)));
-  });
-}
-
-Result<model::SessionRenewResponse> SessionService::renew_now(const net::RpcRequest& request) {
-  MESH_TRY(asked, read_request<model::SessionRenewRequest>(request, kRenewMax));
+Result<model::SessionRenewResponse> SessionService::renew(Request<model::SessionRenewRequest>& request) {
+  const model::SessionRenewRequest& asked = request.message;
   const State& state = parts_.state();
-  MESH_TRY(caller, authorized(state, request.peer, asked.token, Wish::ReadCatalog));
   const MonoTime now = parts_.loop.now();
   if (!leads_) return error(Code::Unavailable, "this server does not lead any more");
   const model::Session* session = state.sessions().find(asked.id);
   if (session == nullptr) return error(Code::NotFound, "Session id '{}' not found", asked.id);
-  MESH_TRY_STATUS(caller.rights.require(need_of(state, *session, model::AclAccess::Write)));
+  MESH_TRY_STATUS(request.caller.rights.require(need_of(state, *session, model::AclAccess::Write)));
   if (!timers_.renew(now, *session)) return error(Code::Unavailable, "the time of session {} is over, and its end under way", asked.id);
   model::SessionRenewResponse response;
   response.session = *session;

@@ -8,30 +8,25 @@
 
 #include "base/telemetry/metrics.h"
 #include "model/rpc/protocol.h"
-#include "net/rpc/rpc.h"
 #include "net/loop/timer.h"
-#include "server/rpc/leader_calls.h"
 #include "server/rpc/service_parts.h"
 #include "server/kv/session_timers.h"
 
 namespace mesh::server {
 
-class SessionService {
+class SessionService final : public Service {
  public:
   static constexpr Duration kRetry = seconds(1);  // after a command that failed
 
   explicit SessionService(ServiceParts parts);
-  SessionService(const SessionService&) = delete;
-  SessionService& operator=(const SessionService&) = delete;
 
-  void serve(net::RpcServer& server, LeaderCalls& calls);
-  void on_role();
-  void on_changes(const model::ChangeSet& changes);
-  void on_loaded();
+  void serve(RpcService& rpc) override;
+  void on_role() override;
+  void on_changes(const model::ChangeSet& changes) override;
+  void on_loaded() override;
 
  private:
-  void renew(net::RpcRequest request, net::RpcReply reply);
-  [[nodiscard]] Result<model::SessionRenewResponse> renew_now(const net::RpcRequest& request);
+  [[nodiscard]] Result<model::SessionRenewResponse> renew(Request<model::SessionRenewRequest>& request);
   void look();
   void on_result(const Status& status, std::size_t ended);
   void begin();

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "base/telemetry/log.h"
-#include "server/fsm/state_machine.h"
 
 namespace mesh::server {
 

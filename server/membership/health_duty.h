@@ -18,16 +18,14 @@ inline constexpr Duration kHealthInterval = seconds(5);
 inline constexpr Duration kHealthPace = milliseconds(50);
 inline constexpr Duration kHealthRetry = seconds(1);  // after a command that failed
 
-class HealthDuty {
+class HealthDuty final : public Service {
  public:
   HealthDuty(ServiceParts parts, const NodeHealthOptions& options);
-  HealthDuty(const HealthDuty&) = delete;
-  HealthDuty& operator=(const HealthDuty&) = delete;
 
-  void on_role();
+  void on_role() override;
   void gossip_started();
   void on_member(const gossip::MemberEvent& event);
-  void on_changes(const model::ChangeSet& changes);
+  void on_changes(const model::ChangeSet& changes) override;
   [[nodiscard]] const NodeHealth& node_health() const { return health_; }
 
  private:

@@ -5,7 +5,6 @@
 
 #include "base/telemetry/log.h"
 #include "server/state/levels.h"
-#include "server/fsm/state_machine.h"
 
 namespace mesh::server {
 
@@ -28,8 +27,8 @@ std::string_view verb_of(raft::MembershipChange::Kind kind) {
 
 }  // namespace
 
-MembershipDuty::MembershipDuty(ServiceParts parts, const MembershipOptions& options)
-    : parts_(std::move(parts)), options_(options), plan_(options), timer_(parts_.loop, [this] { look(); }) {
+MembershipDuty::MembershipDuty(ServiceParts parts, const MembershipOptions& options, bool automatic)
+    : parts_(std::move(parts)), options_(options), automatic_(automatic), plan_(options), timer_(parts_.loop, [this] { look(); }) {
   if (parts_.metrics == nullptr) return;
   voters_ = parts_.metrics->gauge({.name = "meshd_raft_voters", .help = "Servers that vote, as this leader knows it; 0: it does not lead."});
   learners_ = parts_.metrics->gauge({.name = "meshd_raft_learners", .help = "Servers that catch up, as this leader knows it."});
@@ -38,9 +37,8 @@ MembershipDuty::MembershipDuty(ServiceParts parts, const MembershipOptions& opti
                                        .labels = {"change"}});
 }
 
-MembershipDuty::~MembershipDuty() = default;
-
 void MembershipDuty::on_role() {
+  if (!automatic_) return;
   plan_.reset();
   held_back_.clear();
   hand_over_pause_ = kHandOverPause;

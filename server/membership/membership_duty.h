@@ -19,19 +19,17 @@
 
 namespace mesh::server {
 
-class MembershipDuty {
+class MembershipDuty final : public Service {
  public:
   static constexpr Duration kLookEvery = milliseconds(100);
   static constexpr std::size_t kRemovalsMax = 64;  // waited for
   static constexpr Duration kHandOverPause = seconds(1);  // after a hand-over that came to nothing; doubles up to the maximum
   static constexpr Duration kHandOverPauseMax = seconds(30);
 
-  MembershipDuty(ServiceParts parts, const MembershipOptions& options);
-  ~MembershipDuty();
-  MembershipDuty(const MembershipDuty&) = delete;
-  MembershipDuty& operator=(const MembershipDuty&) = delete;
+  // `automatic`: ServerOptions::keeps_membership.
+  MembershipDuty(ServiceParts parts, const MembershipOptions& options, bool automatic);
 
-  void on_role();
+  void on_role() override;
 
   // A server is on its way out, and not taken in again, for as long as this lives.
   using Leaving = std::shared_ptr<const raft::ServerId>;
@@ -63,6 +61,7 @@ class MembershipDuty {
 
   ServiceParts parts_;
   MembershipOptions options_;
+  bool automatic_;
   MembershipPlan plan_;
   std::list<Removal> removals_;
   std::weak_ptr<const raft::ServerId> leaving_;

@@ -11,14 +11,12 @@
 
 namespace mesh::server {
 
-class ReapDuty {
+class ReapDuty final : public Service {
  public:
   ReapDuty(ServiceParts parts, const MembershipOptions& options, const NodeHealth& health,
            MembershipDuty& membership);
-  ReapDuty(const ReapDuty&) = delete;
-  ReapDuty& operator=(const ReapDuty&) = delete;
 
-  void on_role();
+  void on_role() override;
 
  private:
   void on_timer();

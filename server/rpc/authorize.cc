@@ -15,7 +15,7 @@ using Kind = net::RpcPeer::Kind;
 
 // What every caller has to be before anything else is asked.
 Status check_standing(const Caller& caller) {
-  if (caller.kind == Kind::Joining) return error(Code::Denied, "a host that has not joined may only join");
+  if (caller.kind == Kind::Joining) return not_joined();
   if (caller.kind == Kind::Local) return {};
   const auto claimed = caller.kind == Kind::Server ? model::JoinKind::Server : model::JoinKind::Agent;
   if (caller.member == nullptr || caller.member->kind != claimed) {
@@ -84,6 +84,8 @@ bool repeats_leave(const Caller& caller, const model::Command& command) {
 }
 
 }  // namespace
+
+Error not_joined() { return error(Code::Denied, "a host that has not joined may only join"); }
 
 std::optional<model::TokenCheckResponse> find_token(const State& state, std::string_view secret) {
   const Bytes hash = net::sha256(secret);

@@ -63,6 +63,8 @@ enum class Wish : std::uint8_t {
   Forward,
 };
 
+// The denial for a host that has not joined.
+[[nodiscard]] Error not_joined();
 // Errors: Denied, with what would help.
 [[nodiscard]] Status authorize(Caller caller, Wish wish);
 // caller_of(), if that one may.

@@ -103,13 +103,12 @@ LeaderCalls::~LeaderCalls() {
   }
 }
 
-void LeaderCalls::handle(net::RpcServer& server, std::string_view path, Handler handler, MayRepeat may_repeat) {
-  const auto [place, fresh] =
-      methods_.emplace(path, Method{std::string(path), std::move(handler), std::move(may_repeat)});
+Destination::Handler LeaderCalls::route(std::string_view path, Handler local, RetrySafety may_repeat) {
+  const auto [place, fresh] = methods_.emplace(path, Method{std::string(path), std::move(local), may_repeat});
   CHECK(fresh, "{} has a handler already", path);
-  server.handle({path}, [this, method = &place->second](net::RpcRequest request, net::RpcReply reply) {
+  return [this, method = &place->second](net::RpcRequest request, net::RpcReply reply) {
     start(*method, std::move(request), std::move(reply));
-  });
+  };
 }
 
 bool LeaderCalls::alone() const {

@@ -15,7 +15,6 @@
 // Limits: kCallsMax calls and kCallBytesMax of requests under way; more: Overloaded.
 #pragma once
 
-#include <functional>
 #include <list>
 #include <map>
 #include <memory>
@@ -28,19 +27,17 @@
 #include "net/loop/timer.h"
 #include "server/consensus/raft_host.h"
 #include "server/consensus/rpc_transport.h"
+#include "server/rpc/method.h"
 
 namespace mesh::server {
 
-class LeaderCalls {
+class LeaderCalls final : public Destination {
  public:
   static constexpr Duration kHoldMax = seconds(3);
   static constexpr Duration kLookAgain = milliseconds(10);  // for a leader, while something waits
   static constexpr Duration kPauseMin = milliseconds(20);   // between two tries of a call at the same server
   static constexpr std::size_t kCallsMax = 16 * 1024;
   static constexpr std::size_t kCallBytesMax = 64 * 1024 * 1024;
-
-  using Handler = std::function<void(net::RpcRequest, net::RpcReply)>;
-  using MayRepeat = std::function<bool(const Bytes& request)>;
 
   struct Parts {
     net::Loop& loop;
@@ -50,12 +47,12 @@ class LeaderCalls {
     Duration hold_max = kHoldMax;
   };
   explicit LeaderCalls(Parts parts);
-  ~LeaderCalls();  // calls under way are answered with Unavailable
+  ~LeaderCalls() override;  // calls under way are answered with Unavailable
   LeaderCalls(const LeaderCalls&) = delete;
   LeaderCalls& operator=(const LeaderCalls&) = delete;
 
   // Registers a method that needs the leader.
-  void handle(net::RpcServer& server, std::string_view path, Handler handler, MayRepeat may_repeat);
+  Handler route(std::string_view path, Handler local, RetrySafety may_repeat) override;
   // The inner call of a Forward; `request` has its caller and body.
   void answer_forwarded(std::string_view path, net::RpcRequest request, net::RpcReply reply);
 
@@ -72,7 +69,7 @@ class LeaderCalls {
   struct Method {
     std::string path;
     Handler handler;
-    MayRepeat may_repeat;
+    RetrySafety may_repeat;
   };
   struct Call;
   struct HeldRead;

@@ -1,19 +1,13 @@
-// What a server's services and duties work with, and what their calls have in common. RpcService owns them all.
+// The interface of a server's services and the parts they share. Server::add_service installs a service.
 //
-// Thread: the raft loop. What the parts name outlives whoever has them.
+// Thread: the raft loop. The parts outlive every service.
 #pragma once
 
-#include <functional>
 #include <string>
 
-#include "base/schema/message.h"
 #include "base/telemetry/metrics.h"
-#include "model/rpc/command.h"
-#include "net/loop/loop.h"
-#include "net/rpc/rpc.h"
 #include "server/ca/ca.h"
-#include "server/consensus/raft_host.h"
-#include "server/fsm/state_machine.h"
+#include "server/rpc_service.h"
 
 namespace mesh::server {
 
@@ -22,24 +16,33 @@ struct ServiceParts {
   RaftHost& host;
   const StateMachine& machine;
   Ca& ca;
-  std::function<void(model::Command, RaftHost::OnResult)> propose;  // RpcService::propose
-  std::string node_id;                                              // of this server
-  MetricRegistry* metrics;                                          // may be null
+  RpcTransport& transport;
+  LeaderCalls& calls;
+  std::string node_id;      // of this server
+  MetricRegistry* metrics;  // may be null
 
   [[nodiscard]] const State& state() const { return machine.state(); }
+  // Adds the leader's time and random bytes to a validated command and proposes it.
+  void propose(model::Command command, RaftHost::OnResult on_result) const;
 };
 
-// Errors: Invalid.
-template <Message M>
-[[nodiscard]] Result<M> read_request(const net::RpcRequest& request, const DecodeLimits& limits) {
-  Result<M> message = decode<M>(request.body, limits);
-  if (!message.ok()) return error(Code::Invalid, "a bad request: {}", message.error().message);
-  return message;
-}
+class Service {
+ public:
+  Service() = default;
+  virtual ~Service() = default;
+  Service(const Service&) = delete;
+  Service& operator=(const Service&) = delete;
 
-template <Message M>
-[[nodiscard]] Result<Bytes> encoded(const Result<M>& answer) {
-  return answer.ok() ? Result<Bytes>(encode(*answer)) : Result<Bytes>(answer.error());
-}
+  // Registers the service's RPC methods.
+  virtual void serve(RpcService& /*rpc*/) {}
+  // This server's role or the known leader has changed.
+  virtual void on_role() {}
+  // A command was applied.
+  virtual void on_changes(const model::ChangeSet& /*changes*/) {}
+  // The service was just added, or a snapshot replaced the state.
+  virtual void on_loaded() {}
+  // The state is corrupt and must not be used until on_loaded().
+  virtual void on_state_lost() {}
+};
 
 }  // namespace mesh::server

@@ -108,6 +108,11 @@ const model::Member* replaced_by(const State& state, const model::AdmitCommand& 
   return (dead || reaped) && member->kind == model::JoinKind::Agent ? member : nullptr;
 }
 
+bool is_removed(const State& state, std::string_view node_id) {
+  const model::Member* member = state.member(node_id);
+  return member != nullptr && member->revoked_at.has_value();
+}
+
 bool is_down(const State& state, const model::NodeId& node_id) {
   if (state.catalog().node(node_id) == nullptr) return true;
   const model::Check* health = state.catalog().check(node_id, model::kSerfHealth);

@@ -28,6 +28,8 @@ static_assert(kServersMax < raft::kServersMax);
 // installed anew, and its old key went with the disk. Null: none.
 [[nodiscard]] const model::Member* replaced_by(const State& state, const model::AdmitCommand& body);
 
+// The node's membership was revoked.
+[[nodiscard]] bool is_removed(const State& state, std::string_view node_id);
 // The node's serfHealth check is critical, or the node is not in the catalog.
 [[nodiscard]] bool is_down(const State& state, const model::NodeId& node_id);
 // An agent that is down and not revoked. Servers are never reaped.

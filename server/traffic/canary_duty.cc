@@ -6,8 +6,6 @@
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "model/names.h"
-#include "server/rpc/authorize.h"
-#include "server/fsm/state_machine.h"
 
 namespace mesh::server {
 
@@ -28,20 +26,15 @@ CanaryDuty::CanaryDuty(ServiceParts parts) : parts_(std::move(parts)), timer_(pa
 
 // ---- what agents count
 
-void CanaryDuty::serve(net::RpcServer& server, LeaderCalls& calls) {
-  calls.handle(
-      server, model::kCanaryReportPath,
-      [this](const net::RpcRequest& request, net::RpcReply reply) {
-        const Status taken = take(request);
-        reply.finish(taken.ok() ? Result<Bytes>(Bytes()) : Result<Bytes>(taken.error()));
-      },
-      [](const Bytes&) { return false; });  // it would count twice
+void CanaryDuty::serve(RpcService& rpc) {
+  // A repeated report would count twice.
+  rpc.add<model::CanaryReport>(
+      {model::kCanaryReportPath, Wish::ReportTraffic, retry_unsafe, rpc.leader(), kReportMax},
+      this, &CanaryDuty::take);
 }
 
-Status CanaryDuty::take(const net::RpcRequest& request) {
-  const State& state = parts_.state();
-  MESH_TRY_STATUS(authorized(state, request.peer, {}, Wish::ReportTraffic));
-  MESH_TRY(report, read_request<model::CanaryReport>(request, kReportMax));
+Status CanaryDuty::take(const Request<model::CanaryReport>& request) {
+  const model::CanaryReport& report = request.message;
   if (report.counts.size() > model::kCanariesToldMax) return error(Code::Invalid, "{} canaries in one report, at most {}", report.counts.size(), model::kCanariesToldMax);
   for (const model::CanaryCounts& counts : report.counts) {
     const auto step = steps_.find(model::fold_name(counts.service));

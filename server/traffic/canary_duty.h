@@ -12,28 +12,24 @@
 
 #include "base/telemetry/metrics.h"
 #include "model/routing/canary.h"
-#include "net/rpc/rpc.h"
 #include "net/loop/timer.h"
 #include "server/traffic/canary_plan.h"
-#include "server/rpc/leader_calls.h"
 #include "server/rpc/service_parts.h"
 
 namespace mesh::server {
 
-class CanaryDuty {
+class CanaryDuty final : public Service {
  public:
   static constexpr Duration kLook = seconds(1);
   static constexpr Duration kRetry = seconds(10);  // after a command that failed
   static constexpr Duration kRecent = minutes(1);
 
   explicit CanaryDuty(ServiceParts parts);
-  CanaryDuty(const CanaryDuty&) = delete;
-  CanaryDuty& operator=(const CanaryDuty&) = delete;
 
-  void serve(net::RpcServer& server, LeaderCalls& calls);
-  void on_role();
-  void on_changes(const model::ChangeSet& changes);
-  void on_loaded() { find_canaries(); }
+  void serve(RpcService& rpc) override;
+  void on_role() override;
+  void on_changes(const model::ChangeSet& changes) override;
+  void on_loaded() override { find_canaries(); }
 
  private:
   struct Step {
@@ -46,7 +42,7 @@ class CanaryDuty {
     bool told = false;             // that it lasts longer than it should, and why
   };
 
-  [[nodiscard]] Status take(const net::RpcRequest& request);
+  [[nodiscard]] Status take(const Request<model::CanaryReport>& request);
   void find_canaries();
   void look();
   void consider(const std::string& service, Step& step);

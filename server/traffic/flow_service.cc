@@ -8,13 +8,13 @@
 #include "model/names.h"
 #include "model/telemetry/path_template.h"
 #include "model/identity/token.h"
-#include "server/rpc/authorize.h"
 
 namespace mesh::server {
 
 namespace {
 
 constexpr std::size_t kFlowReportBytesMax = 8 * 1024 * 1024;
+constexpr DecodeLimits kFlowsMax{.size_max = kFlowReportBytesMax, .memory_max = 4 * kFlowReportBytesMax};
 constexpr std::size_t kMethodBytesMax = 32;
 constexpr std::size_t kPathBytesMax = model::kTemplateBytesMax + 2;  // with "/*"
 
@@ -33,10 +33,12 @@ FlowService::FlowService(ServiceParts parts) : parts_(std::move(parts)) {
 }
 
 // What an agent says takes the place of what it has said, so that a call may be made again.
-void FlowService::serve(net::RpcServer& server, LeaderCalls& calls) {
-  const auto always = [](const Bytes&) { return true; };
-  calls.handle(server, model::kFlowReportPath, [this](const net::RpcRequest& request, net::RpcReply reply) { reply.finish(encoded(take(request))); }, always);
-  calls.handle(server, model::kFlowsPath, [this](const net::RpcRequest& request, net::RpcReply reply) { reply.finish(encoded(read(request))); }, always);
+void FlowService::serve(RpcService& rpc) {
+  rpc.add<model::FlowReport>(
+      {model::kFlowReportPath, Wish::ReportTraffic, retry_safe, rpc.leader(), kFlowsMax},
+      this, &FlowService::take);
+  rpc.add<model::FlowsRequest>({model::kFlowsPath, Wish::ReadCatalog, retry_safe, rpc.leader(), kFlowsMax},
+                               this, &FlowService::read);
 }
 
 void FlowService::on_role() {
@@ -47,10 +49,9 @@ void FlowService::on_role() {
   rows_ = 0;
 }
 
-Result<model::FlowReportResponse> FlowService::take(const net::RpcRequest& request) {
-  const State& state = parts_.state();
-  MESH_TRY(caller, authorized(state, request.peer, {}, Wish::ReportTraffic));
-  MESH_TRY(report, read_request<model::FlowReport>(request, {.size_max = kFlowReportBytesMax, .memory_max = 4 * kFlowReportBytesMax}));
+Result<model::FlowReportResponse> FlowService::take(const Request<model::FlowReport>& request) {
+  const Caller& caller = request.caller;
+  const model::FlowReport& report = request.message;
   if (report.flows.size() > model::kFlowsOfAgentMax) return error(Code::Invalid, "{} rows in one report, at most {}", report.flows.size(), model::kFlowsOfAgentMax);
   model::FlowReportResponse response;
   response.wants_all = !report.whole && !agents_.contains(caller.node_id);
@@ -115,10 +116,8 @@ model::Flow FlowService::sum_of(const model::FlowKey& key, const std::map<Node, 
   return sum;
 }
 
-Result<model::FlowsResponse> FlowService::read(const net::RpcRequest& request) {
-  const State& state = parts_.state();
-  MESH_TRY_STATUS(authorized(state, request.peer, {}, Wish::ReadCatalog));
-  MESH_TRY(asked, read_request<model::FlowsRequest>(request, {.size_max = kFlowReportBytesMax}));
+Result<model::FlowsResponse> FlowService::read(const Request<model::FlowsRequest>& request) {
+  const model::FlowsRequest& asked = request.message;
   const WallTime since = asked.since == Duration{} ? WallTime{} : wall_now() - asked.since;
   model::FlowsResponse response;
   for (const auto& [key, nodes] : flows_) {

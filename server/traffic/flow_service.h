@@ -13,8 +13,6 @@
 
 #include "base/telemetry/metrics.h"
 #include "model/telemetry/flow.h"
-#include "net/rpc/rpc.h"
-#include "server/rpc/leader_calls.h"
 #include "server/rpc/service_parts.h"
 
 namespace mesh::server {
@@ -22,14 +20,12 @@ namespace mesh::server {
 inline constexpr std::size_t kReportsKeptMax = 200'000;  // 30 to 80 MB
 inline constexpr Duration kFlowsExpiredEvery = hours(1);
 
-class FlowService {
+class FlowService final : public Service {
  public:
   explicit FlowService(ServiceParts parts);
-  FlowService(const FlowService&) = delete;
-  FlowService& operator=(const FlowService&) = delete;
 
-  void serve(net::RpcServer& server, LeaderCalls& calls);
-  void on_role();
+  void serve(RpcService& rpc) override;
+  void on_role() override;
 
  private:
   struct Seen {
@@ -38,8 +34,8 @@ class FlowService {
     std::uint64_t count = 0, refused = 0, audited = 0, granted = 0;
   };
   using Node = std::uint32_t;
-  [[nodiscard]] Result<model::FlowReportResponse> take(const net::RpcRequest& request);
-  [[nodiscard]] Result<model::FlowsResponse> read(const net::RpcRequest& request);
+  [[nodiscard]] Result<model::FlowReportResponse> take(const Request<model::FlowReport>& request);
+  [[nodiscard]] Result<model::FlowsResponse> read(const Request<model::FlowsRequest>& request);
   using Flows = std::map<model::FlowKey, std::map<Node, Seen>>;
   struct Agent {
     Node node = 0;

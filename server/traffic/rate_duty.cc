@@ -4,7 +4,6 @@
 
 #include "model/names.h"
 #include "model/rpc/protocol.h"
-#include "server/rpc/authorize.h"
 
 namespace mesh::server {
 
@@ -21,11 +20,9 @@ RateDuty::RateDuty(ServiceParts parts) : parts_(std::move(parts)) {
   given_ = parts_.metrics->gauge({"meshd_rate_parts", "Parts of cluster-wide rate limits that this leader has given to hosts."});
 }
 
-void RateDuty::serve(net::RpcServer& server, LeaderCalls& calls) {
-  calls.handle(
-      server, model::kRateReportPath,
-      [this](const net::RpcRequest& request, net::RpcReply reply) { reply.finish(encoded(take(request))); },
-      [](const Bytes&) { return true; });
+void RateDuty::serve(RpcService& rpc) {
+  rpc.add<model::RateReport>({model::kRateReportPath, Wish::ShareRates, retry_safe, rpc.leader(), kNeedsMax},
+                             this, &RateDuty::take);
 }
 
 void RateDuty::on_role() {
@@ -35,14 +32,13 @@ void RateDuty::on_role() {
   given_.set(0);
 }
 
-Result<model::RateGrants> RateDuty::take(const net::RpcRequest& request) {
+Result<model::RateGrants> RateDuty::take(const Request<model::RateReport>& request) {
   const State& state = parts_.state();
-  MESH_TRY(caller, authorized(state, request.peer, {}, Wish::ShareRates));
-  MESH_TRY(report, read_request<model::RateReport>(request, kNeedsMax));
+  const model::RateReport& report = request.message;
   if (report.needs.size() > model::kRateNeedsMax) return error(Code::Invalid, "{} limits in one report, at most {}", report.needs.size(), model::kRateNeedsMax);
   const MonoTime now = parts_.loop.now();
   if (const std::uint64_t term = parts_.host.core().term().value(); std::exchange(term_, term) != term) shares_ = RateShares(now);
-  const std::string& node_id = caller.node_id.empty() ? parts_.node_id : caller.node_id;
+  const std::string& node_id = request.peer.id.empty() ? parts_.node_id : request.peer.id;
   model::RateGrants grants;
   for (model::RateNeed need : report.needs) {
     need.equal = part_of_instances(state.catalog(), need.service, node_id);

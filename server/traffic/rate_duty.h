@@ -9,21 +9,17 @@
 #include <string>
 
 #include "base/telemetry/metrics.h"
-#include "net/rpc/rpc.h"
-#include "server/rpc/leader_calls.h"
 #include "server/traffic/rate_shares.h"
 #include "server/rpc/service_parts.h"
 
 namespace mesh::server {
 
-class RateDuty {
+class RateDuty final : public Service {
  public:
   explicit RateDuty(ServiceParts parts);
-  RateDuty(const RateDuty&) = delete;
-  RateDuty& operator=(const RateDuty&) = delete;
 
-  void serve(net::RpcServer& server, LeaderCalls& calls);
-  void on_role();
+  void serve(RpcService& rpc) override;
+  void on_role() override;
 
  private:
   struct Instances {
@@ -31,7 +27,7 @@ class RateDuty {
     double all = 0;
     std::map<std::string, double> of_node;
   };
-  [[nodiscard]] Result<model::RateGrants> take(const net::RpcRequest& request);
+  [[nodiscard]] Result<model::RateGrants> take(const Request<model::RateReport>& request);
   [[nodiscard]] double part_of_instances(const model::Catalog& catalog, const std::string& service, const std::string& node_id);
 
   ServiceParts parts_;

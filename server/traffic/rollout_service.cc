@@ -5,25 +5,21 @@
 #include "base/telemetry/log.h"
 #include "net/loop/loop.h"
 #include "server/state/agent_levels.h"
-#include "server/rpc/authorize.h"
 #include "server/state/levels.h"
 
 namespace mesh::server {
 
-void RolloutService::serve(net::RpcServer& server, LeaderCalls& calls) {
-  const auto always = [](const Bytes&) { return true; };
-  calls.handle(server, model::kRolloutReportPath, [this](const net::RpcRequest& request, net::RpcReply reply) { take(request, std::move(reply)); }, always);
-  calls.handle(server, model::kRolloutPath, [this](const net::RpcRequest& request, net::RpcReply reply) { reply.finish(encoded(read(request))); }, always);
+void RolloutService::serve(RpcService& rpc) {
+  rpc.add<model::RolloutReport>({model::kRolloutReportPath, Wish::ReadCatalog, retry_safe, rpc.leader()},
+                                this, &RolloutService::take);
+  rpc.add<NoMessage>({model::kRolloutPath, Wish::ReadCatalog, retry_safe, rpc.leader()},
+                     this, &RolloutService::read);
 }
 
-void RolloutService::take(const net::RpcRequest& request, net::RpcReply reply) {
-  const auto caller = authorized(parts_.state(), request.peer, {}, Wish::ReadCatalog);
-  if (!caller.ok()) return reply.finish(caller.error());
-  const auto report = read_request<model::RolloutReport>(request, {});
-  if (!report.ok()) return reply.finish(report.error());
-  const std::string& node_id = caller->node_id.empty() ? parts_.node_id : caller->node_id;
-  told_.insert_or_assign(node_id, Told{*report, parts_.loop.now()});
-  record_level(node_id, std::max(report->level, kUnreportedAgentLevel), std::move(reply));
+void RolloutService::take(const Request<model::RolloutReport>& request, net::RpcReply reply) {
+  const std::string& node_id = request.peer.id.empty() ? parts_.node_id : request.peer.id;
+  told_.insert_or_assign(node_id, Told{request.message, parts_.loop.now()});
+  record_level(node_id, std::max(request.message.level, kUnreportedAgentLevel), std::move(reply));
 }
 
 // An agent repeats a report that fails. Raising the cluster's level changes the policy hash, so every
@@ -39,9 +35,8 @@ void RolloutService::record_level(const std::string& node_id, std::uint32_t leve
                  [reply = std::move(reply)](Result<Bytes> result) mutable { reply.finish(std::move(result)); });
 }
 
-Result<model::Rollout> RolloutService::read(const net::RpcRequest& request) const {
+Result<model::Rollout> RolloutService::read(const Request<NoMessage>& /*request*/) const {
   const State& state = parts_.state();
-  MESH_TRY_STATUS(authorized(state, request.peer, {}, Wish::ReadCatalog));
   const std::uint64_t hash = policy_hash(state.catalog());
   model::Rollout rollout;
   std::map<std::uint32_t, bool> enforces;  // by agent level: whether it enforces every rule

@@ -8,16 +8,15 @@
 #include <string>
 
 #include "model/policy/rollout.h"
-#include "server/rpc/leader_calls.h"
 #include "server/rpc/service_parts.h"
 
 namespace mesh::server {
 
-class RolloutService {
+class RolloutService final : public Service {
  public:
   explicit RolloutService(ServiceParts parts) : parts_(std::move(parts)) {}
 
-  void serve(net::RpcServer& server, LeaderCalls& calls);
+  void serve(RpcService& rpc) override;
 
  private:
   struct Told {
@@ -25,9 +24,9 @@ class RolloutService {
     MonoTime at;
   };
 
-  void take(const net::RpcRequest& request, net::RpcReply reply);
+  void take(const Request<model::RolloutReport>& request, net::RpcReply reply);
   void record_level(const std::string& node_id, std::uint32_t level, net::RpcReply reply);
-  [[nodiscard]] Result<model::Rollout> read(const net::RpcRequest& request) const;
+  [[nodiscard]] Result<model::Rollout> read(const Request<NoMessage>& request) const;
 
   ServiceParts parts_;
   std::map<std::string, Told, std::less<>> told_;  // by node id; what is of an earlier leadership is true still, if not the latest

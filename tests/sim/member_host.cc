@@ -53,7 +53,7 @@ server::MembershipView MemberHost::view() const {
   return server::membership_view(*server_.core(), state(), leadership, server_.process().now());
 }
 
-// As RpcService and MembershipDuty do.
+// As WriteService and MembershipDuty do.
 void MemberHost::remove(const std::string& node_id) {
   if (!leads()) return;
   const model::Server* row = state().catalog().server_on(model::NodeId(node_id));

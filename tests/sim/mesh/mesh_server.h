@@ -1,5 +1,5 @@
 // What a server does for agents, over the simulated Raft (tests/sim/server.h): the product's watch streams and blocking reads
-// of keys, on a loop in virtual time. It stands in for RpcService and LeaderCalls, which do the same over real connections:
+// of keys, on a loop in virtual time. It stands in for ReadService, WriteService and LeaderCalls, which do the same over real connections:
 // a write goes to the leader, a read asks it how far this server's state must be.
 //
 // One thread. Made when its server has started, gone before that crashes.

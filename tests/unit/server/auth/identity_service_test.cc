@@ -1,6 +1,8 @@
 // Join, Sign and tokens over RPC, on a whole server: what a host gets, and what it is refused.
 #include "server/auth/identity_service.h"
 
+#include "server/auth/identity_service.h"
+
 #include "base/text/base64.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"

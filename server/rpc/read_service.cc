@@ -1,0 +1,112 @@
+#include "server/rpc/read_service.h"
+
+#include <algorithm>
+
+#include "server/state/members.h"
+
+namespace mesh::server {
+
+namespace {
+
+constexpr Duration kSaveBeginTime = seconds(7);  // to obtain the read index
+
+// Any member may send a read. KvReads checks the token for each key.
+Result<Caller> authorize_kv_read(const State& state, const net::RpcPeer& peer,
+                                 const model::KvReadRequest& /*message*/) {
+  return authorized(state, peer, {}, Wish::ReadCatalog);
+}
+
+}  // namespace
+
+ReadService::ReadService(ServiceParts parts, std::function<void(const std::string& node_id)> on_stream_end)
+    : parts_(std::move(parts)),
+      watches_(parts_.loop,
+               {[this] {
+                  return std::max(parts_.host.core().applied().value(), parts_.state().catalog().index());
+                },
+                [this] { return parts_.host.leader_contact(); }, std::move(on_stream_end)},
+               parts_.metrics),
+      kv_reads_(
+          parts_.loop, [this]() -> const State& { return parts_.state(); },
+          [this](model::KvReadResponse& response) {
+            response.known_leader = parts_.host.core().leader() != raft::kNoServer;
+            response.last_contact = parts_.host.leader_contact();
+          }),
+      saves_(parts_.loop) {}
+
+void ReadService::serve(RpcService& rpc) {
+  using enum Freshness;
+  Destination& any = rpc.any_server();
+  rpc.add<model::BarrierRequest>({model::kBarrierPath, {Wish::ReadCatalog, Recheck}, retry_safe, any}, this,
+                                 &ReadService::barrier);
+  rpc.add<model::KvReadRequest>({model::kKvReadPath, {authorize_kv_read, Recheck}, retry_safe, any}, this,
+                                &ReadService::kv_read);
+  rpc.add<model::HistoryRequest>({model::kHistoryPath, {Wish::ReadCatalog, Current}, retry_safe, any}, this,
+                                 &ReadService::history);
+  rpc.add<model::WatchRequest>({model::kWatchPath, {Wish::ReadCatalog, Recheck}, retry_safe, any}, this,
+                               &ReadService::watch);
+  rpc.add<model::SaveRequest>({model::kSavePath, {Wish::SaveState, Recheck}, retry_safe, any}, this,
+                              &ReadService::save);
+}
+
+void ReadService::barrier(const Request<model::BarrierRequest>& request, net::RpcReply reply) {
+  auto respond = [this, reply = std::move(reply)](const Result<raft::Index>& index) mutable {
+    if (!index.ok()) return reply.finish(index.error());
+    model::BarrierResponse response;
+    response.index = watches_.changed_at();  // later entries up to *index changed nothing that agents hold
+    reply.finish(encode(response));
+  };
+  parts_.calls.read(request.message.mode, request.deadline, std::move(respond));
+}
+
+void ReadService::kv_read(Request<model::KvReadRequest>& request, net::RpcReply reply) {
+  request.message.token = std::string(secret_for(request.peer, request.message.token));
+  const model::ReadMode mode = request.message.mode;
+  auto respond = [this, query = std::move(request.message), node_id = request.peer.id,
+                  reply = std::move(reply)](const Result<raft::Index>& index) mutable {
+    if (!index.ok()) return reply.finish(index.error());
+    kv_reads_.read(std::move(query), std::move(reply), node_id);
+  };
+  parts_.calls.read(mode, request.deadline, std::move(respond));
+}
+
+Result<model::HistoryResponse> ReadService::history(const Request<model::HistoryRequest>& request) const {
+  return parts_.state().history().page(request.message);
+}
+
+void ReadService::watch(Request<model::WatchRequest>& request, PendingStream pending) {
+  if (!request.peer.id.empty()) request.message.node_id = request.peer.id;  // proven, not claimed
+  if (auto stream = pending.take()) watches_.subscribe(request.message, std::move(stream));
+}
+
+void ReadService::save(const Request<model::SaveRequest>& request, PendingStream pending) {
+  const model::ReadMode mode = request.message.mode;
+  auto begin = [this, mode, pending = std::move(pending)](const Result<raft::Index>& index) mutable {
+    if (!index.ok()) return pending.finish(index.error());
+    model::SaveOpening opening;
+    opening.index = parts_.state().catalog().index();
+    opening.known_leader = parts_.host.core().leader() != raft::kNoServer;
+    if (mode == model::ReadMode::Stale) opening.last_contact = parts_.host.leader_contact();
+    if (auto stream = pending.take()) saves_.begin(parts_.state(), opening, std::move(stream));
+  };
+  parts_.calls.read(mode, parts_.loop.now() + kSaveBeginTime, std::move(begin));
+}
+
+void ReadService::on_changes(const model::ChangeSet& changes) {
+  watches_.on_changes(changes, parts_.state().catalog());
+  kv_reads_.on_changes(changes);
+  for (const model::RowChange& row : changes.rows)
+    if (row.table_id == model::kTableMembers && is_removed(parts_.state(), row.key)) watches_.drop(row.key);
+}
+
+void ReadService::on_loaded() {
+  watches_.on_loaded(parts_.state().catalog());  // closes all watch streams, so each is authorized again
+  kv_reads_.on_loaded();
+}
+
+void ReadService::on_state_lost() {
+  watches_.on_loaded({});
+  kv_reads_.on_state_lost();
+}
+
+}  // namespace mesh::server

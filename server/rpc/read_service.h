@@ -1,0 +1,36 @@
+// ReadService: Barrier, KvRead, History, Watch and Save. A follower serves them from its own state once it
+// has reached the leader's read index, so blocking queries put no load on the leader.
+#pragma once
+
+#include "server/backup/save_streams.h"
+#include "server/kv/kv_reads.h"
+#include "server/rpc/service_parts.h"
+#include "server/rpc/watch_hub.h"
+
+namespace mesh::server {
+
+class ReadService final : public Service {
+ public:
+  // `on_stream_end` is called when an agent closes its watch stream.
+  ReadService(ServiceParts parts, std::function<void(const std::string& node_id)> on_stream_end);
+
+  void serve(RpcService& rpc) override;
+  void on_changes(const model::ChangeSet& changes) override;
+  void on_loaded() override;
+  void on_state_lost() override;
+  [[nodiscard]] WatchHub& watches() { return watches_; }
+
+ private:
+  void barrier(const Request<model::BarrierRequest>& request, net::RpcReply reply);
+  void kv_read(Request<model::KvReadRequest>& request, net::RpcReply reply);
+  [[nodiscard]] Result<model::HistoryResponse> history(const Request<model::HistoryRequest>& request) const;
+  void watch(Request<model::WatchRequest>& request, PendingStream pending);
+  void save(const Request<model::SaveRequest>& request, PendingStream pending);
+
+  ServiceParts parts_;
+  WatchHub watches_;
+  KvReads kv_reads_;
+  SaveStreams saves_;
+};
+
+}  // namespace mesh::server

@@ -1,0 +1,125 @@
+#include "server/rpc/write_service.h"
+
+#include "base/clock.h"
+#include "net/crypto/crypto.h"
+#include "server/rpc/policy_change.h"
+#include "server/rpc/validate.h"
+#include "server/state/agent_levels.h"
+#include "server/state/levels.h"
+#include "server/state/members.h"
+
+namespace mesh::server {
+
+namespace {
+
+using CommandTimeStep = milliseconds;                // the row of command time is written once in it at most
+constexpr Duration kAnswerTime = milliseconds(100);  // for an answer to come before its deadline
+
+// The state machine applies it once, however often it comes.
+bool has_request_id(const Bytes& request) {
+  const auto message = decode<model::ApplyRequest>(request, {.size_max = net::kRpcMessageBytesMax});
+  return message.ok() && !message->command.request_id.empty();
+}
+
+std::string_view datacenter_of(const State& state) {
+  return state.catalog().cluster() == nullptr ? std::string_view() : state.catalog().cluster()->datacenter;
+}
+
+Result<Caller> authorize_write(const State& state, const net::RpcPeer& peer, model::ApplyRequest& message) {
+  model::Command& command = message.command;
+  lower_to_level(state, command);
+  if (command.member_revoke) MESH_TRY_STATUS(resolve_member_name(state, *command.member_revoke));
+  if (!model::is_whole(command)) return error(Code::Invalid, "a command without its body");
+  MESH_TRY(caller, caller_of(state, peer, message.token));
+  MESH_TRY_STATUS(authorize(caller, state, command));
+  return caller;
+}
+
+}  // namespace
+
+void ServiceParts::propose(model::Command command, RaftHost::OnResult on_result) const {
+  command.level = model::level_of(command);  // not as an agent of another release has it
+  command.time = std::chrono::floor<CommandTimeStep>(wall_now());
+  command.random = net::random_bytes(model::kCommandRandomBytes);  // session and query IDs act as secrets
+  host.propose(model::encode_command(command), std::move(on_result));
+}
+
+void WriteService::serve(RpcService& rpc) {
+  rpc.add<model::ApplyRequest>(
+      {model::kApplyPath, {authorize_write, Freshness::Local}, has_request_id, rpc.leader()}, this,
+      &WriteService::apply);
+}
+
+void WriteService::on_changes(const model::ChangeSet& /*changes*/) {
+  kv_limit_.show(parts_.state().kv());
+  retries_.note(parts_.loop.now(), parts_.state().catalog().index());
+}
+
+// Runs after authorization, because validating regular expressions is expensive.
+Status WriteService::prepare(model::ApplyRequest& message) const {
+  const State& state = parts_.state();
+  model::Command& command = message.command;
+  MESH_TRY_STATUS(validate(command));
+  MESH_TRY_STATUS(check_level(state, command));
+  MESH_TRY_STATUS(
+      retries_.check(parts_.loop.now(), message.tried_for, parts_.host.core().last().index.value()));
+  MESH_TRY_STATUS(kv_limit_.check(state.kv(), command));
+  MESH_TRY_STATUS(prepare_rule(state, command));
+  if (auto& put = command.acl_put)
+    put->object.rules = model::rules_of(put->object, datacenter_of(state)).value();
+  return {};
+}
+
+void WriteService::apply(Request<model::ApplyRequest>& request, net::RpcReply reply) {
+  if (const Status ready = prepare(request.message); !ready.ok()) return reply.finish(ready.error());
+  model::Command& command = request.message.command;
+  if (command.kind == model::CommandKind::MemberRevoke)
+    return revoke(std::move(command), request.deadline, std::move(reply));
+  std::optional<PolicyChange> policy;
+  if (!command.kv)
+    policy = take_policy_change(parts_.state(), request.caller, parts_.node_id, wall_now(), command);
+  // An agent waits for the index of its write; one that changed nothing brings no delta.
+  const bool watched = command.kind != model::CommandKind::Kv;
+  parts_.propose(std::move(command),
+                 [this, watched, policy, reply = std::move(reply)](Result<Bytes> result) mutable {
+                   if (policy) log_policy_change(*policy, result);
+                   reply.finish(std::move(result));
+                   if (watched) watches_.announce(parts_.state().catalog().index());
+                 });
+}
+
+// A leader that is to go hands over first: the call is repeated at the next one.
+void WriteService::revoke(model::Command command, MonoTime deadline, net::RpcReply reply) {
+  const State& state = parts_.state();
+  const model::NodeId node = command.member_revoke->node_id;
+  const model::Server* server = state.catalog().server_on(node);
+  if (server == nullptr)
+    return end_membership(std::move(command), nullptr, std::move(reply));  // of an agent, or again
+  if (const Status last = check_not_last_server(state, node); !last.ok()) return reply.finish(last.error());
+  const raft::ServerId id(server->server_id);
+  if (const Status possible = duty_.check_removal(id); !possible.ok()) return reply.finish(possible.error());
+  if (id == parts_.host.core().self()) {
+    return parts_.host.hand_over([reply = std::move(reply)](const Status& status) mutable {
+      reply.finish(error(Code::Unavailable, "this server leads and hands over before it leaves{}{}",
+                         status.ok() ? "" : ": ", status.ok() ? "" : status.error().message));
+    });
+  }
+  duty_.take_out(id, deadline - kAnswerTime,
+                 [this, command = std::move(command),
+                  reply = std::move(reply)](Result<MembershipDuty::Leaving> out) mutable {
+                   if (!out.ok()) return reply.finish(std::move(out).error());
+                   end_membership(std::move(command), std::move(*out), std::move(reply));
+                 });
+}
+
+// `leaving` lives until the row has gone, or it is certain that it has not.
+void WriteService::end_membership(model::Command command, MembershipDuty::Leaving leaving,
+                                  net::RpcReply reply) {
+  parts_.propose(std::move(command), [this, leaving = std::move(leaving),
+                                      reply = std::move(reply)](Result<Bytes> result) mutable {
+    reply.finish(std::move(result));
+    watches_.announce(parts_.state().catalog().index());
+  });
+}
+
+}  // namespace mesh::server

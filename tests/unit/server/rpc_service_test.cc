@@ -1,0 +1,147 @@
+// Dispatch, tested with a service and a destination that are defined outside server/.
+#include "server/rpc_service.h"
+
+#include "model/acl/login.h"
+#include "model/policy/rollout.h"
+#include "model/telemetry/flow.h"
+#include "tests/test.h"
+#include "tests/unit/server/cluster_rig.h"
+#include "tests/unit/server/join_rig.h"
+
+namespace mesh::server::rpc_service_test {
+
+using Query = model::TransferRequest;    // a name and a token
+using Answer = model::TransferResponse;  // a name
+
+template <class... Args>
+constexpr bool kDeclarable = requires(Args... args) {
+  Method<Query>{"", args...};
+};
+static_assert(kDeclarable<Wish, RetrySafety, Destination&>);
+static_assert(!kDeclarable<RetrySafety, Destination&>);
+static_assert(!std::is_default_constructible_v<Permission<Query>>);
+
+// Returns the node ID of the server that runs the method. As a destination, it sends queries for "dc2" to
+// another cluster.
+class Locator final : public Service, private Destination {
+ public:
+  explicit Locator(ServiceParts parts, net::RpcChannel* remote = nullptr)
+      : parts_(std::move(parts)), remote_(remote) {}
+
+  void serve(RpcService& rpc) override {
+    rpc.add<Query>({"/test/Any", Wish::ReadCatalog, retry_safe, rpc.any_server()}, this, &Locator::locate);
+    rpc.add<Query>({"/test/Leader", Wish::LeadCluster, retry_safe, rpc.leader()}, this, &Locator::locate);
+    rpc.add<Query>({"/test/Once", Wish::LeadCluster, retry_unsafe, rpc.leader()}, this, &Locator::locate);
+    rpc.add<Query>({"/test/Datacenter", Wish::ReadCatalog, retry_safe, *this}, this, &Locator::locate);
+  }
+  void on_role() override { leader = parts_.host.is_leader(); }
+  void on_loaded() override { ++loads; }
+  void on_changes(const model::ChangeSet& changes) override { index = changes.index; }
+
+  bool leader = false;
+  bool fail_next = false;
+  int loads = 0;
+  int calls = 0;
+  std::uint64_t index = 0;
+
+ private:
+  Result<Answer> locate(const Request<Query>& /*request*/) {
+    ++calls;
+    if (std::exchange(fail_next, false)) return error(Code::Unavailable, "injected failure");
+    Answer answer;
+    answer.before = parts_.node_id;
+    return answer;
+  }
+
+  Handler route(std::string_view path, Handler local, RetrySafety /*may_repeat*/) override {
+    return [this, path, local](net::RpcRequest request, net::RpcReply reply) {
+      if (remote_ == nullptr || decode<Query>(request.body)->server != "dc2")
+        return local(std::move(request), std::move(reply));
+      auto relay = [reply = std::move(reply)](Result<Bytes> got) mutable { reply.finish(std::move(got)); };
+      forwarded_ = remote_->call({path}, request.body, request.deadline, std::move(relay));
+    };
+  }
+
+  ServiceParts parts_;
+  net::RpcChannel* remote_;
+  std::unique_ptr<net::RpcCall> forwarded_;
+};
+
+template <class T>
+bool failed_with(const Result<T>& result, Code code) {
+  return !result.ok() && result.error().code == code;
+}
+
+TEST_CASE("an added service gets routing, retries and events") {
+  ClusterRig rig;
+  rig.grow();
+  std::map<std::uint64_t, Locator*> services;
+  for (const std::uint64_t id : {1U, 2U, 3U}) services[id] = &rig.server(id).add_service<Locator>();
+  const std::uint64_t leader = rig.leader();
+  const std::uint64_t follower = rig.follower();
+  EXPECT(services[leader]->leader);
+  EXPECT(!services[follower]->leader);
+  EXPECT_EQ(services[follower]->loads, 1);
+
+  EXPECT_EQ(rig.call<Answer>(follower, "/test/Any", {})->before, rig.nodes[follower]);
+  services[leader]->fail_next = true;
+  EXPECT_EQ(rig.call<Answer>(follower, "/test/Leader", {})->before, rig.nodes[leader]);
+  EXPECT_EQ(services[leader]->calls, 2);
+  services[leader]->fail_next = true;
+  EXPECT(failed_with(rig.call<Answer>(follower, "/test/Once", {}), Code::Unavailable));
+  EXPECT_EQ(services[leader]->calls, 3);
+
+  const std::uint64_t written = rig.put(follower, "k", "v")->index;
+  EXPECT(rig.wait([&] { return services[follower]->index >= written; }));
+  rig.stop(leader);
+  EXPECT(services[rig.leader()]->leader);
+}
+
+TEST_CASE("an added service can route a method to another cluster") {
+  ClusterRig rig;
+  rig.nodes[2] = make_cluster(rig.data_dir(2), true, "").node_id;
+  ClusterMember& remote = rig.start(2);
+  remote.server->add_service<Locator>();
+  rig.server(1).add_service<Locator>(remote.channel.get());
+  Query query;
+  EXPECT_EQ(rig.call<Answer>(1, "/test/Datacenter", encode(query))->before, rig.nodes[1]);
+  query.server = "dc2";
+  EXPECT_EQ(rig.call<Answer>(1, "/test/Datacenter", encode(query))->before, rig.nodes[2]);
+  rig.stop(1);  // before the channel that it uses
+}
+
+TEST_CASE("a handler runs only for a valid request with the declared permission") {
+  Fixture f;
+  const Locator& service = f.rig.server->add_service<Locator>();
+  REQUIRE(f.rig.join(f.rig.join_request(f.rig.ticket())).ok());
+  Query query;
+  EXPECT(failed_with(f.rig.call<Answer>("/test/Any", Bytes("\xff")), Code::Invalid));
+  query.token = "unknown";  // takes the place of the local caller's own permissions
+  EXPECT(failed_with(f.rig.call<Answer>("/test/Leader", query), Code::Denied));
+  f.rig.act_as({Kind::Agent, std::string(kNode)});
+  EXPECT(failed_with(f.rig.call<Answer>("/test/Leader", Query()), Code::Denied));
+  EXPECT_EQ(service.calls, 0);
+  EXPECT(f.rig.call<Answer>("/test/Any", Query()).ok());
+  query.token = f.made.management_token;
+  EXPECT(f.rig.call<Answer>("/test/Leader", query).ok());
+}
+
+TEST_CASE("built-in methods deny hosts that are not members") {
+  using namespace model;
+  Fixture f;
+  for (const Kind kind : {Kind::Joining, Kind::Agent, Kind::Server}) {
+    f.rig.act_as({kind, std::string(kOther)});
+    for (const std::string_view path :
+         {kApplyPath,      kBarrierPath,         kKvReadPath,        kHistoryPath,      kSessionRenewPath,
+          kStatusPath,     kLeaderStatusPath,    kTransferPath,      kForwardPath,      kSignPath,
+          kTokenCheckPath, kJoinTokenCreatePath, kJoinTokenListPath, kGossipKeysPath,   kKeyringPath,
+          kCaPath,         kCertificatesPath,    kLoginPath,         kCanaryReportPath, kRateReportPath,
+          kFlowReportPath, kFlowsPath,           kRolloutReportPath, kRolloutPath}) {
+      CAPTURE(std::string(path));
+      const Bytes body = path == kApplyPath ? ClusterRig::put_request("k", "v") : Bytes();
+      EXPECT(failed_with(f.rig.call<Answer>(path, body), Code::Denied));
+    }
+  }
+}
+
+}  // namespace mesh::server::rpc_service_test
