@@ -76,9 +76,4 @@ std::string chain_above(const std::vector<const model::CaRoot*>& roots, const Le
   return roots.size() > 1 && !earlier.empty() ? earlier.front() : std::string();
 }
 
-const model::CaRoot* active_root(const std::vector<const model::CaRoot*>& roots) {
-  const auto found = std::find_if(roots.begin(), roots.end(), [](const model::CaRoot* root) { return root->active; });
-  return found == roots.end() ? nullptr : *found;
-}
-
 }  // namespace mesh::server

@@ -8,10 +8,10 @@
 #include "model/identity/authority.h"
 #include "model/identity/token.h"
 #include "net/tls/certificate.h"
+#include "server/state/members.h"
 
 namespace mesh::server {
 
-inline constexpr Duration kLeafLife = hours(7 * 24);
 inline constexpr Duration kBackdated = minutes(10);  // for clocks that are behind
 inline constexpr std::size_t kSerialBytes = 16;
 
@@ -38,8 +38,5 @@ struct LeafPlan {
 // hosts that have not heard of it. With a server's leaf always, the roots before those, and the root itself: for who knows one of them by
 // its key's hash alone (a join token), or was away when they were replaced. REQUIRES a root that signs.
 [[nodiscard]] std::string chain_above(const std::vector<const model::CaRoot*>& roots, const LeafSubject& subject);
-
-// The root that signs; null: none.
-[[nodiscard]] const model::CaRoot* active_root(const std::vector<const model::CaRoot*>& roots);
 
 }  // namespace mesh::server

@@ -1,6 +1,5 @@
 // Join tokens, members, and the certificates that are signed for them.
 #include "server/fsm/apply.h"
-#include "server/ca/leaf_plan.h"
 #include "server/state/levels.h"
 #include "server/state/members.h"
 

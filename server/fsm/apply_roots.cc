@@ -1,6 +1,6 @@
 // The roots that the mesh trusts: another one signs, one that was replaced goes.
 #include "server/fsm/apply.h"
-#include "server/ca/leaf_plan.h"
+#include "server/state/members.h"
 
 namespace mesh::server {
 

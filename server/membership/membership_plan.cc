@@ -147,4 +147,20 @@ MembershipStep MembershipPlan::next(const MembershipView& view) {
   return removal;
 }
 
+std::optional<model::LevelRaiseCommand> next_level(const MembershipView& view, const State& state, std::uint32_t level_max) {
+  if (state.catalog().cluster() == nullptr) return std::nullopt;
+  std::uint32_t level = std::min(view.command_level, level_max);
+  for (const raft::FollowerView& follower : view.followers) {
+    if (follower.command_level == 0 && MESH_MUTANT(SilentServerKnows)) continue;
+    level = std::min(level, follower.command_level);
+  }
+  const auto is_follower = [&view](raft::ServerId id) {
+    return std::any_of(view.followers.begin(), view.followers.end(), [id](const raft::FollowerView& each) { return each.id == id; });
+  };
+  for (const auto& [id, addressed] : view.servers)
+    if (id != view.self && !is_follower(id)) return std::nullopt;  // it is about to join Raft, or to go
+  if (level <= level_in_force(state)) return std::nullopt;
+  return model::LevelRaiseCommand{level, state.catalog().cluster()->last_server_id};
+}
+
 }  // namespace mesh::server

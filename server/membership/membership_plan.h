@@ -33,6 +33,7 @@
 #include "raft/core.h"
 #include "raft/event.h"
 #include "raft/types.h"
+#include "server/state/levels.h"
 #include "server/state/state.h"
 
 namespace mesh::server {
@@ -112,5 +113,9 @@ class MembershipPlan {
   MembershipOptions options_;
   std::map<raft::ServerId, MonoTime> caught_up_since_;
 };
+
+// The level that all servers of the cluster apply, `level_max` at most, if it is above that in force. Who has not told this leader
+// yet, or is of a release without levels, holds it back. REQUIRES that `view` is of `state`.
+[[nodiscard]] std::optional<model::LevelRaiseCommand> next_level(const MembershipView& view, const State& state, std::uint32_t level_max);
 
 }  // namespace mesh::server

@@ -29,22 +29,6 @@ void lower_to_level(const State& state, model::Command& command) {
   if (command.registration) model::set_owner(*command.registration, model::Owner::Agent);
 }
 
-std::optional<model::LevelRaiseCommand> next_level(const MembershipView& view, const State& state, std::uint32_t level_max) {
-  if (state.catalog().cluster() == nullptr) return std::nullopt;
-  std::uint32_t level = std::min(view.command_level, level_max);
-  for (const raft::FollowerView& follower : view.followers) {
-    if (follower.command_level == 0 && MESH_MUTANT(SilentServerKnows)) continue;
-    level = std::min(level, follower.command_level);
-  }
-  const auto is_follower = [&view](raft::ServerId id) {
-    return std::any_of(view.followers.begin(), view.followers.end(), [id](const raft::FollowerView& each) { return each.id == id; });
-  };
-  for (const auto& [id, addressed] : view.servers)
-    if (id != view.self && !is_follower(id)) return std::nullopt;  // it is about to join Raft, or to go
-  if (level <= level_in_force(state)) return std::nullopt;
-  return model::LevelRaiseCommand{level, state.catalog().cluster()->last_server_id};
-}
-
 Status check_joins_level(const State& state, model::JoinKind kind, std::uint32_t command_level) {
   const std::uint32_t known = std::max(command_level, std::uint32_t{1});
   if (kind != model::JoinKind::Server || known >= level_in_force(state)) return {};

@@ -4,12 +4,10 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
 
 #include "base/result.h"
 #include "model/rpc/command.h"
 #include "model/identity/token.h"
-#include "server/membership/membership_plan.h"
 #include "server/state/state.h"
 
 namespace mesh::server {
@@ -22,10 +20,6 @@ namespace mesh::server {
 
 // Makes of the command one that every server knows: below level 2 a tree is deleted at once, not in steps.
 void lower_to_level(const State& state, model::Command& command);
-
-// The level that all servers of the cluster apply, `level_max` at most, if it is above that in force. Who has not told this leader
-// yet, or is of a release without levels, holds it back. REQUIRES that `view` is of `state`.
-[[nodiscard]] std::optional<model::LevelRaiseCommand> next_level(const MembershipView& view, const State& state, std::uint32_t level_max);
 
 // Unsupported: a future server, of a release that does not know what the cluster uses. command_level: what it applies; 0: 1.
 [[nodiscard]] Status check_joins_level(const State& state, model::JoinKind kind, std::uint32_t command_level);

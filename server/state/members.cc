@@ -169,4 +169,9 @@ Status check_leaf(const State& state, const model::LeafIssuedCommand& body) {
   return check_agent_level(state, member.name, agent_level(state, member), state.time());
 }
 
+const model::CaRoot* active_root(const std::vector<const model::CaRoot*>& roots) {
+  const auto found = std::find_if(roots.begin(), roots.end(), [](const model::CaRoot* root) { return root->active; });
+  return found == roots.end() ? nullptr : *found;
+}
+
 }  // namespace mesh::server

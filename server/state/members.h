@@ -16,6 +16,8 @@ namespace mesh::server {
 inline constexpr std::size_t kServersMax = 16;
 static_assert(kServersMax < raft::kServersMax);
 
+inline constexpr Duration kLeafLife = hours(7 * 24);
+
 // What a wrong token is answered with, whichever part was wrong.
 [[nodiscard]] Error bad_join_token();
 
@@ -58,5 +60,8 @@ static_assert(kServersMax < raft::kServersMax);
 
 // The part of check_leaf that needs no key: whether the node may have such a certificate at all.
 [[nodiscard]] Status check_may_have_leaf(const State& state, const model::NodeId& node_id, std::string_view service);
+
+// The root that signs; null: none.
+[[nodiscard]] const model::CaRoot* active_root(const std::vector<const model::CaRoot*>& roots);
 
 }  // namespace mesh::server

@@ -23,6 +23,11 @@ MAY_INCLUDE = {
 }
 # Files that may include more than their folder.
 EXTRA = [("gossip/driver*", ["net"])]
+# Folders that may include only the listed folders of their own layer.
+WITHIN_LAYER = {
+    "server/state/": ("server/state/",),
+    "server/fsm/": ("server/fsm/", "server/state/"),
+}
 EVERYTHING = {"tests", "bench"}  # include anything of ours and of others; nobody includes them
 
 # Header pattern -> where it may be included. CLI11 is for one file only.
@@ -71,6 +76,9 @@ def _check_ours(tree, path, line, name):
     target = layer_of(name)
     if target in EVERYTHING and layer_of(path) not in EVERYTHING:
         return Finding(path, line, "layers", f"{target}/ is included by nobody outside tests")
+    for folder, allowed in WITHIN_LAYER.items():
+        if path.startswith(folder) and target == layer_of(path) and not name.startswith(allowed):
+            return Finding(path, line, "layers", f"within {target}/, {folder} may include only {' '.join(allowed)}")
     if layer_of(path) in EVERYTHING or target in allowed_layers(path):
         return None
     return Finding(path, line, "layers", f"{layer_of(path)} may not include {target} (the layers: docs/internals/architecture.md)")

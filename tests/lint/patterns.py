@@ -10,7 +10,7 @@ def check(tree):
     patterns = {
         "tests/lint/calls.py": calls.CORES + calls.EXCEPT + calls.CLOCKLESS,
         "tests/lint/layers.py": [place for _, places in layers.WALLS for place in places]
-        + [pattern for pattern, _ in layers.EXTRA],
+        + [pattern for pattern, _ in layers.EXTRA] + [folder + "*" for folder in layers.WITHIN_LAYER],
     }
     return [Finding(path, 0, "patterns", f"{pattern} matches no file")
             for path, listed in patterns.items() for pattern in listed if not fnmatch.filter(tree, pattern)]

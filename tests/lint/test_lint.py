@@ -54,6 +54,15 @@ class Layers(unittest.TestCase):
             with self.subTest(path=path, header=header):
                 self.assertEqual(self.found(path, f"<{header}>"), [])
 
+    def test_state_and_fsm_include_no_other_server_folder(self):
+        cases = [("state", "server/membership/b", [2]), ("state", "server/fsm/b", [2]), ("fsm", "server/ca/b", [2]),
+                 ("fsm", "server/b", [2]), ("fsm", "server/state/b", []), ("fsm", "server/fsm/b", []),
+                 ("state", "model/b", []), ("ca", "server/fsm/b", [])]
+        for folder, target, lines in cases:
+            with self.subTest(folder=folder, target=target):
+                header = {target.replace("/", "__"): ""}
+                self.assertEqual(self.found(f"server/{folder}/a.cc", f'"{target}.h"', **header), lines)
+
     def test_only_one_file_sees_the_command_line_parser(self):
         tree = Tree({"cli/a.cc": "#include <CLI/CLI.hpp>\n", "cli/b.cc": "#include <CLI/CLI.hpp>\n"})
         self.assertEqual([f.path for f in layers.check(tree)], ["cli/b.cc"])

@@ -1,5 +1,6 @@
 #include "server/state/levels.h"
 
+#include "server/membership/membership_plan.h"
 #include "tests/test.h"
 #include "tests/unit/server/command_maker.h"
 
