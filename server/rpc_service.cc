@@ -59,7 +59,7 @@ void RpcService::admit(Freshness freshness, MonoTime deadline,
   if (freshness == Freshness::Recheck) {
     const Status allowed =
         host_.core().state_lost()
-            ? error(Code::Unavailable, "this server's state is damaged and is being replaced")
+            ? error(Code::Unavailable, "this server's state is corrupt and is being replaced")
             : check(machine_.state());
     if (host_.serves() || (allowed.ok() && !host_.far_behind())) return then(allowed);
     if (!host_.far_behind()) denial = allowed.error();
@@ -73,7 +73,7 @@ void RpcService::admit(Freshness freshness, MonoTime deadline,
 void RpcService::forward(Request<model::ForwardRequest>& request, net::RpcReply reply) {
   model::ForwardRequest& inner = request.message;
   if (inner.path == model::kForwardPath)
-    return reply.finish(error(Code::Invalid, "a call is forwarded once"));
+    return reply.finish(error(Code::Invalid, "a request cannot be forwarded twice"));
   calls_.answer_forwarded(inner.path,
                           {caller_in(inner, request.peer.id), std::move(inner.body), request.deadline},
                           std::move(reply));

@@ -32,8 +32,8 @@ namespace mesh::server {
 namespace {
 
 void tell_of_log(const storage::LogOpenReport& report) {
-  if (report.torn) LOG_WARN("a torn write was cut off the end of the Raft log", {"segment", report.torn->segment}, {"offset", report.torn->offset}, {"bytes", report.torn->bytes});
-  if (report.damage) LOG_ERROR("the Raft log is damaged", {"segment", report.damage->segment}, {"offset", report.damage->offset}, {"from_entry", report.damage->from});
+  if (report.torn) LOG_WARN("truncated a torn write at the end of the Raft log", {"segment", report.torn->segment}, {"offset", report.torn->offset}, {"bytes", report.torn->bytes});
+  if (report.damage) LOG_ERROR("the Raft log is corrupt", {"segment", report.damage->segment}, {"offset", report.damage->offset}, {"from_entry", report.damage->from});
 }
 
 }  // namespace
@@ -45,7 +45,7 @@ Result<std::unique_ptr<Server>> Server::open(net::Loop& loop, const ServerOption
   MESH_TRY(cluster_id, Uuid::parse(identity.cluster_id));
   MESH_TRY(has_log, holds_log(options.data_dir));
   if (!has_log)
-    return error(Code::Corrupt, "{} is gone, and with it what this server has promised the others; {}", log_folder(options.data_dir),
+    return error(Code::Corrupt, "{} is missing, so this server has lost its Raft votes and log entries; {}", log_folder(options.data_dir),
                  damaged_server_remedy(options.data_dir));
   MESH_TRY(init, read_init_command(options.data_dir));
   MESH_TRY(ca_key, read_ca_key(options.data_dir));
@@ -92,13 +92,13 @@ Status Server::check_damage() const {
   const auto& voters = core.configuration().voters;
   const bool alone = (voters.empty() || voters == std::vector{core.self()}) && machine_.state().servers().size() <= 1;
   if (core.state_lost() && alone)
-    return error(Code::Corrupt, "{} lacks what {} builds upon, and no other server has it; {}", tables_folder(data_dir_), log_folder(data_dir_),
+    return error(Code::Corrupt, "{} lacks the state that {} depends on, and no other server has a copy; {}", tables_folder(data_dir_), log_folder(data_dir_),
                  damaged_server_remedy(data_dir_));
   if (!core.damaged()) return {};
   if (alone)
-    return error(Code::Corrupt, "{} is damaged, and no other server has its entries; {}", log_folder(data_dir_),
+    return error(Code::Corrupt, "{} is corrupt, and no other server has its entries; {}", log_folder(data_dir_),
                  damaged_server_remedy(data_dir_));
-  LOG_ERROR("the Raft log is damaged: this server does not vote and takes its entries from the leader", {"folder", log_folder(data_dir_)});
+  LOG_ERROR("the Raft log is corrupt; this server will not vote until the leader has repaired it", {"folder", log_folder(data_dir_)});
   return {};
 }
 
@@ -183,9 +183,9 @@ RpcTransport::Parts Server::transport_parts(const ServerOptions& options) {
       const model::Member* member = machine_.state().member(node_id);
       tls.verify = [cluster, node_id, key = member == nullptr ? Bytes() : member->key_hash](const net::CertificateInfo& certificate) -> Status {
         MESH_TRY(peer, peer_of(cluster, &certificate));
-        if (peer.kind != net::RpcPeer::Kind::Server || peer.id != node_id) return error(Code::Denied, "this is node {}, not server {}", peer.id, node_id);
+        if (peer.kind != net::RpcPeer::Kind::Server || peer.id != node_id) return error(Code::Denied, "the peer is node {}, not server {}", peer.id, node_id);
         if (key.empty() || certificate.key_hash == key) return {};
-        return error(Code::Denied, "this is not the key of server {}", node_id);
+        return error(Code::Denied, "the peer's key does not match that of server {}", node_id);
       };
       return tls;
     });
@@ -206,7 +206,7 @@ void Server::stop(UniqueFunction<void()> on_stopped) {
   on_stopped_ = std::move(on_stopped);
   drain_until_ = loop_.now() + kHandOverMax;
   host_->hand_over([this](const Status& status) {
-    if (!status.ok()) LOG_WARN("leadership was not handed over", {"why", status.error()});
+    if (!status.ok()) LOG_WARN("leadership transfer failed", {"why", status.error()});
     drain_timer_.start_after(Duration::zero());
   });
 }
@@ -236,7 +236,7 @@ void Server::init_cluster() {
 
 void Server::on_init(const Status& status) {
   if (!status.ok() && status.error().code != Code::Conflict) {
-    LOG_WARN("the cluster's first rows were not written", {"error", status.error()});
+    LOG_WARN("failed to write the cluster's initial state", {"error", status.error()});
     return;  // at the next leadership
   }
   init_.reset();

@@ -24,7 +24,7 @@ constexpr DecodeLimits kJoinMax{.size_max = IdentityService::kJoinRequestBytesMa
 
 Status check_csr(ByteView csr) {
   if (!csr.empty() && csr.size() <= IdentityService::kCsrBytesMax) return {};
-  return error(Code::Invalid, "a certificate request has 1 to {} bytes", IdentityService::kCsrBytesMax);
+  return error(Code::Invalid, "the certificate signing request must be 1 to {} bytes long", IdentityService::kCsrBytesMax);
 }
 
 }  // namespace
@@ -32,9 +32,9 @@ Status check_csr(ByteView csr) {
 IdentityService::IdentityService(ServiceParts parts, Duration refusal_delay) : parts_(std::move(parts)), refusals_(parts_.loop, refusal_delay) {
   if (parts_.metrics == nullptr) return;
   requests_ = parts_.metrics->counters({.name = "meshd_identity_requests_total",
-                                        .help = "Requests to join or for certificates: signed, wrong_secret, or the code of the error.",
+                                        .help = "Join and certificate requests, by result: signed, wrong_secret or an error code.",
                                         .labels = {"call", "result"}});
-  under_way_ = parts_.metrics->gauge({"meshd_identity_requests_under_way", "Certificates that are being made"});
+  under_way_ = parts_.metrics->gauge({"meshd_identity_requests_under_way", "Certificate requests in flight"});
 }
 
 IdentityService::~IdentityService() = default;
@@ -88,7 +88,7 @@ void IdentityService::join(const Request<model::JoinRequest>& request, net::RpcR
   const Status valid = check_join(message);
   if (!valid.ok()) return answer(std::move(reply), true, valid.error());
   if (!may_know(message)) {
-    LOG_WARN("a host was refused: wrong join token", {"node", message.node_name}, {"id", message.node_id.text()});
+    LOG_WARN("join denied: invalid join token", {"node", message.node_name}, {"id", message.node_id.text()});
     return refuse_late(std::move(reply), "join", bad_join_token());
   }
   if (const Status known = check_joins_level(state(), message.kind, message.command_level); !known.ok()) return answer(std::move(reply), true, known.error());
@@ -107,18 +107,18 @@ void IdentityService::join(const Request<model::JoinRequest>& request, net::RpcR
 
 Status IdentityService::check_join(const model::JoinRequest& request) const {
   if (request.version != model::kJoinVersion) {
-    return error(Code::Unsupported, "join version {}; this server speaks {}", request.version, model::kJoinVersion);
+    return error(Code::Unsupported, "unsupported join protocol version {}; this server supports version {}", request.version, model::kJoinVersion);
   }
   MESH_TRY_STATUS(check_serving());
   MESH_TRY_STATUS(check_can_sign());
   const model::Cluster& cluster = *state().catalog().cluster();
   if (request.cluster_id != cluster.id) {
-    return error(Code::Precondition, "this is another cluster than the one of the join token");
+    return error(Code::Precondition, "the join token was issued for another cluster");
   }
   if (!model::same_name(request.datacenter, cluster.datacenter)) {
-    return error(Code::Precondition, "this is another datacenter than the one of the join token");
+    return error(Code::Precondition, "the join token was issued for another datacenter");
   }
-  if (!Uuid::parse(request.node_id).ok()) return error(Code::Invalid, "the node id is no UUID");
+  if (!Uuid::parse(request.node_id).ok()) return error(Code::Invalid, "the node ID is not a valid UUID");
   const std::string_view fault = model::name_fault(request.node_name);
   if (!fault.empty()) return error(Code::Invalid, "the node name \"{}\" {}", request.node_name, fault);
   return check_csr(request.csr);
@@ -141,7 +141,7 @@ void IdentityService::sign(const Request<model::SignRequest>& request, net::RpcR
     MESH_TRY_STATUS(check_serving());
     const bool local = request.peer.kind == net::RpcPeer::Kind::Local;
     if (!local && !message.node_id.empty() && message.node_id.text() != request.peer.id) {
-      return error(Code::Denied, "a node asks for its own certificates only");
+      return error(Code::Denied, "a node may request only its own certificates");
     }
     Wanted out;
     out.subject.node_id = local ? message.node_id : model::NodeId(request.peer.id);
@@ -161,7 +161,7 @@ void IdentityService::sign(const Request<model::SignRequest>& request, net::RpcR
 void IdentityService::issue(Wanted wanted, Bytes csr, net::RpcReply reply) {
   if (issuing_.size() >= kIssuingMax) {
     return answer(std::move(reply), wanted.join,
-                  error(Code::Overloaded, "more than {} certificates are being made: try again later", kIssuingMax));
+                  error(Code::Overloaded, "too many certificate requests in flight (limit {}); retry later", kIssuingMax));
   }
   issuing_.push_back(std::make_unique<Issue>(*this, std::move(wanted), std::move(reply)));
   under_way_.set(static_cast<double>(issuing_.size()));
@@ -222,7 +222,7 @@ void IdentityService::join_token_create(const Request<model::JoinTokenCreateRequ
     const model::JoinTokenCreateRequest& message = request.message;
     MESH_TRY_STATUS(check_serving());
     if (message.life < Duration::zero() || message.life > model::kJoinTokenLifeMax) {
-      return error(Code::Invalid, "a join token lives at most {} days", model::kJoinTokenLifeMax / hours(24));
+      return error(Code::Invalid, "a join token's lifetime must be at most {} days", model::kJoinTokenLifeMax / hours(24));
     }
     MESH_TRY(ticket, new_ticket(message.kind));
     model::JoinTokenPutCommand put;
@@ -248,7 +248,7 @@ void IdentityService::join_token_create(const Request<model::JoinTokenCreateRequ
                    const Status recorded = status_of(result);
                    if (!recorded.ok()) return reply.finish(recorded.error());
                    if (active_root(state().catalog().roots())->key_id != root)
-                     return reply.finish(error(Code::Conflict, "the certificate authority was replaced meanwhile: make the token again"));
+                     return reply.finish(error(Code::Conflict, "the CA was rotated during the request; create the token again"));
                    if (const model::JoinToken* token = state().join_token(response.token.id)) response.token = *token;
                    response.token.secret_hash.clear();
                    reply.finish(encode(response));

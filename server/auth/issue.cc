@@ -65,7 +65,7 @@ Result<model::Command> IdentityService::Issue::make_command(const net::CsrInfo& 
   // Intentions name nodes: one that could rename itself would choose its rights.
   const model::Member* member = state.member(wanted_.subject.node_id);
   if (member != nullptr && !wanted_.node_name.empty() && !model::same_name(member->name, wanted_.node_name))
-    return error(Code::Conflict, "this node has joined as {}: to rename it, 'meshctl leave' and join again", member->name);
+    return error(Code::Conflict, "this node has joined as {}; to rename it, run 'meshctl leave' and join again", member->name);
   MESH_TRY_STATUS(validate(command));
   return command;
 }
@@ -92,7 +92,7 @@ bool IdentityService::Issue::is_what_it_says() const {
 
 void IdentityService::Issue::on_signed(Result<std::string> chain) {
   if (!chain.ok()) {
-    LOG_ERROR("a certificate was not signed", {"node", wanted_.subject.node_id.text()}, {"why", chain.error()});
+    LOG_ERROR("failed to sign a certificate", {"node", wanted_.subject.node_id.text()}, {"why", chain.error()});
     return finish(std::move(chain).error());
   }
   const std::string who = wanted_.subject.service.empty() ? "the node" : wanted_.subject.service;
@@ -129,7 +129,7 @@ Status IdentityService::Issue::add_secrets(model::JoinResponse& response) const 
   if (wanted_.subject.kind == model::JoinKind::Server) response.ca_key = ca.key_text();
   const model::SealedKey* sealed = service_.state().sealed_key(model::kGossipKeyId);
   if (sealed == nullptr) return error(Code::Precondition, "this cluster has no gossip keys");
-  MESH_TRY(keys, ca.open(*sealed).context("while opening the gossip keys"));
+  MESH_TRY(keys, ca.open(*sealed).context("while decrypting the gossip keys"));
   response.gossip_keys = std::move(keys);
   return {};
 }
@@ -137,7 +137,7 @@ Status IdentityService::Issue::add_secrets(model::JoinResponse& response) const 
 // What a stranger may have guessed at comes late.
 void IdentityService::Issue::refuse(Error why) {
   if (!wanted_.join || why.code != Code::Denied) return finish(std::move(why));
-  LOG_WARN("a host was refused", {"node", wanted_.node_name}, {"id", wanted_.subject.node_id.text()}, {"why", why});
+  LOG_WARN("join denied", {"node", wanted_.node_name}, {"id", wanted_.subject.node_id.text()}, {"why", why});
   service_.refuse_late(std::move(reply_), "join", std::move(why));
   service_.remove(*this);
 }

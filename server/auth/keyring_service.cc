@@ -36,7 +36,7 @@ Result<Bytes> key_named(const std::string& text, const Bytes& keys) {
   }
   const Result<Bytes> key = base64_decode(text);
   if (key.ok() && key->size() == model::kGossipKeyBytes) return *key;
-  return error(Code::Invalid, "Key: neither {} bytes in base64 ('meshctl keyring install' makes such a key) nor the id of a key that is installed",
+  return error(Code::Invalid, "Key: must be {} bytes in base64 or the ID of an installed key; 'meshctl keyring install' generates a key",
                model::kGossipKeyBytes);
 }
 
@@ -69,9 +69,9 @@ void KeyringService::serve(RpcService& rpc) {
 Result<Bytes> KeyringService::keys() const {
   if (!parts_.host.serves()) return error(Code::Unavailable, "this server is not the leader");
   const model::SealedKey* sealed = parts_.state().sealed_key(model::kGossipKeyId);
-  if (sealed == nullptr) return error(Code::Precondition, "this mesh does not gossip: it has no keys for that");
-  if (!parts_.ca.has_key()) return error(Code::Precondition, "this server has no ca.key in its data directory, which opens the gossip keys");
-  return parts_.ca.open(*sealed).context("while opening the gossip keys");
+  if (sealed == nullptr) return error(Code::Precondition, "this cluster has no gossip keys");
+  if (!parts_.ca.has_key()) return error(Code::Precondition, "cannot decrypt the gossip keys: this server has no ca.key in its data directory");
+  return parts_.ca.open(*sealed).context("while decrypting the gossip keys");
 }
 
 // --- hosts
@@ -95,9 +95,9 @@ bool KeyringService::lives(const model::NodeId& node_id) const {
 
 std::string KeyringService::fault_of(const model::Member& member, const KeyIds& wanted) const {
   const auto told = told_.find(member.node_id.text());
-  const std::string_view away = lives(member.node_id) ? "" : "does not answer: it takes the keys over when it is back";
+  const std::string_view away = lives(member.node_id) ? "" : "is unreachable; it will fetch the keys when it reconnects";
   if (!away.empty()) return std::string(away);
-  if (told == told_.end() || told->second.empty()) return "has not told its keys yet";
+  if (told == told_.end() || told->second.empty()) return "has not reported its keys yet";
   const KeyIds& held = told->second;
   for (const std::uint32_t id : wanted) {
     if (!has(held, id)) return "lacks key " + id_text(id);
@@ -140,7 +140,7 @@ void KeyringService::keyring(Request<model::KeyringRequest>& request, net::RpcRe
   if (all.ok() && !lists) all = changed(request.message, *all);  // what is impossible is told at once
   if (!all.ok()) return reply.finish(all.error());
   if (waiting_.size() >= kWorkMax)
-    return reply.finish(error(Code::Overloaded, "{} operations on the gossip keys are under way", kWorkMax));
+    return reply.finish(error(Code::Overloaded, "too many keyring operations in flight (limit {}); retry later", kWorkMax));
   Work work{std::move(request.message), std::move(reply)};
   if (work.asked.op == model::KeyringOp::Install) return change(std::move(work));
   settle(std::move(work), lists ? &KeyringService::answer : &KeyringService::change);
@@ -184,7 +184,7 @@ void KeyringService::change(Work work) {
     std::vector<std::string> late = behind();
     if (work.asked.op != model::KeyringOp::Install && !work.asked.force && !late.empty()) {
       late.resize(std::min(late.size(), kHostsListedMax));
-      return error(Code::Precondition, "this would cut hosts off that live: {}; wait, see 'meshctl keyring list', or use --force: they come back when they reach a server",
+      return error(Code::Precondition, "this would disconnect live hosts: {}; wait and check 'meshctl keyring list', or use --force (the hosts recover when they reach a server)",
                    fmt::join(late, ", "));
     }
     command.made_from = parts_.state().sealed_key(model::kGossipKeyId)->modify_index;

@@ -33,14 +33,14 @@ void LoginKeys::check_signature(const JsonWebToken& token, Done done) {
   const Status known = check_now(token);
   const bool due = !tried_at_ || loop_.now() >= *tried_at_ + (known.ok() ? kLoginKeysKept : kLoginFetchPause);
   if (!config().public_keys.empty() || !due) return done(known);
-  if (waiting_.size() >= kLoginsWaitingMax) return done(error(Code::Overloaded, "{} logins wait for the keys of {} already", waiting_.size(), method_->name));
+  if (waiting_.size() >= kLoginsWaitingMax) return done(error(Code::Overloaded, "too many logins ({}) are waiting for the keys of auth method {}; retry later", waiting_.size(), method_->name));
   waiting_.emplace_back(&token, std::move(done));
   if (waiting_.size() == 1) find_roots();
 }
 
 Status LoginKeys::check_now(const JsonWebToken& token) const {
   if (keys_.ok()) return keys_->check_signature(token);
-  return error(Code::Precondition, "the keys of {} cannot be had: {}", method_->name, keys_.error().message);
+  return error(Code::Precondition, "cannot fetch the keys of auth method {}: {}", method_->name, keys_.error().message);
 }
 
 // Off the loop: a host's list takes long to read.
@@ -82,7 +82,7 @@ void LoginKeys::on_key_set(const std::string& text) {
 
 void LoginKeys::finish(Result<net::KeySet> keys) {
   tried_at_ = loop_.now();
-  if (!keys.ok()) LOG_WARN("the keys of an auth method cannot be had", {"method", method_->name}, {"why", keys.error()});
+  if (!keys.ok()) LOG_WARN("cannot fetch the keys of an auth method", {"method", method_->name}, {"why", keys.error()});
   if (keys.ok() || !keys_.ok() || keys_->size() == 0) keys_ = std::move(keys);
   for (auto& [token, done] : std::exchange(waiting_, {})) done(check_now(*token));
 }

@@ -20,9 +20,9 @@ namespace {
 constexpr DecodeLimits kLoginMax{.size_max = 2 * kJwtBytesMax};
 
 Error login_failure(std::string_view method, std::string_view node, const Error& why) {
-  LOG_INFO("login refused", {"method", method}, {"node", node}, {"why", why});
+  LOG_INFO("login denied", {"method", method}, {"node", node}, {"why", why});
   const bool of_token = why.code == Code::Unauthenticated || why.code == Code::Denied || why.code == Code::Invalid;
-  return of_token ? error(Code::Denied, "Permission denied: no login with this token: {}", why.message) : why;
+  return of_token ? error(Code::Denied, "Permission denied: login failed: {}", why.message) : why;
 }
 
 }  // namespace
@@ -54,7 +54,7 @@ Status LoginService::read(Login& login) {
 
 Status LoginService::count() {
   if (parts_.loop.now() >= counted_since_ + seconds(1)) counted_since_ = parts_.loop.now(), counted_ = 0;
-  return ++counted_ <= kLoginsPerSecond ? Status() : error(Code::Overloaded, "over {} logins in this second: try again", kLoginsPerSecond);
+  return ++counted_ <= kLoginsPerSecond ? Status() : error(Code::Overloaded, "login rate limit exceeded ({} per second); retry later", kLoginsPerSecond);
 }
 
 // Those of methods that have changed go.
@@ -67,7 +67,7 @@ LoginKeys& LoginService::keys_of(const model::AclObjectPtr& method) {
 
 Result<model::Command> LoginService::command_of(const Login& login) const {
   const model::Catalog& catalog = parts_.state().catalog();
-  if (catalog.acl_object(model::AclKind::AuthMethod, login.method->id) != login.method) return error(Code::Unavailable, "the auth method has changed meanwhile");
+  if (catalog.acl_object(model::AclKind::AuthMethod, login.method->id) != login.method) return error(Code::Unavailable, "the auth method changed during the login; retry");
   MESH_TRY(token, model::bound_token(catalog, *login.method, login.token.claims));
   token.secret_hash = login.asked.secret_hash;
   token.description = "token created via login";

@@ -39,7 +39,7 @@ class SaveStreams::Save final : public net::RpcServerStreamObserver {
     return stream_->send(net::share(std::move(piece)));
   }
   void give_up() {
-    end(error(Code::Timeout, "the saved state was not taken: its client has read nothing for {}", format_duration(owner_.stalled_max_)));
+    end(error(Code::Timeout, "snapshot aborted: the client has read nothing for {}", format_duration(owner_.stalled_max_)));
     over();
   }
   void over() {
@@ -60,8 +60,8 @@ SaveStreams::~SaveStreams() {
 }
 
 void SaveStreams::begin(const State& state, const model::SaveOpening& opening, std::unique_ptr<net::RpcServerStream> stream) {
-  if (state.catalog().cluster() == nullptr) return stream->end(error(Code::Precondition, "there is no cluster yet, and nothing to save"));
-  if (saves_.size() >= kSavesMax) return stream->end(error(Code::Overloaded, "{} saves are under way at this server", kSavesMax));
+  if (state.catalog().cluster() == nullptr) return stream->end(error(Code::Precondition, "cannot save a snapshot: the cluster is not initialized yet"));
+  if (saves_.size() >= kSavesMax) return stream->end(error(Code::Overloaded, "too many snapshots in progress on this server (limit {}); retry later", kSavesMax));
   saves_.push_back(std::make_unique<Save>(*this, state, std::move(stream)));
   saves_.back()->start(opening);
 }

@@ -12,9 +12,9 @@ SnapshotDuty::SnapshotDuty(Parts parts, Options options)
     : parts_(std::move(parts)), options_(std::move(options)), timer_(parts_.loop, [this] { begin(); }) {
   if (options_.interval <= Duration::zero()) return;
   if (parts_.metrics != nullptr) {
-    last_success_ = parts_.metrics->gauge({"meshd_snapshot_last_success_seconds", "When this server last kept a saved state, since 1970; 0: not since its start"});
-    bytes_ = parts_.metrics->gauge({"meshd_snapshot_bytes", "Size of the saved state that this server kept last"});
-    failures_ = parts_.metrics->counter({"meshd_snapshot_failures_total", "Saved states that this server could not keep"});
+    last_success_ = parts_.metrics->gauge({"meshd_snapshot_last_success_seconds", "Unix time of this server's last automatic snapshot; 0 if there has been none since startup"});
+    bytes_ = parts_.metrics->gauge({"meshd_snapshot_bytes", "Size of this server's last automatic snapshot"});
+    failures_ = parts_.metrics->counter({"meshd_snapshot_failures_total", "Automatic snapshots that failed on this server"});
   }
   worker_ = std::make_unique<net::BlockingWorker>(parts_.loop.ref(), "snapshots");
   timer_.start_after(std::min(options_.first, options_.interval));
@@ -24,7 +24,7 @@ void SnapshotDuty::begin() {
   parts_.host.read(model::ReadMode::Default, [this, alive = std::weak_ptr(alive_)](const Result<raft::Index>& index) {
     if (alive.expired()) return;
     if (!index.ok()) return on_written(index.error());
-    if (parts_.machine.state().catalog().cluster() == nullptr) return on_written(error(Code::Precondition, "there is no cluster yet"));
+    if (parts_.machine.state().catalog().cluster() == nullptr) return on_written(error(Code::Precondition, "the cluster is not initialized yet"));
     write();
   });
 }
@@ -38,12 +38,12 @@ void SnapshotDuty::write() {
 void SnapshotDuty::on_written(const Result<KeptState>& kept) {
   if (!kept.ok()) {
     failures_.add();
-    LOG_WARN("no saved state was kept; it is tried again", {"folder", options_.folder.path}, {"why", kept.error()});
+    LOG_WARN("automatic snapshot failed and will be retried", {"folder", options_.folder.path}, {"why", kept.error()});
     return timer_.start_after(std::min(kRetry, options_.interval));
   }
   last_success_.set(static_cast<double>(duration_cast<seconds>(wall_now().time_since_epoch()).count()));
   bytes_.set(static_cast<double>(kept->bytes));
-  LOG_INFO("the state was saved", {"file", kept->path}, {"bytes", kept->bytes});
+  LOG_INFO("snapshot saved", {"file", kept->path}, {"bytes", kept->bytes});
   timer_.start_after(options_.interval);
 }
 

@@ -32,7 +32,7 @@ Status check_room(const SnapshotFolder& folder) {
   if (statvfs(folder.path.c_str(), &disk) != 0) return io_error(folder.path, errno);
   const std::uint64_t free = std::uint64_t{disk.f_bavail} * disk.f_frsize;
   if (free > folder.bytes_free_min) return {};
-  return error(Code::Unavailable, "{} has {} MiB free, and {} MiB are left to others: make room, or set snapshots.dir to another disk",
+  return error(Code::Unavailable, "{} has {} MiB free, and {} MiB must stay free; free up space or set snapshots.dir to another disk",
                folder.path, free >> 20, folder.bytes_free_min >> 20);
 }
 

@@ -101,11 +101,11 @@ Result<CreatedCluster> create_cluster(const NewCluster& cluster) {
   MESH_TRY(made, names_of(cluster));
   MESH_TRY(lock, begin_server(cluster.data_dir));
   const CaKey ca_key = CaKey::make();
-  MESH_TRY(init, make_init(cluster, made, ca_key).context("while making the cluster's keys"));
+  MESH_TRY(init, make_init(cluster, made, ca_key).context("while generating the cluster's keys"));
   MESH_TRY_STATUS(write_ca_key(cluster.data_dir, ca_key));
   MESH_TRY_STATUS(write_file_atomic(init_file(cluster.data_dir), model::encode_command(model::make_command(std::move(init)))));
   if (cluster.save) MESH_TRY_STATUS(cluster.save(made));
-  MESH_TRY_STATUS(write_server(cluster, made).context("while making a cluster"));
+  MESH_TRY_STATUS(write_server(cluster, made).context("while creating the cluster"));
   return made;
 }
 
@@ -115,12 +115,12 @@ Result<std::optional<model::Command>> read_init_command(const std::string& data_
   if (!content.ok()) return content.error();
   MESH_TRY(command, model::decode_command(*content).context("while reading {}", init_file(data_dir)));
   if (command.kind == model::CommandKind::Init) return std::optional(std::move(command));
-  return error(Code::Corrupt, "{} holds no command that makes a cluster", init_file(data_dir));
+  return error(Code::Corrupt, "{} does not contain a cluster initialization command", init_file(data_dir));
 }
 
 void forget_init_command(const std::string& data_dir) {
   const Status removed = remove_tree(init_file(data_dir));
-  if (!removed.ok()) LOG_WARN("a file was not removed", {"why", removed.error()});
+  if (!removed.ok()) LOG_WARN("failed to remove a file", {"why", removed.error()});
 }
 
 }  // namespace mesh::server

@@ -22,9 +22,10 @@ std::string tables_folder(const std::string& data_dir) { return data_dir + "/tab
 std::string snapshot_folder(const std::string& data_dir) { return data_dir + "/snapshots"; }
 
 std::string damaged_server_remedy(const std::string& data_dir) {
-  return fmt::format("as long as other servers of the cluster run, their state is whole: take this one out there ('meshctl cluster remove NAME'), "
-                     "only then remove {} and join it again with a token of 'meshctl token join --server'. If this is the only server, keep "
-                     "the folder elsewhere and restore from a backup ('meshctl backup restore')", data_dir);
+  return fmt::format("if other servers are running, their state is intact. First run 'meshctl cluster remove"
+                     " NAME' on one of them, then delete {} and rejoin with a token from 'meshctl token join"
+                     " --server'. If this is the only server, move the directory aside and restore from a "
+                     "backup ('meshctl backup restore')", data_dir);
 }
 
 namespace {
@@ -33,9 +34,9 @@ Result<ServerIdentity> parse_identity(ByteView text, const std::string& path) {
   MESH_TRY(json, parse_json(text).context("while reading {}", path));
   MESH_TRY(identity, from_json<ServerIdentity>(json).context("while reading {}", path));
   if (identity.version != kIdentityVersion)
-    return error(Code::Unsupported, "{} has layout {}; this release knows {}", path, identity.version, kIdentityVersion);
+    return error(Code::Unsupported, "{} has format version {}; this release supports version {}", path, identity.version, kIdentityVersion);
   if (!Uuid::parse(identity.cluster_id).ok() || !Uuid::parse(identity.node_id).ok() || identity.server_id == 0)
-    return error(Code::Corrupt, "{} names no cluster, node and server", path);
+    return error(Code::Corrupt, "{} is missing the cluster, node or server ID", path);
   return identity;
 }
 
@@ -45,12 +46,12 @@ Result<ServerIdentity> read_identity(const std::string& data_dir) {
   auto text = read_file(identity_file(data_dir), kIdentityBytesMax);
   if (!text.ok() && text.error().code == Code::NotFound) {
     return error(Code::Precondition,
-                 "{} is no server's data directory: make a cluster with 'meshctl cluster init', or join one with a token of 'meshctl token join --server'", data_dir);
+                 "{} is not a server's data directory: create a cluster with 'meshctl cluster init', or join one with a token from 'meshctl token join --server'", data_dir);
   }
   auto identity = text.ok() ? parse_identity(*text, identity_file(data_dir)) : Result<ServerIdentity>(std::move(text).error());
   if (!identity.ok() && identity.error().code != Code::Io && identity.error().code != Code::Unsupported)
     return error(identity.error().code == Code::Precondition ? Code::Precondition : Code::Corrupt,
-                 "{}; restore it from a backup of this host, or, {}", identity.error().message, damaged_server_remedy(data_dir));
+                 "{}; restore it from a backup of this host. Alternatively, {}", identity.error().message, damaged_server_remedy(data_dir));
   return identity;
 }
 

@@ -22,7 +22,7 @@ Result<std::optional<ServerIdentity>> find_identity(const std::string& data_dir)
 }
 
 Error belongs_to(const std::string& data_dir, const ServerIdentity& identity) {
-  return error(Code::Conflict, "{} is the data directory of server {} of cluster {}: 'meshctl leave' first, or use another --data-dir",
+  return error(Code::Conflict, "{} is the data directory of server {} of cluster {}; run 'meshctl leave' first, or use another --data-dir",
                data_dir, identity.server_id, identity.cluster_id);
 }
 
@@ -46,8 +46,8 @@ Status check_can_join(const std::string& data_dir, const std::string& cluster_id
 
 Status join_cluster(const std::string& data_dir, const ServerIdentity& identity, const std::string& ca_key) {
   if (identity.server_id == 0 || !Uuid::parse(identity.cluster_id).ok() || !Uuid::parse(identity.node_id).ok())
-    return error(Code::Invalid, "the cluster gave this host no number as a server");
-  MESH_TRY(key, CaKey::parse(ca_key).context("while reading the key that the cluster handed over"));
+    return error(Code::Invalid, "the cluster did not assign this host a server ID");
+  MESH_TRY(key, CaKey::parse(ca_key).context("while reading the CA key received from the cluster"));
   MESH_TRY(found, find_identity(data_dir));
   if (found) return *found == identity ? Status() : belongs_to(data_dir, *found);
   MESH_TRY(lock, begin_server(data_dir));

@@ -76,7 +76,7 @@ Status Recoverer::Parts::load(const std::string& snapshot) {
     return {};
   }
   if (state.applied < found.base.position.index || last.index == raft::Index(0))
-    return error(Code::Precondition, "{} holds no whole state: go on with another server that is left, or with a saved state (--snapshot FILE)", data_dir);
+    return error(Code::Precondition, "{} does not contain a complete state; recover from another surviving server or from a snapshot (--snapshot FILE)", data_dir);
   MESH_TRY_STATUS(load_machine(machine, tables, state.applied).context("while loading the state"));
   applied = state.applied;
   return apply_log(std::move(found.entries));
@@ -97,7 +97,7 @@ Status Recoverer::Parts::make_plan() {
   const model::Cluster* cluster = machine.state().catalog().cluster();
   if (cluster == nullptr) return error(Code::Precondition, "there is no cluster in the state of {}", data_dir);
   if (cluster->id != identity.cluster_id)
-    return error(Code::Precondition, "the state is of cluster {}, and this is a server of {}", cluster->id, identity.cluster_id);
+    return error(Code::Precondition, "the state belongs to cluster {}, but this server belongs to cluster {}", cluster->id, identity.cluster_id);
   plan.cluster_id = cluster->id;
   plan.last_index = applied.value();
   plan.last_term = last.term.value();
@@ -108,7 +108,7 @@ Status Recoverer::Parts::make_plan() {
     else plan.lost.push_back(*server);
   }
   if (!plan.server.empty()) return {};
-  return error(Code::Precondition, "the state does not know server {} (node {}): it was removed, or joined later", identity.server_id, identity.node_id);
+  return error(Code::Precondition, "the state does not contain server {} (node {}): it was removed, or joined later", identity.server_id, identity.node_id);
 }
 
 Status Recoverer::Parts::apply_recovery(WallTime now) {

@@ -41,11 +41,11 @@ Result<bool> holds_log(const std::string& data_dir) {
 
 Status check_free_folder(const std::string& data_dir) {
   MESH_TRY(made, exists(identity_file(data_dir)));
-  if (made) return error(Code::Conflict, "{} is a server's data directory already", data_dir);
+  if (made) return error(Code::Conflict, "{} is already a server's data directory", data_dir);
   MESH_TRY(interrupted, exists(marker_file(data_dir)));
   MESH_TRY(has_log, holds_log(data_dir));
   if (has_log && !interrupted) {
-    return error(Code::Conflict, "{} holds a Raft log, but no server.json: move it away, or restore that file",
+    return error(Code::Conflict, "{} contains a Raft log, but server.json is missing; move the log aside or restore that file",
                  log_folder(data_dir));
   }
   return {};
@@ -65,7 +65,7 @@ Result<FileLock> begin_server(const std::string& data_dir) {
 Status finish_server(const std::string& data_dir, const ServerIdentity& identity) {
   MESH_TRY_STATUS(write_file_atomic(identity_file(data_dir), to_json(identity)));
   const Status cleared = remove_tree(marker_file(data_dir));
-  if (!cleared.ok()) LOG_WARN("a file was not removed", {"why", cleared.error()});  // server.json counts
+  if (!cleared.ok()) LOG_WARN("failed to remove a file", {"why", cleared.error()});  // server.json counts
   return {};
 }
 

@@ -29,7 +29,7 @@ class Ca::Workshop {
     out.sealed_key = key_->seal(made.row.id, made.key_pem);
     net::wipe(made.key_pem);
     if (wanted.root.not_after > wall_now()) {  // else nobody believes what it signs
-      MESH_TRY(crossed, signer_->cross_sign(made.row.certificate).context("while signing the new root by the present one"));
+      MESH_TRY(crossed, signer_->cross_sign(made.row.certificate).context("while cross-signing the new root with the current root"));
       MESH_TRY(earlier, lineage(crossed, wanted.root, wall_now()));
       made.row.earlier = std::move(earlier);
     }
@@ -53,7 +53,7 @@ class Ca::Workshop {
     signer_.reset();
     for (const model::CaRoot* root : std::initializer_list<const model::CaRoot*>{&wanted.root, &made.root}) {
       MESH_TRY(trust, net::TrustBundle::from_pem({root->certificate}));
-      MESH_TRY(leaf, trust->verify(chain, wall_now()).context("while checking what a new root signs by {}", root == &made.root ? "itself" : "the present one"));
+      MESH_TRY(leaf, trust->verify(chain, wall_now()).context("while verifying a certificate from the new root against {}", root == &made.root ? "itself" : "the current root"));
     }
     return made.root.id;
   }
@@ -79,7 +79,7 @@ class Ca::Workshop {
   Status open(const model::CaRoot& root, const model::SealedKey& sealed_key) {
     if (signer_ && root_id_ == root.id) return {};
     if (!key_) return error(Code::Precondition, "this server has no ca.key");
-    MESH_TRY(pem, key_->open(sealed_key).context("while opening the key of root {}", root.id));
+    MESH_TRY(pem, key_->open(sealed_key).context("while decrypting the key of root {}", root.id));
     Result<net::Signer> signer = net::Signer::from_pem(root.certificate, pem);
     net::wipe(pem);
     if (!signer.ok()) return std::move(signer).error().context("while reading root {}", root.id);

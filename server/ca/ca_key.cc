@@ -38,11 +38,11 @@ Result<CaKey> CaKey::parse(std::string_view text) {
   if (text.ends_with('\n')) text.remove_suffix(1);
   const std::string_view word = text.substr(0, text.find(' '));
   if (word != kWord) {
-    if (word.starts_with(kFamily)) return error(Code::Unsupported, "the key file of the CA is of a later release");
-    return error(Code::Corrupt, "this is no key file of the CA");
+    if (word.starts_with(kFamily)) return error(Code::Unsupported, "the CA key file was written by a later release");
+    return error(Code::Corrupt, "this is not a CA key file");
   }
   const Result<Bytes> bytes = base64url_decode(text.substr(std::min(text.size(), kWord.size() + 1)));
-  if (!bytes.ok() || bytes->size() != kKeyBytes) return error(Code::Corrupt, "the key file of the CA is damaged");
+  if (!bytes.ok() || bytes->size() != kKeyBytes) return error(Code::Corrupt, "the CA key file is corrupt");
   return CaKey(*bytes);
 }
 
@@ -60,15 +60,15 @@ model::SealedKey CaKey::seal(const std::string& root_id, std::string_view key_pe
 
 Result<std::string> CaKey::open(const model::SealedKey& sealed) const {
   if (sealed.seal_version != kSealVersion) {
-    return error(Code::Unsupported, "a key sealed by version {}; this release knows {}", sealed.seal_version, kSealVersion);
+    return error(Code::Unsupported, "the sealed key has format version {}; this release supports version {}", sealed.seal_version, kSealVersion);
   }
   const ByteView bytes = sealed.sealed;
-  if (bytes.size() < net::Aead::kNonceBytes) return error(Code::Corrupt, "a sealed key of {} bytes", bytes.size());
+  if (bytes.size() < net::Aead::kNonceBytes) return error(Code::Corrupt, "the sealed key has an invalid length ({} bytes)", bytes.size());
   const ByteView nonce = bytes.substr(0, net::Aead::kNonceBytes);
   const std::string additional = additional_data(sealed.root_id);
   Result<Bytes> pem = aead(bytes_).open({nonce, additional}, bytes.substr(nonce.size()));
   if (pem.ok()) return pem;
-  return error(Code::Corrupt, "the sealed key does not open with this server's ca.key");
+  return error(Code::Corrupt, "the sealed key cannot be decrypted with this server's ca.key");
 }
 
 std::string CaKey::seal_for_request(std::string_view key_pem) const {
@@ -84,7 +84,7 @@ Result<std::string> CaKey::open_if_sealed(std::string_view text) const {
   if (auto bytes = base64url_decode(text.substr(0, text.find_first_of("\r\n"))); bytes.ok()) sealed.sealed = std::move(*bytes);
   Result<std::string> pem = open(sealed);
   if (pem.ok()) return pem;
-  return error(Code::Invalid, "the sealed key is damaged or belongs to another cluster: start again with 'meshctl ca request'");
+  return error(Code::Invalid, "the sealed key is corrupt or belongs to another cluster; start again with 'meshctl ca request'");
 }
 
 Result<std::optional<CaKey>> read_ca_key(const std::string& data_dir) {

@@ -50,7 +50,7 @@ void CaService::certificates(const Request<model::CertificatesRequest>& request,
 
 void CaService::handle(const Request<model::CaRequest>& request, net::RpcReply reply) {
   if (parts_.state().catalog().cluster() == nullptr)
-    return reply.finish(error(Code::Unavailable, "there is no cluster yet"));
+    return reply.finish(error(Code::Unavailable, "the cluster is not initialized yet"));
   const model::CaRequest& asked = request.message;
   std::string by = request.peer.id.empty() ? "this server" : request.peer.id;
   if (asked.op == model::CaOp::Rotate || asked.op == model::CaOp::Adopt) return rotate(asked, std::move(by), std::move(reply));
@@ -65,7 +65,7 @@ void CaService::handle(const Request<model::CaRequest>& request, net::RpcReply r
 // --- rotate
 
 Result<Ca::Replacement> CaService::replacement() const {
-  if (making_) return error(Code::Conflict, "the root is being replaced already");
+  if (making_) return error(Code::Conflict, "a CA rotation is already in progress");
   const State& state = parts_.state();
   const auto roots = state.catalog().roots();
   const model::CaRoot* signing = active_root(roots);
@@ -73,14 +73,14 @@ Result<Ca::Replacement> CaService::replacement() const {
   if (sealed == nullptr || !parts_.ca.has_key())
     return error(Code::Precondition, "this server cannot sign certificates: it has no {}", parts_.ca.has_key() ? "root" : "ca.key in its data directory");
   if (roots.size() > 1)
-    return error(Code::Precondition, "the root before this one is still trusted: see 'meshctl ca status', and revoke it or wait until it goes");
+    return error(Code::Precondition, "the previous root is still trusted; revoke it or wait until it is retired (see 'meshctl ca status')");
   MESH_TRY_STATUS(check_level(state, model::make_command(model::RootReplaceCommand{})));
   const model::Cluster& cluster = *state.catalog().cluster();
   return Ca::Replacement{*signing, *sealed, model::trust_domain(cluster.id, cluster.domain)};
 }
 
 void CaService::make_request(net::RpcReply reply) {
-  if (making_) return reply.finish(error(Code::Conflict, "another key is being made: try again"));
+  if (making_) return reply.finish(error(Code::Conflict, "another key is being generated; retry later"));
   if (!parts_.ca.has_key()) return reply.finish(error(Code::Precondition, "this server has no ca.key in its data directory"));
   making_ = true;
   parts_.ca.make_request([this, reply = std::move(reply)](Result<Ca::Request> made) mutable {
@@ -126,15 +126,15 @@ Result<model::RootRevokeCommand> CaService::revocation(const model::CaRequest& a
   std::vector<const model::RootUse*> named;
   for (const model::RootUse& root : use.roots)
     if (!asked.root.empty() && root.id.starts_with(asked.root)) named.push_back(&root);
-  if (named.empty()) return error(Code::NotFound, "the mesh trusts no root \"{}\": see 'meshctl ca status'", asked.root.substr(0, 64));
-  if (named.size() > 1) return error(Code::Invalid, "more than one root begins with {}", asked.root);
-  if (named.front()->state == model::RootState::Signing) return error(Code::Precondition, "this root signs: 'meshctl ca rotate' replaces it first");
+  if (named.empty()) return error(Code::NotFound, "no trusted root matches \"{}\"; see 'meshctl ca status'", asked.root.substr(0, 64));
+  if (named.size() > 1) return error(Code::Invalid, "more than one root ID begins with {}; specify a longer prefix", asked.root);
+  if (named.front()->state == model::RootState::Signing) return error(Code::Precondition, "cannot revoke the active root; run 'meshctl ca rotate' first");
   MESH_TRY_STATUS(check_servers_follow());
   std::vector<std::string> late;
   for (const model::RootLaggard& each : use.behind)
     if (late.size() < kNamesTold) late.push_back(each.name);
   if (!late.empty() && !asked.force)
-    return error(Code::Precondition, "this would cut off {} of {} hosts that have not taken up the new root yet ({}): see 'meshctl ca status', or use --force",
+    return error(Code::Precondition, "this would disconnect {} of {} hosts that do not use the new root yet ({}); see 'meshctl ca status', or use --force",
                  use.behind.size(), parts_.state().members().size(), fmt::join(late, ", "));
   const model::RootRevokeCommand command{named.front()->id};
   MESH_TRY_STATUS(check_level(parts_.state(), model::make_command(command)));
@@ -151,8 +151,9 @@ Status CaService::check_servers_follow() const {
   if (late.empty()) return {};
   std::sort(late.begin(), late.end());
   late.erase(std::unique(late.begin(), late.end()), late.end());
-  return error(Code::Precondition, "this would cut off servers, which --force does not do either: {} shows no certificate of the new root yet; wait until it does, or "
-               "take it out of the cluster ('meshctl cluster remove')", fmt::join(late, ", "));
+  return error(Code::Precondition, "this would disconnect servers, which is not allowed even with --force: no certificate from "
+               "the new root has been presented by {}; wait, or remove the server with 'meshctl cluster "
+               "remove'", fmt::join(late, ", "));
 }
 
 void CaService::change(model::Command command, std::string by, net::RpcReply reply) {

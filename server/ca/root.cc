@@ -39,7 +39,7 @@ Status check_given_dates(const net::CertificateInfo& given, WallTime now) {
   if (given.not_before > now + kBackdated)
     return error(Code::Precondition, "the certificate is not valid before {}: wait, or check the clocks", format_time(given.not_before));
   if (given.not_after >= now + kGivenLifeMin) return {};
-  return error(Code::Precondition, "the certificate expires on {}, in less than {} days: have one issued that lasts longer",
+  return error(Code::Precondition, "the certificate expires on {}, in less than {} days; obtain one with a longer lifetime",
                format_time(given.not_after), kGivenLifeMin / hours(24));
 }
 
@@ -48,9 +48,9 @@ Status check_given_is_new(const net::CertificateInfo& given, const model::CaRoot
   MESH_TRY(known, net::read_certificates(before.certificate + before.earlier));
   for (const net::CertificateInfo& root : known) {
     if (root.key_hash == given.key_hash)
-      return error(Code::Precondition, "the mesh has used this key already: each authority needs a new one ('meshctl ca request')");
+      return error(Code::Precondition, "the mesh has already used this key; generate a new one for each CA with 'meshctl ca request'");
     if (model::same_name(root.subject, given.subject))
-      return error(Code::Precondition, "the mesh has used the subject '{}' already: use another, e.g. with the date in it", root.subject);
+      return error(Code::Precondition, "the mesh has already used the subject '{}'; choose another, for example one that includes the date", root.subject);
   }
   return {};
 }

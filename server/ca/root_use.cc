@@ -62,12 +62,12 @@ void note_behind(std::map<std::string, model::RootLaggard>& behind, const model:
 }
 
 std::string risk_of(const State& state, const model::Member& member, const model::Leaf* own, WallTime now) {
-  if (own == nullptr) return "its certificate has run out: it gets another one when it reaches a server";
+  if (own == nullptr) return "its certificate has expired; it will get a new one when it reaches a server";
   const model::Check* health = state.catalog().check(member.node_id, model::kSerfHealth);
   if (health != nullptr && health->status == model::CheckStatus::Critical)
-    return fmt::format("does not answer; its certificate is good until {}", format_time(own->not_after));
+    return fmt::format("is unreachable; its certificate is valid until {}", format_time(own->not_after));
   if (own->not_before + kRenewedWithin > now) return {};
-  return fmt::format("has renewed no certificate since {}, and should do so daily: 'meshctl doctor' there says more", format_time(own->not_before));
+  return fmt::format("has not renewed its certificate since {} (expected daily); run 'meshctl doctor' on that host", format_time(own->not_before));
 }
 
 }  // namespace

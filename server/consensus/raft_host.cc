@@ -61,7 +61,7 @@ Status bootstrap(raft::LogStore& log, raft::ServerId self) {
   MESH_TRY(found, log.open().context("while opening the Raft log"));
   const bool empty =
       found.entries.empty() && found.base == raft::LogBase{} && found.hard_state == raft::HardState{};
-  if (!empty) return error(Code::Conflict, "the data directory holds a server's state already");
+  if (!empty) return error(Code::Conflict, "the data directory already contains server state");
   const Result<raft::Durable> durable = log.write(raft::bootstrap_batch(raft::Configuration{{self}, {}}));
   if (!durable.ok()) return durable.error();
   return {};
@@ -73,7 +73,7 @@ Result<std::unique_ptr<RaftHost>> RaftHost::open(Parts parts, RaftHostOptions op
   MESH_TRY(log, std::move(opened_log));
   if (!tables.ok() && tables.error().code == Code::Corrupt) MESH_TRY_STATUS(stores.log->bring_into_memory(log));
   if (!tables.ok() && tables.error().code == Code::Corrupt && can_have_state_anew(log, options.self)) {
-    LOG_ERROR("the state tables are damaged and were put aside; the state is had anew from the log or another server", {"error", tables.error()});
+    LOG_ERROR("the state tables are corrupt and were moved aside; rebuilding the state from the log or another server", {"error", tables.error()});
     MESH_TRY_STATUS(stores.tables->start_anew());
     parts.machine.begin_load();
     MESH_TRY_STATUS(parts.machine.end_load(raft::Index(0)));
@@ -203,7 +203,7 @@ void RaftHost::send_proposals() {
     if (stopping_ || failed_) {
       proposal.on_result(error(Code::Cancelled, "the server is stopping"));
     } else if (proposals_sent_.size() + proposals_logged_.size() >= options_.proposals_max) {
-      proposal.on_result(error(Code::Overloaded, "more than {} writes are waiting", options_.proposals_max));
+      proposal.on_result(error(Code::Overloaded, "too many pending writes (limit {}); retry later", options_.proposals_max));
     } else {
       const std::uint64_t id = request_next_++;
       event.proposals.push_back({raft::RequestId(id), std::move(proposal.payload)});
@@ -345,11 +345,11 @@ void RaftHost::send_reads() {
     if (stopping_ || failed_) {
       read.on_index(error(Code::Cancelled, "the server is stopping"));
     } else if (core_->state_lost()) {
-      read.on_index(error(Code::Unavailable, "this server's state is damaged and is being replaced: ask another server"));
+      read.on_index(error(Code::Unavailable, "this server's state is corrupt and is being replaced; use another server"));
     } else if (is_answered_now(read.mode)) {
       read.on_index(applied_);
     } else if (round.size() >= kReadsWaitingMax) {
-      read.on_index(error(Code::Overloaded, "more than {} reads are waiting", kReadsWaitingMax));
+      read.on_index(error(Code::Overloaded, "too many pending reads (limit {}); retry later", kReadsWaitingMax));
     } else {
       round.push_back(std::move(read));
     }
@@ -409,9 +409,9 @@ void RaftHost::advance_stop() {
 // While another server takes over, what waits here may still be committed there; nothing of it is acknowledged.
 void RaftHost::part(Error error) {
   if (failed_ || parting_) return;
-  error.message += error.code == Code::Corrupt ? "; the next start has it mended by the other servers"
-                                               : "; look at this disk (dmesg tells more) before the server is started again";
-  LOG_ERROR("the disk failed this server: it leaves the cluster and ends", {"error", error});
+  error.message += error.code == Code::Corrupt ? "; the other servers will repair it at the next start"
+                                               : "; check the disk (see dmesg) before restarting the server";
+  LOG_ERROR("disk failure: this server is disconnecting from the cluster and exiting", {"error", error});
   parting_ = std::move(error);
   part_timer_.start_after(is_leader() && core_->configuration().voters.size() > 1 ? kPartMax : Duration::zero());
   update_disk();

@@ -46,7 +46,7 @@ void RaftHost::load_entries(const raft::LoadEntries& load) {
         // An entry that rotted: only opening the log anew finds out what else did, marks it and has it repaired.
         if (!entries.ok() && entries.error().code == Code::Corrupt)
           return part(std::move(entries).error().context("while reading the Raft log"));
-        if (!entries.ok()) LOG_WARN("log entries not read", {"error", entries.error()});
+        if (!entries.ok()) LOG_WARN("failed to read log entries", {"error", entries.error()});
         step(raft::EntriesLoaded{follower, entries.ok() ? std::move(*entries) : std::vector<raft::Entry>()});
       });
 }
@@ -109,7 +109,7 @@ void RaftHost::fail_skipped() {
     skipped.push_back(std::move(proposals_logged_.begin()->second.on_result));
     proposals_logged_.erase(proposals_logged_.begin());
   }
-  for (OnResult& on_result : skipped) on_result(error(Code::Unavailable, "this server's state was replaced before it had the write's result"));
+  for (OnResult& on_result : skipped) on_result(error(Code::Unavailable, "the result of the write is unknown because a snapshot replaced this server's state"));
 }
 
 // --- flush
@@ -161,10 +161,10 @@ void RaftHost::update_disk() {
   if (now != before) {
     metrics_.disk_full.set(full(now) ? 1 : 0);
     metrics_.disk_slow.set(now == raft::DiskState::Slow ? 1 : 0);
-    if (full(now) && !full(before)) LOG_WARN("no space on the disk: writes are refused, reads go on; make room");
-    if (full(before) && !full(now)) LOG_INFO("space on the disk again: writes are accepted");
+    if (full(now) && !full(before)) LOG_WARN("no space on the disk: writes are rejected and reads continue; free up space");
+    if (full(before) && !full(now)) LOG_INFO("disk space is available again: writes are accepted");
     if (now == raft::DiskState::Slow)
-      LOG_WARN("the disk is slow: a server with a faster one leads, if there is one", {"99_%_of_writes_within", speed_.p99()}, {"limit", DiskSpeed::kSlow});
+      LOG_WARN("the disk is slow: leadership moves to a server with a faster disk, if there is one", {"99_%_of_writes_within", speed_.p99()}, {"limit", DiskSpeed::kSlow});
     if (before == raft::DiskState::Slow && now == raft::DiskState::Fit) LOG_INFO("the disk is fast enough again");
     step(raft::DiskChanged{now});
   }
@@ -174,7 +174,7 @@ void RaftHost::update_disk() {
 
 void RaftHost::refuse_held() {
   for (auto& [index, waiting] : std::exchange(proposals_logged_, {}))
-    waiting.on_result(error(Code::Io, "no space on this server's disk: make room and write again; the write may still happen then"));
+    waiting.on_result(error(Code::Io, "no space on this server's disk; free up space and retry (this write may still be applied then)"));
 }
 
 void RaftHost::seek_space() {
@@ -201,7 +201,7 @@ void RaftHost::seek_space() {
 void RaftHost::on_tables_damaged(const Error& error) {
   if (core_->configuration().voters.size() > 1) return part_from_tables(Error(error).context("while reading the state tables"));
   metrics_.tables_damaged.set(1);
-  LOG_ERROR("the state tables on this disk are damaged, and no other server has them: add one now, or take a backup of what is served, before this server is restarted", {"error", error});
+  LOG_ERROR("the state tables on this disk are corrupt, and no other server has a copy; add a server or take a backup before restarting this one", {"error", error});
 }
 
 // What is in the tables must not be taken for the state by a restart either.
@@ -212,7 +212,7 @@ void RaftHost::watch_state() {
     LOG_INFO("the state was replaced by the leader's: reads are served again", {"applied", core_->applied()});
     return scrub_->begin();
   }
-  LOG_ERROR("this server's state is damaged: it serves no reads until it has the leader's", {"applied", core_->applied()});
+  LOG_ERROR("this server's state is corrupt; reads are rejected until it is restored from the leader", {"applied", core_->applied()});
   drop_table_writes();
   tables_worker_->run(
       [tables = stores_.tables.get()]() -> Status {

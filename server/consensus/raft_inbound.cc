@@ -45,7 +45,7 @@ void RaftInbound::accept(net::RpcRequest request, std::unique_ptr<net::RpcServer
   Result<RaftOpening> opening = check(request);
   if (!opening.ok()) {
     metrics_.refused.with({"opening"}).add();
-    LOG_INFO("a Raft stream was refused", {"node", request.peer.id}, {"why", opening.error().message});
+    LOG_INFO("Raft stream rejected", {"node", request.peer.id}, {"why", opening.error().message});
     return stream->end(opening.error());
   }
   const auto older = std::find_if(streams_.begin(), streams_.end(), [&](const auto& each) {
@@ -53,16 +53,16 @@ void RaftInbound::accept(net::RpcRequest request, std::unique_ptr<net::RpcServer
   });
   if (older == streams_.end() && streams_.size() >= kInboundStreamsMax) {
     tell_if_gone(opening->from);
-    return stream->end(error(Code::Overloaded, "more than {} Raft streams", kInboundStreamsMax));
+    return stream->end(error(Code::Overloaded, "too many Raft streams (limit {})", kInboundStreamsMax));
   }
   streams_.push_back(std::make_unique<Stream>(*this, std::move(*opening), request.peer, std::move(stream)));
-  if (older != streams_.end()) remove(**older, error(Code::Cancelled, "a newer stream took its place"));
+  if (older != streams_.end()) remove(**older, error(Code::Cancelled, "replaced by a newer stream"));
 }
 
 Result<RaftOpening> RaftInbound::check(const net::RpcRequest& request) {
-  if (request.peer.kind != net::RpcPeer::Kind::Server) return error(Code::Denied, "only servers speak Raft");
+  if (request.peer.kind != net::RpcPeer::Kind::Server) return error(Code::Denied, "only servers may open Raft streams");
   MESH_TRY(opening, read_opening(request.body));
-  if (opening.cluster_id != cluster_id_) return error(Code::Precondition, "this is another cluster: {}", cluster_id_);
+  if (opening.cluster_id != cluster_id_) return error(Code::Precondition, "this server belongs to another cluster: {}", cluster_id_);
   if (opening.to != self_) {
     return error(Code::Precondition, "this is server {}, not {}", self_.value(), opening.to.value());
   }

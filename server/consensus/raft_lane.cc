@@ -28,10 +28,10 @@ bool newest_suffices(std::size_t kind) {
 
 RaftMetrics::RaftMetrics(MetricRegistry* registry) {
   if (registry == nullptr) return;
-  const auto sent_family = registry->counters({"meshd_raft_messages_sent_total", "Raft messages given to a connection", {"lane"}});
-  const auto received_family = registry->counters({"meshd_raft_messages_received_total", "Raft messages of other servers", {"lane"}});
+  const auto sent_family = registry->counters({"meshd_raft_messages_sent_total", "Raft messages sent to other servers", {"lane"}});
+  const auto received_family = registry->counters({"meshd_raft_messages_received_total", "Raft messages received from other servers", {"lane"}});
   const auto lost_family = registry->counters(
-      {"meshd_raft_messages_lost_total", "Raft messages that were not sent: no connection, or a peer that is too slow", {"lane", "reason"}});
+      {"meshd_raft_messages_lost_total", "Raft messages dropped because the peer is disconnected or too slow", {"lane", "reason"}});
   for (const RaftLane lane : {RaftLane::Urgent, RaftLane::Bulk}) {
     const std::string_view name = enum_text(lane);
     sent[index_of(lane)] = sent_family.with({name});
@@ -40,7 +40,7 @@ RaftMetrics::RaftMetrics(MetricRegistry* registry) {
     overflown[index_of(lane)] = lost_family.with({name, "queue_full"});
   }
   unknown_peer = lost_family.with({"", "unknown_peer"});
-  refused = registry->counters({"meshd_raft_messages_refused_total", "Raft streams and messages of other servers that were refused", {"reason"}});
+  refused = registry->counters({"meshd_raft_messages_refused_total", "Incoming Raft streams and messages that were rejected", {"reason"}});
   connected = registry->gauges({"meshd_raft_peer_connected", "Whether Raft messages can be sent to this server", {"peer", "lane"}});
 }
 
@@ -81,7 +81,7 @@ void RaftLaneSender::forget_peer() {
 
 std::string RaftLaneSender::describe() const {
   if (refusal_.empty() || stream_ != nullptr) return redial_.describe();
-  return fmt::format("{}, which refused us: {}", redial_.describe(), refusal_);
+  return fmt::format("{}, which rejected this server: {}", redial_.describe(), refusal_);
 }
 
 // --- the stream
@@ -113,13 +113,13 @@ void RaftLaneSender::close_stream() {
 }
 
 void RaftLaneSender::on_end(Status status) {
-  const std::string why = status.ok() ? "the stream was ended" : status.error().message;
+  const std::string why = status.ok() ? "the stream was closed" : status.error().message;
   const bool broken = !status.ok() && status.error().code == Code::Unavailable;
   close_stream();
   if (!redial_.state().connected) return;  // it breaks off with its connection
   if (parts_.loop.now() - opened_at_ > kReopenMax) reopen_pause_ = kReopenMin;  // it was believed for long
   if (why != refusal_ && !broken) {
-    LOG_WARN("another server refuses our Raft messages", {"server", opening_.to}, {"lane", enum_text(opening_.lane)}, {"why", why});
+    LOG_WARN("another server rejects this server's Raft messages", {"server", opening_.to}, {"lane", enum_text(opening_.lane)}, {"why", why});
     refusal_ = why;
   }
   if (!status.ok() && model::says_removed(status.error())) parts_.on_removed(status.error());

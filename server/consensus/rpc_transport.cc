@@ -111,7 +111,7 @@ RaftOpening RpcTransport::opening_to(raft::ServerId server, RaftLane lane) const
 // The row decides whose a server id is; until it is here, the first node that showed up under it.
 Status RpcTransport::admit(const RaftOpening& opening, const net::RpcPeer& node) {
   const std::string& node_id = node.id;
-  if (!parts_.dialer) return error(Code::Precondition, "this server is for itself");
+  if (!parts_.dialer) return error(Code::Precondition, "this server is standalone and accepts no Raft peers");
   if (Status member = parts_.check_member(node); !member.ok()) {
     if (opening.generation == 0 || opening.generation >= parts_.generation()) return member;
     return error(Code::Denied, "{} while this server was away; {}", member.error().message, model::kLeftBehindWords);
@@ -126,8 +126,8 @@ Status RpcTransport::admit(const RaftOpening& opening, const net::RpcPeer& node)
     known->second->lanes[index_of(opening.lane)]->peer_heard();
     return {};
   }
-  if (guests() >= kGuestsMax) return error(Code::Overloaded, "more than {} servers that are not in the table", kGuestsMax);
-  LOG_INFO("a server that is not in the table speaks to us", {"server", opening.from}, {"node", node_id}, {"address", opening.address});
+  if (guests() >= kGuestsMax) return error(Code::Overloaded, "too many Raft peers that are not in the server table (limit {})", kGuestsMax);
+  LOG_INFO("accepted a Raft stream from a server that is not in the server table", {"server", opening.from}, {"node", node_id}, {"address", opening.address});
   put({opening.from, node_id, address}).guest = true;
   return {};
 }

@@ -6,7 +6,7 @@ namespace mesh::server {
 
 Scrub::Scrub(Parts parts) : parts_(std::move(parts)), timer_(parts_.loop, [this] { read_piece(); }) {
   if (parts_.metrics != nullptr)
-    passes_ = parts_.metrics->counter({"meshd_tables_scrubs_total", "Times that the state tables were read from the disk as a whole and found sound"});
+    passes_ = parts_.metrics->counter({"meshd_tables_scrubs_total", "Full scans of the on-disk state tables that found no corruption"});
   begin();
 }
 

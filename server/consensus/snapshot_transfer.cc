@@ -33,7 +33,7 @@ Status add_chunk(raft::TableReplacement& replacement, ByteView data) {
   MESH_TRY(message, decode<SnapshotChunkRows>(data));
   std::vector<raft::Row> rows;
   for (model::RowChange& row : message.rows) {
-    if (!row.value) return error(Code::Corrupt, "a row without a value in a snapshot");
+    if (!row.value) return error(Code::Corrupt, "the snapshot contains a row without a value");
     rows.push_back({row.table_id.value(), std::move(row.key), std::move(*row.value)});
   }
   return replacement.add(std::move(rows));
@@ -115,7 +115,7 @@ void SnapshotTransfer::on_action(raft::WriteSnapshot& action) {
     receiving_ = std::make_shared<std::unique_ptr<raft::TableReplacement>>();
   }
   if (receiving_id_ != action.id)
-    return fail(action.id, "receiving a snapshot", error(Code::Precondition, "not begun"));
+    return fail(action.id, "receiving a snapshot", error(Code::Precondition, "the transfer has not started"));
   parts_.worker.run(
       [&tables = parts_.tables, slot = receiving_, data = std::move(action.data)]() -> Status {
         if (*slot == nullptr) {
@@ -132,7 +132,7 @@ void SnapshotTransfer::on_action(raft::WriteSnapshot& action) {
 
 void SnapshotTransfer::on_action(const raft::InstallSnapshot& action) {
   if (receiving_id_ != action.id)
-    return fail(action.id, "installing a snapshot", error(Code::Precondition, "not begun"));
+    return fail(action.id, "installing a snapshot", error(Code::Precondition, "the transfer has not started"));
   receiving_id_.reset();
   installing_ = true;
   parts_.worker.run(

@@ -23,8 +23,8 @@ std::uint64_t growth(const KvTable& kv, const model::KvCommand& body) {
 
 KvLimit::KvLimit(std::uint64_t bytes_max, MetricRegistry* metrics) : bytes_max_(bytes_max) {
   if (metrics == nullptr) return;
-  bytes_ = metrics->gauge({"meshd_kv_bytes", "What the keys of the mesh take in this server's memory"});
-  metrics->gauge({"meshd_kv_bytes_max", "What they may take before this server, if it leads, refuses new ones"}).set(static_cast<double>(bytes_max));
+  bytes_ = metrics->gauge({"meshd_kv_bytes", "Memory used by the key-value store on this server"});
+  metrics->gauge({"meshd_kv_bytes_max", "Key-value store size above which this server, as leader, rejects new keys"}).set(static_cast<double>(bytes_max));
 }
 
 Status KvLimit::check(const KvTable& kv, const model::Command& command) const {
@@ -33,8 +33,9 @@ Status KvLimit::check(const KvTable& kv, const model::Command& command) const {
     if (const auto write = model::write_of(command.txn->ops[i]); write && write->kv) added += growth(kv, *write->kv);
   if (added == 0 || kv.bytes() + added <= bytes_max_) return {};
   return error(Code::Precondition,
-               "the key-value store is full ({} of {} MiB): delete keys that nobody needs ('meshctl kv delete'), or raise limits.kv_mib in "
-               "meshd.yaml on all servers and restart them; deletions, and values that are not longer than before, are accepted",
+               "the key-value store is full ({} of {} MiB): delete unused keys ('meshctl kv delete'), or "
+               "raise limits.kv_mib in meshd.yaml on all servers and restart them. Deletions and updates "
+               "that do not enlarge a value are still accepted",
                kv.bytes() >> 20, bytes_max_ >> 20);
 }
 
@@ -42,7 +43,7 @@ void KvLimit::show(const KvTable& kv) {
   bytes_.set(static_cast<double>(kv.bytes()));
   const bool near = model::is_nearly_full(kv.bytes(), bytes_max_);
   if (near && !warned_)
-    LOG_WARN("the key-value store is nearly full, and then refuses new keys: delete some, or raise limits.kv_mib on all servers",
+    LOG_WARN("the key-value store is nearly full and will soon reject new keys; delete keys or raise limits.kv_mib on all servers",
              {"mib", kv.bytes() >> 20}, {"of", bytes_max_ >> 20});
   warned_ = near;
 }

@@ -35,8 +35,8 @@ Result<model::Rights> rights_for(const State& state, const model::KvReadRequest&
 
 Status check_size(std::size_t bytes, const model::KvReadRequest& request) {
   if (bytes <= net::kRpcMessageBytesMax) return {};
-  return error(Code::Invalid, "what is stored below \"{}\" needs {} bytes, an answer holds {}: ask for a longer prefix{}", request.key, bytes,
-               net::kRpcMessageBytesMax, request.keys_only ? "" : ", or for the keys alone");
+  return error(Code::Invalid, "the entries under \"{}\" total {} bytes, but the response limit is {}; request a longer prefix{}", request.key, bytes,
+               net::kRpcMessageBytesMax, request.keys_only ? "" : " or only the keys");
 }
 
 std::size_t bytes_of(const model::Session& session) {
@@ -65,7 +65,7 @@ Result<std::vector<model::Session>> sessions_of(const State& state, const model:
     const model::Node* named = state.catalog().find_node(request.key);
     for (const std::string& id : state.sessions().on_node(named == nullptr ? request.key : named->id.text())) add(*state.sessions().find(id));
   }
-  if (bytes > net::kRpcMessageBytesMax) return error(Code::Invalid, "there are too many sessions for one answer: ask for those of one node");
+  if (bytes > net::kRpcMessageBytesMax) return error(Code::Invalid, "too many sessions for one response; list the sessions of one node");
   return out;
 }
 
@@ -101,7 +101,7 @@ void KvReads::read(model::KvReadRequest request, net::RpcReply reply, const std:
   if (const auto rights = blocks ? rights_for(state_(), request) : model::Rights(); !rights.ok()) return reply.finish(rights.error());
   const bool may_rest = is_below(request) && loop_.now() < rest_until_;
   if (!blocks && !may_rest && reply.room()) return finish(request, reply);
-  if (waiting_.size() >= kWaitingMax) return reply.finish(error(Code::Overloaded, "more than {} reads wait", kWaitingMax));
+  if (waiting_.size() >= kWaitingMax) return reply.finish(error(Code::Overloaded, "too many pending reads (limit {}); retry later", kWaitingMax));
   FairQuota::Slot slot = blocks ? watches_.acquire(node_id) : nullptr;
   if (blocks && slot == nullptr)
     return reply.finish(error(Code::Overloaded, "too many blocking queries from this host ({}); watch a prefix or retry later",
@@ -133,7 +133,7 @@ Result<model::KvReadResponse> KvReads::answer(const model::KvReadRequest& reques
   model::KvReadResponse response;
   response.index = index_for(request);
   if (request.subject == model::KvSubject::Txn) {
-    if (!model::only_reads(request.txn)) return error(Code::Invalid, "a transaction that writes is a command");
+    if (!model::only_reads(request.txn)) return error(Code::Invalid, "a read-only transaction cannot contain writes");
     Transaction dropped(state_(), {.index = state_().catalog().index(), .time = {}, .random = {}});
     response.txn = *apply(dropped, request.txn)->txn;
     std::erase_if(response.txn.rows, [&](const model::TxnRow& row) { return row.kv && hidden(row.kv->key); });
@@ -215,7 +215,7 @@ void KvReads::answer_due() {
 
 void KvReads::on_state_lost() {
   while (!waiting_.empty()) {
-    waiting_.front()->reply.finish(error(Code::Unavailable, "this server's state is damaged and is being replaced: ask another server"));
+    waiting_.front()->reply.finish(error(Code::Unavailable, "this server's state is corrupt and is being replaced; use another server"));
     remove(*waiting_.front());
   }
 }

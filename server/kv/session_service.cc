@@ -14,8 +14,8 @@ constexpr DecodeLimits kRenewMax{.size_max = 4 * 1024};
 
 SessionService::SessionService(ServiceParts parts) : parts_(std::move(parts)), timer_(parts_.loop, [this] { look(); }) {
   if (parts_.metrics == nullptr) return;
-  sessions_ = parts_.metrics->gauge({"meshd_sessions", "Sessions that there are, as this server knows"});
-  expired_ = parts_.metrics->counter({"meshd_sessions_expired_total", "Sessions that this leader ended because nobody renewed them"});
+  sessions_ = parts_.metrics->gauge({"meshd_sessions", "Sessions in this server's state"});
+  expired_ = parts_.metrics->counter({"meshd_sessions_expired_total", "Sessions that this leader invalidated because their TTL expired"});
 }
 
 void SessionService::serve(RpcService& rpc) {
@@ -28,11 +28,11 @@ Result<model::SessionRenewResponse> SessionService::renew(Request<model::Session
   const model::SessionRenewRequest& asked = request.message;
   const State& state = parts_.state();
   const MonoTime now = parts_.loop.now();
-  if (!leads_) return error(Code::Unavailable, "this server does not lead any more");
+  if (!leads_) return error(Code::Unavailable, "this server is no longer the leader");
   const model::Session* session = state.sessions().find(asked.id);
   if (session == nullptr) return error(Code::NotFound, "Session id '{}' not found", asked.id);
   MESH_TRY_STATUS(request.caller.rights.require(need_of(state, *session, model::AclAccess::Write)));
-  if (!timers_.renew(now, *session)) return error(Code::Unavailable, "the time of session {} is over, and its end under way", asked.id);
+  if (!timers_.renew(now, *session)) return error(Code::Unavailable, "session {} has expired and is being invalidated", asked.id);
   model::SessionRenewResponse response;
   response.session = *session;
   if (const model::Node* node = state.catalog().node(session->node_id)) response.session.node = node->name;
@@ -71,7 +71,7 @@ void SessionService::look() {
   if (!command) return timer_.start_at(timers_.next_deadline());
   for (const std::string& id : command->ids) {
     const model::Session* session = parts_.state().sessions().find(id);
-    LOG_INFO("a session was not renewed and ends", {"session", id}, {"name", session->name}, {"ttl", session->ttl});
+    LOG_INFO("session TTL expired", {"session", id}, {"name", session->name}, {"ttl", session->ttl});
   }
   const std::size_t ended = command->ids.size();
   parts_.propose(model::make_command(std::move(*command)), [this, ended, term = term_](Result<Bytes> result) {
@@ -82,7 +82,7 @@ void SessionService::look() {
 void SessionService::on_result(const Status& status, std::size_t ended) {
   timers_.settled(status.ok() ? MonoTime{} : parts_.loop.now() + kRetry);
   if (status.ok()) expired_.add(ended);
-  else LOG_WARN("sessions whose time is over could not be ended; it is tried again", {"why", status.error()});
+  else LOG_WARN("failed to invalidate expired sessions; retrying", {"why", status.error()});
   timer_.start_at(timers_.next_deadline());
 }
 

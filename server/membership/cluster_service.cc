@@ -55,7 +55,7 @@ void ClusterService::transfer(const Request<model::TransferRequest>& request, ne
   if (!target.ok()) return reply.finish(target.error());
   if (*target != parts_.host.core().self() && parts_.host.core().configuration().voters.size() == 1)
     return reply.finish(
-        error(Code::Precondition, "this server is the only one that votes: there is nobody to hand over to"));
+        error(Code::Precondition, "cannot transfer leadership: this server is the only voter"));
   model::TransferResponse response;
   const model::Server* self = state.servers().find(model::server_key(parts_.host.core().self().value()));
   if (self != nullptr) response.before = self->name;

@@ -13,7 +13,7 @@ HealthDuty::HealthDuty(ServiceParts parts, const NodeHealthOptions& options)
   verdicts_ = parts_.metrics->counters({.name = "meshd_health_verdicts_total",
                                         .help = "Changes of serfHealth that this leader proposed.",
                                         .labels = {"status"}});
-  doubts_ = parts_.metrics->gauge({"meshd_health_doubts", "1 while this leader takes failures of most nodes for its own network's"});
+  doubts_ = parts_.metrics->gauge({"meshd_health_doubts", "1 while most nodes appear to have failed and this leader suspects its own network"});
 }
 
 void HealthDuty::on_role() {
@@ -49,7 +49,7 @@ void HealthDuty::look() {
   model::NodeHealthCommand command;
   command.verdicts = health_.decide(looked_at_, parts_.state());
   if (health_.doubting() != std::exchange(doubted_, health_.doubting()) && doubted_)
-    LOG_WARN("most of the pool seems to have failed: this may be this server's own network; failures wait for confirmation");
+    LOG_WARN("most nodes appear to have failed, possibly because of this server's network; waiting for confirmation before marking them critical");
   doubts_.set(doubted_ ? 1 : 0);
   if (command.verdicts.empty()) return timer_.start_at(std::min(looked_at_ + kHealthInterval, health_.next_deadline()));
   for (const model::NodeVerdict& verdict : command.verdicts) {
@@ -64,7 +64,7 @@ void HealthDuty::on_result(const Status& status) {
   proposing_ = false;
   if (!leads_) return;
   if (status.ok()) return wake();
-  LOG_WARN("nodes' health could not be written", {"why", status.error()});
+  LOG_WARN("failed to write node health", {"why", status.error()});
   timer_.start_after(kHealthRetry);
 }
 

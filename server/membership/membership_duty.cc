@@ -30,10 +30,10 @@ std::string_view verb_of(raft::MembershipChange::Kind kind) {
 MembershipDuty::MembershipDuty(ServiceParts parts, const MembershipOptions& options, bool automatic)
     : parts_(std::move(parts)), options_(options), automatic_(automatic), plan_(options), timer_(parts_.loop, [this] { look(); }) {
   if (parts_.metrics == nullptr) return;
-  voters_ = parts_.metrics->gauge({.name = "meshd_raft_voters", .help = "Servers that vote, as this leader knows it; 0: it does not lead."});
-  learners_ = parts_.metrics->gauge({.name = "meshd_raft_learners", .help = "Servers that catch up, as this leader knows it."});
+  voters_ = parts_.metrics->gauge({.name = "meshd_raft_voters", .help = "Voters in the Raft configuration; 0 if this server is not the leader."});
+  learners_ = parts_.metrics->gauge({.name = "meshd_raft_learners", .help = "Non-voters in the Raft configuration; 0 if this server is not the leader."});
   changes_ = parts_.metrics->counters({.name = "meshd_raft_membership_changes_total",
-                                       .help = "Changes of the Raft configuration that this leader made.",
+                                       .help = "Raft configuration changes made by this leader.",
                                        .labels = {"change"}});
 }
 
@@ -59,9 +59,9 @@ MembershipView MembershipDuty::view() const {
 }
 
 Status MembershipDuty::check_removal(raft::ServerId server) const {
-  if (!parts_.host.serves()) return error(Code::Unavailable, "this server does not lead");
+  if (!parts_.host.serves()) return error(Code::Unavailable, "this server is not the leader");
   if (removals_.size() >= kRemovalsMax)
-    return error(Code::Overloaded, "more than {} removals of servers are waited for", kRemovalsMax);
+    return error(Code::Overloaded, "too many pending server removals (limit {}); retry later", kRemovalsMax);
   return check_may_leave(view(), server);
 }
 
@@ -96,7 +96,7 @@ void MembershipDuty::raise_level(const MembershipView& view) {
   raising_ = true;
   parts_.propose(model::make_command(*raise), [this, level = raise->level](const Result<Bytes>& result) {
     raising_ = false;
-    if (status_of(result).ok()) LOG_INFO("all servers know it: the cluster uses a higher command level", {"level", level});
+    if (status_of(result).ok()) LOG_INFO("raised the cluster's command level, now that all servers support it", {"level", level});
   });
 }
 
@@ -107,18 +107,18 @@ void MembershipDuty::carry_out(const MembershipStep& step) {
   parts_.host.change_members(step.change, [this, server, verb](const Result<raft::LogPosition>& result) {
     under_way_ = false;
     if (!result.ok()) {
-      LOG_INFO("a change of the servers is tried again", {"change", verb}, {"server", server}, {"why", result.error()});
+      LOG_INFO("Raft configuration change failed and will be retried", {"change", verb}, {"server", server}, {"why", result.error()});
       return;
     }
     changes_.with({verb}).add();
-    LOG_INFO("servers change", {"change", verb}, {"server", server}, {"index", result->index});
+    LOG_INFO("Raft configuration changed", {"change", verb}, {"server", server}, {"index", result->index});
   });
 }
 
 void MembershipDuty::hand_over() {
   if (parts_.loop.now() < hand_over_after_) return;
   under_way_ = true;
-  if (held_back_.empty()) LOG_INFO("this server was removed from the cluster and hands leadership over");
+  if (held_back_.empty()) LOG_INFO("this server was removed from the cluster and is transferring leadership");
   parts_.host.hand_over([this](const Status& status) { on_handed_over(status); });
 }
 
@@ -127,7 +127,7 @@ void MembershipDuty::on_handed_over(const Status& status) {
   if (!parts_.host.is_leader()) return;
   hand_over_after_ = parts_.loop.now() + hand_over_pause_;
   hand_over_pause_ = std::min(hand_over_pause_ * 2, kHandOverPauseMax);
-  tell_held_back(status.ok() ? "it leads, and no other server took over" : status.error().message);
+  tell_held_back(status.ok() ? "it is the leader, and no other server took over" : status.error().message);
 }
 
 void MembershipDuty::answer_removals() {
@@ -137,11 +137,11 @@ void MembershipDuty::answer_removals() {
   const bool out = leads && is_out(view(), *waiting.front().server);  // all wait for the same one
   for (Removal& each : waiting) {
     if (!leads) {
-      each.done(error(Code::Unavailable, "this server does not lead any more"));
+      each.done(error(Code::Unavailable, "this server is no longer the leader"));
     } else if (out) {
       each.done(std::move(each.server));
     } else if (parts_.loop.now() >= each.deadline) {
-      each.done(error(Code::Timeout, "Raft has not let the server go: {}",
+      each.done(error(Code::Timeout, "the server is still in the Raft configuration: {}",
                       held_back_.empty() ? "the change is not committed yet" : held_back_));
     } else {
       removals_.push_back(std::move(each));
@@ -152,7 +152,7 @@ void MembershipDuty::answer_removals() {
 void MembershipDuty::tell_held_back(const std::string& why) {
   if (why == held_back_) return;
   held_back_ = why;
-  if (!why.empty()) LOG_WARN("a server that is to leave is still counted", {"why", why});
+  if (!why.empty()) LOG_WARN("a departing server is still in the Raft configuration", {"why", why});
 }
 
 }  // namespace mesh::server

@@ -78,14 +78,14 @@ bool is_live(const MembershipView& view, raft::ServerId server) {
 Status check_dispensable(const MembershipView& view, raft::ServerId server) {
   if (!view.configuration.is_voter(server)) return {};
   const std::size_t others = view.configuration.voters.size() - 1;
-  if (others == 0) return error(Code::Precondition, "server {} is the only one that votes", server.value());
+  if (others == 0) return error(Code::Precondition, "server {} is the only voter", server.value());
   const auto live = static_cast<std::size_t>(
       std::count_if(view.configuration.voters.begin(), view.configuration.voters.end(),
                     [&](raft::ServerId each) { return each != server && is_live(view, each); }));
   if (live > others / 2 || MESH_MUTANT(MemberQuorumNotAsked)) return {};
   if (view.now - view.led_since < MembershipPlan::kLiveWindow)
-    return error(Code::Unavailable, "this server has only begun to lead and has heard {} of the {} others", live, others);
-  return error(Code::Precondition, "without server {} only {} of the {} others answer, which is no majority: bring them back first",
+    return error(Code::Unavailable, "this server was just elected and has heard from only {} of the {} other voters; retry shortly", live, others);
+  return error(Code::Precondition, "removing server {} would lose quorum: only {} of the {} other voters are reachable; bring them back first",
                server.value(), live, others);
 }
 
@@ -93,7 +93,7 @@ Status check_may_leave(const MembershipView& view, raft::ServerId server) {
   const auto leaves = [&](raft::ServerId each) { return each != server && !view.belongs(each); };
   if ((view.leaving && *view.leaving != server) ||
       std::any_of(view.configuration.voters.begin(), view.configuration.voters.end(), leaves)) {
-    return error(Code::Unavailable, "another server is leaving, and one leaves at a time");
+    return error(Code::Unavailable, "another server is leaving; remove one server at a time");
   }
   return check_dispensable(view, server);
 }

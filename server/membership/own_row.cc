@@ -14,8 +14,8 @@ class OwnRow::Sink final : public net::RpcReplySink {
     if (alive_.expired()) return;
     row_.under_way_ = false;
     const Status told = status_of(result);
-    if (told.ok()) LOG_INFO("the cluster knows this server's address now", {"address", row_.address_});
-    else LOG_WARN("this server's address could not be told to the cluster; it is tried again", {"address", row_.address_}, {"why", told.error()});
+    if (told.ok()) LOG_INFO("published this server's address to the cluster", {"address", row_.address_});
+    else LOG_WARN("failed to publish this server's address to the cluster; retrying", {"address", row_.address_}, {"why", told.error()});
   }
   void set_on_cancelled(UniqueFunction<void()>) override {}  // nobody cancels
 

@@ -19,8 +19,9 @@ Status check_standing(const Caller& caller) {
   if (caller.kind == Kind::Local) return {};
   const auto claimed = caller.kind == Kind::Server ? model::JoinKind::Server : model::JoinKind::Agent;
   if (caller.member == nullptr || caller.member->kind != claimed) {
-    return error(Code::Denied, "node {} is no member of this cluster; if it joined after a restored backup was written, "
-                               "stop its agent, run 'meshctl leave --force' and join again", caller.node_id);
+    return error(Code::Denied, "node {} is not a member of this cluster; if it joined after a restored "
+                               "backup was written, stop its agent, run 'meshctl leave --force' and join "
+                               "again", caller.node_id);
   }
   if (caller.member->revoked_at) {
     return error(Code::Denied, "node {} was removed from the cluster", caller.member->name);
@@ -31,7 +32,7 @@ Status check_standing(const Caller& caller) {
 // A registration of the caller's own node.
 Status check_own_registration(const model::Member& member, const model::RegisterCommand& body) {
   if (!model::same_name(body.node.name, member.name)) {
-    return error(Code::Denied, "node {} joined as {} and is not registered as {}: leave and join again to rename it",
+    return error(Code::Denied, "node {} joined as {} and cannot register as {}; leave and join again to rename it",
                  member.node_id.text(), member.name, body.node.name);
   }
   for (const model::ServiceInstance& service : body.services) {
@@ -63,7 +64,7 @@ bool is_external_result(const model::Member& member, const State& state, const m
 
 Status check_own_server(const Caller& caller, const model::ServerUpdateCommand& body) {
   if (caller.kind == Kind::Server && is_own(*caller.member, body.node_id)) return {};
-  return error(Code::Denied, "only a server itself tells where it is");
+  return error(Code::Denied, "a server's address can be updated only by that server");
 }
 
 // What only a server makes, after checks of its own: no caller may send it.
@@ -85,7 +86,7 @@ bool repeats_leave(const Caller& caller, const model::Command& command) {
 
 }  // namespace
 
-Error not_joined() { return error(Code::Denied, "a host that has not joined may only join"); }
+Error not_joined() { return error(Code::Denied, "this host has not joined the cluster; run 'meshctl join' first"); }
 
 std::optional<model::TokenCheckResponse> find_token(const State& state, std::string_view secret) {
   const Bytes hash = net::sha256(secret);
@@ -146,7 +147,7 @@ Status authorize(Caller caller, Wish wish) {
     case Wish::Forward:
       break;
   }
-  return caller.kind == Kind::Server ? Status() : error(Code::Denied, "only servers pass calls on");
+  return caller.kind == Kind::Server ? Status() : error(Code::Denied, "only servers may forward requests");
 }
 
 Result<Caller> authorized(const State& state, const net::RpcPeer& peer, std::string_view token, Wish wish) {
@@ -159,7 +160,7 @@ Status authorize(Caller caller, const State& state, const model::Command& comman
   if (repeats_leave(caller, command)) return {};
   MESH_TRY_STATUS(check_standing(caller));
   if (is_internal(command)) {
-    return error(Code::Denied, "a command of kind '{}' is made by servers themselves", enum_text(command.kind));
+    return error(Code::Denied, "commands of kind '{}' are internal to the servers", enum_text(command.kind));
   }
   if (command.kind == model::CommandKind::ServerUpdate) return check_own_server(caller, *command.server_update);
   const auto own = caller.kind == Kind::Agent && !caller.for_token ? check_own_command(*caller.member, command) : std::nullopt;

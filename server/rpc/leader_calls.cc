@@ -92,8 +92,8 @@ class LeaderCalls::CountedSink final : public net::RpcReplySink {
 
 LeaderCalls::LeaderCalls(Parts parts) : parts_(parts), timer_(parts.loop, [this] { look_again(); }) {
   if (parts_.metrics == nullptr) return;
-  forwarded_ = parts_.metrics->counter({"meshd_server_calls_forwarded_total", "Calls passed on to the leader"});
-  waited_ = parts_.metrics->counter({"meshd_server_calls_waited_total", "Calls that waited for a leader"});
+  forwarded_ = parts_.metrics->counter({"meshd_server_calls_forwarded_total", "Requests forwarded to the leader"});
+  waited_ = parts_.metrics->counter({"meshd_server_calls_waited_total", "Requests that waited for a leader"});
 }
 
 LeaderCalls::~LeaderCalls() {
@@ -119,7 +119,7 @@ bool LeaderCalls::alone() const {
 void LeaderCalls::start(const Method& method, net::RpcRequest request, net::RpcReply reply) {
   if (alone()) return method.handler(std::move(request), std::move(reply));  // nobody could take over
   if (calls_.size() >= kCallsMax || bytes_ + request.body.size() > kCallBytesMax) {
-    return reply.finish(error(Code::Overloaded, "more than {} calls, or {} bytes, wait for the leader", kCallsMax, kCallBytesMax));
+    return reply.finish(error(Code::Overloaded, "too many requests are waiting for the leader (limit {} requests or {} bytes); retry later", kCallsMax, kCallBytesMax));
   }
   bytes_ += request.body.size();
   calls_.push_back(std::make_shared<Call>(method, std::move(request), std::move(reply)));
@@ -140,7 +140,7 @@ void LeaderCalls::start(const Method& method, net::RpcRequest request, net::RpcR
 
 void LeaderCalls::answer_forwarded(std::string_view path, net::RpcRequest request, net::RpcReply reply) {
   const auto method = methods_.find(path);
-  if (method == methods_.end()) return reply.finish(error(Code::Unsupported, "{} is not passed on", path));
+  if (method == methods_.end()) return reply.finish(error(Code::Unsupported, "{} cannot be forwarded", path));
   if (!parts_.host.serves()) return reply.finish(error(Code::Unavailable, "this server is not the leader"));
   method->second.handler(std::move(request), net::RpcReply(std::make_unique<CountedSink>(std::move(reply), forwarded_here_)));
 }
@@ -150,7 +150,7 @@ void LeaderCalls::answer_forwarded(std::string_view path, net::RpcRequest reques
 void LeaderCalls::advance(const CallPtr& call) {
   if (parts_.host.is_leader()) {
     if (parts_.host.serves()) return run_here(call);
-    return wait(call, error(Code::Unavailable, "this server has only begun to lead"));
+    return wait(call, error(Code::Unavailable, "this server was just elected leader and is not ready yet"));
   }
   const raft::ServerId leader = parts_.host.core().leader();
   if (leader == raft::kNoServer) return wait(call, error(Code::Unavailable, "there is no leader"));
@@ -217,7 +217,7 @@ void LeaderCalls::remove(const CallPtr& call) {
 // --- reads
 
 void LeaderCalls::read(model::ReadMode mode, MonoTime deadline, RaftHost::OnIndex on_index) {
-  if (reads_.size() >= kCallsMax) return on_index(error(Code::Overloaded, "more than {} reads wait for the leader", kCallsMax));
+  if (reads_.size() >= kCallsMax) return on_index(error(Code::Overloaded, "too many reads are waiting for the leader (limit {}); retry later", kCallsMax));
   const MonoTime hold_until = std::min(parts_.loop.now() + parts_.hold_max, deadline);
   reads_.push_back(std::make_shared<HeldRead>(HeldRead{mode, hold_until, std::move(on_index)}));
   reads_.back()->place = std::prev(reads_.end());
@@ -251,7 +251,7 @@ bool LeaderCalls::in_limbo(const Call& call) const {
 
 void LeaderCalls::expire(const CallPtr& call, MonoTime now) {
   if (now < call->hold_until) return;
-  finish(call, call->why.value_or(error(Code::Unavailable, "the leader changed, and no other one is known")));
+  finish(call, call->why.value_or(error(Code::Unavailable, "leadership was lost, and no new leader is known")));
 }
 
 void LeaderCalls::look_again() {

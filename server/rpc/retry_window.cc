@@ -24,7 +24,7 @@ Status RetryWindow::check(MonoTime now, Duration tried_for, std::uint64_t last_i
   for (const Mark& mark : marks_)
     if (mark.at <= now - tried_for) before = mark.applied;
   if (last_index < before + kRequestsKept - kRequestsQueued) return {};
-  return error(Code::Timeout, "{} changes were made since this one was first tried, and whether it was made is not known any more: look before you ask again",
+  return error(Code::Timeout, "the outcome of this write is unknown because {} changes were applied since the first attempt; check the current state before retrying",
                last_index - before);
 }
 

@@ -29,7 +29,7 @@ Status check_text(std::string_view what, std::string_view text, std::size_t byte
   if (text.size() > bytes_max) return error(Code::Invalid, "{} is longer than {} bytes", what, bytes_max);
   const bool control =
       std::any_of(text.begin(), text.end(), [](char c) { return static_cast<unsigned char>(c) < 0x20; });
-  if (control) return error(Code::Invalid, "{} holds a control character", what);
+  if (control) return error(Code::Invalid, "{} contains a control character", what);
   return {};
 }
 
@@ -52,7 +52,7 @@ Status check_meta(std::string_view what, const MapOf<std::string>& meta) {
 }
 
 Status check_node(const model::Node& node) {
-  if (!node.id.empty() && !Uuid::parse(node.id).ok()) return error(Code::Invalid, "the node id is no UUID");
+  if (!node.id.empty() && !Uuid::parse(node.id).ok()) return error(Code::Invalid, "the node ID is not a valid UUID");
   MESH_TRY_STATUS(check_name("the node name", node.name));
   MESH_TRY_STATUS(check_text("the node's address", node.address, kAddressBytesMax));
   MESH_TRY_STATUS(check_text("the node's datacenter", node.datacenter, kIdBytesMax));
@@ -76,7 +76,7 @@ Status check_service(const model::ServiceInstance& service) {
 
 Status check_check(const model::Check& check) {
   MESH_TRY_STATUS(check_id("the check id", check.check_id));
-  if (model::same_name(check.check_id, model::kSerfHealth) && !check.service_id.empty()) return error(Code::Invalid, "{} is a node's check", model::kSerfHealth);
+  if (model::same_name(check.check_id, model::kSerfHealth) && !check.service_id.empty()) return error(Code::Invalid, "{} is reserved for a node check", model::kSerfHealth);
   if (check.output.size() > model::kCheckOutputMax) {
     return error(Code::Invalid, "the output of check {} is longer than {} bytes", check.check_id,
                  model::kCheckOutputMax);
@@ -116,7 +116,7 @@ Status validate_body(const model::KvCommand& body) {
   return error(Code::Invalid, "the value is longer than {} bytes", model::kKvValueMax);
 }
 
-Status check_author(const std::string& by) { return check_text("who asks", by, kDescriptionBytesMax); }
+Status check_author(const std::string& by) { return check_text("the caller's name", by, kDescriptionBytesMax); }
 
 Status check_pair(const std::string& source, const std::string& destination) {
   if (source != model::kAnyService && !source.starts_with("node/")) MESH_TRY_STATUS(check_name("the source", source));
@@ -134,21 +134,21 @@ Status validate_body(const model::IntentionUpsertCommand& body) {
 Status validate_body(const model::GrantPutCommand& body) {
   MESH_TRY_STATUS(check_author(body.by));
   MESH_TRY_STATUS(model::check_can_match(body.grant.source, body.grant.destination));
-  if (body.grant.why.empty()) return error(Code::Invalid, "a grant needs a reason (--why TEXT): it is kept with it");
+  if (body.grant.why.empty()) return error(Code::Invalid, "a grant needs a reason; specify --why TEXT");
   MESH_TRY_STATUS(check_text("the reason", body.grant.why, model::kGrantWhyBytesMax));
   if (body.life >= model::kGrantLifeMin && body.life <= model::kGrantLifeMax) return {};
-  return error(Code::Invalid, "a grant lasts from {} to {}; for longer write an intention", format_duration(model::kGrantLifeMin),
+  return error(Code::Invalid, "a grant must last from {} to {}; use an intention for longer access", format_duration(model::kGrantLifeMin),
                format_duration(model::kGrantLifeMax));
 }
 
 Status validate_body(const model::GrantEndCommand& body) {
   if (!body.source.empty() && !body.destination.empty()) return check_author(body.by);
-  return error(Code::Invalid, "a grant is named by source and destination");
+  return error(Code::Invalid, "specify the grant's source and destination");
 }
 
 Status validate_body(const model::IntentionDeleteCommand& body) {
   if (!body.id.empty() || (!body.source.empty() && !body.destination.empty())) return check_author(body.by);
-  return error(Code::Invalid, "an intention is named by its id, or by source and destination");
+  return error(Code::Invalid, "specify the intention's ID, or its source and destination");
 }
 
 Status validate_body(const model::IntentionDefaultCommand& body) {
@@ -171,31 +171,31 @@ Status validate_body(const model::ConfigPutCommand& body) {
 
 Status validate_body(const model::ConfigDeleteCommand& body) {
   if (body.kind != model::ConfigKind::None && !body.name.empty()) return check_author(body.by);
-  return error(Code::Invalid, "a configuration entry is named by kind and name");
+  return error(Code::Invalid, "specify the configuration entry's kind and name");
 }
 
 Status validate_body(const model::InitCommand& body) {
-  if (!Uuid::parse(body.cluster_id).ok()) return error(Code::Invalid, "the cluster id is no UUID");
+  if (!Uuid::parse(body.cluster_id).ok()) return error(Code::Invalid, "the cluster ID is not a valid UUID");
   if (!model::is_dns_label(body.datacenter)) {
-    return error(Code::Invalid, "the datacenter \"{}\" is no DNS label", body.datacenter);
+    return error(Code::Invalid, "the datacenter \"{}\" is not a valid DNS label", body.datacenter);
   }
   if (model::is_dns_name(body.domain)) return {};
-  return error(Code::Invalid, "the domain \"{}\" is no DNS name", body.domain);
+  return error(Code::Invalid, "the domain \"{}\" is not a valid DNS name", body.domain);
 }
 
 Status check_hash(std::string_view what, ByteView hash) {
   if (hash.size() == kHashBytes) return {};
-  return error(Code::Invalid, "{} has {} bytes", what, kHashBytes);
+  return error(Code::Invalid, "{} must be {} bytes long", what, kHashBytes);
 }
 
 Status check_patterns(const std::vector<std::string>& patterns) {
   if (patterns.empty() || patterns.size() > model::kJoinTokenServicesMax) {
-    return error(Code::Invalid, "a join token has 1 to {} patterns of service names", model::kJoinTokenServicesMax);
+    return error(Code::Invalid, "a join token must have 1 to {} service name patterns", model::kJoinTokenServicesMax);
   }
   for (const std::string_view pattern : patterns) {
     const std::string_view fixed = pattern.ends_with('*') ? pattern.substr(0, pattern.size() - 1) : pattern;
     if (pattern == "*") continue;
-    const std::string_view fault = fixed.find('*') != fixed.npos ? "holds a * that is not its last letter"
+    const std::string_view fault = fixed.find('*') != fixed.npos ? "may contain * only as its last character"
                                                                  : model::name_fault(fixed);
     if (!fault.empty()) return error(Code::Invalid, "the pattern \"{}\" {}", pattern, fault);
   }
@@ -203,10 +203,10 @@ Status check_patterns(const std::vector<std::string>& patterns) {
 }
 
 Status validate_body(const model::JoinTokenPutCommand& body) {
-  if (!Uuid::parse(body.token.id).ok()) return error(Code::Invalid, "the token id is no UUID");
-  MESH_TRY_STATUS(check_hash("the hash of a secret", body.token.secret_hash));
+  if (!Uuid::parse(body.token.id).ok()) return error(Code::Invalid, "the token ID is not a valid UUID");
+  MESH_TRY_STATUS(check_hash("the secret hash", body.token.secret_hash));
   if (body.token.uses_left > model::kJoinTokenUsesMax) {
-    return error(Code::Invalid, "a join token has at most {} uses", model::kJoinTokenUsesMax);
+    return error(Code::Invalid, "a join token can have at most {} uses", model::kJoinTokenUsesMax);
   }
   MESH_TRY_STATUS(check_text("the description", body.token.description, kDescriptionBytesMax));
   if (body.token.ephemeral && body.token.kind == model::JoinKind::Server)
@@ -215,42 +215,42 @@ Status validate_body(const model::JoinTokenPutCommand& body) {
 }
 
 Status validate_body(const model::JoinTokenDeleteCommand& body) {
-  if (!Uuid::parse(body.id).ok()) return error(Code::Invalid, "the token id is no UUID");
+  if (!Uuid::parse(body.id).ok()) return error(Code::Invalid, "the token ID is not a valid UUID");
   return {};
 }
 
 Status check_leaf_row(const model::Leaf& leaf) {
-  if (!Uuid::parse(leaf.node_id).ok()) return error(Code::Invalid, "the node id is no UUID");
+  if (!Uuid::parse(leaf.node_id).ok()) return error(Code::Invalid, "the node ID is not a valid UUID");
   MESH_TRY_STATUS(check_id("the serial", leaf.serial));
   if (leaf.not_before < leaf.not_after) return {};
-  return error(Code::Invalid, "a certificate that is never valid");
+  return error(Code::Invalid, "the certificate's validity period is empty");
 }
 
 Status check_server_address(std::string_view address) {
   const auto parsed = net::Address::parse(address);
   if (parsed.ok() && parsed->port != 0) return {};
-  return error(Code::Invalid, "a server's address is ADDRESS:PORT of its RPC, not \"{}\"", address.substr(0, kAddressBytesMax));
+  return error(Code::Invalid, "the server address must be its RPC ADDRESS:PORT, not \"{}\"", address.substr(0, kAddressBytesMax));
 }
 
 Status validate_body(const model::AdmitCommand& body) {
   MESH_TRY_STATUS(check_name("the node name", body.member.name));
-  MESH_TRY_STATUS(check_hash("the hash of a secret", body.secret_hash));
-  MESH_TRY_STATUS(check_hash("the hash of a key", body.member.key_hash));
-  if (body.leaf.node_id != body.member.node_id) return error(Code::Invalid, "the certificate is of another node");
+  MESH_TRY_STATUS(check_hash("the secret hash", body.secret_hash));
+  MESH_TRY_STATUS(check_hash("the key hash", body.member.key_hash));
+  if (body.leaf.node_id != body.member.node_id) return error(Code::Invalid, "the certificate was issued for another node");
   if (body.member.kind == model::JoinKind::Server) MESH_TRY_STATUS(check_server_address(body.server_address));
   return check_leaf_row(body.leaf);
 }
 
 Status validate_body(const model::LeafIssuedCommand& body) {
-  MESH_TRY_STATUS(check_hash("the hash of a key", body.key_hash));
+  MESH_TRY_STATUS(check_hash("the key hash", body.key_hash));
   if (!body.node_name.empty()) MESH_TRY_STATUS(check_name("the node name", body.node_name));
   return check_leaf_row(body.leaf);
 }
 
 Status validate_body(const model::NodeHealthCommand& body) {
-  if (body.verdicts.size() > kVerdictsMax) return error(Code::Invalid, "more than {} verdicts", kVerdictsMax);
+  if (body.verdicts.size() > kVerdictsMax) return error(Code::Invalid, "more than {} node health updates in one command", kVerdictsMax);
   for (const model::NodeVerdict& verdict : body.verdicts) {
-    if (!Uuid::parse(verdict.node_id).ok()) return error(Code::Invalid, "the node id is no UUID");
+    if (!Uuid::parse(verdict.node_id).ok()) return error(Code::Invalid, "the node ID is not a valid UUID");
     MESH_TRY_STATUS(check_text("the output", verdict.output, kVerdictOutputMax));
   }
   return {};
@@ -263,22 +263,22 @@ Status validate_body(const model::ReapCommand& body) {
 
 Status validate_body(const model::GossipKeysCommand& body) {
   if (body.sealed.root_id == model::kGossipKeyId && !body.sealed.sealed.empty()) return {};
-  return error(Code::Invalid, "no sealed gossip keys");
+  return error(Code::Invalid, "the sealed gossip keys are missing");
 }
 
 Status validate_body(const model::RootReplaceCommand& body) {
   if (body.root.active && !body.root.id.empty() && body.root.id != body.replaces && body.sealed_key.root_id == body.root.id) return {};
-  return error(Code::Invalid, "no root that signs, with its sealed key");
+  return error(Code::Invalid, "the active root or its sealed key is missing");
 }
 
 Status validate_body(const model::MemberRevokeCommand& body) {
-  if (!Uuid::parse(body.node_id).ok()) return error(Code::Invalid, "the node id is no UUID");
+  if (!Uuid::parse(body.node_id).ok()) return error(Code::Invalid, "the node ID is not a valid UUID");
   return {};
 }
 
 Status validate_body(const model::RestoreCommand& body) {
-  if (body.restore_id.size() != model::kRequestIdBytes) return error(Code::Invalid, "the id of a restore has {} bytes", model::kRequestIdBytes);
-  if (!Uuid::parse(body.cluster_id).ok()) return error(Code::Invalid, "the saved state names no cluster");
+  if (body.restore_id.size() != model::kRequestIdBytes) return error(Code::Invalid, "the restore ID must be {} bytes long", model::kRequestIdBytes);
+  if (!Uuid::parse(body.cluster_id).ok()) return error(Code::Invalid, "the snapshot does not identify a cluster");
   return {};
 }
 
@@ -296,16 +296,16 @@ Status validate_body(const model::SessionCreateCommand& body) {
   MESH_TRY_STATUS(check_id("the session's node", session.node));
   MESH_TRY_STATUS(check_ttl(session.ttl));
   if (session.lock_delay < 0 || Duration(session.lock_delay) > model::kLockDelayMax)
-    return error(Code::Invalid, "LockDelay: from 0 to {}", format_duration(model::kLockDelayMax));
+    return error(Code::Invalid, "LockDelay: must be from 0 to {}", format_duration(model::kLockDelayMax));
   const std::vector<std::string> checks = model::check_ids(session);
-  if (checks.size() > model::kSessionChecksMax) return error(Code::Invalid, "a session has at most {} checks", model::kSessionChecksMax);
+  if (checks.size() > model::kSessionChecksMax) return error(Code::Invalid, "a session can have at most {} checks", model::kSessionChecksMax);
   for (const std::string& check : checks) MESH_TRY_STATUS(check_id("the id of a session's check", check));
   return {};
 }
 
 Status validate_body(const model::SessionEndCommand& body) {
   if (body.ids.size() <= kSessionEndsMax && body.delays.size() <= kDelayEndsMax) return {};
-  return error(Code::Invalid, "more than {} sessions or {} delays end in one command", kSessionEndsMax, kDelayEndsMax);
+  return error(Code::Invalid, "one command can end at most {} sessions and {} lock delays", kSessionEndsMax, kDelayEndsMax);
 }
 
 Status validate_body(const model::TxnCommand& body) {
@@ -316,11 +316,11 @@ Status validate_body(const model::TxnCommand& body) {
 }
 
 Status validate_body(const model::AclPutCommand& body) {
-  if (body.life < Duration{} || body.life > model::kJoinTokenLifeMax) return error(Code::Invalid, "ExpirationTTL: at most {}", format_duration(model::kJoinTokenLifeMax));
-  if (body.bootstrap && (body.replace || body.object.kind != model::AclKind::Token)) return error(Code::Invalid, "a bootstrap makes a token");
+  if (body.life < Duration{} || body.life > model::kJoinTokenLifeMax) return error(Code::Invalid, "ExpirationTTL: must be at most {}", format_duration(model::kJoinTokenLifeMax));
+  if (body.bootstrap && (body.replace || body.object.kind != model::AclKind::Token)) return error(Code::Invalid, "an ACL bootstrap must create a token");
   MESH_TRY_STATUS(model::rules_of(body.object, {}));
   if (body.object.method) MESH_TRY_STATUS(check_key_source(body.object.method->config));
-  return body.object.secret_hash.empty() ? Status() : check_hash("the hash of a secret", body.object.secret_hash);
+  return body.object.secret_hash.empty() ? Status() : check_hash("the secret hash", body.object.secret_hash);
 }
 
 Status validate_body(const model::AclDeleteCommand& body) { return check_id("the ID", body.id); }
@@ -329,17 +329,17 @@ Status validate_body(const model::QueryDeleteCommand& body) { return check_id("t
 Status validate_body(const model::AclModeCommand&) { return {}; }
 Status validate_body(const model::LevelRaiseCommand&) { return {}; }
 Status validate_body(const model::RootRevokeCommand&) { return {}; }
-Status validate_body(const model::RecoverCommand&) { return error(Code::Invalid, "a recovery is no command for a log"); }
+Status validate_body(const model::RecoverCommand&) { return error(Code::Invalid, "recovery runs offline; use 'meshctl cluster recover'"); }
 
 Status validate_body(const model::AutopilotPutCommand& body) {
   const Duration contact = body.autopilot.last_contact_threshold, stable = body.autopilot.server_stabilization_time;
-  if (contact < milliseconds(1) || contact > hours(24)) return error(Code::Invalid, "LastContactThreshold: 1ms to 24h, for example 2s");
-  if (stable < Duration{} || stable > hours(24)) return error(Code::Invalid, "ServerStabilizationTime: 0s to 24h, for example 10s");
+  if (contact < milliseconds(1) || contact > hours(24)) return error(Code::Invalid, "LastContactThreshold: must be 1ms to 24h, for example 2s");
+  if (stable < Duration{} || stable > hours(24)) return error(Code::Invalid, "ServerStabilizationTime: must be 0s to 24h, for example 10s");
   return {};
 }
 
 Status validate_body(const model::ServerUpdateCommand& body) {
-  if (!Uuid::parse(body.node_id).ok()) return error(Code::Invalid, "the node id is no UUID");
+  if (!Uuid::parse(body.node_id).ok()) return error(Code::Invalid, "the node ID is not a valid UUID");
   return check_server_address(body.address);
 }
 
@@ -349,7 +349,7 @@ Status validate(const model::Command& command) {
   // What the log would refuse must not get there: the same checks as at its other end.
   MESH_TRY(checked, model::decode_command(model::encode_command(command)));
   if (!checked.request_id.empty() && checked.request_id.size() != model::kRequestIdBytes) {
-    return error(Code::Invalid, "a request id has {} bytes", model::kRequestIdBytes);
+    return error(Code::Invalid, "the request ID must be {} bytes long", model::kRequestIdBytes);
   }
   MESH_TRY_STATUS(check_author(checked.by));
   return model::visit_body(checked, [](const auto& body) { return validate_body(body); });

@@ -102,8 +102,8 @@ class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
 WatchHub::WatchHub(net::Loop& loop, Source source, MetricRegistry* metrics)
     : loop_(loop), source_(std::move(source)), timer_(loop, [this] { on_timer(); }) {
   if (metrics != nullptr) {
-    streams_ = metrics->gauge({"meshd_watch_streams", "Agents that follow the catalog at this server"});
-    cut_off_ = metrics->counter({"meshd_watch_cut_off_total", "Watch streams ended because their agents were too slow"});
+    streams_ = metrics->gauge({"meshd_watch_streams", "Agents watching the catalog on this server"});
+    cut_off_ = metrics->counter({"meshd_watch_cut_off_total", "Watch streams closed because the agent was too slow"});
   }
   timer_.start_after(kHeartbeatInterval);
 }
@@ -149,7 +149,7 @@ void WatchHub::on_changes(const model::ChangeSet& changes, const model::Catalog&
   keep(std::move(delta));
   for (Subscriber* subscriber : slow) {
     cut_off_.add();
-    LOG_WARN("watch stream too slow, cut off", {"node", subscriber->node_id()});
+    LOG_WARN("closed a watch stream because the agent is too slow", {"node", subscriber->node_id()});
     subscriber->end(error(Code::Overloaded, "too many changes are waiting: subscribe again"));
     remove(*subscriber);
   }
@@ -218,10 +218,10 @@ bool WatchHub::can_resume(const model::WatchRequest& request) const {
 
 void WatchHub::subscribe(const model::WatchRequest& request, std::unique_ptr<net::RpcServerStream> stream) {
   if (request.version != model::kWatchVersion) {
-    return stream->end(error(Code::Unsupported, "watch version {}; this server speaks {}", request.version, model::kWatchVersion));
+    return stream->end(error(Code::Unsupported, "unsupported watch protocol version {}; this server supports version {}", request.version, model::kWatchVersion));
   }
   if (subscribers_.size() >= kSubscribersMax) {
-    return stream->end(error(Code::Overloaded, "more than {} watch streams", kSubscribersMax));
+    return stream->end(error(Code::Overloaded, "too many watch streams (limit {})", kSubscribersMax));
   }
   if (request.known_index > source_.applied_index() && !MESH_MUTANT(WatchServerBehind)) {
     return stream->end(error(Code::Unavailable, "this server is at index {}, behind the agent at {}", source_.applied_index(), request.known_index));

@@ -29,7 +29,7 @@ Result<Caller> authorize_write(const State& state, const net::RpcPeer& peer, mod
   model::Command& command = message.command;
   lower_to_level(state, command);
   if (command.member_revoke) MESH_TRY_STATUS(resolve_member_name(state, *command.member_revoke));
-  if (!model::is_whole(command)) return error(Code::Invalid, "a command without its body");
+  if (!model::is_whole(command)) return error(Code::Invalid, "the command has no body");
   MESH_TRY(caller, caller_of(state, peer, message.token));
   MESH_TRY_STATUS(authorize(caller, state, command));
   return caller;
@@ -100,7 +100,7 @@ void WriteService::revoke(model::Command command, MonoTime deadline, net::RpcRep
   if (const Status possible = duty_.check_removal(id); !possible.ok()) return reply.finish(possible.error());
   if (id == parts_.host.core().self()) {
     return parts_.host.hand_over([reply = std::move(reply)](const Status& status) mutable {
-      reply.finish(error(Code::Unavailable, "this server leads and hands over before it leaves{}{}",
+      reply.finish(error(Code::Unavailable, "this server must transfer leadership before it leaves{}{}",
                          status.ok() ? "" : ": ", status.ok() ? "" : status.error().message));
     });
   }

@@ -16,7 +16,7 @@ Status check_level(const State& state, const model::Command& command) {
   const std::uint32_t needed = model::level_of(command);
   if (needed <= in_force || MESH_MUTANT(LevelNotAsked)) return {};
   return error(Code::Unsupported,
-               "this needs command level {}, and the cluster uses {} until every server runs a release that knows more "
+               "this needs command level {}, and the cluster uses {} until every server is upgraded "
                "('meshctl cluster status' shows the older ones) and autopilot.command_level_max allows it",
                needed, in_force);
 }
@@ -39,7 +39,7 @@ Status check_joins_level(const State& state, model::JoinKind kind, std::uint32_t
 Status check_release(const State& state) {
   const std::uint32_t in_force = level_in_force(state);
   if (in_force <= model::kCommandLevel) return {};
-  return error(Code::Unsupported, "the cluster uses command level {}, and this release knows {}: install the release that its other servers run",
+  return error(Code::Unsupported, "the cluster uses command level {}, but this release supports only {}; install the release that the other servers run",
                in_force, model::kCommandLevel);
 }
 

@@ -64,7 +64,7 @@ Status check_service(const State& state, const model::Member& member, std::strin
 Status check_newcomer(const State& state, const net::RpcPeer& peer) {
   const std::string root = to_hex(peer.root_key_hash);
   for (const model::CaRoot* each : state.catalog().roots())
-    if (!each->active && each->key_id == root) return error(Code::Denied, "node {} is not known here, and its certificate is of a root that was replaced", peer.id);
+    if (!each->active && each->key_id == root) return error(Code::Denied, "node {} is unknown to this server, and its certificate was issued by a replaced root", peer.id);
   return {};
 }
 
@@ -142,14 +142,14 @@ Status check_not_last_server(const State& state, const model::NodeId& node_id) {
 // No hash: a server of a release that tells none has passed the call on.
 Status check_key(const model::Member& member, const net::RpcPeer& peer) {
   if (peer.key_hash.empty() || peer.key_hash == member.key_hash) return {};
-  return error(Code::Denied, "this certificate names node {}, but is not for the key that it joined with", member.name);
+  return error(Code::Denied, "this certificate names node {}, but does not match the key that it joined with", member.name);
 }
 
 Status check_speaks_as_server(const State& state, const net::RpcPeer& peer) {
   const model::Member* member = state.member(peer.id);
   if (member == nullptr) return check_newcomer(state, peer);
   if (member->revoked_at) return error(Code::Denied, "node {} {}", member->name, model::kRemovedWords);
-  if (member->kind != model::JoinKind::Server) return error(Code::Denied, "node {} is no server", member->name);
+  if (member->kind != model::JoinKind::Server) return error(Code::Denied, "node {} is not a server", member->name);
   return check_key(*member, peer);
 }
 

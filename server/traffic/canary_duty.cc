@@ -20,7 +20,7 @@ bool moves(const model::ConfigEntry& splitter) { return splitter.canary && (!spl
 CanaryDuty::CanaryDuty(ServiceParts parts) : parts_(std::move(parts)), timer_(parts_.loop, [this] { look(); }) {
   if (parts_.metrics == nullptr) return;
   changes_ = parts_.metrics->counters({.name = "meshd_canary_changes_total",
-                                       .help = "Steps of canaries that this leader made: running (to the next weight), done, rolled-back.",
+                                       .help = "Canary steps taken by this leader, by state: running (advanced to the next weight), done or rolled-back.",
                                        .labels = {"service", "state"}});
 }
 
@@ -35,7 +35,7 @@ void CanaryDuty::serve(RpcService& rpc) {
 
 Status CanaryDuty::take(const Request<model::CanaryReport>& request) {
   const model::CanaryReport& report = request.message;
-  if (report.counts.size() > model::kCanariesToldMax) return error(Code::Invalid, "{} canaries in one report, at most {}", report.counts.size(), model::kCanariesToldMax);
+  if (report.counts.size() > model::kCanariesToldMax) return error(Code::Invalid, "too many canaries in one report ({}, limit {})", report.counts.size(), model::kCanariesToldMax);
   for (const model::CanaryCounts& counts : report.counts) {
     const auto step = steps_.find(model::fold_name(counts.service));
     if (step == steps_.end() || (counts.index != step->second.counts.index && counts.index != step->second.step_before)) continue;
@@ -104,7 +104,7 @@ CanaryDecision CanaryDuty::decide(const model::ConfigEntry& splitter, Step& step
   if (CanaryDecision now = judge_errors(plan, step.recent); now.verdict != CanaryVerdict::Wait) return now;
   CanaryDecision decision = judge_canary(plan, step.counts, since);
   if (decision.verdict == CanaryVerdict::Wait && since >= plan.interval && !std::exchange(step.told, true))
-    LOG_INFO("a canary waits", {"service", splitter.name}, {"weight", splitter.canary_status->weight}, {"why", decision.reason});
+    LOG_INFO("canary step delayed", {"service", splitter.name}, {"weight", splitter.canary_status->weight}, {"why", decision.reason});
   return decision;
 }
 
@@ -128,7 +128,7 @@ void CanaryDuty::retry_later(const std::string& service) {
 void CanaryDuty::written(const model::ConfigEntry& splitter, const Result<Bytes>& result) {
   proposing_ = false;
   if (const Status done = status_of(result); !done.ok()) {
-    LOG_WARN("a canary's next step could not be written", {"service", splitter.name}, {"why", done.error()});
+    LOG_WARN("failed to write the next canary step", {"service", splitter.name}, {"why", done.error()});
     return retry_later(model::fold_name(splitter.name));
   }
   timer_.start_after(Duration{});  // others wait
@@ -139,7 +139,7 @@ void CanaryDuty::written(const model::ConfigEntry& splitter, const Result<Bytes>
   const std::string& name = splitter.canary->service_subset.empty() ? splitter.canary->service : splitter.canary->service_subset;
   changes_.with({splitter.name, enum_text(status.state)}).add();
   if (status.state == model::CanaryState::RolledBack) LOG_WARN("a canary was rolled back", {"service", splitter.name}, {"canary", name}, {"why", reason});
-  else LOG_INFO("a canary has another weight", {"service", splitter.name}, {"canary", name}, {"weight", status.weight}, {"state", enum_text(status.state)}, {"why", reason});
+  else LOG_INFO("canary weight changed", {"service", splitter.name}, {"canary", name}, {"weight", status.weight}, {"state", enum_text(status.state)}, {"why", reason});
 }
 
 }  // namespace mesh::server

@@ -29,7 +29,7 @@ bool is_sound(const model::Flow& flow) {
 
 FlowService::FlowService(ServiceParts parts) : parts_(std::move(parts)) {
   if (parts_.metrics != nullptr)
-    left_out_ = parts_.metrics->counter({"meshd_server_flows_left_out_total", "Rows of agents about who calls whom that this leader had no room for."});
+    left_out_ = parts_.metrics->counter({"meshd_server_flows_left_out_total", "Flow records from agents that this leader dropped because its table was full."});
 }
 
 // What an agent says takes the place of what it has said, so that a call may be made again.
@@ -52,7 +52,7 @@ void FlowService::on_role() {
 Result<model::FlowReportResponse> FlowService::take(const Request<model::FlowReport>& request) {
   const Caller& caller = request.caller;
   const model::FlowReport& report = request.message;
-  if (report.flows.size() > model::kFlowsOfAgentMax) return error(Code::Invalid, "{} rows in one report, at most {}", report.flows.size(), model::kFlowsOfAgentMax);
+  if (report.flows.size() > model::kFlowsOfAgentMax) return error(Code::Invalid, "too many flows in one report ({}, limit {})", report.flows.size(), model::kFlowsOfAgentMax);
   model::FlowReportResponse response;
   response.wants_all = !report.whole && !agents_.contains(caller.node_id);
   if (response.wants_all) return response;

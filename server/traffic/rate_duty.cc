@@ -17,7 +17,7 @@ constexpr double kNoPart = -1;  // the host goes on with what it has, which beco
 
 RateDuty::RateDuty(ServiceParts parts) : parts_(std::move(parts)) {
   if (parts_.metrics == nullptr) return;
-  given_ = parts_.metrics->gauge({"meshd_rate_parts", "Parts of cluster-wide rate limits that this leader has given to hosts."});
+  given_ = parts_.metrics->gauge({"meshd_rate_parts", "Shares of cluster-wide rate limits that this leader has allocated to hosts."});
 }
 
 void RateDuty::serve(RpcService& rpc) {
@@ -35,7 +35,7 @@ void RateDuty::on_role() {
 Result<model::RateGrants> RateDuty::take(const Request<model::RateReport>& request) {
   const State& state = parts_.state();
   const model::RateReport& report = request.message;
-  if (report.needs.size() > model::kRateNeedsMax) return error(Code::Invalid, "{} limits in one report, at most {}", report.needs.size(), model::kRateNeedsMax);
+  if (report.needs.size() > model::kRateNeedsMax) return error(Code::Invalid, "too many rate limits in one report ({}, limit {})", report.needs.size(), model::kRateNeedsMax);
   const MonoTime now = parts_.loop.now();
   if (const std::uint64_t term = parts_.host.core().term().value(); std::exchange(term_, term) != term) shares_ = RateShares(now);
   const std::string& node_id = request.peer.id.empty() ? parts_.node_id : request.peer.id;

@@ -22,8 +22,8 @@ bool is_good(const model::RateNeed& need) {
 }  // namespace
 
 Result<double> RateShares::take(const std::string& host, const model::RateNeed& need, MonoTime now) {
-  if (need.service.size() + need.limit.size() > kNameBytesMax) return error(Code::Invalid, "a name of a limit is longer than {} bytes", kNameBytesMax);
-  if (!is_good(need)) return error(Code::Invalid, "the limit {} of {}: parts are from 0 to 1", need.limit.substr(0, 64), need.service.substr(0, 64));
+  if (need.service.size() + need.limit.size() > kNameBytesMax) return error(Code::Invalid, "the rate limit name is longer than {} bytes", kNameBytesMax);
+  if (!is_good(need)) return error(Code::Invalid, "rate limit {} of {}: shares must be from 0 to 1", need.limit.substr(0, 64), need.service.substr(0, 64));
   forget_silent(now);
   const std::string name = model::fold_name(need.service) + ' ' + need.limit;
   if (need.wanted == 0) {
@@ -45,10 +45,10 @@ Result<double> RateShares::take(const std::string& host, const model::RateNeed& 
 }
 
 Status RateShares::check_room(const std::string& host) const {
-  if (holders_ >= kHoldersMax) return error(Code::Overloaded, "the leader shares out {} parts of rate limits already", holders_);
+  if (holders_ >= kHoldersMax) return error(Code::Overloaded, "the leader has reached its limit of {} rate limit shares", holders_);
   const auto known = of_host_.find(host);
   if (known == of_host_.end() || known->second < kOfHostMax) return {};
-  return error(Code::Overloaded, "the host has {} parts of rate limits already", known->second);
+  return error(Code::Overloaded, "the host has reached its limit of {} rate limit shares", known->second);
 }
 
 double RateShares::decide(const Limit& limit, const Holder& holder, MonoTime now) const {

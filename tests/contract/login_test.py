@@ -219,7 +219,7 @@ def fetched_keys(rsa, ec, stranger):
         story("a new key counts when it is published", does("it rotates", setattr, issuer, "keys", [ec]), soon(login("", "jwks", ec.sign(claims())))),
         refused("and the old one no more", "jwks", rsa.sign(claims()), "sign|key"),
         story("known keys count while the issuer is down", does("it fails", setattr, issuer, "down", True), an_unknown_key_has_it_asked, login("", "jwks", ec.sign(claims()))),
-        story("without any, a login says why", method("late", {"JWKSURL": issuer.keys_url}), refused("", "late", ec.sign(claims()), "cannot be had", FETCHING_FAILED)),
+        story("without any, a login says why", method("late", {"JWKSURL": issuer.keys_url}), refused("", "late", ec.sign(claims()), "cannot fetch the keys", FETCHING_FAILED)),
         story("and works when the issuer is back", does("it is back", setattr, issuer, "down", False), soon(login("", "late", ec.sign(claims())))),
         story("a method that is replaced forgets its keys", put("", "acl/auth-method/jwks", method_of("jwks", {"JWKSURL": Issuer([rsa]).keys_url})),
               refused("", "jwks", ec.sign(claims()), "sign|key"), login("", "jwks", rsa.sign(claims()))),
@@ -237,7 +237,7 @@ def discovery(suite, key):
         return story(name, method(by, config), login("", by, key.sign(claims(iss=url))))
 
     def fails(name, by, url, why, **config):
-        return story(name, method(by, {"OIDCDiscoveryURL": url, **config}), refused("", by, key.sign(claims(iss=url)), f"cannot be had.*({why})", FETCHING_FAILED))
+        return story(name, method(by, {"OIDCDiscoveryURL": url, **config}), refused("", by, key.sign(claims(iss=url)), f"cannot fetch the keys.*({why})", FETCHING_FAILED))
     return [
         works("keys are discovered by http", "http", plain.url, OIDCDiscoveryURL=plain.url),
         refused("the token has to be of that issuer", "http", key.sign(claims(iss=secure.url)), "issuer"),

@@ -82,7 +82,7 @@ class Pool:
         old = self.keyring("list")["PrimaryKeyID"]
         pool = self.keyring("install")
         new = next(key for key in pool["KeyIDs"].values() if key != old)
-        for words, why in ((("remove", old), "in use"), (("use", "0" * 8), "nor the id"), (("install", "c2hvcnQ="), "32 bytes")):
+        for words, why in ((("remove", old), "in use"), (("use", "0" * 8), "or the ID"), (("install", "c2hvcnQ="), "32 bytes")):
             refused = self.server.host.run([self.server.programs.meshctl, "keyring", *words, "--address", self.server.socket], check=False)
             expect(refused[0] != 0 and why in refused[2], f"keyring {words} gave {refused}")
         expect(self.keyring("use", new)["PrimaryKeyID"] == new, "the new key is not in use")
@@ -114,7 +114,7 @@ class Pool:
         away = self.agents[-1]
         away.kill()
         wait_until("it is known", lambda: self.server.members()[away.name] != ALIVE)
-        wait_until("the servers know, too", lambda: "does not answer" in self.keyring("list")["Messages"].get(away.name, ""))
+        wait_until("the servers know, too", lambda: "is unreachable" in self.keyring("list")["Messages"].get(away.name, ""))
         old = away.key_file()
         self.keyring("rotate")
         expect(away.key_file() == old != self.server.key_file(), "the file of a dead host changed")

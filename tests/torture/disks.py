@@ -248,8 +248,8 @@ def torn(torture, rng):
     for victim in victims:
         cluster.start(victim)
     for victim in with_tear:
-        wait_until(f"{victim.name} tells of a torn write", lambda of=victim: "a torn write was cut off" in of.daemon.log_text())
-        expect("damaged" not in victim.daemon.complaints(), f"{victim.name} takes a torn write for damage: {victim.daemon.complaints()}")
+        wait_until(f"{victim.name} tells of a torn write", lambda of=victim: "truncated a torn write" in of.daemon.log_text())
+        expect(not re.search("damaged|corrupt", victim.daemon.complaints()), f"{victim.name} takes a torn write for damage: {victim.daemon.complaints()}")
     return f"{', '.join(v.name for v in victims)} killed; {len(with_tear)} found a torn write and cut it off"
 
 

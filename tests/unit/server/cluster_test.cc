@@ -182,7 +182,7 @@ TEST_CASE("a certificate that names a server but is for another key gets neither
                                         std::pair(model::kKvReadPath, encode(model::KvReadRequest{})),
                                         std::pair(model::kStatusPath, encode(model::StatusRequest{})),
                                         std::pair(model::kApplyPath, ClusterRig::put_request("a", "b"))})
-      EXPECT(answer(at, path, request).find("not for the key that it joined with") != std::string::npos);
+      EXPECT(answer(at, path, request).find("does not match the key that it joined with") != std::string::npos);
   }
 }
 

@@ -423,7 +423,7 @@ TEST_CASE("no secret is logged or sent to watching agents, whatever happens with
     EXPECT(watch.text.find("BEGIN CERTIFICATE") != std::string::npos);  // the root is there
     seen = watch.text;
   }
-  EXPECT(sink.text().find("a host was refused") != std::string::npos);
+  EXPECT(sink.text().find("join denied") != std::string::npos);
   seen += sink.text();
   for (const std::string& secret : secrets) EXPECT_EQ(seen.find(secret), std::string::npos);
 }

@@ -56,7 +56,7 @@ TEST_CASE("a key is changed in three steps, each answered when the hosts have fo
   // The server's own agent does not run here, so its node is not in the catalog and is not waited for.
   EXPECT_EQ(pool.ask(pool.made.gossip_key)->keys, pool.made.gossip_key);
   const auto before = pool.keyring(Op::List);
-  EXPECT_EQ(faults(before), "host-a:; server-1:does not answer: it takes the keys over when it is back; ");
+  EXPECT_EQ(faults(before), "host-a:; server-1:is unreachable; it will fetch the keys when it reconnects; ");
   REQUIRE_EQ(before->keys.size(), 1);
   EXPECT_EQ(before->keys[0].id, old_id);
   EXPECT_EQ(before->keys[0].nodes, 1);

@@ -110,7 +110,7 @@ TEST_CASE("members see the roots, operators change them") {
   EXPECT_EQ(outcome_of(ca(f.rig, Op::Revoke, f.made.root.id, true)), Code::Denied);
   const auto cut_off = ca(f.rig, Op::Revoke, f.made.root.id, true, f.made.management_token);
   REQUIRE_FALSE(cut_off.ok());  // nobody would be left to sign another certificate for the server
-  EXPECT(cut_off.error().message.find("server-1 shows no certificate of the new root yet") != std::string::npos);
+  EXPECT(cut_off.error().message.find("no certificate from the new root has been presented by server-1") != std::string::npos);
   f.rig.act_as({});
   REQUIRE(renew_server(f.rig).ok());
   f.rig.act_as({Kind::Agent, std::string(kNode)});
@@ -215,11 +215,11 @@ TEST_CASE("a given authority signs, ends when its certificate does, and is taken
   EXPECT(believed({given.certificate_pem}, chain).ok());
   EXPECT(believed({f.made.root.certificate}, chain).ok());
   REQUIRE(ca(f.rig, Op::Revoke, f.made.root.id).ok());
-  EXPECT(behind(adopt(f.rig, given)).find("used this key already") != std::string::npos);
+  EXPECT(behind(adopt(f.rig, given)).find("already used this key") != std::string::npos);
   REQUIRE(ca(f.rig, Op::Rotate).ok());
   REQUIRE(renew_server(f.rig).ok());
   REQUIRE(ca(f.rig, Op::Revoke, adopted->roots[0].id).ok());
-  EXPECT(behind(adopt(f.rig, given)).find("used this key already") != std::string::npos);
+  EXPECT(behind(adopt(f.rig, given)).find("already used this key") != std::string::npos);
 }
 
 TEST_CASE("a request, and an authority that is refused, change nothing") {
@@ -239,7 +239,7 @@ TEST_CASE("a request, and an authority that is refused, change nothing") {
       {{good.certificate_pem, ""}, "not an unencrypted P-256 key"},
       {{good.certificate_pem, net::make_key_pem()}, "does not belong"},
       {{good.certificate_pem, request->sealed_key}, "does not belong"},
-      {{good.certificate_pem, request->sealed_key.substr(0, 20)}, "damaged"},
+      {{good.certificate_pem, request->sealed_key.substr(0, 20)}, "corrupt"},
       {{good.certificate_pem, CaKey::make().seal_for_request(good.key_pem)}, "another cluster"}};
   for (const auto& each : cases) {
     const std::string told = behind(adopt(f.rig, each.first));

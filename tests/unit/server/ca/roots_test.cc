@@ -158,15 +158,15 @@ TEST_CASE("hosts that would not follow a new root are told with the reason") {
     return risks.empty() ? std::string() : risks.front().why;
   };
   EXPECT_EQ(why(mesh.time), "");
-  EXPECT(why(mesh.time + hours(72)).find("has renewed no certificate since 1970-01-01") == 0);
-  EXPECT(why(mesh.time + kLeafLife).find("its certificate has run out") == 0);
+  EXPECT(why(mesh.time + hours(72)).find("has not renewed its certificate since 1970-01-01") == 0);
+  EXPECT(why(mesh.time + kLeafLife).find("its certificate has expired") == 0);
   model::RegisterCommand body = registration("host-a");
   body.node.id = model::NodeId(std::string(kNode));
   model::Check& check = body.checks.emplace_back();
   check.check_id = model::kSerfHealth;
   check.status = model::CheckStatus::Critical;
   REQUIRE_EQ(mesh.run(body).code, 0);
-  EXPECT(why(mesh.time).find("does not answer") == 0);
+  EXPECT(why(mesh.time).find("is unreachable") == 0);
 }
 
 }  // namespace mesh::server::roots_test

@@ -200,7 +200,7 @@ TEST_CASE("the last voter stays, whatever the catalog says") {
   c.view.servers.erase(s(1));
   c.view.servers[s(2)] = false;
   EXPECT(c.next().kind == Step::None);
-  EXPECT(c.next().held_back.find("the only one that votes") != std::string::npos);
+  EXPECT(c.next().held_back.find("the only voter") != std::string::npos);
 }
 
 TEST_CASE("a leader whose own row is gone hands over: the next leader removes it") {
