@@ -1,5 +1,6 @@
 // Join tokens, members, and the certificates that are signed for them.
 #include "server/fsm/apply.h"
+#include "server/state/agent_levels.h"
 #include "server/state/levels.h"
 #include "server/state/members.h"
 
@@ -187,6 +188,29 @@ Result<Applied> apply(Transaction& tx, const model::ServerUpdateCommand& body) {
   model::Server server = *existing;
   server.address = body.address;
   put_server(tx, std::move(server), existing.get());
+  return Applied{true, body.node_id.text()};
+}
+
+void set_agent_level(Transaction& tx, const model::NodeId& node_id, std::uint32_t level) {
+  const std::shared_ptr<const model::Member> existing = tx.state().share_member(node_id);
+  if (existing == nullptr || level_in_force(tx.state()) < kAgentLevelsSince) return;
+  model::Member member = *existing;
+  member.agent_level = level;
+  tx.upsert(model::kTableMembers, node_id.text(), std::move(member), existing.get());
+  if (level >= kNodeWildcardLevel) return;
+  // Release 0.1 discards a catalog cache in which a row had an unknown field, and expired grants stay on
+  // record.
+  const model::Catalog before = tx.catalog();
+  for (const model::Grant* grant : before.grants()) {
+    if (!grant->all_nodes || is_in_force(*grant, tx.time())) continue;
+    model::Grant plain = *grant;
+    plain.all_nodes = false;
+    tx.upsert(model::kTableGrants, grant->id, std::move(plain), grant);
+  }
+}
+
+Result<Applied> apply(Transaction& tx, const model::AgentLevelCommand& body) {
+  set_agent_level(tx, body.node_id, body.level);
   return Applied{true, body.node_id.text()};
 }
 

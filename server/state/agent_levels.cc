@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <vector>
 
-#include "server/fsm/apply.h"
 #include "server/state/levels.h"
 
 namespace mesh::server {
@@ -62,29 +61,6 @@ Status check_agent_level(const State& state, std::string_view host, std::uint32_
   return error(Code::Unsupported,
                "{} runs an older release that cannot enforce {}; install the release that the servers run",
                host, rule);
-}
-
-void set_agent_level(Transaction& tx, const model::NodeId& node_id, std::uint32_t level) {
-  const std::shared_ptr<const model::Member> existing = tx.state().share_member(node_id);
-  if (existing == nullptr || level_in_force(tx.state()) < kAgentLevelsSince) return;
-  model::Member member = *existing;
-  member.agent_level = level;
-  tx.upsert(model::kTableMembers, node_id.text(), std::move(member), existing.get());
-  if (level >= kNodeWildcardLevel) return;
-  // Release 0.1 discards a catalog cache in which a row had an unknown field, and expired grants stay on
-  // record.
-  const model::Catalog before = tx.catalog();
-  for (const model::Grant* grant : before.grants()) {
-    if (!grant->all_nodes || is_in_force(*grant, tx.time())) continue;
-    model::Grant plain = *grant;
-    plain.all_nodes = false;
-    tx.upsert(model::kTableGrants, grant->id, std::move(plain), grant);
-  }
-}
-
-Result<Applied> apply(Transaction& tx, const model::AgentLevelCommand& body) {
-  set_agent_level(tx, body.node_id, body.level);
-  return Applied{true, body.node_id.text()};
 }
 
 }  // namespace mesh::server
