@@ -13,7 +13,6 @@
 #include "server/rpc/peer.h"
 #include "server/bootstrap/server_folder.h"
 #include "server/auth/identity_service.h"
-#include "server/auth/keyring_service.h"
 #include "server/auth/login_service.h"
 #include "server/ca/ca_service.h"
 #include "server/kv/session_service.h"
@@ -130,7 +129,7 @@ void Server::make_services(const ServerOptions& options) {
   health_ = &add_service<HealthDuty>(options.health);
   add_service<ReapDuty>(options.membership, health_->node_health(), membership);
   add_service<IdentityService>(options.refusal_delay);
-  add_service<KeyringService>();
+  add_service<KeyringService>(options.keyring_settle);
   add_service<CaService>();
   add_service<LoginService>();
   add_service<SessionService>();

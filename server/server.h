@@ -25,6 +25,7 @@
 #include "server/membership/own_row.h"
 #include "server/consensus/raft_host.h"
 #include "server/consensus/raft_peers.h"
+#include "server/auth/keyring_service.h"
 #include "server/auth/late_refusals.h"
 #include "server/kv/kv_limit.h"
 #include "server/membership/cluster_service.h"
@@ -45,6 +46,7 @@ struct ServerOptions {
   bool lease_reads = true;  // RaftHostOptions
   Duration refusal_delay = LateRefusals::kRefusalDelay;  // of wrong secrets
   Duration hold_max = LeaderCalls::kHoldMax;             // how long a call waits for a leader
+  Duration keyring_settle = KeyringService::kSettleMax;  // how long a key change waits for the hosts
   NodeHealthOptions health{};
   // For connections to other servers; outlives the server. Null: there are none (a cluster of one).
   net::HandshakePool* pool = nullptr;

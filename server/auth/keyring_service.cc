@@ -54,7 +54,8 @@ bool removes_no_key(const Bytes& request) {
 
 }  // namespace
 
-KeyringService::KeyringService(ServiceParts parts) : parts_(std::move(parts)), timer_(parts_.loop, [this] { look(); }) {}
+KeyringService::KeyringService(ServiceParts parts, Duration settle_max)
+    : parts_(std::move(parts)), settle_max_(settle_max), timer_(parts_.loop, [this] { look(); }) {}
 
 void KeyringService::serve(RpcService& rpc) {
   rpc.add<model::GossipKeysRequest>(
@@ -146,10 +147,10 @@ void KeyringService::keyring(Request<model::KeyringRequest>& request, net::RpcRe
   settle(std::move(work), lists ? &KeyringService::answer : &KeyringService::change);
 }
 
-// Goes on when every host that lives has the keys as they are, or after kSettleMax.
+// Goes on when every host that lives has the keys as they are, or after settle_max_.
 void KeyringService::settle(Work work, Next next) {
   if (behind().empty()) return (this->*next)(std::move(work));
-  waiting_.push_back({std::move(work), parts_.loop.now() + kSettleMax, next});
+  waiting_.push_back({std::move(work), parts_.loop.now() + settle_max_, next});
   if (timer_.deadline() == kNever) timer_.start_after(kLook);
 }
 

@@ -28,7 +28,7 @@ class KeyringService final : public Service {
   static constexpr Duration kSettleMax = seconds(4);       // for the hosts, before a change and after it
   static constexpr Duration kLook = milliseconds(50);      // whether they have, while somebody waits
 
-  explicit KeyringService(ServiceParts parts);
+  KeyringService(ServiceParts parts, Duration settle_max);
 
   void serve(RpcService& rpc) override;
 
@@ -60,6 +60,7 @@ class KeyringService final : public Service {
   [[nodiscard]] std::vector<std::string> behind() const;
 
   ServiceParts parts_;
+  Duration settle_max_;
   std::map<std::string, KeyIds> told_;  // by node id, of members
   std::list<Waiting> waiting_;
   net::Timer timer_;

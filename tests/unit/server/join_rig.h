@@ -22,7 +22,8 @@ inline constexpr std::string_view kOther = "22222222-0000-4000-8000-000000000000
 // A server under default deny, and a host that wants to join it.
 class JoinRig : public ServerRig {
  public:
-  JoinRig(const std::string& data_dir, CreatedCluster created) : ServerRig(data_dir), made(std::move(created)) {}
+  JoinRig(const std::string& data_dir, CreatedCluster created, const ServerOptions& options = {})
+      : ServerRig(data_dir, kKvBytesMax, options), made(std::move(created)) {}
 
   Result<model::JoinTokenCreateResponse> create_token(model::JoinTokenCreateRequest request) {
     return call<model::JoinTokenCreateResponse>(model::kJoinTokenCreatePath, request);
@@ -90,9 +91,10 @@ class JoinRig : public ServerRig {
 };
 
 struct Fixture {
+  explicit Fixture(const ServerOptions& options = {}) : rig(dir.file("server"), made, options) {}
   TempDir dir = TempDir::make().value();
   CreatedCluster made = make_cluster(dir.file("server"), false);
-  JoinRig rig{dir.file("server"), made};
+  JoinRig rig;
   std::string domain = model::trust_domain(made.cluster_id, "mesh");
 };
 

@@ -60,8 +60,7 @@ class WatchClient final : public net::RpcStreamObserver {
 
 class ServerRig {
  public:
-  explicit ServerRig(const std::string& data_dir, std::uint64_t kv_bytes_max = kKvBytesMax) {
-    ServerOptions options;
+  explicit ServerRig(const std::string& data_dir, std::uint64_t kv_bytes_max = kKvBytesMax, ServerOptions options = {}) {
     options.kv_bytes_max = kv_bytes_max;
     options.data_dir = data_dir;
     options.rpc_address = "127.0.0.1:8300";

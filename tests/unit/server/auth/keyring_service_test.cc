@@ -10,9 +10,15 @@ namespace mesh::server::keyring_service_test {
 
 const Bytes kNew(model::kGossipKeyBytes, 'n');
 
+ServerOptions settling_for(Duration settle) {
+  ServerOptions options;
+  options.keyring_settle = settle;
+  return options;
+}
+
 class Pool : public Fixture {
  public:
-  Pool() {
+  explicit Pool(Duration settle = milliseconds(50)) : Fixture(settling_for(settle)) {
     REQUIRE(rig.join(rig.join_request(rig.ticket())).ok());
     REQUIRE(rig.register_as_agent("web").ok());
   }
@@ -51,7 +57,7 @@ std::string faults(const Result<model::KeyringResponse>& response) {
 }
 
 TEST_CASE("a key is changed in three steps, each answered when the hosts have followed") {
-  Pool pool;
+  Pool pool(2 * kPatience);  // never expires: only the host can complete a step
   const std::string old_id = fmt::format("{:08x}", gossip::key_id(pool.made.gossip_key).value());
   // The server's own agent does not run here, so its node is not in the catalog and is not waited for.
   EXPECT_EQ(pool.ask(pool.made.gossip_key)->keys, pool.made.gossip_key);
@@ -62,25 +68,29 @@ TEST_CASE("a key is changed in three steps, each answered when the hosts have fo
   EXPECT_EQ(before->keys[0].nodes, 1);
 
   // The operator's call waits for the host, which comes by another channel meanwhile.
-  std::optional<Result<Bytes>> installed;
-  model::KeyringRequest install;
-  install.op = Op::Install;
-  install.key = base64_encode(kNew);
-  const auto operator_channel = pool.rig.listener->connect(pool.rig.loop);
-  const auto call = operator_channel->call({model::kKeyringPath}, encode(install), pool.rig.loop.now() + kPatience,
-                                           [&](Result<Bytes> result) { installed = std::move(result); });
-  REQUIRE(pool.rig.wait([&] { return pool.rig.server->state().catalog().cluster()->gossip_keys != 0; }));
-  EXPECT_FALSE(installed.has_value());
-  pool.follow();
-  REQUIRE(pool.rig.wait([&] { return installed.has_value(); }));
-  REQUIRE(installed->ok());
-  EXPECT_EQ(decode<model::KeyringResponse>(**installed)->keys.size(), 2);
-
-  REQUIRE(pool.keyring(Op::Use, kNew).ok());
+  const auto keys_after = [&](Op op, const std::string& key) {
+    const auto version = [&] { return pool.rig.server->state().catalog().cluster()->gossip_keys; };
+    const auto previous = version();
+    std::optional<Result<Bytes>> answer;
+    model::KeyringRequest request;
+    request.op = op;
+    request.key = key;
+    const auto operator_channel = pool.rig.listener->connect(pool.rig.loop);
+    const auto call = operator_channel->call({model::kKeyringPath}, encode(request), pool.rig.loop.now() + kPatience,
+                                             [&](Result<Bytes> result) { answer = std::move(result); });
+    REQUIRE(pool.rig.wait([&] { return version() != previous; }));
+    EXPECT_FALSE(answer.has_value());
+    pool.follow();
+    REQUIRE(pool.rig.wait([&] { return answer.has_value(); }));
+    REQUIRE(answer->ok());
+    return decode<model::KeyringResponse>(**answer)->keys.size();
+  };
+  EXPECT_EQ(keys_after(Op::Install, base64_encode(kNew)), 2);
+  EXPECT_EQ(keys_after(Op::Use, base64_encode(kNew)), 2);
   EXPECT_EQ(pool.ask(pool.made.gossip_key)->keys, kNew + pool.made.gossip_key);
   pool.follow();
   EXPECT_EQ(pool.keyring(Op::Remove, kNew).error().code, Code::Precondition);  // in use
-  REQUIRE(pool.keyring(Op::Remove, old_id).ok());
+  EXPECT_EQ(keys_after(Op::Remove, old_id), 1);
   EXPECT_EQ(pool.ask(kNew)->keys, kNew);
   EXPECT_EQ(faults(pool.keyring(Op::List)).substr(0, 8), "host-a:;");
   EXPECT_EQ(pool.keyring(Op::Use, pool.made.gossip_key).error().code, Code::NotFound);

@@ -101,10 +101,16 @@ TEST_CASE("there is a limit of entries, and one of them may still be changed") {
   Applier a;
   model::ConfigPutCommand body;
   body.entry.kind = ConfigKind::ServiceDefaults;
-  for (std::size_t i = 0; i < model::kConfigEntriesMax; ++i) {
+  // Every write checks all entries, so all but the last are loaded as from a snapshot.
+  a.machine.begin_load();
+  for (std::size_t i = 1; i < model::kConfigEntriesMax; ++i) {
     body.entry.name = fmt::format("s{}", i);
-    a.run(body);
+    const Bytes key = model::config_key(body.entry.kind, body.entry.name);
+    REQUIRE(a.machine.load({model::kTableConfig.value(), key, encode(body.entry)}).ok());
   }
+  REQUIRE(a.machine.end_load(raft::Index(++a.index)).ok());
+  body.entry.name = "last";
+  EXPECT_EQ(a.run(body).code, 0);
   EXPECT_EQ(a.catalog().config_entries().size(), model::kConfigEntriesMax);
   body.entry.protocol = model::Protocol::Http;
   EXPECT_EQ(a.run(body).code, 0);

@@ -99,7 +99,7 @@ TEST_CASE("a read that is given up in the turn in which its wait ends is not ans
   const MonoTime both_due = rig.loop.now() + milliseconds(3);
   while (rig.loop.now() < both_due) {}  // so that one turn of the loop meets both
   int turns = 0;
-  rig.loop.run_until([&] { return ++turns > 10; }, seconds(5));
+  rig.loop.run_until([&] { return ++turns > 10; }, milliseconds(200));
   EXPECT_EQ(rig.reads.waiting(), 0u);
 }
 
