@@ -77,7 +77,7 @@ TEST_CASE("a tree is deleted at once while a server knows no steps") {
 
 TEST_CASE("the level rises when the last server has told that it knows it") {
   OldCluster cluster;
-  EXPECT_EQ(cluster.next(), 2u);  // alone
+  EXPECT_EQ(cluster.next(), model::kCommandLevel);  // alone
   EXPECT_EQ(cluster.next(1), 0u);
   cluster.add(2, 2);
   raft::FollowerView& silent = cluster.add(3, 0);
