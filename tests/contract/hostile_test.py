@@ -55,7 +55,7 @@ THINGS = story(
 CATALOG = [
     *[put(f"no service has a check {name}", "agent/service/register", {"Name": "web", "Check": {"CheckID": name, "TTL": "1h"}}, Text("mesh's own"), 400)
       for name in ("serfHealth", "SERFHEALTH", "_node_maintenance")],
-    put("nor by the catalog", "catalog/register", {**NAS, "Check": {"CheckID": "serfHealth", "ServiceID": "web"}}, Text("a node's check"), 400, token="@web"),
+    put("nor by the catalog", "catalog/register", {**NAS, "Check": {"CheckID": "serfHealth", "ServiceID": "web"}}, Text("reserved for a node check"), 400, token="@web"),
     refused("no write of a node is free", "PUT catalog/register", NAS, ""),
     refused("nor that of its datacenter", "PUT txn", [node("set", ID="@nas", Node="nas", Address="10.0.0.9", Datacenter="evil")], ""),
     put("which is short", "txn", [node("set", ID="@nas", Node="nas", Address="10.0.0.9", Datacenter="x" * 100000)], Text("datacenter"), 400),

@@ -135,7 +135,7 @@ class Rotation:
     def rotate_under_load(self):
         short = Load(self.caller.host, "short", ("http", self.url, "--rate", "20", "--per-connection", "1"))
         long = Load(self.caller.host, "long", ("http", self.url, "--rate", "20", "--threads", "4", "--per-connection", "1000000"))
-        wait_until("a drill names who is away", lambda: [(risk["Name"], risk["Why"][:15]) for risk in self.ca("drill")["Risks"]] == [(self.away.name, "is unreachable")], 20)
+        wait_until("a drill names who is away", lambda: [(risk["Name"], risk["Why"].split(";")[0]) for risk in self.ca("drill")["Risks"]] == [(self.away.name, "is unreachable")], 20)
         use = self.ca("rotate", *self.company.flags("mesh"))
         expect([root["State"] for root in use["Roots"]] == ["signing", "retiring"] and use["Roots"][1]["ID"] == self.old, f"after a rotation: {use}")
         expect("still trusted" in self.refused("rotate"), "a second rotation is not refused with the reason")

@@ -1,4 +1,5 @@
 // Three whole servers over TLS: writes and reads at each of them, changes of leader, catching up, strangers.
+#include "model/routing/rate_share.h"
 #include "tests/unit/server/cluster_rig.h"
 
 #include "tests/test.h"
@@ -143,7 +144,7 @@ TEST_CASE("a server of another cluster, or under another node's number, is refus
   REQUIRE(rig.wait([&] {
     const auto* lane = impostor.lane_to(raft::ServerId(leading), RaftLane::Urgent);
     if (lane == nullptr) rig.tell_peers(victim);  // it has read the table of servers, which names only the first one
-    return lane != nullptr && lane->describe().find("refused us: server ") != std::string::npos;
+    return lane != nullptr && lane->describe().find("rejected this server: server ") != std::string::npos;
   }));
   // Two of three are left. Not by `leading`: a start holds the common loop, on a busy machine for longer than a leader goes on unheard.
   EXPECT(rig.put(rig.leader(), "k", "v").ok());

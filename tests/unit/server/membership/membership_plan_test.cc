@@ -167,7 +167,7 @@ TEST_CASE("a removal that would leave no majority of voters that answer waits, a
   c.silence(2);
   c.view.servers.erase(s(3));  // alive: without it only server 1 of two answers
   EXPECT(c.next().kind == Step::None);
-  EXPECT(c.next().held_back.find("only 1 of the 2 others answer") != std::string::npos);
+  EXPECT(c.next().held_back.find("only 1 of the 2 other voters are reachable") != std::string::npos);
   c.view.servers.erase(s(2));  // the dead one can go, and then the other
   expect_change(c.next(), Kind::Remove, 2);
 }
