@@ -18,7 +18,7 @@ Child::Child(net::Loop& loop, pid_t pid) : pid_(pid), descriptor_(static_cast<in
   ended_ = net::Readable::watch(loop, descriptor_.get(), [this] { reap(); }).value();
 }
 
-Child::~Child() { CHECK(exit_status_.has_value(), "a program is left behind"); }
+Child::~Child() { CHECK(exit_status_.has_value(), "a child process was not reaped"); }
 
 void Child::reap() {
   int status = 0;

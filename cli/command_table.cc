@@ -20,16 +20,16 @@ std::vector<Command> all_commands() {
 const Program& meshctl() {
   static const Program program = {
       .name = "meshctl",
-      .summary = "look at and steer the mesh through this host's agent",
+      .summary = "inspect and manage the service mesh",
       .exit_status = "0 ok, 1 error, 2 usage or invalid input, 3 not found, 4 denied, 5 agent or servers unreachable, 6 timeout",
       .common = {{.name = "json", .help = "print JSON instead of a table"},
                  {.name = "address",
                   .value = "ADDRESS",
-                  .help = "the agent: HOST:PORT or unix:/PATH (also $MESHD_HTTP_ADDR)"},
+                  .help = "agent's HOST:PORT or unix:/PATH (env: MESHD_HTTP_ADDR)"},
                  {.name = "secret-file",
                   .value = "FILE",
-                  .help = "file with the token to act with, where writing needs one (also $MESHD_TOKEN_FILE)"},
-                 {.name = "timeout", .value = "TIME", .help = "give up after this time (default: 10s)"},
+                  .help = "file containing the ACL token (env: MESHD_TOKEN_FILE)"},
+                 {.name = "timeout", .value = "TIME", .help = "time limit for the request (default: 10s)"},
                  {.name = "help", .help = "show this command's help"}},
       .commands = all_commands()};
   return program;

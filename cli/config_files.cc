@@ -29,7 +29,7 @@ Result<std::vector<std::string>> config_files_in(const std::string& directory,
   closedir(dir);
   std::sort(files.begin(), files.end());
   if (files.size() > kConfigFilesMax)
-    return error(Code::Overloaded, "{} holds {} files, more than {}", directory, files.size(),
+    return error(Code::Overloaded, "{} contains {} files; the limit is {}", directory, files.size(),
                  kConfigFilesMax);
   return files;
 }

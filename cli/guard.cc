@@ -72,7 +72,7 @@ class Guarding {
     prctl(PR_SET_CHILD_SUBREAPER, 1);
     fcntl(lease_fd, F_SETOWN, getpid());
     fcntl(lease_fd, F_SETFL, O_NONBLOCK | O_ASYNC);
-    const Result<pid_t> program = lease_holds(lease_fd) ? spawn(words) : error(Code::Timeout, "the lock has run out before '{}' was started", words.front());
+    const Result<pid_t> program = lease_holds(lease_fd) ? spawn(words) : error(Code::Timeout, "the lock expired before '{}' was started", words.front());
     if (!program.ok()) {
       std::fprintf(stderr, "meshctl: %s\n", program.error().message.c_str());
       return kNotStarted;
@@ -105,7 +105,7 @@ class Guarding {
     signal_all(SIGTERM);
     const MonoTime kill_at = mono_now() + kKillAfter;
     while (reap()) {
-      if (mono_now() >= kill_at + kKilledWithin) return (void)std::fputs("meshctl: something that the program has started could not be ended\n", stderr);
+      if (mono_now() >= kill_at + kKilledWithin) return (void)std::fputs("meshctl: could not terminate a process started by the command\n", stderr);
       if (mono_now() >= kill_at) signal_all(SIGKILL);
       await_signal(std::max(kill_at, mono_now() + kKillAgainAfter));
     }

@@ -127,7 +127,7 @@ std::string bash_completion(const Program& program) {
     table += fmt::format("    [{}]=\"{}\"\n", fmt::format("\"{}\"", command.path), flags.substr(1));
   }
   return fmt::format(
-      "# bash completion of {1}, made from its command table\n"
+      "# bash completion of {1}, generated from its command table\n"
       "_{1}() {{\n"
       "  local -A flags=(\n{0}  )\n"
       "  local word=\"${{COMP_WORDS[COMP_CWORD]}}\" typed=\"${{COMP_WORDS[*]:1:COMP_CWORD-1}}\" path best=''\n"
@@ -166,7 +166,7 @@ std::string markdown(const Program& program) {
 }
 
 Flag completion_format() {
-  return {.name = "format", .value = "FORMAT", .help = "what to print (default: bash)", .choices = {"bash", "man", "markdown"}};
+  return {.name = "format", .value = "FORMAT", .help = "output format; bash by default", .choices = {"bash", "man", "markdown"}};
 }
 
 std::string completion_text(const Program& program, std::string_view format) {

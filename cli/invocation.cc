@@ -50,7 +50,7 @@ Result<Duration> Invocation::timeout(Duration otherwise) const {
   if (!has("timeout")) return otherwise;
   const auto given = parse_duration(flag("timeout"));
   if (given && *given > Duration{}) return *given;
-  return error(Code::Invalid, "--timeout: '{}' is not a time such as 10s or 500ms", flag("timeout"));
+  return error(Code::Invalid, "--timeout: '{}' is not a duration such as 10s or 500ms", flag("timeout"));
 }
 
 Result<Client*> Invocation::client(Duration patience) {
@@ -83,7 +83,7 @@ Status confirm(const Invocation& run, std::string_view question) {
   if (run.has("yes")) return {};
   std::fputs(fmt::format("{} [y/N] ", question).c_str(), stderr);
   char line[16] = {};
-  if (std::fgets(line, sizeof line, stdin) == nullptr) return error(Code::Invalid, "nobody answers, so nothing was changed: --yes goes on without a question");
+  if (std::fgets(line, sizeof line, stdin) == nullptr) return error(Code::Invalid, "cannot prompt for confirmation, so nothing was changed; use --yes to skip the prompt");
   if (line[0] == 'y' || line[0] == 'Y') return {};
   return error(Code::Cancelled, "nothing was changed");
 }

@@ -52,7 +52,7 @@ std::string yaml_text(std::string_view text) {
 }
 
 void Table::add(std::vector<std::string> cells) {
-  CHECK(cells.size() == heads_.size(), "{} cells under {} heads", cells.size(), heads_.size());
+  CHECK(cells.size() == heads_.size(), "{} cells for {} columns", cells.size(), heads_.size());
   for (std::string& cell : cells) cell = printable(cell);
   rows_.push_back(std::move(cells));
 }

@@ -80,11 +80,11 @@ Error no_such_command(std::span<const std::string> words, const Program& program
     if (same == known && std::find(next.begin(), next.end(), path[same]) == next.end()) next.push_back(path[same]);
   }
   if (known == 0)
-    return error(Code::Invalid, "there is no command '{}'{}", words.front(),
-                 suggestion_or(words.front(), next, fmt::format("; '{} --help' lists them", program.name)));
+    return error(Code::Invalid, "unknown command '{}'{}", words.front(),
+                 suggestion_or(words.front(), next, fmt::format("; see '{} --help'", program.name)));
   const std::string noun = fmt::format("{}", fmt::join(words.first(known), " "));
-  if (words.size() == known || asks_help(words[known])) return error(Code::Invalid, "'{}' needs a verb: {}", noun, fmt::join(next, ", "));
-  return error(Code::Invalid, "'{}' has no verb '{}'{}", noun, words[known], suggestion_or(words[known], next, fmt::format("; it has {}", fmt::join(next, ", "))));
+  if (words.size() == known || asks_help(words[known])) return error(Code::Invalid, "'{}' needs a subcommand: {}", noun, fmt::join(next, ", "));
+  return error(Code::Invalid, "'{}' has no subcommand '{}'{}", noun, words[known], suggestion_or(words[known], next, fmt::format("; choose from {}", fmt::join(next, ", "))));
 }
 
 std::vector<Flag> flags_of(const Program& program, const Command& command) {
@@ -113,7 +113,7 @@ void describe_flag(CLI::App& app, Sinks& sinks, const Flag& flag) {
   if (!flag.choices.empty())
     option->check([choices = flag.choices](const std::string& value) -> std::string {
       if (std::find(choices.begin(), choices.end(), value) != choices.end()) return {};
-      return fmt::format("'{}' is none of {}{}", value, fmt::join(choices, ", "), suggestion(value, choices));
+      return fmt::format("'{}' is not one of {}{}", value, fmt::join(choices, ", "), suggestion(value, choices));
     });
 }
 
@@ -126,12 +126,12 @@ Error unknown_word(const Program& program, const Command& command, const std::ve
   const std::string& word = extras.front();
   const bool takes_file = std::any_of(command.flags.begin(), command.flags.end(), [](const Flag& flag) { return flag.name == "file"; });
   if (!word.starts_with('-'))
-    return error(Code::Invalid, "'{}' does not take the argument '{}'{}", command.path, word, takes_file ? "; a file is named by --file" : "");
+    return error(Code::Invalid, "'{}' does not take the argument '{}'{}", command.path, word, takes_file ? "; specify a file with --file" : "");
   std::vector<std::string> known;
   for (const Flag& flag : flags_of(program, command)) known.push_back(fmt::format("--{}", flag.name));
   const std::vector<std::string_view> views(known.begin(), known.end());
   return error(Code::Invalid, "'{}' has no flag '{}'{}", command.path, word,
-               suggestion_or(word.substr(0, word.find('=')), views, fmt::format("; '{} {} --help' shows those it has", program.name, command.path)));
+               suggestion_or(word.substr(0, word.find('=')), views, fmt::format("; see '{} {} --help'", program.name, command.path)));
 }
 
 Status missing_argument(const Command& command, const Sinks& sinks) {

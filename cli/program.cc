@@ -29,7 +29,7 @@ struct Pipe {
 
 Result<Pipe> make_pipe() {
   int ends[2];
-  if (pipe2(ends, O_CLOEXEC) != 0) return io_error("while making a pipe", errno);
+  if (pipe2(ends, O_CLOEXEC) != 0) return io_error("while creating a pipe", errno);
   return Pipe{UniqueFd(ends[0]), UniqueFd(ends[1])};
 }
 
@@ -44,7 +44,7 @@ Result<pid_t> spawn_piped(const std::string& path, const std::vector<std::string
   pid_t pid = -1;
   const int fault = posix_spawn(&pid, path.c_str(), &actions, nullptr, arguments.data(), environ);
   posix_spawn_file_actions_destroy(&actions);
-  if (fault == ENOENT) return error(Code::NotFound, "there is no program {}", path);
+  if (fault == ENOENT) return error(Code::NotFound, "executable {} not found", path);
   if (fault != 0) return io_error(fmt::format("while starting {}", path), fault);
   return pid;
 }
@@ -96,7 +96,7 @@ std::string complaint_of(const std::string& err) {
   const auto begin = err.rfind(kPrefix);
   std::string text = begin == std::string::npos ? err : err.substr(begin + kPrefix.size());
   while (text.ends_with('\n')) text.pop_back();
-  return text.empty() ? "meshd ended without a word" : text;
+  return text.empty() ? "meshd exited without an error message" : text;
 }
 
 Result<ProgramOutput> run(const std::string& path, const std::vector<std::string>& words, Relay* relay) {
@@ -114,14 +114,14 @@ Result<ProgramOutput> run(const std::string& path, const std::vector<std::string
 Result<std::string> find_beside(std::string_view program, std::span<const std::string_view> places) {
   char own[4096];
   const ssize_t size = readlink("/proc/self/exe", own, sizeof own);
-  if (size <= 0) return io_error("while looking for this program's folder", errno);
+  if (size <= 0) return io_error("while locating this executable", errno);
   const std::string_view path(own, static_cast<std::size_t>(size));
   const std::string folder(path.substr(0, path.rfind('/')));
   for (const std::string_view place : places) {
     const std::string candidate = fmt::format("{}/{}", folder, place);
     if (access(candidate.c_str(), X_OK) == 0) return candidate;
   }
-  return error(Code::NotFound, "{} is not installed beside {}", program, path);
+  return error(Code::NotFound, "{} is not installed alongside {}", program, path);
 }
 
 }  // namespace

@@ -11,7 +11,7 @@ Result<Self> read_self(Client& client) {
   const JsonValue* member = answer.find("Member");
   const JsonValue* stats = answer.find("Stats");
   const JsonValue* mesh = stats == nullptr ? nullptr : stats->find("mesh");
-  if (config == nullptr || member == nullptr || mesh == nullptr) return error(Code::Unsupported, "the agent does not tell who it is: it is of another release");
+  if (config == nullptr || member == nullptr || mesh == nullptr) return error(Code::Unsupported, "the agent did not report its identity; check that it runs the same release as meshctl");
   return Self{cell(*config, "NodeName"), cell(*config, "NodeID"), cell(*member, "Addr"), cell(*mesh, "domain")};
 }
 

@@ -22,10 +22,10 @@ void warn_of(const model::Config& config) {
     if (lines.empty() || lines.back().size() + 2 + warning.size() > kLogValueBytesMax) lines.push_back(warning);
     else lines.back() += "; " + warning;
   }
-  for (const std::string& line : lines) LOG_WARN("the configuration may not do what it is meant to", {"what", line});
+  for (const std::string& line : lines) LOG_WARN("configuration warning", {"what", line});
 }
 
-Error not_joined() { return error(Code::Precondition, "this host has joined no mesh: no connection goes through its agent"); }
+Error not_joined() { return error(Code::Precondition, "this host has not joined a mesh, so its agent proxies no connections"); }
 
 }  // namespace
 

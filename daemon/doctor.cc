@@ -102,7 +102,7 @@ agent::SteeringFact steering_fact(const MeshPart& mesh) {
 
 void add_egress(const MeshPart& mesh, agent::DoctorFacts& to) {
   const steer::EgressReport& report = mesh.egress();
-  const std::string trouble = mesh.helper_runs() ? report.trouble : "meshd-steer does not run, and programs that start now are not found";
+  const std::string trouble = mesh.helper_runs() ? report.trouble : "meshd-steer is not running, so newly started processes are not detected";
   if (report.states.empty() && !report.trouble.empty()) to.egress.push_back({.program = "capture list", .trouble = report.trouble});
   for (const steer::EgressState& state : report.states)
     to.egress.push_back({.program = state.target, .refuses = state.egress == steer::Egress::Mesh, .connections = state.connections, .trouble = trouble});

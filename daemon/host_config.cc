@@ -27,7 +27,7 @@ Status complete(model::Config& config) {
   if (config.bind.empty()) {
     const auto own = net::own_address();
     if (!own.ok())
-      return error(Code::Precondition, "which address other hosts reach is not known ({}); set bind in meshd.yaml, or --bind",
+      return error(Code::Precondition, "cannot determine this host's address ({}); set bind in meshd.yaml, or --bind",
                    own.error().message);
     config.bind = own->to_string();
   }
@@ -52,7 +52,7 @@ Status give_to_daemon_user(const std::string& folder) {
   while (const FTSENT* at = fts_read(walk.get())) {
     if (at->fts_info == FTS_DP) continue;  // seen on the way down
     if (lchown(at->fts_path, entry.pw_uid, entry.pw_gid) != 0)
-      return io_error(fmt::format("while giving {} to user {}", at->fts_path, kUser), errno);
+      return io_error(fmt::format("while changing the owner of {} to {}", at->fts_path, kUser), errno);
   }
   return {};
 }

@@ -32,6 +32,6 @@ int main(int argc, char** argv) {
   if (const auto exit_status = mesh::daemon::run_agent_verb(line.parsed, environ, nullptr)) return *exit_status;
   execv(sibling.c_str(), argv);
   return mesh::daemon::fail(mesh::error(mesh::Code::NotFound, "{}: {}; 'meshd {}' needs the package meshd-server",
-                                        sibling, mesh::io_error("cannot be run", errno).message,
+                                        sibling, mesh::io_error("cannot execute", errno).message,
                                         line.parsed.command->path));
 }

@@ -20,7 +20,7 @@ Status run(const cli::Parsed& parsed) {
   if (parsed.command->path == "recover") return run_recover(config, {flag_of(parsed, "snapshot"), parsed.flags.contains("commit")});
   if (parsed.command->path == "backup") return run_backup(config, parsed);
   if (parsed.command->path == "restore") return run_restore(std::move(config), parsed);
-  CHECK(parsed.command->path == "dev", "no program for {}", parsed.command->path);
+  CHECK(parsed.command->path == "dev", "no handler for {}", parsed.command->path);
   return run_dev(config);
 }
 

@@ -25,7 +25,7 @@ NodeProcess::NodeProcess(ConfigReader read_config, Reexec& reexec)
       reexec_(reexec),
       agent_(process_.loop(), process_.metrics(), [this] { on_serving(); }),
       kept_sockets_(process_.loop(), [] {
-        for (const net::Endpoint& nobodys : net::drop_kept_sockets()) LOG_INFO("closed what the process before had open", {"address", nobodys.to_string()});
+        for (const net::Endpoint& nobodys : net::drop_kept_sockets()) LOG_INFO("closed an unused socket inherited from the previous process", {"address", nobodys.to_string()});
       }),
       crash_(process_.loop(), [this] { prepare_for_crash(); }) {
   register_tls_metrics(process_.metrics(), mesh_pool_, "mesh");
@@ -43,13 +43,14 @@ Status NodeProcess::prepare() {
   if (!config_.tls_nettle) (void)net::choose_p256(net::P256Code::Mbedtls);  // before the first key is read
   const agent::NodeFiles files(config_.data_dir);
   if (const auto joined = files.state(); joined.ok() && *joined == agent::JoinState::None)  // told before there is no lock
-    return error(Code::Precondition, "{} is in no mesh: 'meshctl cluster init' makes one, 'meshctl join --token-file -' joins one",
+    return error(Code::Precondition, "{} does not belong to a mesh; create one with 'meshctl cluster init', "
+                                     "or join one with 'meshctl join --token-file -'",
                  config_.data_dir);
   MESH_TRY(record, files.read_record());
   MESH_TRY_STATUS(replacement_.take_over(config_));
   auto lock = FileLock::acquire(config_.data_dir + "/agent.lock");
   if (!lock.ok() && lock.error().code == Code::Conflict)
-    return error(Code::Conflict, "another daemon runs on this data directory ({}): stop it, or choose another data_dir", lock.error().message);
+    return error(Code::Conflict, "another daemon is using this data directory ({}); stop it, or choose another data_dir", lock.error().message);
   if (!lock.ok()) return std::move(lock).error();
   lock_.emplace(std::move(lock).value());
   request_log_ = request_log_of(config_);
@@ -63,8 +64,8 @@ Status NodeProcess::prepare() {
     config_.node = identity_->record.name;
   }
   if (!model::same_name(config_.datacenter, identity_->record.datacenter) && config_.datacenter != model::Config().datacenter)
-    LOG_WARN("this node is in the datacenter of its mesh", {"datacenter", identity_->record.datacenter}, {"configured", config_.datacenter},
-             {"try", "a mesh gets its datacenter when it is made: 'meshctl cluster init --datacenter NAME'"});
+    LOG_WARN("ignoring the configured datacenter, which differs from the cluster's", {"datacenter", identity_->record.datacenter}, {"configured", config_.datacenter},
+             {"try", "the datacenter is fixed when the mesh is created: 'meshctl cluster init --datacenter NAME'"});
   config_.datacenter = identity_->record.datacenter;
   config_.domain = identity_->record.domain;
   take_over();
@@ -78,10 +79,10 @@ void NodeProcess::take_over() {
   if (!kept) return;
   auto parcel = unpack(std::move(kept));
   if (!parcel.ok()) {
-    LOG_ERROR("connections of the process before are lost", {"why", parcel.error()});
+    LOG_ERROR("cannot resume the previous process's connections", {"why", parcel.error()});
     return;
   }
-  LOG_INFO("going on where the process before ended", {"sockets", parcel->sockets.size()}, {"connections", parcel->connections.size()});
+  LOG_INFO("resuming from the previous process", {"sockets", parcel->sockets.size()}, {"connections", parcel->connections.size()});
   net::set_kept_sockets(std::move(parcel->sockets));
   handed_ = std::move(parcel->connections);
   kept_sockets_.start_after(kKeptSocketsMax);
@@ -102,13 +103,13 @@ void NodeProcess::prepare_for_crash() {
   const auto packed = pack({net::bound_sockets(), {}});
   const Status kept = packed.ok() ? process_.notifier().keep_for_crash(packed->get()) : Status(packed.error());
   if (kept.ok()) bound_changes_ = changes;
-  else LOG_DEBUG("a crash would close what is bound; trying again", {"why", kept.error()});
+  else LOG_DEBUG("cannot store the listening sockets with the service manager; retrying", {"why", kept.error()});
 }
 
 // Nobody says good-bye: for the mesh this is a pause. What connects meanwhile waits in the kernel's queues.
 void NodeProcess::hand_over() {
   if (!process_.notifier().has_manager()) {
-    LOG_WARN("no service manager keeps the connections for another process: they are drained instead");
+    LOG_WARN("hot restart requires a service manager; draining connections instead");
     return drain();
   }
   if (std::exchange(ending_, true)) return;
@@ -126,8 +127,8 @@ void NodeProcess::give(Parcel parcel) {
   const std::size_t connections = parcel.connections.size();
   auto packed = pack(std::move(parcel));
   const Status kept = packed.ok() ? process_.notifier().keep(packed->get()) : Status(packed.error());
-  if (kept.ok()) LOG_INFO("ending: the next process goes on", {"connections", connections});
-  else LOG_ERROR("ending: open connections are lost", {"connections", connections}, {"why", kept.error()});
+  if (kept.ok()) LOG_INFO("shutting down; connections were saved for the next process", {"connections", connections});
+  else LOG_ERROR("shutting down; open connections are lost", {"connections", connections}, {"why", kept.error()});
   process_.end();
 }
 
@@ -236,7 +237,7 @@ agent::ReloadResult NodeProcess::reload() {
     return Error{Code::Invalid, why};
   }
   const std::string later = fmt::format("{}", fmt::join(*keys, ", "));
-  if (!later.empty()) LOG_WARN("changed, and needs a restart to take effect", {"keys", later});
+  if (!later.empty()) LOG_WARN("a changed setting needs a restart to take effect", {"keys", later});
   reload_status_ = later.empty() ? "" : "; needs a restart: " + later;
   notify_state();
   return keys;
@@ -248,14 +249,14 @@ agent::ReloadResult NodeProcess::apply_config_files() {
   MESH_TRY_STATUS(set_log(next));  // the last step that can fail; it changes nothing if it does
   agent_.commit_reload(std::move(prepared));
   replacement_.on_reload(next);
-  LOG_INFO("configuration read again", {"services", next.services.size()});
+  LOG_INFO("configuration reloaded", {"services", next.services.size()});
   return model::keys_for_restart(config_, next);
 }
 
 void NodeProcess::drain() {
   if (std::exchange(ending_, true)) return;  // also of the manager's SIGTERM while connections are handed over
   replacement_.cancel();
-  LOG_INFO("ending: open connections may end first", {"at_most", kDrainMax});
+  LOG_INFO("shutting down; draining open connections", {"at_most", kDrainMax});
   crash_.stop();
   (void)process_.notifier().forget_kept();
   agent_.drain(process_.loop().now() + kDrainMax, [this] { process_.end(); });

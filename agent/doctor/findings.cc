@@ -33,7 +33,7 @@ std::string mebibytes(std::uint64_t bytes) { return fmt::format("{} MiB", bytes 
 Finding of_port(const PortFact& port) {
   const std::string_view protocol = port.protocol == net::PortProtocol::Tcp ? "tcp" : "udp";
   Place place{"ports", fmt::format("{} {} ({})", protocol, port.where.to_string(), port.key)};
-  if (port.ours) return ok(std::move(place), "this agent listens");
+  if (port.ours) return ok(std::move(place), "the agent is listening");
   if (port.owner.empty()) return fault(std::move(place), "the port is not open", "check that the address belongs to this host; the agent log has the error");
   return fault(std::move(place), fmt::format("in use by {}", port.owner),
                fmt::format("stop {}, or change {} in the configuration", port.owner, port.key));
@@ -91,10 +91,10 @@ Finding of_pool(const PoolFact& pool, const std::string& name) {
   Place place{"gossip", "this node"};
   if (!pool.namesakes.empty())
     return fault(std::move(place), fmt::format("{} is also the name of a live host at {}", name, fmt::join(pool.namesakes, ", ")),
-                 "names are unique in a mesh: set another `node` in meshd.yaml on one of them and restart its agent");
+                 "node names must be unique: change `node` in meshd.yaml on one of the hosts and restart its agent");
   if (!pool.stranger.empty() && pool.stranger_ago < kStrangerTold)
-    return warning(std::move(place), fmt::format("{}, which is of another mesh or datacenter, talked with this host {} ago", pool.stranger, rounded(pool.stranger_ago)),
-                   "take that address out of `join` in meshd.yaml, here or there");
+    return warning(std::move(place), fmt::format("{}, which belongs to another mesh or datacenter, contacted this host {} ago", pool.stranger, rounded(pool.stranger_ago)),
+                   "remove the wrong address from `join` in meshd.yaml, on this host or that one");
   return ok(std::move(place), fmt::format("{} other members are alive", pool.alive));
 }
 
@@ -115,7 +115,7 @@ Finding of_certificate(const CertificateFact& held, WallTime now) {
 }
 
 Finding of_authority(Duration left) {
-  Place place{"certificates", "the mesh's authority"};
+  Place place{"certificates", "the mesh CA"};
   const std::string fix = "run 'meshctl ca rotate' (for an external CA, 'meshctl ca request' first); all certificates expire with the CA";
   if (left <= Duration{}) return fault(std::move(place), fmt::format("expired {} ago", rounded(-left)), fix);
   if (left < kAuthorityEndsError) return fault(std::move(place), fmt::format("expires in {}", rounded(left)), fix);
@@ -125,9 +125,9 @@ Finding of_authority(Duration left) {
 
 Finding of_steering(const SteeringFact& steering) {
   Place place{"steering", steering.mode};
-  if (!steering.settled) return warning(std::move(place), steering.reason, "ask again in a moment");
+  if (!steering.settled) return warning(std::move(place), steering.reason, "retry in a moment");
   if (steering.best) return ok(std::move(place), steering.reason);
-  return warning(std::move(place), steering.reason, steering.hint.empty() ? "'meshd-steer status' says more" : steering.hint);
+  return warning(std::move(place), steering.reason, steering.hint.empty() ? "run 'meshd-steer status' for details" : steering.hint);
 }
 
 // ADDRESS#PORT
@@ -139,7 +139,7 @@ std::string for_dnsmasq(std::string server) {
 
 // systemd-resolved asks any port, a resolv.conf names port 53 only.
 std::string resolver_fix(const DnsFact& dns, bool steered) {
-  if (dns.server.empty()) return "this agent's DNS is off: set ports.dns in meshd.yaml";
+  if (dns.server.empty()) return "this agent's DNS server is disabled; set ports.dns in meshd.yaml";
   const bool resolved = std::find(dns.resolvers.begin(), dns.resolvers.end(), kResolvedStub) != dns.resolvers.end();
   if (steered || resolved) return "'meshctl dns enable' makes this host's resolver query the agent";
   return fmt::format("fix steering, then run 'meshctl dns enable'; or forward the domain in your resolver (dnsmasq: `server=/{}/{}`)", dns.domain, for_dnsmasq(dns.server));
@@ -169,7 +169,7 @@ Finding of_data_dir(const DataDirFact& data) {
 
 Finding of_snapshots(const SnapshotsFact& kept, WallTime now) {
   Place place{"snapshots", kept.path};
-  const std::string fix = "search the server log for `no saved state was kept`; 'meshctl snapshot save FILE' takes a snapshot now";
+  const std::string fix = "search the server log for `automatic snapshot failed`; 'meshctl snapshot save FILE' takes a snapshot now";
   if (!kept.failure.empty()) return warning(std::move(place), kept.failure, fix);
   const WallTime since = kept.newest.value_or(kept.server_since);
   const bool late = now - since > 2 * kept.interval;
@@ -196,15 +196,15 @@ Finding of_exposure(const ExposureFact& own) {
         "run 'systemctl restart meshd-steer'; if BPF is unavailable, install nftables first");
   if (own.exposure == model::Exposure::Mesh) return ok(std::move(place), fmt::format("{} refuses other hosts", where));
   if (own.exposure == model::Exposure::Count)
-    return ok(std::move(place), fmt::format("other hosts can dial {} past the mesh, and are counted: 'meshd-steer status'", where));
-  return ok(std::move(place), fmt::format("other hosts can dial {} past the mesh and its intentions; 'exposure: mesh' ends that", where));
+    return ok(std::move(place), fmt::format("other hosts can connect to {} bypassing the mesh; 'meshd-steer status' counts them", where));
+  return ok(std::move(place), fmt::format("other hosts can connect to {} bypassing the mesh and its intentions; set 'exposure: mesh' to block them", where));
 }
 
 Finding of_egress(const EgressFact& policy) {
   Place place{"egress", policy.program};
   if (!policy.trouble.empty())
-    return warning(std::move(place), fmt::format("its policy may not hold: {}", policy.trouble), "systemctl start meshd-steer; 'meshctl egress status' says what is in force");
-  const std::string_view list = policy.connections == 0 ? "" : "; 'meshctl egress status' lists where to";
+    return warning(std::move(place), fmt::format("the policy may not be enforced: {}", policy.trouble), "run 'systemctl start meshd-steer'; 'meshctl egress status' shows the policies in effect");
+  const std::string_view list = policy.connections == 0 ? "" : "; 'meshctl egress status' lists the destinations";
   return ok(std::move(place), fmt::format("connections out of the mesh {}: {}{}", policy.refuses ? "refused" : "counted", policy.connections, list));
 }
 

@@ -70,8 +70,8 @@ std::string why_not(int herror) {
   switch (herror) {
     case HOST_NOT_FOUND: return "no such name";
     case NO_DATA: return "the name has no address";
-    case TRY_AGAIN: return "no answer in time";
-    default: return "the resolver fails";
+    case TRY_AGAIN: return "the query timed out";
+    default: return "the resolver failed";
   }
 }
 
@@ -94,7 +94,7 @@ void ask_resolver(DnsFact& dns) {
   if (const auto text = read_file(net::kResolvConf, net::kResolvConfBytesMax); text.ok()) dns.resolvers = net::nameservers_of(*text);
   const auto state = std::make_unique<struct __res_state>();
   if (res_ninit(state.get()) != 0) {
-    dns.failure = "the resolver cannot be set up";
+    dns.failure = "cannot initialize the resolver";
     return;
   }
   state->retrans = kResolverSeconds;

@@ -153,7 +153,7 @@ PathPlan plan_path(const proxy::ProxySnapshot& snapshot, const model::ExplainQue
   });
   if (plan.targets.empty() && first_error(plan.findings) == nullptr)
     plan.findings.push_back(warning({"probe", question.destination},
-                                    "not probed: routes and policy lead to no instance",
+                                    "not probed: routes and policy select no instance",
                                     "see the route and policy steps above"));
   if (plan.targets.size() > kProbeTargetsMax) {
     plan.findings.push_back(

@@ -30,7 +30,7 @@ Status check_configuration(model::ConfigSources sources, const std::string& name
   if (config.ok()) return {};
   std::string why = config.error().message;
   for (std::size_t at = 0; (at = why.find(copy.path(), at)) != why.npos; at += folder.size()) why.replace(at, copy.path().size(), folder);
-  return error(config.error().code, "nothing was changed, the agent would refuse this configuration: {}", why);
+  return error(config.error().code, "nothing was changed, because the agent would reject this configuration: {}", why);
 }
 
 }  // namespace
@@ -47,7 +47,7 @@ Status check_may_write(const model::ConfigSources& sources, const std::string& n
   const auto before = read_file(path, kFileBytesMax);
   if (before.ok() ? has_its_seal(*before) : before.error().code == Code::NotFound) return {};
   if (!before.ok()) return before.error();
-  return error(Code::Conflict, "{} is somebody's own, or was changed since: edit it, or move it away and repeat this", path);
+  return error(Code::Conflict, "{} was written or modified by hand; edit it, or move it away and retry", path);
 }
 
 Result<std::string> write_config_file(const model::ConfigSources& sources, const std::string& name, const std::string& text) {

@@ -43,7 +43,7 @@ Result<std::vector<Registered>> instances_of(Client& client, const Self& self, c
   for (const JsonValue& entry : entries.items()) {
     const JsonValue* node = entry.find("Node");
     const JsonValue* instance = entry.find("Service");
-    if (node == nullptr || instance == nullptr) return error(Code::Internal, "the agent's answer has no Service or Node");
+    if (node == nullptr || instance == nullptr) return error(Code::Internal, "the agent's response has no Service or Node");
     Registered one;
     MESH_TRY(read, from_json<model::ServiceInstance>(*instance));
     one.instance = std::move(read);

@@ -41,10 +41,10 @@ struct Ports {
 
 // Why a port would be offered by mistake; empty: it would not.
 std::string doubt_about(const SeenPort& port, const SeenPort& main) {
-  if (is_on_loopback(port) && !is_on_loopback(main)) return "is for this host only";
-  if (port.port >= kRandomPortsBegin && main.port < kRandomPortsBegin) return "may have another number after the next start";
+  if (is_on_loopback(port) && !is_on_loopback(main)) return "is bound to loopback only";
+  if (port.port >= kRandomPortsBegin && main.port < kRandomPortsBegin) return "is ephemeral and may change after a restart";
   const net::IpAddress at = address_to_dial(port).ip;
-  if (at != address_to_dial(main).ip) return fmt::format("is at {} only, and a service has one address", at.to_string());
+  if (at != address_to_dial(main).ip) return fmt::format("is bound to {} only, and a service has one address", at.to_string());
   return {};
 }
 
@@ -56,7 +56,7 @@ Ports ports_of(const Sight& sight) {
   for (const SeenPort* port : all) {
     const std::string doubt = doubt_about(*port, *all.front());
     if (doubt.empty()) ports.offered.push_back(port);
-    else ports.left_out += fmt::format("    # Left out: port {} {}.\n", port->port, doubt);
+    else ports.left_out += fmt::format("    # Omitted: port {} {}.\n", port->port, doubt);
   }
   return ports;
 }
@@ -65,10 +65,10 @@ Ports ports_of(const Sight& sight) {
 std::string_view protocol_of(const SeenPort& port) { return port.http_status != 0 ? "http" : "tcp"; }
 
 std::string reason_of(const SeenPort& port) {
-  if (port.http_status != 0) return fmt::format("it answers HTTP requests, HEAD / with {}", port.http_status);
-  if (!port.greeting.empty()) return fmt::format("it greets with '{}'", port.greeting);
-  if (const std::string_view known = protocol_of_port(port.port); !known.empty()) return fmt::format("{} by its number", known);
-  return "it says nothing by itself; if it speaks HTTP, write http, http2 or grpc";
+  if (port.http_status != 0) return fmt::format("it responds to HEAD / with HTTP status {}", port.http_status);
+  if (!port.greeting.empty()) return fmt::format("it sends the banner '{}'", port.greeting);
+  if (const std::string_view known = protocol_of_port(port.port); !known.empty()) return fmt::format("the standard port for {}", known);
+  return "it sends no banner; if it speaks HTTP, specify http, http2 or grpc";
 }
 
 std::string text_of_ports(const std::vector<const SeenPort*>& ports) {
@@ -86,12 +86,12 @@ std::string text_of_check(const SeenPort& port) {
   const std::string at = address_to_dial(port).to_string();
   const bool well = port.http_status >= 200 && port.http_status < 300;
   const std::string check = well ? fmt::format("http: \"http://{}/\"", at) : fmt::format("tcp: \"{}\"", at);
-  const std::string_view remark = port.http_status != 0 && !well ? "  # better: http, with a path that answers 200" : "";
+  const std::string_view remark = port.http_status != 0 && !well ? "  # prefer an http check on a path that returns 200" : "";
   return fmt::format("    checks:\n      - {{{}, interval: 10s, timeout: 2s}}{}\n", check, remark);
 }
 
 std::string text_of_offer(const Sight& sight) {
-  if (sight.ports.empty()) return "    # It listens on no TCP port: as a service it can call, not be called.\n";
+  if (sight.ports.empty()) return "    # The unit listens on no TCP port, so this service is a client only.\n";
   const Ports ports = ports_of(sight);
   const SeenPort& main = *ports.offered.front();
   std::string out = text_of_ports(ports.offered) + ports.left_out;
@@ -103,8 +103,8 @@ std::string text_of_offer(const Sight& sight) {
 
 std::string text_of_process(const Sight& sight) {
   if (!model::stands_for_itself(sight.unit))
-    return fmt::format("    # No 'process:': {} starts programs of many, and all of them would be this service.\n", sight.unit);
-  const std::string below = sight.groups_below == 0 ? "" : fmt::format("  # with all that runs in the {} control groups inside of it", sight.groups_below);
+    return fmt::format("    # No 'process:': {} starts unrelated processes, which would all get this service's identity.\n", sight.unit);
+  const std::string below = sight.groups_below == 0 ? "" : fmt::format("  # includes the processes in its {} child cgroups", sight.groups_below);
   return fmt::format("    process: {{unit: {}}}{}\n", yaml_text(sight.unit), below);
 }
 
@@ -117,7 +117,7 @@ std::string text_of_upstreams(const std::vector<SeenCall>& calls) {
   std::string out;
   for (const SeenCall& call : calls) {
     if (call.service.empty() || is_named_before(calls, call)) continue;
-    out += fmt::format("      - {}  # it dials {}; the mesh carries what goes to {}\n", yaml_text(call.service), call.address, call.mesh_name);
+    out += fmt::format("      - {}  # it connects to {}; to use the mesh, connect to {}\n", yaml_text(call.service), call.address, call.mesh_name);
   }
   return out.empty() ? out : "    upstreams:\n" + out;
 }
@@ -126,9 +126,9 @@ std::string text_of_strangers(const std::vector<SeenCall>& calls) {
   std::string out;
   for (const SeenCall& call : calls) {
     if (!call.service.empty()) continue;
-    out += fmt::format("    #   {}{}\n", call.address, call.unit.empty() ? "" : fmt::format(", {} of this host: 'meshctl adopt {}' makes it one", call.unit, call.unit));
+    out += fmt::format("    #   {}{}\n", call.address, call.unit.empty() ? "" : fmt::format(", {} on this host: add it with 'meshctl adopt {}'", call.unit, call.unit));
   }
-  return out.empty() ? out : "    # It also dials what is no service of the mesh:\n" + out;
+  return out.empty() ? out : "    # It also connects to these addresses outside the mesh:\n" + out;
 }
 
 std::vector<NeededIntention> intentions_of(const Sight& sight, const std::string& name) {
@@ -138,15 +138,15 @@ std::vector<NeededIntention> intentions_of(const Sight& sight, const std::string
     if (std::none_of(all.begin(), all.end(), same)) all.push_back(std::move(one));
   };
   for (const SeenCall& call : sight.calls)
-    if (!call.service.empty()) add({name, call.service, "it dials " + call.address});
+    if (!call.service.empty()) add({name, call.service, "it connects to " + call.address});
   for (const SeenCaller& caller : sight.callers)
-    if (!caller.node.empty()) add({"node/" + caller.node, name, caller.address + " calls it; a service there calls by its own name"});
+    if (!caller.node.empty()) add({"node/" + caller.node, name, caller.address + " calls it; if the caller is a service, use the service name instead"});
   return all;
 }
 
 std::string text_of_intentions(const std::vector<NeededIntention>& intentions) {
   if (intentions.empty()) return {};
-  std::string out = "# Where the default action is deny:\n";
+  std::string out = "# If the default action is deny, add these intentions:\n";
   for (const NeededIntention& one : intentions) out += fmt::format("#   {}  # {}\n", one.command(), one.why);
   return out;
 }
@@ -172,7 +172,7 @@ std::string NeededIntention::command() const { return fmt::format("meshctl inten
 Proposal propose(const Sight& sight, const std::string& name) {
   Proposal proposal;
   proposal.intentions = intentions_of(sight, name);
-  proposal.yaml = fmt::format("# {} as 'meshctl adopt' saw it for {}. To undo: remove this file and reload the agent.\nservices:\n  - name: {}\n", sight.unit,
+  proposal.yaml = fmt::format("# {} as observed by 'meshctl adopt' for {}. To undo: remove this file and reload the agent.\nservices:\n  - name: {}\n", sight.unit,
                               format_duration(sight.watched), yaml_text(name)) +
                   text_of_process(sight) + text_of_offer(sight) + text_of_upstreams(sight.calls) + text_of_strangers(sight.calls) +
                   text_of_intentions(proposal.intentions);

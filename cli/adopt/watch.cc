@@ -82,18 +82,18 @@ Result<std::string> find_unit(std::string_view wanted, std::span<const std::stri
   const std::string unit = unit_meant(wanted);
   if (std::find(units.begin(), units.end(), unit) != units.end()) return unit;
   if (const std::string instances = instances_of(without_ending(unit), units); !instances.empty())
-    return error(Code::NotFound, "{} runs no process; its instances do: {}", unit, instances);
+    return error(Code::NotFound, "{} has no processes; adopt one of its instances: {}", unit, instances);
   std::vector<std::string_view> names;
   for (const std::string& one : units) names.push_back(without_ending(one));
   if (const auto near = near_miss(without_ending(unit), names))
     return error(Code::NotFound, "no unit {} runs on this host; did you mean '{}'?", unit, *near);
-  return error(Code::NotFound, "no unit {0} runs on this host: 'systemctl status {0}' says why, 'systemctl --type=service' lists those that run", unit);
+  return error(Code::NotFound, "no unit {0} runs on this host; check 'systemctl status {0}', or list the running units with 'systemctl --type=service'", unit);
 }
 
 Result<Sight> watch_unit(WatchOptions options) {
-  if (geteuid() != 0) return error(Code::Denied, "looking at another program's sockets needs root");
+  if (geteuid() != 0) return error(Code::Denied, "inspecting another process's sockets requires root");
   const auto root = net::CgroupTree::find_root();
-  if (!root) return error(Code::Io, "this host has no control groups of version 2, by which units are told apart");
+  if (!root) return error(Code::Io, "cgroup v2 is required to identify units, but is not mounted on this host");
   const net::CgroupTree tree = net::CgroupTree::read(*root);
   MESH_TRY(unit, find_unit(options.unit, running_units(tree)));
   const std::vector<std::uint64_t> ids = tree.ids_of(*tree.find_unit(unit));
@@ -104,7 +104,8 @@ Result<Sight> watch_unit(WatchOptions options) {
   sight.watched = options.length;
   sight.groups_below = static_cast<std::uint32_t>(ids.size() - 1);
   if (sight.ports.empty() && sight.calls.empty())
-    return error(Code::NotFound, "{} neither listened on a TCP port nor dialled anything for {}: watch it at work, and longer, by --for 1m (the mesh carries no UDP)", unit,
+    return error(Code::NotFound, "{} neither listened on a TCP port nor opened a connection for {}; observe "
+                                 "it under load and for longer, with --for 1m (UDP is not supported)", unit,
                  format_duration(options.length));
   for (SeenPort& port : sight.ports) listen_to(port);
   return sight;

@@ -97,7 +97,7 @@ Status create_acl_token(Invocation& run) {
   AclObject token;
   take_rights(run, token);
   MESH_TRY(made, write_acl(run, AclKind::Token, token, run.flag("life")));
-  run.show(made, fmt::format("accessor  {}\nsecret    {}\nThe secret is shown this once.\n", cell(made, "AccessorID"), cell(made, "SecretID")));
+  run.show(made, fmt::format("accessor  {}\nsecret    {}\nThe secret is shown only once.\n", cell(made, "AccessorID"), cell(made, "SecretID")));
   return {};
 }
 
@@ -106,7 +106,7 @@ Status update_acl_token(Invocation& run) {
   take_rights(run, token);
   MESH_TRY(written, write_acl(run, AclKind::Token, token));
   MESH_TRY(now, from_json<AclObject>(written));
-  run.show(written, fmt::format("token {} has: {}\n", now.id, rights_cell(now).empty() ? "no rights" : rights_cell(now)));
+  run.show(written, fmt::format("token {} has: {}\n", now.id, rights_cell(now).empty() ? "no permissions" : rights_cell(now)));
   return {};
 }
 
@@ -127,7 +127,7 @@ Status set_acl_policy(Invocation& run) {
   policy.text = std::move(text);
   policy.description = run.flag("description", policy.description);
   MESH_TRY(written, write_acl(run, AclKind::Policy, policy));
-  run.show(written, fmt::format("policy {} is set\n", policy.name));
+  run.show(written, fmt::format("saved policy {}\n", policy.name));
   return {};
 }
 
@@ -143,7 +143,7 @@ Status set_acl_role(Invocation& run) {
   MESH_TRY(role, named_or_new(run, AclKind::Role, run.argument(0)));
   take_rights(run, role);
   MESH_TRY(written, write_acl(run, AclKind::Role, role));
-  run.show(written, fmt::format("role {} is set\n", role.name));
+  run.show(written, fmt::format("saved role {}\n", role.name));
   return {};
 }
 
@@ -153,8 +153,8 @@ Result<std::string> granted_rule(const Invocation& run) {
   const std::size_t colon = std::min(permission.find(':'), permission.size());
   const auto resource = enum_from_text<model::AclResource>(permission.substr(0, colon));
   const auto access = enum_from_text<model::AclAccess>(permission.substr(std::min(colon + 1, permission.size())));
-  if (!resource || !access) return error(Code::Invalid, "\"{}\" is no permission: write it as key:write or operator:read", permission);
-  if (has_names(*resource) != (run.argument_count() > 2)) return error(Code::Invalid, "{} {}", permission, has_names(*resource) ? "needs a NAME; '' with --prefix: all" : "takes no NAME");
+  if (!resource || !access) return error(Code::Invalid, "\"{}\" is not a valid permission; use RESOURCE:ACCESS, such as key:write or operator:read", permission);
+  if (has_names(*resource) != (run.argument_count() > 2)) return error(Code::Invalid, "{} {}", permission, has_names(*resource) ? "needs a NAME; use '' with --prefix to match all names" : "takes no NAME");
   if (!has_names(*resource)) return fmt::format("{} = \"{}\"\n", enum_text(*resource), enum_text(*access));
   std::string name;
   JsonWriter(name).string(run.argument(2));
@@ -167,13 +167,15 @@ Status grant_acl(Invocation& run) {
   MESH_TRY(rule, granted_rule(run));
   MESH_TRY(token, read_acl(run, AclKind::Token, run.argument(0)));
   if (token.id == model::kAnonymousAccessor && model::same_name(run.argument(1), "acl:write"))
-    return error(Code::Invalid, "with acl:write anybody could make a management token; make one for who needs it: meshctl acl token create --policy global-management");
+    return error(Code::Invalid, "granting acl:write to the anonymous token would let any client create a "
+                                "management token; create a dedicated token instead: meshctl acl token create"
+                                " --policy global-management");
   MESH_TRY(policy, named_or_new(run, AclKind::Policy, "granted-" + token.id));
   if (("\n" + policy.text).find("\n" + rule) == std::string::npos) policy.text += policy.text.empty() || policy.text.ends_with('\n') ? rule : "\n" + rule;
   MESH_TRY(written, write_acl(run, AclKind::Policy, policy));
   token.policies.push_back({.id = cell(written, "ID")});
   MESH_TRY_STATUS(write_acl(run, AclKind::Token, token));
-  run.show(written, fmt::format("policy {} of that token has: {}", policy.name, rule));
+  run.show(written, fmt::format("the token's policy {} now includes: {}", policy.name, rule));
   return {};
 }
 
@@ -186,75 +188,76 @@ Status acl_mode(Invocation& run) {
 }
 
 std::vector<Flag> rights_flags(std::vector<Flag> more) {
-  more.insert(more.begin(), {{.name = "policy", .value = "NAME", .help = "has this policy", .repeated = true},
-                             {.name = "service", .value = "NAME", .help = "may register this service, and find others", .repeated = true},
-                             {.name = "node", .value = "NAME", .help = "may register this node, and find services", .repeated = true},
-                             {.name = "description", .value = "TEXT", .help = "what it is for"}});
+  more.insert(more.begin(), {{.name = "policy", .value = "NAME", .help = "attach this policy; repeatable", .repeated = true},
+                             {.name = "service", .value = "NAME", .help = "allow registering this service and discovering others; repeatable", .repeated = true},
+                             {.name = "node", .value = "NAME", .help = "allow registering this node and discovering services; repeatable", .repeated = true},
+                             {.name = "description", .value = "TEXT", .help = "human-readable description"}});
   return more;
 }
 
 std::vector<Command> acl_token_commands() {
-  const Argument token{.name = "TOKEN", .help = "its accessor, or anonymous"};
-  const Flag role{.name = "role", .value = "NAME", .help = "has this role", .repeated = true};
+  const Argument token{.name = "TOKEN", .help = "accessor ID, or anonymous"};
+  const Flag role{.name = "role", .value = "NAME", .help = "attach this role; repeatable", .repeated = true};
   return {{.path = "acl token create",
-           .summary = "Make a token for the HTTP API, and show its secret this once",
-           .flags = rights_flags({role, {.name = "life", .value = "TIME", .help = "it expires after this time (default: never)"}}),
-           .examples = {{"meshctl acl token create --service web --description 'web, by Ansible'", "for a program that registers itself"},
-                        {"meshctl acl token create --policy global-management", "as root on a server: when the management token is lost"}},
+           .summary = "Create an ACL token and print its secret once",
+           .flags = rights_flags({role, {.name = "life", .value = "TIME", .help = "token lifetime (default: unlimited)"}}),
+           .examples = {{"meshctl acl token create --service web --description 'web, by Ansible'", "create a token for an application that registers itself"},
+                        {"meshctl acl token create --policy global-management", "replace a lost management token (as root on a server)"}},
            .run = create_acl_token},
-          {.path = "acl token list", .summary = "All tokens, without secrets", .examples = {{"meshctl acl token list", "and what each has"}}, .run = list_acl<AclKind::Token>},
+          {.path = "acl token list", .summary = "List ACL tokens, without their secrets", .examples = {{"meshctl acl token list", "list the tokens with their policies, roles and identities"}}, .run = list_acl<AclKind::Token>},
           {.path = "acl token show",
-           .summary = "A token with the rules of its policies",
+           .summary = "Show an ACL token and the rules of its policies",
            .arguments = {token},
-           .examples = {{"meshctl acl token show anonymous", "what callers without a token may"}},
+           .examples = {{"meshctl acl token show anonymous", "show the permissions of requests without a token"}},
            .run = show_acl_token},
           {.path = "acl token update",
-           .summary = "Give a token these rights instead of those it has",
+           .summary = "Replace a token's policies, roles and identities",
            .arguments = {token},
            .flags = rights_flags({role}),
-           .examples = {{"meshctl acl token update anonymous", "without a token no instance can be found, by DNS neither"}},
+           .examples = {{"meshctl acl token update anonymous", "remove all anonymous access, including discovery through DNS"}},
            .run = update_acl_token},
           {.path = "acl token delete",
-           .summary = "Delete a token",
+           .summary = "Delete an ACL token",
            .arguments = {token},
-           .examples = {{"meshctl acl token delete 5f0c1a52-7b0e-4c36-9d11-0c8f3a6e2b47", "every agent refuses it at once"}},
+           .examples = {{"meshctl acl token delete 5f0c1a52-7b0e-4c36-9d11-0c8f3a6e2b47", "all agents reject the token immediately"}},
            .run = delete_acl<AclKind::Token>}};
 }
 
 }  // namespace
 
 std::vector<Command> acl_commands() {
-  const Argument name{.name = "NAME", .help = "its name"};
+  const Argument name{.name = "NAME", .help = "name of the policy or role"};
   std::vector<Command> all = acl_token_commands();
   all.insert(all.end(),
              {{.path = "acl policy set",
-               .summary = "Make or replace a policy",
-               .arguments = {name, {.name = "FILE", .help = "its rules, as Consul has them: HCL or JSON"}},
-               .flags = {{.name = "description", .value = "TEXT", .help = "what it is for"}},
-               .examples = {{"meshctl acl policy set patroni patroni.hcl", "tokens that have it follow at once"}},
+               .summary = "Create or replace an ACL policy",
+               .arguments = {name, {.name = "FILE", .help = "rules in Consul's syntax, as HCL or JSON"}},
+               .flags = {{.name = "description", .value = "TEXT", .help = "human-readable description"}},
+               .examples = {{"meshctl acl policy set patroni patroni.hcl", "takes effect immediately for all tokens with this policy"}},
                .run = set_acl_policy},
-              {.path = "acl policy list", .summary = "All policies", .examples = {{"meshctl acl policy list", "three are built in"}}, .run = list_acl<AclKind::Policy>},
-              {.path = "acl policy show", .summary = "The rules of a policy", .arguments = {name}, .examples = {{"meshctl acl policy show builtin/discovery", "as 'set' reads them"}}, .run = show_acl_policy},
-              {.path = "acl policy delete", .summary = "Delete a policy", .arguments = {name}, .examples = {{"meshctl acl policy delete patroni", "who has it loses its rights"}}, .run = delete_acl<AclKind::Policy>},
+              {.path = "acl policy list", .summary = "List ACL policies", .examples = {{"meshctl acl policy list", "includes the three built-in policies"}}, .run = list_acl<AclKind::Policy>},
+              {.path = "acl policy show", .summary = "Print the rules of an ACL policy", .arguments = {name}, .examples = {{"meshctl acl policy show builtin/discovery", "the output is valid input for 'acl policy set'"}}, .run = show_acl_policy},
+              {.path = "acl policy delete", .summary = "Delete an ACL policy", .arguments = {name}, .examples = {{"meshctl acl policy delete patroni", "tokens and roles lose the policy's permissions"}}, .run = delete_acl<AclKind::Policy>},
               {.path = "acl role set",
-               .summary = "Make or replace a role: policies under one name",
+               .summary = "Create or replace an ACL role (a named set of policies)",
                .arguments = {name},
                .flags = rights_flags({}),
-               .examples = {{"meshctl acl role set database --policy patroni --service db", "for 'acl token create --role database'"}},
+               .examples = {{"meshctl acl role set database --policy patroni --service db", "define a role for 'acl token create --role database'"}},
                .run = set_acl_role},
-              {.path = "acl role list", .summary = "All roles", .examples = {{"meshctl acl role list", "and what each has"}}, .run = list_acl<AclKind::Role>},
-              {.path = "acl role delete", .summary = "Delete a role", .arguments = {name}, .examples = {{"meshctl acl role delete database", "who has it loses its rights"}}, .run = delete_acl<AclKind::Role>},
+              {.path = "acl role list", .summary = "List ACL roles", .examples = {{"meshctl acl role list", "list the roles with their policies and identities"}}, .run = list_acl<AclKind::Role>},
+              {.path = "acl role delete", .summary = "Delete an ACL role", .arguments = {name}, .examples = {{"meshctl acl role delete database", "tokens lose the role's permissions"}}, .run = delete_acl<AclKind::Role>},
               {.path = "acl grant",
-               .summary = "Give a token one right, as a refusal names it",
-               .details = "The rule goes into the policy granted-ACCESSOR, which is made for that token if there is none.",
-               .arguments = {{.name = "TOKEN", .help = "its accessor, or anonymous"}, {.name = "PERMISSION", .help = "RESOURCE:ACCESS, as key:write"}, {.name = "NAME", .help = "of the key, service, node, ...", .optional = true}},
-               .flags = {{.name = "prefix", .help = "all whose name begins so"}},
-               .examples = {{"meshctl acl grant anonymous key:read public/ --prefix", "everybody may read these keys"}},
+               .summary = "Grant one permission to an ACL token",
+               .details = "Use the permission named in a 'Permission denied' error. The rule is added to\n"
+                          "the token's policy granted-ACCESSOR, which is created if necessary.",
+               .arguments = {{.name = "TOKEN", .help = "accessor ID, or anonymous"}, {.name = "PERMISSION", .help = "RESOURCE:ACCESS, such as key:write"}, {.name = "NAME", .help = "name of the key, service, node or other resource", .optional = true}},
+               .flags = {{.name = "prefix", .help = "treat NAME as a prefix"}},
+               .examples = {{"meshctl acl grant anonymous key:read public/ --prefix", "allow reading these keys without a token"}},
                .run = grant_acl},
               {.path = "acl mode",
-               .summary = "Show or set what becomes of a request that no rule decides",
-               .arguments = {{.name = "MODE", .help = "deny; allow; or migrating: allow, and log who would be refused", .optional = true}},
-               .examples = {{"meshctl acl mode migrating", "while programs get their tokens; the agents' logs tell which"}},
+               .summary = "Show or set the default for API requests that match no ACL rule",
+               .arguments = {{.name = "MODE", .help = "deny, allow, or migrating (allow, but log what deny would reject)", .optional = true}},
+               .examples = {{"meshctl acl mode migrating", "log the clients that still need a token in the agent logs"}},
                .run = acl_mode}});
   return all;
 }

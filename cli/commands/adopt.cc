@@ -27,7 +27,7 @@ Result<Duration> length_of(const Invocation& run) {
   if (!run.has("for")) return kWatchDefault;
   const auto length = parse_duration(run.flag("for"));
   if (length && *length > Duration{} && *length <= kWatchMax) return *length;
-  return error(Code::Invalid, "--for: '{}' is not a time such as 10s or 5m, at most {}", run.flag("for"), format_duration(kWatchMax));
+  return error(Code::Invalid, "--for: '{}' is not a valid duration; use a value such as 10s or 5m, at most {}", run.flag("for"), format_duration(kWatchMax));
 }
 
 Result<bool> is_in_catalog(Client& client, const std::string& name) {
@@ -44,7 +44,7 @@ Status wait_until_taken(Client& client, const std::string& name) {
     if (taken.ok() && *taken) return {};
     client.pause(kLookEvery);
   }
-  return error(Code::Timeout, "the agent has read the file, but {} is not in the catalog after {}: its log says why ('journalctl -u meshd')", name,
+  return error(Code::Timeout, "the agent has read the file, but {} is not in the catalog after {}; check the agent log ('journalctl -u meshd')", name,
                format_duration(kTakenWait));
 }
 
@@ -70,15 +70,15 @@ Result<Applied> adopt_all(Invocation& run, const std::string& name, const Propos
   MESH_TRY_STATUS(check_may_write(sources, name));
   MESH_TRY_STATUS(confirm(run, fmt::format("{}\nWrite this to {}/{}.yaml?", proposal.yaml, sources.directory, name)));
   MESH_TRY(path, write_config_file(sources, name, proposal.yaml));
-  MESH_TRY(agent, client->agent_process().context("{} is written, but the agent cannot be told to read it", path));  // asked now: it may have been restarted since
-  if (kill(agent, SIGHUP) != 0) return io_error(fmt::format("{} is written, but the agent (pid {}) cannot be told to read it", path, agent), errno);
+  MESH_TRY(agent, client->agent_process().context("wrote {}, but cannot reload the agent", path));  // asked now: it may have been restarted since
+  if (kill(agent, SIGHUP) != 0) return io_error(fmt::format("wrote {}, but cannot reload the agent (pid {})", path, agent), errno);
   MESH_TRY_STATUS(wait_until_taken(*client, name));
   MESH_TRY(left, still_needed(*client, proposal.intentions));
   return Applied{path, std::move(left)};
 }
 
 std::string text_of(const std::string& name, const Applied& applied) {
-  std::string out = fmt::format("{} is in the catalog, by {}; it is called once its checks have passed, within 10 s\n", name, applied.path);
+  std::string out = fmt::format("{} is in the catalog, defined in {}; it receives traffic once its checks pass, within 10 s\n", name, applied.path);
   if (!applied.intentions.empty()) out += "Not allowed yet:\n";
   for (const NeededIntention& one : applied.intentions) out += fmt::format("  {}  # {}\n", one.command(), one.why);
   return out + fmt::format("To undo: rm {}; systemctl reload meshd (on a server: meshd-server)\n", applied.path);
@@ -102,7 +102,7 @@ Result<Sight> look(Invocation& run) {
   MESH_TRY(sight, watch_unit({.unit = run.argument(0), .length = length, .pause = [client](Duration pause) { client->pause(pause); }}));
   const Status named = name_peers(*client, sight);
   if (!named.ok() && run.has("apply")) return named.error();
-  if (!named.ok()) tell(fmt::format("addresses stay without the mesh's names: {}\n", named.error().message));
+  if (!named.ok()) tell(fmt::format("cannot map addresses to mesh names: {}\n", named.error().message));
   return sight;
 }
 
@@ -111,7 +111,7 @@ Status adopt(Invocation& run) {
   const std::string name = run.flag("name", service_name_of(sight.unit));
   Proposal proposal = propose(sight, name);
   if (const auto read = model::read_service_file(proposal.yaml, "the proposal"); !read.ok())
-    return Status(read.error()).context("'{}' cannot be the service's name, choose one by --name", name);
+    return Status(read.error()).context("'{}' is not a valid service name; choose one with --name", name);
   std::string text = proposal.yaml;
   if (run.has("apply")) {
     MESH_TRY(applied, adopt_all(run, name, proposal));
@@ -131,20 +131,23 @@ Status adopt(Invocation& run) {
 
 std::vector<Command> adopt_commands() {
   return {{.path = "adopt",
-           .summary = "Make a program that runs on this host a service of the mesh",
-           .details = "Watches on what a systemd unit listens, what it dials and who calls it, and prints the file of conf.d that makes it a service: ports,\n"
-                      "protocols (guesses say so), a check, upstreams, and the intentions it needs. As root. The program is not touched; its ports are connected\n"
-                      "to once, and asked 'HEAD /' where HTTP is customary. --apply writes the file, and has the agent read it. A file that somebody has changed\n"
-                      "stays as it is. To undo: remove the file and reload the agent.",
+           .summary = "Generate a service definition from a running systemd unit",
+           .details = "Observes the unit's listening ports and connections, then prints a conf.d file\n"
+                      "with ports, protocols (marked as guesses), a health check, upstreams and the\n"
+                      "required intentions. Requires root. The application is not modified: each port\n"
+                      "gets one test connection, and common HTTP ports get a 'HEAD /' request.\n\n"
+                      "--apply writes the file and reloads the agent. It never overwrites a file that\n"
+                      "was edited by hand. To undo, remove the file and reload the agent. See\n"
+                      "docs/onboarding.md.",
            .arguments = {{.name = "UNIT", .help = "a running unit, such as nginx or postgresql@15-main.service"}},
-           .flags = {{.name = "for", .value = "TIME", .help = "how long to watch, longer for what it dials rarely (default: 5s)"},
-                     {.name = "name", .value = "NAME", .help = "of the service (default: made from the unit's)"},
-                     {.name = "apply", .help = "do it, not only show it"},
-                     {.name = "yes", .help = "do not ask"},
-                     {.name = "config", .value = "FILE", .help = "the agent's configuration (default: /etc/meshd/meshd.yaml)"},
-                     {.name = "conf-dir", .value = "DIR", .help = "where the file goes (default: /etc/meshd/conf.d)"}},
-           .examples = {{"meshctl adopt nginx", "shows what nginx would be in the mesh"},
-                        {"meshctl adopt nginx --for 1m --apply", "makes it so, after a question"}},
+           .flags = {{.name = "for", .value = "TIME", .help = "observation time; increase it to catch rare connections (default: 5s)"},
+                     {.name = "name", .value = "NAME", .help = "service name (default: derived from the unit name)"},
+                     {.name = "apply", .help = "write the file and reload the agent"},
+                     {.name = "yes", .help = "do not prompt for confirmation"},
+                     {.name = "config", .value = "FILE", .help = "configuration file (default: /etc/meshd/meshd.yaml)"},
+                     {.name = "conf-dir", .value = "DIR", .help = "directory for the new file (default: /etc/meshd/conf.d)"}},
+           .examples = {{"meshctl adopt nginx", "print the proposed definition"},
+                        {"meshctl adopt nginx --for 1m --apply", "observe for a minute, then prompt and register the service"}},
            .run = adopt}};
 }
 

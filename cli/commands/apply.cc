@@ -56,7 +56,7 @@ class Applying {
     if (!run_.has("diff") || change.kind == PolicyChange::Kind::Same) return {};
     if (!seen_) seen_ = read_flows(run_, {});
     const auto lines = seen_->ok() ? effects_of(client_, subject, all, (*seen_)->flows) : seen_->error();
-    return lines.ok() ? *lines : std::vector{fmt::format("what it would do is not known: {}", lines.error().message)};
+    return lines.ok() ? *lines : std::vector{fmt::format("cannot predict the effects: {}", lines.error().message)};
   }
 
   void tell(const std::string& name, const PolicyChange& change, const std::vector<std::string>& effects) {
@@ -66,7 +66,7 @@ class Applying {
                                           {"Effects", JsonValue(JsonList(effects.begin(), effects.end()))}}));
     if (run_.json()) return;
     const std::vector<std::string>& gone = change.fields_gone;
-    run_.print(fmt::format("{}: {}{}\n", printable(name), what, gone.empty() ? "" : fmt::format(", and without {} now", fmt::join(gone, ", "))));
+    run_.print(fmt::format("{}: {}{}\n", printable(name), what, gone.empty() ? "" : fmt::format(", removing {}", fmt::join(gone, ", "))));
     for (const std::string& line : lines)
       if (run_.has("diff")) run_.print(fmt::format("  {}\n", printable(line)));
     for (const std::string& line : effects) run_.print(fmt::format("  > {}\n", printable(line)));
@@ -79,7 +79,7 @@ class Applying {
 };
 
 Status apply_file(Invocation& run) {
-  if (!run.has("file")) return error(Code::Invalid, "'apply' needs --file FILE, or --file - for what comes by a pipe");
+  if (!run.has("file")) return error(Code::Invalid, "'apply' needs --file FILE, or --file - for standard input");
   MESH_TRY(file, policy_file_at(run.flag("file")));
   MESH_TRY(client, run.client());
   Applying applying(run, *client);
@@ -92,27 +92,33 @@ Status apply_file(Invocation& run) {
 
 std::vector<Command> apply_commands() {
   return {{.path = "apply",
-           .summary = "Write the routes, gateways and intentions of a YAML or JSON file, after all were found good",
-           .details = "The file has documents, with --- between them: in the short form,\n"
-                      "  services:\n"
-                      "    - name: web\n"
-                      "      route: [{prefix: /admin/, to: admin}]\n"
-                      "      allow: [shop]\n"
-                      "or Consul's configuration entries, as documents or in a list, with its names or in snake_case:\n"
-                      "  kind: service-splitter\n"
-                      "  name: web\n"
-                      "  splits: [{weight: 90, service_subset: v1}, {weight: 10, service_subset: v2}]\n"
-                      "  ---\n"
-                      "  kind: service-intentions\n"
-                      "  name: api\n"
-                      "  sources: [{name: web, permissions: [{action: allow, http: {path_prefix: /v1/, methods: [GET]}}]}]\n"
-                      "Intentions are written before routes, and entries in an order in which each finds what it names. Those that are not in the file stay;\n"
-                      "one that is takes the place of the present one of its kind and name, as a whole.",
+           .summary = "Apply routes, gateways and intentions from a YAML or JSON file",
+           .details = "Validates the entire file before writing anything. Separate documents with ---.\n"
+                      "A document uses either the short form:\n\n"
+                      "    services:\n"
+                      "      - name: web\n"
+                      "        route: [{prefix: /admin/, to: admin}]\n"
+                      "        allow: [shop]\n\n"
+                      "or Consul's config entry format (one entry or a list), with keys in CamelCase\n"
+                      "or snake_case:\n\n"
+                      "    kind: service-splitter\n"
+                      "    name: web\n"
+                      "    splits: [{weight: 90, service_subset: v1}, {weight: 10, service_subset: v2}]\n"
+                      "    ---\n"
+                      "    kind: service-intentions\n"
+                      "    name: api\n"
+                      "    sources:\n"
+                      "      - name: web\n"
+                      "        permissions:\n"
+                      "          - {action: allow, http: {path_prefix: /v1/, methods: [GET]}}\n\n"
+                      "Intentions are written first, then entries in dependency order. Each entry\n"
+                      "completely replaces the one with the same kind and name. Entries that are not\n"
+                      "in the file are unchanged. See docs/routing.md.",
            .flags = {{.name = "file", .value = "FILE", .help = "YAML or JSON, - for standard input (also -f)", .letter = "f"},
-                     {.name = "diff", .help = "only show what would change, and what that would do to instances and callers"},
+                     {.name = "diff", .help = "preview the changes and their effects on instances and callers"},
                      wait_flag()},
-           .examples = {{"meshctl apply -f web.yaml", "says of each entry and intention whether it is new, changed or the same"},
-                        {"meshctl apply -f web.yaml --diff", "field by field, and nothing is written"}},
+           .examples = {{"meshctl apply -f web.yaml", "apply the file and report which entries and intentions changed"},
+                        {"meshctl apply -f web.yaml --diff", "show the changed fields without writing anything"}},
            .run = apply_file}};
 }
 

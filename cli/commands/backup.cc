@@ -88,7 +88,8 @@ std::vector<Command> backup_commands() {
   return {{.path = "backup save",
            .summary = "Write an encrypted backup from which the whole cluster can be restored",
            .details =
-               "Run it as root on any running server. The backup contains the cluster state and the CA key.",
+               "Run it as root on any running server. The backup contains the cluster state and\n"
+               "the CA key.",
            .arguments = {{.name = "FILE", .help = "destination, replaced atomically"}},
            .flags = save_flags,
            .examples = {{"meshctl backup save mesh.backup --passphrase-file passphrase", "on a server"}},
@@ -102,7 +103,8 @@ std::vector<Command> backup_commands() {
           {.path = "backup restore",
            .summary = "Restore a cluster on this host after all its servers were lost",
            .details = "Run it as root on a host that is not in a mesh. The host can have any address.\n"
-                      "It becomes the only server, and the agents in the backup reconnect automatically.",
+                      "It becomes the only server, and the agents in the backup reconnect\n"
+                      "automatically.",
            .arguments = {existing},
            .flags = with_host_flags(
                {passphrase,

@@ -22,12 +22,12 @@ std::string short_id(const std::string& id) { return id.substr(0, kIdShown); }
 Result<std::optional<model::CaResponse>> fetch(Invocation& run, net::HttpMethod method, const std::string& path, Bytes body = {}) {
   MESH_TRY(client, run.client());
   MESH_TRY(answer, client->call(method, path, std::move(body)));
-  MESH_TRY(json, parse_json(answer.body).context("while reading the agent's answer"));
+  MESH_TRY(json, parse_json(answer.body).context("while reading the agent's response"));
   if (run.json()) {
     run.print_json(json);
     return std::optional<model::CaResponse>();
   }
-  MESH_TRY(use, from_json<model::CaResponse>(json).context("while reading the agent's answer"));
+  MESH_TRY(use, from_json<model::CaResponse>(json).context("while reading the agent's response"));
   return std::optional(std::move(use));
 }
 
@@ -43,7 +43,7 @@ Status ask(Invocation& run, net::HttpMethod method, const std::string& path, Byt
   for (const model::RootUse& root : use.roots)
     if (!root.issuer.empty()) run.print(printable(fmt::format("{} was issued by {}", short_id(root.id), root.issuer)) + "\n");
   for (const model::RootLaggard& each : use.behind)
-    run.print(printable(fmt::format("{} has not taken up the new root; certificates of the one before: {}, until {}", each.name, each.certificates,
+    run.print(printable(fmt::format("{} has not switched to the new root; certificates from the previous root: {}, valid until {}", each.name, each.certificates,
                                     format_time(each.until))) + "\n");
   return {};
 }
@@ -52,7 +52,7 @@ Status ca_status(Invocation& run) { return ask(run, net::HttpMethod::Get, std::s
 
 Status rotate_root(Invocation& run) {
   if (run.has("certificate") != run.has("key"))
-    return error(Code::Invalid, "--certificate and --key go together; the key is the CA's own, or the file that 'ca request' wrote");
+    return error(Code::Invalid, "--certificate and --key must be used together; the key is the CA's private key, or the file written by 'ca request'");
   if (!run.has("certificate")) return ask(run, net::HttpMethod::Post, std::string(kCaPath));
   MESH_TRY(certificate, read_file(run.flag("certificate"), kAuthorityFileBytesMax));
   MESH_TRY(key, read_file(run.flag("key"), kAuthorityFileBytesMax));
@@ -65,11 +65,11 @@ Status rotate_root(Invocation& run) {
 Status request_authority(Invocation& run) {
   const std::string& path = run.argument(0);
   if (std::error_code ignored; std::filesystem::exists(path, ignored))
-    return error(Code::Conflict, "{} exists, and may be the key of an earlier request: name another file", path);
+    return error(Code::Conflict, "{} already exists and may hold the key of an earlier request; choose another file name", path);
   MESH_TRY(client, run.client());
   MESH_TRY(answer, client->call(net::HttpMethod::Post, std::string(kCaPath) + "/request"));
-  MESH_TRY(json, parse_json(answer.body).context("while reading the agent's answer"));
-  MESH_TRY(made, from_json<model::CaResponse>(json).context("while reading the agent's answer"));
+  MESH_TRY(json, parse_json(answer.body).context("while reading the agent's response"));
+  MESH_TRY(made, from_json<model::CaResponse>(json).context("while reading the agent's response"));
   MESH_TRY_STATUS(write_file_atomic(path, made.sealed_key, {.mode = 0600}));
   run.show(json, made.csr);
   return {};
@@ -78,9 +78,9 @@ Status request_authority(Invocation& run) {
 Status drill(Invocation& run) {
   MESH_TRY(told, fetch(run, net::HttpMethod::Post, std::string(kCaPath) + "?drill"));
   if (!told) return {};
-  run.print("A new root was made, signed by the present one, and what it signs is believed by both. Nothing was changed.\n");
-  if (told->risks.empty()) run.print("All hosts would follow.\n");
-  for (const model::RootRisk& each : told->risks) run.print(printable(fmt::format("{} would not follow: {}", each.name, each.why)) + "\n");
+  run.print("A test root was created and cross-signed, and its certificates verify against both roots. Nothing was changed.\n");
+  if (told->risks.empty()) run.print("All hosts are ready for a rotation.\n");
+  for (const model::RootRisk& each : told->risks) run.print(printable(fmt::format("{} is not ready for a rotation: {}", each.name, each.why)) + "\n");
   return {};
 }
 Status revoke_root(Invocation& run) {
@@ -91,43 +91,49 @@ Status revoke_root(Invocation& run) {
 
 std::vector<Command> ca_commands() {
   return {{.path = "ca status",
-           .summary = "The roots that the mesh trusts, and whose certificates are of which",
-           .details = "Below the table stands each host that still has certificates of a root that signs no more.",
-           .examples = {{"meshctl ca status", "one line for each root, the one that signs first"}},
+           .summary = "List the trusted CA roots and their usage",
+           .details = "Also lists each host that still has certificates from a retired root.",
+           .examples = {{"meshctl ca status", "list the roots, starting with the active one"}},
            .run = ca_status},
           {.path = "ca rotate",
-           .summary = "Replace the key and certificate of the mesh's authority, under load",
-           .details = "Needs root or group mesh on a server, or a token with acl:write. A new root signs at once, and both are trusted: no connection\n"
-                      "ends. All hosts renew their certificates within minutes. The old root goes by itself when the last certificate of it\n"
-                      "has run out, after eight days, or by 'ca revoke'. Without --certificate the mesh makes a self-signed root,\n"
-                      "also if the present one was issued by an outside CA.",
+           .summary = "Rotate the CA key and certificate without downtime",
+           .details = "Requires root or group mesh on a server, or a token with acl:write.\n\n"
+                      "The new root starts signing immediately. Both roots are trusted, so no\n"
+                      "connection is closed, and all hosts renew their certificates within minutes. The\n"
+                      "old root is removed after eight days, when its last certificate has expired, or\n"
+                      "by 'ca revoke'. Without --certificate the new root is self-signed, even if an\n"
+                      "external CA issued the current one. See docs/certificates.md.",
            .flags = {{.name = "certificate", .value = "FILE", .help = "your own root or intermediate CA certificate: PEM, P-256"},
-                     {.name = "key", .value = "FILE", .help = "its key: unencrypted PEM, or the file that 'ca request' wrote"}},
-           .examples = {{"meshctl ca rotate", "now and then, and when somebody who had ca.key of a server has gone"},
-                        {"meshctl ca rotate --certificate mesh.crt --key mesh.key", "sign below your company's root"}},
+                     {.name = "key", .value = "FILE", .help = "private key: unencrypted PEM, or the file written by 'ca request'"}},
+           .examples = {{"meshctl ca rotate", "rotate periodically, or when a person with access to ca.key leaves"},
+                        {"meshctl ca rotate --certificate mesh.crt --key mesh.key", "use an intermediate CA under your organization's root"}},
            .run = rotate_root},
           {.path = "ca request",
-           .summary = "Print a certificate request for an outside CA to sign; changes nothing",
-           .details = "Needs what 'ca rotate' needs. A server makes a key and seals it, so that only this cluster's servers can\n"
-                      "use it. Have the request signed as a CA certificate, then give that and KEY to 'ca rotate'.",
-           .arguments = {{.name = "KEY", .help = "a new file, for the sealed key"}},
-           .examples = {{"meshctl ca request mesh.key", "for a root that stays offline"}},
+           .summary = "Print a certificate signing request for an external CA",
+           .details = "Requires the same permissions as 'ca rotate' and does not change the cluster. A\n"
+                      "server generates a key and encrypts it so that only this cluster's servers can\n"
+                      "use it. Have the request signed as a CA certificate, then pass the certificate\n"
+                      "and KEY to 'ca rotate'.",
+           .arguments = {{.name = "KEY", .help = "file to create for the encrypted key"}},
+           .examples = {{"meshctl ca request mesh.key", "request an intermediate certificate from an offline root"}},
            .run = request_authority},
           {.path = "ca drill",
-           .summary = "Say who would break if 'ca rotate' were run now; changes nothing",
-           .details = "Needs what 'ca rotate' needs. The server that leads makes a root in a trust domain of its own and tries what it signs. Below\n"
-                      "stands each host that does not renew its certificates as it should, with the reason: it would be cut off when the\n"
-                      "present root goes.",
-           .examples = {{"meshctl ca drill", "before a rotation"}},
+           .summary = "Test whether a CA rotation would succeed (dry run)",
+           .details = "Requires the same permissions as 'ca rotate'. The leader creates a test root in\n"
+                      "a separate trust domain and verifies a certificate from it. The output lists\n"
+                      "each host that is not renewing its certificates, with the reason. Those hosts\n"
+                      "would lose connectivity when the current root is removed.",
+           .examples = {{"meshctl ca drill", "check the hosts before a rotation"}},
            .run = drill},
           {.path = "ca revoke",
-           .summary = "Trust a root that was replaced no longer",
-           .details = "Needs what 'ca rotate' needs. Connections that were made with certificates of it end; programs connect anew. Join tokens\n"
-                      "from before the rotation end, too. Refused while a server is away, or has no certificate of the new root. To take a\n"
-                      "single host out use 'cluster remove'.",
-           .arguments = {{.name = "ROOT", .help = "its id, or how it begins, as 'ca status' shows it"}},
-           .flags = {{.name = "force", .help = "also if hosts that have not taken up the new root are cut off"}},
-           .examples = {{"meshctl ca revoke 5a2f09c1d4e7", "after 'ca rotate', when the old key may be in wrong hands"}},
+           .summary = "Stop trusting a retired CA root",
+           .details = "Requires the same permissions as 'ca rotate'. Closes connections that use the\n"
+                      "root's certificates, so applications must reconnect, and invalidates join tokens\n"
+                      "created before the rotation. Fails while a server is down or has no certificate\n"
+                      "from the new root. To remove a single host, use 'cluster remove'.",
+           .arguments = {{.name = "ROOT", .help = "root ID or ID prefix, from 'ca status'"}},
+           .flags = {{.name = "force", .help = "revoke even if it disconnects hosts that still use the root"}},
+           .examples = {{"meshctl ca revoke 5a2f09c1d4e7", "run after 'ca rotate' if the old key may be compromised"}},
            .run = revoke_root}};
 }
 

@@ -8,15 +8,15 @@ namespace {
 
 const std::vector<Flag>& capture_flags() {
   static const std::vector<Flag> flags = {
-      {.name = "bpf-dir", .value = "DIR", .help = "this and the following as meshd-steer has them (default: /sys/fs/bpf/meshd)"},
-      {.name = "run-dir", .value = "DIR", .help = "where the agent's sockets are (default: /run/meshd)"},
-      {.name = "capture-file", .value = "FILE", .help = "list of what is captured (default: /etc/meshd/capture)"},
-      {.name = "cgroup-dir", .value = "DIR", .help = "root of the control groups, version 2 (default: where it is mounted)"}};
+      {.name = "bpf-dir", .value = "DIR", .help = "meshd-steer's BPF pin directory (default: /sys/fs/bpf/meshd)"},
+      {.name = "run-dir", .value = "DIR", .help = "directory of the agent's sockets (default: /run/meshd)"},
+      {.name = "capture-file", .value = "FILE", .help = "capture and egress rules file (default: /etc/meshd/capture)"},
+      {.name = "cgroup-dir", .value = "DIR", .help = "cgroup v2 mount point (default: detected)"}};
   return flags;
 }
 
 const Argument& target() {
-  static const Argument argument{.name = "TARGET", .help = "a unit (legacy.service), a control group (/system.slice/legacy) or a user (user:shop)"};
+  static const Argument argument{.name = "TARGET", .help = "unit (legacy.service), cgroup (/system.slice/legacy) or user (user:shop)"};
   return argument;
 }
 
@@ -61,7 +61,7 @@ Status show_capture(Invocation& run, std::string_view noun) {
     run.print(text);
     return {};
   }
-  MESH_TRY(value, parse_json(text).context("while reading what meshd-steer says"));
+  MESH_TRY(value, parse_json(text).context("while reading the output of meshd-steer"));
   run.print_json(value);
   return {};
 }
@@ -73,60 +73,67 @@ Status egress_status(Invocation& run) { return show_capture(run, "egress"); }
 
 std::vector<Command> capture_commands() {
   return {{.path = "capture on",
-           .summary = "Lead a program's TCP connections to registered addresses through the mesh",
-           .details = "For programs that have the addresses of services written down: they stay as they are, and still see the address that\n"
-                      "they dialled. Holds for connections made from now on, over restarts of everything. Needs root, and BPF or nftables.\n"
-                      "Intentions hold as for every call of the program. The list is /etc/meshd/capture, which may be edited, too.",
+           .summary = "Enable transparent capture for an application",
+           .details = "Routes the target's TCP connections to registered service addresses through the\n"
+                      "mesh, where intentions apply. Use it for applications with hard-coded addresses;\n"
+                      "they need no changes and still see the original peer address. Applies to new\n"
+                      "connections and persists across reboots. Requires root, and BPF or nftables. You\n"
+                      "can also edit /etc/meshd/capture. See docs/onboarding.md.",
            .arguments = {target()},
-           .flags = with_places({{.name = "except", .value = "NETWORK", .help = "addresses that no captured program of this host is led from", .repeated = true}}),
-           .examples = {{"meshctl capture on legacy.service", "its next connection to a registered address goes through the mesh"},
-                        {"meshctl capture on user:shop --except 10.9.0.0/16", "all programs of a user, but not to 10.9.x.x"}},
+           .flags = with_places({{.name = "except", .value = "NETWORK", .help = "never capture connections to this network, for any target; repeatable", .repeated = true}}),
+           .examples = {{"meshctl capture on legacy.service", "route the unit's new connections to services through the mesh"},
+                        {"meshctl capture on user:shop --except 10.9.0.0/16", "capture all of a user's processes, except connections to 10.9.0.0/16"}},
            .run = on},
           {.path = "capture off",
-           .summary = "Let it connect directly again",
-           .details = "Open connections stay as they are. With the last capture everything of it goes from the kernel, exceptions too.",
+           .summary = "Disable transparent capture for an application",
+           .details = "Open connections are not affected. Removing the last target also removes the\n"
+                      "exceptions and the capture rules in the kernel.",
            .arguments = {target()},
            .flags = with_places({}),
-           .examples = {{"meshctl capture off legacy.service", "its next connection goes where it dials"}},
+           .examples = {{"meshctl capture off legacy.service", "new connections go directly to their destination"}},
            .run = off},
           {.path = "capture status",
-           .summary = "Show what is captured on this host, and how many connections were",
+           .summary = "Show capture targets and the connection count",
            .flags = with_places({}),
-           .examples = {{"meshctl capture status", "a line for each unit, control group and user"}},
+           .examples = {{"meshctl capture status", "list the captured units, cgroups and users"}},
            .run = capture_status}};
 }
 
 std::vector<Command> egress_commands() {
-  const Flag except{.name = "except", .value = "NETWORK", .help = "where its programs may connect all the same", .repeated = true};
+  const Flag except{.name = "except", .value = "NETWORK", .help = "always allow connections to this network; repeatable", .repeated = true};
   return {{.path = "egress mesh",
-           .summary = "Refuse a program's connections that leave the mesh",
-           .details = "It may connect to mesh addresses, to registered addresses of services, to this host's loopback and DNS servers, and to the\n"
-                      "networks of --except. All else gets \"Connection refused\" at once; the agent's log says who wanted where. Holds for\n"
-                      "connections made from now on, over restarts of everything. Needs root, and BPF in the kernel. Replaces what the target had.\n"
-                      "Registered addresses are dialled directly, past mutual TLS and intentions, unless the program is captured, too.",
+           .summary = "Block an application's connections outside the mesh",
+           .details = "The target may connect only to mesh addresses, registered service addresses,\n"
+                      "loopback, this host's DNS servers and the --except networks. Other connections\n"
+                      "fail immediately with \"Connection refused\" and appear in the agent log.\n\n"
+                      "Replaces the target's previous policy, applies to new connections and persists\n"
+                      "across reboots. Requires root and BPF. Connections to registered addresses\n"
+                      "bypass mutual TLS and intentions unless the target is also captured. See\n"
+                      "docs/enforcement.md.",
            .arguments = {target()},
            .flags = with_places({except}),
-           .examples = {{"meshctl egress mesh legacy.service", "its next connection to a host that is no service is refused"},
-                        {"meshctl egress mesh user:shop --except 203.0.113.0/24", "all programs of a user, but for their payment provider"}},
+           .examples = {{"meshctl egress mesh legacy.service", "block the unit's new connections to anything but services"},
+                        {"meshctl egress mesh user:shop --except 203.0.113.0/24", "restrict all of a user's processes, but allow one external network"}},
            .run = egress_mesh},
           {.path = "egress count",
-           .summary = "Let them through and count them by destination",
-           .details = "To see what 'egress mesh' would refuse; and to let a program out that is in a control group which may not.",
+           .summary = "Allow and count connections outside the mesh",
+           .details = "Counts connections by destination. Use it to preview what 'egress mesh' would\n"
+                      "block, or to exempt an application inside a restricted cgroup.",
            .arguments = {target()},
            .flags = with_places({except}),
-           .examples = {{"meshctl egress count legacy.service", "then 'meshctl egress status' lists where it goes"}},
+           .examples = {{"meshctl egress count legacy.service", "'meshctl egress status' then lists the destinations"}},
            .run = egress_count},
           {.path = "egress open",
-           .summary = "Let a program connect wherever it wants again",
-           .details = "With the last policy and the last capture everything of it goes from the kernel.",
+           .summary = "Remove an application's egress policy",
+           .details = "The BPF programs are unloaded when no egress policy or capture target remains.",
            .arguments = {target()},
            .flags = with_places({}),
-           .examples = {{"meshctl egress open legacy.service", "its next connection goes where it wants"}},
+           .examples = {{"meshctl egress open legacy.service", "allow new connections to any destination"}},
            .run = egress_open},
           {.path = "egress status",
-           .summary = "Show who may not leave the mesh, and where they wanted to go",
+           .summary = "Show egress policies and the destinations they matched",
            .flags = with_places({}),
-           .examples = {{"meshctl egress status", "a line for each policy, and one for each destination"}},
+           .examples = {{"meshctl egress status", "list each policy with its blocked or counted destinations"}},
            .run = egress_status}};
 }
 

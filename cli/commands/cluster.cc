@@ -48,7 +48,7 @@ std::string size_of_keys(const JsonValue& cluster) {
   const std::uint64_t bytes = bytes_in("KVBytes"), bytes_max = bytes_in("KVBytesMax");
   if (bytes_max == 0) return {};
   return fmt::format("keys             {} of {} MiB{}\n", bytes >> 20, bytes_max >> 20,
-                     model::is_nearly_full(bytes, bytes_max) ? ": nearly full, 'meshctl doctor' tells what to do" : "");
+                     model::is_nearly_full(bytes, bytes_max) ? ": nearly full; run 'meshctl doctor'" : "");
 }
 
 // By the leader's word. Where a server is not well it comes with status 429, which is no failure here. Empty: not known.
@@ -62,7 +62,7 @@ std::string failures_left(Client& client) {
   const auto health = parse_json(body);
   const std::string count = health.ok() ? cell(*health, "FailureTolerance") : std::string();
   if (count.empty()) return {};
-  return fmt::format("may still fail   {} server{}\n", count, count == "1" ? "" : "s");
+  return fmt::format("fault tolerance  {} server{}\n", count, count == "1" ? "" : "s");
 }
 
 Status cluster_status(Invocation& run) {
@@ -76,7 +76,7 @@ Status cluster_status(Invocation& run) {
   run.print(fmt::format("cluster          {}\ndatacenter       {}\ndefault action   {}\nleader           {}\n"
                         "voters           {}\n{}term             {}\ncommitted        {}\ncommand level    {}\n{}",
                         cell(cluster, "ClusterID"), cell(cluster, "Datacenter"), cell(cluster, "DefaultAction"),
-                        leader.empty() ? "none is known" : leader, joined(cluster, "Voters"),
+                        leader.empty() ? "unknown" : leader, joined(cluster, "Voters"),
                         leader.empty() ? std::string() : failures_left(*client), cell(cluster, "Term"), cell(cluster, "CommitIndex"),
                         cell(cluster, "CommandLevel"),
                         size_of_keys(cluster)));
@@ -92,18 +92,18 @@ Result<std::string> leader_name(Client& client) {
     for (const JsonValue& server : servers->items())
       if (cell(server, "Role") == "leader") return cell(server, "Name");
   }
-  return error(Code::Unavailable, "leadership was handed over, and no server leads yet: 'meshctl cluster status' tells more");
+  return error(Code::Unavailable, "the leader stepped down, but no new leader has been elected yet; check 'meshctl cluster status'");
 }
 
 Status transfer(Invocation& run) {
   MESH_TRY(client, run.client());
   const std::string target = run.argument_count() == 0 ? std::string() : "?id=" + url_escape(run.argument(0));
   MESH_TRY(answer, client->call(net::HttpMethod::Post, "/v1/operator/raft/transfer-leader" + target));
-  MESH_TRY(done, parse_json(answer.body).context("while reading the agent's answer"));
+  MESH_TRY(done, parse_json(answer.body).context("while reading the agent's response"));
   MESH_TRY(leader, leader_name(*client));
   const std::string before = cell(done, "Before");
   run.show(JsonValue(JsonMembers{{"Before", JsonValue(before)}, {"Leader", JsonValue(leader)}}),
-           before == leader ? fmt::format("{} leads already\n", leader) : fmt::format("{} leads, {} no more\n", leader, before));
+           before == leader ? fmt::format("{} is already the leader\n", leader) : fmt::format("{} is now the leader, replacing {}\n", leader, before));
   return {};
 }
 
@@ -111,7 +111,7 @@ Status remove_member(Invocation& run) {
   const std::string& node = run.argument(0);
   MESH_TRY(client, run.client());
   MESH_TRY(answer, client->call(net::HttpMethod::Delete, "/v1/mesh/members/" + url_escape(node)));
-  run.show(JsonValue(JsonMembers{{"Removed", JsonValue(node)}}), fmt::format("{} is no member of the mesh any more\n", node));
+  run.show(JsonValue(JsonMembers{{"Removed", JsonValue(node)}}), fmt::format("{} was removed from the mesh\n", node));
   return {};
 }
 
@@ -121,7 +121,7 @@ Result<std::uint64_t> uses_of(const Invocation& run) {
   std::uint64_t uses = 0;
   const auto [stop, fault] = std::from_chars(text.data(), text.data() + text.size(), uses);
   if (fault == std::errc() && stop == text.data() + text.size() && uses > 0) return uses;
-  return error(Code::Invalid, "--uses: '{}' is not a number above 0", text);
+  return error(Code::Invalid, "--uses: '{}' is not a positive integer", text);
 }
 
 std::string join_token_body(const Invocation& run, std::uint64_t uses) {
@@ -168,7 +168,7 @@ Status token_join(Invocation& run) {
   MESH_TRY(uses, uses_of(run));
   MESH_TRY(client, run.client());
   MESH_TRY(answer, client->call(net::HttpMethod::Post, "/v1/mesh/join-tokens", join_token_body(run, uses)));
-  MESH_TRY(made, parse_json(answer.body).context("while reading the agent's answer"));
+  MESH_TRY(made, parse_json(answer.body).context("while reading the agent's response"));
   const JsonValue* token = made.find("Token");
   if (run.has("ephemeral") && (token == nullptr || cell(*token, "Ephemeral") != "true"))
     return error(Code::Unsupported, "--ephemeral is not supported by this agent or the servers; upgrade them first");
@@ -188,53 +188,57 @@ std::string heard_cell(const JsonValue& server) {
 std::string trouble_cell(const JsonValue& server) {
   std::string trouble = cell(server, "Trouble");
   const Duration silence = parse_duration(cell(server, "LastContact")).value_or(Duration{});
-  if (silence > kSilenceMax) trouble += fmt::format("{}not heard for {}", trouble.empty() ? "" : ", ", rounded(silence));
+  if (silence > kSilenceMax) trouble += fmt::format("{}no contact for {}", trouble.empty() ? "" : ", ", rounded(silence));
   return trouble.empty() ? "-" : trouble;
 }
 
 std::vector<Command> cluster_commands() {
   return {cluster_init_command(),
           {.path = "cluster status",
-           .summary = "The servers of the mesh: leader, voters, term, and how each is",
-           .examples = {{"meshctl cluster status", "who leads, as this host's agent knows it"}},
+           .summary = "Show the leader, the voters and each server's health",
+           .examples = {{"meshctl cluster status", "show the cluster as this host's agent sees it"}},
            .run = cluster_status},
           {.path = "cluster transfer",
-           .summary = "Hand leadership over to another server",
-           .details = "Nothing is lost and clients notice a pause of some milliseconds. It is refused while the other one is too far behind.",
-           .arguments = {{.name = "SERVER", .help = "name, node id or number; without it the one that lacks least", .optional = true}},
-           .examples = {{"meshctl cluster transfer", "before work on the host that leads"},
-                        {"meshctl cluster transfer host-b", "to this one"}},
+           .summary = "Transfer leadership to another server",
+           .details = "No writes are lost; clients see a pause of a few milliseconds. Fails if the\n"
+                      "target server is too far behind.",
+           .arguments = {{.name = "SERVER", .help = "server name, node ID or server ID (default: the most up-to-date follower)", .optional = true}},
+           .examples = {{"meshctl cluster transfer", "prepare the current leader for maintenance"},
+                        {"meshctl cluster transfer host-b", "make host-b the leader"}},
            .run = transfer},
           {.path = "cluster remove",
-           .summary = "Take another host out of the mesh: one that is dead, or must go",
-           .details = "Its certificate counts no more and its services leave the catalog. A server leaves the cluster as well, unless it\n"
-                      "is the last one or too few of the others would be left to agree. A host that lives leaves by 'meshctl leave'.\n"
-                      "It still knows the key of gossip: if others may have it now, run 'meshctl keyring rotate'.",
-           .arguments = {{.name = "NODE", .help = "name or id of the node"}},
-           .examples = {{"meshctl cluster remove host-c", "a server whose disk is gone; then join another with a server token"}},
+           .summary = "Forcibly remove another host from the mesh",
+           .details = "Revokes the host's certificate and deregisters its services. A server is also\n"
+                      "removed from Raft, unless it is the last one or the rest would have no quorum.\n"
+                      "To remove a healthy host, run 'meshctl leave' on it instead.\n\n"
+                      "The host still has the gossip key. If it may be compromised, run 'meshctl\n"
+                      "keyring rotate'.",
+           .arguments = {{.name = "NODE", .help = "node name or ID"}},
+           .examples = {{"meshctl cluster remove host-c", "remove a server that lost its disk, before joining a replacement"}},
            .run = remove_member},
           cluster_replace_command(),
           cluster_recover_command(),
           {.path = "cluster members",
-           .summary = "The same as 'members'",
-           .examples = {{"meshctl cluster members", "one line for each agent"}},
+           .summary = "List gossip members (alias for 'members')",
+           .examples = {{"meshctl cluster members", "print one line per agent"}},
            .run = list_members}};
 }
 
 std::vector<Command> token_commands() {
   return {{.path = "token join",
-           .summary = "Make a join token, which lets further hosts in",
-           .details = "Needs root or group mesh on a server, or a token with acl:write. The output is the token and nothing else,\n"
-                      "so that it can be piped; it is a secret and is shown this once.",
-           .flags = {{.name = "server", .help = "the host becomes a server"},
+           .summary = "Create a join token for new hosts",
+           .details = "Requires root or group mesh on a server, or a token with acl:write. Prints only\n"
+                      "the token, so the output can be piped. The token is a secret and is shown only\n"
+                      "once.",
+           .flags = {{.name = "server", .help = "join the host as a server"},
                      {.name = "ephemeral", .help = "remove the hosts permanently once they are down for reap.ephemeral_after (default: 5m)"},
-                     {.name = "services", .value = "PATTERNS", .help = "what the host may run: web,api-* (default: all)"},
-                     {.name = "uses", .value = "N", .help = "how many hosts may join with it (default: 1)"},
+                     {.name = "services", .value = "PATTERNS", .help = "services the host may register, such as web,api-* (default: all)"},
+                     {.name = "uses", .value = "N", .help = "number of hosts that may join with the token (default: 1)"},
                      {.name = "server-address", .value = "HOST[:PORT]", .help = "additional DNS name or address of the servers; repeatable", .repeated = true},
-                     {.name = "life", .value = "TIME", .help = "how long it is good for (default: 24h)"},
-                     {.name = "description", .value = "TEXT", .help = "for people"}},
-           .examples = {{"meshctl token join", "one host, within a day"},
-                        {"meshctl token join --server", "for a second or third server"}},
+                     {.name = "life", .value = "TIME", .help = "token lifetime (default: 24h)"},
+                     {.name = "description", .value = "TEXT", .help = "human-readable description"}},
+           .examples = {{"meshctl token join", "admit one agent within 24 hours"},
+                        {"meshctl token join --server", "admit an additional server"}},
            .run = token_join}};
 }
 

@@ -106,40 +106,43 @@ Status import_config(Invocation& run) {
 }
 
 std::vector<Argument> entry_arguments() {
-  return {{.name = "KIND", .help = "service-defaults, -resolver, -splitter, -router, proxy-defaults, jwt-provider, ingress-gateway, api-gateway, http-route or tcp-route"}, {.name = "NAME", .help = "of the service, provider or route"}};
+  return {{.name = "KIND", .help = "service-defaults, -resolver, -splitter, -router, proxy-defaults, jwt-provider, ingress-gateway, api-gateway, http-route or tcp-route"}, {.name = "NAME", .help = "name of the service, provider or route"}};
 }
 
 }  // namespace
 
 std::vector<Command> config_commands() {
   return {{.path = "config list",
-           .summary = "Configuration entries: where requests to services go",
-           .arguments = {{.name = "KIND", .help = "default: all kinds", .optional = true}},
-           .examples = {{"meshctl config list service-router", "every router, and who wrote it"}},
+           .summary = "List config entries",
+           .arguments = {{.name = "KIND", .help = "entry kind (default: all)", .optional = true}},
+           .examples = {{"meshctl config list service-router", "list the routers and their authors"}},
            .run = list_entries},
           {.path = "config show",
-           .summary = "One entry, as JSON that 'apply' reads",
+           .summary = "Print a config entry as JSON that 'apply' accepts",
            .arguments = entry_arguments(),
-           .examples = {{"meshctl config show service-router web", "the routes of web"}},
+           .examples = {{"meshctl config show service-router web", "print the routes for web"}},
            .run = show_entry},
           {.path = "config key",
-           .summary = "Make an API key for a consumer, and show it this once",
-           .details = "The mesh keeps its hash alone, in Consumers of the jwt-provider, which is made if there is none. Requests need a key where an intention asks\n"
-                      "for one: 'meshctl intentions allow SOURCE DESTINATION --jwt PROVIDER'.",
-           .arguments = {{.name = "PROVIDER", .help = "the jwt-provider"}, {.name = "CONSUMER", .help = "who gets the key"}},
-           .flags = {{.name = "replace", .help = "the consumer's other keys do not count any more"}},
-           .examples = {{"meshctl config key partners acme", "requests of acme carry it as X-API-Key"}},
+           .summary = "Create an API key for a consumer and print it once",
+           .details = "Stores only the key's hash, under Consumers in the jwt-provider entry, which is\n"
+                      "created if necessary. To require a key, run 'meshctl intentions allow SOURCE\n"
+                      "DESTINATION --jwt PROVIDER'.",
+           .arguments = {{.name = "PROVIDER", .help = "name of the jwt-provider entry"}, {.name = "CONSUMER", .help = "name of the client that will use the key"}},
+           .flags = {{.name = "replace", .help = "revoke the consumer's other keys"}},
+           .examples = {{"meshctl config key partners acme", "create a key that acme sends in the X-API-Key header"}},
            .run = make_key},
           {.path = "config import",
-           .summary = "Turn an agent's configuration of Consul into one of meshd",
-           .details = "Keys without an effect stand in comments, with what takes their place. 'meshd --consul-config' reads the same files as they are.",
-           .arguments = {{.name = "PATH", .help = "a file, or a folder of *.hcl and *.json"}},
-           .examples = {{"meshctl config import /etc/consul.d > /etc/meshd/conf.d/consul.yaml", "services, checks, ports, DNS"}},
+           .summary = "Convert a Consul agent configuration to meshd's format",
+           .details = "Keys that have no effect become comments that name their replacement. The\n"
+                      "daemon's --consul-config flag reads the same files without conversion. See\n"
+                      "docs/from-consul.md.",
+           .arguments = {{.name = "PATH", .help = "file, or directory of *.hcl and *.json files"}},
+           .examples = {{"meshctl config import /etc/consul.d > /etc/meshd/conf.d/consul.yaml", "convert services, checks, ports and DNS settings"}},
            .run = import_config},
           {.path = "config delete",
-           .summary = "Delete an entry; refused while another one needs it",
+           .summary = "Delete a config entry that no other entry depends on",
            .arguments = entry_arguments(),
-           .examples = {{"meshctl config delete service-router web", "requests to web go by its splitter and resolver alone"}},
+           .examples = {{"meshctl config delete service-router web", "requests to web then use only its splitter and resolver"}},
            .run = remove_entry}};
 }
 

@@ -23,7 +23,7 @@ std::string text_of(const model::LiveConnections& found) {
     table.add({one.source, one.destination, one.from, one.to, one.peer, std::to_string(one.sent), std::to_string(one.received), age, one.audited ? one.rule + " (audit)" : one.rule});
   }
   std::string out = table.text();
-  if (found.total > found.connections.size()) out += fmt::format("{} of {}; --from and --to show fewer\n", found.connections.size(), found.total);
+  if (found.total > found.connections.size()) out += fmt::format("showing {} of {}; filter with --from and --to\n", found.connections.size(), found.total);
   return out;
 }
 
@@ -34,20 +34,20 @@ Status connections(Invocation& run) {
     run.print_json(answer);
     return {};
   }
-  MESH_TRY(found, from_json<model::LiveConnections>(answer).context("while reading the agent's answer"));
+  MESH_TRY(found, from_json<model::LiveConnections>(answer).context("while reading the agent's response"));
   run.print(text_of(found));
   return {};
 }
 
 // The user that its sockets have: the last of the four in the line "Uid:" (proc(5)).
 Result<std::uint32_t> socket_user_of(const std::string& pid) {
-  MESH_TRY(text, read_file(fmt::format("/proc/{}/status", pid), ByteCount(64 * 1024)).context("while looking at process {}", pid));
+  MESH_TRY(text, read_file(fmt::format("/proc/{}/status", pid), ByteCount(64 * 1024)).context("while inspecting process {}", pid));
   const std::size_t line = text.find("\nUid:") + 1;
   const std::string_view users = std::string_view(text).substr(line, text.find('\n', line) - line);
   const std::string_view last = users.substr(users.find_last_of('\t') + 1);
   std::uint32_t uid = 0;
   const auto [end, failure] = std::from_chars(last.data(), last.data() + last.size(), uid);
-  if (failure != std::errc{}) return error(Code::Io, "process {} shows no user: '{}'", pid, users);
+  if (failure != std::errc{}) return error(Code::Io, "cannot determine the user of process {}: '{}'", pid, users);
   return uid;
 }
 
@@ -61,7 +61,7 @@ std::string cgroup_query(const std::string& pid) {
 
 Status whoami(Invocation& run) {
   const std::string pid = run.flag("pid", "self");
-  if (pid != "self" && pid.find_first_not_of("0123456789") != std::string::npos) return error(Code::Invalid, "--pid: '{}' is no number of a process", pid);
+  if (pid != "self" && pid.find_first_not_of("0123456789") != std::string::npos) return error(Code::Invalid, "--pid: '{}' is not a process ID", pid);
   MESH_TRY(uid, socket_user_of(pid));
   MESH_TRY(client, run.client());
   MESH_TRY(answer, client->get_json(fmt::format("/v1/mesh/whoami?uid={}{}", uid, cgroup_query(pid))));
@@ -69,7 +69,7 @@ Status whoami(Invocation& run) {
     run.print_json(answer);
     return {};
   }
-  MESH_TRY(who, from_json<model::ProcessIdentity>(answer).context("while reading the agent's answer"));
+  MESH_TRY(who, from_json<model::ProcessIdentity>(answer).context("while reading the agent's response"));
   run.print(fmt::format("{}\nprocess  {}\nbecause  {}\n", who.identity.empty() ? "nobody" : who.identity, who.process, who.reason));
   return {};
 }
@@ -78,18 +78,21 @@ Status whoami(Invocation& run) {
 
 std::vector<Command> connections_commands() {
   return {{.path = "connections",
-           .summary = "The connections that this host's agent carries at this moment",
-           .details = "Both identities, the addresses on either side of the agent, the other host, bytes each way, and the rule that\n"
-                      "allows the connection; (audit): it would be denied. No rule: the called program's host decides, and its agent shows it.",
-           .flags = {{.name = "from", .value = "SOURCE", .help = "only those of this service, or node/NAME"},
-                     {.name = "to", .value = "SERVICE", .help = "only those to this service"}},
-           .examples = {{"meshctl connections --to db", "who uses db through this host"}},
+           .summary = "List the open connections through this host's proxy",
+           .details = "Shows both identities, the addresses on each side of the proxy, the remote host,\n"
+                      "the bytes in each direction and the intention that allows the connection.\n"
+                      "(audit) marks a connection that would be denied. RULE is empty if the\n"
+                      "destination host authorizes the connection; run the command there to see it.",
+           .flags = {{.name = "from", .value = "SOURCE", .help = "filter by source service, or node/NAME"},
+                     {.name = "to", .value = "SERVICE", .help = "filter by destination service"}},
+           .examples = {{"meshctl connections --to db", "list the clients that use db through this host"}},
            .run = connections},
           {.path = "whoami",
-           .summary = "What a program of this host is when it calls: a service, or the host",
-           .details = "By the same rules and facts as a connection through the agent: the user and the cgroup of the process.",
-           .flags = {{.name = "pid", .value = "PID", .help = "this process (default: meshctl's own user and cgroup)"}},
-           .examples = {{"meshctl whoami", "what is started from this shell"}, {"meshctl whoami --pid $(pidof -s nginx)", "what nginx is"}},
+           .summary = "Show the mesh identity of a local process",
+           .details = "The identity is a service or the node. It is derived from the process's user and\n"
+                      "cgroup, exactly as the proxy does for a connection.",
+           .flags = {{.name = "pid", .value = "PID", .help = "process to inspect (default: meshctl itself)"}},
+           .examples = {{"meshctl whoami", "show the identity of processes started from this shell"}, {"meshctl whoami --pid $(pidof -s nginx)", "show the identity of nginx"}},
            .run = whoami}};
 }
 

@@ -151,9 +151,9 @@ Command debug_command() {
       .path = "debug",
       .summary = "Write a support bundle without secrets",
       .details =
-          "Collects doctor findings, cluster state, services, policy, metrics, configuration and recent "
-          "logs\n"
-          "in a .tar.gz file. If the agent is down, it collects what is on disk. Run it as root.",
+          "Collects doctor findings, cluster state, services, policy, metrics,\n"
+          "configuration and recent logs in a .tar.gz file. If the agent is down, it\n"
+          "collects what is on disk. Run it as root.",
       .flags =
           {{.name = "output", .value = "FILE", .help = "file to create (default: meshd-debug-TIME.tar.gz)"},
            {.name = "log-file",

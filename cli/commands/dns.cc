@@ -39,12 +39,12 @@ Result<std::string> find_server(const Invocation& run, Ruler ruler, const std::s
   const std::string steered = net::kMeshDnsAddress.to_string();
   if (answers({net::kMeshDnsAddress, net::kDnsPort}, domain)) return steered;
   if (ruler != Ruler::Resolved)
-    return error(Code::Precondition, "the agent does not answer at {}, and {} knows no other port than 53: 'meshctl doctor' says what is wrong with steering", steered, ruler_name(ruler));
+    return error(Code::Precondition, "the agent does not respond at {}, and {} supports only port 53; run 'meshctl doctor' to diagnose steering", steered, ruler_name(ruler));
   MESH_TRY(config, load_config(config_sources(run)));
   MESH_TRY(client, net::IpAddress::parse(config.dns_address()));
   const net::Address own{client.is_any() ? net::IpAddress::loopback() : client, static_cast<std::uint16_t>(std::max(config.ports.dns, 0))};
   if (answers(own, domain)) return own.to_string();
-  return error(Code::Precondition, "the agent's DNS answers neither at {} nor at {}: 'meshctl doctor' says why", steered, own.to_string());
+  return error(Code::Precondition, "the agent's DNS server does not respond at {} or {}; run 'meshctl doctor'", steered, own.to_string());
 }
 
 std::string text_of_plan(const std::vector<Change>& changes) {
@@ -61,7 +61,7 @@ std::string text_of_plan(const std::vector<Change>& changes) {
 
 Status check_root() {
   if (geteuid() == 0) return {};
-  return error(Code::Denied, "the host's resolver is root's: run this as root");
+  return error(Code::Denied, "cannot change the host's resolver: run this as root");
 }
 
 Status take_effect(const Place& place) {
@@ -79,7 +79,7 @@ Result<std::vector<std::string>> restore_but(const std::vector<Change>& wanted) 
     const auto is_here = [&](const Change& change) { return change.place == &place; };
     if (!is_ours(place) || std::any_of(wanted.begin(), wanted.end(), is_here)) continue;
     MESH_TRY(how, restore(place));
-    if (how == Restored::OursOnly) std::fprintf(stderr, "%s was changed by others since: only the mesh's lines came out\n", place.path.c_str());
+    if (how == Restored::OursOnly) std::fprintf(stderr, "%s was modified after 'dns enable', so only the mesh's lines were removed\n", place.path.c_str());
     if (const Status told = take_effect(place); !told.ok()) std::fprintf(stderr, "%s\n", told.error().message.c_str());  // who ruled may be gone
     restored.push_back(place.path);
   }
@@ -93,7 +93,7 @@ Status wire_all(const std::vector<Change>& changes, const OwnName& own) {
   }
   const std::string address = resolve(own.name);
   if (address == own.address) return {};
-  return error(Code::Internal, "{} {} even so ('meshctl doctor' may say why)", own.name, address.empty() ? "does not resolve" : "is " + address);
+  return error(Code::Internal, "{} {} after the change (run 'meshctl doctor')", own.name, address.empty() ? "does not resolve" : "resolves to " + address);
 }
 
 JsonValue list_of(const std::vector<std::string>& texts) {
@@ -115,18 +115,18 @@ Status enable(Invocation& run) {
   const std::vector<Change> changes = plan(ruler, facts, server, own.domain);
   const auto is_done = [](const Change& change) { return is_wired(*change.place, change.lines); };
   if (std::all_of(changes.begin(), changes.end(), is_done) && resolve(own.name) == own.address) {
-    show_resolver(run, {}, fmt::format("nothing to do: {} is {} already", own.name, own.address));
+    show_resolver(run, {}, fmt::format("nothing to do: {} already resolves to {}", own.name, own.address));
     return {};
   }
-  MESH_TRY_STATUS(confirm(run, text_of_plan(changes) + "Go on?"));
+  MESH_TRY_STATUS(confirm(run, text_of_plan(changes) + "Continue?"));
   MESH_TRY_STATUS(restore_but(changes));  // of a time when another ruled
   if (const Status done = wire_all(changes, own); !done.ok()) {
     MESH_TRY_STATUS(restore_but({}));
-    return error(done.error().code, "{}; the resolver is as it was", done.error().message);
+    return error(done.error().code, "{}; the resolver configuration was restored", done.error().message);
   }
   std::vector<std::string> paths;
   for (const Change& change : changes) paths.push_back(change.place->path);
-  show_resolver(run, paths, fmt::format("programs of this host find the mesh's names now: {} is {}", own.name, own.address));
+  show_resolver(run, paths, fmt::format("mesh names now resolve on this host: {} is {}", own.name, own.address));
   return {};
 }
 
@@ -140,13 +140,13 @@ std::vector<std::string> our_paths() {
 Status disable(Invocation& run) {
   const std::vector<std::string> paths = our_paths();
   if (paths.empty()) {
-    show_resolver(run, {}, "nothing to do: nothing is here of 'meshctl dns enable'");
+    show_resolver(run, {}, "nothing to do: 'meshctl dns enable' is not in effect");
     return {};
   }
   MESH_TRY_STATUS(check_root());
-  MESH_TRY_STATUS(confirm(run, fmt::format("The mesh's names go out of {}. Go on?", fmt::join(paths, ", "))));
+  MESH_TRY_STATUS(confirm(run, fmt::format("The mesh DNS settings will be removed from {}. Continue?", fmt::join(paths, ", "))));
   MESH_TRY(changed, restore_resolver());
-  show_resolver(run, changed, fmt::format("without the mesh's names again: {}", fmt::join(changed, ", ")));
+  show_resolver(run, changed, fmt::format("removed the mesh DNS settings from {}", fmt::join(changed, ", ")));
   return {};
 }
 
@@ -158,10 +158,10 @@ struct Verdict {
 };
 
 Verdict judge(const Result<OwnName>& own, const std::string& address, const Result<Ruler>& ruler) {
-  if (!own.ok()) return {own.error().message, "'meshctl doctor' says how to start the agent", exit_of(own.error().code)};
-  if (address == own->address) return {fmt::format("{} is {}, by this host's agent", own->name, address), {}, Exit::Ok};
-  return {address.empty() ? fmt::format("{} does not resolve", own->name) : fmt::format("{} is {}, not {}", own->name, address, own->address),
-          ruler.ok() ? "'meshctl dns enable' has this host's resolver ask the agent" : ruler.error().message};
+  if (!own.ok()) return {own.error().message, "run 'meshctl doctor' to see how to start the agent", exit_of(own.error().code)};
+  if (address == own->address) return {fmt::format("{} resolves to {} through this host's agent", own->name, address), {}, Exit::Ok};
+  return {address.empty() ? fmt::format("{} does not resolve", own->name) : fmt::format("{} resolves to {} instead of {}", own->name, address, own->address),
+          ruler.ok() ? "'meshctl dns enable' makes this host's resolver query the agent" : ruler.error().message};
 }
 
 Status dns_status(Invocation& run) {
@@ -179,7 +179,7 @@ Status dns_status(Invocation& run) {
                                          {"Address", JsonValue(address)}, {"Fix", JsonValue(verdict.fix)}}));
     return {};
   }
-  run.print(fmt::format("ruled by   {}\nservers    {}\nenabled    {}\nnames      {}\n", ruled_by, fmt::join(servers, ", "),
+  run.print(fmt::format("managed by {}\nservers    {}\nenabled    {}\nnames      {}\n", ruled_by, fmt::join(servers, ", "),
                         ours.empty() ? "no" : fmt::format("in {}", fmt::join(ours, ", ")), verdict.text));
   if (!verdict.fix.empty()) run.print(fmt::format("fix        {}\n", verdict.fix));
   return {};
@@ -191,25 +191,27 @@ Result<std::vector<std::string>> restore_resolver() { return restore_but({}); }
 
 std::vector<Command> dns_commands() {
   return {{.path = "dns enable",
-           .summary = "Have this host's resolver ask the agent for the mesh's names",
-           .details = "Wires what rules the resolver here: systemd-resolved, resolvconf, openresolv, NetworkManager or /etc/resolv.conf itself,\n"
-                      "whose servers go on answering all other names. Shows what it would write, and asks. Names that do not resolve\n"
-                      "afterwards take it back at once.",
-           .flags = {{.name = "yes", .help = "do not ask"},
-                     {.name = "config", .value = "FILE", .help = "the agent's configuration, for its DNS port (default: /etc/meshd/meshd.yaml)"},
-                     {.name = "conf-dir", .value = "DIR", .help = "further configuration (default: /etc/meshd/conf.d)"}},
+           .summary = "Configure this host's resolver for mesh names",
+           .details = "Supports systemd-resolved, resolvconf, openresolv, NetworkManager and a plain\n"
+                      "/etc/resolv.conf. The existing DNS servers still resolve all other names. Shows\n"
+                      "the changes and prompts before writing them, and rolls them back if mesh names\n"
+                      "do not resolve afterwards. See docs/dns.md.",
+           .flags = {{.name = "yes", .help = "do not prompt for confirmation"},
+                     {.name = "config", .value = "FILE", .help = "configuration file with the DNS port (default: /etc/meshd/meshd.yaml)"},
+                     {.name = "conf-dir", .value = "DIR", .help = "configuration directory (default: /etc/meshd/conf.d)"}},
            .examples = {{"meshctl dns enable", "as root; then 'curl http://web.mesh/' works on this host"}},
            .run = enable},
           {.path = "dns status",
-           .summary = "Whether programs of this host find the mesh's names, and by which way",
-           .details = "Exit status 0: they do, 1: they do not, 5: no agent answers.",
-           .examples = {{"meshctl dns status", "with what to do if they do not"}},
+           .summary = "Check whether mesh names resolve on this host",
+           .details = "Exit status: 0 if they resolve, 1 if not, 5 if the agent is unreachable.",
+           .examples = {{"meshctl dns status", "show the resolver setup, and a fix if names do not resolve"}},
            .run = dns_status},
           {.path = "dns disable",
-           .summary = "Have this host's resolver as it was before 'dns enable'",
-           .details = "Files come back as they were, with owner, mode and link; of one that others have changed since only the mesh's lines go.",
-           .flags = {{.name = "yes", .help = "do not ask"}},
-           .examples = {{"meshctl dns disable --yes", "in a script; needs no agent"}},
+           .summary = "Restore the resolver configuration from before 'dns enable'",
+           .details = "Restores the original files, including owner, mode and symbolic links. If a file\n"
+                      "has been modified since, only the mesh's lines are removed.",
+           .flags = {{.name = "yes", .help = "do not prompt for confirmation"}},
+           .examples = {{"meshctl dns disable --yes", "restore without prompting; works while the agent is stopped"}},
            .run = disable}};
 }
 

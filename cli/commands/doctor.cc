@@ -123,7 +123,7 @@ Status doctor(Invocation& run) {
     run.set_exit(Exit::Unreachable);
     return {};
   }
-  MESH_TRY(diagnosis, from_json<model::Diagnosis>(*answer).context("while reading the agent's answer"));
+  MESH_TRY(diagnosis, from_json<model::Diagnosis>(*answer).context("while reading the agent's response"));
   show_findings(run, diagnosis);
   if (count(diagnosis, FindingLevel::Error) > 0) run.set_exit(Exit::Error);
   return {};
@@ -151,7 +151,7 @@ Result<model::Diagnosis> request_probe(Client& client, const std::string& query)
 Status explain(Invocation& run) {
   MESH_TRY(client, run.client());
   std::string query = fmt::format("source={}&destination={}", url_escape(run.argument(0)), url_escape(run.argument(1)));
-  if (run.argument_count() == 3) return error(Code::Invalid, "a request is a method and a path, such as GET /; '{}' is only one of them", run.argument(2));
+  if (run.argument_count() == 3) return error(Code::Invalid, "specify both a method and a path, such as GET /; got only '{}'", run.argument(2));
   if (run.argument_count() == 4) query += fmt::format("&method={}&path={}", url_escape(run.argument(2)), url_escape(run.argument(3)));
   for (const std::string& header : run.flags("header")) query += "&header=" + url_escape(header);
   MESH_TRY(diagnosis, run.has("probe") ? request_probe(*client, query) : request_explanation(*client, query));
@@ -175,24 +175,27 @@ model::ConfigSources config_sources(const Invocation& run) {
 std::vector<Command> doctor_commands() {
   return {{.path = "doctor",
            .summary = "Diagnose this host and print a fix for each problem",
-           .details = "Checks ports, files, servers, peers, certificates, steering, DNS, services, gateways and recent failures.\n"
-                      "Exit status 0: no errors; 1: an error; 5: the agent is unreachable, so only files and ports were checked.",
-           .flags = {{.name = "config", .value = "FILE", .help = "configuration, where no agent answers (default: /etc/meshd/meshd.yaml)"},
-                     {.name = "conf-dir", .value = "DIR", .help = "further configuration (default: /etc/meshd/conf.d)"}},
-           .examples = {{"meshctl doctor", "each finding with its fix"}},
+           .details = "Checks ports, files, servers, peers, certificates, steering, DNS, services,\n"
+                      "gateways and recent failures. See docs/troubleshooting.md.\n\n"
+                      "Exit status: 0 if there are no errors, 1 if there are, 5 if the agent is\n"
+                      "unreachable and only files and ports were checked.",
+           .flags = {{.name = "config", .value = "FILE", .help = "configuration file to check if the agent is down (default: /etc/meshd/meshd.yaml)"},
+                     {.name = "conf-dir", .value = "DIR", .help = "configuration directory (default: /etc/meshd/conf.d)"}},
+           .examples = {{"meshctl doctor", "print each finding with its fix"}},
            .run = doctor},
           {.path = "explain",
-           .summary = "Why a connection, or an HTTP request, would be made or refused, step by step",
-           .details = "Who counts as the source, where the destination answers, which instances there are, what policy says: by the tables\n"
-                      "and the code that this host's agent carries connections by. Exit status 4: policy denies, 1: another step fails.",
-           .arguments = {{.name = "SOURCE", .help = "service that calls, or node/NAME"}, {.name = "DESTINATION", .help = "service called"},
-                         {.name = "METHOD", .help = "of a request, such as GET", .optional = true},
-                         {.name = "PATH", .help = "with METHOD; may have a query", .optional = true}},
-           .flags = {{.name = "header", .value = "NAME:VALUE", .help = "of the request; may be repeated (also -H)", .repeated = true, .letter = "H"},
+           .summary = "Explain how a connection or HTTP request is routed and authorized",
+           .details = "Shows the source identity, the destination address, the instances and the policy\n"
+                      "decision, using the same data and code as this host's proxy.\n\n"
+                      "Exit status: 4 if policy denies the call, 1 if another step fails.",
+           .arguments = {{.name = "SOURCE", .help = "source service, or node/NAME"}, {.name = "DESTINATION", .help = "destination service"},
+                         {.name = "METHOD", .help = "HTTP method, such as GET", .optional = true},
+                         {.name = "PATH", .help = "request path and optional query; required with METHOD", .optional = true}},
+           .flags = {{.name = "header", .value = "NAME:VALUE", .help = "request header; repeatable (also -H)", .repeated = true, .letter = "H"},
                      {.name = "probe", .help = "also connect to each instance and name the hop that fails; run it on a host of SOURCE"}},
-           .examples = {{"meshctl explain web db", "each step; the first error is where a connection ends"},
+           .examples = {{"meshctl explain web db", "show each step; a connection would fail at the first error"},
                         {"meshctl explain --probe web db", "tests the network, TLS, large packets and the application"},
-                        {"meshctl explain web api GET /v1/users", "of one request: its route, and permissions"}},
+                        {"meshctl explain web api GET /v1/users", "show the route and the permissions for one request"}},
            .run = explain},
           debug_command()};
 }

@@ -30,7 +30,7 @@ Result<std::string> instances_line(Client& client, const model::Catalog& catalog
   const model::ServiceSubset subset = resolver != nullptr && resolver->subsets.contains(target.subset) ? resolver->subsets.at(target.subset) : model::ServiceSubset();
   MESH_TRY(all, client.get_json(fmt::format("/v1/health/service/{}?filter={}", url_escape(target.service), url_escape(subset.filter))));
   const auto healthy = std::count_if(all.items().begin(), all.items().end(), [&subset](const JsonValue& one) { return takes_calls(one, subset); });
-  return fmt::format("goes to {}: {} of {} instances are healthy{}", target.text(), healthy, all.items().size(), healthy == 0 ? " (NONE)" : "");
+  return fmt::format("routes to {}: {} of {} instances are healthy{}", target.text(), healthy, all.items().size(), healthy == 0 ? " (NONE)" : "");
 }
 
 Result<std::vector<std::string>> without_own_protocol(Client& client, const model::Catalog& catalog) {
@@ -39,7 +39,7 @@ Result<std::vector<std::string>> without_own_protocol(Client& client, const mode
   for (const auto& [name, tags] : services.members())
     if (const auto* own = catalog.config_entry(model::ConfigKind::ServiceDefaults, name); own == nullptr || !own->protocol) names.push_back(name);
   if (names.empty()) return std::vector<std::string>();
-  return std::vector{fmt::format("counts for {}, unless their definitions say http, http2 or grpc", fmt::join(names, ", "))};
+  return std::vector{fmt::format("applies to {}, unless their definitions specify http, http2 or grpc", fmt::join(names, ", "))};
 }
 
 // In the order of the routes, each once.
@@ -95,7 +95,7 @@ Result<std::vector<std::string>> effects_of(Client& client, const model::Intenti
   std::map<std::string, std::uint64_t> counts;
   for (const auto& [flow, fate] : changed) counts[fmt::format("{}: {} -> {}", word_for(fate), flow.source, flow.destination)] += flow.count;
   std::vector<std::string> lines;
-  for (const auto& [what, count] : counts) lines.push_back(fmt::format("{}, {} of the calls on record", what, count));
+  for (const auto& [what, count] : counts) lines.push_back(fmt::format("{}, {} of the recorded calls", what, count));
   return lines;
 }
 

@@ -18,7 +18,7 @@ Result<Duration> since(const Invocation& run) {
   std::uint32_t days = 0;
   const auto [end, failed] = std::from_chars(text.data(), text.data() + text.size(), days);
   if (failed == std::errc() && std::string_view(end) == "d" && days <= 3650) return Duration(hours(24) * days);
-  return error(Code::Invalid, "--since: '{}' is no time such as 90m, 24h or 7d", text);
+  return error(Code::Invalid, "--since: '{}' is not a duration such as 90m, 24h or 7d", text);
 }
 
 std::string or_dash(std::uint64_t count) { return count == 0 ? "-" : std::to_string(count); }
@@ -43,7 +43,7 @@ Status flows(Invocation& run) {
     table.add({flow.source, flow.destination, std::string(enum_text(flow.protocol)), flow.method, flow.path, std::to_string(flow.count), or_dash(flow.refused), or_dash(flow.audited), or_dash(flow.granted),
                time_of(flow.first_seen), time_of(flow.last_seen)});
   run.print(table.text());
-  if (answer.left_out != 0) run.print(fmt::format("{} more rows: ask for one service by --service NAME\n", answer.left_out));
+  if (answer.left_out != 0) run.print(fmt::format("{} more rows; filter with --service NAME\n", answer.left_out));
   return {};
 }
 
@@ -92,31 +92,34 @@ Status graph(Invocation& run) {
 
 }  // namespace
 
-Flag since_flag() { return {.name = "since", .value = "TIME", .help = "only what was seen in this time: 90m, 24h, 7d (default: 30 days)"}; }
+Flag since_flag() { return {.name = "since", .value = "TIME", .help = "only traffic in this period, such as 90m, 24h or 7d (default: 30d)"}; }
 
 Result<model::FlowsResponse> read_flows(Invocation& run, std::string_view service) {
   MESH_TRY(time, since(run));
   MESH_TRY(client, run.client());
   MESH_TRY(answer, client->get_json(fmt::format("/v1/mesh/flows?service={}&since={}", url_escape(service), format_duration(time))));
-  return from_json<model::FlowsResponse>(answer).context("while reading the agent's answer");
+  return from_json<model::FlowsResponse>(answer).context("while reading the agent's response");
 }
 
 std::vector<Command> flow_commands() {
-  const std::vector<Flag> flags = {since_flag(), {.name = "service", .value = "NAME", .help = "only what it calls, and who calls it"}};
+  const std::vector<Flag> flags = {since_flag(), {.name = "service", .value = "NAME", .help = "only traffic from or to this service"}};
   std::vector<Flag> graph_flags = flags;
-  graph_flags.push_back({.name = "format", .value = "FORMAT", .help = "default: text; dot is for Graphviz", .choices = {"text", "dot"}});
+  graph_flags.push_back({.name = "format", .value = "FORMAT", .help = "output format: text by default, or dot for Graphviz", .choices = {"text", "dot"}});
   return {{.path = "flows",
-           .summary = "Who has called whom in the whole mesh, by method and path, since when and how often",
-           .details = "As the called services' hosts saw it. Ids in paths are {}, {*} is any name, and * all that follows. The count is that\n"
-                      "of the whole time between FIRST and LAST; REFUSED: by policy; AUDITED, GRANTED: let through by an audit or a grant alone. It\n"
-                      "takes a few seconds for a new caller or path, a minute for counts, and as long after another server leads.",
+           .summary = "List recorded traffic between services across the mesh",
+           .details = "Destination hosts record the flows. In paths, {} stands for an ID, {*} for any\n"
+                      "segment and * for any suffix. COUNT covers the period from FIRST to LAST.\n"
+                      "REFUSED counts policy denials. AUDITED and GRANTED count calls that only an\n"
+                      "audit intention or a temporary grant allowed.\n\n"
+                      "New callers and paths appear within seconds. Counts can lag by a minute, as can\n"
+                      "the entire list after a leader change.",
            .flags = flags,
-           .examples = {{"meshctl flows --service db --since 7d", "who needs db?"}},
+           .examples = {{"meshctl flows --service db --since 7d", "list the clients and upstreams of db in the last week"}},
            .run = flows},
           {.path = "graph",
-           .summary = "Which services call which, as a graph",
+           .summary = "Show the service dependency graph",
            .flags = graph_flags,
-           .examples = {{"meshctl graph", "callers, and below each whom it calls"}, {"meshctl graph --format dot | dot -Tsvg > mesh.svg", "a picture"}},
+           .examples = {{"meshctl graph", "list each caller with its destinations"}, {"meshctl graph --format dot | dot -Tsvg > mesh.svg", "render the graph with Graphviz"}},
            .run = graph}};
 }
 

@@ -49,10 +49,10 @@ std::string change_cell(const JsonValue& entry) {
   constexpr std::size_t kShownBytes = 60;
   const JsonValue &before = *entry.find("Before"), &after = *entry.find("After");
   if (after.is_null()) return "deleted";
-  if (before.is_null()) return gist_of(after).empty() ? "made" : "made: " + gist_of(after);
+  if (before.is_null()) return gist_of(after).empty() ? "created" : "created: " + gist_of(after);
   if (gist_of(before) != gist_of(after)) return fmt::format("{} -> {}", gist_of(before), gist_of(after));
   const std::vector<std::string> lines = entry_differences(entry);
-  if (lines.empty()) return "as before";
+  if (lines.empty()) return "unchanged";
   const std::string first = lines.front().size() > kShownBytes ? lines.front().substr(0, lines.front().find(':')) : lines.front();
   return lines.size() == 1 ? first : fmt::format("{}, and {} more", first, lines.size() - 1);
 }
@@ -71,7 +71,7 @@ Result<JsonValue> read_history(Invocation& run, std::string query) {
     if (run.has(flag)) query += fmt::format("&{}={}", flag, url_escape(run.flag(flag)));
   MESH_TRY(client, run.client());
   MESH_TRY(answer, client->get_json("/v1/mesh/history" + query));
-  if (answer.find("Entries") == nullptr) return error(Code::Corrupt, "the agent's answer has no entries");
+  if (answer.find("Entries") == nullptr) return error(Code::Corrupt, "the agent's response has no entries");
   return answer;
 }
 
@@ -111,64 +111,64 @@ Status show_state_at(Invocation& run) {
 Status show_history_diff(Invocation& run) {
   MESH_TRY(diff, read_history(run, fmt::format("/diff?from={}&to={}", url_escape(run.argument(0)), run.argument_count() > 1 ? url_escape(run.argument(1)) : "")));
   const std::string text = changes_text(diff);
-  run.show(diff, text.empty() ? "nothing differs\n" : text);
+  run.show(diff, text.empty() ? "no differences\n" : text);
   return {};
 }
 
 template <bool undo>
 Status roll_back(Invocation& run) {
-  if (run.flag("why").empty()) return error(Code::Invalid, "--why TEXT is needed: it is kept in the history");
+  if (run.flag("why").empty()) return error(Code::Invalid, "--why TEXT is required; the reason is recorded in the history");
   MESH_TRY(client, run.client());
   MESH_TRY(answer, client->call(net::HttpMethod::Post, fmt::format("/v1/mesh/history/rollback?change={}&undo={}&reason={}", url_escape(run.argument(0)), undo, url_escape(run.flag("why")))));
   MESH_TRY(written, parse_json(answer.body));
   MESH_TRY(history, read_history(run, "?change=" + cell(written, "Index")));
   const std::string text = changes_text(history);
-  run.show(history, text.empty() ? "it is so already\n" : text);
+  run.show(history, text.empty() ? "nothing to change\n" : text);
   return {};
 }
 
 std::vector<Flag> history_flags(std::vector<Flag> more) {
-  more.insert(more.begin(), {{.name = "service", .value = "NAME", .help = "only what concerns this service"},
-                             {.name = "node", .value = "NAME", .help = "only this node and what is on it"},
-                             {.name = "kind", .value = "KIND", .help = "only such rows: service, check, intention, service-router, policy, member, ..."}});
+  more.insert(more.begin(), {{.name = "service", .value = "NAME", .help = "filter by service"},
+                             {.name = "node", .value = "NAME", .help = "filter by node, including its services and checks"},
+                             {.name = "kind", .value = "KIND", .help = "filter by kind: service, check, intention, service-router, policy, member, ..."}});
   return more;
 }
 
 }  // namespace
 
 std::vector<Command> history_commands() {
-  const Argument change{.name = "CHANGE", .help = "its number, as 'meshctl history' shows it"};
-  const Flag why{.name = "why", .value = "TEXT", .help = "the reason; required"};
-  constexpr std::string_view kTime = "as 2024-05-01T12:00:00Z, or how long ago: 1h30m";
+  const Argument change{.name = "CHANGE", .help = "change number from 'meshctl history'"};
+  const Flag why{.name = "why", .value = "TEXT", .help = "reason to record in the history (required)"};
+  constexpr std::string_view kTime = "timestamp (2024-05-01T12:00:00Z) or time ago (1h30m)";
   return {{.path = "history",
-           .summary = "Who changed what: services, health, intentions, entries, ACL, members",
-           .flags = history_flags({{.name = "since", .value = "TIME", .help = kTime}, {.name = "limit", .value = "N", .help = "the last N (default: 100)"}}),
-           .examples = {{"meshctl history --service web --since 2h", "what happened to web, and who did it"}},
+           .summary = "List changes to services, health, policy, ACLs and members",
+           .flags = history_flags({{.name = "since", .value = "TIME", .help = kTime}, {.name = "limit", .value = "N", .help = "show the last N changes (default: 100)"}}),
+           .examples = {{"meshctl history --service web --since 2h", "list recent changes to web and their authors"}},
            .run = list_history},
-          {.path = "history show", .summary = "One change, field by field", .arguments = {change}, .examples = {{"meshctl history show 4711", "before and after"}}, .run = show_change},
+          {.path = "history show", .summary = "Show the fields modified by one change", .arguments = {change}, .examples = {{"meshctl history show 4711", "print the old and new values"}}, .run = show_change},
           {.path = "history at",
-           .summary = "What there was at a time",
+           .summary = "Show the state at a past time",
            .arguments = {{.name = "TIME", .help = kTime}},
            .flags = history_flags({}),
-           .examples = {{"meshctl history at 30m --service web", "its instances, their health and its rules, half an hour ago"}},
+           .examples = {{"meshctl history at 30m --service web", "show web's instances, health and policy 30 minutes ago"}},
            .run = show_state_at},
           {.path = "history diff",
-           .summary = "What differs between two times",
-           .arguments = {{.name = "FROM", .help = kTime}, {.name = "TO", .help = "default: now", .optional = true}},
+           .summary = "Compare the state at two times",
+           .arguments = {{.name = "FROM", .help = kTime}, {.name = "TO", .help = "end of the period (default: now)", .optional = true}},
            .flags = history_flags({}),
-           .examples = {{"meshctl history diff 24h", "since yesterday, each thing once"}},
+           .examples = {{"meshctl history diff 24h", "show the net changes of the last 24 hours"}},
            .run = show_history_diff},
           {.path = "history undo",
-           .summary = "Make an intention, entry, policy or role what it was before a change",
+           .summary = "Revert a change to an intention, config entry, policy or role",
            .arguments = {change},
            .flags = {why},
-           .examples = {{"meshctl history undo 4711 --why 'broke checkout'", "itself a change, which can be undone"}},
+           .examples = {{"meshctl history undo 4711 --why 'broke checkout'", "restore the version before change 4711; the undo is itself a change"}},
            .run = roll_back<true>},
           {.path = "history rollback",
-           .summary = "The same, but what it was after that change",
+           .summary = "Restore the version of an object that a change produced",
            .arguments = {change},
            .flags = {why},
-           .examples = {{"meshctl history rollback 4690 --why 'last good one'", "whatever came since"}},
+           .examples = {{"meshctl history rollback 4690 --why 'last good one'", "discard all later changes to that intention, entry, policy or role"}},
            .run = roll_back<false>}};
 }
 

@@ -22,12 +22,12 @@ constexpr std::string_view kSteerUnit = "meshd-steer.service";
 
 const std::vector<Flag>& place_flags() {
   static const std::vector<Flag> flags = {
-      {.name = "config", .value = "FILE", .help = "configuration (default: /etc/meshd/meshd.yaml)"},
-      {.name = "conf-dir", .value = "DIR", .help = "further configuration (default: /etc/meshd/conf.d)"},
-      {.name = "data-dir", .value = "DIR", .help = "where keys and state are kept (default: /var/lib/meshd)"},
-      {.name = "node", .value = "NAME", .help = "name of this host in the mesh (default: the host name)"},
-      {.name = "bind", .value = "IP", .help = "address for other hosts (default: that of the default route)"},
-      {.name = "no-start", .help = "do not touch systemd's units"}};
+      {.name = "config", .value = "FILE", .help = "configuration file (default: /etc/meshd/meshd.yaml)"},
+      {.name = "conf-dir", .value = "DIR", .help = "configuration directory (default: /etc/meshd/conf.d)"},
+      {.name = "data-dir", .value = "DIR", .help = "directory for keys and state (default: /var/lib/meshd)"},
+      {.name = "node", .value = "NAME", .help = "node name (default: the host name)"},
+      {.name = "bind", .value = "IP", .help = "address that other hosts connect to (default: from the default route)"},
+      {.name = "no-start", .help = "do not start or stop systemd units"}};
   return flags;
 }
 
@@ -66,7 +66,7 @@ Status systemctl(std::vector<std::string> words) {
 // What happened to the unit, or what is left to do, as a line for the user.
 Result<std::string> start_unit(const Invocation& run, std::string_view unit) {
   if (!systemd_runs())
-    return fmt::format("Next: run 'meshd {}', and meshd-steer beside it; there is no systemd here that would", unit == kServerUnit ? "server" : "agent");
+    return fmt::format("Next: run 'meshd {}' and 'meshd-steer serve' yourself, because systemd is not running", unit == kServerUnit ? "server" : "agent");
   if (run.has("no-start")) return fmt::format("Next: start it with 'systemctl enable --now {}'", unit);
   MESH_TRY_STATUS(systemctl({"enable", "--now", std::string(unit)}));
   return fmt::format("{} is started and enabled", unit);
@@ -82,13 +82,13 @@ Status stop_units() {
   const std::string helper = daemon + "-steer";
   if (access(helper.c_str(), X_OK) != 0) return {};
   MESH_TRY(removed, run_program(helper, {"remove"}));
-  if (removed.exit_status != 0) return error(Code::Internal, "steering stays in the kernel: {}", removed.err);
+  if (removed.exit_status != 0) return error(Code::Internal, "cannot remove steering from the kernel: {}", removed.err);
   return {};
 }
 
 Result<JsonValue> ask_daemon(const std::vector<std::string>& words) {
   MESH_TRY(text, run_daemon(words));
-  return parse_json(text).context("while reading the answer of 'meshd {}'", words.front());
+  return parse_json(text).context("while reading the output of 'meshd {}'", words.front());
 }
 
 bool manages_units(const Invocation& run) { return !run.has("no-start") && systemd_runs(); }
@@ -116,9 +116,13 @@ Status cluster_init(Invocation& run) {
   MESH_TRY(made, ask_daemon(daemon_words(run, "init", {"default", "datacenter"})));
   const auto started = bring_up(run, kServerUnit);
   const std::string unit = started.ok() ? *started : "The cluster was created, but its server is not ready.";
-  run.show(made, fmt::format("cluster            {}\nthis server        {} at {}\ndefault action     {}\n"
-                             "management token   {}\n\nKeep the token: it may do everything and is shown this once.\n"
-                             "{}\nThen 'meshctl token join' makes a token for a further host.\n",
+  run.show(made, fmt::format("cluster            {}\n"
+                             "this server        {} at {}\n"
+                             "default action     {}\n"
+                             "management token   {}\n\n"
+                             "Store the token safely: it grants full access and is shown only once.\n"
+                             "{}\n"
+                             "To add a host, create a join token with 'meshctl token join'.\n",
                              cell(made, "ClusterID"), cell(made, "Node"), cell(made, "Address"),
                              cell(made, "DefaultAction"), cell(made, "ManagementToken"), unit));
   return started.ok() ? Status() : Status(started.error());
@@ -129,15 +133,15 @@ Status check_no_leader(Invocation& run) {
   MESH_TRY(client, run.client());
   const auto leader = client->get_json("/v1/status/leader");
   if (!leader.ok() || leader->string().value_or("").empty()) return {};
-  return error(Code::Precondition, "the cluster has a leader, {}: take dead servers out by 'meshctl cluster remove NODE'", *leader->string());
+  return error(Code::Precondition, "the cluster has a leader, {}; remove dead servers with 'meshctl cluster remove NODE' instead", *leader->string());
 }
 
 std::string text_of_plan(const JsonValue& plan) {
-  std::string out = fmt::format("cluster       {}\nstays         {}\nits state     up to {} (entry {}{})\n", cell(plan, "ClusterID"), cell(plan, "Server"),
-                                cell(plan, "LastTime"), cell(plan, "LastIndex"), cell(plan, "Damaged") == "true" ? "; its log is damaged, later ones are gone" : "");
+  std::string out = fmt::format("cluster       {}\nkeep server   {}\nstate         up to {} (entry {}{})\n", cell(plan, "ClusterID"), cell(plan, "Server"),
+                                cell(plan, "LastTime"), cell(plan, "LastIndex"), cell(plan, "Damaged") == "true" ? "; the log is corrupt, so later entries are lost" : "");
   const JsonValue* lost = plan.find("Lost");
   if (lost != nullptr) {
-    for (const JsonValue& server : lost->items()) out += fmt::format("goes          {} at {}\n", cell(server, "Name"), cell(server, "Address"));
+    for (const JsonValue& server : lost->items()) out += fmt::format("drop server   {} at {}\n", cell(server, "Name"), cell(server, "Address"));
   }
   return out;
 }
@@ -145,7 +149,8 @@ std::string text_of_plan(const JsonValue& plan) {
 Result<JsonValue> recover_offline(Invocation& run) {
   std::vector<std::string> words = daemon_words(run, "recover", {"snapshot"});
   MESH_TRY(plan, ask_daemon(words));
-  MESH_TRY_STATUS(confirm(run, text_of_plan(plan) + "Writes that only the other servers have are lost, and these servers can come back only by joining anew. Go on?"));
+  MESH_TRY_STATUS(confirm(run, text_of_plan(plan) + "Writes stored only on the other servers will be lost, and those "
+                                                    "servers must join again to return. Continue?"));
   words.emplace_back("--commit");
   return ask_daemon(words);
 }
@@ -157,7 +162,8 @@ Status cluster_recover(Invocation& run) {
   const auto unit = start_unit(run, kServerUnit);
   if (!done.ok()) return done.error();
   if (!unit.ok()) return unit.error();
-  run.show(*done, fmt::format("{}generation    {}\nwritten down  {}\n{}\nAgents reconnect automatically. Add servers with 'meshctl token join --server'.\n",
+  run.show(*done, fmt::format("{}generation    {}\nrecorded in   {}\n{}\nAgents reconnect automatically. Add "
+                              "servers with 'meshctl token join --server'.\n",
                               text_of_plan(*done), cell(*done, "Generation"), cell(*done, "Trail"), *unit));
   return {};
 }
@@ -217,10 +223,10 @@ Status leave(Invocation& run) {
   auto told = client->call(net::HttpMethod::Put, "/v1/agent/leave");
   const bool offline = !client->answered() && !told.ok() && told.error().code == Code::Unavailable;
   if (offline && !run.has("force"))
-    return error(Code::Unavailable, "{}; --force removes what is on this host without it", told.error().message);
+    return error(Code::Unavailable, "{}; use --force to delete this host's state without the agent", told.error().message);
   if (!told.ok() && !offline) return std::move(told).error();
   MESH_TRY(left, clean_host(run, "leave"));
-  run.show(left, fmt::format("{} has left cluster {} and is in no mesh any more; your files in /etc/meshd stay\n", cell(left, "Node"), cell(left, "ClusterID")));
+  run.show(left, fmt::format("{} has left cluster {}; the files in /etc/meshd were kept\n", cell(left, "Node"), cell(left, "ClusterID")));
   return {};
 }
 
@@ -240,14 +246,15 @@ Result<std::string> start_server_unit(Invocation& run) { return bring_up(run, kS
 
 Command cluster_init_command() {
   return {.path = "cluster init",
-       .summary = "Make a new mesh with this host as its first server",
-       .details = "Makes the certificate authority, this server's identity and the management token, which is shown once.\n"
-                  "Under the default action deny, traffic needs an intention and writing needs a token.",
+       .summary = "Create a mesh with this host as its first server",
+       .details = "Creates the CA, this server's identity and the management token, which is shown\n"
+                  "only once. With the default action deny, traffic requires an intention and API\n"
+                  "writes require a token.",
        .flags = with_place({{.name = "default",
                              .value = "ACTION",
-                             .help = "what holds where no intention decides, by default deny",
+                             .help = "action when no intention matches; deny by default",
                              .choices = {"deny", "allow"}},
-                            {.name = "datacenter", .value = "NAME", .help = "of the mesh, for good (default: that of the configuration, else dc1)"}}),
+                            {.name = "datacenter", .value = "NAME", .help = "datacenter name, which is permanent (default: as configured, or dc1)"}}),
        .examples = {{"meshctl cluster init", "on the first server, as root"}},
        .run = cluster_init};
 }
@@ -255,45 +262,50 @@ Command cluster_init_command() {
 Command cluster_recover_command() {
   return {.path = "cluster recover",
           .summary = "Recover from permanent quorum loss by making this the only server",
-          .details = "On a server that is left, the one with the latest state. Shows what would be lost and asks. Refused while there is a leader.\n"
-                     "Agents keep serving and reconnect automatically. The lost servers are rejected if they return.\n"
-                     "If no server is left, use 'meshctl backup restore'.",
-          .flags = with_place({{.name = "yes", .help = "do not ask"},
-                              {.name = "snapshot", .value = "FILE", .help = "a saved state that counts instead of what this server has"}}),
-          .examples = {{"meshctl cluster recover", "as root, on the server that is left"}},
+          .details = "Run it on the surviving server with the most recent state. It shows what would\n"
+                     "be lost and prompts for confirmation. It fails if the cluster has a leader.\n"
+                     "Agents keep serving and reconnect automatically. The lost servers are rejected\n"
+                     "if they return.\n\n"
+                     "If no server survives, use 'meshctl backup restore'. See docs/backup.md.",
+          .flags = with_place({{.name = "yes", .help = "do not prompt for confirmation"},
+                              {.name = "snapshot", .value = "FILE", .help = "recover from this snapshot instead of the server's own state"}}),
+          .examples = {{"meshctl cluster recover", "as root, on the surviving server"}},
           .run = cluster_recover};
 }
 
 std::vector<Command> host_commands() {
   return {
       {.path = "join",
-       .summary = "Make this host a member of a mesh",
-       .details = "The token decides what it becomes: an agent, or with one of 'meshctl token join --server' a further server.\n"
-                  "Servers that cannot be asked are asked again for 30 s, or for --timeout; that takes no further use of the token.\n"
-                  "Under systemd, the command returns when the host is ready (see 'meshctl wait'). Repeating it changes nothing.",
-       .flags = with_place({{.name = "token-file", .value = "FILE", .help = "the join token; -: from standard input"},
+       .summary = "Join this host to a mesh",
+       .details = "The host joins as an agent, or as a server if the token was created with\n"
+                  "'meshctl token join --server'. Unreachable servers are retried for 30 s, or for\n"
+                  "--timeout; retries do not use up the token. Under systemd, the command returns\n"
+                  "when the host is ready (see 'meshctl wait'). Repeating it changes nothing.",
+       .flags = with_place({{.name = "token-file", .value = "FILE", .help = "file containing the join token, or - for standard input"},
                             {.name = "server-address", .value = "HOST[:PORT]", .help = "additional DNS name or address of the servers; repeatable", .repeated = true}}),
        .examples = {{"meshctl join --token-file -", "paste the output of 'meshctl token join'"}},
        .run = join},
       wait_command(),
       {.path = "leave",
-       .summary = "Take this host out of the mesh, for good",
-       .details = "On a server it leaves the cluster first, which is refused if it is the last one, or if too few of the others answer.\n"
-                  "Stops the daemons where systemd runs them; elsewhere stop meshd, then 'meshctl leave --force' does the rest.",
-       .flags = with_place({{.name = "force", .help = "also when the agent does not answer: the catalog then learns it later"}}),
+       .summary = "Permanently remove this host from the mesh",
+       .details = "A server first leaves Raft, which fails if it is the last server or the rest\n"
+                  "would have no quorum. Under systemd, the command stops the daemons. Otherwise,\n"
+                  "stop meshd afterwards and finish with 'meshctl leave --force'.",
+       .flags = with_place({{.name = "force", .help = "leave even if the agent is unreachable; the catalog is updated later"}}),
        .examples = {{"meshctl leave", "deregisters the host, stops its units, removes its keys and state"}},
        .run = leave},
       {.path = "identity reset",
        .summary = "Discard this host's identity without contacting the cluster",
-       .details = "Use it on a clone, or before capturing a machine image. Stops the daemons, deletes keys and state, and undoes\n"
-                  "'dns enable'. Keeps /etc/meshd. The node remains a member of the cluster; 'meshctl leave' also removes it.",
-       .flags = with_place({{.name = "yes", .help = "do not prompt"}, {.name = "force", .help = "allow it on a server that is not fenced"}}),
+       .details = "Use it on a clone, or before capturing a machine image. Stops the daemons,\n"
+                  "deletes keys and state, and undoes 'dns enable'. Keeps /etc/meshd. The node\n"
+                  "remains a member of the cluster; 'meshctl leave' also removes it.",
+       .flags = with_place({{.name = "yes", .help = "do not prompt for confirmation"}, {.name = "force", .help = "allow it on a server that is not fenced"}}),
        .examples = {{"meshctl identity reset --yes", "the last step of building an image"}},
        .run = reset_identity},
       {.path = "identity claim",
        .summary = "Keep a node's identity on this machine after a move to new hardware",
-       .details = "Lifts a fence and starts the daemon. Fails while another host is using the identity.\n"
-                  "If the previous machine returns, it is fenced as a clone.",
+       .details = "Lifts a fence and starts the daemon. Fails while another host is using the\n"
+                  "identity. If the previous machine returns, it is fenced as a clone.",
        .flags = with_place({}),
        .examples = {{"meshctl identity claim", "after restoring a VM whose original is gone"}},
        .run = claim_identity},

@@ -90,9 +90,9 @@ Command intention_default_command() {
       .path = "intentions default",
       .summary = "Show or set the action for traffic that no intention matches",
       .details =
-          "Lists the recorded flows that the change affects. Prompts for confirmation if there are any,\n"
-          "or if no flows are recorded. Connections that are no longer allowed are closed.\n"
-          "The ACL mode of the API does not change.",
+          "Lists the recorded flows that the change affects. Prompts for confirmation if\n"
+          "there are any, or if no flows are recorded. Connections that are no longer\n"
+          "allowed are closed. The ACL mode of the API does not change.",
       .arguments = {{.name = "ACTION",
                      .help = "allow or deny; omit it to show the default",
                      .optional = true}},

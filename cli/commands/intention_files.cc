@@ -17,10 +17,12 @@ namespace {
 Result<std::vector<model::Flow>> calls_of(Invocation& run) {
   const std::string service = run.flag("service");
   MESH_TRY(answer, read_flows(run, service));
-  if (answer.left_out != 0) return error(Code::Overloaded, "the record has {} rows more than fit into an answer; ask for one service at a time: --service NAME", answer.left_out);
+  if (answer.left_out != 0) return error(Code::Overloaded, "the recorded flows exceed the response limit by {} rows; select one "
+                                                           "service with --service NAME", answer.left_out);
   std::vector<model::Flow> flows = std::move(answer.flows);
   if (!service.empty()) std::erase_if(flows, [&](const model::Flow& flow) { return !model::same_name(flow.destination, service); });
-  if (flows.empty()) return error(Code::NotFound, "no calls are on record for this (yet): 'meshctl flows' shows what is; after another server began to lead it takes a minute");
+  if (flows.empty()) return error(Code::NotFound, "no matching traffic has been recorded yet; check 'meshctl flows', or "
+                                                  "wait a minute if the leader has just changed");
   return flows;
 }
 
@@ -39,7 +41,7 @@ Status suggest(Invocation& run) {
     return {};
   }
   for (const std::string& note : notes) run.print(fmt::format("# {}\n", printable(note)));
-  run.print(proposed.empty() ? "# there is nothing to propose\n" : yaml_of(proposed));
+  run.print(proposed.empty() ? "# no intentions to suggest\n" : yaml_of(proposed));
   return {};
 }
 
@@ -58,7 +60,7 @@ std::vector<std::string> tokens_gone(const std::vector<model::Intention>& presen
 Status test(Invocation& run) {
   MESH_TRY(read, policy_file_at(run.argument(0)));
   const std::vector<model::Intention>& file = read.intentions;
-  if (file.empty()) return error(Code::Invalid, "{}: there is no intention in it", run.argument(0));
+  if (file.empty()) return error(Code::Invalid, "{}: the file contains no intentions", run.argument(0));
   MESH_TRY(flows, calls_of(run));
   MESH_TRY(client, run.client());
   MESH_TRY(present, present_intentions(*client));
@@ -78,9 +80,9 @@ Status test(Invocation& run) {
   const std::size_t changed = list.size();
   for (const std::string& pair : gone) {
     if (run.json()) list.push_back(JsonValue(JsonMembers{{"Result", JsonValue(std::string("no token needed any more"))}, {"Pair", JsonValue(pair)}}));
-    else run.print(fmt::format("{}: no token is needed any more\n", printable(pair)));
+    else run.print(fmt::format("{}: a token is no longer required\n", printable(pair)));
   }
-  run.show(JsonValue(std::move(list)), fmt::format("{}{} rows tried: {} denied, {} newly allowed\n", changed == 0 ? "" : table.text(), flows.size(), denied, changed - denied));
+  run.show(JsonValue(std::move(list)), fmt::format("{}{} flows tested: {} denied, {} newly allowed\n", changed == 0 ? "" : table.text(), flows.size(), denied, changed - denied));
   run.set_exit(denied == 0 ? Exit::Ok : Exit::Denied);
   return {};
 }
@@ -88,22 +90,25 @@ Status test(Invocation& run) {
 }  // namespace
 
 std::vector<Command> intention_file_commands() {
-  const std::vector<Flag> seen = {since_flag(), {.name = "service", .value = "NAME", .help = "only what concerns its callers"}};
+  const std::vector<Flag> seen = {since_flag(), {.name = "service", .value = "NAME", .help = "only traffic to this service"}};
   return {{.path = "intentions suggest",
-           .summary = "Intentions that allow what was seen in the mesh, and nothing else, as YAML",
-           .details = "From 'meshctl flows': requests by method and path, connections as a whole. What was refused only is not proposed. Look it\n"
-                      "through, try it by 'intentions test', write it by 'meshctl apply'.",
+           .summary = "Generate intentions that allow only the recorded traffic",
+           .details = "Prints YAML based on 'meshctl flows', with methods and paths for HTTP traffic.\n"
+                      "Flows that were always denied are omitted. Review the output, check it with\n"
+                      "'intentions test', then apply it with 'meshctl apply'.",
            .flags = seen,
-           .examples = {{"meshctl intentions suggest --since 7d > seen.yaml", "the rules for a week's traffic"}},
+           .examples = {{"meshctl intentions suggest --since 7d > seen.yaml", "generate intentions for a week of traffic"}},
            .run = suggest},
           {.path = "intentions test",
-           .summary = "What these intentions would have denied or newly allowed of what was seen; exit status 4: denied",
-           .details = "They are laid over the present ones, pair by pair, and the data plane's own code decides. An audit counts as the denial that it\n"
-                      "stands for. Headers are not on record: a permission that asks for them is tried without any. What got through\n"
-                      "is taken to have had its tokens.",
-           .arguments = {{.name = "FILE", .help = "as 'intentions suggest' writes it, - for standard input"}},
+           .summary = "Test a file of intentions against the recorded traffic",
+           .details = "Overlays the file on the current intentions, pair by pair, and lists the flows\n"
+                      "that the proxy would deny or newly allow. Audit intentions count as deny.\n"
+                      "Headers are not recorded, so header conditions are tested with no headers.\n"
+                      "Requests that were allowed are assumed to have had valid tokens.\n\n"
+                      "Exit status: 4 if any flow would be denied.",
+           .arguments = {{.name = "FILE", .help = "file in the format of 'intentions suggest', or - for standard input"}},
            .flags = seen,
-           .examples = {{"meshctl intentions test seen.yaml --since 7d", "row by row"}},
+           .examples = {{"meshctl intentions test seen.yaml --since 7d", "list the flows of the last week whose result would change"}},
            .run = test}};
 }
 

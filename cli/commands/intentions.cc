@@ -23,7 +23,7 @@ Result<std::vector<model::Grant>> grants_from(Client& client) {
   MESH_TRY(answer, client.get_json("/v1/mesh/grants"));
   std::vector<model::Grant> out;
   for (const JsonValue& one : answer.items()) {
-    MESH_TRY(grant, from_json<model::Grant>(one).context("while reading the agent's answer"));
+    MESH_TRY(grant, from_json<model::Grant>(one).context("while reading the agent's response"));
     out.push_back(std::move(grant));
   }
   std::sort(out.begin(), out.end(), [](const model::Grant& a, const model::Grant& b) { return a.created_at < b.created_at; });
@@ -82,7 +82,7 @@ void add_permissions(JsonWriter& out, std::string_view action, const std::vector
 // "realm.team=blue"
 Result<JsonValue> claim_of(std::string_view text) {
   const std::size_t equals = text.find('=');
-  if (equals == text.npos || equals == 0) return error(Code::Invalid, "--claim: '{}' is no NAME=VALUE", text);
+  if (equals == text.npos || equals == 0) return error(Code::Invalid, "--claim: '{}' is not in the form NAME=VALUE", text);
   JsonList path;
   for (std::string_view names = text.substr(0, equals); !names.empty();) {
     const std::string_view name = names.substr(0, names.find('.'));
@@ -116,13 +116,15 @@ Status check_replaces(const Invocation& run, Client& client, std::string_view bo
   if (present == all.end()) return {};
   const bool loses = (!present->permissions.empty() && present->permissions != wanted.permissions) || (present->jwt && present->jwt != wanted.jwt);
   if (!loses) return {};
-  return error(Code::Conflict, "{0} -> {1} has a rule with permissions or a token, and this one would take its place: see 'meshctl intentions show {0} {1}'. Name all that "
-                               "is to hold, with --replace; permissions of several kinds are written by 'meshctl apply'", run.argument(0), run.argument(1));
+  return error(Code::Conflict, "{0} -> {1} already has HTTP permissions or a JWT requirement, which this "
+                               "command would remove; see 'meshctl intentions show {0} {1}'. Specify the "
+                               "complete intention with --replace, or use 'meshctl apply' to combine several "
+                               "permissions", run.argument(0), run.argument(1));
 }
 
 Status set(Invocation& run, std::string_view action) {
   MESH_TRY_STATUS(reject_empty_flag(run, "path"));
-  if (run.has("claim") && !run.has("jwt")) return error(Code::Invalid, "--claim needs --jwt PROVIDER: whose tokens have it");
+  if (run.has("claim") && !run.has("jwt")) return error(Code::Invalid, "--claim needs --jwt PROVIDER to identify the token issuer");
   MESH_TRY(client, run.client());
   std::string body;
   JsonWriter out(body);
@@ -142,16 +144,16 @@ Status set(Invocation& run, std::string_view action) {
   MESH_TRY_STATUS(check_replaces(run, *client, body));
   MESH_TRY(answer, client->call(net::HttpMethod::Put, "/v1/connect/intentions/exact?" + pair_query(run), std::move(body)));
   run.show(JsonValue(true), fmt::format("{} -> {}: {}{}{}\n", run.argument(0), run.argument(1), action, run.has("jwt") ? " with a token" : "",
-                                        requests ? " these requests, the default decides on others" : ""));
+                                        requests ? " matching requests; the default action applies to the rest" : ""));
   return {};
 }
 
 Status grant(Invocation& run) {
   const std::string life = run.flag("for");
-  if (!parse_duration(life)) return error(Code::Invalid, "--for: '{}' is no duration such as 30m", life);
-  if (run.flag("why").empty()) return error(Code::Invalid, "--for needs --why TEXT: who looks later wants to know");
-  if (run.has("description")) return error(Code::Invalid, "--description is of rules that stay; with --for it is --why");
-  if (run.has("path") || run.has("method") || run.has("jwt")) return error(Code::Invalid, "--for allows everything for a while; --path, --method and --jwt are of rules that stay");
+  if (!parse_duration(life)) return error(Code::Invalid, "--for: '{}' is not a duration such as 30m", life);
+  if (run.flag("why").empty()) return error(Code::Invalid, "--for needs --why TEXT; the reason is recorded with the grant");
+  if (run.has("description")) return error(Code::Invalid, "--description applies only to permanent intentions; with --for, use --why");
+  if (run.has("path") || run.has("method") || run.has("jwt")) return error(Code::Invalid, "--for temporarily allows all traffic and cannot be combined with --path, --method or --jwt");
   MESH_TRY(client, run.client());
   std::string body;
   JsonWriter out(body);
@@ -162,13 +164,13 @@ Status grant(Invocation& run) {
   out.string(run.flag("why"));
   out.end_object();
   MESH_TRY(answer, client->call(net::HttpMethod::Put, "/v1/mesh/grants?" + pair_query(run), std::move(body)));
-  run.show(JsonValue(true), fmt::format("{} -> {}: allowed for {}, then the rules hold again\n", run.argument(0), run.argument(1), life));
+  run.show(JsonValue(true), fmt::format("{} -> {}: allowed for {}, then intentions apply again\n", run.argument(0), run.argument(1), life));
   return {};
 }
 
 Status allow(Invocation& run) {
   if (run.has("for")) return grant(run);
-  if (run.has("why")) return error(Code::Invalid, "--why goes with --for; a rule that stays has a --description");
+  if (run.has("why")) return error(Code::Invalid, "--why requires --for; for a permanent intention, use --description");
   return set(run, "allow");
 }
 
@@ -197,7 +199,7 @@ Status audit(Invocation& run) { return set(run, "audit"); }
 Status revoke_grant(Invocation& run) {
   MESH_TRY(client, run.client());
   MESH_TRY(answer, client->call(net::HttpMethod::Delete, "/v1/mesh/grants?" + pair_query(run)));
-  run.show(JsonValue(true), fmt::format("{} -> {}: the rules hold again\n", run.argument(0), run.argument(1)));
+  run.show(JsonValue(true), fmt::format("{} -> {}: grant revoked; intentions apply again\n", run.argument(0), run.argument(1)));
   return {};
 }
 
@@ -213,7 +215,7 @@ Status grants(Invocation& run) {
   for (const model::Grant& one : found) {
     const bool holds = is_in_force(one, wall_now());
     table.add({one.source, one.destination, format_time(floor<seconds>(one.created_at)), format_time(floor<seconds>(one.ended_at.value_or(one.until))),
-               holds ? time_left(one) : one.ended_at ? "ended by " + one.ended_by : "over", one.by, one.why});
+               holds ? time_left(one) : one.ended_at ? "revoked by " + one.ended_by : "expired", one.by, one.why});
   }
   run.print(table.text());
   return {};
@@ -222,7 +224,7 @@ Status grants(Invocation& run) {
 Status remove_intention(Invocation& run) {
   MESH_TRY(client, run.client());
   MESH_TRY(answer, client->call(net::HttpMethod::Delete, "/v1/connect/intentions/exact?" + pair_query(run)));
-  run.show(JsonValue(true), fmt::format("{} -> {}: no rule any more\n", run.argument(0), run.argument(1)));
+  run.show(JsonValue(true), fmt::format("{} -> {}: intention deleted\n", run.argument(0), run.argument(1)));
   return {};
 }
 
@@ -233,7 +235,7 @@ Status check(Invocation& run) {
   const JsonValue* allowed = decision.find("Allowed");
   const bool yes = allowed != nullptr && allowed->boolean().value_or(false);
   const std::string rule = cell(decision, "Rule");
-  const std::string_view word = !yes ? "denied" : decision.find("Audited") == nullptr ? "allowed" : "let through by an audit; it would be denied";
+  const std::string_view word = !yes ? "denied" : decision.find("Audited") == nullptr ? "allowed" : "allowed in audit mode; it would be denied";
   run.show(decision, fmt::format("{} -> {}: {} ({})\n", run.argument(0), run.argument(1), word, rule.empty() ? "the default" : "rule " + rule));
   run.set_exit(yes ? Exit::Ok : Exit::Denied);
   return {};
@@ -241,74 +243,77 @@ Status check(Invocation& run) {
 
 std::vector<Argument> pair_arguments() {
   return {{.name = "SOURCE", .help = "calling service, * for any service, or node/NAME or node/* for other processes"},
-          {.name = "DESTINATION", .help = "service called, or *"}};
+          {.name = "DESTINATION", .help = "destination service, or * for any service"}};
 }
 
 std::vector<Command> rule_commands() {
-  const std::vector<Flag> description = {{.name = "description", .value = "TEXT", .help = "for people"},
-                                         {.name = "replace", .help = "also if the pair's rule has permissions or asks for a token, which then ends"}};
+  const std::vector<Flag> description = {{.name = "description", .value = "TEXT", .help = "human-readable description"},
+                                         {.name = "replace", .help = "overwrite the intention even if it has HTTP permissions or requires a JWT"}};
   std::vector<Flag> denying = description;
-  denying.push_back({.name = "path", .value = "PREFIX", .help = "HTTP: only requests whose path begins so", .repeated = true});
-  denying.push_back({.name = "method", .value = "METHOD", .help = "HTTP: only requests with this method", .repeated = true});
+  denying.push_back({.name = "path", .value = "PREFIX", .help = "match only HTTP requests with this path prefix; repeatable", .repeated = true});
+  denying.push_back({.name = "method", .value = "METHOD", .help = "match only HTTP requests with this method; repeatable", .repeated = true});
   std::vector<Flag> allowing = denying;
-  allowing.push_back({.name = "jwt", .value = "PROVIDER", .help = "HTTP: every request needs a token of this jwt-provider, or of another one that is named", .repeated = true});
-  allowing.push_back({.name = "claim", .value = "NAME=VALUE", .help = "with --jwt: and its token this claim; roles=admin, realm.team=blue", .repeated = true});
-  allowing.push_back({.name = "for", .value = "TIME", .help = "for so long only, whatever the rules say: 30m"});
-  allowing.push_back({.name = "why", .value = "TEXT", .help = "with --for: the reason, which is kept"});
+  allowing.push_back({.name = "jwt", .value = "PROVIDER", .help = "require a token from this jwt-provider; repeat to accept several", .repeated = true});
+  allowing.push_back({.name = "claim", .value = "NAME=VALUE", .help = "with --jwt, require this claim, such as roles=admin or realm.team=blue", .repeated = true});
+  allowing.push_back({.name = "for", .value = "TIME", .help = "grant temporary access that overrides all intentions, such as 30m"});
+  allowing.push_back({.name = "why", .value = "TEXT", .help = "reason to record with a temporary grant (required with --for)"});
   return {{.path = "intentions list",
-           .summary = "All rules about who may call whom",
+           .summary = "List intentions (service authorization rules)",
            .flags = {watch_flag()},
-           .examples = {{"meshctl intentions list", "the most specific rule that matches decides"}},
+           .examples = {{"meshctl intentions list", "the most specific matching intention takes precedence"}},
            .run = list_intentions},
           {.path = "intentions show",
-           .summary = "One rule, as JSON",
+           .summary = "Print an intention as JSON",
            .arguments = pair_arguments(),
-           .examples = {{"meshctl intentions show web db", "the rule for this very pair"}},
+           .examples = {{"meshctl intentions show web db", "print the intention for exactly this pair"}},
            .run = show_intention},
           {.path = "intentions allow",
-           .summary = "Let a service call another",
-           .details = "With --for it breaks glass: the call is allowed at once, past every rule, and no more when the time is over. Open\n"
-                      "connections end then. Who did it, when and why stays in 'meshctl intentions grants' and in the servers' log.",
+           .summary = "Allow one service to call another",
+           .details = "--for creates a temporary break-glass grant that immediately overrides all\n"
+                      "intentions. When it expires, the connections that depend on it are closed. The\n"
+                      "author, time and reason are recorded in 'meshctl intentions grants' and the\n"
+                      "server log. See docs/authorization.md.",
            .arguments = pair_arguments(),
            .flags = allowing,
-           .examples = {{"meshctl intentions allow web db", "web may call db"},
-                        {"meshctl intentions allow web api --method GET --path /v1/public/ --path /docs/", "these requests alone"},
-                        {"meshctl intentions allow web api --jwt okta --claim roles=admin", "requests with such a token"},
-                        {"meshctl intentions allow web db --for 30m --why 'incident 42'", "for half an hour"}},
+           .examples = {{"meshctl intentions allow web db", "allow web to call db"},
+                        {"meshctl intentions allow web api --method GET --path /v1/public/ --path /docs/", "allow only these requests"},
+                        {"meshctl intentions allow web api --jwt okta --claim roles=admin", "require a JWT with this claim"},
+                        {"meshctl intentions allow web db --for 30m --why 'incident 42'", "grant access for 30 minutes"}},
            .run = allow},
           {.path = "intentions audit",
-           .summary = "Let it through, but log and count what a denial would refuse",
-           .details = "The called service's host logs 'connection would be denied' and counts meshd_proxy_audited_total.",
+           .summary = "Allow traffic, but log and count it as a would-be denial",
+           .details = "The destination host logs 'connection would be denied' and increments\n"
+                      "meshd_proxy_audited_total.",
            .arguments = pair_arguments(),
            .flags = description,
-           .examples = {{"meshctl intentions audit '*' '*'", "instead of denying what no rule names: to begin with"}},
+           .examples = {{"meshctl intentions audit '*' '*'", "find the traffic that no other intention covers, before denying it"}},
            .run = audit},
           {.path = "intentions deny",
-           .summary = "Forbid a service to call another; open connections end",
+           .summary = "Deny calls between two services and close their connections",
            .arguments = pair_arguments(),
            .flags = denying,
-           .examples = {{"meshctl intentions deny web db", "web may not call db"},
-                        {"meshctl intentions deny web api --path /admin/", "these requests; the default decides on others"}},
+           .examples = {{"meshctl intentions deny web db", "deny calls from web to db"},
+                        {"meshctl intentions deny web api --path /admin/", "deny these requests; the default action applies to the rest"}},
            .run = deny},
           {.path = "intentions delete",
-           .summary = "Remove the rule for this pair; wider rules and the default decide then",
+           .summary = "Delete an intention",
            .arguments = pair_arguments(),
-           .examples = {{"meshctl intentions delete web db", "removes it"}},
+           .examples = {{"meshctl intentions delete web db", "wildcard intentions or the default action then apply"}},
            .run = remove_intention},
           {.path = "intentions grants",
-           .summary = "Who was let in past the rules: by whom, why, and until when",
-           .details = "The last 256, those that are over too.",
-           .examples = {{"meshctl intentions grants", "what 'intentions allow --for' has made"}},
+           .summary = "List temporary grants with their author, reason and expiry",
+           .details = "Shows the last 256 grants, including expired ones.",
+           .examples = {{"meshctl intentions grants", "list the grants created by 'intentions allow --for'"}},
            .run = grants},
           {.path = "intentions revoke",
-           .summary = "End what 'intentions allow --for' has allowed before its time",
+           .summary = "Revoke a temporary grant before it expires",
            .arguments = pair_arguments(),
-           .examples = {{"meshctl intentions revoke web db", "the rules hold again"}},
+           .examples = {{"meshctl intentions revoke web db", "the regular intentions apply again"}},
            .run = revoke_grant},
           {.path = "intentions check",
-           .summary = "Ask whether a connection would be allowed; exit status 0 yes, 4 no",
+           .summary = "Check whether a connection would be allowed",
            .arguments = pair_arguments(),
-           .examples = {{"meshctl intentions check web db", "decided by the data plane's own code"}},
+           .examples = {{"meshctl intentions check web db", "exits with status 0 if the proxy would allow it, or 4 if not"}},
            .run = check}};
 }
 

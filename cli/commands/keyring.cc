@@ -12,8 +12,8 @@ constexpr std::string_view kKeyringPath = "/v1/operator/keyring";
 
 // The one pool of the answer.
 Result<JsonValue> pool_of(const net::HttpResponse& answer) {
-  MESH_TRY(list, parse_json(answer.body).context("while reading the agent's answer"));
-  if (list.items().empty()) return error(Code::Internal, "the agent told nothing of the keys of gossip");
+  MESH_TRY(list, parse_json(answer.body).context("while reading the agent's response"));
+  if (list.items().empty()) return error(Code::Internal, "the agent's response has no gossip keyring");
   return list.items().front();
 }
 
@@ -83,11 +83,12 @@ Status remove_gossip_key(Invocation& run) {
 Status rotate_gossip_key(Invocation& run) {
   const std::string key = new_key();
   MESH_TRY(installed, change_pool(run, net::HttpMethod::Post, key).context("while installing a new key"));
-  MESH_TRY(pool, change_pool(run, net::HttpMethod::Put, key).context("while having the new key used; see 'meshctl keyring list' and go on with 'keyring use'"));
+  MESH_TRY(pool, change_pool(run, net::HttpMethod::Put, key).context("while activating the new key; check 'meshctl keyring list' and resume "
+                                                                     "with 'keyring use'"));
   if (const JsonValue* keys = installed.find("Keys")) {
     for (const auto& [old, nodes] : keys->members()) {
       if (old == key) continue;
-      MESH_TRY(left, change_pool(run, net::HttpMethod::Delete, old).context("while removing an old key; see 'meshctl keyring list' and go on with 'keyring remove'"));
+      MESH_TRY(left, change_pool(run, net::HttpMethod::Delete, old).context("while removing an old key; check 'meshctl keyring list' and resume with 'keyring remove'"));
       pool = std::move(left);
     }
   }
@@ -98,37 +99,39 @@ Status rotate_gossip_key(Invocation& run) {
 }  // namespace
 
 std::vector<Command> keyring_commands() {
-  const Argument key{.name = "KEY", .help = "its id, as 'keyring list' shows it, or the key itself"};
-  const Flag force{.name = "force", .help = "also if a host that lives is cut off by it until it reaches a server"};
+  const Argument key{.name = "KEY", .help = "key ID from 'keyring list', or the key itself"};
+  const Flag force{.name = "force", .help = "proceed even if a live host loses gossip until it reaches a server"};
   return {{.path = "keyring list",
-           .summary = "The keys that gossip is encrypted with, and which hosts have them",
-           .details = "All of 'keyring' needs root or group mesh on a server, or a token for the keyring. Below the table stands each host whose\n"
-                      "keys are not these, and why. With --json the keys themselves are shown.",
-           .examples = {{"meshctl keyring list", "one line for each key"}},
+           .summary = "List the gossip encryption keys",
+           .details = "Also lists each host whose keyring differs, with the reason. --json includes the\n"
+                      "secret keys. All keyring commands require root or group mesh on a server, or a\n"
+                      "token with keyring permissions.",
+           .examples = {{"meshctl keyring list", "show how many hosts have and use each key"}},
            .run = list_gossip_keys},
           {.path = "keyring rotate",
-           .summary = "Replace the key of gossip, on all hosts, while they talk",
-           .details = "Installs a new key, has it used, removes the old ones; each step waits for every host that lives. A host that is away\n"
-                      "gets the new key from a server when it is back.",
+           .summary = "Rotate the gossip key on all hosts without downtime",
+           .details = "Installs a new key, makes it primary and removes the old keys. Each step waits\n"
+                      "for all live hosts. A host that is down fetches the new key from a server when\n"
+                      "it returns.",
            .flags = {force},
-           .examples = {{"meshctl keyring rotate", "now and then, and when somebody who had the key has gone"}},
+           .examples = {{"meshctl keyring rotate", "rotate periodically, or when a person with access to the key leaves"}},
            .run = rotate_gossip_key},
           {.path = "keyring install",
-           .summary = "Install a further key on all hosts",
-           .arguments = {{.name = "KEY", .help = "32 bytes in base64 (default: a new one)", .optional = true}},
-           .examples = {{"meshctl keyring install", "a new key; then 'keyring use', then 'keyring remove'"}},
+           .summary = "Install an additional gossip key on all hosts",
+           .arguments = {{.name = "KEY", .help = "32 bytes in base64 (default: a random key)", .optional = true}},
+           .examples = {{"meshctl keyring install", "generate a key; continue with 'keyring use' and 'keyring remove'"}},
            .run = install},
           {.path = "keyring use",
-           .summary = "Have all hosts encrypt with a key that is installed",
+           .summary = "Make an installed gossip key the primary key",
            .arguments = {key},
            .flags = {force},
-           .examples = {{"meshctl keyring use 1f0c22ab", "all of them open messages under either key meanwhile"}},
+           .examples = {{"meshctl keyring use 1f0c22ab", "hosts encrypt with this key and still decrypt with any installed key"}},
            .run = use},
           {.path = "keyring remove",
-           .summary = "Remove a key that is not in use from all hosts",
+           .summary = "Remove an unused gossip key from all hosts",
            .arguments = {key},
            .flags = {force},
-           .examples = {{"meshctl keyring remove 9d3e5a01", "what is encrypted with it is not understood any more"}},
+           .examples = {{"meshctl keyring remove 9d3e5a01", "hosts then reject messages encrypted with this key"}},
            .run = remove_gossip_key}};
 }
 

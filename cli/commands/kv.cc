@@ -31,7 +31,7 @@ Status list_keys(Invocation& run) {
   const std::string prefix = run.argument_count() > 0 ? run.argument(0) : std::string();
   const auto found = client->get_json(key_path(prefix) + "?keys");
   if (!found.ok() && found.error().code == Code::NotFound)
-    return error(Code::NotFound, "there is no key{}", prefix.empty() ? std::string() : fmt::format(" that begins with '{}'", prefix));
+    return error(Code::NotFound, "there is no key{}", prefix.empty() ? std::string() : fmt::format(" with the prefix '{}'", prefix));
   if (!found.ok()) return found.error();
   const JsonValue& keys = *found;
   if (run.json()) run.print_json(keys);
@@ -42,7 +42,7 @@ Status list_keys(Invocation& run) {
 
 Result<Bytes> value_to_put(Invocation& run) {
   if (run.has("file") && run.argument_count() > 1)
-    return error(Code::Invalid, "give the value either as VALUE or by --file, not both");
+    return error(Code::Invalid, "VALUE and --file are mutually exclusive; specify only one");
   if (run.has("file")) return read_input_file(run.flag("file"), kValueBytesMax);
   if (run.argument_count() > 1) return Bytes(run.argument(1));
   return error(Code::Invalid, "'kv put' needs VALUE or --file");
@@ -51,7 +51,7 @@ Result<Bytes> value_to_put(Invocation& run) {
 // The servers answer `false` when a compare-and-set lost.
 Status check_done(const net::HttpResponse& answer, std::string_view key) {
   if (!answer.body.starts_with("false")) return {};
-  return error(Code::Conflict, "'{}' has changed meanwhile; read it again and use its new index", key);
+  return error(Code::Conflict, "check-and-set failed: '{}' has changed; read it again and use its new index", key);
 }
 
 Status put_key(Invocation& run) {
@@ -86,15 +86,15 @@ std::vector<Command> kv_commands() {
        .run = get},
       {.path = "kv list",
        .summary = "Print the keys under a prefix",
-       .arguments = {{.name = "PREFIX", .help = "default: all keys", .optional = true}},
+       .arguments = {{.name = "PREFIX", .help = "key prefix (default: all keys)", .optional = true}},
        .flags = {watch_flag()},
-       .examples = {{"meshctl kv list app/", "one key a line"}},
+       .examples = {{"meshctl kv list app/", "prints one key per line"}},
        .run = list_keys},
       {.path = "kv put",
        .summary = "Set a key",
        .arguments = {{.name = "KEY", .help = "the key"}, {.name = "VALUE", .help = "the value", .optional = true}},
-       .flags = {{.name = "file", .value = "FILE", .help = "take the value from this file"},
-                 {.name = "cas", .value = "INDEX", .help = "only if the key's ModifyIndex is this; 0: only if new"}},
+       .flags = {{.name = "file", .value = "FILE", .help = "read the value from this file"},
+                 {.name = "cas", .value = "INDEX", .help = "write only if ModifyIndex matches; 0 means only if the key is new"}},
        .examples = {{"meshctl kv put app/color blue", "sets app/color"}},
        .run = put_key},
       {.path = "kv delete",

@@ -36,7 +36,7 @@ std::string lock_path(std::string_view key) { return "/v1/kv/" + url_escape(key,
 Result<std::string> holder_in(const Result<net::HttpResponse>& answer) {
   if (!answer.ok() && answer.error().code == Code::NotFound) return std::string();
   if (!answer.ok()) return answer.error();
-  MESH_TRY(entries, parse_json(answer->body).context("while reading who has the lock"));
+  MESH_TRY(entries, parse_json(answer->body).context("while reading the lock holder"));
   if (!entries.is_list() || entries.items().empty()) return std::string();
   return cell(entries.items().front(), "Session");
 }
@@ -68,7 +68,7 @@ Status wait_for_change(Client& client, const std::string& key, Duration longest)
     return {};
   }
   if (now->body.find(kLockFlags) == std::string::npos)
-    return error(Code::Precondition, "'{}' is held by session {}, and is no lock of this kind", key, holder);
+    return error(Code::Precondition, "'{}' is held by session {}, but is not a compatible lock", key, holder);
   const auto later = client.call(net::HttpMethod::Get, fmt::format("{}?index={}&wait={}", lock_path(key), index_of(*now), format_duration(longest)));
   return later.ok() || later.error().code == Code::NotFound ? Status() : Status(later.error());
 }
@@ -92,7 +92,7 @@ Status acquire(Client& client, Lock& lock, std::optional<Duration> patience) {
     if (answer.ok() && answer->body.starts_with("true")) return {};
     if (!answer.ok() && is_final(answer.error())) return answer.error();
     const Duration left = patience ? *patience - (client.loop().now() - begun) : kWaitSlice;
-    if (left <= Duration::zero()) return error(Code::Timeout, "the lock on '{}' was not free within {}", lock.key, format_duration(*patience));
+    if (left <= Duration::zero()) return error(Code::Timeout, "could not acquire the lock on '{}' within {}", lock.key, format_duration(*patience));
     const Status waited = answer.ok() ? wait_for_change(client, lock.key, std::min(kWaitSlice, left)) : Status(answer.error());
     if (waited.ok()) continue;
     if (is_final(waited.error())) return waited;
@@ -108,7 +108,7 @@ class Keeper {
   Keeper(Client& client, Lock lock, const Guard& guard, const Child& child)
       : client_(client), lock_(std::move(lock)), guard_(guard), child_(child),
         renew_(client.loop(), [this] { renew(); }), watch_(client.loop(), [this] { watch("1"); }),
-        doubt_(client.loop(), [this] { lose("no server has answered for so long that somebody else may have it"); }) {
+        doubt_(client.loop(), [this] { lose("no server responded in time, so another client may hold it"); }) {
     renew_.start_after(Duration::zero());  // getting the lock may have taken much of the session's time
     watch_.start_after(Duration::zero());
     hold_until(lock_.sure_until);
@@ -126,7 +126,7 @@ class Keeper {
   void renew() {
     const MonoTime asked = client_.loop().now();
     renewal_ = client_.begin(net::HttpMethod::Put, "/v1/session/renew/" + lock_.session, kRenewEvery, [this, asked](const Result<net::HttpResponse>& answer) {
-      if (!answer.ok() && answer.error().code == Code::NotFound) return lose("its session has ended");
+      if (!answer.ok() && answer.error().code == Code::NotFound) return lose("its session was invalidated");
       renew_.start_after(answer.ok() ? kRenewEvery : kAskAgain);
       if (answer.ok() && !lost_) hold_until(asked + kTtl);
     });
@@ -138,14 +138,14 @@ class Keeper {
       const Result<std::string> holder = holder_in(answer);
       if (!holder.ok()) return watch_.start_after(kAskAgain);
       if (*holder == lock_.session) return watch(index_of(*answer));
-      lose(holder->empty() ? "it was released" : fmt::format("session {} has it", *holder));
+      lose(holder->empty() ? "it was released" : fmt::format("session {} holds it", *holder));
     });
   }
 
   void lose(std::string_view why) {
     if (std::exchange(lost_, true)) return;
     hold_until(client_.loop().now());  // first: a terminal may not take the message
-    tell_holder(fmt::format("the lock on '{}' is lost: {}; the program is asked to end", lock_.key, why));
+    tell_holder(fmt::format("the lock on '{}' is lost: {}; terminating the command", lock_.key, why));
   }
 
   Client& client_;
@@ -189,7 +189,7 @@ Status give_up(Client& client, const Lock& lock, bool lost) {
 Status run_with_lock(Invocation& run) {
   std::optional<Duration> patience;
   if (run.has("wait")) patience = parse_duration(run.flag("wait"));
-  if (run.has("wait") && !patience) return error(Code::Invalid, "--wait: '{}' is not a time such as 30s", run.flag("wait"));
+  if (run.has("wait") && !patience) return error(Code::Invalid, "--wait: '{}' is not a duration such as 30s", run.flag("wait"));
   std::vector<std::string> words;
   for (std::size_t i = 1; i < run.argument_count(); ++i) words.push_back(run.argument(i));
   MESH_TRY(client, run.client());
@@ -201,7 +201,7 @@ Status run_with_lock(Invocation& run) {
   Result<int> ended = taken.ok() ? run_under(*client, lock, words, lost) : Result<int>(taken.error());
   const Status given_up = give_up(*client, lock, lost || !taken.ok());
   if (!ended.ok()) return std::move(ended).error();
-  if (!given_up.ok()) tell_holder(fmt::format("the lock on '{}' was not given up, and is free when its session ends: {}", lock.key, given_up.error().message));
+  if (!given_up.ok()) tell_holder(fmt::format("cannot release the lock on '{}'; it will be released when its session expires: {}", lock.key, given_up.error().message));
   run.set_exit(static_cast<Exit>(*ended));
   return {};
 }
@@ -228,32 +228,36 @@ Status destroy_session(Invocation& run) {
 
 std::vector<Command> lock_commands() {
   return {{.path = "lock",
-           .summary = "Run a program while a lock is held, on one host at a time",
-           .details = "Waits for the lock, runs the program, gives the lock up. When the lock is lost (the host is cut off from the servers, its\n"
-                      "agent fails, somebody ends the session, meshctl is stopped or killed) the program and all that it has started get SIGTERM, and\n"
-                      "SIGKILL 5 s later; nobody else gets the lock before 15 s have passed, unless its key was deleted or released by hand. What a\n"
-                      "failing program leaves behind is ended in the same way; what one that succeeds leaves behind runs on, without the lock.\n"
-                      "The exit status is the program's, 128 and the signal's number if a signal ended it, 127 if it cannot be started, 1 instead\n"
-                      "of 0 if the lock was lost. 'consul lock' and the locks of Consul's client library exclude each other with this one: the key\n"
-                      "is KEY/.lock, and $CONSUL_LOCK_HELD is true.",
-           .arguments = {{.name = "KEY", .help = "names the lock"},
-                         {.name = "COMMAND", .help = "the program and its arguments, behind --", .rest = true}},
-           .flags = {{.name = "wait", .value = "TIME", .help = "give up if the lock is not free within this time (default: wait)"}},
-           .examples = {{"meshctl lock jobs/backup -- /usr/local/bin/backup --full", "on any number of hosts: one runs it"},
-                        {"meshctl lock jobs/report --wait 1s -- make report", "exit status 6 if it runs elsewhere"}},
+           .summary = "Run a command while holding a distributed lock",
+           .details = "Acquires the lock, runs the command and releases the lock. It is compatible with\n"
+                      "'consul lock' and Consul's client library: the key is KEY/.lock, and\n"
+                      "$CONSUL_LOCK_HELD is true.\n\n"
+                      "The lock is lost if the host cannot reach the servers, the agent fails, the\n"
+                      "session is destroyed, or meshctl is stopped or killed. The command and all its\n"
+                      "descendants then receive SIGTERM, and SIGKILL 5 s later. No other client can\n"
+                      "acquire the lock for 15 s, unless the key was deleted or released manually.\n"
+                      "Processes left by a failed command are terminated in the same way; those left by\n"
+                      "a successful command keep running without the lock.\n\n"
+                      "The exit status is that of the command, 128+N if signal N killed it, or 127 if\n"
+                      "it could not start. Status 0 becomes 1 if the lock was lost.",
+           .arguments = {{.name = "KEY", .help = "KV prefix that identifies the lock"},
+                         {.name = "COMMAND", .help = "command and arguments to run, after --", .rest = true}},
+           .flags = {{.name = "wait", .value = "TIME", .help = "maximum time to wait for the lock (default: unlimited)"}},
+           .examples = {{"meshctl lock jobs/backup -- /usr/local/bin/backup --full", "run the backup on only one host at a time"},
+                        {"meshctl lock jobs/report --wait 1s -- make report", "exits with status 6 if another client holds the lock"}},
            .run = run_with_lock}};
 }
 
 std::vector<Command> sessions_commands() {
   return {{.path = "sessions list",
-           .summary = "The sessions that locks are held by",
-           .flags = {{.name = "node", .value = "NODE", .help = "only those of this node"}},
-           .examples = {{"meshctl sessions list", "one line for each session"}},
+           .summary = "List sessions",
+           .flags = {{.name = "node", .value = "NODE", .help = "filter by node"}},
+           .examples = {{"meshctl sessions list", "print one line per session"}},
            .run = list_sessions},
           {.path = "sessions destroy",
-           .summary = "End a session: what it holds is free after its lock-delay",
-           .arguments = {{.name = "SESSION", .help = "its ID"}},
-           .examples = {{"meshctl sessions destroy 6e3b1c9c-5d0e-4a39-9d6f-2b7d7d1c6a10", "whoever held locks by it has lost them"}},
+           .summary = "Destroy a session and release its locks",
+           .arguments = {{.name = "SESSION", .help = "session ID"}},
+           .examples = {{"meshctl sessions destroy 6e3b1c9c-5d0e-4a39-9d6f-2b7d7d1c6a10", "the locks become available after the session's lock-delay"}},
            .run = destroy_session}};
 }
 

@@ -22,15 +22,15 @@ Status completion(Invocation& run) {
 std::vector<Command> version_commands() {
   return {{.path = "version",
            .summary = "Print the version of meshctl",
-           .examples = {{"meshctl version", "the version of this program"}},
+           .examples = {{"meshctl version", "print the version number"}},
            .run = show_version}};
 }
 
 std::vector<Command> completion_commands() {
   return {{.path = "completion",
-           .summary = "Print the shell completion, the man page or the reference, made from the command table",
+           .summary = "Generate bash completion, the man page or a reference",
            .flags = {completion_format()},
-           .examples = {{"meshctl completion > /etc/bash_completion.d/meshctl", "completion for all users"}},
+           .examples = {{"meshctl completion > /etc/bash_completion.d/meshctl", "install completion for all users"}},
            .run = completion}};
 }
 

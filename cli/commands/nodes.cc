@@ -65,29 +65,29 @@ Status health(Invocation& run) {
 
 std::vector<Command> nodes_commands() {
   return {{.path = "nodes",
-           .summary = "All hosts in the catalog",
+           .summary = "List the nodes in the catalog",
            .flags = {watch_flag()},
-           .examples = {{"meshctl nodes", "name, address and id of each host"}},
+           .examples = {{"meshctl nodes", "print each node's name, address and ID"}},
            .run = nodes}};
 }
 
 std::vector<Command> members_commands() {
   return {{.path = "members",
-           .summary = "All agents as this one sees them, and whether they are alive",
+           .summary = "List gossip members and their status, as this agent sees them",
            .flags = {watch_flag()},
-           .examples = {{"meshctl members", "one line for each agent"}},
+           .examples = {{"meshctl members", "print one line per agent"}},
            .run = list_members}};
 }
 
 std::vector<Command> health_commands() {
   return {{.path = "health",
-           .summary = "Health checks of all hosts",
+           .summary = "List health checks on all nodes",
            .flags = {watch_flag(),
                      {.name = "state",
                       .value = "STATE",
                       .help = "only checks in this state",
                       .choices = {"any", "passing", "warning", "critical"}}},
-           .examples = {{"meshctl health --state critical", "what is failing now"}},
+           .examples = {{"meshctl health --state critical", "list the failing checks"}},
            .run = health}};
 }
 

@@ -24,11 +24,11 @@ Result<JsonList> entries_of(Client& client, const std::vector<std::string>& kind
 }
 
 Result<model::ConfigEntry> read_back(const JsonValue& entry) {
-  MESH_TRY(read, from_json<model::ConfigEntry>(entry).context("while reading the agent's answer"));
+  MESH_TRY(read, from_json<model::ConfigEntry>(entry).context("while reading the agent's response"));
   for (const auto& [name, to] : {std::pair("CreateIndex", &read.create_index), std::pair("ModifyIndex", &read.modify_index)})
     if (const JsonValue* index = entry.find(name)) *to = index->unsigned_integer().value_or(0);
   if (const JsonValue* status = entry.find("CanaryStatus")) {
-    MESH_TRY(canary, from_json<model::CanaryStatus>(*status).context("while reading the agent's answer"));
+    MESH_TRY(canary, from_json<model::CanaryStatus>(*status).context("while reading the agent's response"));
     read.canary_status = std::move(canary);
   }
   return read;
@@ -51,7 +51,7 @@ Result<std::vector<model::Intention>> present_intentions(Client& client) {
   MESH_TRY(answer, client.get_json("/v1/connect/intentions"));
   std::vector<model::Intention> out;
   for (const JsonValue& one : answer.items()) {
-    MESH_TRY(intention, from_json<model::Intention>(one).context("while reading the agent's answer"));
+    MESH_TRY(intention, from_json<model::Intention>(one).context("while reading the agent's response"));
     out.push_back(std::move(intention));
   }
   return out;
@@ -68,7 +68,7 @@ Status write_entry(Client& client, const model::ConfigEntry& entry) {
   const std::string name = model::config_name(entry.kind, entry.name);
   MESH_TRY(answer, client.call(net::HttpMethod::Put, fmt::format("/v1/config?cas={}", entry.modify_index), to_json(entry)).context("while writing {}", name));
   if (answer.body.starts_with("true")) return {};
-  return error(Code::Conflict, "{} was changed by somebody else meanwhile: look at it with --diff again", name);
+  return error(Code::Conflict, "{} was modified concurrently; review it again with --diff", name);
 }
 
 Status write_intention(Client& client, const model::Intention& one) {

@@ -33,11 +33,11 @@ const JsonValue* find_server(const JsonValue& cluster, std::string_view wanted) 
 Look look_at(const JsonValue& cluster, const std::string& before, const std::string& after) {
   const JsonValue* fresh = find_server(cluster, after);
   if (fresh == nullptr)
-    return {Stage::Joining, fmt::format("{0} is no server yet: run 'meshctl token join --server' on one, and 'meshctl join' on {0}", after)};
+    return {Stage::Joining, fmt::format("{0} is not a server yet: run 'meshctl token join --server' on a server, and 'meshctl join' on {0}", after)};
   const std::string role = cell(*fresh, "Role");
-  if (role != "voter" && role != "leader") return {Stage::CatchingUp, fmt::format("{} catches up, {} entries are left", after, cell(*fresh, "Lag"))};
-  if (const JsonValue* old = find_server(cluster, before)) return {Stage::Removing, fmt::format("{} votes, {} is taken out", after, before), cell(*old, "NodeID")};
-  return {Stage::Done, fmt::format("{} votes, {} is no server any more", after, before)};
+  if (role != "voter" && role != "leader") return {Stage::CatchingUp, fmt::format("{} is catching up, {} entries behind", after, cell(*fresh, "Lag"))};
+  if (const JsonValue* old = find_server(cluster, before)) return {Stage::Removing, fmt::format("{} is a voter; removing {}", after, before), cell(*old, "NodeID")};
+  return {Stage::Done, fmt::format("{} is a voter; {} is no longer a server", after, before)};
 }
 
 // What passes by itself: a leader that hands over, one that has only begun, a change that is not committed yet.
@@ -51,20 +51,20 @@ Status check_was_member(Client& client, const JsonValue& cluster, const std::str
     const JsonValue* tags = member.find("Tags");
     if (cell(member, "Name") == before || (tags != nullptr && cell(*tags, "id") == before)) return {};
   }
-  return error(Code::NotFound, "there is no server {}, and was none lately: 'meshctl cluster status' shows them", before);
+  return error(Code::NotFound, "{} is not a current or recently removed server; see 'meshctl cluster status'", before);
 }
 
 // The agent of a server that is taken out ends with it, and could not tell how this goes on.
 Status check_asked_elsewhere(Client& client, const std::string& before, const std::string& after) {
   MESH_TRY(self, read_self(client));
   if (self.node != before && self.node_id != before) return {};
-  return error(Code::Precondition, "{} is the host that is asked, and its agent ends when it goes: run this on another server, for example {}", before, after);
+  return error(Code::Precondition, "{} is handling this command, and its agent exits on removal: run this on another server, for example {}", before, after);
 }
 
 Status replace(Invocation& run) {
   const std::string& before = run.argument(0);
   const std::string& after = run.argument(1);
-  if (before == after) return error(Code::Invalid, "{} cannot take its own place", before);
+  if (before == after) return error(Code::Invalid, "{} cannot replace itself", before);
   MESH_TRY(client, run.client(kCallTime));
   MESH_TRY_STATUS(check_asked_elsewhere(*client, before, after));
   MESH_TRY(at_first, client->get_json("/v1/mesh/cluster"));
@@ -87,19 +87,20 @@ Status replace(Invocation& run) {
     }
     client->pause(kReplacePollInterval);
   }
-  return error(Code::Timeout, "{}; nothing is lost: repeat this command to go on", told);
+  return error(Code::Timeout, "{}; nothing is lost: repeat this command to resume", told);
 }
 
 }  // namespace
 
 Command cluster_replace_command() {
   return {.path = "cluster replace",
-          .summary = "Let one server take the place of another, without a moment of less safety",
-          .details = "NEW has joined with a server token. It catches up, votes, and only then OLD is taken out of cluster and mesh, dead or alive.\n"
-                     "Run it on another server than OLD, for example on NEW: OLD's agent ends meanwhile. It may be interrupted at any moment\n"
-                     "and repeated. Progress is told on standard error.",
-          .arguments = {{.name = "OLD", .help = "name, node id or number of the server that goes"}, {.name = "NEW", .help = "of the one that stays"}},
-          .examples = {{"meshctl cluster replace host-a host-d", "before host-a is taken down for good"}},
+          .summary = "Replace a server without reducing fault tolerance",
+          .details = "Join NEW with a server token first. The command waits until NEW has caught up\n"
+                     "and is a voter, then removes OLD from the mesh, whether or not it is running.\n"
+                     "Run it on a server other than OLD. It is safe to interrupt and repeat, and\n"
+                     "reports progress on standard error. See docs/servers.md.",
+          .arguments = {{.name = "OLD", .help = "name, node ID or server ID of the server to remove"}, {.name = "NEW", .help = "name, node ID or server ID of the replacement"}},
+          .examples = {{"meshctl cluster replace host-a host-d", "prepare to decommission host-a"}},
           .run = replace};
 }
 

@@ -39,17 +39,17 @@ Status show_rollout(Invocation& run) {
     const bool waits = run.has("wait") && std::any_of(rollout.behind.begin(), rollout.behind.end(), [](const model::RolloutNode& node) { return node.alive; });
     if (waits && mono_now() < end) continue;
     if (!run.has("file") || !run.json()) run.show(json, rollout_text(rollout));  // 'apply' has JSON of its own
-    return waits ? error(Code::Timeout, "not all nodes that live have it after {}; 'meshctl doctor' on those says why", format_duration(client->timeout())) : Status();
+    return waits ? error(Code::Timeout, "some live nodes have not applied the change after {}; run 'meshctl doctor' on them", format_duration(client->timeout())) : Status();
   }
 }
 
-Flag wait_flag() { return {.name = "wait", .help = "until all nodes that live have it, at most --timeout"}; }
+Flag wait_flag() { return {.name = "wait", .help = "wait until all live nodes have applied the changes, up to --timeout"}; }
 
 std::vector<Command> rollout_commands() {
   return {{.path = "rollout",
-           .summary = "On how many nodes intentions, entries and policies are in force, and who lacks what",
+           .summary = "Show which nodes have applied the latest intentions, config entries and policies",
            .flags = {wait_flag()},
-           .examples = {{"meshctl rollout --wait", "after a change, before what relies on it"}},
+           .examples = {{"meshctl rollout --wait", "wait for a change to take effect everywhere"}},
            .run = show_rollout}};
 }
 

@@ -31,10 +31,10 @@ Result<std::shared_ptr<const RouteChain>> chain_to(const model::Catalog& catalog
     known.push_back(fmt::format("{}:{}", name, port.port));
     if (known.back() != to) continue;
     if (port.chain) return port.chain;
-    return error(Code::Invalid, "{} passes connections on to {}, whatever they carry: 'meshctl explain {} {}'", to, port.leads_to, name, port.leads_to);
+    return error(Code::Invalid, "{} forwards TCP connections to {} and has no HTTP routes; use 'meshctl explain {} {}'", to, port.leads_to, name, port.leads_to);
   }
-  if (!known.empty()) return error(Code::NotFound, "{} is a gateway: name it with its port, as {}", name, fmt::join(known, " or "));
-  if (name != to) return error(Code::NotFound, "there is no gateway {}; a service is named without a port", name);
+  if (!known.empty()) return error(Code::NotFound, "{} is a gateway; specify its port, as in {}", name, fmt::join(known, " or "));
+  if (name != to) return error(Code::NotFound, "there is no gateway {}; specify a service without a port", name);
   return RouteChain::of(catalog, name);
 }
 
@@ -51,7 +51,7 @@ std::string unknown_line(Invocation& run, const std::string& to) {
   const auto services = client.ok() ? (*client)->get_json("/v1/catalog/services") : Result<JsonValue>(client.error());
   if (!services.ok() || to.find(':') != std::string::npos) return {};
   const bool known = std::any_of(services->members().begin(), services->members().end(), [&](const auto& one) { return model::same_name(one.first, to); });
-  return known ? std::string() : fmt::format("no instance of {} is registered: 'meshctl services list' shows all\n", printable(to));
+  return known ? std::string() : fmt::format("no instance of {} is registered; see 'meshctl services list'\n", printable(to));
 }
 
 Status show_routes(Invocation& run) {
@@ -121,23 +121,24 @@ Status test_route(Invocation& run) {
 }  // namespace
 
 std::vector<Command> routes_commands() {
-  const Flag file{.name = "file", .value = "FILE", .help = "as if 'meshctl apply' had written it (also -f)", .letter = "f"};
+  const Flag file{.name = "file", .value = "FILE", .help = "preview with this file applied (also -f)", .letter = "f"};
   return {{.path = "routes show",
-           .summary = "Where requests to a service or gateway go, in the order in which routes are tried",
+           .summary = "List a service's or gateway's routes in matching order",
            .arguments = {{.name = "DESTINATION", .help = "a service, or GATEWAY:PORT"}},
            .flags = {file},
-           .examples = {{"meshctl routes show web", "router, splitter and resolver together"}},
+           .examples = {{"meshctl routes show web", "show the combined effect of the router, splitter and resolver"}},
            .run = show_routes},
           {.path = "routes test",
-           .summary = "Where one request would go, and as what; nothing is sent",
-           .details = "Whether it may, and whether there are healthy instances, 'meshctl explain' says; of a gateway, ask it with the service that is reached.",
-           .arguments = {{.name = "METHOD", .help = "such as GET"}, {.name = "PATH", .help = "may have a query"}},
-           .flags = {{.name = "to", .value = "NAME", .help = "the service that is asked, or GATEWAY:PORT"},
-                     {.name = "from", .value = "NAME", .help = "the service that asks, or node/NAME; default: the gateway, or a caller that no route names"},
-                     {.name = "header", .value = "NAME:VALUE", .help = "of the request; may be repeated (also -H)", .repeated = true, .letter = "H"},
+           .summary = "Show how a request would be routed, without sending it",
+           .details = "Does not check authorization or instance health; use 'meshctl explain' for that.\n"
+                      "For a gateway, pass the backend service to 'explain'.",
+           .arguments = {{.name = "METHOD", .help = "HTTP method, such as GET"}, {.name = "PATH", .help = "request path and optional query"}},
+           .flags = {{.name = "to", .value = "NAME", .help = "destination service, or GATEWAY:PORT"},
+                     {.name = "from", .value = "NAME", .help = "source service, or node/NAME (default: the gateway, or a caller that no route names)"},
+                     {.name = "header", .value = "NAME:VALUE", .help = "request header; repeatable (also -H)", .repeated = true, .letter = "H"},
                      file},
-           .examples = {{"meshctl routes test GET /admin/users --from shop --to web", "by the routes that there are"},
-                        {"meshctl routes test GET / --to edge:8443 -H host:shop.example.com -f edge.yaml", "before they are written"}},
+           .examples = {{"meshctl routes test GET /admin/users --from shop --to web", "test the current routes"},
+                        {"meshctl routes test GET / --to edge:8443 -H host:shop.example.com -f edge.yaml", "test routes before applying them"}},
            .run = test_route}};
 }
 

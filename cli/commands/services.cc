@@ -64,7 +64,7 @@ Status show_service(Invocation& run) {
   for (const JsonValue& entry : entries.items()) {
     const JsonValue* service = entry.find("Service");
     const JsonValue* node = entry.find("Node");
-    if (service == nullptr || node == nullptr) return error(Code::Internal, "the agent's answer has no Service or Node");
+    if (service == nullptr || node == nullptr) return error(Code::Internal, "the agent's response has no Service or Node");
     table.add({cell(*service, "ID"), cell(*node, "Node"), instance_address(entry, *service), cell(*service, "Port"),
                std::string(worst_of(entry.find("Checks"))), cell(*service, "Owner"), joined(service->find("Tags"))});
   }
@@ -102,26 +102,27 @@ Status deregister(Invocation& run) {
 std::vector<Command> services_commands() {
   return {
       {.path = "services list",
-       .summary = "Names of all services with their tags",
+       .summary = "List services and their tags",
        .flags = {watch_flag()},
-       .examples = {{"meshctl services list", "every service in the catalog"}},
+       .examples = {{"meshctl services list", "list every service in the catalog"}},
        .run = list_services},
       {.path = "services show",
-       .summary = "Instances of a service: where they run and how healthy they are",
+       .summary = "List a service's instances and their health",
        .arguments = {{.name = "NAME", .help = "name of the service"}},
        .flags = {watch_flag()},
-       .examples = {{"meshctl services show web", "one line for each instance of web"}},
+       .examples = {{"meshctl services show web", "print one line per instance of web"}},
        .run = show_service},
       {.path = "services register",
-       .summary = "Register the services of a YAML file with this host's agent",
-       .details = "The file has the form of conf.d: 'services:' with a list. A service registered again is replaced.",
+       .summary = "Register services from a YAML file with the local agent",
+       .details = "The file has a 'services:' list, as in conf.d. Registering a service again\n"
+                  "replaces it. See docs/services.md.",
        .arguments = {{.name = "FILE", .help = "YAML file with 'services:'"}},
-       .examples = {{"meshctl services register web.yaml", "registers what web.yaml defines"}},
+       .examples = {{"meshctl services register web.yaml", "register the services defined in web.yaml"}},
        .run = register_file},
       {.path = "services deregister",
-       .summary = "Take a service instance of this host out of the mesh",
-       .arguments = {{.name = "ID", .help = "id of the instance (default: its name)"}},
-       .examples = {{"meshctl services deregister web-1", "removes the instance web-1 of this host"}},
+       .summary = "Deregister a service instance on this host",
+       .arguments = {{.name = "ID", .help = "instance ID, which defaults to the service name"}},
+       .examples = {{"meshctl services deregister web-1", "remove the instance web-1 from this host"}},
        .run = deregister},
   };
 }

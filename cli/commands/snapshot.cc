@@ -103,7 +103,7 @@ Status save(Invocation& run) {
   MESH_TRY_STATUS(client->fetch(run.has("stale") ? "/v1/snapshot?raw&stale" : "/v1/snapshot?raw", take));
   MESH_TRY_STATUS(reader.finish());
   MESH_TRY_STATUS(file->finish());
-  run.show(describe(reader, path, bytes), fmt::format("{}: the state at index {}, {} bytes, read back and whole\n", path, reader.head().index, bytes));
+  run.show(describe(reader, path, bytes), fmt::format("{}: snapshot at index {}, {} bytes, verified\n", path, reader.head().index, bytes));
   return {};
 }
 
@@ -124,7 +124,8 @@ Status inspect(Invocation& run) {
   Table table({"TABLE", "ROWS", "HASH"});
   for (const model::SnapshotTable& each : reader.end().tables)
     table.add({std::string(model::table_name(each.table_id)), std::to_string(each.rows), fmt::format("{:016x}", each.hash)});
-  run.show(said, fmt::format("cluster      {}\ndatacenter   {}\ngeneration   {}\nindex        {}\ntime         {}\nrelease      {}\nbytes        {}, whole\n\n{}",
+  run.show(said, fmt::format("cluster      {}\ndatacenter   {}\ngeneration   {}\nindex        {}\ntime"
+                             "         {}\nrelease      {}\nbytes        {}, verified\n\n{}",
                              cell(said, "ClusterID"), cell(said, "Datacenter"), reader.head().generation, reader.head().index, cell(said, "Time"),
                              cell(said, "Release"), content.size(), table.text()));
   return {};
@@ -141,7 +142,7 @@ Status restore_snapshot(Invocation& run) {
   MESH_TRY(client, run.client(kSnapshotPatience));
   MESH_TRY_STATUS(client->call(net::HttpMethod::Put, "/v1/snapshot", std::move(content)));
   if (run.json()) run.print_json(describe(reader, path, bytes));
-  else run.print(fmt::format("the mesh has the state of {} again (index {}); agents write anew what runs on them\n",
+  else run.print(fmt::format("restored the snapshot from {} (index {}); agents will re-register their services\n",
                              format_time(reader.head().time), reader.head().index));
   return {};
 }
@@ -150,24 +151,28 @@ Status restore_snapshot(Invocation& run) {
 
 std::vector<Command> snapshot_commands() {
   return {{.path = "snapshot save",
-           .summary = "Save the whole state of the mesh into a file",
-           .details = "Catalog, intentions, key-value store, tokens and members at one moment, while writes go on. Needs what writing needs.\n"
-                      "No key is in it in clear, but the key-value store is: the file is made for its owner alone.\n"
-                      "A snapshot cannot replace lost servers; use 'meshctl backup save' for that.",
-           .arguments = {{.name = "FILE", .help = "replaced when the new one is whole"}},
-           .flags = {{.name = "stale", .help = "as any server knows it: also without a leader"}},
+           .summary = "Save a snapshot of the cluster state",
+           .details = "Saves a consistent copy of the catalog, intentions, KV store, tokens and members\n"
+                      "without blocking writes. Requires write permission. The file contains no\n"
+                      "plaintext private keys, but KV values are unencrypted, so only its owner can\n"
+                      "read it.\n\n"
+                      "A snapshot cannot replace lost servers; use 'meshctl backup save' for that. See\n"
+                      "docs/backup.md.",
+           .arguments = {{.name = "FILE", .help = "destination, replaced atomically"}},
+           .flags = {{.name = "stale", .help = "use any server's state, even without a leader"}},
            .examples = {{"meshctl snapshot save mesh.snapshot", "before an upgrade"}},
            .run = save},
           {.path = "snapshot inspect",
-           .summary = "Say what is in a saved state, and whether it is whole",
-           .arguments = {{.name = "FILE", .help = "made by 'snapshot save', by servers or by GET /v1/snapshot?raw"}},
-           .examples = {{"meshctl snapshot inspect mesh.snapshot", "needs no agent"}},
+           .summary = "Verify a snapshot and summarize its contents",
+           .arguments = {{.name = "FILE", .help = "file from 'snapshot save', an automatic snapshot or GET /v1/snapshot?raw"}},
+           .examples = {{"meshctl snapshot inspect mesh.snapshot", "works offline"}},
            .run = inspect},
           {.path = "snapshot restore",
-           .summary = "Bring a saved state back into its mesh",
-           .details = "In one step, or not at all: a damaged or cut file is refused. The mesh keeps its identity, its servers and its members;\n"
-                      "catalog, intentions, key-value store and tokens are as they were. Writes since then are lost.",
-           .arguments = {{.name = "FILE", .help = "made by 'snapshot save', by servers or by GET /v1/snapshot?raw"}},
+           .summary = "Restore a snapshot into its original cluster",
+           .details = "Atomically restores the catalog, intentions, KV store and tokens; later writes\n"
+                      "are lost. The cluster keeps its identity, servers and members. A corrupt or\n"
+                      "truncated file is rejected.",
+           .arguments = {{.name = "FILE", .help = "file from 'snapshot save', an automatic snapshot or GET /v1/snapshot?raw"}},
            .flags = {{.name = "as-new-cluster", .help = "not supported for snapshots; see 'backup restore'"}},
            .examples = {{"meshctl snapshot restore mesh.snapshot", "on any host of the mesh"}},
            .run = restore_snapshot}};

@@ -25,7 +25,7 @@ std::string line_of(const model::Tapped& one) {
   std::string line = one.event == model::TapEvent::Request
                          ? fmt::format("{}  {} {}  {}  {}  tries={}  {}", who, one.method, one.path, one.status, took, one.tries, one.reason)
                          : fmt::format("{}  connection {}  {}  sent={} received={}  {}", who, enum_text(one.event), took, one.sent, one.received, one.reason);
-  if (one.lost != 0) line = fmt::format("... {} more came than could be shown\n{}", one.lost, printable(line));
+  if (one.lost != 0) line = fmt::format("... {} events dropped\n{}", one.lost, printable(line));
   else line = printable(line);
   for (const std::string& header : one.request_headers) line += "\n  > " + printable(header);
   for (const std::string& header : one.answer_headers) line += "\n  < " + printable(header);
@@ -49,7 +49,7 @@ class Lines {
  private:
   [[nodiscard]] Status show(std::string_view line) const {
     MESH_TRY(json, parse_json(line));  // a refusal is none, and told by who asked
-    MESH_TRY(one, from_json<model::Tapped>(json).context("while reading the agent's answer"));
+    MESH_TRY(one, from_json<model::Tapped>(json).context("while reading the agent's response"));
     fmt::print("{}", json_ ? std::string(line) : line_of(one));
     return {};
   }
@@ -73,20 +73,23 @@ Status tap(Invocation& run) {
 
 std::vector<Command> tap_commands() {
   return {{.path = "tap",
-           .summary = "Requests and connections of this host, live, as they end",
-           .details = "A line for each HTTP request: when, who called whom, method, path, status, time, instances tried, reason code\n"
-                      "(docs/reference/reason-codes.md). Connections that carry something else have a line when they open and when they close. The agent\n"
-                      "filters, and drops what is not taken in time; it says how many. Needs a token, or root. Ends by itself after an hour.",
-           .flags = {{.name = "from", .value = "SOURCE", .help = "only calls of this service, or node/NAME"},
-                     {.name = "to", .value = "SERVICE", .help = "only calls to this service"},
-                     {.name = "method", .value = "METHOD", .help = "only these requests: GET"},
-                     {.name = "path", .value = "PATH", .help = "only requests whose path begins so, as routes have rewritten it"},
-                     {.name = "status", .value = "STATUS", .help = "only requests answered so: 503, or 5xx"},
-                     {.name = "headers", .help = "show headers, but no credentials"},
-                     {.name = "limit", .value = "COUNT", .help = "end after so many"},
-                     {.name = "for", .value = "TIME", .help = "end after this time"}},
-           .examples = {{"meshctl tap --to api --status 5xx", "what fails at api"},
-                        {"meshctl tap --from web --to api --path /v1/ --limit 100 --for 30s", "a hundred requests, or half a minute of them"}},
+           .summary = "Stream this host's requests and connections live",
+           .details = "Prints a line for each completed HTTP request: time, source, destination,\n"
+                      "method, path, status, duration, attempts and reason code (see\n"
+                      "docs/reference/reason-codes.md). Other connections get a line when they open and\n"
+                      "when they close. The agent applies the filters. If the output is read too\n"
+                      "slowly, it drops events and reports how many. Requires a token or root, and\n"
+                      "stops after an hour.",
+           .flags = {{.name = "from", .value = "SOURCE", .help = "filter by source service, or node/NAME"},
+                     {.name = "to", .value = "SERVICE", .help = "filter by destination service"},
+                     {.name = "method", .value = "METHOD", .help = "filter by HTTP method, such as GET"},
+                     {.name = "path", .value = "PATH", .help = "filter by path prefix, after route rewrites"},
+                     {.name = "status", .value = "STATUS", .help = "filter by response status, such as 503 or 5xx"},
+                     {.name = "headers", .help = "show headers, except credentials"},
+                     {.name = "limit", .value = "COUNT", .help = "stop after this many events"},
+                     {.name = "for", .value = "TIME", .help = "stop after this duration"}},
+           .examples = {{"meshctl tap --to api --status 5xx", "show failing requests to api"},
+                        {"meshctl tap --from web --to api --path /v1/ --limit 100 --for 30s", "stop after 100 requests or 30 seconds"}},
            .run = tap}};
 }
 

@@ -26,10 +26,10 @@ Status validate(Invocation& run) {
 
 std::vector<Command> validate_commands() {
   return {{.path = "validate",
-           .summary = "Check a configuration file and show all its faults at once",
-           .arguments = {{.name = "FILE", .help = "a meshd.yaml or a file of conf.d"}},
-           .flags = {{.name = "conf-dir", .value = "DIR", .help = "together with the *.yaml of this folder"}},
-           .examples = {{"meshctl validate /etc/meshd/meshd.yaml", "says where what is wrong, and what to try"}},
+           .summary = "Validate a configuration file and report all errors",
+           .arguments = {{.name = "FILE", .help = "meshd.yaml or a conf.d file"}},
+           .flags = {{.name = "conf-dir", .value = "DIR", .help = "also load the *.yaml files in this directory"}},
+           .examples = {{"meshctl validate /etc/meshd/meshd.yaml", "print each error with its location and a suggested fix"}},
            .run = validate}};
 }
 

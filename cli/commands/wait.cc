@@ -40,8 +40,9 @@ Command wait_command() {
   return {.path = "wait",
           .summary = "Wait until this host is ready to use the mesh",
           .details =
-              "A host is ready when it reaches a leader, is healthy in the catalog, has certificates for\n"
-              "its services and has set up traffic steering. Waits for 60 s, or for --timeout.",
+              "A host is ready when it reaches a leader, is healthy in the catalog, has\n"
+              "certificates for its services and has set up traffic steering. Waits for 60 s,\n"
+              "or for --timeout.",
           .examples = {{"meshctl wait --timeout 2m", "after starting the daemon without systemd"}},
           .run = wait_for_host};
 }

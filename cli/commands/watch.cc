@@ -46,18 +46,18 @@ Result<std::string> watched_path(std::string_view what) {
   if (what.starts_with("/v1/")) return std::string(what);
   for (const auto& [word, path] : kPaths)
     if (word.ends_with('=') ? what.starts_with(word) : what == word) return fmt::format(fmt::runtime(path), url_escape(what.substr(word.size()), "/"));
-  return error(Code::Invalid, "'{}' cannot be watched; 'meshctl watch --help' says what can", what);
+  return error(Code::Invalid, "'{}' cannot be watched; see 'meshctl watch --help' for the watch types", what);
 }
 
 // The answer takes the place of this program's own input, which the child inherits.
 Status run_handler(Client& client, const std::vector<std::string>& words, const std::string& answer) {
   const UniqueFd input(memfd_create("answer", MFD_CLOEXEC));
   const bool ready = input && pwrite(input.get(), answer.data(), answer.size(), 0) == static_cast<ssize_t>(answer.size()) && dup2(input.get(), STDIN_FILENO) >= 0;
-  if (!ready || setenv("CONSUL_INDEX", client.last_index().c_str(), 1) != 0) return io_error("while passing the answer on", errno);
+  if (!ready || setenv("CONSUL_INDEX", client.last_index().c_str(), 1) != 0) return io_error("while passing the response to the command", errno);
   MESH_TRY(process, spawn(words));
   Child child(client.loop(), process);
   while (!child.exit_status()) client.loop().run_until([&child] { return child.exit_status().has_value(); }, hours(1));
-  if (*child.exit_status() != 0) std::fprintf(stderr, "meshctl: %s ended with %d\n", words.front().c_str(), *child.exit_status());
+  if (*child.exit_status() != 0) std::fprintf(stderr, "meshctl: %s exited with status %d\n", words.front().c_str(), *child.exit_status());
   return {};
 }
 
@@ -97,7 +97,7 @@ Status watch_answer(Invocation& run) {
 
 }  // namespace
 
-Flag watch_flag() { return {.name = "watch", .help = "show it again whenever it changes, until Ctrl-C"}; }
+Flag watch_flag() { return {.name = "watch", .help = "refresh the output on every change, until Ctrl-C"}; }
 
 Status keep_showing(const Command& command, Invocation& run) {
   MESH_TRY(client, run.client());
@@ -113,13 +113,16 @@ Status keep_showing(const Command& command, Invocation& run) {
 
 std::vector<Command> watch_commands() {
   return {{.path = "watch",
-           .summary = "Print something as JSON, or run a command with it, now and whenever it changes",
-           .details = "WHAT is services, nodes, checks, events; service=NAME, passing=NAME (its healthy instances), checks=SERVICE, key=KEY,\n"
-                      "keyprefix=PREFIX, events=NAME; or any path of the API. The command reads the answer from its input and the index from\n"
-                      "$CONSUL_INDEX; it never runs twice at a time, and changes that come meanwhile are one. As with 'consul watch', a key\n"
-                      "comes by itself, not in a list, and each event once.",
-           .arguments = {{.name = "WHAT", .help = "see above"}, {.name = "COMMAND", .help = "after --, with its arguments", .optional = true, .rest = true}},
-           .examples = {{"meshctl watch key=shop/sale", "one line of JSON for each value"}, {"meshctl watch passing=web -- ./write-upstreams", "whenever web has other healthy instances"}},
+           .summary = "Watch for changes and print JSON or run a command",
+           .details = "WHAT is services, nodes, checks, events, service=NAME, passing=NAME (healthy\n"
+                      "instances), checks=SERVICE, key=KEY, keyprefix=PREFIX, events=NAME or an API\n"
+                      "path. The watch fires once at the start and then on every change.\n\n"
+                      "The command receives the response on standard input and the index in\n"
+                      "$CONSUL_INDEX. Runs never overlap; changes during a run are coalesced. As with\n"
+                      "'consul watch', a key is delivered as an object, not a list, and each event is\n"
+                      "delivered once.",
+           .arguments = {{.name = "WHAT", .help = "watch type, such as services or key=KEY, or an API path"}, {.name = "COMMAND", .help = "command and arguments to run, after --", .optional = true, .rest = true}},
+           .examples = {{"meshctl watch key=shop/sale", "print one line of JSON per value"}, {"meshctl watch passing=web -- ./write-upstreams", "run a script whenever the healthy instances of web change"}},
            .run = watch_answer}};
 }
 

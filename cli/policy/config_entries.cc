@@ -75,7 +75,7 @@ model::Catalog catalog_of(const std::vector<model::ConfigEntry>& entries, const 
 Result<model::Catalog> catalog_with(model::Catalog catalog, const std::vector<model::ConfigEntry>& wanted) {
   for (const model::ConfigEntry& entry : wanted) {
     if (const std::vector<std::string> faults = model::config_entry_faults(entry); !faults.empty())
-      return error(Code::Invalid, "{}, with what it has already: {}", model::config_name(entry.kind, entry.name), faults.front());
+      return error(Code::Invalid, "{}, merged with its existing settings: {}", model::config_name(entry.kind, entry.name), faults.front());
     put(catalog, entry);
   }
   MESH_TRY_STATUS(model::check_chains(catalog));
@@ -94,7 +94,8 @@ Result<std::vector<EntryChange>> plan_changes(model::Catalog now, std::vector<mo
       return model::check_chains(tried).ok();
     });
     if (next == wanted.end())
-      return error(Code::Invalid, "{} cannot be written before the others, nor they before it: write what is new first, and take away what is old in a second step",
+      return error(Code::Invalid, "{} and the other entries cannot be written in any valid order; apply the "
+                                  "additions first and the removals in a second step",
                    model::config_name(wanted.front().kind, wanted.front().name));
     const model::ConfigEntry* old = now.config_entry(next->kind, next->name);
     out.push_back(change_of(old, std::move(*next)));

@@ -18,14 +18,14 @@ class PolicyReader {
   Result<PolicyFile> read(std::string_view text) {
     for (const YamlNode& node : parse_yaml_documents(text, file_, findings_)) document(node);
     if (!findings_.empty()) return findings_error(findings_);
-    if (given_.empty()) return error(Code::Invalid, "{}: there is no entry and no intention in it", file_);
+    if (given_.empty()) return error(Code::Invalid, "{}: the file contains no config entries or intentions", file_);
     return std::move(out_);
   }
 
  private:
   void document(const YamlNode& node) {
     const YamlNode* const services = node.entries.size() == 1 ? node.find("services") : nullptr;
-    if (services != nullptr && services->kind != YamlNode::Kind::List) return add(services->mark, "services is a list");
+    if (services != nullptr && services->kind != YamlNode::Kind::List) return add(services->mark, "services must be a list");
     if (services != nullptr) std::ranges::for_each(services->items, [this](const YamlNode& item) { short_form(item); });
     else if (node.kind == YamlNode::Kind::List) std::ranges::for_each(node.items, [this](const YamlNode& item) { entry(item); });
     else if (node.kind != YamlNode::Kind::Null) entry(node);
@@ -33,7 +33,9 @@ class PolicyReader {
 
   void entry(const YamlNode& node) {
     const auto kind = std::find_if(node.entries.begin(), node.entries.end(), [](const YamlNode::Entry& one) { return model::same_name(one.name, "kind"); });
-    if (kind == node.entries.end()) return add(node.mark, "an entry begins with its kind, such as `kind: service-router`; the short form is a document with `services:` alone; HCL is not read, but the JSON of `consul config read` is");
+    if (kind == node.entries.end()) return add(node.mark, "an entry needs a kind, such as `kind: service-router`; a short-form "
+                                                          "document contains only `services:`; HCL is not supported, but JSON "
+                                                          "from `consul config read` is");
     if (kind->value.scalar == model::kServiceIntentions) {
       if (const auto made = message<model::ServiceIntentions>(node)) take(node.mark, *made);
     } else if (const auto known = model::config_kind(kind->value.scalar); !known.ok()) {
@@ -67,7 +69,7 @@ class PolicyReader {
   }
 
   void take(YamlMark mark, const model::ServiceIntentions& entry) {
-    if (entry.name.empty()) return add(mark, "the name of the service is missing");
+    if (entry.name.empty()) return add(mark, "the service name is missing");
     for (const model::IntentionSource& source : entry.sources) {
       auto rule = model::intention_of(entry, source);
       if (!rule.ok()) add(mark, rule.error().message);
@@ -77,7 +79,7 @@ class PolicyReader {
 
   bool is_first(YamlMark mark, const std::string& name) {
     const bool first = given_.insert(model::fold_name(name)).second;
-    if (!first) add(mark, fmt::format("{} is given twice", name));
+    if (!first) add(mark, fmt::format("{} is defined twice", name));
     return first;
   }
 
@@ -113,7 +115,8 @@ std::vector<model::ConfigEntry> whole_entries(const PolicyFile& file, const std:
 Status check_plain_allows(const PolicyFile& file, const std::vector<model::Intention>& present) {
   for (const model::Intention& one : present)
     if ((one.jwt || !one.permissions.empty()) && file.plain_allows.contains(model::fold_name(pair_name(one))))
-      return error(Code::Invalid, "{} has permissions or asks for a token, which allow: would end; leave it out there, or delete the intention first", pair_name(one));
+      return error(Code::Invalid, "{} has HTTP permissions or a JWT requirement, which allow: would remove; "
+                                  "omit the source from allow:, or delete the intention first", pair_name(one));
   return {};
 }
 

@@ -45,13 +45,13 @@ Status keep(const std::string& path) {
   const std::string kept = kept_path(path);
   MESH_TRY_STATUS(remove_file(kept));
   if (link(path.c_str(), kept.c_str()) == 0 || errno == ENOENT) return {};
-  if (errno == EPERM) return error(Code::Precondition, "{0} is protected, perhaps against DHCP: 'chattr -i {0}' lifts that", path);
-  return io_error(fmt::format("while keeping {} as {}", path, kept), errno);
+  if (errno == EPERM) return error(Code::Precondition, "{0} is immutable, perhaps to protect it from DHCP; run 'chattr -i {0}' first", path);
+  return io_error(fmt::format("while backing up {} as {}", path, kept), errno);
 }
 
 Status put_back(const std::string& path) {
   const std::string kept = kept_path(path);
-  if (rename(kept.c_str(), path.c_str()) != 0) return io_error(fmt::format("while putting {} back", path), errno);
+  if (rename(kept.c_str(), path.c_str()) != 0) return io_error(fmt::format("while restoring {}", path), errno);
   return remove_file(kept);  // rename(2) leaves both names of one and the same file, which is what an interrupted run leaves
 }
 
@@ -105,7 +105,7 @@ Status wire(const Place& place, std::string_view lines) {
   if (!found.ok() && found.error().code != Code::NotFound) return found.error();
   const std::string text = found.ok() ? *found : std::string();
   if (place.extent != Extent::Lines) {
-    if (exists(place.path) && !is_marked(text)) return error(Code::Precondition, "{} is there already, and not by 'meshctl dns enable'", place.path);
+    if (exists(place.path) && !is_marked(text)) return error(Code::Precondition, "{} already exists and was not created by 'meshctl dns enable'; move it away first", place.path);
     MESH_TRY_STATUS(make_dirs(folder_of(place.path), 0755));
     return write_file_atomic(place.path, with_lines("", lines), {.mode = 0644});
   }

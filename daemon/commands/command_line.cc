@@ -16,7 +16,7 @@ namespace {
 constexpr const char* kConfigFile = "/etc/meshd/meshd.yaml";
 constexpr const char* kConfigFolder = "/etc/meshd/conf.d";
 
-cli::Flag consul_flag() { return {.name = "consul-config", .value = "PATH", .help = "a file or folder of Consul's configuration, HCL or JSON", .repeated = true}; }
+cli::Flag consul_flag() { return {.name = "consul-config", .value = "PATH", .help = "Consul configuration file or directory, in HCL or JSON; repeatable", .repeated = true}; }
 
 std::vector<cli::Flag> setting_flags() {
   std::vector<cli::Flag> flags{consul_flag()};
@@ -33,8 +33,8 @@ std::vector<cli::Flag> dev_flags() {
 }
 
 std::vector<cli::Flag> daemon_flags(std::vector<cli::Flag> own = {}) {
-  own.push_back({.name = "config", .value = "FILE", .help = "default /etc/meshd/meshd.yaml, which may be missing"});
-  own.push_back({.name = "conf-dir", .value = "DIR", .help = "default /etc/meshd/conf.d"});
+  own.push_back({.name = "config", .value = "FILE", .help = "configuration file (default: /etc/meshd/meshd.yaml, if it exists)"});
+  own.push_back({.name = "conf-dir", .value = "DIR", .help = "configuration directory (default: /etc/meshd/conf.d)"});
   for (cli::Flag& flag : setting_flags()) own.push_back(flag);
   return own;
 }
@@ -68,38 +68,39 @@ std::vector<cli::Command> with_backup_commands(std::vector<cli::Command> all) {
 std::vector<cli::Command> commands() {
   return {
       {.path = "agent",
-       .summary = "The agent of this host, which has joined a mesh",
-       .details = "SIGHUP reads the configuration again; a wrong one is refused as a whole and the old one stays.",
+       .summary = "Run the agent on a host that has joined a mesh",
+       .details = "SIGHUP reloads the configuration. If it is invalid, the previous configuration\n"
+                  "stays in effect.",
        .flags = daemon_flags(),
-       .examples = {{"meshd agent", "as the unit meshd.service runs it"}}},
+       .examples = {{"meshd agent", "the command that meshd.service runs"}}},
       {.path = "server",
-       .summary = "A server of the mesh, which is this host's agent as well",
+       .summary = "Run a server, which includes this host's agent",
        .flags = daemon_flags(),
-       .examples = {{"meshd server", "as the unit meshd-server.service runs it"}}},
+       .examples = {{"meshd server", "the command that meshd-server.service runs"}}},
       {.path = "init",
-       .summary = "Make a new mesh with this host as its first server; see 'meshctl cluster init'",
-       .flags = daemon_flags({{.name = "default", .value = "ACTION", .help = "what no intention decides: deny (default) or allow",
+       .summary = "Create a mesh; see 'meshctl cluster init'",
+       .flags = daemon_flags({{.name = "default", .value = "ACTION", .help = "action when no intention matches; deny by default",
                                .choices = {"deny", "allow"}}}),
        .examples = {{"meshd init --bind 10.0.0.11", "prints the management token, once"}}},
       {.path = "recover",
-       .summary = "Go on with this server alone after the others are lost; see 'meshctl cluster recover'",
-       .flags = daemon_flags({{.name = "snapshot", .value = "FILE", .help = "a saved state that counts instead of what this server has"},
-                              {.name = "commit", .help = "do it; without this it is only told what would be done"}}),
-       .examples = {{"meshd recover", "what would be lost, as JSON"}}},
+       .summary = "Recover from quorum loss; see 'meshctl cluster recover'",
+       .flags = daemon_flags({{.name = "snapshot", .value = "FILE", .help = "recover from this snapshot instead of the server's own state"},
+                              {.name = "commit", .help = "perform the recovery (default: dry run)"}}),
+       .examples = {{"meshd recover", "print the recovery plan as JSON"}}},
       {.path = "join",
-       .summary = "Make this host a member of a mesh; see 'meshctl join'",
-       .flags = daemon_flags({{.name = "token-file", .value = "FILE", .help = "the join token; -: read it from standard input"},
+       .summary = "Join this host to a mesh; see 'meshctl join'",
+       .flags = daemon_flags({{.name = "token-file", .value = "FILE", .help = "file containing the join token, or - for standard input"},
                               {.name = "server-address", .value = "HOST[:PORT]", .help = "additional DNS name or address of the servers; repeatable", .repeated = true},
-                              {.name = "timeout", .value = "TIME", .help = "ask the servers again for so long (default: 30s)"}}),
-       .examples = {{"meshd join --token-file -", "asks one of the token's servers for a certificate"}}},
+                              {.name = "timeout", .value = "TIME", .help = "how long to retry unreachable servers (default: 30s)"}}),
+       .examples = {{"meshd join --token-file -", "requests a certificate from a server named in the token"}}},
       {.path = "leave",
-       .summary = "Forget the mesh that this host is in; see 'meshctl leave'",
+       .summary = "Delete this host's membership data; see 'meshctl leave'",
        .flags = daemon_flags(),
        .examples = {{"meshd leave", "removes this host's keys and state"}}},
       {.path = "reset",
        .summary = "Discard this host's identity locally; see 'meshctl identity reset'",
        .flags = daemon_flags(),
-       .examples = {{"meshd reset", "deletes keys and state without asking"}}},
+       .examples = {{"meshd reset", "deletes keys and state without prompting"}}},
       {.path = "claim",
        .summary = "Bind the stored identity to this machine; see 'meshctl identity claim'",
        .flags = daemon_flags(),
@@ -112,20 +113,20 @@ std::vector<cli::Command> commands() {
        .examples = {{"meshd dev", "HTTP API on 127.0.0.1:8500, DNS on 127.0.0.1:8600"},
                     {"meshd dev --http-port 0 --dns-port 0", "on any free ports, told on the first line"}}},
       {.path = "check",
-       .summary = "Run one script check for the agent, whose connection is standard input",
-       .examples = {{"meshd check", "as the unit meshd-check@.service runs it; see script_socket"}}},
+       .summary = "Run one script check for the agent connected to standard input",
+       .examples = {{"meshd check", "the command that meshd-check@.service runs; see script_socket"}}},
       {.path = "validate",
-       .summary = "Check a configuration file and show all its faults at once",
-       .arguments = {{.name = "FILE", .help = "a meshd.yaml or a file of conf.d"}},
-       .flags = {{.name = "conf-dir", .value = "DIR", .help = "together with the *.yaml of this folder"}},
-       .examples = {{"meshd validate /etc/meshd/meshd.yaml", "says where what is wrong, and what to try"}}},
+       .summary = "Validate a configuration file and report all errors",
+       .arguments = {{.name = "FILE", .help = "meshd.yaml or a conf.d file"}},
+       .flags = {{.name = "conf-dir", .value = "DIR", .help = "also load the *.yaml files in this directory"}},
+       .examples = {{"meshd validate /etc/meshd/meshd.yaml", "print each error with its location and a suggested fix"}}},
       {.path = "version",
        .summary = "Print the version",
-       .examples = {{"meshd version", "the version of this program"}}},
+       .examples = {{"meshd version", "print the version number"}}},
       {.path = "completion",
-       .summary = "Print the shell completion or the man page, made from the command table",
+       .summary = "Generate bash completion, the man page or a reference",
        .flags = {cli::completion_format()},
-       .examples = {{"meshd completion --format man", "as the package installs it"}}},
+       .examples = {{"meshd completion --format man", "print the man page"}}},
   };
 }
 
@@ -159,8 +160,8 @@ std::vector<std::pair<std::string, std::string>> variables(char** environment) {
 const cli::Program& meshd() {
   static const cli::Program program = {
       .name = "meshd",
-      .summary = "the service mesh of this host",
-      .exit_status = "0 ended as asked, 1 error, 2 usage or configuration, 4 not allowed, fenced as a clone, or removed from the mesh",
+      .summary = "service mesh agent and server",
+      .exit_status = "0 ok, 1 error, 2 usage or configuration error, 4 denied, fenced as a clone, or removed from the mesh",
       .common = {{.name = "help", .help = "show this command's help"}},
       .commands = with_backup_commands(commands()),
       .manual_section = 8};

@@ -30,7 +30,7 @@ Status check_not_joined(const agent::NodeFiles& files) {
   if (state == agent::JoinState::None) return {};
   MESH_TRY(record, files.read_record());
   if (record.kind == model::JoinKind::Server && !server::read_identity(files.data_dir()).ok()) return {};
-  return error(Code::Conflict, "this host is a member of cluster {} already ({}); 'meshctl leave' first",
+  return error(Code::Conflict, "this host is already a member of cluster {} ({}); run 'meshctl leave' first",
                record.cluster_id, files.record_path());
 }
 

@@ -34,7 +34,7 @@ Result<std::string> read_input() {
     if (size == 0) return text;
     text.append(buffer, static_cast<std::size_t>(size));
     if (has_line(text)) return text;  // pasted at a terminal: no Ctrl-D is needed
-    if (ByteCount(text.size()) > kTokenFileBytesMax) return error(Code::Invalid, "what stands on standard input is too long for a join token");
+    if (ByteCount(text.size()) > kTokenFileBytesMax) return error(Code::Invalid, "standard input is too long for a join token");
   }
 }
 
@@ -52,7 +52,7 @@ void print(const agent::NodeRecord& record, Outcome outcome = Outcome::Changed) 
 }
 
 Error needs_server_program(std::string_view why) {
-  return error(Code::Precondition, "{}: this needs the program meshd-server (package meshd-server) beside meshd", why);
+  return error(Code::Precondition, "{}: install the package meshd-server, or put its executable in the same directory as meshd", why);
 }
 
 bool holds_server(const model::Config& config) { return access((config.data_dir + "/server.json").c_str(), F_OK) == 0; }
@@ -69,9 +69,9 @@ Result<agent::JoinOptions> join_options(const model::Config& config, const model
   options.node_name = config.node;
   if (ticket.kind != model::JoinKind::Server) {
     if (!holds_server(config)) return options;
-    return error(Code::Conflict, "{} is a server's data directory: 'meshctl leave' first, or use another --data-dir", config.data_dir);
+    return error(Code::Conflict, "{} is a server's data directory; run 'meshctl leave' first, or use another --data-dir", config.data_dir);
   }
-  if (open_folder == nullptr) return needs_server_program("this token makes a server");
+  if (open_folder == nullptr) return needs_server_program("this is a server join token");
   std::shared_ptr<ServerFolder> folder = open_folder(config.data_dir);
   MESH_TRY_STATUS(folder->check(ticket.cluster_id, begun_node(agent::NodeFiles(config.data_dir))));
   options.rpc_address = rpc_address(config);
@@ -83,12 +83,12 @@ Result<agent::JoinOptions> join_options(const model::Config& config, const model
 
 Status set_patience(const std::string& timeout, agent::JoinOptions& options) {
   options.on_retry = [](const std::string& why, Duration pause) {
-    std::fprintf(stderr, "meshd: no server has let this host in yet (%s); asking again in %s s\n", why.c_str(),
+    std::fprintf(stderr, "meshd: cannot join yet (%s); retrying in %s s\n", why.c_str(),
                  fmt::format("{:.2g}", std::chrono::duration<double>(pause).count()).c_str());
   };
   if (timeout.empty()) return {};
   const auto time = parse_duration(timeout);
-  if (!time || *time <= Duration{}) return error(Code::Invalid, "--timeout: '{}' is not a time such as 10s or 500ms", timeout);
+  if (!time || *time <= Duration{}) return error(Code::Invalid, "--timeout: '{}' is not a duration such as 10s or 500ms", timeout);
   options.time_max = *time;
   options.server_time_max = std::min(options.server_time_max, *time);
   return {};
@@ -154,7 +154,7 @@ Status run_join(model::Config config, const JoinWish& wish, OpenServerFolder ope
 Status run_leave(model::Config config, OpenServerFolder open_folder) {
   const agent::NodeFiles files(config.data_dir);
   if (const auto joined = files.state(); joined.ok() && *joined == agent::JoinState::None)
-    return error(Code::Precondition, "{} is in no mesh: there is nothing to leave", config.data_dir);
+    return error(Code::Precondition, "{} does not belong to a mesh: there is nothing to leave", config.data_dir);
   MESH_TRY(record, files.read_record());
   MESH_TRY_STATUS(remove_identity(config, open_folder));
   print(record);
@@ -166,7 +166,7 @@ Status remove_identity(const model::Config& config, OpenServerFolder open_folder
   {
     const auto lock = FileLock::acquire(config.data_dir + "/agent.lock");
     if (!lock.ok() && lock.error().code == Code::Conflict)
-      return error(Code::Conflict, "meshd still runs on this host ({}): stop it, then 'meshctl leave --force' or 'meshctl identity reset'", lock.error().message);
+      return error(Code::Conflict, "meshd is still running on this host ({}); stop it, then run 'meshctl leave --force' or 'meshctl identity reset'", lock.error().message);
     if (!lock.ok()) return lock.error();
     if (open_folder != nullptr) MESH_TRY_STATUS(open_folder(config.data_dir)->remove());
     MESH_TRY_STATUS(agent::NodeFiles(config.data_dir).remove_all());

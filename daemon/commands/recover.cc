@@ -14,7 +14,7 @@ namespace mesh::daemon {
 Status run_recover(const model::Config& config, const RecoverWish& wish) {
   auto opened = server::Recoverer::open(config.data_dir, wish.snapshot);
   if (!opened.ok() && opened.error().code == Code::Conflict)
-    return error(Code::Conflict, "meshd server still runs here ({}): stop it, then repeat", opened.error().message);
+    return error(Code::Conflict, "meshd server is still running on this host ({}); stop it and retry", opened.error().message);
   MESH_TRY(recoverer, std::move(opened));
   if (wish.commit) MESH_TRY_STATUS(recoverer->commit(wall_now()));
   const std::string said = to_json(recoverer->plan());

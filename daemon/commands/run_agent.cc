@@ -13,7 +13,7 @@ Status serve_as_agent(const ConfigReader& read_config, Reexec& reexec) {
   NodeProcess node(read_config, reexec);
   MESH_TRY_STATUS(node.prepare());
   if (node.record().kind == model::JoinKind::Server)
-    return error(Code::Precondition, "this host is a server of its mesh, which its agent is part of: run 'meshd server' (meshd-server.service)");
+    return error(Code::Precondition, "this host is a server, which includes the agent; run 'meshd server' (meshd-server.service)");
   agent::ServerChannelOptions options;
   options.datacenter = node.record().datacenter;
   options.trust_domain = agent::trust_domain_of(node.record());
@@ -21,7 +21,7 @@ Status serve_as_agent(const ConfigReader& read_config, Reexec& reexec) {
   ServerLinks servers(node.pool(), node.fork_rng(), std::move(options));
   const auto take_servers = [&servers](const std::vector<std::string>& addresses) {
     if (const Status set = servers.set_servers(addresses); !set.ok())
-      LOG_WARN("the servers told addresses that are none", {"why", set.error()});
+      LOG_WARN("received invalid server addresses", {"why", set.error()});
   };
   MESH_TRY_STATUS(node.open([&servers](net::Loop& loop) { return servers.connect(loop); },
                             {.on_identities = [&servers](const proxy::Identities& identities) {

@@ -24,7 +24,7 @@ constexpr timeval kReaderTimeMax{1, 0};     // for a socket to take anything, an
 
 Error failed_to(std::string_view what) {
   const int cause = errno;
-  return error(Code::Unavailable, "cannot {} it: {}", what, std::generic_category().message(cause));
+  return error(Code::Unavailable, "cannot {} the log destination: {}", what, std::generic_category().message(cause));
 }
 
 }  // namespace
@@ -64,7 +64,7 @@ Status LineLog::put(std::string_view text) {
       text.remove_prefix(static_cast<std::size_t>(taken));
     }
     if (!failed && (text.empty() || mono_now() < end)) continue;
-    const Error why = failed ? failed_to("write to") : error(Code::Timeout, "it takes lines too slowly");
+    const Error why = failed ? failed_to("write to") : error(Code::Timeout, "the log destination is too slow");
     fd_.reset();
     return why;
   }
@@ -101,9 +101,9 @@ Status LineLog::open_socket() {
 
 void LineLog::note(const Status& written) {
   if (std::exchange(failing_, !written.ok()) == !written.ok()) return;
-  if (written.ok()) LOG_INFO("lines are written again", {"of", kind_}, {"to", to_});
-  else LOG_WARN("lines are dropped", {"of", kind_}, {"to", to_}, {"why", written.error()},
-                {"try", "the unit may write to /var/log/meshd with LogsDirectory=meshd, elsewhere with ReadWritePaths="});
+  if (written.ok()) LOG_INFO("log output has resumed", {"of", kind_}, {"to", to_});
+  else LOG_WARN("dropping log lines", {"of", kind_}, {"to", to_}, {"why", written.error()},
+                {"try", "give the unit write access: LogsDirectory=meshd for /var/log/meshd, or ReadWritePaths= for other paths"});
 }
 
 std::unique_ptr<RequestLog> request_log_of(const model::Config& config) {

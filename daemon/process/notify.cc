@@ -128,7 +128,7 @@ Status Notifier::wait_until_read() const {
   MESH_TRY_STATUS(tell("BARRIER=1", std::span(&barrier, 1), kKeepTimeMax));
   out.reset();
   if (ready_within(in.get(), 0, kKeepTimeMax)) return {};
-  return error(Code::Timeout, "the service manager has not taken it within {} ms", to_millis(kKeepTimeMax));
+  return error(Code::Timeout, "the service manager did not acknowledge within {} ms", to_millis(kKeepTimeMax));
 }
 
 Status Notifier::tell(std::string_view assignments, std::span<const int> descriptors, Duration patience) const {

@@ -65,7 +65,7 @@ Result<UniqueFd> pack(Parcel parcel) {
 
 Result<Parcel> unpack(UniqueFd parcel) {
   MESH_TRY(descriptors, take_descriptors(parcel.get()));
-  if (descriptors.empty()) return error(Code::Corrupt, "nothing was handed over");
+  if (descriptors.empty()) return error(Code::Corrupt, "the hot-restart state is empty");
   MESH_TRY(manifest, decode_memory_file<Manifest>(descriptors.front().get()));
   const auto count = [](std::size_t sum, const proxy::ConnectionState& state) { return sum + (state.http ? 1 : 2); };
   if (descriptors.size() != std::accumulate(manifest.connections.begin(), manifest.connections.end(), std::size_t{1} + manifest.sockets, count))

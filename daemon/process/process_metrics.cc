@@ -57,32 +57,32 @@ Resident resident() {
 void register_process_metrics(MetricRegistry& metrics) {
   metrics.counter_function({"meshd_log_lines_total", "Lines written to the log"},
                            [] { return static_cast<double>(log_counts().lines_total); });
-  metrics.counter_function({"meshd_log_suppressed_total", "Log lines held back by the limit of their place"},
+  metrics.counter_function({"meshd_log_suppressed_total", "Log lines suppressed by the rate limit of their call site"},
                            [] { return static_cast<double>(log_counts().suppressed_total); });
-  metrics.counter_function({"meshd_log_dropped_total", "Log lines dropped because nobody read the log in time"},
+  metrics.counter_function({"meshd_log_dropped_total", "Log lines dropped because the log reader was too slow"},
                            [] { return static_cast<double>(log_counts().dropped_total); });
-  metrics.counter_function({"meshd_contained_faults_total", "Faults caused by peers that ended one connection or message"},
+  metrics.counter_function({"meshd_contained_faults_total", "Peer errors that were contained by dropping one connection or message"},
                            [] { return static_cast<double>(contained_faults_total()); });
   metrics.gauge_function({"process_resident_memory_bytes", "Resident memory"}, [] { return static_cast<double>(resident().bytes); });
-  metrics.counter_function({"meshd_proxy_cpu_seconds_total", "CPU time of the data plane's threads, TLS handshakes among them"}, data_plane_seconds);
+  metrics.counter_function({"meshd_proxy_cpu_seconds_total", "CPU time of the data plane threads, including TLS handshakes"}, data_plane_seconds);
   metrics.counter_function({"process_cpu_seconds_total", "User and system CPU time"}, cpu_seconds);
 }
 
 void register_tls_metrics(MetricRegistry& metrics, const net::HandshakePool& pool, std::string_view purpose) {
   const auto name = [purpose](std::string_view what) { return fmt::format("meshd_{}_tls_{}", purpose, what); };
-  metrics.gauge_function({name("handshakes_open"), "TLS handshakes that have begun and not ended"},
+  metrics.gauge_function({name("handshakes_open"), "TLS handshakes in progress"},
                          [&pool] { return static_cast<double>(pool.sessions()); });
-  metrics.gauge_function({name("handshakes_waiting"), "TLS handshakes that have not begun: no thread has time for them yet"},
+  metrics.gauge_function({name("handshakes_waiting"), "TLS handshakes queued before their first step"},
                          [&pool] { return static_cast<double>(pool.waiting()); });
-  metrics.gauge_function({name("steps_queued"), "Steps of begun TLS handshakes that wait for a thread"},
+  metrics.gauge_function({name("steps_queued"), "Steps of in-progress TLS handshakes waiting for a thread"},
                          [&pool] { return static_cast<double>(pool.queued()); });
-  metrics.counter_function({name("handshakes_refused_total"), "TLS handshakes refused to make room for others"},
+  metrics.counter_function({name("handshakes_refused_total"), "TLS handshakes rejected to make room for others"},
                            [&pool] { return static_cast<double>(pool.refused_total()); });
-  metrics.counter_function({name("handshakes_dropped_total"), "TLS handshakes dropped because they waited for a thread for too long"},
+  metrics.counter_function({name("handshakes_dropped_total"), "TLS handshakes dropped after waiting too long for a thread"},
                            [&pool] { return static_cast<double>(pool.dropped_total()); });
-  metrics.counter_function({name("handshakes_full_total"), "TLS handshakes that succeeded, with signatures"},
+  metrics.counter_function({name("handshakes_full_total"), "Successful full TLS handshakes"},
                            [&pool] { return static_cast<double>(pool.full_total()); });
-  metrics.counter_function({name("handshakes_resumed_total"), "TLS handshakes that succeeded by a session of before (ticket)"},
+  metrics.counter_function({name("handshakes_resumed_total"), "Successful TLS handshakes resumed from a session ticket"},
                            [&pool] { return static_cast<double>(pool.resumed_total()); });
 }
 

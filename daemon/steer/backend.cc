@@ -43,7 +43,7 @@ Result<std::uint16_t> redirect_port(const CheckedSocket& socket, std::uint32_t& 
   if (::fstat(socket.fd.get(), &status) != 0) return io_error("fstat", errno);
   owner = status.st_uid;
   if (socket.bound.ip.is_any() || socket.bound.ip == net::IpAddress::loopback()) return socket.bound.port;
-  return error(Code::Invalid, "{} is not on 127.0.0.1, where nftables redirects to", socket.bound.to_string());
+  return error(Code::Invalid, "{} is not on 127.0.0.1, the target of the nftables redirect", socket.bound.to_string());
 }
 
 Result<RedirectPorts> redirect_ports(const Sockets& sockets) {
@@ -67,7 +67,7 @@ Result<RedirectPorts> redirect_ports(const Sockets& sockets) {
 // Both reasons in one answer: why not sk_lookup, and why nftables did not do instead.
 Answer neither(const Trouble& why, const Error& nft) {
   Answer answer = failed(why.fault, why.message, why.hint);
-  answer.message += fmt::format("; nftables instead: {}", nft.message);
+  answer.message += fmt::format("; nftables fallback: {}", nft.message);
   if (answer.hint.empty() && nft.code == Code::NotFound) answer.hint = "install nftables for the fallback";
   return answer;
 }
@@ -75,7 +75,7 @@ Answer neither(const Trouble& why, const Error& nft) {
 }  // namespace
 
 Answer Backend::start() {
-  if (choice_ == Choice::Nftables) return redirect({}, {Fault::None, "asked for by --mode", ""});
+  if (choice_ == Choice::Nftables) return redirect({}, {Fault::None, "selected by --mode", ""});
   const Trouble why = sk_lookup_.attach();
   if (!why.any()) {
     Answer answer = base_answer();
@@ -85,7 +85,7 @@ Answer Backend::start() {
       answer.dns_udp = now->dns_udp;
       answer.dns_tcp = now->dns_tcp;
     }
-    answer.message = fmt::format("pinned below {}", sk_lookup_.folder());
+    answer.message = fmt::format("pinned under {}", sk_lookup_.folder());
     return answer;
   }
   return choice_ == Choice::Auto ? redirect({}, why) : failed(why.fault, why.message, why.hint);
@@ -104,17 +104,17 @@ Backend::Outcome Backend::hand_over(const HandOver& message, std::vector<UniqueF
 }
 
 Answer Backend::steer(const Sockets& sockets) {
-  if (choice_ == Choice::Nftables) return redirect(sockets, {Fault::None, "asked for by --mode", ""});
+  if (choice_ == Choice::Nftables) return redirect(sockets, {Fault::None, "selected by --mode", ""});
   const Trouble why = sk_lookup_.put(sockets);
   if (why.any()) return choice_ == Choice::Auto ? redirect(sockets, why) : failed(why.fault, why.message, why.hint);
   Answer answer = base_answer();
   answer.mode = Mode::SkLookup;
-  answer.message = fmt::format("pinned below {}", sk_lookup_.folder());
+  answer.message = fmt::format("pinned under {}", sk_lookup_.folder());
   tell_what(answer, sockets);
   redirected_.reset();
   // A redirect left by a helper that could not do better would send connections past the program.
   if (nft_present())
-    if (const Status gone = nft_remove(); !gone.ok()) LOG_WARN("the old nftables redirect stays", {"error", gone.error()});
+    if (const Status gone = nft_remove(); !gone.ok()) LOG_WARN("cannot remove the old nftables redirect", {"error", gone.error()});
   return answer;
 }
 
@@ -144,8 +144,8 @@ void Backend::add_dns_answers(Outcome& outcome) const {
     outcome.dns_answers = std::move(*raw);
     return;
   }
-  outcome.answer.message += fmt::format("; DNS over UDP on 127.128.0.53 cannot answer: {}", raw.error().message);
-  outcome.answer.hint = "give meshd-steer CAP_NET_RAW, or let the resolver ask over TCP or at port 8600";
+  outcome.answer.message += fmt::format("; DNS over UDP on 127.128.0.53 is unavailable: {}", raw.error().message);
+  outcome.answer.hint = "give meshd-steer CAP_NET_RAW, or configure the resolver to use TCP or port 8600";
 }
 
 Status remove_all(const std::string& bpf_folder) {

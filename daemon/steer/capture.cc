@@ -101,8 +101,8 @@ Result<Mode> steering_mode(const CapturePlaces& places) {
   if (nft_present()) return Mode::Nftables;
   if (!steering.ok()) return steering.error();
   return error(Code::Precondition,
-               "mesh addresses are not steered by BPF or nftables on this host, so nothing can be captured; start meshd-steer: "
-               "'systemctl enable --now meshd-steer'. If it runs, 'meshctl doctor' says what it lacks");
+               "cannot capture: mesh addresses are not steered by BPF or nftables on this host; start "
+               "meshd-steer: 'systemctl enable --now meshd-steer'. If it is running, run 'meshctl doctor'");
 }
 
 // Spares hosts that steer by BPF a run of nft at each change of the catalog.
@@ -120,18 +120,18 @@ Status Capture::on(const CaptureTarget& target, const std::vector<net::IpNetwork
   MESH_TRY(before, read_list());
   CaptureList after = before;
   const bool known = std::find(after.targets.begin(), after.targets.end(), target) != after.targets.end();
-  if (known && exceptions.empty()) return error(Code::Conflict, "{} is captured already", target.to_string());
+  if (known && exceptions.empty()) return error(Code::Conflict, "{} is already captured", target.to_string());
   if (!known) after.targets.push_back(target);
   for (const net::IpNetwork& network : exceptions)
     if (std::find(after.exceptions.begin(), after.exceptions.end(), network) == after.exceptions.end()) after.exceptions.push_back(network);
   if (after.targets.size() > kCapturesMax || after.exceptions.size() > kExceptionsMax)
-    return error(Code::Overloaded, "a host has {} captures and {} exceptions at most: capture a control group that holds several programs, or a larger network",
+    return error(Code::Overloaded, "the limit is {} captures and {} exceptions per host; use a parent cgroup or a larger network",
                  kCapturesMax, kExceptionsMax);
   return change_list(before, after);
 }
 
 Status Capture::off(const CaptureTarget& target) {
-  const auto not_captured = [&] { return error(Code::NotFound, "{} is not captured; 'meshctl capture status' lists what is", target.to_string()); };
+  const auto not_captured = [&] { return error(Code::NotFound, "{} is not captured; see 'meshctl capture status'", target.to_string()); };
   const std::string folder = folder_of(places_.list_path);
   if (::access(folder.c_str(), F_OK) != 0) return not_captured();
   MESH_TRY(lock, lock_folder(folder));
@@ -150,7 +150,8 @@ Status Capture::set_egress(EgressPolicy policy) {
   CaptureList after = before;
   const auto had = std::find_if(after.egress.begin(), after.egress.end(), [&](const EgressPolicy& one) { return one.target == policy.target; });
   if (policy.egress == Egress::Open && had == after.egress.end())
-    return error(Code::NotFound, "{} has no egress policy of its own; 'meshctl egress status' lists what has, and 'meshctl egress count' lets a program out of a control group that has",
+    return error(Code::NotFound, "{} has no egress policy; see 'meshctl egress status'. To exempt it from a "
+                                 "parent cgroup's policy, use 'meshctl egress count'",
                  policy.target.to_string());
   if (had != after.egress.end()) {
     for (const net::IpNetwork& network : had->networks)
@@ -158,7 +159,7 @@ Status Capture::set_egress(EgressPolicy policy) {
     after.egress.erase(had);
   }
   if (after.egress.size() == kEgressPoliciesMax || policy.networks.size() > kEgressNetworksMax)
-    return error(Code::Overloaded, "a host has {} egress policies with {} networks each at most: name a control group that holds several programs, or a larger network",
+    return error(Code::Overloaded, "the limit is {} egress policies per host, with {} networks each; use a parent cgroup or a larger network",
                  kEgressPoliciesMax, kEgressNetworksMax);
   if (policy.egress != Egress::Open) after.egress.push_back(std::move(policy));
   return change_list(before, after);
@@ -277,7 +278,7 @@ Status Capture::apply_rules(const CaptureList& list) {
   if (places_.cgroup_root.empty()) {
     (void)apply_programs(list, std::nullopt);  // its fallback still blocks users
     enforced_ = {};
-    return error(Code::Precondition, "this host has no control groups of version 2, by which programs are known; mount them, or give --cgroup-dir");
+    return error(Code::Precondition, "cgroup v2 is required to identify processes; mount it, or specify --cgroup-dir");
   }
   const Result<Mode> mode = list.targets.empty() ? Result<Mode>(Mode::None) : steering_mode(places_);
   if (!mode.ok() && list.egress.empty()) return mode.error();

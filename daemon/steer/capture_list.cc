@@ -19,8 +19,8 @@ bool is_plain(std::string_view text) {
 
 Result<CaptureTarget> parse_cgroup(std::string_view path) {
   while (path.ends_with('/')) path.remove_suffix(1);
-  if (path.empty()) return error(Code::Invalid, "'/' is every program of this host: name a unit, a control group or a user");
-  if ((std::string(path) + "/").find("/../") != std::string::npos) return error(Code::Invalid, "'{}' leads upwards", path);
+  if (path.empty()) return error(Code::Invalid, "'/' matches every process on this host; specify a unit, a control group or a user");
+  if ((std::string(path) + "/").find("/../") != std::string::npos) return error(Code::Invalid, "'{}' must not contain '..'", path);
   return CaptureTarget{CaptureTarget::Kind::Cgroup, std::string(path.substr(1))};
 }
 
@@ -39,7 +39,7 @@ std::string_view take_word(std::string_view& line) {
 // count|mesh TARGET [NETWORK...]
 Result<EgressPolicy> parse_egress(std::string_view line) {
   const auto egress = enum_from_text<Egress>(take_word(line));
-  if (!egress || *egress == Egress::Open) return error(Code::Invalid, "a policy is written 'egress mesh legacy.service', or 'egress count ...'");
+  if (!egress || *egress == Egress::Open) return error(Code::Invalid, "expected 'egress mesh TARGET' or 'egress count TARGET'");
   MESH_TRY(target, CaptureTarget::parse(take_word(line)));
   EgressPolicy policy{std::move(target), *egress};
   while (!line.empty()) {
@@ -53,8 +53,8 @@ Result<EgressPolicy> parse_egress(std::string_view line) {
 Status take_egress(std::string_view line, CaptureList& list) {
   MESH_TRY(policy, parse_egress(line));
   const auto same = [&](const EgressPolicy& other) { return other.target == policy.target; };
-  if (std::any_of(list.egress.begin(), list.egress.end(), same)) return error(Code::Invalid, "a second policy for {}", policy.target.to_string());
-  if (list.egress.size() == kEgressPoliciesMax) return error(Code::Invalid, "more than {} lines 'egress'", kEgressPoliciesMax);
+  if (std::any_of(list.egress.begin(), list.egress.end(), same)) return error(Code::Invalid, "duplicate policy for {}", policy.target.to_string());
+  if (list.egress.size() == kEgressPoliciesMax) return error(Code::Invalid, "more than {} 'egress' lines", kEgressPoliciesMax);
   list.egress.push_back(std::move(policy));
   return {};
 }
@@ -64,7 +64,7 @@ Status take_line(std::string_view line, CaptureList& list) {
   if (line.starts_with(kEgress)) return take_egress(trimmed(line.substr(kEgress.size())), list);
   if (line.starts_with(kExcept)) {
     MESH_TRY(network, net::IpNetwork::parse(trimmed(line.substr(kExcept.size()))));
-    if (list.exceptions.size() == kExceptionsMax) return error(Code::Invalid, "more than {} lines 'except'", kExceptionsMax);
+    if (list.exceptions.size() == kExceptionsMax) return error(Code::Invalid, "more than {} 'except' lines", kExceptionsMax);
     list.exceptions.push_back(network);
     return {};
   }
@@ -78,11 +78,11 @@ Status take_line(std::string_view line, CaptureList& list) {
 
 Result<CaptureTarget> CaptureTarget::parse(std::string_view text) {
   if (text.empty() || text.size() > kNameBytesMax || !is_plain(text))
-    return error(Code::Invalid, "what is captured is a unit (legacy.service), a control group (/system.slice/legacy) or a user (user:shop)");
+    return error(Code::Invalid, "the target must be a unit (legacy.service), a control group (/system.slice/legacy) or a user (user:shop)");
   if (text.starts_with('/')) return parse_cgroup(text);
   if (text.starts_with(kUser) && text.size() > kUser.size()) return CaptureTarget{Kind::User, std::string(text.substr(kUser.size()))};
   if (text.find('/') != std::string_view::npos || text.starts_with(kUser) || text.ends_with(".slice"))
-    return error(Code::Invalid, "'{0}' is no service or scope: a control group is written /PATH, as in /system.slice", text);
+    return error(Code::Invalid, "'{0}' is not a service or scope; write a control group as /PATH, as in /system.slice", text);
   const bool whole = text.ends_with(".service") || text.ends_with(".scope");
   return CaptureTarget{Kind::Unit, whole ? std::string(text) : fmt::format("{}.service", text)};
 }

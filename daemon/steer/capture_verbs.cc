@@ -15,11 +15,11 @@ std::string text_of(const CaptureStatus& status) {
   std::string out;
   for (const CaptureState& one : status.captures)
     out += fmt::format("{:<32} {}\n", one.target.to_string(),
-                       !status.counts ? "not in force: is meshd-steer running?" : one.waits_for.empty() ? "captured" : fmt::format("waits: {}", one.waits_for));
+                       !status.counts ? "not in effect: is meshd-steer running?" : one.waits_for.empty() ? "captured" : fmt::format("pending: {}", one.waits_for));
   for (const net::IpNetwork& network : status.exceptions) out += fmt::format("{:<32} never captured\n", network.to_string());
   if (!status.counts) return out;
   out += fmt::format("{} registered addresses, {} connections captured\n", status.counts->addresses, status.counts->captured_total);
-  if (status.counts->addresses == 0) out += "Without addresses nothing goes through the mesh: does the agent run, and are services registered?\n";
+  if (status.counts->addresses == 0) out += "There are no addresses to capture; check that the agent is running and services are registered.\n";
   return out;
 }
 
@@ -46,14 +46,14 @@ std::string json_of(const CaptureStatus& status) {
 }
 
 std::string text_of(const EgressStatus& status) {
-  if (status.entries.empty()) return "every program of this host may leave the mesh\n";
+  if (status.entries.empty()) return "no egress policies on this host\n";
   std::string out;
   for (const auto& [policy, waits_for, connections, departures] : status.entries) {
     out += fmt::format("{:<32} {:<6} {} {}", policy.target.to_string(), enum_text(policy.egress), policy.egress == Egress::Mesh ? "refused" : "counted", connections);
-    for (const net::IpNetwork& network : policy.networks) out += fmt::format("{}{}", &network == &policy.networks.front() ? "; free to leave for " : ", ", network.to_string());
+    for (const net::IpNetwork& network : policy.networks) out += fmt::format("{}{}", &network == &policy.networks.front() ? "; except " : ", ", network.to_string());
     if (status.blocked_by_nftables) out += "; BPF is unavailable, using the nftables fallback: see 'meshctl doctor'";
-    else if (!status.in_force) out += "; not in force: is meshd-steer running?";
-    else if (!waits_for.empty()) out += fmt::format("; waits: {}", waits_for);
+    else if (!status.in_force) out += "; not in effect: is meshd-steer running?";
+    else if (!waits_for.empty()) out += fmt::format("; pending: {}", waits_for);
     out += "\n";
     for (const Departure& one : departures) out += fmt::format("  {:<30} {:<6} {}\n", one.address, one.protocol, one.connections);
   }
@@ -129,47 +129,47 @@ Status run_egress(const cli::Parsed& parsed, Capture& capture, std::string& out)
 }  // namespace
 
 std::vector<cli::Command> capture_commands(const std::vector<cli::Flag>& places) {
-  const cli::Argument target{.name = "TARGET", .help = "a unit (legacy.service), a control group (/system.slice/legacy) or a user (user:shop)"};
+  const cli::Argument target{.name = "TARGET", .help = "unit (legacy.service), cgroup (/system.slice/legacy) or user (user:shop)"};
   const auto with = [&](std::vector<cli::Flag> own) {
     own.insert(own.end(), places.begin(), places.end());
     return own;
   };
-  const cli::Flag except{.name = "except", .value = "NETWORK", .help = "where its programs may connect all the same", .repeated = true};
+  const cli::Flag except{.name = "except", .value = "NETWORK", .help = "always allow connections to this network; repeatable", .repeated = true};
   return {{.path = "capture on",
-           .summary = "Lead a program's connections to registered addresses through the mesh",
-           .details = "As 'meshctl capture on', which runs this.",
+           .summary = "Enable transparent capture for an application",
+           .details = "Implements 'meshctl capture on'; see its help for details.",
            .arguments = {target},
-           .flags = with({{.name = "except", .value = "NETWORK", .help = "addresses that no captured program of this host is led from", .repeated = true}}),
-           .examples = {{"meshd-steer capture on legacy.service", "from its next connection on, and after a reboot"}}},
+           .flags = with({{.name = "except", .value = "NETWORK", .help = "never capture connections to this network, for any target; repeatable", .repeated = true}}),
+           .examples = {{"meshd-steer capture on legacy.service", "applies to new connections and persists across reboots"}}},
           {.path = "capture off",
-           .summary = "Let it connect directly again",
+           .summary = "Disable transparent capture for an application",
            .arguments = {target},
            .flags = with({}),
-           .examples = {{"meshd-steer capture off legacy.service", "with the last one everything goes from the kernel"}}},
+           .examples = {{"meshd-steer capture off legacy.service", "new connections go directly to their destination"}}},
           {.path = "capture status",
-           .summary = "Show what is captured",
+           .summary = "Show capture targets and the connection count",
            .flags = with({{.name = "json", .help = "print JSON"}}),
-           .examples = {{"meshd-steer capture status", "a line for each, and how many connections"}}},
+           .examples = {{"meshd-steer capture status", "list the captured units, cgroups and users"}}},
           {.path = "egress mesh",
-           .summary = "Refuse a program's connections that leave the mesh",
-           .details = "As 'meshctl egress mesh', which runs this.",
+           .summary = "Block an application's connections outside the mesh",
+           .details = "Implements 'meshctl egress mesh'; see its help for details.",
            .arguments = {target},
            .flags = with({except}),
-           .examples = {{"meshd-steer egress mesh legacy.service", "from its next connection on, and after a reboot"}}},
+           .examples = {{"meshd-steer egress mesh legacy.service", "applies to new connections and persists across reboots"}}},
           {.path = "egress count",
-           .summary = "Count them by destination and let them through",
+           .summary = "Allow and count connections outside the mesh",
            .arguments = {target},
            .flags = with({except}),
-           .examples = {{"meshd-steer egress count legacy.service", "to see what 'mesh' would refuse"}}},
+           .examples = {{"meshd-steer egress count legacy.service", "preview what 'egress mesh' would block"}}},
           {.path = "egress open",
-           .summary = "Let it connect wherever it wants again",
+           .summary = "Remove an application's egress policy",
            .arguments = {target},
            .flags = with({}),
-           .examples = {{"meshd-steer egress open legacy.service", "with the last policy everything goes from the kernel"}}},
+           .examples = {{"meshd-steer egress open legacy.service", "allow new connections to any destination"}}},
           {.path = "egress status",
-           .summary = "Show who may leave the mesh, and who tried",
+           .summary = "Show egress policies and the destinations they matched",
            .flags = with({{.name = "json", .help = "print JSON"}}),
-           .examples = {{"meshd-steer egress status", "a line for each policy, and one for each destination"}}}};
+           .examples = {{"meshd-steer egress status", "list each policy with its blocked or counted destinations"}}}};
 }
 
 Status run_capture(const cli::Parsed& parsed, Capture capture, std::string& out) {

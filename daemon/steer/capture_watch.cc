@@ -41,7 +41,7 @@ void CaptureWatch::start() {
   const CapturePlaces& places = capture_->places();
   for (const std::string& folder : {std::filesystem::path(places.list_path).parent_path().string(), places.run_folder})
     if (inotify_add_watch(inotify_.get(), folder.c_str(), kFileMask) < 0)
-      LOG_WARN("changes of captures are seen at the next start only", {"folder", folder}, {"cause", io_error("inotify", errno)});
+      LOG_WARN("cannot watch the capture file; changes apply only after a restart", {"folder", folder}, {"cause", io_error("inotify", errno)});
   resolvers_changed_ = change_of_resolvers();
   guarded_.reported = true;
   apply(Change::All);

@@ -36,9 +36,9 @@ enum class Wanted : std::uint8_t { Listener, Datagrams };
 Result<CheckedSocket> check(UniqueFd fd, Wanted wanted, std::string_view what) {
   const bool tcp = wanted == Wanted::Listener;
   const auto refuse = [what](std::string_view why) { return error(Code::Invalid, "{} {}", what, why); };
-  if (option_of(fd.get(), SO_DOMAIN) != AF_INET) return refuse("is no IPv4 socket");
-  if (option_of(fd.get(), SO_PROTOCOL) != (tcp ? IPPROTO_TCP : IPPROTO_UDP)) return refuse(tcp ? "is no TCP socket" : "is no UDP socket");
-  if (tcp && option_of(fd.get(), SO_ACCEPTCONN) != 1) return refuse("does not listen");
+  if (option_of(fd.get(), SO_DOMAIN) != AF_INET) return refuse("is not an IPv4 socket");
+  if (option_of(fd.get(), SO_PROTOCOL) != (tcp ? IPPROTO_TCP : IPPROTO_UDP)) return refuse(tcp ? "is not a TCP socket" : "is not a UDP socket");
+  if (tcp && option_of(fd.get(), SO_ACCEPTCONN) != 1) return refuse("is not listening");
   sockaddr_storage peer{};
   socklen_t size = sizeof peer;
   if (!tcp && getpeername(fd.get(), reinterpret_cast<sockaddr*>(&peer), &size) == 0) return refuse("is connected");
@@ -57,7 +57,7 @@ std::uint64_t own_network_cookie() {
 
 Result<Sockets> check_sockets(const HandOver& message, std::vector<UniqueFd> descriptors) {
   if (descriptors.size() != message.descriptors())
-    return error(Code::Invalid, "{} descriptors came, the message says {}", descriptors.size(), message.descriptors());
+    return error(Code::Invalid, "received {} descriptors, but the message specifies {}", descriptors.size(), message.descriptors());
   Sockets out{.ipv6_port = message.ipv6_port};
   std::size_t at = 0;
   for (; at < message.listeners; ++at) {

@@ -31,17 +31,17 @@ constexpr int kFirstActivated = 3;  // sd_listen_fds(3)
 
 std::vector<cli::Flag> flags_with(std::vector<cli::Flag> more) {
   std::vector<cli::Flag> flags = {
-      {.name = "bpf-dir", .value = "DIR", .help = "folder on a bpf file system, one per network namespace; default /sys/fs/bpf/meshd"},
-      {.name = "run-dir", .value = "DIR", .help = "where steer.sock is; default /run/meshd"},
-      {.name = "state-dir", .value = "DIR", .help = "where rules are saved for the next boot; default /var/lib/meshd-steer, or none with --bpf-dir"},
-      {.name = "socket", .value = "PATH", .help = "instead of RUN_DIR/steer.sock"}};
+      {.name = "bpf-dir", .value = "DIR", .help = "BPF pin directory, one per network namespace (default: /sys/fs/bpf/meshd)"},
+      {.name = "run-dir", .value = "DIR", .help = "directory of steer.sock (default: /run/meshd)"},
+      {.name = "state-dir", .value = "DIR", .help = "directory for rules saved across reboots (default: /var/lib/meshd-steer, or none with --bpf-dir)"},
+      {.name = "socket", .value = "PATH", .help = "control socket (default: RUN_DIR/steer.sock)"}};
   flags.insert(flags.end(), more.begin(), more.end());
   return flags;
 }
 
 std::vector<cli::Flag> capture_places() {
-  return {{.name = "capture-file", .value = "FILE", .help = "list of what is captured; default /etc/meshd/capture"},
-          {.name = "cgroup-dir", .value = "DIR", .help = "root of the control groups, version 2; default where it is mounted below /sys/fs/cgroup"}};
+  return {{.name = "capture-file", .value = "FILE", .help = "capture and egress rules file (default: /etc/meshd/capture)"},
+          {.name = "cgroup-dir", .value = "DIR", .help = "cgroup v2 mount point (default: detected)"}};
 }
 
 std::vector<cli::Command> all_commands(std::vector<cli::Command> own) {
@@ -52,31 +52,33 @@ std::vector<cli::Command> all_commands(std::vector<cli::Command> own) {
 const cli::Program& program() {
   static const cli::Program table = {
       .name = "meshd-steer",
-      .summary = "steers connections to mesh addresses into the agent's listeners",
-      .exit_status = "0 done, 1 error, 2 usage",
+      .summary = "redirect connections for mesh addresses to the agent",
+      .exit_status = "0 ok, 1 error, 2 usage error",
       .common = {{.name = "help", .help = "show this command's help"}},
       .commands = all_commands({
           {.path = "serve",
-           .summary = "Put steering in force and take the agent's listeners",
-           .details = "Runs until SIGTERM. What is in force stays then; `remove` takes it away.\n"
-                      "Needs root with CAP_BPF and CAP_NET_ADMIN; CAP_NET_RAW for DNS over UDP on 127.128.0.53.",
-           .flags = flags_with({{.name = "user", .value = "USER", .help = "name or number of the user that may connect; default meshd, where it exists"},
-                                {.name = "mode", .value = "MODE", .help = "default auto: sk_lookup, else nftables", .choices = {"auto", "sk_lookup", "nftables"}},
+           .summary = "Install the steering rules and serve the agent",
+           .details = "Runs until SIGTERM. The rules stay in the kernel until 'meshd-steer remove'.\n"
+                      "Requires root with CAP_BPF and CAP_NET_ADMIN, plus CAP_NET_RAW for DNS over UDP\n"
+                      "on 127.128.0.53.",
+           .flags = flags_with({{.name = "user", .value = "USER", .help = "name or ID of the user allowed to connect (default: meshd, if it exists)"},
+                                {.name = "mode", .value = "MODE", .help = "steering method; the default, auto, tries sk_lookup and then nftables", .choices = {"auto", "sk_lookup", "nftables"}},
                                 {.name = "no-loopback-address", .help = "do not add 127.128.0.0/32 to lo on an IPv6-only host"},
                                 capture_places()[0], capture_places()[1]}),
-           .examples = {{"meshd-steer serve", "as the unit does"}}},
+           .examples = {{"meshd-steer serve", "the command that meshd-steer.service runs"}}},
           {.path = "status",
-           .summary = "Show what is in force",
+           .summary = "Show the steering status",
            .flags = flags_with({{.name = "json", .help = "print JSON"}}),
-           .examples = {{"meshd-steer status", "mode, listeners that are alive, counters"}}},
+           .examples = {{"meshd-steer status", "print the mode, the active listeners and the counters"}}},
           {.path = "remove",
-           .summary = "Take all of it out of the kernel",
-           .details = "Stop `serve` first: at the next hand-over it would put it back.",
+           .summary = "Remove all steering rules from the kernel",
+           .details = "Stop 'serve' first, or it reinstalls the rules when the agent next connects.",
            .flags = flags_with({}),
-           .examples = {{"meshd-steer remove", "no program, no pin, no nftables table is left"}}},
+           .examples = {{"meshd-steer remove", "remove the BPF programs, their pins and the nftables tables"}}},
           {.path = "enforce",
            .summary = "Apply captures and egress policies before a service starts",
-           .details = "systemd runs this as ExecCondition=. Exits with status 255 if the service's rules cannot be enforced.",
+           .details = "systemd runs this as ExecCondition=. Exits with status 255 if the service's\n"
+                      "rules cannot be enforced.",
            .arguments = {{.name = "UNIT", .help = "the service that is starting"}},
            .flags = flags_with(capture_places()),
            .examples = {{"meshd-steer enforce legacy.service", "as the generated drop-in does"}}},
@@ -85,11 +87,11 @@ const cli::Program& program() {
            .arguments = {{.name = "DIR", .help = "output directory"}},
            .flags = flags_with(capture_places()),
            .examples = {{"meshd-steer generate /run/systemd/generator", "as meshd-steer-generator does"}}},
-          {.path = "version", .summary = "Print the version", .examples = {{"meshd-steer version", "the version of this program"}}},
+          {.path = "version", .summary = "Print the version", .examples = {{"meshd-steer version", "print the version number"}}},
           {.path = "completion",
-           .summary = "Print the shell completion or the man page, made from the command table",
+           .summary = "Generate bash completion, the man page or a reference",
            .flags = {cli::completion_format()},
-           .examples = {{"meshd-steer completion --format man", "as the package installs it"}}},
+           .examples = {{"meshd-steer completion --format man", "print the man page"}}},
       }),
       .manual_section = 8};
   return table;
@@ -178,7 +180,7 @@ Status serve(const cli::Parsed& parsed) {
   MESH_TRY(service, Service::open({.socket_path = socket_path(parsed), .user = user, .listening = activated_socket(), .captures = &captures,
                                    .loopback_address = !parsed.flags.contains("no-loopback-address")}, backend));
   const Answer answer = backend.start();
-  if (answer.mode == Mode::None) LOG_WARN("steering is not in force", {"fault", enum_text(answer.fault)}, {"cause", answer.message}, {"try", answer.hint});
+  if (answer.mode == Mode::None) LOG_WARN("steering is not in effect", {"fault", enum_text(answer.fault)}, {"cause", answer.message}, {"try", answer.hint});
   else if (answer.fault != Fault::None) LOG_WARN("BPF is unavailable, steering with nftables", {"cause", answer.message}, {"try", answer.hint});
   captures.start();
   daemon::Notifier().ready(one_line(answer));
@@ -194,11 +196,11 @@ Status status(const cli::Parsed& parsed) {
   const bool helper = helper_answers(socket_path(parsed));
   const std::vector<Outsider> outsiders = ExposureGuard(bpf_folder(parsed)).outsiders();
   if (!parsed.flags.contains("json")) {
-    print(stdout, fmt::format("mode       {}\nhelper     {}\nlisteners  {}\ndns        udp {}, tcp {}\nsteered    {}\ndns asked  {}\nrefused    {}\n",
+    print(stdout, fmt::format("mode       {}\nhelper     {}\nlisteners  {}\ndns        udp {}, tcp {}\nsteered    {}\nqueries    {}\nrefused    {}\n",
                               enum_text(mode), helper ? "running" : "not running", now.listeners, now.dns_udp ? "yes" : "no",
                               now.dns_tcp ? "yes" : "no", now.steered_total, now.dns_questions_total, now.refused_total));
     for (const Outsider& one : outsiders)
-      print(stdout, fmt::format("past mesh  {} to port {}: {} connections\n", one.from.to_string(), one.port, one.connections));
+      print(stdout, fmt::format("bypassed   {} to port {}: {} connections\n", one.from.to_string(), one.port, one.connections));
     return {};
   }
   std::string text;
@@ -232,7 +234,7 @@ Status remove(const cli::Parsed& parsed) {
   ::unlink(fmt::format("{}/{}", places_of(parsed).run_folder, agent::kRegisteredFile).c_str());
   const std::string path = socket_path(parsed);
   if (helper_answers(path)) {
-    print(stderr, fmt::format("meshd-steer: removed, but a helper still runs on {}; at the next hand-over it puts steering back: stop it\n", path));
+    print(stderr, fmt::format("meshd-steer: removed, but a helper is still running on {} and will reinstall steering; stop it\n", path));
     return {};
   }
   ::unlink(path.c_str());

@@ -47,11 +47,11 @@ Result<std::optional<Bytes>> take_body(Bytes& input, const FrameRule& rule) {
   if (input.size() < kFrameHeadBytes) return std::optional<Bytes>();
   const auto at = [&input](std::size_t index) { return static_cast<std::uint8_t>(input[index]); };
   if (at(0) != kVersion)
-    return error(Code::Unsupported, "steering protocol version {} instead of {}: meshd and meshd-steer are of different releases",
+    return error(Code::Unsupported, "steering protocol version {} instead of {}: meshd and meshd-steer are from different releases",
                  at(0), kVersion);
-  if (at(1) != static_cast<std::uint8_t>(rule.kind)) return error(Code::Corrupt, "a frame of kind {}", at(1));
+  if (at(1) != static_cast<std::uint8_t>(rule.kind)) return error(Code::Corrupt, "unexpected frame kind {}", at(1));
   const std::size_t size = (std::size_t{at(2)} << 8) | at(3);
-  if (size > rule.body_max) return error(Code::Corrupt, "a frame of {} bytes, {} are allowed", size, rule.body_max);
+  if (size > rule.body_max) return error(Code::Corrupt, "a frame of {} bytes exceeds the limit of {}", size, rule.body_max);
   if (input.size() < kFrameHeadBytes + size) return std::optional<Bytes>();
   std::optional<Bytes> body(input.substr(kFrameHeadBytes, size));
   input.erase(0, kFrameHeadBytes + size);
@@ -92,7 +92,7 @@ Bytes frame_of(EgressReport message) {
 Result<std::optional<HandOver>> take_hand_over(Bytes& input) {
   MESH_TRY(message, take<HandOver>(input, kHandOverRule));
   if (message && message->listeners > kListenersMax)
-    return error(Code::Invalid, "{} listeners, {} are allowed", message->listeners, kListenersMax);
+    return error(Code::Invalid, "{} listeners exceed the limit of {}", message->listeners, kListenersMax);
   return message;
 }
 

@@ -30,8 +30,8 @@ Result<UniqueFd> listen_at(const std::string& path) {
   UniqueFd fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   if (!fd) return io_error("socket", errno);
   if (::bind(fd.get(), name.get(), name.size) != 0) {
-    if (errno != EADDRINUSE) return net::socket_error(fmt::format("{}: bind (is the folder there and writable?)", path), errno);
-    if (helper_answers(path)) return error(Code::Conflict, "another meshd-steer answers on {}: stop it first", path);
+    if (errno != EADDRINUSE) return net::socket_error(fmt::format("{}: bind (check that the directory exists and is writable)", path), errno);
+    if (helper_answers(path)) return error(Code::Conflict, "another meshd-steer is listening on {}; stop it first", path);
     ::unlink(path.c_str());
     if (::bind(fd.get(), name.get(), name.size) != 0) return net::socket_error(path, errno);
   }
@@ -82,9 +82,9 @@ Status Service::serve(int stop) {
     for (std::size_t n = 0; n < clients_.size(); ++n) {
       Client& client = clients_[n];
       Status served = wanted[first_client + n].revents != 0 ? serve_client(client) : Status();
-      if (served.ok() && client.deadline <= now) served = error(Code::Timeout, "no whole message in time");
+      if (served.ok() && client.deadline <= now) served = error(Code::Timeout, "timed out waiting for a complete message");
       if (served.ok()) left.push_back(std::move(client));
-      else LOG_INFO("client gone", {"cause", served.error()});
+      else LOG_INFO("client disconnected", {"cause", served.error()});
     }
     clients_ = std::move(left);
     if (options_.captures != nullptr && options_.captures->look(now)) tell_egress();
@@ -120,7 +120,7 @@ bool Service::allowed(int fd) const {
   socklen_t size = sizeof peer;
   if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0) return false;
   if (peer.uid == 0 || peer.uid == options_.user) return true;
-  LOG_WARN("refused a client", {"uid", peer.uid}, {"allowed", options_.user});
+  LOG_WARN("rejected an unauthorized client", {"uid", peer.uid}, {"allowed", options_.user});
   return false;
 }
 
@@ -128,12 +128,12 @@ bool Service::allowed(int fd) const {
 Status Service::serve_client(Client& client) {
   MESH_TRY(received, receive_some(client.fd.get(), client.input, client.descriptors, kDescriptorsMax));
   if (received == Received::Nothing) return {};
-  if (received == Received::End) return error(Code::Cancelled, "it hung up");
+  if (received == Received::End) return error(Code::Cancelled, "the client closed the connection");
   if (client.deadline == kNever) client.deadline = mono_now() + kFrameTimeMax;
   MESH_TRY(message, take_hand_over(client.input));
   if (!message) return {};
   // The next message is sent after this one's answer: its descriptors cannot be mixed with these.
-  if (!client.input.empty()) return error(Code::Invalid, "it did not wait for the answer");
+  if (!client.input.empty()) return error(Code::Invalid, "the client sent more data before the response");
   client.deadline = kNever;
   return answer(client, *message);
 }
@@ -142,7 +142,7 @@ Status Service::answer(Client& client, const HandOver& message) {
   const Backend::Outcome outcome = backend_.hand_over(message, std::exchange(client.descriptors, {}));
   if (options_.captures != nullptr) options_.captures->retry();
   const Answer& answer = outcome.answer;
-  LOG_INFO("handed over", {"mode", enum_text(answer.mode)}, {"listeners", answer.listeners}, {"dns_udp", answer.dns_udp},
+  LOG_INFO("received the agent's listeners", {"mode", enum_text(answer.mode)}, {"listeners", answer.listeners}, {"dns_udp", answer.dns_udp},
            {"dns_tcp", answer.dns_tcp}, {"fault", enum_text(answer.fault)}, {"message", answer.message});
   const int raw = outcome.dns_answers.get();
   MESH_TRY_STATUS(send_frame(client.fd.get(), frame_of(answer), std::span(&raw, answer.dns_answers ? 1u : 0u)));

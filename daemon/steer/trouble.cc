@@ -21,7 +21,7 @@ bool has_capability(unsigned capability) {
 
 std::string permission_hint() {
   if (geteuid() != 0 || !has_capability(CAP_BPF) || !has_capability(CAP_NET_ADMIN))
-    return "run meshd-steer as root, by its unit: it needs CAP_BPF and CAP_NET_ADMIN, and Linux 5.10 or later";
+    return "run meshd-steer as root, through its systemd unit: it needs CAP_BPF and CAP_NET_ADMIN, and Linux 5.10 or later";
   return "meshd-steer has the capabilities it needs; check whether a container, a seccomp filter, SELinux or AppArmor "
          "denies bpf(2), and before Linux 5.11 that LimitMEMLOCK=infinity is set";
 }

@@ -132,7 +132,7 @@ class ConsulCli(WithConsul):
         self.consul("snapshot restore backup.snap")
         same(self.consul("kv get shop/saved"), "before\n")
         self.run("sh", "-c", "tar -xzOf backup.snap state.bin > state")
-        has(self.run(os.path.join(self.build, "cli", "meshctl"), "snapshot", "inspect", "state"), "whole")
+        has(self.run(os.path.join(self.build, "cli", "meshctl"), "snapshot", "inspect", "state"), "verified")
         return "save, restore; tar gives the state for meshctl"
 
     def steps(self):

@@ -70,7 +70,7 @@ TIMES = [
     get("", f"{HISTORY}/diff?from=@empty&to=@early&kind=intention", {"Entries": [{"After": {"Action": "allow"}}]}),
     get("and not what came and went", f"{HISTORY}/diff?from=@empty&node=far", {"Entries": []}),
     get("", f"{HISTORY}/diff?from=@early&to=@empty", status=400),
-    ctl("", "history --service web", Text(r"@allowed .*made: allow", r"@denied .*allow -> deny")),
+    ctl("", "history --service web", Text(r"@allowed .*created: allow", r"@denied .*allow -> deny")),
     ctl("", "history show @denied", Text('Action: "allow" -> "deny"')),
     ctl("", "history show 999999", status=3),
     ctl("", "history at @early", All(Text("intention.*allow"), Not(Text("service-defaults")))),

@@ -46,7 +46,7 @@ def preview(suite):
                {"Kind": "service-splitter", "Name": "api", "Splits": [{"Weight": 50, "ServiceSubset": version} for version in subsets]}]
     return story("--diff tells where requests would go", put("", "agent/service/register", {"Name": "api", "Port": 80, "Tags": ["v1"]}),
                  ctl("", f"apply --diff -f {write(suite.path('api.json'), json.dumps(entries))}",
-                     Text("> goes to v1.api: 1 of 1 instances are healthy\n", r"> goes to v2.api: 0 of 0 instances are healthy \(NONE\)")),
+                     Text("> routes to v1.api: 1 of 1 instances are healthy\n", r"> routes to v2.api: 0 of 0 instances are healthy \(NONE\)")),
                  get("", "config/service-splitter", []))
 
 
@@ -56,7 +56,7 @@ def while_frozen(suite, host):
     lacks = {"Nodes": 2, "Applied": 1, "Behind": [{"Name": "a", "Alive": True, "Index": int}], "Entries": [{"Name": f"{source} -> web", "Applied": 1}]}
     return story("", does("it freezes", host.daemon.process.send_signal, signal.SIGSTOP), put("", "kv/no-policy", source), get("", "mesh/rollout", EVERYWHERE),
                  apply.starts(), soon(get("", "mesh/rollout", lacks)), ctl("", "rollout", Text("applied on 1 of 2", r"\na +alive +\S+ ago", rf"{source} -> web +\d+ +1 of 2")),
-                 ctl("", "rollout --wait --timeout 1s", Text("not all nodes that live", "applied on 1 of 2"), TIMED_OUT), apply.runs(),
+                 ctl("", "rollout --wait --timeout 1s", Text("some live nodes have not applied", "applied on 1 of 2"), TIMED_OUT), apply.runs(),
                  does("it thaws", host.daemon.process.send_signal, signal.SIGCONT), apply.ends(0), apply.prints(Text("applied on 2 of 2")), holds(host, source))
 
 

@@ -64,7 +64,7 @@ def commands(suite):
         story("a command gets the answer, the index and its arguments", put("", "kv/job", "1"), get("", "kv/job", [{"ModifyIndex": Keep("index")}]), slow.starts(), slow.tells(first)),
         story("changes while it runs are one, afterwards", *[put("", "kv/job", text) for text in "234"], does("it may end", os.remove, gate),
               slow.tells(first, "done", {"Index": Not("@index"), "Input": value("4")}, "done"), slow.is_stopped()),
-        story("one that fails is run again", failing.starts(), failing.complains(Text("sh ended with 3")), put("", "kv/job", "5"), failing.tells(value("4"), value("5")), failing.is_stopped()),
+        story("one that fails is run again", failing.starts(), failing.complains(Text("sh exited with status 3")), put("", "kv/job", "5"), failing.tells(value("4"), value("5")), failing.is_stopped()),
         ctl("one that is not there ends the watch", "watch key=job -- @folder/none", Text("none"), 3),
     ]
 

@@ -120,7 +120,7 @@ class Adopt:
         expect("db is in the catalog" in out and "To undo: rm" in out, out)
         expect([row["Service"]["Port"] for row in self.a.ctl_json("services", "show", "db")] == [DB_PORT], "db has another port")
         with open(os.path.join(self.a.conf_dir, "db.yaml")) as written:
-            expect("it greets with 'hello from db'" in written.read(), "the file does not tell the greeting")
+            expect("it sends the banner 'hello from db'" in written.read(), "the file does not tell the greeting")
         return out.split("\n")[0].replace(self.a.host.folder, "")
 
     def load(self):
@@ -132,8 +132,8 @@ class Adopt:
         _, out, _ = self.adopt(self.b, "web", "--name", "web", "--for", "3s")
         load.stop(signal.SIGTERM)
         for part in (f"port: {WEB_PORT}\n    protocol: http  # a guess", f"process: {{unit: {self.units.name('web')}.service}}",
-                     f'http: "http://127.0.0.1:{WEB_PORT}/"', f"- db  # it dials {self.a.host.address}:{DB_PORT}; the mesh carries what goes to db.mesh:{DB_PORT}",
-                     f"127.0.0.1:{CACHE_PORT}, {self.units.name('cache')}.service of this host", "meshctl intentions allow web db",
+                     f'http: "http://127.0.0.1:{WEB_PORT}/"', f"- db  # it connects to {self.a.host.address}:{DB_PORT}; to use the mesh, connect to db.mesh:{DB_PORT}",
+                     f"127.0.0.1:{CACHE_PORT}, {self.units.name('cache')}.service on this host", "meshctl intentions allow web db",
                      f"meshctl intentions allow node/{self.a.name} web"):
             expect(part in out, f"the proposal lacks {part!r}:\n{out}")
         path = self.b.host.path("proposal.yaml")
@@ -163,7 +163,7 @@ class Adopt:
         with open(path, "a") as changed:
             changed.write("# mine\n")
         status, _, err = self.adopt(self.b, "web", "--name", "web", "--for", "1s", "--apply", "--yes", check=False)
-        expect(status == 1 and "was changed since" in err, f"{status}: {err}")
+        expect(status == 1 and "modified by hand" in err, f"{status}: {err}")
         with open(path) as kept:
             expect(kept.read().endswith("# mine\n"), "the file was written")
         return err.strip().replace(self.b.host.folder, "").split("\n")[-1]

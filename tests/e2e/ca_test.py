@@ -116,7 +116,7 @@ class Rotation:
             self.company.sign("bad", request, extensions)
             self.refuses_authority("bad", reason)
         self.refuses_authority("root", "not P-256")
-        expect("go together" in self.refused("rotate", *self.company.flags("bad")[:2]), "a certificate without a key")
+        expect("must be used together" in self.refused("rotate", *self.company.flags("bad")[:2]), "a certificate without a key")
         return f"{len(cases) + 2} are refused, each with its reason"
 
     def offline_root(self):
@@ -144,7 +144,7 @@ class Rotation:
         wait_until("a revocation that cuts hosts off is refused with the reason", lambda: "hosts that do not use the new root" in self.refused("revoke", self.old), 20)
         wait_until("all take up the new root", lambda: [host["Name"] for host in self.ca("status")["Behind"]] == [self.away.name], TAKE_UP_SECONDS)
         shown = self.server.ctl("ca", "status")
-        expect(f"{self.away.name} has not taken up the new root; certificates of the one before: 1," in shown and "retiring" in shown, shown)
+        expect(f"{self.away.name} has not switched to the new root; certificates from the previous root: 1," in shown and "retiring" in shown, shown)
         told = []
         for name, load in (("short", short), ("long", long)):
             result = load.stop()

@@ -234,9 +234,9 @@ class Test:
     def what_is_wrong_is_said(self):
         said = [self.host.refused("on", "legacy"), self.host.refused("on", "system.slice"), self.host.refused("on", "/"),
                 self.host.refused("off", "nobody"), self.host.refused("on", "x", "--except", "10.0.0.0/33")]
-        for text, wanted in zip(said, ("captured already", "/PATH", "every program", "capture status", "no network")):
+        for text, wanted in zip(said, ("already captured", "/PATH", "every process", "capture status", "no network")):
             expect(wanted in text, f"{text!r} does not say {wanted!r}")
-        expect("waits: it does not run" in self.host.capture("on", "later"), "a unit that does not run")
+        expect("pending: it does not run" in self.host.capture("on", "later"), "a unit that does not run")
         self.host.capture("off", "later")
 
     def egress_is_counted(self):

@@ -282,7 +282,7 @@ class Test:
         self.a.host.run([self.a.programs.meshctl, "egress", "mesh", unit("billing"), *steer])
         expect(run(call)[1].strip() == "Connection refused", "billing may leave the mesh")
         self.expect_each(self.through_the_mesh)
-        line = wait_until("the agent's log", lambda: [line for line in self.a.daemon.log_text().splitlines() if "out of the mesh was refused" in line])[0]
+        line = wait_until("the agent's log", lambda: [line for line in self.a.daemon.log_text().splitlines() if "egress policy blocked a connection" in line])[0]
         billing = unit("billing")
         expect(f"program={billing}" in line and f"to={self.a.host.address}:7005" in line and f"meshctl egress mesh {billing} --except" in line, line)
         counted = f'meshd_egress_connections_total{{program="{billing}",outcome="refused"}} 1'

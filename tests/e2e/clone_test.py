@@ -106,7 +106,7 @@ class Clones:
         self.clone.join(self.token)
         self.clone.start("agent")
         expect(len(self.node_rows()) == 3, self.node_rows())
-        self.clone.fails(reset, 1, "still runs")
+        self.clone.fails(reset, 1, "still running")
         self.clone.kill()
         return "the data directory is empty, and the host joins as a new node"
 

@@ -135,7 +135,7 @@ def a_program_runs_under_a_lock(dev):
     expect(holder.stdout.readline() == "in\n", "the second program did not run")
     late = lock("jobs/a", "--wait", "300ms", "--", "true")
     _, err = late.communicate(timeout=20)
-    expect(late.returncode == 6 and "not free" in err, f"a lock that is held gave {late.returncode}: {err!r}")
+    expect(late.returncode == 6 and "could not acquire" in err, f"a lock that is held gave {late.returncode}: {err!r}")
     session = next(s["ID"] for s in json.loads(ctl(dev, "sessions", "list", "--json")))
     ctl(dev, "sessions", "destroy", session)
     out, err = holder.communicate(timeout=10)  # returns when all that has its output has ended

@@ -91,7 +91,7 @@ class LegacyHost:
             switch.write("hosts: files\n".ljust(len(former)))
         trace = trace_of(self.b.host.own_etc)
         status, _, err = self.b.host.run([self.b.programs.meshctl, "dns", "enable", "--yes", "--address", self.b.socket], check=False)
-        expect(status == 1 and "as it was" in err, f"'dns enable' gave {status}: {err}")
+        expect(status == 1 and "was restored" in err, f"'dns enable' gave {status}: {err}")
         expect(trace_of(self.b.host.own_etc) == trace, "it is not as it was")
         with open(path, "w") as switch:
             switch.write(former)

@@ -90,7 +90,7 @@ class Test:
         wait_until("db in the mesh", lambda: self.dial(self.a.host, "db.mesh") == "hello")
         expect(self.outsiders() == {}, self.outsiders())
         said = self.finding()
-        expect(said.startswith("ok: other hosts can dial 10.77.0.11:5432 past the mesh"), said)
+        expect(said.startswith("ok: other hosts can connect to 10.77.0.11:5432 bypassing the mesh"), said)
         return said
 
     def count(self):

@@ -302,7 +302,7 @@ class Gateway:
     def doctor_and_api(self):
         _, out, _ = self.a.host.run([self.a.programs.meshctl, "doctor", "--address", self.a.socket], check=False)
         line = next((line for line in out.split("\n") if "0.0.0.0:8443" in line), "")
-        expect("ingress of edge" in line and "this agent listens" in line, out)
+        expect("ingress of edge" in line and "the agent is listening" in line, out)
         body = '{"Name": "hole", "Ingress": [{"Bind": "0.0.0.0:1", "Service": "db"}]}'
         _, answer, _ = self.a.host.run(["curl", "-sS", "-w", " %{http_code}", "-X", "PUT", "-d", body, "--unix-socket", self.a.host.path("run", "agent.sock"),
                                         "http://localhost/v1/agent/service/register"])

@@ -30,7 +30,7 @@ class TwoHosts:
         status, _, err = self.a.host.run([self.a.programs.meshd, "agent", *self.a.place], check=False)
         expect(status == 1 and "'meshd server'" in err, f"'meshd agent' on a server gave {status}: {err}")
         status, _, err = self.b.host.run([self.b.programs.meshd, "agent", *self.b.place], check=False)
-        expect(status == 1 and "in no mesh" in err, f"'meshd agent' before the join gave {status}: {err}")
+        expect(status == 1 and "does not belong to a mesh" in err, f"'meshd agent' before the join gave {status}: {err}")
         key = os.stat(self.a.host.path("data", "node.key"))
         expect(key.st_mode & 0o077 == 0, f"node.key has mode {key.st_mode:o}")
         self.cluster_id = made["ClusterID"]
@@ -120,7 +120,7 @@ class TwoHosts:
         return self.b.ctl("services", "list")
 
     def reload(self):
-        taken, refused = "configuration read again", "reload failed"
+        taken, refused = "configuration reloaded", "reload failed"
         self.b.add_service_file("extra", "services:\n  - {name: extra, port: 9000}\n")
         self.hang_up(taken)
         wait_until("extra is registered", lambda: "extra" in self.services())
@@ -149,14 +149,14 @@ class TwoHosts:
             expect(status == 0 and out.strip().endswith(" ok, 0 warnings, 0 errors"), f"{host.name} ({status}): {out}")
         healthy = out.strip().split("\n")[-1]
         self.b.add_service_file("ghost", "services:\n  - {name: ghost, port: 9009}\n")
-        self.hang_up("configuration read again")
+        self.hang_up("configuration reloaded")
         wait_until("ghost has its certificate", lambda: "warning" not in [
             f["Level"] for f in json.loads(self.doctor_on(self.b, "--json")[1])["Findings"] if f["Check"] == "certificates"])
         self.b.host.set_resolver("10.77.0.250")
         status, out = self.doctor_on(self.b, "--json")
         self.b.host.set_resolver("127.128.0.53")
         self.b.remove_service_file("ghost")
-        self.hang_up("configuration read again")
+        self.hang_up("configuration reloaded")
         bad = {(f["Check"], f["Level"]): f for f in json.loads(out)["Findings"] if f["Level"] != "ok"}
         expect(status == 1 and set(bad) == {("services", "warning"), ("dns", "error")}, f"{status}: {out}")
         expect("'meshctl dns enable'" in bad["dns", "error"]["Fix"], out)

@@ -222,7 +222,7 @@ class Legacy:
         self.host.run(["meshctl", "egress", "mesh", "cron"])
         self.wait_report(PLAIN_PORT, REFUSED)
         self.wait_report(WEB_PORT, "web called by")
-        line = wait_until("the journal tells", lambda: [line for line in self.host.journal(AGENT, "-o", "cat").splitlines() if "out of the mesh was refused" in line], 10, 0.2)[0]
+        line = wait_until("the journal tells", lambda: [line for line in self.host.journal(AGENT, "-o", "cat").splitlines() if "egress policy blocked a connection" in line], 10, 0.2)[0]
         expect("program=cron.service" in line, line)
         self.host.run(["meshctl", "egress", "open", "cron"])
         self.wait_report(PLAIN_PORT, "plain called by")

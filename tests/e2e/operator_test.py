@@ -213,7 +213,7 @@ class Operator(Servers):
         expect(old.name not in roles and self.spare.name in roles, f"{roles}")
         expect(self.admin(*words)[1] == out, "repeated it says something else")
         status, _, err = self.admin("cluster", "replace", "mistyped", self.spare.name, check=False)
-        expect(status == 3 and "no server mistyped" in err, f"a server that never was: {status} {err}")
+        expect(status == 3 and "mistyped is not a current" in err, f"a server that never was: {status} {err}")
         wait_until("the old one ends by itself", lambda: old.daemon.process.poll() is not None, 30)
         expect(old.daemon.process.returncode == 4, f"it ended with {old.daemon.process.returncode}")
         self.servers = self.servers[1:] + [self.spare]

@@ -29,7 +29,7 @@ template <class Key, class Value>
   const UniqueFd map(bpf_obj_get(path.c_str()));
   if (!map) return kernel_trouble(path, errno);
   for (const auto& [key, value] : wanted)
-    if (bpf_map_update_elem(map.get(), &key, &value, BPF_ANY) != 0) return kernel_trouble(fmt::format("filling {}", path), errno);
+    if (bpf_map_update_elem(map.get(), &key, &value, BPF_ANY) != 0) return kernel_trouble(fmt::format("updating {}", path), errno);
   return {};
 }
 

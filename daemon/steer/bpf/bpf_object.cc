@@ -24,7 +24,7 @@ int log_libbpf(libbpf_print_level level, const char* format, va_list arguments) 
   std::array<char, 512> text{};
   const int size = vsnprintf(text.data(), text.size(), format, arguments);
   const std::string_view line(text.data());
-  LOG_DEBUG("libbpf says", {"text", line.substr(0, line.find('\n'))});
+  LOG_DEBUG("libbpf message", {"text", line.substr(0, line.find('\n'))});
   return size;
 }
 

@@ -47,7 +47,7 @@ std::span<const unsigned char> compiled_for_this_kernel() {
 // Before Linux 5.14 only BPF programs can read a namespace's cookie, so the attached connect4 program copies it
 // from a socket of this process. Connecting a UDP socket sends no packet.
 Trouble set_network(const bpf_object* object) {
-  constexpr std::string_view kWhat = "telling the programs their network namespace";
+  constexpr std::string_view kWhat = "setting the network namespace of the BPF programs";
   const std::uint32_t zero = 0;
   const int network = bpf_object__find_map_fd_by_name(object, "network");
   std::uint64_t cookie = own_network_cookie();
@@ -105,7 +105,7 @@ MeshTarget MeshTarget::of(const net::Address& mesh) { return {htonl(mesh.ip.v4_v
 Trouble CapturePrograms::put(const Rules& rules, const std::string& cgroup_root) {
   const UniqueFd root(::open(cgroup_root.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (!root) return kernel_trouble(cgroup_root, errno);
-  if (!make_folder(bpf_folder_) || !make_folder(folder_)) return kernel_trouble(fmt::format("making {}", folder_), errno);
+  if (!make_folder(bpf_folder_) || !make_folder(folder_)) return kernel_trouble(fmt::format("creating {}", folder_), errno);
   BpfObject object;
   if (Trouble failed = load_over_pins("the capture programs", compiled_for_this_kernel(), folder_, object); failed.any()) return failed;
   if (Trouble failed = rules.all_addresses ? make_equal(pin("addresses"), rules.addresses) : put_all(pin("addresses"), rules.addresses); failed.any()) return failed;

@@ -40,7 +40,7 @@ Trouble put_policies(const std::string& folder, const std::map<std::uint32_t, Po
   for (const auto& [number, state] : wanted) {
     PolicyState now;
     if (bpf_map_lookup_elem(policies.get(), &number, &now) == 0 && now.refuses == state.refuses) stay.insert(number);
-    else if (bpf_map_update_elem(policies.get(), &number, &state, BPF_ANY) != 0) return kernel_trouble(fmt::format("filling {}/policies", folder), errno);
+    else if (bpf_map_update_elem(policies.get(), &number, &state, BPF_ANY) != 0) return kernel_trouble(fmt::format("updating {}/policies", folder), errno);
   }
   for (const std::uint32_t number : keys_of<std::uint32_t>(policies))
     if (!wanted.contains(number)) bpf_map_delete_elem(policies.get(), &number);

@@ -156,7 +156,7 @@ Trouble SkLookup::prepare_folder() const {
     return Trouble{Fault::NoBpffs, fmt::format("{} is not on a bpf file system", parent),
                    "mount it: mount -t bpf bpf /sys/fs/bpf (systemd does that at boot)"};
   if (make_folder(folder_) && make_folder(folder_ + "/v1")) return {};
-  return kernel_trouble(fmt::format("making {}", folder_), errno);
+  return kernel_trouble(fmt::format("creating {}", folder_), errno);
 }
 
 Trouble SkLookup::attach() {

@@ -13,14 +13,14 @@ std::string_view outcome_of(steer::Egress egress) { return egress == steer::Egre
 std::string what_to_try(const steer::Departure& refused) {
   std::string_view ip = std::string_view(refused.address).substr(0, refused.address.rfind(':'));
   if (ip.starts_with('[')) ip = ip.substr(1, ip.size() - 2);
-  return fmt::format("register it as a service, or let it through: meshctl egress mesh {} --except {}", refused.target, ip);
+  return fmt::format("register the destination as a service, or allow it: meshctl egress mesh {} --except {}", refused.target, ip);
 }
 
 }  // namespace
 
 EgressLog::EgressLog(MetricRegistry& metrics)
     : connections_(metrics.counters({.name = "meshd_egress_connections_total",
-                                     .help = "Connections out of the mesh that an egress policy refused or counted.",
+                                     .help = "Connections outside the mesh that an egress policy blocked or counted.",
                                      .labels = {"program", "outcome"}})) {}
 
 void EgressLog::take(const steer::EgressReport& report, MonoTime now) {
@@ -35,7 +35,7 @@ void EgressLog::take(const steer::EgressReport& report, MonoTime now) {
   counted_ = std::move(counted);
   for (const steer::Departure& one : report.fresh)
     if (one.egress == steer::Egress::Mesh && is_news(fmt::format("{} {}", one.target, one.address), now))
-      LOG_WARN("a connection out of the mesh was refused", {"program", one.target}, {"to", one.address}, {"protocol", one.protocol}, {"connections", one.connections},
+      LOG_WARN("egress policy blocked a connection", {"program", one.target}, {"to", one.address}, {"protocol", one.protocol}, {"connections", one.connections},
                {"try", what_to_try(one)});
   last_ = report;
 }

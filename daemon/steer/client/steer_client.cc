@@ -88,8 +88,8 @@ void SteerClient::on_readable() {
 Status SteerClient::read_some() {
   MESH_TRY(received, receive_some(connection_.get(), input_, received_, steer::kDescriptorsMax));
   if (received == Received::End) {
-    if (state_.link != Link::Waiting) return error(Code::Unavailable, "meshd-steer has ended");
-    return error(Code::Denied, "meshd-steer hung up: it does not let user {} in, or is of another release", geteuid());
+    if (state_.link != Link::Waiting) return error(Code::Unavailable, "meshd-steer has exited");
+    return error(Code::Denied, "meshd-steer closed the connection: user {} is not allowed, or the releases differ", geteuid());
   }
   for (;;) {
     if (steer::is_egress_report(input_)) {
@@ -129,7 +129,7 @@ void SteerClient::lost(Link link, const Error& cause) {
 }
 
 void SteerClient::on_timer() {
-  if (connection_ && state_.link == Link::Waiting) return lost(Link::NoHelper, error(Code::Timeout, "meshd-steer does not answer"));
+  if (connection_ && state_.link == Link::Waiting) return lost(Link::NoHelper, error(Code::Timeout, "meshd-steer does not respond"));
   if (!sockets_) return;
   if (!connection_) return connect();
   if (Status sent = send(); !sent.ok()) lost(Link::NoHelper, sent.error());

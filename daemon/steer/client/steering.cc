@@ -6,18 +6,18 @@ namespace mesh::daemon {
 
 namespace {
 
-constexpr std::string_view kListenersOnly = "only declared upstreams of local services are reachable, each by a listener of its own";
+constexpr std::string_view kListenersOnly = "only declared upstreams of local services are reachable, through dedicated listeners";
 
 // The kernel goes on steering as the helper's last answer said, whether the helper runs or not.
 Steering by_answer(const SteerState& state) {
   const steer::Answer& answer = state.answer;
   const bool gone = state.link != SteerState::Link::Answered;
-  const std::string_view helper = gone ? " (meshd-steer is not running now; the kernel goes on)" : "";
+  const std::string_view helper = gone ? " (meshd-steer is not running now; the kernel rules remain active)" : "";
   if (answer.mode == steer::Mode::SkLookup)
     return {SteeringMode::SkLookup, true, fmt::format("mesh addresses are steered by sk_lookup{}", helper), answer.hint};
   if (answer.mode == steer::Mode::Nftables)
     return {SteeringMode::Nftables, true,
-            fmt::format("mesh addresses are redirected by nftables, slower for each connection{}; not sk_lookup: {}", helper,
+            fmt::format("mesh addresses are redirected by nftables, with slower connection setup{}; sk_lookup is not used: {}", helper,
                         answer.message),
             answer.hint};
   return {SteeringMode::Listeners, true, fmt::format("{}; meshd-steer cannot steer: {}", kListenersOnly, answer.message),
@@ -47,7 +47,7 @@ Steering decide_steering(const SteerState& state) {
   const bool steered = state.answer.mode != steer::Mode::None;
   if (state.link == SteerState::Link::Answered || steered) return by_answer(state);
   if (state.link == SteerState::Link::NoHelper || state.link == SteerState::Link::Refused) return without_helper(state);
-  return {SteeringMode::Listeners, false, "meshd-steer has not answered yet", ""};
+  return {SteeringMode::Listeners, false, "meshd-steer has not responded yet", ""};
 }
 
 }  // namespace mesh::daemon

@@ -101,7 +101,7 @@ Status nft_capture(const Callers& callers, const net::CgroupTree& tree,
   MESH_TRY(rules, nft_caller_commands(callers, tree, caller_command, inherited));
   std::string commands = fmt::format(kSkeleton, kNftCaptureTable) + rules;
   if (addresses) commands += nft_address_commands(kNftCaptureTable, *addresses);
-  const auto applied = nft_run(commands).context("while capturing by nftables, which needs Linux 5.13 and nft 0.9.9");
+  const auto applied = nft_run(commands).context("while capturing with nftables, which needs Linux 5.13 and nft 0.9.9");
   return applied.ok() ? Status() : Status(applied.error());
 }
 

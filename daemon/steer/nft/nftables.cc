@@ -64,7 +64,7 @@ Result<NftOutcome> run_nft(std::vector<std::string> words, const std::string& in
   pid_t child = -1;
   const int failure = posix_spawn(&child, kNft, &actions, nullptr, arguments.data(), environment);
   posix_spawn_file_actions_destroy(&actions);
-  if (failure == ENOENT) return error(Code::NotFound, "there is no {}", kNft);
+  if (failure == ENOENT) return error(Code::NotFound, "{} is not installed", kNft);
   if (failure != 0) return io_error(kNft, failure);
   from_write.reset();
   NftOutcome outcome;
@@ -163,7 +163,7 @@ Status nft_apply(const RedirectPorts& ports) {
   MESH_TRY_STATUS(apply_rules(nft_rules, ports));
   // Separately: mesh addresses also work on kernels that are too old for this table.
   if (const Status applied = apply_rules(capture_listener_rules, ports); !applied.ok())
-    LOG_WARN("nftables cannot lead captured connections to the agent", {"cause", applied.error()});
+    LOG_WARN("nftables cannot redirect captured connections to the agent", {"cause", applied.error()});
   return {};
 }
 

@@ -81,7 +81,7 @@ def helper_may_not_load_bpf(lab):
     host.steer = host.host.start(["setpriv", "--bounding-set=-bpf,-sys_admin", lab.programs.steer, "serve",
                                   *host.steer_place, "--user", "root"], "steer")
     host.start_daemon("agent")
-    printed("by its unit: it needs CAP_BPF", lab.doctor(host, "steering", "nftables.*not permitted"))
+    printed("systemd unit: it needs CAP_BPF", lab.doctor(host, "steering", "nftables.*not permitted"))
     lab.systemctl(host, "restart", "meshd-steer")
 
 

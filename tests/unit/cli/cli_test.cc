@@ -34,15 +34,15 @@ TEST_CASE("what is mistyped gets its near miss") {
       {{"servces", "list"}, "did you mean 'services'?"},
       {{"services", "lits"}, "did you mean 'list'?"},
       {{"nodes", "--jsn"}, "did you mean '--json'?"},
-      {{"services"}, "needs a verb: list, show, register, deregister"},
+      {{"services"}, "needs a subcommand: list, show, register, deregister"},
       {{"kv", "get"}, "'kv get' needs KEY"},
       {{"nodes", "extra"}, "does not take the argument 'extra'"},
-      {{"services", "xyzzy"}, "it has list, show, register, deregister"},
-      {{"nodes", "--xyzzy"}, "'meshctl nodes --help' shows those it has"},
-      {{"health", "--state", "bad"}, "'bad' is none of any, passing, warning, critical"},
+      {{"services", "xyzzy"}, "choose from list, show, register, deregister"},
+      {{"nodes", "--xyzzy"}, "see 'meshctl nodes --help'"},
+      {{"health", "--state", "bad"}, "'bad' is not one of any, passing, warning, critical"},
       {{"health", "--state", "critcal"}, "did you mean 'critical'?"},
       {{"health", "--state"}, "STATE missing"},
-      {{"xyzzy"}, "there is no command 'xyzzy'; 'meshctl --help' lists them"},
+      {{"xyzzy"}, "unknown command 'xyzzy'; see 'meshctl --help'"},
       {{"--json", "members"}, "the command comes first, then its flags: 'meshctl COMMAND --json'"},
       {{"services", "list", "--version"}, "has no flag '--version'"},
   };
@@ -127,8 +127,8 @@ TEST_CASE("a server that is not heard of is in trouble, whatever else is wrong w
       {R"({"Role": "voter", "Trouble": ""})", "not known", "-"},
       {R"({"Role": "voter", "LastContact": "41.234567ms", "Trouble": ""})", "41ms ago", "-"},
       {R"({"Role": "voter", "LastContact": "3s", "Trouble": "log damaged"})", "3s ago", "log damaged"},
-      {R"({"Role": "voter", "LastContact": "12.345678901s", "Trouble": ""})", "12s ago", "not heard for 12s"},
-      {R"({"Role": "voter", "LastContact": "1m2.5s", "Trouble": "older release"})", "1m2s ago", "older release, not heard for 1m2s"},
+      {R"({"Role": "voter", "LastContact": "12.345678901s", "Trouble": ""})", "12s ago", "no contact for 12s"},
+      {R"({"Role": "voter", "LastContact": "1m2.5s", "Trouble": "older release"})", "1m2s ago", "older release, no contact for 1m2s"},
   };
   for (const auto& row : cases) {
     const JsonValue server = parse_json(row.server).value();

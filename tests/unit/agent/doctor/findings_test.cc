@@ -231,7 +231,7 @@ TEST_CASE("a service that is registered and does not listen is told") {
 TEST_CASE("egress policies are told with what they did, and when they may not hold") {
   DoctorFacts facts;
   facts.egress = {{.program = "legacy.service", .refuses = true, .connections = 3}};
-  EXPECT_EQ(only(facts).what, "connections out of the mesh refused: 3; 'meshctl egress status' lists where to");
+  EXPECT_EQ(only(facts).what, "connections out of the mesh refused: 3; 'meshctl egress status' lists the destinations");
   facts.egress[0] = {.program = "legacy.service"};
   EXPECT_EQ(only(facts).what, "connections out of the mesh counted: 0");
   facts.egress[0].trouble = "no such tree";
@@ -260,7 +260,7 @@ TEST_CASE("what other hosts can dial past the mesh is told, and a guard that is 
     return std::string();
   };
   EXPECT_EQ(of("local"), "");
-  EXPECT(of("open").starts_with("ok other hosts can dial 10.0.0.1:2 past the mesh"));
+  EXPECT(of("open").starts_with("ok other hosts can connect to 10.0.0.1:2 bypassing the mesh"));
   EXPECT_EQ(of("mesh"), "ok 10.0.0.1:3 refuses other hosts");
   facts.exposures.back().unguarded = "meshd-steer is not running";
   EXPECT_EQ(of("mesh"), "error exposure: mesh may not be enforced on 10.0.0.1:3: meshd-steer is not running");

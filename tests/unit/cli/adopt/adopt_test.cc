@@ -110,7 +110,7 @@ TEST_CASE("a unit is found with and without its ending; who mistypes it gets the
   EXPECT_EQ(find_unit("session-4.scope", units).value(), "session-4.scope");
   EXPECT_EQ(find_unit("nginx.socket", units).value(), "nginx.service");
   EXPECT(has(error_text(find_unit("ngnix", units)), "did you mean 'nginx'?"));
-  EXPECT(has(error_text(find_unit("postgresql.service", units)), "its instances do: 'meshctl adopt postgresql@15-main.service'"));
+  EXPECT(has(error_text(find_unit("postgresql.service", units)), "one of its instances: 'meshctl adopt postgresql@15-main.service'"));
   EXPECT(has(error_text(find_unit("xyzzy", units)), "'systemctl status xyzzy.service'"));
 }
 
@@ -146,9 +146,9 @@ TEST_CASE("of a greeting the first readable part is kept") {
 
 TEST_CASE("guesses say that they are, and why") {
   Sight sight = sight_of({port(5432)});
-  EXPECT(has(propose(sight, "db").yaml, "protocol: tcp  # a guess: PostgreSQL by its number"));
+  EXPECT(has(propose(sight, "db").yaml, "protocol: tcp  # a guess: the standard port for PostgreSQL"));
   sight.ports[0].greeting = "SSH-2.0";
-  EXPECT(has(propose(sight, "db").yaml, "# a guess: it greets with 'SSH-2.0'"));
+  EXPECT(has(propose(sight, "db").yaml, "# a guess: it sends the banner 'SSH-2.0'"));
   EXPECT_FALSE(is_http_by_habit(9100));  // printers print what they are sent
   EXPECT_FALSE(is_http_by_habit(8443));
   EXPECT(is_http_by_habit(8080));
@@ -160,8 +160,8 @@ TEST_CASE("ports for this host alone, and with a number by chance, are left out 
   REQUIRE_EQ(service.ports.size(), 2u);
   EXPECT_EQ(service.ports[0].name, "main");
   EXPECT_EQ(service.ports[1].port, 443);
-  EXPECT(has(proposal.yaml, "# Left out: port 9001 is for this host only."));
-  EXPECT(has(proposal.yaml, "# Left out: port 40123 may have another number"));
+  EXPECT(has(proposal.yaml, "# Omitted: port 9001 is bound to loopback only."));
+  EXPECT(has(proposal.yaml, "# Omitted: port 40123 is ephemeral"));
   EXPECT_EQ(definition_of(propose(sight_of({port(9001, {"127.0.0.1"})}), "shop")).port, 9001);
 }
 

@@ -76,8 +76,8 @@ TEST_CASE("all that is wrong in a file is told at once, with its place") {
   REQUIRE(!entries.ok());
   const std::string& told = entries.error().message;
   for (const char* part : {"f.yaml:4:6: splits[0].wieght: unknown name (did you mean weight?)", "\nf.yaml:6:3: the weights of Splits are 50 in all, not 100",
-                           "\nf.yaml:7:10: there are no entries of the kind 'terminating-gateway'", "`address:`", "\nf.yaml:8:3: an entry begins with its kind",
-                           "\nf.yaml:10:3: service-defaults/A is given twice"}) {
+                           "\nf.yaml:7:10: there are no entries of the kind 'terminating-gateway'", "`address:`", "\nf.yaml:8:3: an entry needs a kind",
+                           "\nf.yaml:10:3: service-defaults/A is defined twice"}) {
     CAPTURE(told);
     CAPTURE(part);
     EXPECT(told.find(part) != std::string::npos);
@@ -138,7 +138,7 @@ TEST_CASE("what the short form cannot say of a service stays, and is checked tog
                                         " {kind: service-resolver, name: web, default_subset: v1, subsets: {v1: {}}}]";
   EXPECT_EQ(plan(kPresent, "services: [{name: web, protocol: grpc, failover: [other]}]"),
             "service-defaults/web changed: + Protocol: grpc\nservice-resolver/web changed: + Failover.*.Targets[0].Service: other\n");
-  EXPECT_EQ(plan(kPresent, "services: [{name: web, subsets: {v2: {}}}]"), "service-resolver/web, with what it has already: DefaultSubset v1 is not in Subsets");
+  EXPECT_EQ(plan(kPresent, "services: [{name: web, subsets: {v2: {}}}]"), "service-resolver/web, merged with its existing settings: DefaultSubset v1 is not in Subsets");
   EXPECT(read_policy_file("services: [{name: web, port: 80}]", "f.yaml").error().message.starts_with("f.yaml:1:24: port: unknown name"));
 }
 

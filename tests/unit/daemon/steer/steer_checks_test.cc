@@ -57,15 +57,15 @@ TEST_CASE("a listening socket and a bound UDP socket are taken with the address 
 }
 
 TEST_CASE("what is no socket of the kind that the message says is refused and named") {
-  EXPECT_EQ(refusal(one_listener(), bound(SOCK_STREAM, "127.0.0.1:0", false)), "listener 0 does not listen");
-  EXPECT_EQ(refusal(one_listener(), bound(SOCK_STREAM, "[::1]:0", true)), "listener 0 is no IPv4 socket");
-  EXPECT_EQ(refusal(one_listener(), bound(SOCK_DGRAM, "127.0.0.1:0", false)), "listener 0 is no TCP socket");
-  EXPECT_EQ(refusal(only_udp(), bound(SOCK_STREAM, "127.0.0.1:0", true)), "the DNS socket for UDP is no UDP socket");
+  EXPECT_EQ(refusal(one_listener(), bound(SOCK_STREAM, "127.0.0.1:0", false)), "listener 0 is not listening");
+  EXPECT_EQ(refusal(one_listener(), bound(SOCK_STREAM, "[::1]:0", true)), "listener 0 is not an IPv4 socket");
+  EXPECT_EQ(refusal(one_listener(), bound(SOCK_DGRAM, "127.0.0.1:0", false)), "listener 0 is not a TCP socket");
+  EXPECT_EQ(refusal(only_udp(), bound(SOCK_STREAM, "127.0.0.1:0", true)), "the DNS socket for UDP is not a UDP socket");
   EXPECT_EQ(refusal(only_udp(), UniqueFd(::socket(AF_INET, SOCK_DGRAM, 0))), "the DNS socket for UDP is not bound");
   int ends[2];
   REQUIRE_EQ(::pipe(ends), 0);
   const UniqueFd other(ends[1]);
-  EXPECT_EQ(refusal(one_listener(), UniqueFd(ends[0])), "listener 0 is no IPv4 socket");
+  EXPECT_EQ(refusal(one_listener(), UniqueFd(ends[0])), "listener 0 is not an IPv4 socket");
   UniqueFd connected = bound(SOCK_DGRAM, "127.0.0.1:0", false);
   const net::SocketName peer = net::to_socket_name(*net::Address::parse("127.0.0.1:9"));
   REQUIRE_EQ(::connect(connected.get(), peer.get(), peer.size), 0);

@@ -78,7 +78,7 @@ TEST_CASE("a descriptor that is no listener is refused by the helper, which says
   f.client->hand_over({.listeners = {bound->get()}});
   REQUIRE(net::wait_for(f.loop, [&] { return f.client->state().link == SteerState::Link::Answered; }));
   EXPECT_EQ(f.client->state().answer.fault, steer::Fault::BadSocket);
-  EXPECT_EQ(f.client->state().answer.message, "listener 0 does not listen");
+  EXPECT_EQ(f.client->state().answer.message, "listener 0 is not listening");
 }
 
 TEST_CASE("a second helper on the same socket is refused") {

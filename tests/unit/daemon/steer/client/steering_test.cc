@@ -25,7 +25,7 @@ TEST_CASE("each state of the helper gives one mode, a reason and what to try") {
   const Steering second =
       decide_steering(answered(steer::Mode::Nftables, steer::Fault::KernelTooOld, "kernel 5.4 has no sk_lookup programs", "newer"));
   EXPECT_EQ(second.mode, SteeringMode::Nftables);
-  EXPECT_NE(second.reason.find("not sk_lookup: kernel 5.4"), std::string::npos);
+  EXPECT_NE(second.reason.find("sk_lookup is not used: kernel 5.4"), std::string::npos);
   EXPECT_EQ(second.hint, "newer");
 
   const Steering third = decide_steering(answered(steer::Mode::None, steer::Fault::NoPermission, "not permitted", "be root"));
