@@ -6,8 +6,9 @@
 #include <map>
 #include <set>
 
-#include "cli/policy/intention_file.h"
+#include "cli/invocation.h"
 #include "cli/output.h"
+#include "cli/policy/intention_file.h"
 #include "model/routing/route_chain.h"
 
 namespace mesh::cli {
