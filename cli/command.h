@@ -56,6 +56,12 @@ struct Command {
   Status (*run)(Invocation&) = nullptr;
 };
 
+// One row of a grouped overview.
+struct Topic {
+  std::string_view title;
+  std::vector<std::string_view> nouns;  // the first words of its commands
+};
+
 struct Program {
   std::string_view name;
   std::string_view summary;
@@ -63,9 +69,13 @@ struct Program {
   std::vector<Flag> common;       // flags that every command has; "help" among them
   std::vector<Command> commands;  // in the order of the help, nouns together
   int manual_section = 1;         // 8 for daemons
+  std::vector<Topic> topics = {};  // empty: the overview lists every command
 };
 
 [[nodiscard]] const Program& meshctl();
+
+// `PROGRAM help all` lists every command with its summary.
+inline constexpr std::string_view kAllCommands = "all";
 
 // A parsed command line. Values are checked against the table (choices, required arguments) but not interpreted.
 struct Parsed {
@@ -73,7 +83,7 @@ struct Parsed {
   std::map<std::string, std::vector<std::string>, std::less<>> flags{};
   std::vector<std::string> arguments{};
   bool help = false;
-  std::string noun{};  // with help and no command: only the commands that begin with it; empty: all
+  std::string noun{};  // with help and no command: only the commands that begin with it; empty: the overview
 };
 
 // Errors: Code::Invalid with a message that names the word and, where there is one, the near miss.

@@ -15,6 +15,19 @@ std::vector<Command> all_commands() {
   return all;
 }
 
+std::vector<Topic> help_topics() {
+  return {{"Cluster", {"cluster", "members", "nodes", "token", "backup", "snapshot"}},
+          {"This host", {"join", "leave", "wait", "dns", "validate", "reload", "restart", "identity"}},
+          {"Services", {"services", "health", "adopt", "capture"}},
+          {"Routing", {"apply", "config", "routes", "rollout"}},
+          {"Access control", {"intentions", "egress", "acl"}},
+          {"Encryption", {"ca", "certificates", "keyring"}},
+          {"KV and locks", {"kv", "lock", "sessions", "watch"}},
+          {"Observability", {"top", "tap", "connections", "flows", "graph", "tax", "history"}},
+          {"Troubleshooting", {"doctor", "explain", "whoami", "debug"}},
+          {"Other", {"version", "completion"}}};
+}
+
 }  // namespace
 
 const Program& meshctl() {
@@ -31,7 +44,8 @@ const Program& meshctl() {
                   .help = "file containing the ACL token (env: MESHD_TOKEN_FILE)"},
                  {.name = "timeout", .value = "TIME", .help = "time limit for the request (default: 10s)"},
                  {.name = "help", .help = "show this command's help"}},
-      .commands = all_commands()};
+      .commands = all_commands(),
+      .topics = help_topics()};
   return program;
 }
 

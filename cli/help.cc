@@ -2,8 +2,27 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 namespace mesh::cli {
 namespace {
+
+constexpr std::size_t kHelpColumns = 80;
+constexpr std::string_view kManualLine = "Manual: /usr/share/doc/meshd/docs/ (start with quickstart.md)\n";
+
+// Wraps `text`, which starts in column `indent`, at spaces. A word that is too long overflows.
+std::string wrap_help(std::string_view text, std::size_t indent) {
+  const std::size_t room = kHelpColumns - std::min(indent, kHelpColumns / 2);
+  std::string out;
+  while (text.size() > room) {
+    std::size_t space = text.rfind(' ', room);
+    if (space == std::string_view::npos) space = text.find(' ');
+    if (space == std::string_view::npos) break;
+    out += fmt::format("{}\n{}", text.substr(0, space), std::string(indent, ' '));
+    text.remove_prefix(space + 1);
+  }
+  return out.append(text);
+}
 
 std::string flag_usage(const Flag& flag) {
   return flag.value.empty() ? fmt::format("--{}", flag.name) : fmt::format("--{} {}", flag.name, flag.value);
@@ -19,32 +38,69 @@ std::string argument_usage(const Argument& argument) {
   return argument.optional ? fmt::format("[{}]", name) : name;
 }
 
-std::size_t widest_path(const Program& program) {
-  std::size_t width = 0;
-  for (const Command& command : program.commands) width = std::max(width, command.path.size());
-  return width;
-}
-
 std::string_view noun_of(const Command& command) { return command.path.substr(0, command.path.find(' ')); }
-
-bool has_verb(const Command& command) { return command.path.find(' ') != std::string_view::npos; }
 
 template <class Items, class Left, class Right>
 void append_columns(std::string& out, const Items& items, Left left, Right right) {
   std::size_t width = 0;
   for (const auto& item : items) width = std::max(width, left(item).size());
-  for (const auto& item : items) out += fmt::format("  {:<{}}  {}\n", left(item), width, right(item));
+  for (const auto& item : items)
+    out += fmt::format("  {:<{}}  {}\n", left(item), width, wrap_help(right(item), width + 4));
+}
+
+// The commands whose path starts with `prefix`, with their summaries.
+std::string command_list(const Program& program, std::string_view prefix) {
+  std::vector<const Command*> listed;
+  for (const Command& command : program.commands)
+    if (command.path.starts_with(prefix)) listed.push_back(&command);
+  std::string out;
+  append_columns(
+      out, listed, [](const Command* c) { return c->path; }, [](const Command* c) { return c->summary; });
+  return out;
+}
+
+std::string topic_overview(const Program& program) {
+  std::string out =
+      fmt::format("{0}: {1}\n\nUsage: {0} COMMAND [SUBCOMMAND] [FLAGS]\n\n", program.name, program.summary);
+  append_columns(
+      out, program.topics, [](const Topic& topic) { return topic.title; },
+      [](const Topic& topic) { return fmt::format("{}", fmt::join(topic.nouns, ", ")); });
+  out += "\nCommon flags:";
+  for (const Flag& flag : program.common)
+    if (flag.name != "help") out += fmt::format(" [{}]", flag_usage(flag));
+  return out + fmt::format(
+                   "\n\n'{0} COMMAND --help' shows a command's subcommands, flags and examples.\n"
+                   "'{0} help {1}' describes every command and the exit codes.\n{2}",
+                   program.name, kAllCommands, kManualLine);
+}
+
+// Links each noun to the heading of its first command.
+std::string markdown_index(const Program& program) {
+  std::string out = program.topics.empty() ? "" : "| Topic | Commands |\n| --- | --- |\n";
+  for (const Topic& topic : program.topics) {
+    std::vector<std::string> links;
+    for (const std::string_view noun : topic.nouns) {
+      const auto first = std::find_if(program.commands.begin(), program.commands.end(),
+                                      [noun](const Command& command) { return noun_of(command) == noun; });
+      CHECK(first != program.commands.end(), "a topic lists the unknown command {}", noun);
+      std::string anchor(first->path);
+      std::replace(anchor.begin(), anchor.end(), ' ', '-');
+      links.push_back(fmt::format("[{}](#{})", noun, anchor));
+    }
+    out += fmt::format("| {} | {} |\n", topic.title, fmt::join(links, ", "));
+  }
+  return out;
 }
 
 // roff takes a leading '.' or '\'' as a request and '\' as an escape.
 std::string roff(std::string_view text) {
   std::string out;
   for (const char c : text) {
+    if ((c == '.' || c == '\'') && (out.empty() || out.back() == '\n')) out += "\\&";
     if (c == '\\') out += "\\\\";
     else if (c == '-') out += "\\-";
     else out += c;
   }
-  if (!out.empty() && (out.front() == '.' || out.front() == '\'')) out.insert(0, "\\&");
   return out;
 }
 
@@ -58,28 +114,22 @@ std::string usage_line(const Program& program, const Command& command) {
 }
 
 std::string overview_text(const Program& program, std::string_view noun) {
-  std::string out = noun.empty() ? fmt::format("{0}: {1}\n\nUsage: {0} COMMAND [FLAGS]\n\n", program.name, program.summary)
-                                 : fmt::format("Usage: {} {} VERB [FLAGS]\n\n", program.name, noun);
-  const std::size_t width = widest_path(program);
-  const Command* last = nullptr;
-  for (const Command& command : program.commands) {
-    if (!noun.empty() && noun_of(command) != noun) continue;
-    // Nouns with several verbs stand apart.
-    if (last != nullptr && noun_of(*last) != noun_of(command) && (has_verb(*last) || has_verb(command))) out += '\n';
-    last = &command;
-    out += fmt::format("  {:<{}}  {}\n", command.path, width, command.summary);
-  }
-  out += "\nEvery command takes:\n";
+  if (noun.empty() && !program.topics.empty()) return topic_overview(program);
+  const bool all = noun.empty() || noun == kAllCommands;
+  std::string out = all ? fmt::format("{0}: {1}\n\nUsage: {0} COMMAND [FLAGS]\n\n", program.name, program.summary)
+                        : fmt::format("Usage: {} {} SUBCOMMAND [FLAGS]\n\n", program.name, noun);
+  out += command_list(program, all ? "" : fmt::format("{} ", noun));
+  out += "\nCommon flags:\n";
   append_columns(out, program.common, flag_usage, flag_help);
-  if (noun.empty()) out += fmt::format("\nExit status: {}\n", program.exit_status);
-  else out += '\n';
-  out += fmt::format("'{} COMMAND --help' shows its flags and examples.\n", program.name);
-  return out;
+  if (all) out += fmt::format("\nExit status:\n  {}\n", wrap_help(program.exit_status, 2));
+  return out + fmt::format("\n'{} COMMAND --help' shows a command's flags and examples.\n{}", program.name, kManualLine);
 }
 
 std::string command_text(const Program& program, const Command& command) {
   std::string out = fmt::format("{}\n\nUsage: {}\n", command.summary, usage_line(program, command));
   if (!command.details.empty()) out += fmt::format("\n{}\n", command.details);
+  if (const std::string below = command_list(program, fmt::format("{} ", command.path)); !below.empty())
+    out += "\nSubcommands:\n" + below;
   if (!command.arguments.empty()) {
     out += "\nArguments:\n";
     append_columns(out, command.arguments, argument_usage, [](const Argument& a) { return a.help; });
@@ -147,11 +197,9 @@ std::string bash_completion(const Program& program) {
 }
 
 std::string markdown(const Program& program) {
-  std::string out = fmt::format("# {0}\n\nMade from the command table by `{0} completion --format markdown`.\n\n", program.name);
-  out += fmt::format("Exit status: {}.\n\nEvery command takes: ", program.exit_status);
-  for (const Flag& flag : program.common) out += fmt::format("`{}` ({}); ", flag_usage(flag), flag_help(flag));
-  out.resize(out.size() - 2);
-  out += ".\n";
+  std::string out = fmt::format("# {0}\n\nGenerated by `{0} completion --format markdown`.\n\n", program.name);
+  out += fmt::format("{}\nExit status: {}.\n\nEvery command accepts these flags:\n\n", markdown_index(program), program.exit_status);
+  for (const Flag& flag : program.common) out += fmt::format("- `{}`: {}\n", flag_usage(flag), flag_help(flag));
   for (const Command& command : program.commands) {
     out += fmt::format("\n## {}\n\n`{}`\n\n{}\n", command.path, usage_line(program, command), command.summary);
     if (!command.details.empty()) out += fmt::format("\n{}\n", command.details);
@@ -160,7 +208,7 @@ std::string markdown(const Program& program) {
       out += fmt::format("- `{}`: {}\n", argument_usage(argument), argument.help);
     for (const Flag& flag : command.flags) out += fmt::format("- `{}`: {}\n", flag_usage(flag), flag_help(flag));
     for (const Example& example : command.examples)
-      out += fmt::format("- Example: `{}` {}\n", example.command, example.what);
+      out += fmt::format("- Example: `{}`: {}\n", example.command, example.what);
   }
   return out;
 }

@@ -62,6 +62,7 @@ std::optional<Parsed> help_of(std::span<const std::string> words, const Program&
   const auto rest = first && !words.empty() ? words.subspan(1) : words;
   const Match match = find_command(rest, program);
   if (first && match.command != nullptr) return Parsed{.command = match.command, .help = true};
+  if (first && !rest.empty() && rest.front() == kAllCommands) return Parsed{.help = true, .noun = rest.front()};
   const bool noun = !rest.empty() && is_noun(rest.front(), program);
   if (!first && (!noun || match.command != nullptr || rest.size() < 2 || !asks_help(rest[1]))) return std::nullopt;
   return Parsed{.help = true, .noun = noun ? rest.front() : std::string()};

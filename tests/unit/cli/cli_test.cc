@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <iomanip>
 
 #include "cli/client.h"
@@ -97,12 +98,43 @@ TEST_CASE("every command has a summary, an example that parses, and something to
 
 TEST_CASE("the texts made from the table name every command") {
   for (const Command& command : meshctl().commands) {
-    EXPECT(has(overview_text(meshctl()), command.path));
+    EXPECT(has(overview_text(meshctl(), kAllCommands), command.path));
     EXPECT(has(bash_completion(meshctl()), command.path));
     EXPECT(has(markdown(meshctl()), command.path));
     EXPECT(has(command_text(meshctl(), command), usage_line(meshctl(), command)));
   }
   EXPECT(has(man_page(meshctl()), ".SH \"EXIT STATUS\""));
+}
+
+TEST_CASE("the overview fits a screen of 80 by 24 and points to the manual") {
+  const std::string text = overview_text(meshctl());
+  EXPECT(std::count(text.begin(), text.end(), '\n') < 24);
+  EXPECT(has(text, "/usr/share/doc/meshd/docs/"));
+  std::istringstream lines(text + overview_text(meshctl(), parse_words({"help", "all"}).value().noun));
+  for (std::string line; std::getline(lines, line);) {
+    CAPTURE(line);
+    EXPECT(line.size() <= 80);
+  }
+  EXPECT(has(lines.str(), "acl token create"));
+}
+
+TEST_CASE("every command is under one topic of the overview, and in the help of its first word") {
+  const std::string overview = overview_text(meshctl());
+  for (const Command& command : meshctl().commands) {
+    CAPTURE(command.path);
+    const std::string noun(command.path.substr(0, command.path.find(' ')));
+    std::ptrdiff_t listed = 0;
+    for (const Topic& topic : meshctl().topics) listed += std::count(topic.nouns.begin(), topic.nouns.end(), noun);
+    EXPECT_EQ(listed, 1);
+    EXPECT((has(overview, " " + noun + ",") || has(overview, " " + noun + "\n")));
+    const Parsed help = parse_words({noun, "--help"}).value();
+    EXPECT(has(help.command ? command_text(meshctl(), *help.command) : overview_text(meshctl(), help.noun), command.path));
+  }
+}
+
+TEST_CASE("a line of help that starts with a quote is not a roff request") {
+  const Program program{.name = "x", .summary = "a\n'b'\n.c", .exit_status = "", .common = {}, .commands = {}};
+  EXPECT(has(man_page(program), "a\n\\&'b'\n\\&.c"));
 }
 
 TEST_CASE("the manual page of a command is in section 1, that of a daemon in section 8") {
