@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -45,12 +46,16 @@ class Invocation {
   // The exit status if the command decides it itself (doctor); else by the Status.
   void set_exit(Exit exit) { exit_ = exit; }
   [[nodiscard]] Exit exit() const { return exit_; }
+  // Overrides the exit status that the command's error code would select.
+  void set_failure_exit(Exit status) { failure_exit_ = status; }
+  [[nodiscard]] Exit failure_exit(Code code) const { return failure_exit_.value_or(exit_of(code)); }
 
  private:
   Parsed parsed_;
   std::unique_ptr<Client> client_;
   std::string out_;
   Exit exit_ = Exit::Ok;
+  std::optional<Exit> failure_exit_;
 };
 
 // Asks on standard error, so that --json stays JSON; --yes is an answer, too. Errors: Cancelled, by anything but y; Invalid, the

@@ -12,7 +12,7 @@ namespace {
 
 void print(std::FILE* to, std::string_view text) { std::fwrite(text.data(), 1, text.size(), to); }
 
-Exit fail(const Error& failure, bool json) {
+Exit fail(const Error& failure, bool json, Exit status) {
   if (json) {
     std::string text;
     JsonWriter writer(text);
@@ -22,12 +22,12 @@ Exit fail(const Error& failure, bool json) {
   } else {
     print(stderr, fmt::format("meshctl: {}\n", failure.message));
   }
-  return exit_of(failure.code);
+  return status;
 }
 
 Exit run(std::span<const std::string> words) {
   auto parsed = parse(words, meshctl());
-  if (!parsed.ok()) return fail(parsed.error(), false);
+  if (!parsed.ok()) return fail(parsed.error(), false, exit_of(parsed.error().code));
   if (parsed->help) {
     print(stdout, parsed->command == nullptr ? overview_text(meshctl(), parsed->noun)
                                               : command_text(meshctl(), *parsed->command));
@@ -37,7 +37,7 @@ Exit run(std::span<const std::string> words) {
   Invocation invocation(std::move(parsed).value());
   const Status status = invocation.has("watch") ? keep_showing(command, invocation) : command.run(invocation);
   print(stdout, invocation.out());
-  if (!status.ok()) return fail(status.error(), invocation.json());
+  if (!status.ok()) return fail(status.error(), invocation.json(), invocation.failure_exit(status.error().code));
   return invocation.exit();
 }
 

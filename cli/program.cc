@@ -8,10 +8,12 @@
 
 #include <cerrno>
 #include <cstdio>
+#include <cstdlib>
 #include <span>
 
 #include "base/os/fd.h"
 #include "cli/child.h"
+#include "cli/invocation.h"
 
 extern char** environ;
 
@@ -21,6 +23,11 @@ namespace {
 // From this program's folder.
 constexpr std::string_view kDaemonPlaces[] = {"../sbin/meshd", "meshd", "../daemon/meshd"};
 constexpr std::string_view kSteerPlaces[] = {"../sbin/meshd-steer", "meshd-steer", "../daemon/steer/meshd-steer"};
+
+// Requests the error code in failure_line(). Not named MESHD_*, because daemons reject unknown settings.
+constexpr const char* kErrorCodeVariable = "MESHCTL_ERROR_CODE";
+
+std::string code_suffix(Code code) { return fmt::format(" [code: {}]", code_name(code)); }
 
 struct Pipe {
   UniqueFd read;
@@ -90,13 +97,19 @@ int wait_for(pid_t pid) {
   return shell_status(status);
 }
 
-// "meshd: what went wrong" of the last line that has it.
-std::string complaint_of(const std::string& err) {
-  constexpr std::string_view kPrefix = "meshd: ";
-  const auto begin = err.rfind(kPrefix);
-  std::string text = begin == std::string::npos ? err : err.substr(begin + kPrefix.size());
-  while (text.ends_with('\n')) text.pop_back();
-  return text.empty() ? "meshd exited without an error message" : text;
+// Parses the last failure_line() in `err`. After a crash, or from an older release, there is no code.
+Error parse_failure(std::string_view program, std::string_view err, int exit_status) {
+  const std::string prefix = fmt::format("{}: ", program);
+  if (const auto at = err.rfind(prefix); at != std::string_view::npos) err.remove_prefix(at + prefix.size());
+  while (err.ends_with('\n')) err.remove_suffix(1);
+  for (auto number = static_cast<int>(Code::Invalid); number <= static_cast<int>(Code::Internal); ++number) {
+    const auto code = static_cast<Code>(number);
+    if (const std::string suffix = code_suffix(code); err.ends_with(suffix))
+      return error(code, "{}", err.substr(0, err.size() - suffix.size()));
+  }
+  const Code fallback = exit_status == 2 ? Code::Invalid : Code::Internal;
+  if (err.empty()) return error(fallback, "{} exited with status {} and no error message", program, exit_status);
+  return error(fallback, "{}", err);
 }
 
 Result<ProgramOutput> run(const std::string& path, const std::vector<std::string>& words, Relay* relay) {
@@ -109,6 +122,21 @@ Result<ProgramOutput> run(const std::string& path, const std::vector<std::string
   collect(out, err, output, relay);
   output.exit_status = wait_for(pid);
   return output;
+}
+
+Result<std::string> run_helper(Invocation& invocation, const std::string& path,
+                               const std::vector<std::string>& words, Relay* relay) {
+  if (setenv(kErrorCodeVariable, "1", 1) != 0) return io_error("while setting the environment", errno);
+  auto output = run(path, words, relay);
+  unsetenv(kErrorCodeVariable);
+  if (!output.ok()) return output.error();
+  const std::string err = relay == nullptr ? output->err : std::string(relay->rest(output->err));
+  if (output->exit_status != 0) {
+    invocation.set_failure_exit(output->exit_status == 2 ? Exit::Usage : Exit::Error);
+    return parse_failure(path.substr(path.rfind('/') + 1), err, output->exit_status);
+  }
+  if (relay != nullptr) std::fputs(err.c_str(), stderr);
+  return std::move(output->out);
 }
 
 Result<std::string> find_beside(std::string_view program, std::span<const std::string_view> places) {
@@ -133,17 +161,21 @@ Result<ProgramOutput> run_program(const std::string& path, const std::vector<std
 }
 
 Result<std::string> find_daemon() { return find_beside("meshd", kDaemonPlaces); }
-Result<std::string> find_steer() { return find_beside("meshd-steer", kSteerPlaces); }
 
-Result<std::string> run_daemon(const std::vector<std::string>& words) {
+Result<std::string> run_daemon(Invocation& run, const std::vector<std::string>& words) {
   MESH_TRY(daemon, find_daemon());
   Relay relay;
-  MESH_TRY(output, run(daemon, words, &relay));
-  if (output.exit_status == 0) {
-    std::fputs(std::string(relay.rest(output.err)).c_str(), stderr);
-    return std::move(output.out);
-  }
-  return error(output.exit_status == 2 ? Code::Invalid : Code::Internal, "{}", complaint_of(std::string(relay.rest(output.err))));
+  return run_helper(run, daemon, words, &relay);
+}
+
+Result<std::string> run_steer(Invocation& run, const std::vector<std::string>& words) {
+  MESH_TRY(steer, find_beside("meshd-steer", kSteerPlaces));
+  return run_helper(run, steer, words, nullptr);
+}
+
+std::string failure_line(std::string_view program, const Error& failure) {
+  const bool with_code = std::getenv(kErrorCodeVariable) != nullptr;
+  return fmt::format("{}: {}{}\n", program, failure.message, with_code ? code_suffix(failure.code) : "");
 }
 
 }  // namespace mesh::cli

@@ -10,6 +10,8 @@
 
 namespace mesh::cli {
 
+class Invocation;
+
 inline constexpr std::size_t kProgramOutputMax = 1024 * 1024;  // more is not kept
 
 struct ProgramOutput {
@@ -25,10 +27,15 @@ struct ProgramOutput {
 // was looked for.
 [[nodiscard]] Result<std::string> find_daemon();
 
-// The same for meshd-steer, the privileged helper.
-[[nodiscard]] Result<std::string> find_steer();
+// Runs `meshd WORDS...` for the command `run` and relays its progress messages. On failure, returns the
+// daemon's last message with its error code; meshctl then exits with 2 for invalid input and otherwise with 1.
+[[nodiscard]] Result<std::string> run_daemon(Invocation& run, const std::vector<std::string>& words);
 
-// Runs `meshd WORDS...`; what it says on the way is shown as it comes. Its last complaint becomes the error, with the code of its exit status.
-[[nodiscard]] Result<std::string> run_daemon(const std::vector<std::string>& words);
+// The same for meshd-steer, the privileged helper, without relaying.
+[[nodiscard]] Result<std::string> run_steer(Invocation& run, const std::vector<std::string>& words);
+
+// The line that meshd or meshd-steer prints when it fails. It includes the error code only when the process
+// was started by one of the two functions above.
+[[nodiscard]] std::string failure_line(std::string_view program, const Error& failure);
 
 }  // namespace mesh::cli

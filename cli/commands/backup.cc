@@ -8,7 +8,7 @@
 namespace mesh::cli {
 namespace {
 
-Result<JsonValue> run_backup_verb(const Invocation& run, std::string_view verb,
+Result<JsonValue> run_backup_verb(Invocation& run, std::string_view verb,
                                   std::initializer_list<std::string_view> flags) {
   std::vector<std::string> more;
   for (const std::string_view name : {"stale", "as-new-cluster", "force"})
@@ -87,9 +87,8 @@ std::vector<Command> backup_commands() {
   });
   return {{.path = "backup save",
            .summary = "Write an encrypted backup from which the whole cluster can be restored",
-           .details =
-               "Run it as root on any running server. The backup contains the cluster state and\n"
-               "the CA key.",
+           .details = "Run it as root on any running server. The backup contains the cluster state and\n"
+                      "the CA key.",
            .arguments = {{.name = "FILE", .help = "destination, replaced atomically"}},
            .flags = save_flags,
            .examples = {{"meshctl backup save mesh.backup --passphrase-file passphrase", "on a server"}},

@@ -25,18 +25,12 @@ std::vector<Flag> with_places(std::vector<Flag> own) {
   return own;
 }
 
-// What meshd-steer prints. Its exit status tells usage from all else, its words the rest.
-Result<std::string> ask_steer(const Invocation& run, std::vector<std::string> words) {
-  MESH_TRY(steer, find_steer());
+// What meshd-steer prints.
+Result<std::string> ask_steer(Invocation& run, std::vector<std::string> words) {
   if (run.argument_count() != 0) words.push_back(run.argument(0));
   for (const Flag& flag : capture_flags())
     if (run.has(flag.name)) words.insert(words.end(), {fmt::format("--{}", flag.name), run.flag(flag.name)});
-  MESH_TRY(output, run_program(steer, words));
-  if (output.exit_status == 0) return std::move(output.out);
-  std::string_view complaint = output.err;
-  constexpr std::string_view kPrefix = "meshd-steer: ";
-  if (const auto at = complaint.rfind(kPrefix); at != std::string_view::npos) complaint.remove_prefix(at + kPrefix.size());
-  return error(output.exit_status == 2 ? Code::Invalid : Code::Internal, "{}", complaint);
+  return run_steer(run, words);
 }
 
 // Tells by meshd-steer's words what was done.

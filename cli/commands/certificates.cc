@@ -42,27 +42,25 @@ Status revoke_certificate(Invocation& run) {
 }  // namespace
 
 std::vector<Command> certificates_commands() {
-  return {
-      {.path = "certificates list",
-       .summary = "List unexpired and revoked certificates",
-       .details =
-           "Certificates are renewed daily and valid for seven days, so a service has\n"
-           "several on each host.",
-       .flags = {{.name = "service", .value = "NAME", .help = "only certificates for this service"},
-                 {.name = "node", .value = "NAME", .help = "only certificates issued to this host"},
-                 {.name = "revoked", .help = "only revoked certificates"}},
-       .examples = {{"meshctl certificates list --service web", "find a serial number"}},
-       .run = list_certificates},
-      {.path = "certificates revoke",
-       .summary = "Revoke one service certificate",
-       .details = "Requires acl:write. Agents reject the certificate and close connections that use\n"
-                  "it. Its host generates a new key and requests a new certificate. A revocation is\n"
-                  "permanent. If the host itself is compromised, use 'meshctl cluster remove'.",
-       .arguments = {{.name = "SERIAL", .help = "serial number in hexadecimal, with or without colons"}},
-       .flags = {{.name = "reason", .value = "TEXT", .help = "a note to store with the revocation"}},
-       .examples = {{"meshctl certificates revoke 5c1f0e6b7a2d49c3b8e4a09d13f7c265 --reason leaked",
-                     "after a key was exposed"}},
-       .run = revoke_certificate}};
+  return {{.path = "certificates list",
+           .summary = "List unexpired and revoked certificates",
+           .details = "Certificates are renewed daily and valid for seven days, so a service has\n"
+                      "several on each host.",
+           .flags = {{.name = "service", .value = "NAME", .help = "only certificates for this service"},
+                     {.name = "node", .value = "NAME", .help = "only certificates issued to this host"},
+                     {.name = "revoked", .help = "only revoked certificates"}},
+           .examples = {{"meshctl certificates list --service web", "find a serial number"}},
+           .run = list_certificates},
+          {.path = "certificates revoke",
+           .summary = "Revoke one service certificate",
+           .details = "Requires acl:write. Agents reject the certificate and close connections that use\n"
+                      "it. Its host generates a new key and requests a new certificate. A revocation is\n"
+                      "permanent. If the host itself is compromised, use 'meshctl cluster remove'.",
+           .arguments = {{.name = "SERIAL", .help = "serial number in hexadecimal, with or without colons"}},
+           .flags = {{.name = "reason", .value = "TEXT", .help = "a note to store with the revocation"}},
+           .examples = {{"meshctl certificates revoke 5c1f0e6b7a2d49c3b8e4a09d13f7c265 --reason leaked",
+                         "after a key was exposed"}},
+           .run = revoke_certificate}};
 }
 
 }  // namespace mesh::cli

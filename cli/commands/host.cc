@@ -86,8 +86,8 @@ Status stop_units() {
   return {};
 }
 
-Result<JsonValue> ask_daemon(const std::vector<std::string>& words) {
-  MESH_TRY(text, run_daemon(words));
+Result<JsonValue> ask_daemon(Invocation& run, const std::vector<std::string>& words) {
+  MESH_TRY(text, run_daemon(run, words));
   return parse_json(text).context("while reading the output of 'meshd {}'", words.front());
 }
 
@@ -113,7 +113,7 @@ Result<std::string> bring_up(Invocation& run, std::string_view unit) {
 
 // The management token is printed even if the server fails to start, because it cannot be retrieved later.
 Status cluster_init(Invocation& run) {
-  MESH_TRY(made, ask_daemon(daemon_words(run, "init", {"default", "datacenter"})));
+  MESH_TRY(made, ask_daemon(run, daemon_words(run, "init", {"default", "datacenter"})));
   const auto started = bring_up(run, kServerUnit);
   const std::string unit = started.ok() ? *started : "The cluster was created, but its server is not ready.";
   run.show(made, fmt::format("cluster            {}\n"
@@ -148,11 +148,11 @@ std::string text_of_plan(const JsonValue& plan) {
 
 Result<JsonValue> recover_offline(Invocation& run) {
   std::vector<std::string> words = daemon_words(run, "recover", {"snapshot"});
-  MESH_TRY(plan, ask_daemon(words));
+  MESH_TRY(plan, ask_daemon(run, words));
   MESH_TRY_STATUS(confirm(run, text_of_plan(plan) + "Writes stored only on the other servers will be lost, and those "
                                                     "servers must join again to return. Continue?"));
   words.emplace_back("--commit");
-  return ask_daemon(words);
+  return ask_daemon(run, words);
 }
 
 Status cluster_recover(Invocation& run) {
@@ -170,7 +170,7 @@ Status cluster_recover(Invocation& run) {
 
 Status join(Invocation& run) {
   if (!run.has("token-file")) return error(Code::Invalid, "'join' needs --token-file FILE, or - for standard input");
-  MESH_TRY(joined, ask_daemon(daemon_words(run, "join", {"token-file", "timeout", "server-address"})));
+  MESH_TRY(joined, ask_daemon(run, daemon_words(run, "join", {"token-file", "timeout", "server-address"})));
   const std::string unit(cell(joined, "Kind") == "server" ? kServerUnit : kAgentUnit);
   const bool starts = manages_units(run) && !(systemctl({"is-enabled", unit}).ok() && systemctl({"is-active", unit}).ok());
   const bool changed = starts || cell(joined, "Changed") == "true";
@@ -185,9 +185,9 @@ Status join(Invocation& run) {
 }
 
 // Runs `meshd leave` or `meshd reset`. Neither contacts the cluster.
-Result<JsonValue> clean_host(const Invocation& run, std::string_view verb) {
+Result<JsonValue> clean_host(Invocation& run, std::string_view verb) {
   if (manages_units(run)) MESH_TRY_STATUS(stop_units());
-  MESH_TRY(result, ask_daemon(daemon_words(run, verb, {})));
+  MESH_TRY(result, ask_daemon(run, daemon_words(run, verb, {})));
   MESH_TRY_STATUS(restore_resolver());
   return result;
 }
@@ -206,7 +206,7 @@ Status reset_identity(Invocation& run) {
 }
 
 Status claim_identity(Invocation& run) {
-  MESH_TRY(result, ask_daemon(daemon_words(run, "claim", {})));
+  MESH_TRY(result, ask_daemon(run, daemon_words(run, "claim", {})));
   if (manages_units(run)) MESH_TRY_STATUS(bring_up(run, cell(result, "Kind") == "server" ? kServerUnit : kAgentUnit));
   run.show(result, fmt::format("The identity of node {} now belongs to this machine\n", cell(result, "Node")));
   return {};
@@ -234,12 +234,12 @@ Status leave(Invocation& run) {
 
 std::vector<Flag> with_host_flags(std::vector<Flag> own) { return with_place(std::move(own)); }
 
-Result<JsonValue> run_host_verb(const Invocation& run, std::string_view verb,
+Result<JsonValue> run_host_verb(Invocation& run, std::string_view verb,
                                 std::initializer_list<std::string_view> flags,
                                 const std::vector<std::string>& more) {
   std::vector<std::string> words = daemon_words(run, verb, flags);
   words.insert(words.end(), more.begin(), more.end());
-  return ask_daemon(words);
+  return ask_daemon(run, words);
 }
 
 Result<std::string> start_server_unit(Invocation& run) { return bring_up(run, kServerUnit); }

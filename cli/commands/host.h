@@ -15,7 +15,7 @@ namespace mesh::cli {
 [[nodiscard]] std::vector<Flag> with_host_flags(std::vector<Flag> own);
 
 // Runs `meshd VERB` with the host flags, the given value flags and `more`, and parses its output.
-[[nodiscard]] Result<JsonValue> run_host_verb(const Invocation& run, std::string_view verb,
+[[nodiscard]] Result<JsonValue> run_host_verb(Invocation& run, std::string_view verb,
                                               std::initializer_list<std::string_view> flags,
                                               const std::vector<std::string>& more);
 

@@ -103,7 +103,9 @@ std::vector<Command> join_token_commands() {
            .summary = "Revoke a join token",
            .details = "Hosts that already joined with the token remain members; the output lists them.",
            .arguments = {{.name = "ID", .help = "token ID from 'meshctl token list'", .optional = true}},
-           .flags = {{.name = "token-file", .value = "FILE", .help = "file containing the join token, or - for standard input"}},
+           .flags = {{.name = "token-file",
+                      .value = "FILE",
+                      .help = "file containing the join token, or - for standard input"}},
            .examples = {{"meshctl token revoke --token-file leaked.txt", "revoke a token without its ID"}},
            .run = revoke_join_token}};
 }

@@ -92,16 +92,14 @@ Status reload_agent(Invocation& run) {
 }  // namespace
 
 std::vector<Command> reload_commands() {
-  return {
-      {.path = "reload",
-       .summary = "Reload the agent's configuration files",
-       .details =
-           "Applies every reloadable setting, or none if the configuration has an error\n"
-           "(exit status 2). Lists the changed keys that need a restart. Open connections\n"
-           "are not interrupted.",
-       .flags = {{.name = "pid", .value = "PID", .help = "use the unix socket of this meshd process"}},
-       .examples = {{"meshctl reload", "after editing a file in /etc/meshd"}},
-       .run = reload_agent}};
+  return {{.path = "reload",
+           .summary = "Reload the agent's configuration files",
+           .details = "Applies every reloadable setting, or none if the configuration has an error\n"
+                      "(exit status 2). Lists the changed keys that need a restart. Open connections\n"
+                      "are not interrupted.",
+           .flags = {{.name = "pid", .value = "PID", .help = "use the unix socket of this meshd process"}},
+           .examples = {{"meshctl reload", "after editing a file in /etc/meshd"}},
+           .run = reload_agent}};
 }
 
 }  // namespace mesh::cli

@@ -81,12 +81,11 @@ Status restart_daemon(Invocation& run) {
 std::vector<Command> restart_commands() {
   return {{.path = "restart",
            .summary = "Replace this host's daemon without interrupting traffic",
-           .details =
-               "Starts the installed binary with the current configuration and waits until it\n"
-               "serves. The old process finishes its HTTP requests and streams, for up to\n"
-               "restart.drain_timeout. If the new process cannot start, the host keeps serving\n"
-               "and the command prints the reason. Requires root or the daemon's user. The\n"
-               "default --timeout is 7m.",
+           .details = "Starts the installed binary with the current configuration and waits until it\n"
+                      "serves. The old process finishes its HTTP requests and streams, for up to\n"
+                      "restart.drain_timeout. If the new process cannot start, the host keeps serving\n"
+                      "and the command prints the reason. Requires root or the daemon's user. The\n"
+                      "default --timeout is 7m.",
            .flags = {{.name = "status", .help = "only list the serving and draining processes"},
                      {.name = "run-dir",
                       .value = "DIR",

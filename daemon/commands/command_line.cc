@@ -9,6 +9,7 @@
 #include "base/version.h"
 #include "cli/config_files.h"
 #include "cli/help.h"
+#include "cli/program.h"
 
 namespace mesh::daemon {
 namespace {
@@ -214,7 +215,7 @@ CommandLine read_command_line(int argc, char** argv) {
 }
 
 int fail(const Error& error) {
-  print(stderr, fmt::format("meshd: {}\n", error.message));
+  print(stderr, cli::failure_line("meshd", error));
   if (error.code == Code::Denied) return 4;
   return error.code == Code::Invalid ? 2 : 1;
 }

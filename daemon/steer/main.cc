@@ -17,6 +17,7 @@
 #include "base/version.h"
 #include "cli/command.h"
 #include "cli/help.h"
+#include "cli/program.h"
 #include "daemon/process/notify.h"
 #include "daemon/steer/capture_verbs.h"
 #include "daemon/steer/capture_watch.h"
@@ -103,7 +104,7 @@ void print(std::FILE* to, const std::string& text) {
 }
 
 int fail(const Error& error) {
-  print(stderr, fmt::format("meshd-steer: {}\n", error.message));
+  print(stderr, cli::failure_line("meshd-steer", error));
   return error.code == Code::Invalid ? 2 : 1;
 }
 

@@ -63,6 +63,8 @@ class Joining:
         self.b.fails(self.b.join_words(self.server.token("--server")), 1, "has the role agent")
         self.c.init()
         self.c.fails(self.c.join_words(self.used), 1, "but the token is for cluster")
+        output = self.c.fails(self.c.join_words(self.used, "--json"), 1, '"Code":"conflict"')
+        expect("[code" not in output, output)
         self.c.ctl(*self.c.local("leave", "--force"))
         return "nothing changes; another role or cluster is an error"
 
@@ -83,6 +85,8 @@ class Joining:
         expect(revoked == {"Revoked": token_id, "Hosts": [self.c.name]}, revoked)
         expect(token_id not in listed("--all"), "the token is still listed")
         self.d.fails(self.d.join_words(text), 1, "join token")
+        self.d.fails(self.d.join_words(text, "--json"), 1, '"Code":"denied"')
+        self.d.fails(self.d.join_words("garbage", "--json"), 2, '"Code":"invalid"')
         self.server.fails(["token", "revoke", token_id], 3, token_id)
         for host in (self.b, self.c):
             host.kill()
@@ -102,6 +106,7 @@ class Joining:
         self.c.configure("join", ["exec=echo denied >&2; exit 7", "exec=echo '<html>'", "exec=sleep 60"])
         output = self.c.fails(self.c.join_words(plain, "--timeout", "500ms"), 1, "exit status 7 denied")
         expect("unexpected output" in output and "exec=sleep: " in output, output)
+        self.c.fails(self.c.join_words(plain, "--timeout", "200ms", "--json"), 1, '"Code":"unavailable"')
         self.c.configure("join", [f"exec=echo 'warning!' >&2; cat {self.server.host.path('addresses')}"])
         self.d.configure("join", [PROVIDER])
         for host, token in ((self.b, named), (self.c, plain), (self.d, plain)):
