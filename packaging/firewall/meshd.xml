@@ -1,7 +1,7 @@
 <?xml version="1.0" encoding="utf-8"?>
 <service>
   <short>Service mesh agent</short>
-  <description>Gossip and traffic between the hosts of a mesh.</description>
+  <description>Gossip and service traffic between mesh hosts.</description>
   <port protocol="tcp" port="8301"/>
   <port protocol="udp" port="8301"/>
   <port protocol="tcp" port="8303"/>

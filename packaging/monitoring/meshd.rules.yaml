@@ -1,4 +1,4 @@
-# Alerts for meshd. severity: critical wants somebody now, warning within days.
+# Alerts for meshd. Respond to critical alerts immediately, and to warnings within days.
 groups:
   - name: meshd-servers
     rules:
@@ -7,48 +7,48 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: No server leads, so nothing can be written
-          action: "Traffic goes on. `meshctl cluster status` on a server says who is missing: bring back more than half of the servers, or see `meshctl cluster recover --help`."
+          summary: "The cluster has no leader, so writes fail"
+          action: "Service traffic is not affected. Run `meshctl cluster status` on a server to find the missing servers. Restore a majority, or see `meshctl cluster recover --help`."
       - alert: MeshServerLost
         expr: min by (job, peer) (meshd_raft_peer_connected) == 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "Server {{ $labels.peer }} cannot be reached by the others"
-          action: "Start meshd-server there, or replace it: `meshctl cluster replace --help`. The next failure may cost the majority."
+          summary: "Server {{ $labels.peer }} is unreachable from the other servers"
+          action: "Start meshd-server on it, or see `meshctl cluster replace --help`. Another failure may cause quorum loss."
       - alert: MeshDiskFull
         expr: meshd_raft_disk_full == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: the disk is full, and writes are refused"
-          action: "Make room in /var/lib/meshd or what shares its disk; writes are back within a second."
+          summary: "{{ $labels.instance }}: the disk is full, so writes are rejected"
+          action: "Free space on the file system of /var/lib/meshd. Writes resume within a second."
       - alert: MeshDiskSlow
         expr: meshd_raft_disk_slow == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: the disk is too slow to lead with"
-          action: "See meshd_raft_log_write_p99_seconds, and what else writes to that disk."
+          summary: "{{ $labels.instance }}: the disk is too slow for a leader"
+          action: "Check meshd_raft_log_write_p99_seconds, and look for other processes that write to the disk."
       - alert: MeshStateDamaged
         expr: meshd_raft_log_damaged == 1 or meshd_raft_state_damaged == 1 or meshd_raft_tables_damaged == 1 or meshd_raft_states_differ > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: damage on disk that has not healed by itself"
-          action: "`meshctl cluster status` names the server and the damage; check its disk, then `meshctl cluster replace --help`."
+          summary: "{{ $labels.instance }}: corrupt data on disk was not repaired automatically"
+          action: "Run `meshctl cluster status` to identify the server and the problem. Check its disk, then see `meshctl cluster replace --help`."
       - alert: MeshKeysNearlyFull
         expr: meshd_kv_bytes > 0.9 * meshd_kv_bytes_max
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: keys take {{ $value | humanize1024 }}B, and more will soon be refused"
-          action: "Delete keys (`meshctl kv`), or raise the limit (docs/reference/limits.md)."
+          summary: "{{ $labels.instance }}: the KV store is nearly full at {{ $value | humanize1024 }}B"
+          action: "Delete keys with `meshctl kv delete`, or raise limits.kv_mib (docs/reference/limits.md)."
       - alert: MeshSnapshotFails
         expr: increase(meshd_snapshot_failures_total[1d]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: the saved state could not be kept"
-          action: "The server's log says why; `meshctl snapshot save FILE` makes one by hand."
+          summary: "{{ $labels.instance }}: an automatic snapshot failed"
+          action: "Check the server log for the cause. Run `meshctl snapshot save FILE` to take a snapshot now."
 
   - name: meshd-hosts
     rules:
@@ -57,53 +57,53 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: the agent does not answer"
-          action: "On that host: `systemctl status meshd`, then `meshctl doctor`."
+          summary: "{{ $labels.instance }}: the agent does not respond"
+          action: "Run `systemctl status meshd`, then `meshctl doctor`, on the host."
       - alert: MeshCertificateEnds
         expr: (meshd_certificate_expires_seconds - time()) / 86400 < 4
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: the certificate of {{ or $labels.service \"the node\" }} ends in {{ $value | printf \"%.1f\" }} days and is not renewed"
-          action: "It is renewed daily where a server answers: `meshctl doctor` on that host says what is in the way."
+          summary: "{{ $labels.instance }}: the certificate of {{ or $labels.service \"the node\" }} expires in {{ $value | printf \"%.1f\" }} days and is not being renewed"
+          action: "Daily renewal requires a reachable server. Run `meshctl doctor` on the host to find the cause."
       - alert: MeshCertificateEndsSoon
         expr: (meshd_certificate_expires_seconds - time()) / 3600 < 24
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: {{ or $labels.service \"the node\" }} talks to no other host in {{ $value | printf \"%.0f\" }} hours"
-          action: "As MeshCertificateEnds, now."
+          summary: "{{ $labels.instance }}: the certificate of {{ or $labels.service \"the node\" }} expires in {{ $value | printf \"%.0f\" }} hours"
+          action: "Connections to other hosts will fail when it expires. Run `meshctl doctor` on the host now."
       - alert: MeshAuthorityEnds
         expr: (min(meshd_ca_expires_seconds) - time()) / 86400 < 30
         labels: {severity: warning}
         annotations:
-          summary: "The mesh's authority ends in {{ $value | printf \"%.0f\" }} days, and all certificates with it"
-          action: "Replace it: `meshctl ca rotate --help`."
+          summary: "The mesh CA expires in {{ $value | printf \"%.0f\" }} days, and all certificates with it"
+          action: "Rotate the CA; see `meshctl ca rotate --help`."
       - alert: MeshIngressCertificateEnds
         expr: (meshd_proxy_tls_file_expires_seconds - time()) / 86400 < 14
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: {{ $labels.file }} ends in {{ $value | printf \"%.0f\" }} days"
-          action: "Put a new certificate into the file; the agent takes it up within 10 s."
+          summary: "{{ $labels.instance }}: {{ $labels.file }} expires in {{ $value | printf \"%.0f\" }} days"
+          action: "Replace the certificate file. The agent reloads it within 10 s."
       - alert: MeshCatalogOld
         expr: time() - meshd_catalog_current_seconds > 300
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: the agent works by a catalog of {{ $value | humanizeDuration }} ago"
-          action: "It reaches no server: `meshctl doctor` on that host."
+          summary: "{{ $labels.instance }}: the agent's catalog is {{ $value | humanizeDuration }} old"
+          action: "The agent cannot reach a server. Run `meshctl doctor` on the host."
       - alert: MeshSettingsUnusable
         expr: meshd_proxy_binds_failed > 0 or meshd_proxy_tls_files_unusable > 0 or meshd_gossip_namesakes > 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: an address, a certificate file or the node's name cannot be used"
-          action: "`meshctl doctor` on that host names it."
+          summary: "{{ $labels.instance }}: an address, a certificate file or the node name is unusable"
+          action: "Run `meshctl doctor` on the host to identify it."
       - alert: MeshWorkDropped
         expr: sum by (job, instance) (rate(meshd_proxy_closed_total{reason="OVERLOADED"}[5m])) > 0 or sum by (job, instance) (rate(meshd_log_dropped_total[5m]) + rate(meshd_mesh_tls_handshakes_dropped_total[5m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: connections, handshakes or log lines are dropped"
-          action: "docs/reference/limits.md says which limit each metric counts; the log names the service, and its neighbours are not concerned."
+          summary: "{{ $labels.instance }}: connections, handshakes or log lines are being dropped"
+          action: "Look up the metric's limit in docs/reference/limits.md. The agent log names the service; other services are not affected."
 
   - name: meshd-services
     rules:
@@ -115,15 +115,15 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the requests of {{ $labels.source }} to {{ $labels.destination }} fail"
-          action: "On a host of {{ $labels.source }}: `meshctl tap --to {{ $labels.destination }} --status 5xx` shows them, `meshctl explain {{ $labels.source }} {{ $labels.destination }}` the way they go."
+          summary: "{{ $value | humanizePercentage }} of requests from {{ $labels.source }} to {{ $labels.destination }} are failing"
+          action: "On a host of {{ $labels.source }}, run `meshctl tap --to {{ $labels.destination }} --status 5xx` to see the requests and `meshctl explain {{ $labels.source }} {{ $labels.destination }}` to see their route."
       - alert: MeshNobodyAnswers
         expr: sum by (job, source, destination) (rate(meshd_proxy_closed_total{direction="outbound",reason=~"NO_HEALTHY_INSTANCE|CONNECT_REFUSED|CONNECT_TIMEOUT|HOST_UNREACHABLE|HOST_TIMEOUT"}[5m])) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "Connections of {{ $labels.source }} to {{ $labels.destination }} reach no instance"
-          action: "`meshctl services show {{ $labels.destination }}` has the instances and their checks."
+          summary: "Connections from {{ $labels.source }} to {{ $labels.destination }} cannot reach an instance"
+          action: "Run `meshctl services show {{ $labels.destination }}` to check the instances and their health."
       - alert: MeshCallsDenied
         expr: |
           sum by (job, source, destination) (rate(meshd_proxy_closed_total{reason=~"DENIED_.*|CALLER_.*|NO_IDENTITY"}[15m])) > 0
@@ -131,12 +131,12 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.source }} goes on calling {{ $labels.destination }}, which it may not"
-          action: "If it should: `meshctl intentions allow {{ $labels.source }} {{ $labels.destination }}`; else ask who runs {{ $labels.source }}."
+          summary: "Calls from {{ $labels.source }} to {{ $labels.destination }} are repeatedly denied"
+          action: "If the calls are legitimate, run `meshctl intentions allow {{ $labels.source }} {{ $labels.destination }}`. Otherwise contact the owner of {{ $labels.source }}."
       - alert: MeshAddsTime
         expr: histogram_quantile(0.99, sum by (job, source, destination, le) (rate(meshd_proxy_http_time_seconds_bucket{part="mesh"}[10m]))) > 0.02
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The mesh adds {{ $value | humanizeDuration }} to one in a hundred requests of {{ $labels.source }} to {{ $labels.destination }}"
-          action: "`meshctl tax` on both hosts; the agents may lack CPU (meshd_proxy_cpu_seconds_total), or make a connection for each request."
+          summary: "The mesh adds {{ $value | humanizeDuration }} of p99 latency from {{ $labels.source }} to {{ $labels.destination }}"
+          action: "Run `meshctl tax` on both hosts. The agents may be short of CPU (meshd_proxy_cpu_seconds_total), or may be opening a connection per request."

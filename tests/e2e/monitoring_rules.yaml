@@ -13,8 +13,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: meshd}
             exp_annotations:
-              summary: No server leads, so nothing can be written
-              action: "Traffic goes on. `meshctl cluster status` on a server says who is missing: bring back more than half of the servers, or see `meshctl cluster recover --help`."
+              summary: "The cluster has no leader, so writes fail"
+              action: "Service traffic is not affected. Run `meshctl cluster status` on a server to find the missing servers. Restore a majority, or see `meshctl cluster recover --help`."
   - interval: 1m
     input_series:  # of a life of 7 days, renewed daily; one is not
       - {series: 'meshd_certificate_expires_seconds{job="meshd",instance="a",service="web"}', values: "604800x2880 777600x2880"}
@@ -26,8 +26,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: meshd, instance: b}
             exp_annotations:
-              summary: "b: the certificate of the node ends in 3.0 days and is not renewed"
-              action: "It is renewed daily where a server answers: `meshctl doctor` on that host says what is in the way."
+              summary: "b: the certificate of the node expires in 3.0 days and is not being renewed"
+              action: "Daily renewal requires a reachable server. Run `meshctl doctor` on the host to find the cause."
       - {eval_time: 4d, alertname: MeshCertificateEndsSoon}
   - interval: 1m
     input_series:  # it ends in 30 days and 5 minutes
@@ -39,8 +39,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations:
-              summary: "The mesh's authority ends in 30 days, and all certificates with it"
-              action: "Replace it: `meshctl ca rotate --help`."
+              summary: "The mesh CA expires in 30 days, and all certificates with it"
+              action: "Rotate the CA; see `meshctl ca rotate --help`."
   - interval: 1m
     input_series:
       - {series: 'meshd_proxy_http_requests_total{job="meshd",instance="a",direction="outbound",source="web",destination="api",code="200"}', values: "0+540x30"}
@@ -54,8 +54,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: meshd, source: web, destination: api}
             exp_annotations:
-              summary: "10% of the requests of web to api fail"
-              action: "On a host of web: `meshctl tap --to api --status 5xx` shows them, `meshctl explain web api` the way they go."
+              summary: "10% of requests from web to api are failing"
+              action: "On a host of web, run `meshctl tap --to api --status 5xx` to see the requests and `meshctl explain web api` to see their route."
   - interval: 1m
     input_series:  # of a port without HTTP, and of one with it
       - {series: 'meshd_proxy_closed_total{job="meshd",instance="a",direction="inbound",source="web",destination="db",reason="DENIED_BY_INTENTION"}', values: "0+1x40"}
@@ -67,12 +67,12 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: meshd, source: web, destination: db}
             exp_annotations:
-              summary: "web goes on calling db, which it may not"
-              action: "If it should: `meshctl intentions allow web db`; else ask who runs web."
+              summary: "Calls from web to db are repeatedly denied"
+              action: "If the calls are legitimate, run `meshctl intentions allow web db`. Otherwise contact the owner of web."
           - exp_labels: {severity: warning, job: meshd, source: web, destination: api}
             exp_annotations:
-              summary: "web goes on calling api, which it may not"
-              action: "If it should: `meshctl intentions allow web api`; else ask who runs web."
+              summary: "Calls from web to api are repeatedly denied"
+              action: "If the calls are legitimate, run `meshctl intentions allow web api`. Otherwise contact the owner of web."
   - interval: 1m
     input_series:
       - {series: 'meshd_raft_disk_full{job="meshd",instance="a"}', values: "0 1"}
@@ -86,13 +86,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: meshd, instance: a}
             exp_annotations:
-              summary: "a: the disk is full, and writes are refused"
-              action: "Make room in /var/lib/meshd or what shares its disk; writes are back within a second."
+              summary: "a: the disk is full, so writes are rejected"
+              action: "Free space on the file system of /var/lib/meshd. Writes resume within a second."
       - {eval_time: 9m, alertname: MeshWorkDropped}
       - eval_time: 20m
         alertname: MeshWorkDropped
         exp_alerts:
           - exp_labels: {severity: warning, job: meshd, instance: a}
             exp_annotations:
-              summary: "a: connections, handshakes or log lines are dropped"
-              action: "docs/reference/limits.md says which limit each metric counts; the log names the service, and its neighbours are not concerned."
+              summary: "a: connections, handshakes or log lines are being dropped"
+              action: "Look up the metric's limit in docs/reference/limits.md. The agent log names the service; other services are not affected."
