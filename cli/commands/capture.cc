@@ -72,7 +72,7 @@ std::vector<Command> capture_commands() {
                       "mesh, where intentions apply. Use it for applications with hard-coded addresses;\n"
                       "they need no changes and still see the original peer address. Applies to new\n"
                       "connections and persists across reboots. Requires root, and BPF or nftables. You\n"
-                      "can also edit /etc/meshd/capture. See docs/onboarding.md.",
+                      "can also edit /etc/meshd/capture. See docs/enforcement.md.",
            .arguments = {target()},
            .flags = with_places({{.name = "except", .value = "NETWORK", .help = "never capture connections to this network, for any target; repeatable", .repeated = true}}),
            .examples = {{"meshctl capture on legacy.service", "route the unit's new connections to services through the mesh"},

@@ -153,7 +153,7 @@ std::vector<Command> snapshot_commands() {
   return {{.path = "snapshot save",
            .summary = "Save a snapshot of the cluster state",
            .details = "Saves a consistent copy of the catalog, intentions, KV store, tokens and members\n"
-                      "without blocking writes. Requires write permission. The file contains no\n"
+                      "without blocking writes. Requires acl:write. The file contains no\n"
                       "plaintext private keys, but KV values are unencrypted, so only its owner can\n"
                       "read it.\n\n"
                       "A snapshot cannot replace lost servers; use 'meshctl backup save' for that. See\n"
