@@ -107,12 +107,12 @@ std::vector<cli::Command> commands() {
        .flags = daemon_flags(),
        .examples = {{"meshd claim", "after moving the data directory to new hardware"}}},
       {.path = "dev",
-       .summary = "A server and an agent on loopback, for one person's machine",
-       .details = "Needs no root and no configuration. Data is kept in a folder that is removed at the end (Ctrl-C).\n"
-                  "Every local program may write; this is not a way to run a site.",
+       .summary = "Run a single-host development mesh on loopback",
+       .details = "Needs no root or configuration. All data is deleted on exit (Ctrl-C).\n"
+                  "Any local process has write access, so do not use it in production.",
        .flags = dev_flags(),
        .examples = {{"meshd dev", "HTTP API on 127.0.0.1:8500, DNS on 127.0.0.1:8600"},
-                    {"meshd dev --http-port 0 --dns-port 0", "on any free ports, told on the first line"}}},
+                    {"meshd dev --http-port 0 --dns-port 0", "use free ports and print them on the first line"}}},
       {.path = "check",
        .summary = "Run one script check for the agent connected to standard input",
        .examples = {{"meshd check", "the command that meshd-check@.service runs; see script_socket"}}},
