@@ -89,7 +89,7 @@ def configuration_change(fleet):
 def upgrade_stops_for_a_dead_server(fleet):
     fleet.hosts[2].run(["systemctl", "stop", SERVER], timeout=90)
     status = ["meshctl", "cluster", "status"]
-    wait_until("the leader notices", lambda: "no contact" in fleet.server.run(status, check=False)[1], 30, 0.5)
+    wait_until("failure detection", lambda: "no contact" in fleet.server.run(status, check=False)[1], 30, 0.5)
     play(fleet, "upgrade.yml", fails_with="healthy voter (1 retries left)",
          meshd_package_dir=packages(fleet, 2), meshd_health_retries=1)
     fleet.hosts[2].run(["systemctl", "start", SERVER], timeout=90)
