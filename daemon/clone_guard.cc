@@ -220,7 +220,9 @@ agent::IdentityClaim CloneGuard::claim() const {
 
 agent::CloneFact CloneGuard::fact() const {
   const agent::HostBinding bound = binding();
-  return {.copied_from = was_copied(bound, machine_) ? bound.address : "",
+  // With the same address, the machine was replaced or got a new network card. No original can be running.
+  const bool may_be_copy = was_copied(bound, machine_) && bound.address != machine_.address;
+  return {.copied_from = may_be_copy ? bound.address : "",
           .overwriter = loop_.now() < overwritten_at_ + kOverwriteReported ? overwriter_ : ""};
 }
 
