@@ -2,11 +2,13 @@
 
 #include <dirent.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 
 #include "base/os/file.h"
+#include "model/config/consul_upgrade.h"
 
 namespace mesh::cli {
 namespace {
@@ -57,7 +59,12 @@ Result<model::Config> load_config(const model::ConfigSources& sources) {
     MESH_TRY(files, consul_files(path));
     MESH_TRY_STATUS(read_config_texts(files, texts.consul));
   }
-  return model::parse_config(sources, texts);
+  MESH_TRY(config, model::parse_config(sources, texts));
+  const std::string consent = consul_rules_path(config.data_dir);
+  const auto exists = [](const std::string& path) { return access(path.c_str(), F_OK) == 0; };
+  if (texts.consul.empty() || !exists(config.data_dir + "/node.json") || exists(consent)) return config;
+  return model::parse_config_without_widening(sources, std::move(texts),
+                                              fmt::format("to follow them, create {} and restart", consent));
 }
 
 Result<std::vector<std::string>> consul_files(const std::string& path) {

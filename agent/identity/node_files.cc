@@ -244,7 +244,7 @@ Status NodeFiles::write_roots(const std::vector<model::CaRoot>& roots, const Roo
 
 Status NodeFiles::remove_all() const {
   const std::array paths{certificate_path(), service_folder(), data_dir_ + "/cache", data_dir_ + "/services",
-                         roots_path(), gossip_key_path(), key_path(), binding_path(), record_path()};
+                         roots_path(), gossip_key_path(), key_path(), binding_path(), data_dir_ + "/consul-rules", record_path()};
   for (const std::string& path : paths) {
     MESH_TRY_STATUS(remove_tree(path));
     MESH_TRY_STATUS(remove_tree(path + ".tmp"));

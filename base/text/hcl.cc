@@ -92,6 +92,7 @@ class HclReader {
 
   Result<YamlNode> items(int depth) {
     YamlNode list = hcl_node(YamlNode::Kind::List, mark_);
+    --list.mark.column;  // the opening bracket
     for (skip_blank(); !take(']'); skip_blank()) {
       MESH_TRY(item, value(depth + 1));
       list.items.push_back(std::move(item));

@@ -87,14 +87,16 @@ std::string tree_yaml(const YamlNode& node, const std::string& indent) {
 Status import_config(Invocation& run) {
   model::ConfigSources sources;
   sources.consul = {run.argument(0)};
-  MESH_TRY(checked, load_config(sources));
+  model::ConfigTexts texts;
   MESH_TRY(files, consul_files(run.argument(0)));
   model::ConsulSettings config;
-  std::vector<YamlFinding> none;  // they were looked for above
+  std::vector<YamlFinding> none;  // parse_config reports them
   for (const std::string& file : files) {
     MESH_TRY(text, read_file(file, ByteCount{YamlLimits{}.size_max}));
     config.add(text, file, none);
+    texts.consul.push_back({file, std::move(text)});
   }
+  MESH_TRY(checked, model::parse_config(sources, texts));
   if (files.empty()) config.add({}, {}, none);  // Consul's defaults
   const YamlNode root = model::combine_translated_files(model::translate_consul_config(config, none));
   const std::vector<std::string> warnings = model::config_warnings(checked);

@@ -3,6 +3,7 @@
 #include "base/os/file.h"
 #include "cli/config_files.h"
 #include "model/config/config.h"
+#include "model/config/config_reload.h"
 #include "tests/test.h"
 
 namespace mesh::model::consul_config_test {
@@ -115,6 +116,42 @@ TEST_CASE("a listener that Consul restricts never falls back to client_addr") {
   EXPECT_EQ(merged("ports { http = -1 }", everywhere).unix_sockets.group, "mesh");
 }
 
+// The configuration of a host that joined with release 0.1.0.
+Config upgraded(const std::string& first, const std::string& second, bool consents = false) {
+  const TempDir consul = TempDir::make().value(), data = TempDir::make().value();
+  REQUIRE(write_file_atomic(consul.file("a.hcl"), first).ok());
+  REQUIRE(write_file_atomic(consul.file("b.hcl"), second).ok());
+  REQUIRE(write_file_atomic(data.file("node.json"), "{}").ok());
+  if (consents) REQUIRE(write_file_atomic(cli::consul_rules_path(data.path()), "").ok());
+  ConfigSources sources;
+  sources.consul = {consul.path()};
+  sources.flags = {{"data-dir", data.path()}};
+  const auto config = load_config(sources);
+  REQUIRE_EQ(error_text(config), "(success)");
+  return *config;
+}
+
+TEST_CASE("Consul's merge rules open nothing on an upgraded host until its operator consents") {
+  const std::string everywhere = R"(client_addr = "0.0.0.0")", api = R"(addresses { http = "127.0.0.1" })";
+  EXPECT_EQ(upgraded(everywhere, api).dns_address(), "127.0.0.1");
+  EXPECT(tells(upgraded(everywhere, api), "addresses.dns keeps the value"));
+  EXPECT_EQ(upgraded(everywhere, api, true).dns_address(), "0.0.0.0");
+  EXPECT_EQ(upgraded(R"(addresses { dns = "0.0.0.0" })", "").dns_address(), "127.0.0.1");
+  EXPECT_EQ(upgraded(R"(addresses { http = "0.0.0.0" })", R"(client_addr = "::1")").http_address(), "::1");
+  EXPECT_EQ(upgraded(R"(bind_addr = "10.0.0.1")", R"(bind_addr = "0.0.0.0")").bind, "10.0.0.1");
+  EXPECT(upgraded("Enable_Script_Checks = true", "").script_checks == ScriptChecks::Off);
+  EXPECT(upgraded("enable_script_checks = true", "enable_local_script_checks = true").script_checks == ScriptChecks::Local);
+  EXPECT_EQ(upgraded(R"(ACL_Token = "a")", "").tokens.for_anybody, "");
+  const std::string https = R"(ports { https = 1 } cert_file = "/c", key_file = "/k", ca_file = "/ca", verify_incoming = true)";
+  EXPECT(upgraded(https, "verify_incoming = false").https.verify_clients);
+  EXPECT_FALSE(upgraded(https, "verify_incoming = false", true).https.verify_clients);
+  // What 0.1.0 allowed stays allowed, and what the rules restrict is restricted.
+  EXPECT_FALSE(upgraded("verify_incoming_https = false, " + https, "").https.verify_clients);
+  EXPECT(upgraded(everywhere, "").without_effect.empty());
+  EXPECT_EQ(upgraded(api, everywhere).http_address(), "127.0.0.1");
+  EXPECT(upgraded("enable_script_checks = true", "enable_script_checks = false").script_checks == ScriptChecks::Off);
+}
+
 TEST_CASE("Consul's security settings that cannot be enforced are rejected by name") {
   const std::pair<const char*, const char*> cases[] = {
       {"tls_min_version", R"(tls { defaults { tls_min_version = "TLSv1_3" } })"},
@@ -150,6 +187,8 @@ TEST_CASE("stronger sources can withdraw a token and confine the listeners of me
   EXPECT_EQ(config.tokens.for_anybody, "");
   EXPECT_EQ(config.tokens.for_dns, "b");
   EXPECT_EQ(config.http_address(), "127.0.0.2");
+  EXPECT_EQ(config_after_reload(config, config).http_address(), "127.0.0.2");
+  EXPECT_EQ(decode_config(encode_config(config)).value().http_address(), "127.0.0.2");
 }
 
 TEST_CASE("a wrong value in Consul's files is a fault with its place") {

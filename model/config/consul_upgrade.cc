@@ -1,0 +1,141 @@
+#include "model/config/consul_upgrade.h"
+
+#include <algorithm>
+#include <map>
+
+#include "base/text/json.h"
+#include "model/config/consul_settings.h"
+#include "model/names.h"
+
+namespace mesh::model {
+namespace {
+
+using ConsulValues = std::map<std::string, std::string>;
+
+// The access settings that 0.1.0 read, with the key that each one overwrote.
+constexpr std::pair<std::string_view, std::string_view> kReleasedAccessKeys[] = {
+    {"acl.tokens.default", "acl.tokens.default"},
+    {"acl.tokens.dns", "acl.tokens.dns"},
+    {"addresses.http", "client_addr"},
+    {"bind_addr", "bind_addr"},
+    {"client_addr", "client_addr"},
+    {"enable_local_script_checks", "enable_local_script_checks"},
+    {"enable_script_checks", "enable_script_checks"},
+    {"ports.dns", "ports.dns"},
+    {"ports.http", "ports.http"},
+    {"ports.https", "ports.https"},
+    {"tls.defaults.ca_file", "ca_file"},
+    {"tls.defaults.cert_file", "cert_file"},
+    {"tls.defaults.key_file", "key_file"},
+    {"tls.defaults.verify_incoming", "verify_incoming"},
+    {"tls.https.ca_file", "ca_file"},
+    {"tls.https.cert_file", "cert_file"},
+    {"tls.https.key_file", "key_file"},
+    {"tls.https.verify_incoming", "verify_incoming"}};
+
+bool is_wildcard_address(std::string_view ip) { return ip == "0.0.0.0" || ip == "::" || ip == "[::]"; }
+
+bool release_ignored(const ConsulSetting& setting) {
+  const std::string& value = setting.value.scalar;
+  return setting.written != fold_name(setting.written) || value.find("{{") != value.npos ||
+         (value.starts_with("unix://") && value.find(' ') == value.npos) ||
+         (setting.key == "bind_addr" && is_wildcard_address(value));
+}
+
+// Within a file the last key won, except that HTTPS keys were read after their siblings.
+ConsulValues released_values_in(const ConfigText& file) {
+  ConsulSettings consul;
+  std::vector<YamlFinding> reported_elsewhere;
+  consul.add(file.text, file.path, reported_elsewhere);
+  const auto order = [](const ConsulSetting& one) {
+    return std::tuple(one.written.ends_with("https"), one.mark.line, one.mark.column);
+  };
+  std::stable_sort(consul.all.begin(), consul.all.end(),
+                   [&](const auto& a, const auto& b) { return order(a) < order(b); });
+  ConsulValues values;
+  for (const ConsulSetting& setting : consul.all) {
+    for (const auto& [key, overwritten] : kReleasedAccessKeys) {
+      if (setting.key != key || release_ignored(setting)) continue;
+      const bool has_sibling = setting.written.starts_with("tls.defaults.") &&
+                               consul.find(fmt::format("tls.https.{}", overwritten));
+      if (!has_sibling) values[std::string(overwritten)] = setting.value.scalar;
+    }
+  }
+  return values;
+}
+
+// A later file could not reset a value to false or empty.
+ConsulValues released_values(const std::vector<ConfigText>& files) {
+  ConsulValues merged;
+  for (const ConfigText& file : files) {
+    for (const auto& [key, value] : released_values_in(file)) {
+      if (value.empty() || same_name(value, "false")) continue;
+      if (key == "enable_local_script_checks") merged.erase("enable_script_checks");
+      merged[key] = value;
+    }
+  }
+  return merged;
+}
+
+ConfigText as_consul_file(const ConsulValues& values) {
+  ConfigText file{.path = "(settings kept from meshd 0.1.0)", .text = {}};
+  JsonWriter json(file.text);
+  json.begin_object();
+  for (const auto& [key, value] : values) {
+    json.key(key);
+    json.string(value);
+  }
+  json.end_object();
+  return file;
+}
+
+ConsulValues values_to_keep(const Config& before, const Config& now) {
+  ConsulValues kept;
+  const auto listener = [&](const std::string& name, std::int32_t Config::Ports::*port, auto address) {
+    if (now.ports.*port == kPortOff) return;
+    const std::string was = (before.*address)();
+    const std::string is = (now.*address)();
+    if (before.ports.*port == kPortOff)
+      kept["ports." + name] = "-1";
+    else if (is != was && !is_wildcard_address(was) && !is.starts_with("127.") && is != "::1")
+      kept["addresses." + name] = was;
+  };
+  listener("http", &Config::Ports::http, &Config::http_address);
+  listener("https", &Config::Ports::https, &Config::https_address);
+  listener("dns", &Config::Ports::dns, &Config::dns_address);
+  if (!before.bind.empty() && now.bind != before.bind) kept["bind_addr"] = before.bind;
+  if (before.https.verify_clients && now.ports.https != kPortOff) {
+    if (!now.https.verify_clients) kept["tls.https.verify_incoming"] = "true";
+    if (now.https.ca != before.https.ca) kept["tls.https.ca_file"] = before.https.ca;
+  }
+  if (now.script_checks > before.script_checks) {
+    kept["enable_script_checks"] = "false";
+    kept["enable_local_script_checks"] = before.script_checks == ScriptChecks::Local ? "true" : "false";
+  }
+  if (!now.tokens.for_anybody.empty() && now.tokens.for_anybody != before.tokens.for_anybody)
+    kept["acl.tokens.default"] = before.tokens.for_anybody;
+  if (!now.tokens.for_dns.empty() && now.tokens.for_dns != before.tokens.for_dns)
+    kept["acl.tokens.dns"] = before.tokens.for_dns;
+  return kept;
+}
+
+}  // namespace
+
+Result<Config> parse_config_without_widening(const ConfigSources& sources, ConfigTexts texts,
+                                             std::string_view remedy) {
+  MESH_TRY(now, parse_config(sources, texts));
+  const auto before = parse_config(sources, {texts.yaml, {as_consul_file(released_values(texts.consul))}});
+  if (!before.ok()) return now;  // 0.1.0 never ran with these files
+  const ConsulValues kept = values_to_keep(*before, now);
+  if (kept.empty()) return now;
+  texts.consul.push_back(as_consul_file(kept));
+  MESH_TRY(config, parse_config(sources, texts));
+  for (const auto& entry : kept) {
+    config.without_effect.push_back(fmt::format(
+        "{} keeps the value that meshd 0.1.0 used, because Consul's merge rules could allow more access; {}",
+        entry.first, remedy));
+  }
+  return config;
+}
+
+}  // namespace mesh::model
