@@ -3,8 +3,11 @@
 #include <ifaddrs.h>
 #include <netinet/in.h>
 #include <netpacket/packet.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <map>
 #include <tuple>
 
@@ -83,9 +86,15 @@ std::optional<HostBinding> read_binding(const NodeFiles& files, const std::strin
   return std::move(*binding);
 }
 
-// World-readable, because root may write it for a daemon that runs as any user. It holds no secret.
 Status write_binding(const NodeFiles& files, const HostBinding& binding) {
-  return write_file_atomic(files.binding_path(), to_json(binding) + "\n", {.mode = 0644});
+  const std::string path = files.binding_path();
+  MESH_TRY_STATUS(write_file_atomic(path, to_json(binding) + "\n"));
+  // Root may write the file for a daemon that runs as another user.
+  struct stat folder {};
+  if (geteuid() == 0 && stat(files.data_dir().c_str(), &folder) == 0 &&
+      lchown(path.c_str(), folder.st_uid, folder.st_gid) != 0)
+    return io_error(fmt::format("while changing the owner of {}", path), errno);
+  return {};
 }
 
 bool is_same_machine(const HostBinding& binding, const Machine& machine) {
