@@ -23,4 +23,19 @@ void append_be64(Bytes& out, std::uint64_t value);
 [[nodiscard]] std::uint32_t read_be32(ByteView in);
 [[nodiscard]] std::uint64_t read_be64(ByteView in);
 
+// The 16-bit forms are inline and unchecked, for packet code. Writers take the low 16 bits of the value.
+inline void append_be16(Bytes& out, std::size_t value) {
+  out += static_cast<char>(value >> 8);
+  out += static_cast<char>(value);
+}
+// REQUIRES two writable bytes at out.
+inline void store_be16(char* out, std::size_t value) {
+  out[0] = static_cast<char>(value >> 8);
+  out[1] = static_cast<char>(value);
+}
+// REQUIRES in.size() >= 2.
+[[nodiscard]] inline std::uint16_t read_be16(ByteView in) {
+  return static_cast<std::uint16_t>(static_cast<std::uint8_t>(in[0]) << 8 | static_cast<std::uint8_t>(in[1]));
+}
+
 }  // namespace mesh

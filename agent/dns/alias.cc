@@ -9,7 +9,6 @@ namespace {
 constexpr std::uint16_t kRecursionDesired = 0x0100, kRecursionAvailable = 0x0080, kNamePointer = 0xc000;
 constexpr std::size_t kAnswerCountOffset = 6;
 
-void append_be16(Bytes& out, std::uint16_t word) { out += {static_cast<char>(word >> 8), static_cast<char>(word)}; }
 bool is_type(std::uint16_t number, Type type) { return number == static_cast<std::uint16_t>(type); }
 
 }  // namespace
@@ -52,7 +51,7 @@ void add_alias_addresses(Bytes& reply, const OutsideAlias& alias, ByteView answe
     Bytes one;
     for (const std::uint16_t word : {static_cast<std::uint16_t>(kNamePointer | alias.name_offset), record->type, kClassIn}) append_be16(one, word);
     append_be32(one, ttl_s);
-    append_be16(one, static_cast<std::uint16_t>(record->data.size()));
+    append_be16(one, record->data.size());
     one += record->data;
     if (reply.size() + added.size() + one.size() > kUdpPlainMax) break;
     added += one;

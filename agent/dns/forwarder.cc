@@ -18,13 +18,10 @@ ForwarderOptions bounded(ForwarderOptions options) {
   return options;
 }
 
-std::uint16_t id_of(ByteView packet) {
-  return static_cast<std::uint16_t>(static_cast<unsigned char>(packet[0]) << 8 | static_cast<unsigned char>(packet[1]));
-}
+std::uint16_t id_of(ByteView packet) { return read_be16(packet); }
 
 Bytes with_id(Bytes packet, std::uint16_t id) {
-  packet[0] = static_cast<char>(id >> 8);
-  packet[1] = static_cast<char>(id & 0xff);
+  store_be16(packet.data(), id);
   return packet;
 }
 

@@ -44,10 +44,9 @@ std::string_view rcode_name(Rcode rcode) {
 
 std::optional<std::uint16_t> Reader::u16() {
   if (at_ > message_.size() || message_.size() - at_ < 2) return std::nullopt;
-  const auto high = static_cast<unsigned char>(message_[at_]);
-  const auto low = static_cast<unsigned char>(message_[at_ + 1]);
+  const std::uint16_t value = read_be16(message_.substr(at_));
   at_ += 2;
-  return static_cast<std::uint16_t>(high << 8 | low);
+  return value;
 }
 
 std::optional<std::uint32_t> Reader::u32() {
@@ -77,8 +76,7 @@ std::optional<Name> Reader::name() {
     const auto length = static_cast<std::uint8_t>(message_[at]);
     if ((length & kPointerBits) == kPointerBits) {
       if (message_.size() - at < 2) return std::nullopt;
-      const std::size_t target =
-          static_cast<std::size_t>(length & 0x3f) << 8 | static_cast<unsigned char>(message_[at + 1]);
+      const std::size_t target = read_be16(message_.substr(at)) & 0x3fffU;
       if (target >= floor) return std::nullopt;
       if (!jumped) at_ = at + 2;
       jumped = true;

@@ -5,14 +5,6 @@
 #include "net/loop/loop.h"
 
 namespace mesh::dns {
-namespace {
-
-void store16(Bytes& out, std::size_t at, std::uint16_t value) {
-  out[at] = static_cast<char>(value >> 8);
-  out[at + 1] = static_cast<char>(value & 0xff);
-}
-
-}  // namespace
 
 bool is_refusal(ByteView reply) {
   const auto rcode = static_cast<Rcode>(reply[3] & 0xf);
@@ -39,7 +31,7 @@ Relay::~Relay() = default;
 
 void Relay::attempt() {
   id_ = static_cast<std::uint16_t>(read_be32(net::random_bytes(4)));  // unpredictable: RFC 5452, 9.2
-  store16(query_, 0, id_);
+  store_be16(query_.data(), id_);
   timer_.start_after(attempt_time_);
   const net::Address& to = recursors_[at_];
   const net::IpAddress any = to.ip.is_v4() ? net::IpAddress() : net::IpAddress::v6({});
@@ -90,8 +82,8 @@ void Relay::on_connected(Result<std::unique_ptr<net::Stream>> stream) {
   }
   stream_ = std::move(stream).value();
   stream_->set_observer(this);
-  Bytes length(2, '\0');
-  store16(length, 0, static_cast<std::uint16_t>(query_.size()));
+  Bytes length;
+  append_be16(length, query_.size());
   stream_->write_owned(length + query_);
   stream_->resume_reading();
 }
@@ -100,8 +92,7 @@ void Relay::on_connected(Result<std::unique_ptr<net::Stream>> stream) {
 void Relay::on_data(ByteView data) {
   stream_bytes_.append(data);
   if (stream_bytes_.size() < 2) return;
-  const std::size_t size = static_cast<std::size_t>(static_cast<unsigned char>(stream_bytes_[0])) << 8 |
-                           static_cast<unsigned char>(stream_bytes_[1]);
+  const std::size_t size = read_be16(stream_bytes_);
   if (stream_bytes_.size() < size + 2) return;
   const Bytes message = stream_bytes_.substr(2, size);
   if (!is_reply_to(message, id_, question_)) {

@@ -8,10 +8,6 @@ namespace {
 
 constexpr std::size_t kLengthSize = 2;
 
-std::size_t length_at_start(ByteView input) {
-  return static_cast<std::size_t>(static_cast<unsigned char>(input[0])) << 8 | static_cast<unsigned char>(input[1]);
-}
-
 bool is_loopback(const net::Endpoint& endpoint) { return !endpoint.is_unix() && endpoint.address().ip.is_loopback(); }
 
 }  // namespace
@@ -38,7 +34,7 @@ bool TcpSession::take_queries() {
   std::size_t used = 0;
   while (!blocked_ && forwards_ < kTcpForwardsMax && input_.size() - used >= kLengthSize) {
     const ByteView rest = ByteView(input_).substr(used);
-    const std::size_t size = length_at_start(rest);
+    const std::size_t size = read_be16(rest);
     if (size > kTcpQueryBytesMax || size < kHeaderSize) {
       server_.remove(this);
       return false;
@@ -66,7 +62,8 @@ void TcpSession::answer(ByteView packet) {
 }
 
 void TcpSession::send(ByteView reply) {
-  const char length[] = {static_cast<char>(reply.size() >> 8), static_cast<char>(reply.size() & 0xff)};
+  char length[kLengthSize];
+  store_be16(length, reply.size());
   const ByteView pieces[] = {{length, sizeof length}, reply};
   if (!stream_->write(pieces)) blocked_ = true;
 }

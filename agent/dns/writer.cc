@@ -9,11 +9,6 @@ constexpr std::size_t kPointerMax = 0x3fff;
 constexpr std::size_t kTxtStringMax = 255;
 constexpr std::size_t kTxtMax = 16 * kTxtStringMax;
 
-void write16_at(Bytes& out, std::size_t at, std::size_t value) {
-  out[at] = static_cast<char>(value >> 8 & 0xff);
-  out[at + 1] = static_cast<char>(value & 0xff);
-}
-
 }  // namespace
 
 Writer::Writer(Bytes& out, std::size_t limit, bool with_edns)
@@ -25,8 +20,8 @@ Writer::Writer(Bytes& out, std::size_t limit, bool with_edns)
 void Writer::question(const Question& question) {
   CHECK(question_count_ == 0 && records() == 0, "question written late");
   put_name(question.name, false);
-  put16(question.type);
-  put16(question.klass);
+  append_be16(out_, question.type);
+  append_be16(out_, question.klass);
   question_count_ = 1;
 }
 
@@ -43,9 +38,9 @@ std::optional<std::uint16_t> Writer::add_srv(Owner owner, std::uint32_t ttl_s, c
   const Mark start = mark();
   begin(owner, Type::Srv, ttl_s);
   const std::size_t data = out_.size();
-  put16(srv.priority);
-  put16(srv.weight);
-  put16(srv.port);
+  append_be16(out_, srv.priority);
+  append_be16(out_, srv.weight);
+  append_be16(out_, srv.port);
   const std::size_t target_at = out_.size();
   put_name(target, false);
   if (!end(start, Section::Answer, data)) return std::nullopt;
@@ -92,10 +87,10 @@ void Writer::finish(const Header& query, const ReplyFlags& flags, std::uint16_t 
   auto rcode = static_cast<std::uint16_t>(flags.rcode);
   if (with_edns_) {
     out_ += '\0';
-    put16(static_cast<std::uint16_t>(Type::Opt));
-    put16(udp_size);
+    append_be16(out_, static_cast<std::uint16_t>(Type::Opt));
+    append_be16(out_, udp_size);
     append_be32(out_, static_cast<std::uint32_t>(rcode >> 4) << 24);
-    put16(0);
+    append_be16(out_, 0);
   } else if (rcode > 0xf) {
     rcode = static_cast<std::uint16_t>(Rcode::FormErr);
   }
@@ -104,12 +99,12 @@ void Writer::finish(const Header& query, const ReplyFlags& flags, std::uint16_t 
   if (flags.authoritative) word |= 0x0400U;
   if (flags.truncated) word |= 0x0200U;
   if (flags.recursion_available) word |= 0x0080U;
-  write16_at(out_, 0, query.id);
-  write16_at(out_, 2, word);
-  write16_at(out_, 4, question_count_);
-  write16_at(out_, 6, counts_[0]);
-  write16_at(out_, 8, counts_[1]);
-  write16_at(out_, 10, counts_[2] + (with_edns_ ? 1 : 0));
+  store_be16(&out_[0], query.id);
+  store_be16(&out_[2], word);
+  store_be16(&out_[4], question_count_);
+  store_be16(&out_[6], counts_[0]);
+  store_be16(&out_[8], counts_[1]);
+  store_be16(&out_[10], counts_[2] + (with_edns_ ? 1 : 0));
 }
 
 void Writer::begin(Owner owner, Type type, std::uint32_t ttl_s) {
@@ -117,12 +112,12 @@ void Writer::begin(Owner owner, Type type, std::uint32_t ttl_s) {
     put_name(*owner.name_, true);
   } else {
     CHECK(owner.offset_ >= kHeaderSize && owner.offset_ <= kPointerMax, "pointer to {}", owner.offset_);
-    put16(0xc000U | owner.offset_);
+    append_be16(out_, 0xc000U | owner.offset_);
   }
-  put16(static_cast<std::uint16_t>(type));
-  put16(kClassIn);
+  append_be16(out_, static_cast<std::uint16_t>(type));
+  append_be16(out_, kClassIn);
   append_be32(out_, ttl_s);
-  put16(0);  // the length of the data, known in end()
+  append_be16(out_, 0);  // the length of the data, known in end()
 }
 
 bool Writer::end(const Mark& start, Section section, std::size_t data_start) {
@@ -136,18 +131,13 @@ bool Writer::end(const Mark& start, Section section, std::size_t data_start) {
     target_count_ = start.targets;
     return false;
   }
-  write16_at(out_, data_start - 2, out_.size() - data_start);
+  store_be16(&out_[data_start - 2], out_.size() - data_start);
   ++count;
   return true;
 }
 
 std::uint16_t Writer::pointable(std::size_t offset) const {
   return offset <= kPointerMax ? static_cast<std::uint16_t>(offset) : std::uint16_t{0};
-}
-
-void Writer::put16(std::size_t value) {
-  out_ += static_cast<char>(value >> 8 & 0xff);
-  out_ += static_cast<char>(value & 0xff);
 }
 
 void Writer::put_name(const Name& name, bool compress) {
@@ -162,7 +152,7 @@ void Writer::put_name(const Name& name, bool compress) {
   }
   if (pointer) {
     out_.append(name.wire().substr(0, name.offset(in_full)));
-    put16(0xc000U | *pointer);
+    append_be16(out_, 0xc000U | *pointer);
   } else {
     out_.append(name.wire());
   }
@@ -190,7 +180,7 @@ bool Writer::stands_at(ByteView suffix, std::size_t offset) const {
   while (true) {
     const auto length = static_cast<unsigned char>(out_[offset]);
     if ((length & 0xc0) == 0xc0) {
-      offset = static_cast<std::size_t>(length & 0x3f) << 8 | static_cast<unsigned char>(out_[offset + 1]);
+      offset = read_be16(ByteView(out_).substr(offset)) & 0x3fffU;
       continue;
     }
     const std::size_t piece = length + std::size_t{1};

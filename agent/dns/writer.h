@@ -100,7 +100,6 @@ class Writer {
   void begin(Owner owner, Type type, std::uint32_t ttl_s);
   bool end(const Mark& start, Section section, std::size_t data_start);
   [[nodiscard]] std::uint16_t pointable(std::size_t offset) const;
-  void put16(std::size_t value);
   void put_name(const Name& name, bool compress);
   void remember(const Name& name, std::size_t labels, std::size_t start);
   [[nodiscard]] std::optional<std::uint16_t> find(const Name& name, std::size_t first_label) const;

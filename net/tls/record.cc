@@ -14,11 +14,6 @@ constexpr char kVersionMinor = 3;
 constexpr std::size_t kSequenceBytes = 8;
 constexpr std::size_t kAdditionalBytes = kSequenceBytes + kRecordHeaderBytes;
 
-void put_be16(char* out, std::size_t value) {
-  out[0] = static_cast<char>(value >> 8);
-  out[1] = static_cast<char>(value);
-}
-
 void put_be64(char* out, std::uint64_t value) {
   for (std::size_t n = 0; n < kSequenceBytes; ++n) out[n] = static_cast<char>(value >> (56 - 8 * n));
 }
@@ -27,7 +22,7 @@ void put_header(char* out, RecordType type, std::size_t length) {
   out[0] = static_cast<char>(type);
   out[1] = kVersionMajor;
   out[2] = kVersionMinor;
-  put_be16(out + 3, length);
+  store_be16(out + 3, length);
 }
 
 // RFC 5246, 6.2.3.3: additional_data = seq_num + TLSCompressed.type + version + length.
@@ -105,8 +100,7 @@ RecordReader::Step RecordReader::next(ByteView input, char* out) {
   const auto type = static_cast<RecordType>(input[0]);
   if (input[1] != kVersionMajor || input[2] != kVersionMinor)
     return fail(Alert::ProtocolVersion, error(Code::Corrupt, "a record that is not of TLS 1.2"));
-  const std::size_t length =
-      static_cast<std::size_t>(static_cast<std::uint8_t>(input[3])) << 8 | static_cast<std::uint8_t>(input[4]);
+  const std::size_t length = read_be16(input.substr(3));
   if (length > kRecordBytesMax - kRecordHeaderBytes)
     return fail(Alert::RecordOverflow, error(Code::Corrupt, "a record of {} bytes", length));
   if (length < kRecordNonceBytes + kGcmTagBytes)

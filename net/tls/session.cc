@@ -38,8 +38,7 @@ std::optional<std::uint8_t> last_alert(ByteView records) {
   constexpr std::size_t kAlertRecordBytes = kRecordHeaderBytes + 2;
   std::optional<std::uint8_t> alert;
   while (records.size() >= kAlertRecordBytes) {
-    const auto length = static_cast<std::size_t>(static_cast<std::uint8_t>(records[3])) << 8 |
-                        static_cast<std::uint8_t>(records[4]);
+    const std::size_t length = read_be16(records.substr(3));
     alert.reset();
     if (static_cast<RecordType>(records[0]) == RecordType::Alert) alert = static_cast<std::uint8_t>(records[kRecordHeaderBytes + 1]);
     records.remove_prefix(std::min(records.size(), kRecordHeaderBytes + length));

@@ -33,11 +33,6 @@ std::string type_text(std::uint16_t type) {
   return std::to_string(type);
 }
 
-void put16(Bytes& out, unsigned value) {
-  out += static_cast<char>(value >> 8 & 0xff);
-  out += static_cast<char>(value & 0xff);
-}
-
 std::string name_at(ByteView message, std::size_t offset) {
   const auto name = Reader(message, offset).name();
   return name ? name->text() : "?";
@@ -124,21 +119,21 @@ std::string flags_text(const Header& header) {
 
 Bytes make_query(const QueryWords& words) {
   Bytes out;
-  put16(out, words.id);
-  put16(out, words.flags);
-  put16(out, 1);
-  put16(out, 0);
-  put16(out, 0);
-  put16(out, words.edns_size >= 0 ? 1 : 0);
+  append_be16(out, words.id);
+  append_be16(out, words.flags);
+  append_be16(out, 1);
+  append_be16(out, 0);
+  append_be16(out, 0);
+  append_be16(out, words.edns_size >= 0 ? 1 : 0);
   out += Name::from_text(words.name).value().wire();
-  put16(out, type_number(words.type));
-  put16(out, words.klass);
+  append_be16(out, type_number(words.type));
+  append_be16(out, words.klass);
   if (words.edns_size >= 0) {
     out += '\0';
-    put16(out, static_cast<unsigned>(Type::Opt));
-    put16(out, static_cast<unsigned>(words.edns_size));
+    append_be16(out, static_cast<unsigned>(Type::Opt));
+    append_be16(out, static_cast<unsigned>(words.edns_size));
     append_be32(out, static_cast<std::uint32_t>(words.edns_version) << 16);
-    put16(out, 0);
+    append_be16(out, 0);
   }
   return out;
 }
