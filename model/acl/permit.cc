@@ -1,5 +1,6 @@
 #include "model/acl/permit.h"
 
+#include "model/names.h"
 #include "model/routing/gateway_entry.h"
 #include "model/rpc/txn.h"
 
