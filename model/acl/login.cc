@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/text/filter.h"
+#include "base/text/interpolate.h"
 #include "base/text/time_text.h"
 #include "model/faults.h"
 
@@ -24,17 +25,13 @@ constexpr Duration kLoginLifeMax = hours(24);  // as Consul
 // "${value.NAME}" by what `value_of(NAME)` gives. None: that is empty, or something else stands between ${ and }.
 template <class ValueOf>
 std::optional<std::string> with_values(std::string_view text, const ValueOf& value_of) {
-  constexpr std::string_view kOpening = "${value.";
-  std::string out;
-  for (std::size_t at = text.find("${"); at != text.npos; at = text.find("${")) {
-    const std::size_t end = text.find('}', at);
-    if (end == text.npos || !text.substr(at).starts_with(kOpening)) return std::nullopt;
-    const std::string_view value = value_of(text.substr(at + kOpening.size(), end - at - kOpening.size()));
-    if (value.empty()) return std::nullopt;
-    out.append(text.substr(0, at)).append(value);
-    text.remove_prefix(end + 1);
-  }
-  return out.append(text);
+  auto expanded = interpolate(text, [&](std::string_view name) -> std::optional<std::string_view> {
+    constexpr std::string_view kScope = "value.";
+    if (!name.starts_with(kScope)) return std::nullopt;
+    const std::string_view value = value_of(name.substr(kScope.size()));
+    return value.empty() ? std::nullopt : std::optional(value);
+  });
+  return expanded.ok() ? std::optional(std::move(*expanded)) : std::nullopt;
 }
 
 void auth_method_faults(const AuthMethod& method, Faults& faults) {

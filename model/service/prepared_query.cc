@@ -1,6 +1,7 @@
 #include "model/service/prepared_query.h"
 
 #include "base/ascii.h"
+#include "base/text/interpolate.h"
 #include "base/text/regex.h"
 #include "base/text/time_text.h"
 #include "model/names.h"
@@ -32,13 +33,11 @@ struct QueryVariables {
 
   // What is filled in is not looked at again.
   [[nodiscard]] Status fill(std::string& text) const {
-    for (std::size_t at = text.find("${"); at != text.npos; at = text.find("${", at)) {
-      const std::size_t end = text.find('}', at);
-      const auto value = end == text.npos ? std::nullopt : value_of(std::string_view(text).substr(at + 2, end - at - 2));
-      if (!value) return error(Code::Invalid, "Service: \"{}\" has a variable that is none of name.full, name.prefix, name.suffix, match(N)", text.substr(at, 64));
-      text.replace(at, end + 1 - at, *value);
-      at += value->size();
-    }
+    auto expanded = interpolate(text, [this](std::string_view name) { return value_of(name); });
+    if (!expanded.ok())
+      return error(Code::Invalid, "Service: {}; use name.full, name.prefix, name.suffix or match(N)",
+                   expanded.error().message);
+    text = std::move(*expanded);
     return {};
   }
 };
