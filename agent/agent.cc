@@ -69,7 +69,7 @@ void Agent::leave_out_forbidden() {
   for (const auto& [id, service] : all.services()) {
     const Status allowed = check_allowed(service.instance.name, service.instance.proxy);
     if (allowed.ok()) continue;
-    LOG_ERROR("service left out", {"service", id}, {"why", allowed.error()});
+    LOG_ERROR("service not registered", {"service", id}, {"why", allowed.error()});
     (void)local_.remove_service(id);
   }
 }
@@ -83,11 +83,11 @@ void Agent::restore() {
   const WallTime now = wall_now();
   if (const auto stored = store_->load(options_.node.id)) {
     for (const std::string& refused : restore_local(*stored, now, local_))
-      LOG_WARN("a registration kept from the last run is no longer possible", {"what", refused});
+      LOG_WARN("cannot restore a registration from the previous run", {"what", refused});
   }
   if (auto cached = cache_->load()) {
     const Duration age = std::max(Duration{}, now - cached->fresh_at);
-    LOG_INFO("starting with the catalog of the last run", {"index", cached->catalog.index()}, {"age", age});
+    LOG_INFO("starting with the cached catalog", {"index", cached->catalog.index()}, {"age", age});
     link_.restore(std::move(cached->catalog), loop_.now() - age);
   }
 }
@@ -119,7 +119,7 @@ void Agent::report_check(const AgentControl::CheckReport& report, AgentControl::
   const LocalCheck* check = local_.checks().find(report.check_id);
   if (check != nullptr && check->definition.ttl == Duration{})
     return done(
-        error(Code::Precondition, "CheckID \"{}\" does not have associated TTL: it takes no reports", report.check_id));
+        error(Code::Precondition, "CheckID \"{}\" does not have associated TTL: only TTL checks accept status updates", report.check_id));
   const auto result = local_.report_check(report.check_id, report.status, report.output);
   if (!result.ok()) return done(result.error());
   checks_.ttl_reported(report.check_id);
@@ -143,7 +143,7 @@ model::Command Agent::leave_command() const {
 
 void Agent::leave(AgentControl::Done done) {
   if (options_.cluster_id.empty())
-    return done(error(Code::Precondition, "this agent has joined no mesh ('meshd dev'): it leaves none, Ctrl-C ends it"));
+    return done(error(Code::Precondition, "a development agent ('meshd dev') has no mesh to leave; press Ctrl-C to stop it"));
   if (Status allowed = options_.may_leave ? options_.may_leave() : Status(); !allowed.ok()) return done(std::move(allowed));
   left_ = true;
   left_at_ = loop_.now();
@@ -256,7 +256,7 @@ bool Agent::follow_withdrawals() {
   const model::Node* own = link_.replica().catalog().node(options_.node.id);
   const std::vector<std::string> gone = own == nullptr ? std::vector<std::string>() : local_.remove_withdrawn(*own);
   for (const std::string& id : gone)
-    LOG_INFO("service deregistered through the catalog", {"service", id}, {"note", "one of the configuration is back when that is read again"});
+    LOG_INFO("service deregistered through the catalog", {"service", id}, {"note", "a service defined in the configuration returns at the next reload"});
   if (store_ && !gone.empty()) store_->changed(local_);
   return !gone.empty();
 }
@@ -301,8 +301,9 @@ void Agent::told_removed() {
   if (disk_ && make_dirs(options_.data_dir + "/cache").ok()) (void)write_file_atomic(options_.data_dir + kRemovedMarker, "");
   auto tell = std::exchange(on_removed_, {});
   tell(error(Code::Denied,
-             "this node ({}) was removed from the mesh, by a 'meshctl leave' that did not come to its end or by 'meshctl cluster remove' "
-             "on another host, or automatically after downtime, and stops; run 'meshctl leave --force' to remove its keys and state from {}, then it may join again",
+             "this node ({}) was removed from the mesh and is stopping (possible causes: an interrupted "
+             "'meshctl leave', 'meshctl cluster remove' on another host, or automatic removal after "
+             "downtime); run 'meshctl leave --force' to remove its keys and state from {}, then join again",
              options_.node.name, options_.data_dir));
 }
 
@@ -313,7 +314,7 @@ void Agent::take_clock(WallTime servers, Duration took) {
   const Duration ahead = wall_now() - took / 2 - servers;
   clock_ahead_ = std::chrono::abs(ahead) <= took / 2 ? Duration{} : ahead;  // most clocks are better than this measure
   const std::string warning = clock_warning(*clock_ahead_);
-  if (!warning.empty() && !clock_told_) LOG_WARN("this host's clock is off", {"what", warning});
+  if (!warning.empty() && !clock_told_) LOG_WARN("clock skew detected on this host", {"what", warning});
   clock_told_ = !warning.empty();
 }
 

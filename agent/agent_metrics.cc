@@ -6,16 +6,16 @@ namespace mesh::agent {
 
 AgentMetrics::AgentMetrics(MetricRegistry* registry) {
   if (registry == nullptr) return;
-  check_runs_.counter = registry->counter({"meshd_check_runs_total", "Runs of checks that have ended."});
-  check_failures_.counter = registry->counter({"meshd_check_failures_total", "Of these, with a critical result."});
-  check_waits_.counter = registry->counter({"meshd_check_waits_total", "Runs of checks that had to wait for their turn."});
+  check_runs_.counter = registry->counter({"meshd_check_runs_total", "Completed health check runs."});
+  check_failures_.counter = registry->counter({"meshd_check_failures_total", "Health check runs with a critical result."});
+  check_waits_.counter = registry->counter({"meshd_check_waits_total", "Health check runs delayed by the concurrency limit."});
   check_holds_.counter = registry->counter({"meshd_check_holds_total", "Times that a check was held critical for flapping."});
   catalog_fresh_at_ = registry->gauge(
-      {"meshd_catalog_current_seconds", "Unix time at which this agent's catalog was current: how old DNS answers and stale reads are."});
+      {"meshd_catalog_current_seconds", "Unix time at which this agent's catalog was last known to be current. Shows the age of DNS answers and stale reads."});
   const CounterFamily writes =
-      registry->counters({.name = "meshd_agent_file_writes_total", .help = "Writes of what the agent keeps on disk.", .labels = {"file"}});
+      registry->counters({.name = "meshd_agent_file_writes_total", .help = "Writes of agent state files.", .labels = {"file"}});
   const CounterFamily failures = registry->counters(
-      {.name = "meshd_agent_file_failures_total", .help = "Of these, that failed; the log says why.", .labels = {"file"}});
+      {.name = "meshd_agent_file_failures_total", .help = "Failed writes of agent state files. The log gives the cause.", .labels = {"file"}});
   services_ = {{writes.with({"services"})}, {failures.with({"services"})}};
   catalog_ = {{writes.with({"catalog"})}, {failures.with({"catalog"})}};
 }

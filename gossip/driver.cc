@@ -20,7 +20,7 @@ constexpr int kReceiveBufferBytes = 1024 * 1024;      // a storm of rumors in a 
 Status check_attributes(const Attributes& attributes) {
   const std::size_t bytes = encode(attributes).size();
   if (bytes <= kAttributesBytesMax) return {};
-  return error(Code::Invalid, "name, version and tags of this node take {} bytes of gossip, at most {} fit: shorten its tags",
+  return error(Code::Invalid, "this node's name, version and tags take {} bytes, but gossip allows {}: shorten its tags",
                bytes, kAttributesBytesMax);
 }
 
@@ -81,26 +81,26 @@ struct Driver::Metrics {
 };
 
 Driver::Metrics::Metrics(MetricRegistry& registry)
-    : rows{{{&Counts::packets_refused, "meshd_gossip_packets_refused_total", "Packets that did not open or make sense."},
-            {&Counts::unknown_key, "meshd_gossip_packets_unknown_key_total", "Packets under a key that this host does not have."},
-            {&Counts::probes, "meshd_gossip_probes_total", "Members probed in their turn."},
-            {&Counts::probes_failed, "meshd_gossip_probes_failed_total", "Probes that no answer came to by any way."},
-            {&Counts::suspicions, "meshd_gossip_suspicions_total", "Suspicions begun."},
+    : rows{{{&Counts::packets_refused, "meshd_gossip_packets_refused_total", "Gossip packets that could not be decrypted or parsed."},
+            {&Counts::unknown_key, "meshd_gossip_packets_unknown_key_total", "Gossip packets encrypted with a key that this host does not have."},
+            {&Counts::probes, "meshd_gossip_probes_total", "Scheduled gossip probes."},
+            {&Counts::probes_failed, "meshd_gossip_probes_failed_total", "Gossip probes that got no direct or indirect response."},
+            {&Counts::suspicions, "meshd_gossip_suspicions_total", "Times that a member became suspect."},
             {&Counts::failures_declared, "meshd_gossip_failures_declared_total", "Failures that this member declared."},
-            {&Counts::refutations, "meshd_gossip_refutations_total", "Rumors about this member that it contradicted."},
-            {&Counts::exchanges, "meshd_gossip_exchanges_total", "Exchanges of whole tables begun here."},
-            {&Counts::exchanges_failed, "meshd_gossip_exchanges_failed_total", "Exchanges without an answer."},
-            {&Counts::members_refused, "meshd_gossip_members_refused_total", "Members that the full table had no room for."},
-            {&Counts::coordinates_refused, "meshd_gossip_coordinates_refused_total", "Coordinates of members that made no sense."},
-            {&Counts::lags, "meshd_gossip_lags_total", "Times that this process was late by more than 100 ms."}}} {
+            {&Counts::refutations, "meshd_gossip_refutations_total", "Rumors about this member that it refuted."},
+            {&Counts::exchanges, "meshd_gossip_exchanges_total", "Full state exchanges (push/pull) started by this member."},
+            {&Counts::exchanges_failed, "meshd_gossip_exchanges_failed_total", "Full state exchanges that got no response."},
+            {&Counts::members_refused, "meshd_gossip_members_refused_total", "Members rejected because the member table was full."},
+            {&Counts::coordinates_refused, "meshd_gossip_coordinates_refused_total", "Invalid network coordinates received."},
+            {&Counts::lags, "meshd_gossip_lags_total", "Times that this process stalled for more than 100 ms."}}} {
   for (Row& row : rows) row.counter = registry.counter({.name = row.name, .help = row.help});
-  packets_sent = registry.counter({.name = "meshd_gossip_packets_sent_total", .help = "Packets given to the socket."});
-  packets_received = registry.counter({.name = "meshd_gossip_packets_received_total", .help = "Packets that came in."});
-  packets_dropped = registry.counter({.name = "meshd_gossip_packets_dropped_total", .help = "Packets that the socket could not send."});
-  streams_refused = registry.counter({.name = "meshd_gossip_streams_refused_total", .help = "Streams of others that were one too many."});
-  foreign = registry.counter({.name = "meshd_gossip_foreign_total", .help = "Packets and streams of another mesh or datacenter."});
+  packets_sent = registry.counter({.name = "meshd_gossip_packets_sent_total", .help = "Gossip packets sent."});
+  packets_received = registry.counter({.name = "meshd_gossip_packets_received_total", .help = "Gossip packets received."});
+  packets_dropped = registry.counter({.name = "meshd_gossip_packets_dropped_total", .help = "Gossip packets that the socket could not send."});
+  streams_refused = registry.counter({.name = "meshd_gossip_streams_refused_total", .help = "Inbound gossip streams rejected at the concurrency limit."});
+  foreign = registry.counter({.name = "meshd_gossip_foreign_total", .help = "Gossip packets and streams from another mesh or datacenter."});
   alive = registry.gauge({.name = "meshd_gossip_members", .help = "Other members that are alive or suspect."});
-  score = registry.gauge({.name = "meshd_gossip_health_score", .help = "How badly this member itself does, 0 to 7."});
+  score = registry.gauge({.name = "meshd_gossip_health_score", .help = "Lifeguard local health score, from 0 (healthy) to 7."});
 }
 
 void Driver::Metrics::count(const Counts& now) {
@@ -129,7 +129,7 @@ Result<std::unique_ptr<Driver>> Driver::start(net::Loop& loop, DriverOptions opt
   std::unique_ptr<Driver> driver(new Driver(loop, std::move(options), metrics, observer));
   MESH_TRY_STATUS(driver->open_sockets().context("while opening the gossip port (ports.gossip, --gossip-port)"));
   if (const net::IpAddress ip = driver->options_.advertise->ip; ip.is_any() || ip.is_multicast())
-    return error(Code::Invalid, "gossip cannot advertise {}: set `advertise` to an address that others reach", ip.to_string());
+    return error(Code::Invalid, "gossip cannot advertise {}: set `advertise` to an address that other hosts can reach", ip.to_string());
   driver->start_core(std::move(keys));
   return driver;
 }
@@ -168,8 +168,8 @@ void Driver::receive(const net::Address& from, ByteView data) {
   metrics_->packets_received.add();
   happen(ReceivePacket{to_peer(from), Bytes(data)});
   const Counts after = core_->counts();
-  if (after.foreign != before.foreign) stream_refused(error(Code::Precondition, "gossip of another mesh or datacenter"), from);
-  if (after.unknown_key != before.unknown_key) stream_refused(error(Code::NotFound, "gossip sealed with a key that this host does not have"), from);
+  if (after.foreign != before.foreign) stream_refused(error(Code::Precondition, "gossip from another mesh or datacenter"), from);
+  if (after.unknown_key != before.unknown_key) stream_refused(error(Code::NotFound, "gossip encrypted with a key that this host does not have"), from);
 }
 
 // Forgers are counted only. The others stand for something that a person should know.
@@ -183,9 +183,9 @@ void Driver::stream_refused(const Error& why, const net::Address& peer) {
   if (!telling || (told_ != MonoTime{} && now - told_ < kTellAgainAfter)) return;
   told_ = now;
   if (why.code == Code::Precondition)
-    LOG_WARN("a host of another mesh or datacenter; the two stay apart. Take it out of `join`, or give the address back", {"at", peer.to_string()});
+    LOG_WARN("ignoring a host from another mesh or datacenter; remove it from `join`, or check whether its address was reassigned", {"at", peer.to_string()});
   else
-    LOG_WARN("gossip under a key that this host does not have: one of the two missed a change of keys and gets them from a server", {"at", peer.to_string()});
+    LOG_WARN("gossip encrypted with an unknown key; the host that missed the key rotation will fetch the keys from a server", {"at", peer.to_string()});
 }
 
 std::optional<Bytes> Driver::answer(StreamQuestion question) {
@@ -257,7 +257,7 @@ void Driver::suspect_now(const NodeId& id) { happen(SuspectNow{id}); }
 Status Driver::fire(UserEvent event) {
   MESH_TRY_STATUS(check_event(event));
   if (core_->counts().events_queued >= options_.core.events_max)
-    return error(Code::Overloaded, "{} events are being spread: fire fewer, or wait a moment", options_.core.events_max);
+    return error(Code::Overloaded, "{} events are still being broadcast: send fewer, or retry later", options_.core.events_max);
   happen(Fire{std::move(event)});
   return {};
 }

@@ -18,7 +18,7 @@ class AeadSealer final : public PacketSealer {
     return out += aead_.seal({out, additional}, plain);
   }
   [[nodiscard]] Result<Bytes> open(ByteView additional, ByteView sealed) const override {
-    if (sealed.size() < kSealBytes) return error(Code::Corrupt, "sealed bytes are cut");
+    if (sealed.size() < kSealBytes) return error(Code::Corrupt, "the ciphertext is truncated");
     return aead_.open({sealed.substr(0, kNonceBytes), additional}, sealed.substr(kNonceBytes));
   }
 

@@ -27,16 +27,16 @@ void append_frame_place(Bytes& additional, std::uint32_t number, bool last) {
 }
 
 Error wrong_version(char version) {
-  return error(Code::Unsupported, "gossip of version {}", static_cast<int>(static_cast<unsigned char>(version)));
+  return error(Code::Unsupported, "unsupported gossip version {}", static_cast<int>(static_cast<unsigned char>(version)));
 }
 
-Error unknown_key(KeyId key) { return error(Code::NotFound, "gossip sealed with unknown key {:08x}", key.value()); }
+Error unknown_key(KeyId key) { return error(Code::NotFound, "gossip encrypted with unknown key {:08x}", key.value()); }
 
 std::uint32_t label_of(const Uuid& cluster, const std::string& datacenter) {
   return static_cast<std::uint32_t>(xxh3_64(Bytes(cluster.bytes().begin(), cluster.bytes().end()) + datacenter));
 }
 
-Error behind_the_end() { return error(Code::Corrupt, "gossip stream: bytes behind its end"); }
+Error behind_the_end() { return error(Code::Corrupt, "gossip stream: trailing bytes"); }
 
 }  // namespace
 
@@ -57,7 +57,7 @@ Bytes Seal::head() const {
 Result<KeyId> Seal::read_head(ByteView head) const {
   if (head.front() != kVersion) return wrong_version(head.front());
   if (read_be32(head.substr(1)) != label_)
-    return error(Code::Precondition, "gossip of another mesh, or of another datacenter than {}", datacenter_);
+    return error(Code::Precondition, "gossip from another mesh, or from a datacenter other than {}", datacenter_);
   const KeyId key{read_be32(head.substr(1 + kLabelBytes))};
   if (keys_.find(key) == nullptr || (MESH_MUTANT(GossipPrimaryKeyOnly) && key != keys_.primary())) return unknown_key(key);
   return key;
@@ -77,14 +77,14 @@ Bytes Seal::additional(Direction direction, KeyId key, const StreamId& id) const
 }
 
 Bytes Seal::seal_packet(ByteView plain) const {
-  CHECK(plain.size() <= kPacketPlainBytesMax, "gossip packet of {} bytes", plain.size());
+  CHECK(plain.size() <= kPacketPlainBytesMax, "invalid gossip packet size: {} bytes", plain.size());
   const KeyId key = keys_.primary();
   return head() += keys_.find(key)->seal(additional('P', key), plain);
 }
 
 Result<Bytes> Seal::open_packet(ByteView packet) const {
-  if (packet.size() > kPacketBytesMax) return error(Code::Corrupt, "gossip packet of {} bytes", packet.size());
-  if (packet.size() < kPacketOverheadBytes) return error(Code::Corrupt, "gossip packet cut at {} bytes", packet.size());
+  if (packet.size() > kPacketBytesMax) return error(Code::Corrupt, "invalid gossip packet size: {} bytes", packet.size());
+  if (packet.size() < kPacketOverheadBytes) return error(Code::Corrupt, "gossip packet truncated at {} bytes", packet.size());
   MESH_TRY(key, read_head(packet));
   return keys_.find(key)->open(additional('P', key), packet.substr(kHeadBytes));
 }
@@ -139,7 +139,7 @@ Result<bool> StreamDecoder::read_header() {
   MESH_TRY(key, seal_->read_head(waiting_));
   key_ = key;
   id_ = id_of(ByteView(waiting_).substr(kHeadBytes));
-  if (expected_ && id_ != *expected_) return error(Code::Corrupt, "gossip stream: the answer to another question");
+  if (expected_ && id_ != *expected_) return error(Code::Corrupt, "gossip stream: the response does not match the request");
   waiting_.clear();
   header_read_ = true;
   return false;
@@ -149,16 +149,16 @@ Result<bool> StreamDecoder::read_header() {
 Result<bool> StreamDecoder::read_frame() {
   const std::size_t length = read_be32(waiting_);
   if (length < kFrameBytesMin || length > kFrameBytesMax)
-    return error(Code::Corrupt, "gossip stream: a frame of {} bytes", length);
+    return error(Code::Corrupt, "gossip stream: invalid frame size of {} bytes", length);
   if (waiting_.size() == kLengthBytes) return false;
   const ByteView frame = ByteView(waiting_).substr(kLengthBytes);
   const bool last = frame.front() == 1;
-  if (!last && frame.front() != 0) return error(Code::Corrupt, "gossip stream: a frame without a mark");
+  if (!last && frame.front() != 0) return error(Code::Corrupt, "gossip stream: the frame marker is missing");
   Bytes place = seal_->additional(direction_, key_, id_);
   append_frame_place(place, frames_, last);
   MESH_TRY(piece, seal_->keys().find(key_)->open(place, frame.substr(1)));
   if (plain_.size() + piece.size() > kStreamBytesMax)
-    return error(Code::Corrupt, "gossip stream: over {} bytes", kStreamBytesMax);
+    return error(Code::Corrupt, "gossip stream: exceeds {} bytes", kStreamBytesMax);
   plain_ += piece;
   ++frames_;
   waiting_.clear();

@@ -22,7 +22,7 @@ Status Keyring::use(KeyId id) {
 Status Keyring::remove(KeyId id) {
   if (!keys_.contains(id)) return error(Code::NotFound, "no gossip key {:08x}", id.value());
   if (id == primary_)
-    return error(Code::Precondition, "gossip key {:08x} is in use: use another one first", id.value());
+    return error(Code::Precondition, "gossip key {:08x} is the primary key: switch to another key first", id.value());
   keys_.erase(id);
   return {};
 }

@@ -29,20 +29,20 @@ bool is_incarnation(Incarnation incarnation) {
 
 Status check_attributes(ByteView attributes) {
   if (attributes.size() > kAttributesBytesMax)
-    return error(Code::Corrupt, "attributes of {} bytes, at most {} are allowed", attributes.size(), kAttributesBytesMax);
+    return error(Code::Corrupt, "attributes take {} bytes; the limit is {}", attributes.size(), kAttributesBytesMax);
   MESH_TRY(decoded, decode<Attributes>(attributes));
   (void)decoded;
   return {};
 }
 
 Status check_rumor(const Rumor& rumor) {
-  if (!is_id(rumor.id)) return error(Code::Corrupt, "a rumor about no member");
+  if (!is_id(rumor.id)) return error(Code::Corrupt, "invalid member ID in a rumor");
   if (!is_incarnation(rumor.incarnation))
     return error(Code::Corrupt, "incarnation {} of a rumor is out of range", rumor.incarnation.value());
   if (rumor.details_incarnation > rumor.incarnation)
     return error(Code::Corrupt, "details of incarnation {} in a rumor of incarnation {}",
                  rumor.details_incarnation.value(), rumor.incarnation.value());
-  if (!rumor.accuser.empty() && !is_id(rumor.accuser)) return error(Code::Corrupt, "an accuser that is no member");
+  if (!rumor.accuser.empty() && !is_id(rumor.accuser)) return error(Code::Corrupt, "invalid accuser ID");
   if (rumor.has_details() || rumor.state == MemberState::Alive) {
     if (!PeerAddress{rumor.ip, rumor.port}.valid()) return error(Code::Corrupt, "a rumor with no address");
   } else if (rumor.port != 0 || !rumor.attributes.empty() || rumor.details_incarnation != Incarnation()) {
@@ -74,12 +74,12 @@ void sanitise(std::vector<Rumor>& rumors) {
 
 Status check_packet(const Packet& packet) {
   if (!is_id(packet.sender)) return error(Code::Corrupt, "no sender");
-  if (packet.ping && !is_id(packet.ping->target)) return error(Code::Corrupt, "a ping of no member");
-  if (packet.ack && !is_id(packet.ack->about)) return error(Code::Corrupt, "an ack about no member");
-  if (packet.nack && !is_id(packet.nack->about)) return error(Code::Corrupt, "a nack about no member");
+  if (packet.ping && !is_id(packet.ping->target)) return error(Code::Corrupt, "invalid member ID in a ping");
+  if (packet.ack && !is_id(packet.ack->about)) return error(Code::Corrupt, "invalid member ID in an ack");
+  if (packet.nack && !is_id(packet.nack->about)) return error(Code::Corrupt, "invalid member ID in a nack");
   if (const auto& request = packet.ping_request) {
     if (!is_id(request->target) || !PeerAddress{request->ip, request->port}.valid())
-      return error(Code::Corrupt, "a ping request for no member");
+      return error(Code::Corrupt, "invalid member ID in a ping request");
   }
   MESH_TRY_STATUS(check_events(packet.events));
   return check_rumors(packet.rumors);
@@ -104,9 +104,9 @@ Result<StreamMessage> decode_stream_message(ByteView plain) {
   if (!message.ok()) return message;
   if (!is_id(message->sender)) return error(Code::Corrupt, "gossip stream: no sender");
   if (message->kind == StreamKind::Probe && !is_id(message->target))
-    return error(Code::Corrupt, "gossip stream: a probe of no member");
+    return error(Code::Corrupt, "gossip stream: invalid member ID in a probe");
   if (message->rumors.size() > kStreamRumorsMax)
-    return error(Code::Corrupt, "gossip stream: {} rumors, at most {} are allowed", message->rumors.size(),
+    return error(Code::Corrupt, "gossip stream: {} rumors exceed the limit of {}", message->rumors.size(),
                  kStreamRumorsMax);
   MESH_TRY_STATUS(check_rumors(message->rumors).context("while reading a gossip stream"));
   MESH_TRY_STATUS(check_events(message->events).context("while reading a gossip stream"));

@@ -11,13 +11,13 @@ namespace mesh::gossip {
 MESH_MESSAGE_TABLE(UserEvent, MESH_USER_EVENT_FIELDS)
 
 Status check_event(const UserEvent& event) {
-  if (!Uuid::parse(event.id).ok()) return error(Code::Invalid, "an event whose id is no UUID");
-  if (event.name.empty()) return error(Code::Invalid, "an event without a name");
+  if (!Uuid::parse(event.id).ok()) return error(Code::Invalid, "the event ID is not a valid UUID");
+  if (event.name.empty()) return error(Code::Invalid, "the event name is missing");
   if (event.payload.size() > kEventPayloadMax)
-    return error(Code::Invalid, "the payload has {} bytes, at most {} are allowed: put it into the key-value store and send the key",
+    return error(Code::Invalid, "the payload of {} bytes exceeds the limit of {}: put it in the key-value store and send the key",
                  event.payload.size(), kEventPayloadMax);
   for (const std::string* text : {&event.name, &event.node_filter, &event.service_filter, &event.tag_filter}) {
-    if (text->size() > kEventNameMax) return error(Code::Invalid, "a name or filter of an event has {} bytes, at most {} are allowed", text->size(), kEventNameMax);
+    if (text->size() > kEventNameMax) return error(Code::Invalid, "an event name or filter of {} bytes exceeds the limit of {}", text->size(), kEventNameMax);
   }
   return {};
 }

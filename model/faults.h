@@ -21,7 +21,7 @@ class Faults {
     list_.push_back(fmt::format(format, std::forward<Args>(args)...));
   }
   void at_most(std::string_view field, std::size_t count, std::size_t max) {
-    if (count > max) add("{}: {} entries, at most {}", field, count, max);
+    if (count > max) add("{}: {} entries exceed the limit of {}", field, count, max);
   }
   void name(std::string_view field, std::string_view value) {
     if (const std::string_view fault = name_fault(value); !fault.empty()) add("{} {}", field, fault);
@@ -29,9 +29,9 @@ class Faults {
   void meta(std::string_view field, const std::map<std::string, std::string>& pairs) {
     at_most(field, pairs.size(), kServiceMetaMax);
     for (const auto& [key, value] : pairs) {
-      if (key.empty()) add("{} holds an empty key", field);
-      if (key.size() > kServiceMetaKeyMax) add("{} key {}... is over {} bytes", field, key.substr(0, 32), kServiceMetaKeyMax);
-      if (value.size() > kServiceMetaValueMax) add("{}.{} is over {} bytes", field, key.substr(0, 64), kServiceMetaValueMax);
+      if (key.empty()) add("{} contains an empty key", field);
+      if (key.size() > kServiceMetaKeyMax) add("{} key {}... exceeds {} bytes", field, key.substr(0, 32), kServiceMetaKeyMax);
+      if (value.size() > kServiceMetaValueMax) add("{}.{} exceeds {} bytes", field, key.substr(0, 64), kServiceMetaValueMax);
     }
   }
   std::vector<std::string> take() { return std::move(list_); }

@@ -44,18 +44,18 @@ bool is_mesh_name(std::string_view service) { return is_dns_label(service) && !i
 
 std::string_view name_fault(std::string_view name) {
   if (name.empty()) return "is empty";
-  if (name.size() > kServiceNameMax) return "is over 255 bytes";
+  if (name.size() > kServiceNameMax) return "exceeds 255 bytes";
   if (name == "*") return "is the wildcard *";
-  if (name == "." || name == "..") return "is a step in a path";  // clients take it out of URLs
+  if (name == "." || name == "..") return "is a relative path segment";  // clients take it out of URLs
   if (!is_utf8(name)) return "is not UTF-8";
-  if (std::any_of(name.begin(), name.end(), is_control)) return "holds a control character";
-  if (name.find('/') != std::string_view::npos) return "holds a slash";
+  if (std::any_of(name.begin(), name.end(), is_control)) return "contains a control character";
+  if (name.find('/') != std::string_view::npos) return "contains a slash";
   return {};
 }
 
 std::string text_fault(std::string_view text, std::size_t bytes_max) {
-  if (text.size() > bytes_max) return fmt::format("is over {} bytes", bytes_max);
-  if (std::any_of(text.begin(), text.end(), is_control)) return "holds a control character";
+  if (text.size() > bytes_max) return fmt::format("exceeds {} bytes", bytes_max);
+  if (std::any_of(text.begin(), text.end(), is_control)) return "contains a control character";
   return {};
 }
 

@@ -14,7 +14,7 @@ Result<IpNetwork> IpNetwork::parse(std::string_view text) {
   const std::string_view number = text.substr(slash + 1);
   const auto [end, failure] = std::from_chars(number.data(), number.data() + number.size(), network.bits);
   if (failure != std::errc() || end != number.data() + number.size() || network.bits > bits_max)
-    return error(Code::Invalid, "'{}' is no network: write it like 10.9.0.0/16 or fd00::/8", text);
+    return error(Code::Invalid, "'{}' is not a valid network: write it like 10.9.0.0/16 or fd00::/8", text);
   return network;
 }
 

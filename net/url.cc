@@ -106,7 +106,7 @@ Result<HttpUrl> HttpUrl::parse(std::string_view text, Schemes schemes) {
   if (authority.find('@') != authority.npos) return bad("has a user part, which is not supported");
   if (authority.starts_with('[')) {
     const std::size_t close = authority.find(']');
-    if (close == authority.npos) return bad("has an open bracket");
+    if (close == authority.npos) return bad("has an unclosed bracket");
     url.host = authority.substr(1, close - 1);
     if (auto ip = IpAddress::parse(url.host); !ip.ok()) return std::move(ip).error();
     authority.remove_prefix(close + 1);

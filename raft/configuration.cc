@@ -31,7 +31,7 @@ std::vector<ServerId> without(std::vector<ServerId> list, ServerId id) {
 
 Result<Configuration> make_configuration(std::vector<ServerId> voters, std::vector<ServerId> learners) {
   if (voters.size() + learners.size() > kServersMax)
-    return error(Code::Invalid, "{} servers, at most {} are allowed", voters.size() + learners.size(), kServersMax);
+    return error(Code::Invalid, "{} servers exceed the limit of {}", voters.size() + learners.size(), kServersMax);
   std::sort(voters.begin(), voters.end());
   std::sort(learners.begin(), learners.end());
   std::vector<ServerId> all;
@@ -65,23 +65,23 @@ Result<Configuration> apply_change(const Configuration& from, const MembershipCh
   switch (change.kind) {
     case MembershipChange::Kind::AddLearner:
       if (id == kNoServer) return error(Code::Invalid, "0 is not a server id");
-      if (from.contains(id)) return error(Code::Invalid, "server {} is a member already", id.value());
+      if (from.contains(id)) return error(Code::Invalid, "server {} is already a member", id.value());
       if (from.voters.size() + from.learners.size() >= kServersMax)
-        return error(Code::Invalid, "{} servers are the limit", kServersMax);
+        return error(Code::Invalid, "a cluster can have at most {} servers", kServersMax);
       to.learners = with(std::move(to.learners), id);
       return to;
     case MembershipChange::Kind::Promote:
-      if (!from.is_learner(id)) return error(Code::Invalid, "server {} is no learner", id.value());
+      if (!from.is_learner(id)) return error(Code::Invalid, "server {} is not a learner", id.value());
       to.learners = without(std::move(to.learners), id);
       to.voters = with(std::move(to.voters), id);
       return to;
     case MembershipChange::Kind::Demote:
-      if (!from.is_voter(id)) return error(Code::Invalid, "server {} is no voter", id.value());
+      if (!from.is_voter(id)) return error(Code::Invalid, "server {} is not a voter", id.value());
       to.voters = without(std::move(to.voters), id);
       to.learners = with(std::move(to.learners), id);
       break;
     case MembershipChange::Kind::Remove:
-      if (!from.contains(id)) return error(Code::Invalid, "server {} is no member", id.value());
+      if (!from.contains(id)) return error(Code::Invalid, "server {} is not a member", id.value());
       to.voters = without(std::move(to.voters), id);
       to.learners = without(std::move(to.learners), id);
       break;

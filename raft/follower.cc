@@ -10,11 +10,11 @@ namespace mesh::raft {
 
 // Notes a sign of life of this term's leader. False if it cannot be that.
 bool Node::hear_leader(ServerId leader) {
-  if (!CONTAIN(leading() == nullptr, "server {} leads our term, too", leader.value())) return false;
+  if (!CONTAIN(leading() == nullptr, "server {} also claims leadership in this term", leader.value())) return false;
   if (!std::holds_alternative<FollowerState>(role_)) become_follower(hard_state_.term, leader);
   auto& follower = std::get<FollowerState>(role_);
   if (follower.leader == kNoServer) follower.leader = leader;
-  if (!CONTAIN(follower.leader == leader, "servers {} and {} lead one term", follower.leader.value(), leader.value()))
+  if (!CONTAIN(follower.leader == leader, "servers {} and {} claim leadership in the same term", follower.leader.value(), leader.value()))
     return false;
   leader_heard_ = now_;
   arm_election_timer();
@@ -62,10 +62,10 @@ bool Node::well_formed(const Message& message, const AppendRequest& request) con
   LogPosition at = request.previous;
   for (const Entry& entry : request.entries) {
     const bool follows = entry.index == at.index + 1 && entry.term >= at.term && entry.term <= message.term;
-    if (!CONTAIN(follows, "entry {} of term {} behind {}", entry.index.value(), entry.term.value(), at.index.value()))
+    if (!CONTAIN(follows, "entry {} of term {} cannot follow {}", entry.index.value(), entry.term.value(), at.index.value()))
       return false;
     if (entry.kind == EntryKind::Configuration &&
-        !CONTAIN(decode_configuration(entry.payload).ok(), "entry {} is no configuration", entry.index.value()))
+        !CONTAIN(decode_configuration(entry.payload).ok(), "entry {} is not a valid configuration", entry.index.value()))
       return false;
     at = {entry.index, entry.term};
   }

@@ -23,19 +23,19 @@ void Node::on(ChangeMembership event) {
 
 Status Node::may_change(const MembershipChange& change) const {
   const LeaderState* leader = leading();
-  if (leader == nullptr) return error(Code::Unavailable, "this server does not lead");
-  if (leader->hand_over) return error(Code::Unavailable, "leadership is being handed over");
-  if (disk_ >= DiskState::Reserve) return error(Code::Io, "no space on the leader's disk: make room there and write again");
+  if (leader == nullptr) return error(Code::Unavailable, "this server is not the leader");
+  if (leader->hand_over) return error(Code::Unavailable, "a leadership transfer is in progress");
+  if (disk_ >= DiskState::Reserve) return error(Code::Io, "no space on the leader's disk: free some space and retry");
   // Without this two leaders of different terms could change the same configuration into two with disjoint majorities.
-  if (!own_term_committed() && !MESH_MUTANT(ChangeBeforeOwnTerm)) return error(Code::Precondition, "nothing of this term is committed yet");
+  if (!own_term_committed() && !MESH_MUTANT(ChangeBeforeOwnTerm)) return error(Code::Precondition, "the leader has not yet committed an entry in its term");
   if (!configuration_committed() && !MESH_MUTANT(ChangeBeforeLastCommitted))
-    return error(Code::Precondition, "the change before is not committed yet");
+    return error(Code::Precondition, "the previous membership change is not committed yet");
   if (change.kind != MembershipChange::Kind::Promote) return {};
   const auto found = leader->followers.find(change.server);
   if (found == leader->followers.end()) return {};  // apply_change says what is wrong
   const std::uint64_t lag = log_.last().index - found->second.counted_match();
   if (lag > options_.promote_lag_max)
-    return error(Code::Precondition, "server {} lacks {} entries", change.server.value(), lag);
+    return error(Code::Precondition, "server {} is {} entries behind", change.server.value(), lag);
   return {};
 }
 
@@ -48,7 +48,7 @@ void Node::leave_if_removed() {
 }
 
 void Node::on(Transfer event) {
-  if (leading() == nullptr) return finish(event.id, error(Code::Unavailable, "this server does not lead"));
+  if (leading() == nullptr) return finish(event.id, error(Code::Unavailable, "this server is not the leader"));
   if (Status begun = begin_hand_over(event.id, event.target); !begun.ok())
     finish(event.id, std::move(begun).error());
 }
@@ -57,8 +57,8 @@ void Node::on(Transfer event) {
 // least; or the one that is wanted.
 Result<ServerId> Node::transfer_target(ServerId wanted) const {
   if (wanted != kNoServer && !configuration().is_voter(wanted))
-    return error(Code::Invalid, "server {} is no voter", wanted.value());
-  if (wanted == self_) return error(Code::Invalid, "server {} leads already", wanted.value());
+    return error(Code::Invalid, "server {} is not a voter", wanted.value());
+  if (wanted == self_) return error(Code::Invalid, "server {} is already the leader", wanted.value());
   ServerId best;
   std::pair<Burden, Index> best_is;
   for (const auto& [id, progress] : leading()->followers) {
@@ -71,13 +71,13 @@ Result<ServerId> Node::transfer_target(ServerId wanted) const {
     best = id;
     best_is = {progress.burden, progress.match()};
   }
-  if (best == kNoServer) return error(Code::Precondition, "no voter is reachable and close enough to take over");
+  if (best == kNoServer) return error(Code::Precondition, "no reachable voter is up to date enough to become leader");
   return best;
 }
 
 Status Node::begin_hand_over(std::optional<RequestId> request, ServerId wanted) {
   LeaderState& leader = *leading();
-  if (leader.hand_over) return error(Code::Precondition, "leadership is being handed over already");
+  if (leader.hand_over) return error(Code::Precondition, "a leadership transfer is already in progress");
   MESH_TRY(target, transfer_target(wanted));
   leader.hand_over = HandOver{request, target, now_ + options_.election_timeout, false};
   leader.lease_void = true;
@@ -102,7 +102,7 @@ void Node::pursue_hand_over() {
   if (!leader.hand_over || leader.hand_over->asked) return;
   const auto target = leader.followers.find(leader.hand_over->target);
   if (target == leader.followers.end() || !configuration().is_voter(target->first))
-    return end_hand_over(error(Code::Precondition, "the other server is no voter any more"));
+    return end_hand_over(error(Code::Precondition, "the target server is no longer a voter"));
   if (target->second.match() < log_.last().index) return;
   leader.hand_over->asked = true;
   send(target->first, TimeoutNow{});

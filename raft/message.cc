@@ -101,7 +101,7 @@ Bytes encode_message(const Message& message) {
 Result<Message> decode_message(ByteView bytes) {
   if (bytes.empty()) return error(Code::Corrupt, "raft message: empty");
   if (bytes.size() > kMessageBytesMax)
-    return error(Code::Corrupt, "raft message: {} bytes, at most {} are allowed", bytes.size(), kMessageBytesMax);
+    return error(Code::Corrupt, "raft message: {} bytes exceed the limit of {}", bytes.size(), kMessageBytesMax);
   if (bytes.front() != kMessageVersion)
     return error(Code::Unsupported, "raft message: version {}", static_cast<int>(bytes.front()));
   bytes.remove_prefix(1);
@@ -109,7 +109,7 @@ Result<Message> decode_message(ByteView bytes) {
   auto envelope = decode<Envelope>(bytes, kLimits).context("while reading a raft message");
   if (!envelope.ok()) return std::move(envelope).error();
   Message message{envelope->from, envelope->to, envelope->term, {}};
-  if (!take_body(*envelope, message.body)) return error(Code::Unsupported, "raft message: no body that is known, or two");
+  if (!take_body(*envelope, message.body)) return error(Code::Unsupported, "raft message: expected exactly one known body");
   return message;
 }
 

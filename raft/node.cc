@@ -104,7 +104,7 @@ void Node::check_timers() {
       return;
     }
     if (leader->hand_over && now_ >= leader->hand_over->deadline)
-      end_hand_over(error(Code::Timeout, "the other server did not take over"));
+      end_hand_over(error(Code::Timeout, "the target server did not become leader"));
     if (!leader->followers.empty() && now_ >= leader->heartbeat_at) begin_round();
     check_snapshot_timers();
     return;

@@ -34,7 +34,7 @@
 
 namespace mesh::raft {
 
-inline constexpr const char* kStateLostText = "this server's state is damaged and is being replaced: ask another server";
+inline constexpr const char* kStateLostText = "this server's state is corrupt and is being replaced: use another server";
 
 struct FollowerState {
   ServerId leader;

@@ -101,7 +101,7 @@ void Node::refuse_forwarded_reads() {
 void Node::expire_forwarded_reads() {
   while (!forwarded_reads_.empty() && now_ >= forwarded_reads_.begin()->second.deadline) {
     actions_.reads.push_back(
-        {forwarded_reads_.begin()->second.request, error(Code::Unavailable, "the leader did not answer")});
+        {forwarded_reads_.begin()->second.request, error(Code::Unavailable, "the leader did not respond")});
     forwarded_reads_.erase(forwarded_reads_.begin());
   }
 }

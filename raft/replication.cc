@@ -20,16 +20,16 @@ void Node::on(Propose event) {
 
 Result<LogPosition> Node::accept_proposal(Bytes payload) {
   const LeaderState* leader = leading();
-  if (leader == nullptr) return error(Code::Unavailable, "this server does not lead");
-  if (leader->hand_over) return error(Code::Unavailable, "leadership is being handed over");
+  if (leader == nullptr) return error(Code::Unavailable, "this server is not the leader");
+  if (leader->hand_over) return error(Code::Unavailable, "a leadership transfer is in progress");
   if (disk_ == DiskState::Failed) return error(Code::Unavailable, "the leader's disk failed");
-  if (disk_ >= DiskState::Reserve) return error(Code::Io, "no space on the leader's disk: make room there and write again");
-  if (state_lost_) return error(Code::Unavailable, "the leader's state is damaged: another server takes over");
+  if (disk_ >= DiskState::Reserve) return error(Code::Io, "no space on the leader's disk: free some space and retry");
+  if (state_lost_) return error(Code::Unavailable, "the leader's state is corrupt: another server is taking over");
   if (payload.size() > options_.entry_bytes_max.value())
-    return error(Code::Invalid, "{} bytes, at most {} are allowed", payload.size(), options_.entry_bytes_max.value());
+    return error(Code::Invalid, "{} bytes exceed the limit of {}", payload.size(), options_.entry_bytes_max.value());
   const std::uint64_t uncommitted = log_.bytes_between(commit_, log_.last().index);
   if (uncommitted + payload.size() > options_.uncommitted_bytes_max.value())
-    return error(Code::Overloaded, "{} bytes wait for a quorum", uncommitted);
+    return error(Code::Overloaded, "{} bytes of writes are waiting for a quorum", uncommitted);
   append_to_log({log_.last().index + 1, hard_state_.term, EntryKind::Command, std::move(payload)});
   return log_.last();
 }

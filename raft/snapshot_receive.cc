@@ -14,7 +14,7 @@ void Node::handle(const Message& message, const SnapshotChunk& chunk) {
   const bool sound = make_configuration(chunk.base.configuration.voters, chunk.base.configuration.learners).ok() &&
                      chunk.base.configuration_index <= chunk.base.position.index &&
                      chunk.base.position.term <= message.term;
-  if (!CONTAIN(sound, "a snapshot of server {} has no sound base", message.from.value())) return;
+  if (!CONTAIN(sound, "the snapshot from server {} has an invalid base", message.from.value())) return;
   if (!wants_snapshot_of(chunk.base.position.index) && !receiver_.installing()) {
     if (receiver_.active() && receiver_.id() == chunk.snapshot) discard_snapshot();
     const SnapshotProgress progress = state_lost_ ? SnapshotProgress::Restart : SnapshotProgress::Installed;

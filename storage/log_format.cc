@@ -67,7 +67,7 @@ Status check_page(ByteView page, std::string_view magic) {
     return error(Code::Corrupt, "wrong checksum");
   const std::uint32_t version = read_be32(page.substr(8, 4));
   if (version != kLogFormatVersion)
-    return error(Code::Unsupported, "format version {}, this program reads {}: start a release that knows it", version,
+    return error(Code::Unsupported, "format version {}, but this release reads {}: use a release that supports it", version,
                  kLogFormatVersion);
   return {};
 }
@@ -134,7 +134,7 @@ Result<SegmentHeader> decode_segment_header(ByteView page) {
   header.previous.index = raft::Index(in.be64());
   header.previous.term = raft::Term(in.be64());
   if (std::max({header.segment, header.first_batch, header.previous_batch, header.previous.index.value()}) > kLogNumberMax)
-    return error(Code::Corrupt, "numbers beyond any log");
+    return error(Code::Corrupt, "header values are out of range");
   return header;
 }
 

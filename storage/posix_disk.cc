@@ -114,17 +114,17 @@ Result<std::vector<std::string>> PosixDisk::list(const std::string& folder) {
 }
 
 Status PosixDisk::make_dir(const std::string& folder) {
-  if (::mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) return disk_error("cannot make folder", folder, errno);
+  if (::mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) return disk_error("cannot create directory", folder, errno);
   return {};
 }
 
 Status PosixDisk::sync_dir(const std::string& folder) {
   const int fd = ::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (fd < 0) return disk_error("cannot open folder", folder, errno);
+  if (fd < 0) return disk_error("cannot open directory", folder, errno);
   const int outcome = ::fsync(fd);
   const int errno_value = errno;
   ::close(fd);
-  if (outcome != 0) return disk_error("cannot sync folder", folder, errno_value);
+  if (outcome != 0) return disk_error("cannot sync directory", folder, errno_value);
   return {};
 }
 

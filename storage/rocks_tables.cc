@@ -169,13 +169,13 @@ Status RocksTables::Database::check_current() const {
   bool current = false, old = false;
   for (const auto& entry : std::filesystem::directory_iterator(options_.folder, cause)) {
     const std::string name = entry.path().filename();
-    if (name == kDamagedName) return error(Code::Corrupt, "{} tells of damage that was found while the tables were in use", std::string(entry.path()));
+    if (name == kDamagedName) return error(Code::Corrupt, "{} marks corruption that was detected while the tables were in use", std::string(entry.path()));
     current = current || name == "CURRENT";
     old = old || name.ends_with(".sst");
   }
   if (cause) return io_error(fmt::format("while reading {}", options_.folder), cause.value());
   if (current || !old) return {};
-  return error(Code::Corrupt, "{} holds tables, but no file CURRENT that names them", options_.folder);
+  return error(Code::Corrupt, "{} contains tables but no CURRENT file", options_.folder);
 }
 
 // False: new tables.
@@ -395,7 +395,7 @@ Result<raft::RecoveredTables> RocksTables::open() { return database_->open().con
 
 void RocksTables::distrust() {
   const Status marked = write_file_atomic(options_.folder + "/" + std::string(kDamagedName), "put aside at the next start\n");
-  if (!marked) LOG_WARN("the damaged state tables could not be marked", {"error", marked.error()});
+  if (!marked) LOG_WARN("cannot mark the state tables as corrupt", {"error", marked.error()});
 }
 
 Status RocksTables::start_anew() {

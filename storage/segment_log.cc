@@ -313,7 +313,7 @@ Status SegmentLog::read_run(raft::Index end, std::uint64_t bytes_max, std::vecto
     const ByteView bytes_left = ByteView(raw).substr(std::min(at, raw.size()));
     const auto record = decode_record(bytes_left);
     if (!record || record->index != next || record->length != content.places[i].length)
-      return error(Code::Corrupt, "{}, offset {}: the record of entry {} is damaged",
+      return error(Code::Corrupt, "{}, offset {}: the record of entry {} is corrupt",
                    path_of(segment_file_name(content.number)), offset + at, next.value());
     out.push_back({record->index, record->term, static_cast<raft::EntryKind>(record->kind),
                    Bytes(bytes_left.substr(kRecordHeaderBytes, record->length))});

@@ -87,8 +87,9 @@ Status SegmentLog::open_marker() {
     MESH_TRY(names, disk_.list(options_.folder));
     if (std::find(names.begin(), names.end(), kControlFileName) != names.end())
       return error(Code::Corrupt,
-                   "{} is missing, which tells how far the log had been written; put it back, an older copy will do (an empty "
-                   "file, owned as the others are, says that nothing else was lost)", path);
+                   "{} is missing; it records how far the log was written. Restore it (an older copy is "
+                   "sufficient), or, if nothing else was lost, create an empty file with the same owner as"
+                   " the other files", path);
     MESH_TRY(fresh, disk_.open(path, OpenMode::CreateNew));
     MESH_TRY_STATUS(fresh->write_at(0, Bytes(kLogPageBytes, '\0')));
     MESH_TRY_STATUS(fresh->sync_data());
@@ -106,7 +107,7 @@ Status SegmentLog::create_control() {
   for (const std::string& name : names)
     if (parse_segment_file_name(name))
       return error(Code::Corrupt,
-                   "{} exists but {} does not; put it back",
+                   "{} exists but {} does not; restore it",
                    path_of(name), path_of(kControlFileName));
   ControlRecord record;
   record.cluster_id = options_.cluster_id;

@@ -45,7 +45,7 @@ Result<TablesMeta> decode_meta(ByteView value) {
   if (read_be64(value) != xxh3_64(body)) return error(Code::Corrupt, "meta row with a wrong checksum");
   const std::uint32_t version = read_be32(body);
   if (version != kTablesFormatVersion)
-    return error(Code::Unsupported, "format version {}, this program reads {}: start a release that knows it", version,
+    return error(Code::Unsupported, "format version {}, but this release reads {}: use a release that supports it", version,
                  kTablesFormatVersion);
   TablesMeta meta;
   meta.generation = read_be32(body.substr(4));
@@ -95,7 +95,7 @@ Result<ByteView> decode_row_value(raft::TableId table, ByteView key, ByteView st
   const bool whole = stored.size() >= kChecksumBytes &&
                      read_be64(stored) == row_checksum(table, key, stored.substr(kChecksumBytes));
   if (!whole)
-    return error(Code::Corrupt, "row {} of table {} is damaged", to_hex(key.substr(0, kShownKeyBytes)), table);
+    return error(Code::Corrupt, "row {} of table {} is corrupt", to_hex(key.substr(0, kShownKeyBytes)), table);
   return stored.substr(kChecksumBytes);
 }
 

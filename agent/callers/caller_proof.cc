@@ -23,8 +23,8 @@ proxy::CallerFacts KernelCallerProof::ask(const net::Stream& accepted, const net
   const net::Address& peer = accepted.remote().address();
   const auto client = dialled == accepted.local() ? peer : net::original_source(accepted.descriptor(), peer);
   if (!client) {
-    LOG_WARN("the SYN of a redirected connection was not kept, so its caller is unknown",
-             {"try", "net.ipv4.tcp_syncookies below 2; restart meshd-steer if it is older than the agent"});
+    LOG_WARN("cannot identify the caller of a redirected connection: the kernel did not save its SYN",
+             {"try", "set net.ipv4.tcp_syncookies below 2; restart meshd-steer if it is older than the agent"});
     return {.foreign = true};
   }
   const auto facts = owner->second.client_of({*client, dialled.address()});

@@ -31,7 +31,7 @@ CallerWatch::CallerWatch(net::Loop& loop, std::unique_ptr<HostView> host, Metric
     : finder_(std::make_shared<RuleFinder>(std::move(host))),
       on_change_(std::move(on_change)),
       unknown_(metrics.gauge({.name = "meshd_proxy_services_without_processes",
-                              .help = "Services of this host whose processes cannot be told from others."})),
+                              .help = "Local services whose processes cannot be identified."})),
       timer_(loop, [this] { look(); }),
       worker_(loop.ref(), "callers") {}
 
@@ -60,7 +60,7 @@ void CallerWatch::found(FoundRules found) {
   tell(found.notes);
   for (const std::string& failure : found.account_failures)
     if (!account_failures_.contains(failure))
-      LOG_WARN("an upstream's unix socket is closed to its user or group", {"cause", failure}, {"try", "create the account"});
+      LOG_WARN("cannot grant the configured user or group access to an upstream's unix socket", {"cause", failure}, {"try", "create the account"});
   account_failures_ = std::move(found.account_failures);
   const bool first = !std::exchange(looked_, true);
   if (*found.rules == *rules_ && found.accounts == accounts_ && !first) return;
@@ -75,7 +75,7 @@ void CallerWatch::tell_rules(const proxy::ProcessRules& before) const {
   for (const proxy::ProcessRule& rule : rules_->rules()) {
     const auto same = [&](const proxy::ProcessRule& one) { return one.service == rule.service && one.uid == rule.uid && one.folder == rule.folder; };
     if (std::none_of(old.begin(), old.end(), same))
-      LOG_INFO("these processes act as the service", {"service", rule.service}, {"processes", proxy::describe(rule)});
+      LOG_INFO("identified the service's processes", {"service", rule.service}, {"processes", proxy::describe(rule)});
   }
 }
 
@@ -86,10 +86,10 @@ void CallerWatch::tell(const std::map<std::string, CallerNote>& notes) {
     const auto before = notes_.find(id);
     if (before != notes_.end() && before->second == note) continue;
     if (note.to_fix)
-      LOG_WARN("no process can act as this service: its calls count as those of the node", {"service", note.service},
-               {"why", note.text}, {"try", "process: {unit: NAME.service} or {user: NAME} in its definition"});
+      LOG_WARN("cannot identify the service's processes; its calls use the node identity", {"service", note.service},
+               {"why", note.text}, {"try", "add process: {unit: NAME.service} or {user: NAME} to the service definition"});
     else
-      LOG_INFO("no process acts as this service for now", {"service", note.service}, {"why", note.text});
+      LOG_INFO("no process currently matches the service", {"service", note.service}, {"why", note.text});
   }
   notes_ = notes;
   unknown_.set(static_cast<double>(unknown));

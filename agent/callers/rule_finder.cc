@@ -124,7 +124,7 @@ void RuleFinder::find_written(Round& round, const ServiceProcess& service) {
   }
   if (!match.unit.empty()) {
     round.services_of_unit[match.unit].insert(service.service);
-    if (!name_unit(round, match.unit, rule)) round.note(service, false, fmt::format("the unit {} does not run", match.unit));
+    if (!name_unit(round, match.unit, rule)) round.note(service, false, fmt::format("the unit {} is not running", match.unit));
   } else if (!match.cgroup.empty()) {
     const std::string_view path = std::string_view(match.cgroup).substr(match.cgroup.starts_with('/') ? 1 : 0);
     name_folder(round.cgroups(), path, rule);
@@ -165,24 +165,24 @@ void RuleFinder::use_unit(Round& round, const ServiceProcess& service, const Lis
   proxy::ProcessRule rule;
   rule.service = service.service;
   if (listener.uid && *listener.uid != 0) rule.uid = listener.uid;
-  if (!name_unit(round, listener.unit, rule)) round.note(service, false, fmt::format("the unit {} does not run", listener.unit));
+  if (!name_unit(round, listener.unit, rule)) round.note(service, false, fmt::format("the unit {} is not running", listener.unit));
   rule.rank = rank_of(below_root(round, rule), false, false);  // nobody has written the user: a written rule comes first
   round.rules.push_back(std::move(rule));
 }
 
 void RuleFinder::use_user(Round& round, const ServiceProcess& service, const Listener& listener) {
   const auto& [uid, unit, place] = listener;
-  if (!uid) return round.note(service, true, "the kernel does not tell which user listens on its port");
+  if (!uid) return round.note(service, true, "the kernel does not report which user listens on its port");
   if (*uid == 0 && place == "init.scope")
-    return round.note(service, true, "the system manager listens on its port (socket activation), so its processes cannot be told by it");
+    return round.note(service, true, "systemd listens on its port (socket activation), so the port does not identify its processes");
   if (*uid == 0 && !place.empty())
-    return round.note(service, true, fmt::format("root listens on its port in {}, which runs programs of others too", place));
+    return round.note(service, true, fmt::format("root listens on its port in {}, which also runs unrelated processes", place));
   if (*uid == 0 && !unit.empty())
-    return round.note(service, true, fmt::format("root listens on its port in {}, which is the unit of {} too", unit,
+    return round.note(service, true, fmt::format("root listens on its port in {}, a unit shared with {}", unit,
                                                  other_than(round.services_of_unit[unit], service.service)));
-  if (*uid == 0) return round.note(service, true, "root listens on its port, and not every process of root is the service");
+  if (*uid == 0) return round.note(service, true, "root listens on its port, and the root user alone cannot identify a service");
   if (const std::string other = other_than(round.services_of_user[*uid], service.service); !other.empty())
-    return round.note(service, true, fmt::format("the user {} that listens on its port runs {} too", *uid, other));
+    return round.note(service, true, fmt::format("the user {} listens on its port but also runs {}", *uid, other));
   round.rules.push_back({.service = service.service, .uid = *uid, .folder = {}, .cgroups = {}, .rank = rank_of({}, true, false)});
 }
 

@@ -23,11 +23,11 @@ Result<GuardedPort> parse_guard(std::string_view line) {
   GuardedPort guard;
   const auto port = net::parse_port(take_word(line));
   guard.exposure = enum_from_text<model::Exposure>(take_word(line)).value_or(model::Exposure::Open);
-  if (!port.ok() || *port == 0 || guard.exposure == model::Exposure::Open) return error(Code::Invalid, "no port and exposure");
+  if (!port.ok() || *port == 0 || guard.exposure == model::Exposure::Open) return error(Code::Invalid, "expected a port and an exposure mode");
   guard.port = *port;
   while (!line.empty()) {
     const auto network = net::IpNetwork::parse(take_word(line));
-    if (!network.ok() || guard.exceptions.size() == model::kExposureExceptMax) return error(Code::Invalid, "no network, or too many");
+    if (!network.ok() || guard.exceptions.size() == model::kExposureExceptMax) return error(Code::Invalid, "invalid network, or too many networks");
     guard.exceptions.push_back(*network);
   }
   return guard;
@@ -38,7 +38,7 @@ Result<RegisteredAddress> parse_pair(std::string_view line) {
   const auto address = net::Address::parse(line.substr(0, space));
   const auto mesh = net::Address::parse(space == std::string_view::npos ? "" : line.substr(space + 1));
   if (!address.ok() || !mesh.ok() || address->ip.is_loopback() || !net::is_mesh_address(mesh->ip))
-    return error(Code::Invalid, "no address and mesh address");
+    return error(Code::Invalid, "expected an address and a mesh address");
   return RegisteredAddress{*address, *mesh};
 }
 
@@ -61,7 +61,7 @@ Result<Registered> parse_registered(std::string_view text) {
   Registered registered;
   for (std::size_t number = 1; !text.empty(); ++number) {
     const std::size_t end = text.find('\n');
-    if (end == std::string_view::npos) return error(Code::Invalid, "line {} has no end", number);
+    if (end == std::string_view::npos) return error(Code::Invalid, "line {} is not terminated", number);
     const std::string_view line = text.substr(0, end);
     text.remove_prefix(end + 1);
     if (line == kAddressesUnknown) {

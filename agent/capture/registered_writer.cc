@@ -10,7 +10,7 @@ namespace mesh::daemon {
 RegisteredWriter::RegisteredWriter(net::Loop& loop, net::BlockingWorker& disk, MetricRegistry& metrics, const std::string& run_folder)
     : disk_(disk),
       path_(fmt::format("{}/{}", run_folder, agent::kRegisteredFile)),
-      addresses_(metrics.gauge({.name = "meshd_registered_addresses", .help = "Addresses of services that captured programs are led from."})),
+      addresses_(metrics.gauge({.name = "meshd_registered_addresses", .help = "Service addresses that transparent capture redirects into the mesh."})),
       timer_(loop, [this] { write(); }) {}
 
 void RegisteredWriter::configure(const std::vector<model::ServiceDefinition>& services) {
@@ -32,7 +32,7 @@ void RegisteredWriter::write() {
     return write_file_atomic(path, text, {.mode = 0644});
   };
   disk_.run(std::move(job), [](const Status& written) {
-    if (!written.ok()) LOG_WARN("meshd-steer captures and guards by what it knew before", {"cause", written.error()});
+    if (!written.ok()) LOG_WARN("cannot update meshd-steer; capture and exposure rules keep their previous addresses", {"cause", written.error()});
   });
 }
 

@@ -33,17 +33,17 @@ Forwarder::Forwarder(net::Loop& loop, ForwarderOptions options, std::uint64_t se
       rng_(seed),
       self_(std::make_shared<Forwarder*>(this)) {
   if (metrics == nullptr) return;
-  asked_ = metrics->counter({.name = "meshd_dns_forwards_total", .help = "Questions sent to recursors."});
-  cached_ = metrics->counters({.name = "meshd_dns_forwards_cached_total", .help = "Questions answered with what a recursor said before.", .labels = {"state"}});
+  asked_ = metrics->counter({.name = "meshd_dns_forwards_total", .help = "DNS queries forwarded to recursors."});
+  cached_ = metrics->counters({.name = "meshd_dns_forwards_cached_total", .help = "DNS queries answered from the recursor cache.", .labels = {"state"}});
   shared_ = metrics->counter({.name = "meshd_dns_forwards_shared_total",
-                              .help = "Questions that waited for the answer to an equal one in flight."});
+                              .help = "DNS queries coalesced with an identical query in flight."});
   loops_ = metrics->counter({.name = "meshd_dns_forward_loops_total",
-                             .help = "Questions that ended without an answer while an equal one had come in: likely a "
-                                     "recursor that forwards back to this agent."});
+                             .help = "Forwarded DNS queries that failed after an identical query arrived, "
+                                     "which suggests a forwarding loop."});
   failures_ = metrics->counters({.name = "meshd_dns_forward_failures_total",
-                                 .help = "Forwarded questions without an answer.",
+                                 .help = "Forwarded DNS queries that got no response.",
                                  .labels = {"reason"}});
-  time_ = metrics->histogram({.name = "meshd_dns_forward_seconds", .help = "Time until a recursor's answer."},
+  time_ = metrics->histogram({.name = "meshd_dns_forward_seconds", .help = "Recursor response time."},
                              HistogramScale::latency());
 }
 
@@ -58,12 +58,12 @@ void Forwarder::ask(ByteView query, bool over_tcp, OnReply on_reply) {
   }
   const auto found = relays_.find(key);
   if (found != relays_.end()) {
-    if (found->second.waiters.size() >= kForwardWaitersMax) return refuse(std::move(on_reply), "too many wait for it");
+    if (found->second.waiters.size() >= kForwardWaitersMax) return refuse(std::move(on_reply), "too many identical queries are pending");
     shared_.add();
     found->second.waiters.push_back({id_of(query), std::move(on_reply)});
     return;
   }
-  if (relays_.size() >= kForwardsInFlightMax) return refuse(std::move(on_reply), "too many questions in flight");
+  if (relays_.size() >= kForwardsInFlightMax) return refuse(std::move(on_reply), "too many queries in flight");
   relays_[key].waiters.push_back({id_of(query), std::move(on_reply)});
   start(key, query, over_tcp);
 }
@@ -88,7 +88,7 @@ void Forwarder::relay(const std::string& key, std::vector<net::Address> recursor
 
 void Forwarder::refuse(OnReply on_reply, std::string_view why) {
   failures_.with({code_name(Code::Overloaded)}).add();
-  later(std::move(on_reply), error(Code::Overloaded, "while asking recursors: {}", why));
+  later(std::move(on_reply), error(Code::Overloaded, "while querying recursors: {}", why));
 }
 
 void Forwarder::later(OnReply on_reply, Result<Bytes> reply) {
@@ -108,7 +108,7 @@ void Forwarder::finished(const std::string& key, Result<Bytes> reply) {
     failures_.with({code_name(reply.error().code)}).add();
     if (reply.error().code == Code::Timeout && pending.waiters.size() > 1) {
       loops_.add();
-      LOG_WARN("dns question without an answer while the same one came in again: does a recursor ask this agent?",
+      LOG_WARN("possible DNS forwarding loop; check whether a recursor forwards to this agent",
                {"waiting", pending.waiters.size()}, {"error", reply.error()});
     }
   }

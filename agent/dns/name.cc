@@ -24,12 +24,12 @@ Result<Name> Name::from_text(std::string_view text) {
     const std::size_t dot = text.find('.');
     const std::string_view label = text.substr(0, dot);
     if (!name.append(label)) {
-      return error(Code::Invalid, "not a domain name at \"{}\": labels have 1 to {} bytes, a name at most {}", label,
+      return error(Code::Invalid, "invalid domain name at \"{}\": labels must be 1 to {} bytes long, and the name at most {}", label,
                    kLabelMax, kNameWireMax);
     }
     if (dot == std::string_view::npos) break;
     text.remove_prefix(dot + 1);
-    if (text.empty()) return error(Code::Invalid, "not a domain name: empty label at the end");
+    if (text.empty()) return error(Code::Invalid, "invalid domain name: the last label is empty");
   }
   return name;
 }

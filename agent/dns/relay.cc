@@ -20,7 +20,7 @@ Relay::Relay(net::Loop& loop, std::vector<net::Address> recursors, Duration atte
       over_tcp_(over_tcp),
       on_done_(std::move(on_done)),
       started_(loop.now()),
-      timer_(loop, [this] { next_or_finish(error(Code::Timeout, "no answer from {}", recursors_[at_].to_string())); }) {
+      timer_(loop, [this] { next_or_finish(error(Code::Timeout, "no response from {}", recursors_[at_].to_string())); }) {
   Query parsed = parse_query(query);
   CHECK(parsed.has_question, "forwarding a packet without a question");
   question_ = parsed.question;
@@ -96,14 +96,14 @@ void Relay::on_data(ByteView data) {
   if (stream_bytes_.size() < size + 2) return;
   const Bytes message = stream_bytes_.substr(2, size);
   if (!is_reply_to(message, id_, question_)) {
-    next_or_finish(error(Code::Corrupt, "{} answered another question", recursors_[at_].to_string()));
+    next_or_finish(error(Code::Corrupt, "the response from {} does not match the query", recursors_[at_].to_string()));
     return;
   }
   on_reply(message);
 }
 
 void Relay::on_end() {
-  next_or_finish(error(Code::Unavailable, "{} closed before its answer", recursors_[at_].to_string()));
+  next_or_finish(error(Code::Unavailable, "{} closed the connection before responding", recursors_[at_].to_string()));
 }
 
 void Relay::on_failed(const Error& error) { next_or_finish(error); }

@@ -23,8 +23,8 @@ constexpr std::string_view kNode{};  // subject
 constexpr Duration kRenewalServerTimeMax = seconds(3);
 constexpr std::size_t kReplacedRootsMax = 8;  // remembered, for connections that outlive them
 constexpr std::string_view kUselessWords =
-    "no server takes this host's certificate any more, and none gives another one for its key (if this lasts, run 'meshctl leave --force' here and "
-    "join again with a new token)";
+    "no server accepts or renews this host's certificate (if this persists, run 'meshctl leave --force' "
+    "here and join again with a new token)";
 constexpr Duration kLookWhileAway = seconds(5);  // whether servers refuse us
 constexpr Duration kClockOff = minutes(10);  // this host's may be so far behind the servers'
 
@@ -119,16 +119,16 @@ CertificateKeeper::CertificateKeeper(net::Loop& loop, net::RpcChannel& channel, 
       plan_(rng.fork()),
       trust_(options_.node.trust),
       local_revision_(std::numeric_limits<std::uint64_t>::max()),
-      requests_(metrics.counter({.name = "meshd_certificate_requests_total", .help = "Certificates asked for."})),
+      requests_(metrics.counter({.name = "meshd_certificate_requests_total", .help = "Certificate signing requests sent."})),
       failures_(metrics.counter({.name = "meshd_certificate_failures_total",
-                                 .help = "Certificates that could not be had; they are asked for again."})),
+                                 .help = "Failed certificate signing requests. They are retried."})),
       issued_at_(metrics.gauges({.name = "meshd_certificate_valid_from_seconds",
-                                 .help = "Unix time from which the certificate is valid; no service: the node's own.",
+                                 .help = "Unix time at which the certificate becomes valid. The service label is empty for the node certificate.",
                                  .labels = {"service"}})),
       expires_at_(metrics.gauges({.name = "meshd_certificate_expires_seconds",
-                                  .help = "Unix time at which the certificate expires; no service: the node's own.",
+                                  .help = "Unix time at which the certificate expires. The service label is empty for the node certificate.",
                                   .labels = {"service"}})),
-      authority_expires_at_(metrics.gauge({"meshd_ca_expires_seconds", "Unix time at which the mesh's authority expires."})),
+      authority_expires_at_(metrics.gauge({"meshd_ca_expires_seconds", "Unix time at which the mesh CA certificate expires."})),
       timer_(loop, [this] { on_timer(); }),
       grace_timer_(loop, [this] { on_grace_timer(); }) {
   for (const net::CertificateInfo& root : trust_->roots()) note_authority_end(std::max(authority_ends_, root.not_after));
@@ -227,7 +227,7 @@ void CertificateKeeper::add(const std::string& service) {
   if (entries_.contains(service)) return;
   if (entries_.size() > kServiceIdentitiesMax) {
     if (!std::exchange(too_many_told_, true))
-      LOG_WARN("too many services on this node: some get no certificate and take no part in the mesh",
+      LOG_WARN("too many services on this node: some get no certificate and cannot use the mesh",
                {"most", kServiceIdentitiesMax}, {"first_without", service});
     return;
   }
@@ -249,7 +249,7 @@ void CertificateKeeper::on_loaded(const std::string& service, std::uint64_t mark
   if (found == entries_.end() || found->second.mark != mark) return;  // gone meanwhile
   if (loaded.ok()) return hold(service, std::move(loaded).value());
   if (loaded.error().code != Code::NotFound)
-    LOG_WARN("a kept certificate is of no use; a new one is asked for", {"service", service}, {"why", loaded.error()});
+    LOG_WARN("stored certificate is unusable; requesting a new one", {"service", service}, {"why", loaded.error()});
   unplaced_.insert(service);
 }
 
@@ -331,7 +331,7 @@ void CertificateKeeper::take_roots(const AgentView& view) {
   }
   auto trust = net::TrustBundle::from_pem(pems);
   if (!trust.ok()) {
-    LOG_ERROR("the catalog's roots cannot be read; those before stay trusted", {"why", trust.error()});
+    LOG_ERROR("cannot parse the CA roots in the catalog; still trusting the previous roots", {"why", trust.error()});
     return;
   }
   trust_ = std::move(trust).value();
@@ -341,7 +341,7 @@ void CertificateKeeper::take_roots(const AgentView& view) {
   note_replaced_roots(view);
   disk_.run([files = options_.files, roots = std::move(roots), note] { return files.write_roots(roots, note); },
             [](const Status& status) {
-              if (!status.ok()) LOG_WARN("the trusted roots could not be kept on disk", {"why", status.error()});
+              if (!status.ok()) LOG_WARN("cannot save the trusted CA roots", {"why", status.error()});
             });
   changed();
 }
@@ -429,7 +429,7 @@ void CertificateKeeper::on_ordered(const std::string& subject, Loaded result, co
     Entry& entry = entries_.find(subject)->second;
     entry.failure = result.error().message;
     const auto& held = entry.identity;
-    LOG_WARN("no certificate; it is asked for again", {"service", subject}, {"why", result.error()},
+    LOG_WARN("certificate request failed; retrying", {"service", subject}, {"why", result.error()},
              {"present_one_expires_in", held == nullptr ? Duration{} : held->leaf().not_after - wall_now()});
     plan_.on_failed(now(), subject);
     arm();
@@ -444,7 +444,7 @@ void CertificateKeeper::take_servers(const std::vector<std::string>& servers) {
   record.servers = servers;
   disk_.run([files = options_.files, record] { return files.write_record(record); },
             [](const Status& status) {
-              if (!status.ok()) LOG_WARN("the servers' addresses could not be kept on disk", {"why", status.error()});
+              if (!status.ok()) LOG_WARN("cannot save the server addresses", {"why", status.error()});
             });
   if (options_.on_servers) options_.on_servers(record.servers);
 }

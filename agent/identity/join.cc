@@ -30,9 +30,9 @@ Result<Prepared> prepare(const NodeFiles& files, const model::JoinTicket& ticket
   if (state != JoinState::None) {
     MESH_TRY(record, files.read_record());
     if (state == JoinState::Joined)
-      return error(Code::Precondition, "{} belongs to node {} ({}) of cluster {}{}; run 'meshctl leave' before another join",
+      return error(Code::Precondition, "{} already belongs to node {} ({}) of cluster {}{}; run 'meshctl leave' before joining again",
                    files.data_dir(), record.name, record.node_id, record.cluster_id,
-                   record.cluster_id == ticket.cluster_id ? " already, the one that the token is for" : "");
+                   record.cluster_id == ticket.cluster_id ? ", which issued this token" : "");
     if (record.cluster_id == ticket.cluster_id && record.kind == ticket.kind) {
       MESH_TRY(key, files.read_key());
       node.record.node_id = record.node_id;
@@ -89,8 +89,8 @@ struct Answered {
 // For the one who holds the token, or the node that was revoked.
 Error refusal(const std::string& server, const Error& why, bool with_token) {
   if (why.code == Code::Denied && with_token)
-    return error(why.code, "{} does not let this host in: {}; make a new token with 'meshctl token join' (for a server: with --server)", server, why.message);
-  return error(why.code, "{} does not let this host in: {}", server, why.message);
+    return error(why.code, "{} rejected the join request: {}; create a new token with 'meshctl token join' (add --server for a server)", server, why.message);
+  return error(why.code, "{} rejected the join request: {}", server, why.message);
 }
 
 struct Patience {
@@ -157,7 +157,7 @@ class Asker {
   }
 
   static Result<Answered> read(const std::string& server, ByteView bytes) {
-    MESH_TRY(response, decode<model::JoinResponse>(bytes).context("while reading the answer of {}", server));
+    MESH_TRY(response, decode<model::JoinResponse>(bytes).context("while reading the response from {}", server));
     return Answered{server, std::move(response)};
   }
 
@@ -168,11 +168,11 @@ class Asker {
 
   [[nodiscard]] Error none_reached() const {
     if (strangers_ == 0)
-      return error(Code::Unavailable, "no server could be asked ({}); check that they run and that their port is open from here",
+      return error(Code::Unavailable, "cannot reach any server ({}); check that the servers are running and that their RPC port is reachable from this host",
                    reasons_);
     return error(Code::Unavailable,
-                 "no server of the cluster could be asked ({}); expected is the authority with key {}; a token of another mesh "
-                 "or an address that is another's shows so, and a clock that is far off (here it is {})",
+                 "cannot verify any server ({}); expected the CA with key {}; check that the token and the"
+                 " addresses belong to this mesh and that the clock is correct (this host's time is {})",
                  reasons_, record_.ca_key_hash, format_time(std::chrono::floor<seconds>(ways_.now())));
   }
 
@@ -193,7 +193,7 @@ Result<std::shared_ptr<const net::TlsIdentity>> check_answer(const Answered& ans
   MESH_TRY(identity, net::TlsIdentity::from_pem(response.certificate, node.key_pem));
   const std::string wanted = node_spiffe_id(node.record).uri();
   if (identity->leaf().uris != std::vector<std::string>{wanted})
-    return error(Code::Corrupt, "{} gave a certificate of another name than {}", answered.server, wanted);
+    return error(Code::Corrupt, "{} returned a certificate that was not issued for {}", answered.server, wanted);
   std::vector<std::string> pems;
   for (const model::CaRoot& root : response.roots) pems.push_back(root.certificate);
   MESH_TRY(trust, net::TrustBundle::from_pem(pems));
@@ -207,12 +207,12 @@ Result<JoinedNode> obtain(const NodeFiles& files, Prepared node, model::JoinRequ
   const bool with_token = !request.token_id.empty();  // a renewal brings no secrets
   MESH_TRY(answered, Asker(ways, patience, node.record).run(request));
   const WallTime now = ways.now();
-  MESH_TRY(identity, check_answer(answered, node).context("while reading the answer of {}", answered.server));
+  MESH_TRY(identity, check_answer(answered, node).context("while reading the response from {}", answered.server));
   if (!answered.response.servers.empty()) node.record.servers = answered.response.servers;
   if (!answered.response.services.empty()) node.record.services = answered.response.services;
   if (keep) MESH_TRY_STATUS(keep(node.record, answered.response));
   if (with_token) {
-    MESH_TRY_STATUS(files.write_gossip_keys(answered.response.gossip_keys).context("while reading the answer of {}", answered.server));
+    MESH_TRY_STATUS(files.write_gossip_keys(answered.response.gossip_keys).context("while reading the response from {}", answered.server));
   }
   MESH_TRY_STATUS(files.finish(node.record, answered.response.certificate, answered.response.roots));
   JoinedNode joined;
@@ -221,7 +221,7 @@ Result<JoinedNode> obtain(const NodeFiles& files, Prepared node, model::JoinRequ
   joined.server = std::move(answered.server);
   joined.clock_ahead = now - (identity->leaf().not_before + kBackdated);
   if (const std::string warning = clock_warning(joined.clock_ahead); !warning.empty())
-    LOG_WARN("this host's clock is off", {"what", warning});
+    LOG_WARN("clock skew detected on this host", {"what", warning});
   return joined;
 }
 
@@ -237,7 +237,7 @@ JoinTrust trust_of(const NodeIdentity& node) {
 std::string clock_warning(Duration clock_ahead) {
   const Duration off = clock_ahead < Duration{} ? -clock_ahead : clock_ahead;
   if (off <= kClockSkewMax) return {};
-  return fmt::format("this host's clock is {} s {} the servers'; set it (timedatectl set-ntp true)",
+  return fmt::format("this host's clock is {} s {} the servers'; synchronize it (timedatectl set-ntp true)",
                      duration_cast<seconds>(off).count(), clock_ahead < Duration{} ? "behind" : "ahead of");
 }
 

@@ -68,7 +68,7 @@ class TlsJoinCaller final : public JoinCaller {
     attempt.start(*endpoint);
     (void)loop_.run_until([&attempt] { return attempt.answer.has_value(); }, time_max + seconds(1));
     if (attempt.answer) return std::move(*attempt.answer);
-    return {.reached = false, .result = error(Code::Timeout, "no answer within {} s", duration_cast<seconds>(time_max).count())};
+    return {.reached = false, .result = error(Code::Timeout, "no response within {} s", duration_cast<seconds>(time_max).count())};
   }
 
   void pause(Duration time) override { (void)loop_.run_until([] { return false; }, time); }

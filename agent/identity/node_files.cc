@@ -33,15 +33,15 @@ Result<bool> exists(const std::string& path) {
   struct stat found {};
   if (::lstat(path.c_str(), &found) == 0) return true;
   if (errno == ENOENT) return false;
-  return io_error("look at " + path, errno);
+  return io_error("stat " + path, errno);
 }
 
 // Whoever may write to the directory can put another node's files there.
 Status check_folder(const std::string& path) {
   struct stat found {};
-  if (::stat(path.c_str(), &found) != 0) return io_error("look at " + path, errno);
+  if (::stat(path.c_str(), &found) != 0) return io_error("stat " + path, errno);
   if ((found.st_mode & 0002) == 0) return {};
-  return error(Code::Precondition, "everybody may write to {}; run 'chmod o-w {}'", path, path);
+  return error(Code::Precondition, "{} is world-writable; run 'chmod o-w {}'", path, path);
 }
 
 Result<std::string> read_public(const std::string& path) {
@@ -50,11 +50,11 @@ Result<std::string> read_public(const std::string& path) {
 
 Status check_record(const NodeRecord& record, const std::string& path) {
   if (record.version != kNodeRecordVersion)
-    return error(Code::Unsupported, "{} has layout {}; this release knows {}", path, record.version, kNodeRecordVersion);
+    return error(Code::Unsupported, "{} has format version {}; this release supports {}", path, record.version, kNodeRecordVersion);
   const bool whole = Uuid::parse(record.node_id).ok() && Uuid::parse(record.cluster_id).ok() &&
                      model::is_dns_label(record.datacenter) && !record.domain.empty();
   if (whole) return {};
-  return error(Code::Corrupt, "{} names no node and cluster", path);
+  return error(Code::Corrupt, "{} does not specify a node and a cluster", path);
 }
 
 // What stands in a file of ours and cannot be read is damage, not somebody's bad request.
@@ -73,7 +73,7 @@ Result<NodeRecord> parse_record(const std::string& text, const std::string& path
 Status check_certificate(const net::CertificateInfo& leaf, const NodeRecord& record, const std::string& path) {
   const std::string wanted = node_spiffe_id(record).uri();
   if (leaf.uris.size() == 1 && leaf.uris[0] == wanted) return {};
-  return error(Code::Corrupt, "{} is the certificate of '{}', this node is '{}'; restore the files of one node, or run 'meshctl leave' and join again",
+  return error(Code::Corrupt, "{} was issued for '{}', but this node is '{}'; restore a matching set of files, or run 'meshctl leave' and join again",
                path, leaf.uris.empty() ? std::string() : leaf.uris[0], wanted);
 }
 
@@ -81,7 +81,7 @@ Status check_certificate(const net::CertificateInfo& leaf, const NodeRecord& rec
 Result<std::string> read_secret(const std::string& path) {
   auto text = read_private(path);
   if (!text.ok() && text.error().code == Code::NotFound)
-    return error(Code::Corrupt, "{} is gone; restore it, or run 'meshctl leave' and join again", path);
+    return error(Code::Corrupt, "{} is missing; restore it, or run 'meshctl leave' and join again", path);
   return text;
 }
 
@@ -117,12 +117,12 @@ model::SpiffeId node_spiffe_id(const NodeRecord& record) {
 
 Status check_private(const std::string& path) {
   struct stat found {};
-  if (::stat(path.c_str(), &found) != 0) return io_error("look at " + path, errno);
+  if (::stat(path.c_str(), &found) != 0) return io_error("stat " + path, errno);
   if ((found.st_mode & 0077) != 0)
-    return error(Code::Precondition, "{} may be read by others (mode {:04o}); run 'chmod 600 {}'", path,
+    return error(Code::Precondition, "{} is readable by other users (mode {:04o}); run 'chmod 600 {}'", path,
                  found.st_mode & 07777, path);
   if (found.st_uid != ::geteuid() && found.st_uid != 0 && ::geteuid() != 0)
-    return error(Code::Precondition, "{} belongs to user {}, the agent runs as user {}; run 'chown {} {}'", path,
+    return error(Code::Precondition, "{} belongs to user {}, but the agent runs as user {}; run 'chown {} {}'", path,
                  found.st_uid, ::geteuid(), ::geteuid(), path);
   return {};
 }
@@ -169,7 +169,7 @@ std::optional<Bytes> parse_gossip_key_file(std::string_view text) {
 Result<Bytes> NodeFiles::read_gossip_keys() const {
   MESH_TRY(text, read_secret(gossip_key_path()));
   if (std::optional<Bytes> keys = parse_gossip_key_file(text)) return std::move(*keys);
-  return error(Code::Corrupt, "{} holds no key that this release knows; restore it, or run 'meshctl leave' and join again",
+  return error(Code::Corrupt, "{} contains no supported key; restore it, or run 'meshctl leave' and join again",
                gossip_key_path());
 }
 
@@ -203,10 +203,11 @@ Result<NodeIdentity> NodeFiles::read() const {
 std::string NodeFiles::remedy() const {
   const auto server = exists(data_dir_ + "/server.json");
   if (server.ok() && !*server)
-    return fmt::format("restore it from a backup of this host, or take the host out of the mesh from another one ('meshctl cluster "
-                       "remove NAME'), remove {} and join again", data_dir_);
-  return fmt::format("restore it from a backup of this host; {} holds a server's state: remove that only when other servers run "
-                     "and one of them has taken this one out ('meshctl cluster remove NAME')", data_dir_);
+    return fmt::format("restore it from a backup of this host, or run 'meshctl cluster remove NAME' on "
+                       "another host, remove {} and join again", data_dir_);
+  return fmt::format("restore it from a backup of this host; {} contains server state: delete it only if "
+                     "other servers are running and you have removed this one ('meshctl cluster remove "
+                     "NAME')", data_dir_);
 }
 
 Status NodeFiles::begin(const NodeRecord& record, const std::string& key_pem) const {

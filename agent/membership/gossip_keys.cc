@@ -37,7 +37,7 @@ void GossipKeys::ask() {
 void GossipKeys::answered(const Result<model::GossipKeysResponse>& answer) {
   const Status usable = answer.ok() ? model::check_gossip_keys(answer->keys) : Status(answer.error());
   if (!usable.ok()) {
-    LOG_DEBUG("the servers did not tell the keys of gossip", {"why", usable.error()});
+    LOG_DEBUG("cannot fetch the gossip keys from the servers", {"why", usable.error()});
     return done(kGossipKeysRetry);
   }
   if (answer->keys == options_.keys) return done(rng_.between(kGossipKeysEvery / 2, kGossipKeysEvery));
@@ -48,9 +48,9 @@ void GossipKeys::answered(const Result<model::GossipKeysResponse>& answer) {
 void GossipKeys::take(Bytes keys) {
   disk_.run([files = options_.files, keys] { return files.write_gossip_keys(keys); },
             [this, keys](const Status& written) {
-              if (!written.ok()) LOG_WARN("the keys of gossip are not on disk; the next start asks a server for them", {"why", written.error()});
+              if (!written.ok()) LOG_WARN("cannot save the gossip keys; the next start fetches them from a server", {"why", written.error()});
               options_.keys = keys;
-              LOG_INFO("the keys of gossip have changed", {"keys", model::split_gossip_keys(keys).size()});
+              LOG_INFO("gossip keys changed", {"keys", model::split_gossip_keys(keys).size()});
               options_.on_keys(options_.keys);
               again_ = true;
               done(Duration(0));

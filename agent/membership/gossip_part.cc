@@ -61,7 +61,7 @@ void log_event(const gossip::MemberEvent& event) {
   const std::string id = event.member.id.to_string();
   const std::string address = event.member.address.to_string();
   if (event.kind == gossip::MemberEventKind::Failed)
-    LOG_WARN("member failed: it does not answer", {"node", event.member.attributes.name}, {"id", id}, {"at", address});
+    LOG_WARN("member failed: not responding", {"node", event.member.attributes.name}, {"id", id}, {"at", address});
   else
     LOG_INFO("member", {"what", gossip::event_name(event.kind)}, {"node", event.member.attributes.name}, {"id", id}, {"at", address});
 }
@@ -95,7 +95,7 @@ GossipPart::~GossipPart() {
 Result<std::unique_ptr<GossipPart>> GossipPart::open(net::Loop& loop, net::BlockingWorker& disk, MetricRegistry& metrics,
                                                      Options options) {
   if (options.config.ports.gossip == model::kPortOff)
-    return error(Code::Invalid, "ports.gossip is off, but whether this host is well is known by gossip: set a port (8301)");
+    return error(Code::Invalid, "ports.gossip is off, but failure detection requires gossip: set a port (8301)");
   const model::Config& config = options.config;
   const agent::NodeIdentity& node = options.node;
   std::unique_ptr<GossipPart> part(new GossipPart(loop, disk, std::move(options)));
@@ -138,7 +138,7 @@ void GossipPart::load_peers() {
   if (!bytes.ok() && bytes.error().code == Code::NotFound) return;
   auto peers = bytes.ok() ? parse_gossip_peers(*bytes, cluster_id_) : Result<std::vector<net::Address>>(bytes.error());
   if (peers.ok()) known_ = std::move(*peers);
-  else LOG_WARN("the members kept from the last run are of no use", {"file", path_}, {"why", peers.error()});
+  else LOG_WARN("ignoring the unusable cached member list", {"file", path_}, {"why", peers.error()});
 }
 
 void GossipPart::join() {
@@ -160,7 +160,7 @@ void GossipPart::set_discovered(const std::vector<std::string>& addresses) {
 void GossipPart::set_keys(ByteView keys) {
   clones_.set_keys(keys);
   if (const Status taken = driver_->set_keys(model::split_gossip_keys(keys)); !taken.ok())
-    LOG_ERROR("other keys of gossip were not taken over", {"why", taken.error()});
+    LOG_ERROR("cannot apply the new gossip keys", {"why", taken.error()});
 }
 
 void GossipPart::update(agent::AgentViewPtr view) {
@@ -227,7 +227,7 @@ void GossipPart::look_for_namesakes(const std::vector<gossip::MemberView>& other
   namesakes_ = std::move(found);
   namesakes_now_.set(static_cast<double>(namesakes_.size()));
   if (!namesakes_.empty())
-    LOG_WARN("another live host has this node's name: give one of them another `node`", {"name", name}, {"at", namesakes_.front()});
+    LOG_WARN("another live host has this node's name: change `node` on one of them", {"name", name}, {"at", namesakes_.front()});
 }
 
 agent::PoolFact GossipPart::fact() const {
@@ -249,7 +249,7 @@ void GossipPart::save_peers() {
       [path = path_, bytes = encode_gossip_peers(peers, cluster_id_)] { return write_peers(path, bytes); },
       [this](const Status& status) {
         writing_ = false;
-        if (!status.ok()) LOG_WARN("the members could not be kept on disk", {"file", path_}, {"why", status.error()});
+        if (!status.ok()) LOG_WARN("cannot save the member list", {"file", path_}, {"why", status.error()});
       });
 }
 

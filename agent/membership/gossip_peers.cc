@@ -79,7 +79,7 @@ Result<std::vector<net::Address>> parse_gossip_peers(ByteView file, std::string_
   MESH_TRY(record, decode<GossipPeers>(*bytes));
   MESH_TRY(more, reader.next());
   if (more) return error(Code::Corrupt, "more than one record");
-  if (record.cluster_id != cluster_id) return error(Code::Precondition, "of cluster {}", record.cluster_id);
+  if (record.cluster_id != cluster_id) return error(Code::Precondition, "the file belongs to cluster {}", record.cluster_id);
   std::vector<net::Address> out;
   for (const std::string& text : record.peers) {
     MESH_TRY(peer, net::Address::parse(text));

@@ -28,7 +28,7 @@ bool matches_here(std::string_view pattern, std::string_view text) {
 
 Status check_event_filter(std::string_view filter) {
   if (filter.find_first_of(kNotOffered) == filter.npos && std::count(filter.begin(), filter.end(), '*') <= kStarsMax) return {};
-  return error(Code::Unsupported, "\"{}\": of regular expressions letters, '.', '^', '$' and two '*' are offered", filter);
+  return error(Code::Unsupported, "unsupported filter \"{}\": use only literal characters, '.', '^', '$' and at most two '*'", filter);
 }
 
 bool filter_matches(std::string_view filter, std::string_view text) {

@@ -22,7 +22,7 @@ OutsideNames::OutsideNames(net::Loop& loop, MetricRegistry& metrics, UniqueFunct
     : loop_(loop),
       on_change_(std::move(on_change)),
       unknown_(metrics.gauge({.name = "meshd_proxy_names_unknown",
-                              .help = "Host names of services on other machines that have no known address."})),
+                              .help = "Unresolved host names of external services."})),
       began_(loop.now()) {}
 
 OutsideNames::~OutsideNames() = default;
@@ -55,13 +55,13 @@ void OutsideNames::look(const std::string& host, Name& name) {
 void OutsideNames::found(const std::string& host, Name& name, Result<std::vector<net::IpAddress>> result) {
   if (result.ok()) {
     std::erase_if(*result, [](const net::IpAddress& ip) { return net::is_mesh_address(ip); });  // it would be called for ever
-    if (result->empty()) result = error(Code::NotFound, "{} is a name of the mesh itself", host);
+    if (result->empty()) result = error(Code::NotFound, "{} is in the mesh's own DNS domain", host);
     else if (result->size() > kNameAddressesMax) result->resize(kNameAddressesMax);
   }
   const auto known = addresses_->find(host);
   if (const bool told = std::exchange(name.told, !result.ok()); !result.ok() && !told)
-    LOG_WARN("the address of a service on another machine cannot be told", {"host", host}, {"why", result.error()},
-             {"meanwhile", known == addresses_->end() ? "it cannot be called" : "it is called at the address known last"});
+    LOG_WARN("cannot resolve the address of an external service", {"host", host}, {"why", result.error()},
+             {"meanwhile", known == addresses_->end() ? "the service is unreachable" : "using the last known address"});
   name.due.start_after(result.ok() || known != addresses_->end() ? kNameInterval : kNameRetry);
   const bool first = !std::exchange(name.answered, true);
   if (!result.ok()) return first ? on_change_() : void();

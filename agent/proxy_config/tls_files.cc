@@ -34,7 +34,7 @@ struct TlsFiles::Look {
       else if (old != nullptr) now[names] = *old;
       if (!read.ok()) faults[names] = read.error().message;
       else if (read->identity != nullptr && read->identity->leaf().not_after <= wall_now())
-        faults[names] = fmt::format("the certificate in {} has expired on {}", names.certificate, format_time(read->identity->leaf().not_after));
+        faults[names] = fmt::format("the certificate in {} expired on {}", names.certificate, format_time(read->identity->leaf().not_after));
     }
   }
 
@@ -53,7 +53,7 @@ struct TlsFiles::Look {
   }
 
   static Result<TlsFileContent> roots(const TlsFileNames& names, const TlsFileContent* before) {
-    MESH_TRY(text, names.certificate == kSystemRoots ? net::read_system_roots().context("without a file in tls.ca") : read_file(names.certificate, kFileBytesMax));
+    MESH_TRY(text, names.certificate == kSystemRoots ? net::read_system_roots().context("tls.ca is not set") : read_file(names.certificate, kFileBytesMax));
     Bytes hash = net::sha256(text);
     if (before != nullptr && before->hash == hash) return *before;
     MESH_TRY(made, net::TrustBundle::from_pem({text}, net::TlsWorld::Outside).context("while reading {}", names.certificate));
@@ -69,9 +69,9 @@ TlsFiles::TlsFiles(net::Loop& loop, net::BlockingWorker& disk, MetricRegistry& m
     : disk_(disk),
       on_change_(std::move(on_change)),
       unusable_(metrics.gauge({.name = "meshd_proxy_tls_files_unusable",
-                               .help = "Certificates, keys and roots of the configuration that cannot be used or have expired."})),
+                               .help = "Configured certificates, keys and CA files that are unusable or expired."})),
       expires_at_(metrics.gauges({.name = "meshd_proxy_tls_file_expires_seconds",
-                                  .help = "Unix time at which the certificate of an ingress expires, by file.",
+                                  .help = "Unix time at which an ingress certificate expires, by file.",
                                   .labels = {"file"}})),
       again_(loop, [this] { look(); }) {}
 
@@ -109,9 +109,9 @@ void TlsFiles::looked(Look look) {
   if (!wanted_.empty()) again_.start_after(kTlsFilesInterval);
   for (const auto& [names, fault] : look.faults)
     if (const auto told = faults_.find(names); told == faults_.end() || told->second != fault)
-      LOG_WARN("a file for TLS is no good", {"why", fault}, {"meanwhile", look.now.contains(names) ? "what was read last stays in use" : "nobody gets through"});
+      LOG_WARN("TLS file is unusable", {"why", fault}, {"meanwhile", look.now.contains(names) ? "using the last loaded version" : "connections that need it fail"});
   for (const auto& [names, fault] : faults_)
-    if (!look.faults.contains(names) && look.now.contains(names)) LOG_INFO("a file for TLS is good now", {"file", names.certificate});
+    if (!look.faults.contains(names) && look.now.contains(names)) LOG_INFO("TLS file is usable again", {"file", names.certificate});
   faults_ = std::move(look.faults);
   unusable_.set(static_cast<double>(faults_.size()));
   const bool first = !std::exchange(looked_, true);
@@ -131,7 +131,7 @@ void TlsFiles::note_ends() {
     if (before == ends_.end() || before->second != end) expires_at_.with({file}).set(static_cast<double>(to_millis(end.time_since_epoch())) / 1000);
     const Duration left = end - wall_now();
     if (left <= Duration{} || left > kTlsFileExpiryWarning || !warned_.insert({file, end}).second) continue;
-    LOG_WARN("the certificate of an ingress ends soon", {"file", file}, {"at", format_time(end)}, {"try", "put a new one there: it is read by itself"});
+    LOG_WARN("ingress certificate expires soon", {"file", file}, {"at", format_time(end)}, {"try", "replace the file; it is reloaded automatically"});
   }
   for (const auto& [file, end] : ends_)
     if (!now.contains(file)) expires_at_.remove({file});

@@ -72,7 +72,7 @@ TokenKeys::TokenKeys(net::Loop& loop, net::HandshakePool& pool, net::BlockingWor
       rng_(std::move(rng)),
       on_change_(std::move(on_change)),
       fetches_(metrics.counters({.name = "meshd_token_key_fetches_total",
-                                 .help = "Key sets of jwt-providers that were fetched or read from a file, and what came of it.",
+                                 .help = "Attempts to load a jwt-provider's key set from a URL or file, by result.",
                                  .labels = {"provider", "result"}})),
       timer_(loop, [this] { work(); }),
       patience_(loop, [this] { end_wait(); }) {}
@@ -222,22 +222,22 @@ void TokenKeys::take(const std::string& name, Source& source, Result<std::string
   if (!text.ok()) {
     fault = text.error().message;
   } else if (*text != source.text) {
-    auto made = text->empty() ? Result<std::shared_ptr<const proxy::TokenProvider>>(error(Code::Invalid, "it is empty")) : proxy::make_token_provider(source.declared, *text);
+    auto made = text->empty() ? Result<std::shared_ptr<const proxy::TokenProvider>>(error(Code::Invalid, "the key set is empty")) : proxy::make_token_provider(source.declared, *text);
     if (made.ok()) {
       source.text = std::move(*text);
       source.provider = std::move(*made);
       changed_ = true;
       if (!source.provider->faults.empty() || source.provider->keys.size() == 0)
-        LOG_WARN("keys of a jwt-provider are left out", {"provider", name}, {"why", fmt::format("{}", fmt::join(source.provider->faults, "; "))}, {"left", source.provider->keys.size()});
+        LOG_WARN("skipped some jwt-provider keys", {"provider", name}, {"why", fmt::format("{}", fmt::join(source.provider->faults, "; "))}, {"left", source.provider->keys.size()});
     } else {
       fault = made.error().message;
     }
   }
   const std::string before = std::exchange(source.fault, std::move(fault));
   if (!source.fault.empty() && source.fault != before)
-    LOG_WARN("the keys of a jwt-provider cannot be had", {"provider", name}, {"why", source.fault}, {"meanwhile", source.text.empty() ? "requests that need its tokens are refused" : "older ones stay in use"});
+    LOG_WARN("cannot load jwt-provider keys", {"provider", name}, {"why", source.fault}, {"meanwhile", source.text.empty() ? "requests that require its tokens are rejected" : "using the previous keys"});
   else if (source.fault.empty() && !before.empty())
-    LOG_INFO("the keys of a jwt-provider are there", {"provider", name});
+    LOG_INFO("loaded jwt-provider keys", {"provider", name});
 }
 
 void TokenKeys::end_wait() {

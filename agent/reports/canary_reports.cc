@@ -25,7 +25,7 @@ void CanaryReports::report() {
   const model::CanaryReport report = take_();
   if (report.counts.empty()) return;
   call_ = servers_.call({model::kCanaryReportPath}, encode(report), loop_.now() + kCanaryReportEvery, [](const Result<Bytes>& answer) {
-    if (!answer.ok()) LOG_DEBUG("the leader did not take the figures of canaries", {"why", answer.error()});
+    if (!answer.ok()) LOG_DEBUG("cannot report canary statistics to the leader", {"why", answer.error()});
   });
 }
 

@@ -18,7 +18,7 @@ Result<std::vector<model::Flow>> read_flows(const std::string& path) {
   MESH_TRY(bytes, read_file(path, ByteCount{kRecordBytesMax}));
   MESH_TRY(reader, RecordFileReader::open(kFlowFile, bytes));
   MESH_TRY(record, reader.next());
-  if (!record) return error(Code::Corrupt, "there is nothing in it");
+  if (!record) return error(Code::Corrupt, "the file is empty");
   MESH_TRY(report, decode<model::FlowReport>(*record));
   return std::move(report.flows);
 }
@@ -26,13 +26,13 @@ Result<std::vector<model::Flow>> read_flows(const std::string& path) {
 std::vector<model::Flow> flows_kept(const std::string& path) {
   auto flows = read_flows(path);
   if (flows.ok()) return std::move(*flows);
-  if (flows.error().code != Code::NotFound) LOG_WARN("who has called this host's services is not known any more", {"file", path}, {"why", flows.error()});
+  if (flows.error().code != Code::NotFound) LOG_WARN("cannot load the flow history; starting without it", {"file", path}, {"why", flows.error()});
   return {};
 }
 
 Status write_flows(const model::FlowReport& all, const std::string& path) {
   const Bytes record = encode(all);
-  if (record.size() > kRecordBytesMax) return error(Code::Invalid, "{} rows make {} bytes, the limit is {}", all.flows.size(), record.size(), kRecordBytesMax);
+  if (record.size() > kRecordBytesMax) return error(Code::Invalid, "{} rows take {} bytes; the limit is {}", all.flows.size(), record.size(), kRecordBytesMax);
   RecordFileWriter writer(kFlowFile);
   writer.add(record);
   MESH_TRY_STATUS(make_dirs(path.substr(0, path.rfind('/'))));
@@ -44,13 +44,13 @@ Status write_flows(const model::FlowReport& all, const std::string& path) {
 FlowHistory::FlowHistory(Parts parts)
     : parts_(std::move(parts)),
       path_(parts_.data_dir + "/cache/flows"),
-      left_out_(parts_.metrics.counter({"meshd_flows_left_out_total", "Calls and rows that the history of who calls whom had no room for."})),
+      left_out_(parts_.metrics.counter({"meshd_flows_left_out_total", "Calls and rows dropped because the flow history was full."})),
       table_(model::kFlowsOfAgentMax, flows_kept(path_)),
       written_(table_.revision()),
       timer_(parts_.loop, [this] { look(); }) {
   const auto family = [&](const char* name, const char* help) { return parts_.metrics.counters({.name = name, .help = help, .labels = {"file"}}).with({"flows"}); };
-  writes_ = family("meshd_agent_file_writes_total", "Writes of what the agent keeps on disk.");
-  failures_ = family("meshd_agent_file_failures_total", "Of these, that failed; the log says why.");
+  writes_ = family("meshd_agent_file_writes_total", "Writes of agent state files.");
+  failures_ = family("meshd_agent_file_failures_total", "Failed writes of agent state files. The log gives the cause.");
   timer_.start_after(parts_.every);
 }
 
@@ -98,7 +98,7 @@ void FlowHistory::told(std::uint64_t revision, const Result<Bytes>& answer) {
   if (!response.ok()) {
     wants_all_ = true;
     not_before_ = parts_.loop.now() + kFlowsRetry;
-    LOG_DEBUG("the leader was not told who calls whom", {"why", response.error()});
+    LOG_DEBUG("cannot report flows to the leader", {"why", response.error()});
     return;
   }
   wants_all_ = response->wants_all;
@@ -115,7 +115,7 @@ void FlowHistory::write() {
                   [failures = failures_, path = path_](const Status& status) {
                     if (status.ok()) return;
                     failures.add();
-                    LOG_WARN("who calls whom could not be kept on disk", {"file", path}, {"why", status.error()});
+                    LOG_WARN("cannot save the flow history", {"file", path}, {"why", status.error()});
                   });
 }
 

@@ -16,7 +16,7 @@ constexpr Duration kAnswerWithin = milliseconds(900);  // before the next report
 
 RateReports::RateReports(net::Loop& loop, net::RpcChannel& servers, proxy::ClusterRates& rates, MetricRegistry& metrics)
     : loop_(loop), servers_(servers), rates_(rates),
-      unanswered_(metrics.counter({"meshd_rate_reports_unanswered_total", "Seconds in which no leader gave this host its parts of cluster-wide rate limits: after some, each instance has an equal one."})),
+      unanswered_(metrics.counter({"meshd_rate_reports_unanswered_total", "Seconds in which the leader did not assign this host its shares of cluster-wide rate limits. After several, instances fall back to equal shares."})),
       timer_(loop, [this] { report(); }) {}
 
 void RateReports::update(const model::Catalog& catalog) {
@@ -41,7 +41,7 @@ void RateReports::answered(const model::RateReport& asked, const Result<Bytes>& 
   const auto grants = answer.ok() ? decode<model::RateGrants>(*answer) : Result<model::RateGrants>(answer.error());
   if (grants.ok()) return rates_.granted(asked, *grants, loop_.now());
   unanswered_.add();
-  LOG_DEBUG("no parts of cluster-wide rate limits from the leader", {"why", grants.error()});
+  LOG_DEBUG("cannot get cluster-wide rate limit shares from the leader", {"why", grants.error()});
 }
 
 }  // namespace mesh::agent

@@ -15,13 +15,13 @@ constexpr std::size_t kRejectionTextMax = 256;
 
 CounterFamily dropped(MetricRegistry& metrics) {
   return metrics.counters({.name = "meshd_spans_dropped_total",
-                           .help = "Spans of traces that were not delivered: full, too many waited; refused, the collector has not taken them.",
+                           .help = "Trace spans dropped because the queue was full (full) or the collector did not accept them (refused).",
                            .labels = {"reason"}});
 }
 
 Result<net::HttpUrl> collector_at(const std::string& to) {
   MESH_TRY(url, net::HttpUrl::parse(to).context("traces.to"));
-  if (url.target.find('?') != std::string::npos) return error(Code::Invalid, "traces.to: {} has a query", to);
+  if (url.target.find('?') != std::string::npos) return error(Code::Invalid, "traces.to: {} must not have a query string", to);
   if (url.target.ends_with('/')) url.target.pop_back();
   url.target += "/v1/traces";
   return url;
@@ -33,7 +33,7 @@ TraceExporter::TraceExporter(net::Loop& loop, MetricRegistry& metrics, std::stri
     : loop_(loop),
       node_(std::move(node)),
       rng_(std::move(rng)),
-      delivered_(metrics.counter({.name = "meshd_spans_delivered_total", .help = "Spans of traces that the collector has taken."})),
+      delivered_(metrics.counter({.name = "meshd_spans_delivered_total", .help = "Trace spans accepted by the collector."})),
       refused_(dropped(metrics).with({"refused"})),
       box_(std::make_shared<proxy::SpanBox>(dropped(metrics).with({"full"}))),
       timer_(loop, [this] { work(); }),
@@ -98,14 +98,14 @@ void TraceExporter::answered(const Result<net::HttpResponse>& response) {
   }
   const bool good = response->status >= 200 && response->status <= 299;
   take_outcome({response->status, response->headers.get("retry-after").value_or(""), response->body},
-               good ? std::string() : fmt::format("it answers {} {}", response->status, net::reason_phrase(response->status)));
+               good ? std::string() : fmt::format("the collector returned {} {}", response->status, net::reason_phrase(response->status)));
 }
 
 void TraceExporter::take_outcome(const SpanDelivery::Answer& answer, const std::string& fault) {
   const auto [delivered, refused, why] = delivery_.answered(answer, loop_.now(), rng_);
   delivered_.add(delivered);
   refused_.add(refused);
-  note_fault(fault.empty() && refused != 0 ? fmt::format("it rejects {} of {} spans: {}", refused, delivered + refused, why.substr(0, kRejectionTextMax)) : fault);
+  note_fault(fault.empty() && refused != 0 ? fmt::format("the collector rejected {} of {} spans: {}", refused, delivered + refused, why.substr(0, kRejectionTextMax)) : fault);
   const bool later = delivered + refused == 0;
   if (later && on_finished_) return end();
   if (later && tracing_ == nullptr) refused_.add(delivery_.drop());
@@ -116,8 +116,8 @@ void TraceExporter::take_outcome(const SpanDelivery::Answer& answer, const std::
 void TraceExporter::note_fault(const std::string& fault) {
   const bool before = !std::exchange(fault_, fault).empty();
   if (before == !fault.empty()) return;
-  if (before) LOG_INFO("traces are delivered again", {"to", url_->host_header()});
-  else LOG_WARN("traces are not delivered", {"to", url_->host_header()}, {"why", fault});
+  if (before) LOG_INFO("trace export recovered", {"to", url_->host_header()});
+  else LOG_WARN("trace export failed", {"to", url_->host_header()}, {"why", fault});
 }
 
 void TraceExporter::finish(MonoTime deadline, UniqueFunction<void()> done) {

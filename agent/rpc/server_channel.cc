@@ -7,7 +7,7 @@ namespace mesh::agent {
 Status verify_server(const net::CertificateInfo& certificate, const model::ClusterName& cluster) {
   MESH_TRY(id, model::identity_in(certificate.uris, cluster));
   if (id.kind == model::SpiffeId::Kind::Server) return {};
-  return error(Code::Denied, "{} is no server", certificate.uris.front());
+  return error(Code::Denied, "{} is not a server", certificate.uris.front());
 }
 
 struct ServerChannel::Parts {

@@ -63,7 +63,7 @@ class ServerClient::Operation {
     }
     // Why it was tried so long says more than that the time is over.
     if (!reply.ok() && reply.error().code == Code::Timeout && last_refusal_)
-      reply = error(Code::Timeout, "no answer in time: {}", last_refusal_->message);
+      reply = error(Code::Timeout, "request timed out: {}", last_refusal_->message);
     auto done = std::move(done_);
     client_.loop_.destroy_later(client_.take(id_));
     done(std::move(reply));
@@ -90,7 +90,7 @@ ServerClient::~ServerClient() = default;
 void ServerClient::start(net::RpcMethod method, Bytes request, MonoTime deadline, Done<Bytes> done) {
   const std::size_t calls = operations_.size() - waits_;
   if (calls >= kServerCallsMax || call_bytes_ >= kServerCallBytesMax)
-    return refuse(error(Code::Overloaded, "this agent has {} requests of {} bytes to the servers under way; try again later", calls, call_bytes_), std::move(done));
+    return refuse(error(Code::Overloaded, "too many server requests in flight on this agent ({} requests, {} bytes); try again later", calls, call_bytes_), std::move(done));
   begin(method, std::move(request), deadline, false, std::move(done));
 }
 
@@ -169,7 +169,7 @@ std::optional<ServerClient::CallId> ServerClient::kv_read(model::KvReadRequest r
   const bool of_one_key = request.subject == model::KvSubject::Keys && !request.recurse && !request.keys_only;
   Done<Bytes> on_reply = decoding(std::move(done));
   if (waits && waits_ < kServerWaitsMax) return begin({model::kKvReadPath}, encode(request), deadline, true, std::move(on_reply));
-  if (waits) refuse(error(Code::Overloaded, "{} reads of keys and sessions wait at this agent already; try again later", waits_), std::move(on_reply));
+  if (waits) refuse(error(Code::Overloaded, "too many pending KV and session reads on this agent ({}); try again later", waits_), std::move(on_reply));
   else if (of_one_key) share({model::kKvReadPath, encode(request)}, kSharersOfKeyMax, deadline, std::move(on_reply));
   else start({model::kKvReadPath}, encode(request), deadline, std::move(on_reply));
   return std::nullopt;

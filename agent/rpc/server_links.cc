@@ -31,7 +31,7 @@ Status ServerLinks::set_servers(const std::vector<std::string>& servers) {
 std::string ServerLinks::describe(const net::Loop& loop) const {
   for (const Link& link : links_)
     if (link.loop == &loop) return link.channel->describe();
-  return "no connection was asked for";
+  return "no connection has been attempted";
 }
 
 void ServerLinks::set_identities(const proxy::Identities& identities) {

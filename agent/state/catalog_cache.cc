@@ -27,10 +27,10 @@ MESH_MESSAGE_TABLE(CatalogCacheHeader, MESH_CATALOG_CACHE_HEADER_FIELDS)
 
 Result<CatalogCacheHeader> read_header(RecordFileReader& reader, std::string_view cluster_id) {
   MESH_TRY(record, reader.next());
-  if (!record) return error(Code::Corrupt, "there is no header");
+  if (!record) return error(Code::Corrupt, "the header is missing");
   MESH_TRY(header, decode<CatalogCacheHeader>(*record));
   if (header.cluster_id != cluster_id)
-    return error(Code::Precondition, "it is of cluster {}, this node belongs to {}", header.cluster_id, cluster_id);
+    return error(Code::Precondition, "the file belongs to cluster {}, but this node belongs to {}", header.cluster_id, cluster_id);
   return header;
 }
 
@@ -47,7 +47,7 @@ Status add_rows(model::Catalog& catalog, ByteView record, std::uint64_t index) {
 Status write_cache(const CachedCatalog& cached, const std::string& cluster_id, const std::string& path) {
   const Bytes bytes = encode_catalog_cache(cached, cluster_id);
   if (bytes.size() > kCatalogCacheBytesMax)
-    return error(Code::Overloaded, "the catalog takes {} MiB, at most {} are kept", bytes.size() >> 20,
+    return error(Code::Overloaded, "the catalog takes {} MiB; the cache limit is {}", bytes.size() >> 20,
                  kCatalogCacheBytesMax >> 20);
   MESH_TRY_STATUS(make_dirs(path.substr(0, path.rfind('/'))));
   return write_file_atomic(path, bytes, {.mode = kFileMode});
@@ -83,7 +83,7 @@ Result<CachedCatalog> parse_catalog_cache(ByteView file, std::string_view cluste
   }
   cached.catalog.loaded_at(header.index);
   if (cached.catalog.hash() != header.hash)
-    return error(Code::Corrupt, "its rows are not those that its header tells (or of another release)");
+    return error(Code::Corrupt, "the rows do not match the header, or another release wrote them");
   return cached;
 }
 
@@ -99,7 +99,7 @@ std::optional<CachedCatalog> CatalogCache::load() {
   if (!bytes.ok() && bytes.error().code == Code::NotFound) return std::nullopt;
   auto cached = bytes.ok() ? parse_catalog_cache(*bytes, options_.cluster_id) : Result<CachedCatalog>(bytes.error());
   if (!cached.ok()) {
-    LOG_WARN("the catalog kept from the last run is of no use; it comes anew from a server", {"file", path_},
+    LOG_WARN("cached catalog is unusable; fetching it from a server", {"file", path_},
              {"why", cached.error()});
     return std::nullopt;
   }
@@ -131,7 +131,7 @@ void CatalogCache::written(Status status) {
   if (!status.ok()) {
     ++counts_.failures_total;
     written_hash_ = 0;
-    if (!failing_) LOG_WARN("the catalog could not be kept on disk", {"file", path_}, {"why", status.error()});
+    if (!failing_) LOG_WARN("cannot save the catalog cache", {"file", path_}, {"why", status.error()});
   }
   failing_ = !status.ok();
   if (stale()) timer_.start_at(next_write_);

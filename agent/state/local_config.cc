@@ -37,7 +37,7 @@ Result<LocalConfig> apply_local_config(const LocalConfig& previous,
   const AddServiceOptions options{.source = Source::File, .replace_existing_checks = true, .now = now};
   for (const model::ServiceDefinition& service : services) {
     MESH_TRY_STATUS(next.state.add_service(service, options)
-                        .context("while registering service '{}' of the configuration", service.name));
+                        .context("while registering service '{}' from the configuration", service.name));
   }
   if (const std::vector<GuardedPort> guarded = guarded_ports(services); guarded.size() > kGuardedPortsMax) {
     return error(Code::Invalid,
@@ -48,7 +48,7 @@ Result<LocalConfig> apply_local_config(const LocalConfig& previous,
   for (const model::CheckDefinition& check : checks) {
     const std::string& id = check.check_id.empty() ? check.name : check.check_id;
     MESH_TRY_STATUS(next.state.add_check(check, Source::File)
-                        .context("while registering check '{}' of the configuration", id));
+                        .context("while registering check '{}' from the configuration", id));
     if (const LocalCheck* old = previous.state.checks().find(id))
       (void)next.state.report_check(id, old->row.status, old->row.output);
     next.check_ids.push_back(id);

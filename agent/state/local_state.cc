@@ -37,7 +37,7 @@ template <class Row>
 Status check_size(std::string_view what, std::string_view id, const Row& row) {
   const std::size_t size = encode(row).size();
   if (size <= kLocalRowBytesMax) return {};
-  return error(Code::Invalid, "{} '{}' takes {} bytes, at most {} are allowed", what, id, size, kLocalRowBytesMax);
+  return error(Code::Invalid, "{} '{}' takes {} bytes; the limit is {}", what, id, size, kLocalRowBytesMax);
 }
 
 }  // namespace
@@ -56,15 +56,15 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
   const auto faults = model::service_definition_faults(definition);
   if (!faults.empty()) return error(Code::Invalid, "{}", fmt::join(faults, "; "));
   if (options.source == Source::Api && definition.exposure != model::Exposure::Open)
-    return error(Code::Invalid, "exposure of {} holds in /etc/meshd/conf.d only: who registers services by the API cannot close ports of this host", definition.name);
+    return error(Code::Invalid, "exposure of {} can be set only in /etc/meshd/conf.d: API clients may not close ports on this host", definition.name);
   if (options.source == Source::Api && !definition.ingress.empty())
-    return error(Code::Invalid, "ingress opens this host to the outside: write '{}' into the configuration (conf.d), not the API", definition.name);
+    return error(Code::Invalid, "ingress exposes this host to external clients: define '{}' in the configuration (conf.d), not through the API", definition.name);
   auto instance = model::instance_of(definition, node_.id);
   const auto checks = model::checks_of(definition);
   if (!services_.contains(instance.id) && services_.size() >= kLocalServicesMax)
-    return error(Code::Overloaded, "this node has {} services, the most an agent takes; deregister some", services_.size());
+    return error(Code::Overloaded, "this node has reached the limit of {} services; deregister some", services_.size());
   if (checks_.size() + checks.size() > kLocalChecksMax)
-    return error(Code::Overloaded, "this node has {} checks, {} more would pass the limit of {}", checks_.size(),
+    return error(Code::Overloaded, "this node has {} checks; {} more would exceed the limit of {}", checks_.size(),
                  checks.size(), kLocalChecksMax);
   LocalState next = *this;  // so that a check that is refused leaves nothing behind
   MESH_TRY_STATUS(next.put_service(std::move(instance), checks, options));
@@ -125,7 +125,7 @@ Status LocalState::add_check(const model::CheckDefinition& definition, Source so
   if (const auto fault = model::check_definition_fault(full); !fault.empty()) return error(Code::Invalid, "{}", fault);
   if (!full.service_id.empty() && !services_.contains(full.service_id)) return no_such("service", full.service_id);
   if (!checks_.contains(full.check_id) && checks_.size() >= kLocalChecksMax)
-    return error(Code::Overloaded, "this node has {} checks, the most an agent takes; deregister some", checks_.size());
+    return error(Code::Overloaded, "this node has reached the limit of {} checks; deregister some", checks_.size());
   MESH_TRY_STATUS(put_check(std::move(full), source));
   ++revision_;
   return {};
@@ -188,7 +188,7 @@ Status LocalState::put_check(model::CheckDefinition definition, Source source) {
   model::Check row = row_of(definition, node_, service == nullptr ? std::string_view() : service->instance.name);
   if (const LocalCheck* before = checks_.find(definition.check_id)) {
     if (!model::same_name(before->row.service_id, row.service_id))
-      return error(Code::Conflict, "check '{}' belongs to service '{}' already; give it another CheckID",
+      return error(Code::Conflict, "check '{}' already belongs to service '{}'; use a different CheckID",
                    definition.check_id, before->row.service_id);
     if (!definition.status) row.status = before->row.status;
     row.output = before->row.output;

@@ -90,7 +90,7 @@ class Restorer {
 Status write_store(const LocalState& local, const std::string& path) {
   const Bytes bytes = encode_local_store(local, wall_now());
   if (bytes.size() > kLocalStoreBytesMax)
-    return error(Code::Overloaded, "this node's services take {} MiB, at most {} are kept", bytes.size() >> 20,
+    return error(Code::Overloaded, "this node's services take {} MiB; the storage limit is {}", bytes.size() >> 20,
                  kLocalStoreBytesMax >> 20);
   MESH_TRY_STATUS(make_dirs(path.substr(0, path.rfind('/'))));
   return write_file_atomic(path, bytes, {.mode = kStoreFileMode});
@@ -126,16 +126,16 @@ Bytes encode_local_store(const LocalState& local, WallTime saved_at) {
 Result<StoredLocal> parse_local_store(ByteView file, const model::NodeId& node_id) {
   MESH_TRY(reader, RecordFileReader::open(kStoreKind, file));
   MESH_TRY(first, reader.next());
-  if (!first) return error(Code::Corrupt, "there is no header");
+  if (!first) return error(Code::Corrupt, "the header is missing");
   MESH_TRY(header, decode<LocalStoreHeader>(*first));
   if (header.node_id != node_id)
-    return error(Code::Precondition, "it is of node {}, this is node {}", header.node_id.text(), node_id.text());
+    return error(Code::Precondition, "the file belongs to node {}, but this is node {}", header.node_id.text(), node_id.text());
   StoredLocal stored{.saved_at = header.saved_at, .records = {}};
   for (;;) {
     MESH_TRY(bytes, reader.next());
     if (!bytes) return stored;
     if (stored.records.size() == 2 * kLocalServicesMax + kLocalChecksMax + 1)  // each, and the node, may be in maintenance
-      return error(Code::Corrupt, "it has more services and checks than an agent takes");
+      return error(Code::Corrupt, "the file exceeds the agent's limit on services and checks");
     MESH_TRY(record, decode<LocalRecord>(*bytes));
     stored.records.push_back(std::move(record));
   }
@@ -157,7 +157,7 @@ std::optional<StoredLocal> LocalStore::load(const model::NodeId& node_id) {
   if (!bytes.ok() && bytes.error().code == Code::NotFound) return std::nullopt;
   auto stored = bytes.ok() ? parse_local_store(*bytes, node_id) : Result<StoredLocal>(bytes.error());
   if (stored.ok()) return std::move(stored).value();
-  LOG_WARN("the services kept from the last run are of no use; register them again", {"file", path_},
+  LOG_WARN("cannot restore the services from the previous run; register them again", {"file", path_},
            {"why", stored.error()});
   return std::nullopt;
 }
@@ -194,7 +194,7 @@ void LocalStore::written(std::uint64_t revision, Status status) {
   ++counts_.writes_total;
   if (!status.ok()) {
     ++counts_.failures_total;
-    if (!failing_) LOG_WARN("this node's services could not be kept on disk", {"file", path_}, {"why", status.error()});
+    if (!failing_) LOG_WARN("cannot save this node's services", {"file", path_}, {"why", status.error()});
   }
   failing_ = !status.ok();
   if (waiting_ && urgent_) write();

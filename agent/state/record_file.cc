@@ -34,26 +34,26 @@ Bytes RecordFileWriter::finish() {
 }
 
 Result<RecordFileReader> RecordFileReader::open(const RecordFileKind& kind, ByteView file) {
-  if (file.size() <= kMagicBytes || !file.starts_with(kind.magic)) return error(Code::Corrupt, "this is not such a file");
+  if (file.size() <= kMagicBytes || !file.starts_with(kind.magic)) return error(Code::Corrupt, "unrecognized file format");
   const auto version = static_cast<std::uint8_t>(file[kMagicBytes]);
   if (version != kind.version)
-    return error(Code::Unsupported, "layout {}; this release knows {}", unsigned{version}, unsigned{kind.version});
+    return error(Code::Unsupported, "format version {}; this release supports {}", unsigned{version}, unsigned{kind.version});
   return RecordFileReader(file.substr(kMagicBytes + 1));
 }
 
 Result<std::optional<ByteView>> RecordFileReader::next() {
-  if (rest_.size() < kHeadBytes) return error(Code::Corrupt, "the file ends inside record {}", ordinal_);
+  if (rest_.size() < kHeadBytes) return error(Code::Corrupt, "the file is truncated in record {}", ordinal_);
   const std::size_t size = read_be32(rest_);
   const std::uint64_t checksum = read_be64(rest_.substr(4));
   rest_.remove_prefix(kHeadBytes);
   if (size > kRecordBytesMax || size > rest_.size())
-    return error(Code::Corrupt, "the file ends inside record {}", ordinal_);
+    return error(Code::Corrupt, "the file is truncated in record {}", ordinal_);
   const ByteView record = rest_.substr(0, size);
   rest_.remove_prefix(size);
-  if (xxh3_64(record, ordinal_) != checksum) return error(Code::Corrupt, "record {} fails its checksum", ordinal_);
+  if (xxh3_64(record, ordinal_) != checksum) return error(Code::Corrupt, "checksum mismatch in record {}", ordinal_);
   ++ordinal_;
   if (!record.empty()) return std::optional(record);
-  if (!rest_.empty()) return error(Code::Corrupt, "{} bytes behind the end", rest_.size());
+  if (!rest_.empty()) return error(Code::Corrupt, "{} trailing bytes", rest_.size());
   return std::optional<ByteView>();
 }
 

@@ -17,7 +17,7 @@ Replica::Replica(net::Loop& loop, net::RpcChannel& channel, Rng rng, std::string
       on_change_(std::move(on_change)),
       retry_(loop, [this] { subscribe(); }),
       silence_(loop, [this] {
-        drop_stream(error(Code::Timeout, "no word from the server for {} s",
+        drop_stream(error(Code::Timeout, "no message from the server for {} s",
                           duration_cast<seconds>(kReplicaSilenceMax).count()));
       }) {}
 
@@ -97,7 +97,7 @@ Status Replica::take_snapshot_rows(model::WatchMessage message, std::size_t byte
   snapshot_bytes_ += bytes;
   if (snapshot_bytes_ > kReplicaBytesMax) {
     backoff_ = kReplicaRetryMax;
-    return error(Code::Overloaded, "the catalog has more than {} MiB, too much for an agent", kReplicaBytesMax >> 20);
+    return error(Code::Overloaded, "the catalog exceeds the agent's limit of {} MiB", kReplicaBytesMax >> 20);
   }
   std::move(message.rows.begin(), message.rows.end(), std::back_inserter(snapshot_rows_));
   return {};
@@ -118,17 +118,17 @@ Status Replica::take_snapshot_end(const model::WatchMessage& message) {
 
 Status Replica::check_hash(const model::WatchMessage& message) const {
   if (catalog_.agrees_with(message.hashes)) return {};
-  return error(Code::Corrupt, "the catalog at index {} is another one here than at the server", message.index);
+  return error(Code::Corrupt, "the catalog replica differs from the server's catalog at index {}", message.index);
 }
 
 void Replica::on_end(Status status) {
-  drop_stream(status.ok() ? error(Code::Unavailable, "the server ended the stream") : status.error());
+  drop_stream(status.ok() ? error(Code::Unavailable, "the server closed the stream") : status.error());
 }
 
 void Replica::drop_stream(const Error& why) {
   const bool unreached = !connected_ && why.code == Code::Unavailable;
   if (!unreached || loop_.now() - told_at_ >= kReplicaRetryMax) {
-    LOG_WARN("the catalog's watch stream broke; subscribing anew", {"why", why}, {"index", catalog_.index()});
+    LOG_WARN("catalog watch failed; resubscribing", {"why", why}, {"index", catalog_.index()});
     told_at_ = loop_.now();
   }
   if (why.code == Code::Corrupt) distrust_ = true;

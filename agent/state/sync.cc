@@ -176,7 +176,7 @@ std::vector<model::Command> Sync::on_tick(MonoTime now) {
   if (now < deadline_) return {};
   deadline_ = kNever;
   if (state_ == State::Settling) {
-    back_off(now, error(Code::Unavailable, "the catalog's replica does not show write {} after {} s", written_index_,
+    back_off(now, error(Code::Unavailable, "write {} has not reached the catalog replica after {} s", written_index_,
                         duration_cast<seconds>(kSyncSettleMax).count()));
     return {};
   }

@@ -47,7 +47,7 @@ Status send_frame(int socket, ByteView bytes, std::span<const int> descriptors) 
   }
   const ssize_t sent = sendmsg(socket, &message, MSG_DONTWAIT | MSG_NOSIGNAL);
   if (sent < 0) return io_error("send", errno);
-  if (static_cast<std::size_t>(sent) != bytes.size()) return error(Code::Overloaded, "the other side does not read");
+  if (static_cast<std::size_t>(sent) != bytes.size()) return error(Code::Overloaded, "the peer is not reading");
   return {};
 }
 

@@ -56,7 +56,7 @@ Result<Bytes> read_to_end(int fd, const std::string& path, ByteCount max) {
 }
 
 std::string_view kind_of(mode_t mode) {
-  if (S_ISDIR(mode)) return "a folder";
+  if (S_ISDIR(mode)) return "a directory";
   if (S_ISFIFO(mode)) return "a pipe";
   if (S_ISSOCK(mode)) return "a socket";
   return "a device";
@@ -101,9 +101,9 @@ std::string lock_holder(int fd) {
 Result<Bytes> read_file(const std::string& path, ByteCount max) {
   MESH_TRY(fd, open_fd(path, O_RDONLY | O_NONBLOCK | O_NOCTTY));
   struct stat found {};
-  if (::fstat(fd.get(), &found) != 0) return failed("look at", path, errno);
+  if (::fstat(fd.get(), &found) != 0) return failed("stat", path, errno);
   if (!S_ISREG(found.st_mode))
-    return error(Code::Precondition, "{} is {}, where a file is expected", path, kind_of(found.st_mode));
+    return error(Code::Precondition, "{} is {}, not a regular file", path, kind_of(found.st_mode));
   if (found.st_size > 0 && static_cast<std::uint64_t>(found.st_size) > max.value()) return too_large(path, max);
   return read_to_end(fd.get(), path, max);
 }
@@ -132,16 +132,16 @@ Status make_dirs(const std::string& path, mode_t mode) {
   const int cause = errno;
   if (cause == ENOENT) {
     const std::string parent = parent_of(path);
-    if (parent == path) return failed("make folder", path, cause);
+    if (parent == path) return failed("create directory", path, cause);
     MESH_TRY_STATUS(make_dirs(parent, mode));
     return make_dirs(path, mode);
   }
   struct stat found {};
   if (cause == EEXIST && ::stat(path.c_str(), &found) == 0) {
     if (S_ISDIR(found.st_mode)) return {};
-    return error(Code::Precondition, "{} exists and is not a folder", path);
+    return error(Code::Precondition, "{} exists and is not a directory", path);
   }
-  return failed("make folder", path, cause);
+  return failed("create directory", path, cause);
 }
 
 Status sync_dir(const std::string& path) {
@@ -171,7 +171,7 @@ Result<FileLock> FileLock::acquire(const std::string& path) {
 Result<TempDir> TempDir::make(std::string_view prefix) {
   const char* base = std::getenv("TMPDIR");
   std::string path = fmt::format("{}/{}-XXXXXX", base != nullptr && *base != '\0' ? base : "/tmp", prefix);
-  if (::mkdtemp(path.data()) == nullptr) return failed("make temporary folder", path, errno);
+  if (::mkdtemp(path.data()) == nullptr) return failed("create temporary directory", path, errno);
   return TempDir(std::move(path));
 }
 

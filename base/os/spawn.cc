@@ -37,7 +37,7 @@ Result<pid_t> spawn(const std::vector<std::string>& words, const SpawnOptions& o
   const int fault = posix_spawnp(&process, arguments.front(), &files, &attributes, arguments.data(), options.environment != nullptr ? options.environment : environ);
   posix_spawnattr_destroy(&attributes);
   posix_spawn_file_actions_destroy(&files);
-  if (fault == ENOENT) return error(Code::NotFound, "there is no program '{}'", words.front());
+  if (fault == ENOENT) return error(Code::NotFound, "executable '{}' not found", words.front());
   if (fault != 0) return io_error(fmt::format("while starting '{}'", words.front()), fault);
   return process;
 }

@@ -42,10 +42,10 @@ std::string enum_choices(const EnumTable& table) {
 std::string whole_number_range(const FieldRow& row) {
   const unsigned bits = row.element->size * 8;
   if (row.kind == FieldKind::Uint) {
-    return fmt::format("a whole number from 0 to {}", std::numeric_limits<std::uint64_t>::max() >> (64 - bits));
+    return fmt::format("an integer from 0 to {}", std::numeric_limits<std::uint64_t>::max() >> (64 - bits));
   }
   const std::int64_t max = std::numeric_limits<std::int64_t>::max() >> (64 - bits);
-  return fmt::format("a whole number from {} to {}", -max - 1, max);
+  return fmt::format("an integer from {} to {}", -max - 1, max);
 }
 
 template <class Value>

@@ -63,7 +63,7 @@ class TreeReader {
     if (table.bare()) return field(table.rows[0], table.rows[0].in(message), view);
     if (!view.is_map()) return shorthand(table, message, view);
     if (++depth_ > kMessageDepthMax) {
-      fault(view.mark(), fmt::format("nested over {} deep", kMessageDepthMax));
+      fault(view.mark(), fmt::format("nested more than {} levels deep", kMessageDepthMax));
     } else {
       members(table, message, view);
     }
@@ -163,7 +163,7 @@ class TreeReader {
 
   // In a list or map nothing is not the same as absent.
   void element(const FieldRow& row, void* element, View view) {
-    if (view.is_null()) return fault(view.mark(), "nothing where " + expected(row) + " is expected");
+    if (view.is_null()) return fault(view.mark(), "no value where " + expected(row) + " is expected");
     value(row, element, view);
   }
 

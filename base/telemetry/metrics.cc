@@ -421,7 +421,7 @@ struct MetricRegistry::State {
 MetricRegistry::MetricRegistry() : state_(std::make_unique<State>()) {
   // Its own series are as many as there are names in the code, so it needs no bound from outside.
   state_->overflows = counters({.name = "meshd_metric_series_overflow_total",
-                                .help = "Series refused because their metric has its maximum of label values.",
+                                .help = "Series dropped because their metric reached its label cardinality limit.",
                                 .labels = {"metric"},
                                 .series_max = kMetricCellsMax});
 }

@@ -37,14 +37,14 @@ std::string encode(ByteView bytes, std::string_view alphabet) {
 }
 
 Result<Bytes> decode(std::string_view text, const Inverse& inverse) {
-  if (text.size() % 4 == 1) return error(Code::Invalid, "base64 of {} characters is cut off", text.size());
+  if (text.size() % 4 == 1) return error(Code::Invalid, "base64 input of {} characters is truncated", text.size());
   Bytes out;
   out.reserve(text.size() * 3 / 4);
   std::uint32_t pending = 0;
   unsigned pending_bits = 0;
   for (std::size_t i = 0; i < text.size(); ++i) {
     const std::uint8_t six = inverse[static_cast<std::uint8_t>(text[i])];
-    if (six == kForeign) return error(Code::Invalid, "character {} is not of the base64 alphabet", i + 1);
+    if (six == kForeign) return error(Code::Invalid, "character {} is not valid base64", i + 1);
     pending = pending << 6 | six;
     pending_bits += 6;
     if (pending_bits < 8) continue;
@@ -52,7 +52,7 @@ Result<Bytes> decode(std::string_view text, const Inverse& inverse) {
     out.push_back(static_cast<char>(pending >> pending_bits));
   }
   const std::uint32_t spare = pending & ((1U << pending_bits) - 1);
-  if (spare != 0) return error(Code::Invalid, "the last base64 character carries bits that belong to no byte");
+  if (spare != 0) return error(Code::Invalid, "the last base64 character has nonzero trailing bits");
   return out;
 }
 
@@ -67,7 +67,7 @@ std::string base64_encode(ByteView bytes) {
 std::string base64url_encode(ByteView bytes) { return encode(bytes, kUrl); }
 
 Result<Bytes> base64_decode(std::string_view text) {
-  if (text.size() % 4 != 0) return error(Code::Invalid, "base64 of {} characters lacks its padding", text.size());
+  if (text.size() % 4 != 0) return error(Code::Invalid, "base64 input of {} characters lacks padding", text.size());
   for (int i = 0; i < 2 && text.ends_with('='); ++i) text.remove_suffix(1);
   return decode(text, kStandardInverse);
 }

@@ -101,7 +101,7 @@ class Parser {
   }
 
   Result<Predicate> term(int depth) {
-    if (depth > kFilterDepthMax) return error(Code::Invalid, "parentheses and 'not' within each other more than {} deep", kFilterDepthMax);
+    if (depth > kFilterDepthMax) return error(Code::Invalid, "parentheses and 'not' are nested more than {} deep", kFilterDepthMax);
     if (take("not")) {
       MESH_TRY(found, term(depth + 1));
       return opposite(std::move(found));
@@ -156,7 +156,7 @@ class Parser {
     }
     do {
       const std::string_view name = rest_.substr(0, rest_.find_first_not_of(kNameBytes));
-      if (name.empty()) return expected("a name, a number or a text in quotes");
+      if (name.empty()) return expected("a name, a number or a quoted string");
       rest_.remove_prefix(name.size());
       found.path.emplace_back(name);
       while (take("[")) {
@@ -172,7 +172,7 @@ class Parser {
 
   Result<std::string> quoted() {
     skip_spaces();
-    if (!at_quote()) return expected("a text in quotes");
+    if (!at_quote()) return expected("a quoted string");
     const char quote = rest_.front();
     std::string text;
     for (std::size_t i = 1; i < rest_.size(); ++i) {
@@ -186,7 +186,7 @@ class Parser {
       }
       text += rest_[i];
     }
-    return expected("a text whose quote ends");
+    return expected("a string with a closing quote");
   }
 
   Result<Predicate> test(Test test, std::string text) {
@@ -235,7 +235,7 @@ class Parser {
 }  // namespace
 
 Result<Filter> Filter::compile(std::string_view expression, Schema schema) {
-  if (expression.size() > kFilterBytesMax) return error(Code::Invalid, "{} bytes, the limit is {}", expression.size(), kFilterBytesMax);
+  if (expression.size() > kFilterBytesMax) return error(Code::Invalid, "{} bytes exceed the limit of {}", expression.size(), kFilterBytesMax);
   Parser parser(expression, std::move(schema));
   MESH_TRY(holds, parser.whole());
   return Filter(std::move(holds), parser.steps());

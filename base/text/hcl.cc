@@ -87,7 +87,7 @@ class HclReader {
     if (node.quoted || node.boolean() || node.real()) return node;
     if (node.scalar == "null") return hcl_node(YamlNode::Kind::Null, node.mark);
     mark_ = node.mark;
-    return error(Code::Invalid, "{} is no value: a text stands in quotes", node.scalar.substr(0, 64));
+    return error(Code::Invalid, "{} is not a valid value: strings must be quoted", node.scalar.substr(0, 64));
   }
 
   Result<YamlNode> items(int depth) {
@@ -112,11 +112,11 @@ class HclReader {
   Result<std::string> quoted() {
     std::size_t end = 1;
     while (end < rest_.size() && rest_[end] != '"' && rest_[end] != '\n') end += rest_[end] == '\\' ? 2 : 1;
-    if (end >= rest_.size() || rest_[end] != '"') return error(Code::Invalid, "the text has no closing quote on its line");
+    if (end >= rest_.size() || rest_[end] != '"') return error(Code::Invalid, "the string has no closing quote on its line");
     const std::string_view inside = rest_.substr(1, end - 1);
     if (inside.find('\\') == inside.npos) return std::string(advance(end + 1).substr(1, end - 1));
     const auto text = parse_json(rest_.substr(0, end + 1), {.size_max = end + 1});
-    if (!text.ok()) return error(Code::Invalid, "the text has a wrong escape: a backslash itself is written twice");
+    if (!text.ok()) return error(Code::Invalid, "invalid escape sequence: double the backslash for a literal one");
     advance(end + 1);
     return std::string(*text->string());
   }
@@ -125,7 +125,7 @@ class HclReader {
   Result<std::string> heredoc() {
     advance(2);
     const bool indented = take('-');
-    MESH_TRY(end, word("the word that ends the text"));
+    MESH_TRY(end, word("a heredoc delimiter"));
     line();
     std::vector<std::string_view> lines;
     while (!rest_.empty()) {
@@ -139,7 +139,7 @@ class HclReader {
       for (const std::string_view one : lines) text.append(one.substr(indented ? std::min({blanks, one.find_first_not_of(" \t"), one.size()}) : 0)) += '\n';
       return text;
     }
-    return error(Code::Invalid, "no line with {} ends the text", end.substr(0, 64));
+    return error(Code::Invalid, "the heredoc has no closing {} line", end.substr(0, 64));
   }
 
   // Without its end.
@@ -170,12 +170,12 @@ class HclReader {
   }
 
   [[nodiscard]] Error unexpected(std::string_view expected) const {
-    if (rest_.empty()) return error(Code::Invalid, "the text ends where {} is expected", expected);
+    if (rest_.empty()) return error(Code::Invalid, "the input ends where {} is expected", expected);
     const bool plain = rest_.front() > ' ' && rest_.front() <= '~';
-    return error(Code::Invalid, "{} where {} is expected", plain ? fmt::format("'{}'", rest_.front()) : "a foreign character", expected);
+    return error(Code::Invalid, "{} where {} is expected", plain ? fmt::format("'{}'", rest_.front()) : "an invalid character", expected);
   }
 
-  [[nodiscard]] Error too_deep() const { return error(Code::Invalid, "nested over {} deep", depth_max_); }
+  [[nodiscard]] Error too_deep() const { return error(Code::Invalid, "nested more than {} levels deep", depth_max_); }
 
   std::string_view rest_;
   const int depth_max_;
@@ -186,7 +186,7 @@ class HclReader {
 
 YamlNode parse_hcl(std::string_view text, std::string_view file, std::vector<YamlFinding>& findings, const YamlLimits& limits) {
   HclReader reader(text, limits.depth_max);
-  auto root = text.size() <= limits.size_max ? reader.document() : error(Code::Invalid, "the text is over {} bytes", limits.size_max);
+  auto root = text.size() <= limits.size_max ? reader.document() : error(Code::Invalid, "the input exceeds {} bytes", limits.size_max);
   if (root.ok()) return std::move(*root);
   findings.push_back({std::string(file), reader.mark(), root.error().message, {}});
   return hcl_node(YamlNode::Kind::Map, {});

@@ -87,7 +87,7 @@ class TreeBuilder {
   bool EndObject(rapidjson::SizeType) {
     JsonMembers members = std::move(open_.back().members);
     if (drop_overwritten(members) && limits_.unique_names) {
-      fault_ = "a name comes twice in one object";
+      fault_ = "duplicate key in an object";
       return false;
     }
     open_.pop_back();
@@ -112,7 +112,7 @@ class TreeBuilder {
 
   bool open(bool is_list) {
     if (std::cmp_greater_equal(open_.size(), limits_.depth_max)) {
-      fault_ = fmt::format("nested over {} deep", limits_.depth_max);
+      fault_ = fmt::format("nested more than {} levels deep", limits_.depth_max);
       return false;
     }
     open_.push_back({is_list, {}, {}});
@@ -271,7 +271,7 @@ std::string JsonValue::describe() const {
 
 Result<JsonValue> parse_json(std::string_view text, const JsonLimits& limits) {
   if (text.size() > limits.size_max) {
-    return error(Code::Invalid, "JSON of {} bytes is over the limit of {}", text.size(), limits.size_max);
+    return error(Code::Invalid, "JSON input of {} bytes exceeds the limit of {}", text.size(), limits.size_max);
   }
   // Numbers are converted here: RapidJSON 1.1's exact conversion shifts by negative counts on long zeros.
   constexpr unsigned kFlags =
@@ -283,7 +283,7 @@ Result<JsonValue> parse_json(std::string_view text, const JsonLimits& limits) {
   if (!builder.fault().empty()) return at(text, parsed.Offset(), builder.fault());
   if (parsed.IsError()) return at(text, parsed.Offset(), rapidjson::GetParseError_En(parsed.Code()));
   // The stream shows its end as a zero byte, so a real one ends the parse too early.
-  if (stream.Tell() != text.size()) return at(text, stream.Tell(), "zero byte");
+  if (stream.Tell() != text.size()) return at(text, stream.Tell(), "NUL byte");
   return builder.take();
 }
 

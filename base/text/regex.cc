@@ -23,9 +23,9 @@ re2::RE2::Options regex_options() {
 }  // namespace
 
 Result<Regex> Regex::compile(std::string_view expression) {
-  if (expression.size() > kRegexBytesMax) return error(Code::Invalid, "a regular expression of {} bytes, the limit is {}", expression.size(), kRegexBytesMax);
+  if (expression.size() > kRegexBytesMax) return error(Code::Invalid, "the regular expression is {} bytes long; the limit is {}", expression.size(), kRegexBytesMax);
   auto compiled = std::make_shared<const re2::RE2>(piece(expression), regex_options());
-  if (!compiled->ok()) return error(Code::Invalid, "'{}' is no regular expression (RE2 syntax): {}", expression, compiled->error());
+  if (!compiled->ok()) return error(Code::Invalid, "'{}' is not a valid regular expression (RE2 syntax): {}", expression, compiled->error());
   return Regex(std::move(compiled));
 }
 

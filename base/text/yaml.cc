@@ -121,7 +121,7 @@ class YamlTreeBuilder final : public YAML::EventHandler {
 
   void open(const YAML::Mark& mark, const std::string& tag, YAML::anchor_t anchor, YamlNode::Kind kind) {
     if (open_.size() >= depth_max_) {
-      if (too_deep_++ == 0) finding(mark_of(mark), fmt::format("nested over {} deep", depth_max_));
+      if (too_deep_++ == 0) finding(mark_of(mark), fmt::format("nested more than {} levels deep", depth_max_));
       return;
     }
     refuse_anchor(mark, anchor);
@@ -200,11 +200,11 @@ std::vector<YamlNode> read_text(std::string_view text, std::string_view file, st
   if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);  // byte order mark
   YamlTreeBuilder builder(text, file, findings, limits);
   if (text.size() > limits.size_max) {
-    builder.finding({}, fmt::format("{} bytes are over the limit of {}", text.size(), limits.size_max));
+    builder.finding({}, fmt::format("{} bytes exceed the limit of {}", text.size(), limits.size_max));
     return {};
   }
   if (!is_utf8(text) || text.find('\0') != std::string_view::npos) {
-    builder.finding({}, "the text is not UTF-8, or holds a zero byte");
+    builder.finding({}, "the input is not UTF-8, or contains a NUL byte");
     return {};
   }
   return read_documents(text, builder, documents_max);
@@ -279,7 +279,7 @@ std::vector<YamlNode> parse_yaml_documents(std::string_view text, std::string_vi
                                            const YamlLimits& limits) {
   std::vector<YamlNode> documents = read_text(text, file, findings, limits, limits.documents_max);
   if (documents.size() > limits.documents_max)
-    findings.push_back({std::string(file), {}, fmt::format("more than {} documents", limits.documents_max), "make a list of them"});
+    findings.push_back({std::string(file), {}, fmt::format("more than {} documents", limits.documents_max), "combine them into a list"});
   return documents;
 }
 

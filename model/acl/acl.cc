@@ -31,16 +31,16 @@ constexpr std::size_t kAclNameBytesMax = 256;
 constexpr std::string_view kTemplateVariable = "{{.Name}}";
 
 constexpr AclTemplate kAclTemplates[] = {
-    {"builtin/api-gateway", "Registers a gateway, which finds services and reads their routes.",
+    {"builtin/api-gateway", "Allows a gateway to register, discover services and read their routes.",
      "mesh = \"read\"\nnode_prefix \"\" { policy = \"read\" }\nservice_prefix \"\" { policy = \"read\" }\nservice \"{{.Name}}\" { policy = \"write\" }\n"},
-    {"builtin/dns", "Finds all that DNS tells.",
+    {"builtin/dns", "Allows all DNS lookups.",
      "node_prefix \"\" { policy = \"read\" }\nservice_prefix \"\" { policy = \"read\" }\nquery_prefix \"\" { policy = \"read\" }\n"},
-    {"builtin/node", "Registers a node, which finds services.", "node \"{{.Name}}\" { policy = \"write\" }\nservice_prefix \"\" { policy = \"read\" }\n"},
-    {"builtin/nomad-client", "What a client of Nomad needs.",
+    {"builtin/node", "Allows a node to register and discover services.", "node \"{{.Name}}\" { policy = \"write\" }\nservice_prefix \"\" { policy = \"read\" }\n"},
+    {"builtin/nomad-client", "Grants the permissions that a Nomad client needs.",
      "agent_prefix \"\" { policy = \"read\" }\nnode_prefix \"\" { policy = \"write\" }\nservice_prefix \"\" { policy = \"write\" }\nkey_prefix \"\" { policy = \"read\" }\n"},
-    {"builtin/nomad-server", "What a server of Nomad needs.",
+    {"builtin/nomad-server", "Grants the permissions that a Nomad server needs.",
      "acl = \"write\"\nmesh = \"write\"\nagent_prefix \"\" { policy = \"read\" }\nnode_prefix \"\" { policy = \"write\" }\nservice_prefix \"\" { policy = \"write\" }\n"},
-    {"builtin/service", "Registers a service, which finds others.",
+    {"builtin/service", "Allows a service to register and discover other services.",
      "service \"{{.Name}}\" { policy = \"write\" }\nservice \"{{.Name}}-sidecar-proxy\" { policy = \"write\" }\n"
      "service_prefix \"\" { policy = \"read\" }\nnode_prefix \"\" { policy = \"read\" }\n"},
 };
@@ -74,7 +74,7 @@ class AclRuleReader {
   void rule(AclRule next, const YamlNode& body) {
     const bool service = next.resource == AclResource::Service;
     for (const YamlNode::Entry& part : body.entries)
-      if (part.name != "policy" && !(service && part.name == "intentions")) find(part.mark, part.name + " is no part of such a rule", {});
+      if (part.name != "policy" && !(service && part.name == "intentions")) find(part.mark, part.name + " is not a valid field in this rule", {});
     const YamlNode* policy = body.find("policy");
     if (policy == nullptr) return find(body.mark, "the rule has no policy", "{ policy = \"read\" }");
     if (!add(next, *policy) || !service) return;
@@ -87,7 +87,7 @@ class AclRuleReader {
   bool add(AclRule next, const YamlNode& value) {
     const auto access = enum_from_text<AclAccess>(value.scalar);
     if (!access || (*access == AclAccess::List && next.resource != AclResource::Key))
-      return find(value.mark, value.describe() + " is no access", "read, write or deny; of keys also list"), false;
+      return find(value.mark, value.describe() + " is not a valid access level", "read, write or deny; key rules also accept list"), false;
     next.access = *access;
     rules.push_back(std::move(next));
     return true;
@@ -97,7 +97,7 @@ class AclRuleReader {
     static constexpr std::string_view kKnown[] = {"acl", "agent", "agent_prefix", "event", "event_prefix", "key", "key_prefix", "keyring", "mesh", "node",
                                                   "node_prefix", "operator", "peering", "query", "query_prefix", "service", "service_prefix", "session", "session_prefix"};
     const auto near = near_miss(entry.name, kKnown);
-    find(entry.mark, entry.name + " is no resource", near ? fmt::format("did you mean {}?", *near) : "");
+    find(entry.mark, entry.name + " is not a known resource", near ? fmt::format("did you mean {}?", *near) : "");
   }
 
   void find(YamlMark mark, std::string message, std::string hint) {
@@ -133,16 +133,16 @@ std::vector<AclObjectPtr> make_built_in_acl() {
 
 void acl_shape_faults(const AclObject& object, Faults& faults) {
   const bool token = object.kind == AclKind::Token, policy = object.kind == AclKind::Policy;
-  if (!object.id.empty() && (!Uuid::parse(object.id).ok() || object.id != fold_name(object.id))) faults.add("the ID is no UUID in lower case");
+  if (!object.id.empty() && (!Uuid::parse(object.id).ok() || object.id != fold_name(object.id))) faults.add("the ID must be a lowercase UUID");
   const bool rule = object.kind == AclKind::BindingRule;
-  if (!token && !rule && !is_acl_name(object.name)) faults.add("Name: 1 to {} letters, digits and - _ . / are needed", kAclNameBytesMax);
+  if (!token && !rule && !is_acl_name(object.name)) faults.add("Name: must be 1 to {} letters, digits or - _ . /", kAclNameBytesMax);
   if (const std::string fault = text_fault(object.description, kAclNameBytesMax); !fault.empty()) faults.add("Description {}", fault);
-  if (object.text.size() > kAclTextBytesMax) faults.add("Rules: over {} bytes; make several policies", kAclTextBytesMax);
-  if (!policy && (!object.text.empty() || !object.datacenters.empty())) faults.add("Rules, Datacenters: only a policy has them");
-  if (token ? !object.name.empty() : !object.roles.empty() || !object.secret_hash.empty() || object.expires_at) faults.add("a field is not for a {}", enum_text(object.kind));
+  if (object.text.size() > kAclTextBytesMax) faults.add("Rules: exceed {} bytes; split them into several policies", kAclTextBytesMax);
+  if (!policy && (!object.text.empty() || !object.datacenters.empty())) faults.add("Rules, Datacenters: valid only in a policy");
+  if (token ? !object.name.empty() : !object.roles.empty() || !object.secret_hash.empty() || object.expires_at) faults.add("the request sets a field that is not valid for a {}", enum_text(object.kind));
   const std::size_t longest = std::max({object.policies.size(), object.roles.size(), object.services.size(), object.nodes.size(), object.templated.size()});
-  if (policy && longest != 0) faults.add("a policy has Rules alone");
-  if (object.kind > AclKind::Role && longest != 0) faults.add("an auth method or binding rule has no rights of its own");
+  if (policy && longest != 0) faults.add("a policy can grant permissions only through Rules");
+  if (object.kind > AclKind::Role && longest != 0) faults.add("an auth method or binding rule cannot have permissions attached");
   login_faults(object, faults);
   faults.at_most("a list", std::max(longest, object.datacenters.size()), kAclListMax);
 }

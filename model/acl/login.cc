@@ -36,23 +36,23 @@ std::optional<std::string> with_values(std::string_view text, const ValueOf& val
 
 void auth_method_faults(const AuthMethod& method, Faults& faults) {
   const JwtLogin& config = method.config;
-  if (method.type != "jwt") faults.add("Type: only jwt is offered; it takes an OIDCDiscoveryURL, too");
+  if (method.type != "jwt") faults.add("Type: only jwt is supported; it also accepts an OIDCDiscoveryURL");
   if (int{!config.public_keys.empty()} + !config.jwks_url.empty() + !config.discovery_url.empty() != 1)
-    faults.add("Config: exactly one of JWTValidationPubKeys, JWKSURL and OIDCDiscoveryURL is needed");
+    faults.add("Config: exactly one of JWTValidationPubKeys, JWKSURL and OIDCDiscoveryURL is required");
   if (method.token_life != Duration{} && (method.token_life < kAclTokenLifeMin || method.token_life > kLoginLifeMax))
-    faults.add("MaxTokenTTL: {} to {}", format_duration(kAclTokenLifeMin), format_duration(kLoginLifeMax));
-  if (config.leeway < Duration{} || config.leeway > hours(1)) faults.add("ClockSkewLeeway: at most 1h");
+    faults.add("MaxTokenTTL: must be from {} to {}", format_duration(kAclTokenLifeMin), format_duration(kLoginLifeMax));
+  if (config.leeway < Duration{} || config.leeway > hours(1)) faults.add("ClockSkewLeeway: must be from 0s to 1h");
   for (const std::string& name : config.algorithms)
-    if (!enum_from_text<JwtAlgorithm>(name)) faults.add("JWTSupportedAlgs: each is one of RS256, RS384, RS512, PS256, ES256, ES384 and EdDSA");
-  faults.at_most("the bytes of an auth method", encode(method).size(), kAclTextBytesMax);
+    if (!enum_from_text<JwtAlgorithm>(name)) faults.add("JWTSupportedAlgs: each must be RS256, RS384, RS512, PS256, ES256, ES384 or EdDSA");
+  faults.at_most("auth method size in bytes", encode(method).size(), kAclTextBytesMax);
 }
 
 void binding_rule_faults(const BindingRule& rule, Faults& faults) {
   if (!rule.selector.empty())
     if (const auto filter = Filter::compile(rule.selector); !filter.ok()) faults.add("Selector: {}", filter.error().message);
   const auto any = [](std::string_view) { return std::string_view("x"); };
-  if (rule.name.empty() || !with_values(rule.name, any) || !with_values(rule.variables.name, any)) faults.add("BindName, BindVars: a name is needed, in which ${{value.NAME}} may stand");
-  faults.at_most("the bytes of a binding rule", encode(rule).size(), 2 * kFilterBytesMax);
+  if (rule.name.empty() || !with_values(rule.name, any) || !with_values(rule.variables.name, any)) faults.add("BindName, BindVars: a name is required, and its variables must have the form ${{value.NAME}}");
+  faults.at_most("binding rule size in bytes", encode(rule).size(), 2 * kFilterBytesMax);
 }
 
 // By its name, or a JSON pointer without escapes.
@@ -111,8 +111,8 @@ void bind_rule(const Catalog& catalog, const BindingRule& rule, const JsonValue&
 
 void login_faults(const AclObject& object, Faults& faults) {
   const bool is_method = object.kind == AclKind::AuthMethod, is_rule = object.kind == AclKind::BindingRule;
-  if (object.method.has_value() != is_method || object.binding.has_value() != is_rule) faults.add("a field is not for a {}", enum_text(object.kind));
-  if (object.kind != AclKind::Token && object.auth_method.empty() == is_rule) faults.add("AuthMethod: a binding rule names one, and nothing else does");
+  if (object.method.has_value() != is_method || object.binding.has_value() != is_rule) faults.add("the request sets a field that is not valid for a {}", enum_text(object.kind));
+  if (object.kind != AclKind::Token && object.auth_method.empty() == is_rule) faults.add("AuthMethod: required in a binding rule and not allowed elsewhere");
   if (object.method) auth_method_faults(*object.method, faults);
   if (object.binding) binding_rule_faults(*object.binding, faults);
 }
@@ -120,9 +120,9 @@ void login_faults(const AclObject& object, Faults& faults) {
 Status check_claims(const JwtLogin& config, const JsonWebToken& token, WallTime now) {
   const auto& algorithms = config.algorithms;
   if (!algorithms.empty() && std::find(algorithms.begin(), algorithms.end(), enum_text(token.algorithm)) == algorithms.end())
-    return error(Code::Unauthenticated, "{} is none of JWTSupportedAlgs", enum_text(token.algorithm));
-  if (token.claims.find("exp") == nullptr) return error(Code::Unauthenticated, "it never expires");
-  if (config.audiences.empty() && token.claims.find("aud") != nullptr) return error(Code::Unauthenticated, "it has an audience, and the auth method no BoundAudiences");
+    return error(Code::Unauthenticated, "{} is not in JWTSupportedAlgs", enum_text(token.algorithm));
+  if (token.claims.find("exp") == nullptr) return error(Code::Unauthenticated, "the token has no exp claim");
+  if (config.audiences.empty() && token.claims.find("aud") != nullptr) return error(Code::Unauthenticated, "the token has an audience, but the auth method has no BoundAudiences");
   MESH_TRY(times, times_of(token.claims, config.leeway == Duration{} ? kLoginLeewayDefault : config.leeway));
   MESH_TRY_STATUS(check_times(times, now));
   return check_issuer(token.claims, config.issuer.empty() ? config.discovery_url : config.issuer, config.audiences);
@@ -156,7 +156,7 @@ Result<AclObject> bound_token(const Catalog& catalog, const AclObject& method, c
     }
     bind_rule(catalog, *rule->binding, *mapped.find("value"), token);
   }
-  if (token == bare) return error(Code::Denied, "no binding rule of {} gives rights to its claims", method.name);
+  if (token == bare) return error(Code::Denied, "no binding rule of {} grants permissions for the token's claims", method.name);
   return token;
 }
 

@@ -56,7 +56,7 @@ class Permit {
     for (const TxnOp& op : body.ops) {
       const Node* known = op.row.node && (op.verb == TxnVerb::Set || op.verb == TxnVerb::Cas) ? catalog_.node(op.row.node->id) : nullptr;
       if (known != nullptr && !same_name(known->name, op.row.node->name) && of_catalog > 1)
-        return error(Code::Invalid, "a transaction that renames a node may do nothing else in the catalog");
+        return error(Code::Invalid, "a transaction that renames a node cannot contain other catalog operations");
       const auto command = write_of(op);
       MESH_TRY_STATUS(command ? permit(rights_, catalog_, *command) : read(op, tree));
     }

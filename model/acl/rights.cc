@@ -105,8 +105,8 @@ std::string Rights::explain(const Need& need) const {
   const std::string permission = fmt::format("{}:{}", enum_text(need.resource), enum_text(need.access));
   std::string text = anonymous ? "anonymous token" : fmt::format("token with AccessorID '{}'", own->id);
   text += fmt::format(" lacks permission '{}'", permission);
-  if (named) text += fmt::format(" on \"{}\"{}", need.name, prefix ? " and what begins so" : "");
-  if (anonymous) text += "; send a token (X-Consul-Token, meshctl --secret-file), or be root or of group mesh on a server";
+  if (named) text += fmt::format(" on \"{}\"{}", need.name, prefix ? " and all names with that prefix" : "");
+  if (anonymous) text += "; send a token (X-Consul-Token, meshctl --secret-file), or run as root or a member of group mesh on a server";
   if (anonymous && need.by_rule) return text;  // to grant it to everybody is never the way
   const std::string_view who = anonymous ? kAnonymousSecret : std::string_view(own->id);
   const AclRule* rule = rule_for(need.resource, need.name, prefix);

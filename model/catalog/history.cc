@@ -48,7 +48,7 @@ Status visit_history_row(TableId table, ByteView bytes, const Visitor& visit) {
     case kTableAcl.value(): return visit_decoded<AclObject>(bytes, visit);
     case kTableCluster.value(): return visit_decoded<Cluster>(bytes, visit);
     case kTableMembers.value(): return visit_decoded<Member>(bytes, visit);
-    default: return error(Code::Corrupt, "the history has a row of table {}, which this release does not know", table.value());
+    default: return error(Code::Corrupt, "the history contains a row from table {}, which this release does not support", table.value());
   }
 }
 
@@ -88,7 +88,7 @@ bool shows(Rights& rights, const HistoryEntry& entry, const HistorySubject& subj
 
 void write_history_row(JsonWriter& out, const Rights& rights, TableId table, const std::optional<Bytes>& row) {
   if (!row) return out.null();
-  CHECK(visit_history_row(table, *row, [&](const auto& decoded) { write_json(out, redacted(rights, decoded)); }).ok(), "a row that does not decode");
+  CHECK(visit_history_row(table, *row, [&](const auto& decoded) { write_json(out, redacted(rights, decoded)); }).ok(), "undecodable row");
 }
 
 std::string node_of_row(const Catalog& catalog, TableId table, ByteView key) {

@@ -35,7 +35,7 @@ SnapshotEnd SnapshotTally::end() const {
 // --- writer
 
 void SnapshotWriter::append(Bytes& out, SnapshotKind kind, ByteView payload) {
-  CHECK(payload.size() <= kSnapshotRecordBytesMax, "a record of {} bytes", payload.size());
+  CHECK(payload.size() <= kSnapshotRecordBytesMax, "invalid record size of {} bytes", payload.size());
   const std::size_t begin = out.size();
   out.push_back(static_cast<char>(kind));
   append_be32(out, static_cast<std::uint32_t>(payload.size()));
@@ -69,7 +69,7 @@ Bytes SnapshotWriter::end() {
 // --- reader
 
 Error SnapshotReader::damaged(std::string_view what) const {
-  return error(Code::Corrupt, "the saved state is damaged at byte {}: {}", offset_, what);
+  return error(Code::Corrupt, "the snapshot is corrupt at byte {}: {}", offset_, what);
 }
 
 void SnapshotReader::feed(ByteView bytes) {
@@ -80,11 +80,11 @@ void SnapshotReader::feed(ByteView bytes) {
 
 Status SnapshotReader::read_magic() {
   const ByteView front(buffer_);
-  if (front.starts_with("\x1f\x8b")) return error(Code::Invalid, "this is an archive; if a mesh has made it, 'tar -xzOf FILE state.bin > STATE' gives its saved state");
-  if (!front.starts_with(kSnapshotMagic)) return error(Code::Invalid, "this is no saved state of a mesh (no MESHSNAP at its begin)");
+  if (front.starts_with("\x1f\x8b")) return error(Code::Invalid, "this file is an archive; if meshd created it, extract the snapshot with 'tar -xzOf FILE state.bin > STATE'");
+  if (!front.starts_with(kSnapshotMagic)) return error(Code::Invalid, "not a meshd snapshot (the MESHSNAP header is missing)");
   const auto version = static_cast<std::uint8_t>(front[kSnapshotMagic.size()]);
   if (version != kSnapshotVersion)
-    return error(Code::Unsupported, "the saved state has layout {}, this release reads {}: use the release that wrote it, or a later one",
+    return error(Code::Unsupported, "the snapshot has format version {}, but this release reads {}: use the release that wrote it, or a later one",
                  version, kSnapshotVersion);
   used_ = kSnapshotMagic.size() + 1;
   offset_ = used_;
@@ -98,14 +98,14 @@ Result<std::optional<SnapshotReader::Record>> SnapshotReader::next() {
     MESH_TRY_STATUS(read_magic());
   }
   const ByteView rest = ByteView(buffer_).substr(used_);
-  if (complete_ && !rest.empty()) return damaged("something stands behind its end");
+  if (complete_ && !rest.empty()) return damaged("trailing data");
   if (rest.size() < kFrontBytes) return std::optional<Record>();
   const std::size_t length = read_be32(rest.substr(1));
-  if (length > kSnapshotRecordBytesMax) return damaged(fmt::format("a record of {} bytes", length));
+  if (length > kSnapshotRecordBytesMax) return damaged(fmt::format("invalid record size of {} bytes", length));
   const std::size_t size = kFrontBytes + length;
   if (rest.size() < size + kChecksumBytes) return std::optional<Record>();
   const std::uint64_t checksum = xxh3_64(rest.substr(0, size), checksum_);
-  if (checksum != read_be64(rest.substr(size))) return damaged(fmt::format("the checksum of a record of {} bytes does not fit", length));
+  if (checksum != read_be64(rest.substr(size))) return damaged(fmt::format("checksum mismatch in a record of {} bytes", length));
   Record record;
   record.kind = static_cast<SnapshotKind>(rest.front());
   record.payload = rest.substr(kFrontBytes, length);
@@ -117,10 +117,10 @@ Result<std::optional<SnapshotReader::Record>> SnapshotReader::next() {
 }
 
 Status SnapshotReader::take(Record& record) {
-  if ((record.kind == SnapshotKind::Head) == headed_) return damaged("its records are in a wrong order");
+  if ((record.kind == SnapshotKind::Head) == headed_) return damaged("records are out of order");
   switch (record.kind) {
     case SnapshotKind::Head: {
-      MESH_TRY(head, decode<SnapshotHead>(record.payload, kPayloadLimits).context("while reading the head of a saved state"));
+      MESH_TRY(head, decode<SnapshotHead>(record.payload, kPayloadLimits).context("while reading the snapshot header"));
       head_ = std::move(head);
       headed_ = true;
       return {};
@@ -128,24 +128,24 @@ Status SnapshotReader::take(Record& record) {
     case SnapshotKind::Rows:
       return take_rows(record);
     case SnapshotKind::End: {
-      MESH_TRY(end, decode<SnapshotEnd>(record.payload, kPayloadLimits).context("while reading the end of a saved state"));
-      if (end != tally_.end()) return damaged("its rows are not those that its end counts");
+      MESH_TRY(end, decode<SnapshotEnd>(record.payload, kPayloadLimits).context("while reading the snapshot trailer"));
+      if (end != tally_.end()) return damaged("the rows do not match the trailer");
       end_ = std::move(end);
       complete_ = true;
       return {};
     }
   }
-  return error(Code::Unsupported, "the saved state holds a record of kind {} at byte {}, which a later release wrote",
+  return error(Code::Unsupported, "the snapshot contains a record of kind {} at byte {}, which requires a later release",
                static_cast<unsigned>(record.kind), offset_);
 }
 
 Status SnapshotReader::take_rows(Record& record) {
-  MESH_TRY(changes, decode<ChangeSet>(record.payload, kPayloadLimits).context("while reading rows of a saved state"));
+  MESH_TRY(changes, decode<ChangeSet>(record.payload, kPayloadLimits).context("while reading snapshot rows"));
   for (const RowChange& row : changes.rows) {
     std::pair<TableId, Bytes> place(row.table_id, row.key);
-    if (!row.value || (last_ && place <= *last_)) return damaged("a row without a value, or out of order");
+    if (!row.value || (last_ && place <= *last_)) return damaged("a row has no value or is out of order");
     if (table_name(row.table_id).empty())
-      return error(Code::Unsupported, "the saved state holds table {}, which a later release made: restore it with that one", row.table_id.value());
+      return error(Code::Unsupported, "the snapshot contains table {} from a later release: restore it with that release", row.table_id.value());
     tally_.add(row);
     last_ = std::move(place);
   }
@@ -155,8 +155,8 @@ Status SnapshotReader::take_rows(Record& record) {
 
 Status SnapshotReader::finish() const {
   if (complete_ && used_ == buffer_.size()) return {};
-  if (!begun_) return error(Code::Invalid, "this is no saved state of a mesh: it has {} bytes", buffer_.size());
-  return error(Code::Corrupt, "the saved state is cut off: it ends at byte {}, within the record that begins at byte {}",
+  if (!begun_) return error(Code::Invalid, "not a meshd snapshot: the file has only {} bytes", buffer_.size());
+  return error(Code::Corrupt, "the snapshot is truncated at byte {}, in the record that starts at byte {}",
                offset_ + buffer_.size() - used_, offset_);
 }
 

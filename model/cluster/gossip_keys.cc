@@ -17,7 +17,7 @@ Error no_such_key() { return error(Code::NotFound, "the gossip pool has no such 
 
 Status check_gossip_keys(ByteView keys) {
   if (!keys.empty() && keys.size() % kGossipKeyBytes == 0 && keys.size() <= kGossipKeysMax * kGossipKeyBytes) return {};
-  return error(Code::Invalid, "gossip keys of {} bytes; there must be 1 to {} of {} bytes each", keys.size(), kGossipKeysMax, kGossipKeyBytes);
+  return error(Code::Invalid, "invalid gossip keyring of {} bytes; expected 1 to {} keys of {} bytes each", keys.size(), kGossipKeysMax, kGossipKeyBytes);
 }
 
 std::vector<Bytes> split_gossip_keys(ByteView keys) {
@@ -34,7 +34,7 @@ bool has_gossip_key(ByteView keys, ByteView key) {
 Result<Bytes> with_gossip_key(ByteView keys, ByteView key) {
   if (has_gossip_key(keys, key)) return Bytes(keys);
   if (keys.size() < kGossipKeysMax * kGossipKeyBytes) return Bytes(keys) += key;
-  return error(Code::Overloaded, "the gossip pool has {} keys, which is the most there may be: remove one first", kGossipKeysMax);
+  return error(Code::Overloaded, "the gossip keyring is full ({} keys): remove one first", kGossipKeysMax);
 }
 
 Result<Bytes> with_primary_gossip_key(ByteView keys, ByteView key) {
@@ -49,7 +49,7 @@ Result<Bytes> without_gossip_key(ByteView keys, ByteView key) {
   std::vector<Bytes> all = split_gossip_keys(keys);
   const auto found = std::find(all.begin(), all.end(), key);
   if (found == all.end()) return no_such_key();
-  if (found == all.begin()) return error(Code::Precondition, "this gossip key is the one in use: use another one first");
+  if (found == all.begin()) return error(Code::Precondition, "this is the primary gossip key: switch to another key first");
   all.erase(found);
   return joined(all);
 }

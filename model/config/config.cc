@@ -38,21 +38,21 @@ MESH_MESSAGE_TABLE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
 namespace {
 
 constexpr Setting kSettings[] = {
-    {"node", "node", "NAME", "name of this host in the mesh"},
-    {"datacenter", "datacenter", "NAME", "name of the datacenter"},
-    {"zone", "zone", "NAME", "zone of this host; instances of the own zone are preferred"},
-    {"domain", "domain", "NAME", "domain of DNS names"},
-    {"data-dir", "data_dir", "DIR", "where state is kept"},
-    {"run-dir", "run_dir", "DIR", "where sockets are made"},
-    {"bind", "bind", "IP", "address for gossip, RPC and mesh traffic"},
-    {"advertise", "advertise", "IP", "address that others dial"},
-    {"client", "client", "IP", "address for HTTP API and DNS"},
-    {"http-port", "ports.http", "PORT", "port of the HTTP API; 0: any, -1: off"},
-    {"https-port", "ports.https", "PORT", "the same by TLS, with the files of https:"},
-    {"dns-port", "ports.dns", "PORT", "port of DNS; 0: any, -1: off"},
-    {"rpc-port", "ports.rpc", "PORT", "port of server RPC"},
-    {"gossip-port", "ports.gossip", "PORT", "port of gossip"},
-    {"mesh-port", "ports.mesh", "PORT", "port of inbound mesh traffic"},
+    {"node", "node", "NAME", "Node name of this host"},
+    {"datacenter", "datacenter", "NAME", "Datacenter name"},
+    {"zone", "zone", "NAME", "Zone of this host; instances in the same zone are preferred"},
+    {"domain", "domain", "NAME", "DNS domain"},
+    {"data-dir", "data_dir", "DIR", "Directory for persistent state"},
+    {"run-dir", "run_dir", "DIR", "Directory for unix sockets"},
+    {"bind", "bind", "IP", "Listen address for gossip, RPC and mesh traffic"},
+    {"advertise", "advertise", "IP", "Address that other hosts connect to"},
+    {"client", "client", "IP", "Listen address for the HTTP API and DNS"},
+    {"http-port", "ports.http", "PORT", "HTTP API port (0: any free port, -1: off)"},
+    {"https-port", "ports.https", "PORT", "HTTPS API port; requires https.certificate and https.key"},
+    {"dns-port", "ports.dns", "PORT", "DNS port (0: any free port, -1: off)"},
+    {"rpc-port", "ports.rpc", "PORT", "Server RPC port"},
+    {"gossip-port", "ports.gossip", "PORT", "Gossip port"},
+    {"mesh-port", "ports.mesh", "PORT", "Port for inbound mesh traffic"},
     {"log-level", "log.level", "LEVEL", "debug, info, warn or error"},
     {"log-format", "log.format", "FORMAT", "text or json"},
 };
@@ -161,7 +161,7 @@ class Checker {
   void name(std::string_view key, const std::optional<std::string>& value) {
     if (!value || is_dns_label(*value)) return;
     find(at(key), fmt::format("{}: \"{}\" is not a DNS label", key, *value),
-         "use letters, digits and hyphens, at most 63");
+         "use at most 63 letters, digits and hyphens");
   }
 
   void folder(std::string_view key, const std::optional<std::string>& value) {
@@ -208,14 +208,14 @@ class Checker {
   void limits(const ConfigLimits& limits) {
     if (limits.http_max_conns_per_client.value_or(0) < 0)
       find(at("limits", "http_max_conns_per_client"),
-           fmt::format("limits.http_max_conns_per_client: {} is no number of connections", *limits.http_max_conns_per_client),
-           "1 or more; 0: as many as are still free");
+           fmt::format("limits.http_max_conns_per_client: {} is not a valid connection limit", *limits.http_max_conns_per_client),
+           "1 or more, or 0 to limit each client to the number of free connections");
     if (limits.kv_mib && (*limits.kv_mib == 0 || *limits.kv_mib > kKvMibMax))
       find(at("limits", "kv_mib"), fmt::format("limits.kv_mib: {} is not a number from 1 to {}", *limits.kv_mib, kKvMibMax), "512");
     if (limits.proxy_threads && *limits.proxy_threads > kProxyThreadsMax)
       find(at("limits", "proxy_threads"), fmt::format("limits.proxy_threads: {} is more than {}", *limits.proxy_threads, kProxyThreadsMax), "0: one for each core");
     if (limits.busy_poll_us && *limits.busy_poll_us > kBusyPollUsMax)
-      find(at("limits", "busy_poll_us"), fmt::format("limits.busy_poll_us: {} is more than {}", *limits.busy_poll_us, kBusyPollUsMax), "50; 0: threads sleep at once");
+      find(at("limits", "busy_poll_us"), fmt::format("limits.busy_poll_us: {} is more than {}", *limits.busy_poll_us, kBusyPollUsMax), "try 50, or 0 to disable busy polling");
   }
 
   void restart(const ConfigRestart& wanted) {
@@ -229,11 +229,11 @@ class Checker {
 
   void log(const ConfigLog& log) {
     if (log.level && !parse_log_level(*log.level).ok())
-      find(at("log", "level"), fmt::format("log.level: \"{}\" is no level", *log.level), "debug, info, warn or error");
+      find(at("log", "level"), fmt::format("log.level: \"{}\" is not a valid level", *log.level), "debug, info, warn or error");
     if (log.format && !parse_log_format(*log.format).ok())
-      find(at("log", "format"), fmt::format("log.format: \"{}\" is no format", *log.format), "text or json");
+      find(at("log", "format"), fmt::format("log.format: \"{}\" is not a valid format", *log.format), "text or json");
     if (log.requests && !(*log.requests >= 0 && *log.requests <= 1))
-      find(at("log", "requests"), fmt::format("log.requests: {} is no share of requests", *log.requests), "0.01: one in a hundred; 1: all");
+      find(at("log", "requests"), fmt::format("log.requests: {} is not a ratio from 0 to 1", *log.requests), "0.01 samples 1% of requests, and 1 samples all");
     lines_to("requests", log.requests_to.value_or(""));
     if (log.audit_to != kAuditToLog) lines_to("audit", log.audit_to.value_or(""));
   }
@@ -241,14 +241,14 @@ class Checker {
   void lines_to(std::string_view what, const std::string& to) {
     constexpr std::size_t kSocketBytesMax = 5 + 107;  // unix: and what the kernel takes
     if (to.empty() || to.starts_with('/') || (to.starts_with("unix:/") && to.size() <= kSocketBytesMax)) return;
-    find(at("log", fmt::format("{}_to", what)), fmt::format("log.{}_to: \"{}\" is no absolute path of a file or socket", what, to), fmt::format("/var/log/meshd/{}.log, or unix:/run/collector.sock", what));
+    find(at("log", fmt::format("{}_to", what)), fmt::format("log.{}_to: \"{}\" is not an absolute file or socket path", what, to), fmt::format("/var/log/meshd/{}.log, or unix:/run/collector.sock", what));
   }
 
   void traces(const ConfigTraces& wanted) {
     if (!wanted.to.value_or("").empty() && !is_collector(*wanted.to))
-      find(at("traces", "to"), fmt::format("traces.to: \"{}\" is not http://HOST:PORT", *wanted.to), "http://127.0.0.1:4318: a collector on this host; it takes OTLP over HTTP there");
+      find(at("traces", "to"), fmt::format("traces.to: \"{}\" is not http://HOST:PORT", *wanted.to), "http://127.0.0.1:4318 for a local OTLP/HTTP collector");
     if (wanted.ratio && !(*wanted.ratio >= 0 && *wanted.ratio <= 1))
-      find(at("traces", "ratio"), fmt::format("traces.ratio: {} is no share of requests", *wanted.ratio), "0.01: one in a hundred; 1: all");
+      find(at("traces", "ratio"), fmt::format("traces.ratio: {} is not a ratio from 0 to 1", *wanted.ratio), "0.01 samples 1% of requests, and 1 samples all");
   }
 
   void reap_timeout(std::string_view section, std::string_view key, std::optional<Duration> timeout) {
@@ -261,10 +261,10 @@ class Checker {
   void autopilot(const ConfigAutopilot& wanted) {
     reap_timeout("autopilot", "remove_dead_servers_after", wanted.remove_dead_servers_after);
     if (wanted.server_stabilization_time.value_or(Duration{}) < Duration{})
-      find(at("autopilot", "server_stabilization_time"), "autopilot.server_stabilization_time: is below zero", "500ms, 10s");
+      find(at("autopilot", "server_stabilization_time"), "autopilot.server_stabilization_time: must not be negative", "500ms, 10s");
     if (wanted.last_contact_threshold && *wanted.last_contact_threshold <= Duration{})
-      find(at("autopilot", "last_contact_threshold"), "autopilot.last_contact_threshold: is not above zero", "200ms, 2s");
-    if (wanted.command_level_max == 0u) find(at("autopilot", "command_level_max"), "autopilot.command_level_max: levels begin at 1", "leave it out for no limit");
+      find(at("autopilot", "last_contact_threshold"), "autopilot.last_contact_threshold: must be positive", "200ms, 2s");
+    if (wanted.command_level_max == 0u) find(at("autopilot", "command_level_max"), "autopilot.command_level_max: must be at least 1", "omit it for no limit");
   }
 
   void tls(const ConfigTls& wanted) {
@@ -277,14 +277,14 @@ class Checker {
       find(at("snapshots", "interval"), fmt::format("snapshots.interval: {} is too short", format_duration(*wanted.interval)), "1m or more, or 0s for none");
     if (wanted.keep && (*wanted.keep == 0 || *wanted.keep > kSnapshotsKeptMax))
       find(at("snapshots", "keep"), fmt::format("snapshots.keep: {} is not a number from 1 to {}", *wanted.keep, kSnapshotsKeptMax),
-           "to keep none set snapshots.interval to 0s");
+           "to disable snapshots, set snapshots.interval to 0s");
     if (wanted.dir && !wanted.dir->starts_with('/'))
       find(at("snapshots", "dir"), fmt::format("snapshots.dir: \"{}\" is not an absolute path", *wanted.dir), "begin it with a slash");
   }
 
   void dns(const ConfigDns& wanted) {
     for (const std::string& domain : wanted.alt_domains)
-      if (!is_dns_name(domain)) find(at("dns", "alt_domains"), fmt::format("dns.alt_domains: \"{}\" is not a DNS name", domain), "consul, without a dot at its end");
+      if (!is_dns_name(domain)) find(at("dns", "alt_domains"), fmt::format("dns.alt_domains: \"{}\" is not a DNS name", domain), "omit the trailing dot, as in consul");
     if (wanted.recursor_timeout && (*wanted.recursor_timeout < milliseconds(10) || *wanted.recursor_timeout > minutes(1)))
       find(at("dns", "recursor_timeout"), "dns.recursor_timeout: is out of range", "10ms to 1m");
   }
@@ -295,7 +295,7 @@ class Checker {
     for (std::string& fault : faults.take()) find(at("meta"), std::move(fault), {});
     for (std::size_t i = 0; i < file.checks.size(); ++i) {
       const CheckDefinition& check = file.checks[i];
-      const std::string fault = check.name.empty() && check.check_id.empty() ? "a check of its own needs a name" : check_definition_fault(check);
+      const std::string fault = check.name.empty() && check.check_id.empty() ? "a standalone check needs a name" : check_definition_fault(check);
       if (!fault.empty()) find(node_of(source_.root, fmt::format("checks[{}]", i)), fmt::format("checks[{}]: {}", i, fault), {});
     }
   }
@@ -352,7 +352,7 @@ Source make_source(std::string name, YamlNode root, std::vector<YamlFinding>& fi
   source.file = from_yaml<ConfigFile>(source.root, source.name, findings);
   for (YamlFinding& finding : std::span(findings).subspan(before))
     for (const std::string_view key : {"route", "split", "subsets", "failover", "allow", "deny"})
-      if (finding.message.ends_with(fmt::format("].{}: unknown name", key))) finding.hint = "it holds for the whole mesh: write it to another file, for 'meshctl apply'";
+      if (finding.message.ends_with(fmt::format("].{}: unknown name", key))) finding.hint = "this is a mesh-wide setting: put it in a separate file and run 'meshctl apply'";
   if (findings.size() == before) Checker(source, findings).run();
   return source;
 }
@@ -380,7 +380,7 @@ void find_unknown_variable(const std::string& name, std::vector<YamlFinding>& fi
   for (const Setting& setting : kSettings) known.push_back(environment_name(setting.flag));
   const std::vector<std::string_view> views(known.begin(), known.end());
   const auto near = near_miss(name, views);
-  findings.push_back({"environment", {}, fmt::format("{} is no setting", name),
+  findings.push_back({"environment", {}, fmt::format("{} is not a known setting", name),
                       near ? fmt::format("did you mean {}?", *near) : std::string()});
 }
 
@@ -442,7 +442,7 @@ void find_repeated_services(const std::vector<Source>& sources, std::vector<Yaml
       const std::string& id = service.id.empty() ? service.name : service.id;
       const auto [place, fresh] = seen.emplace(id, source.name);
       if (!fresh)
-        findings.push_back({source.name, {}, fmt::format("service '{}' is defined in {} already", id, place->second),
+        findings.push_back({source.name, {}, fmt::format("service '{}' is already defined in {}", id, place->second),
                             "give each instance its own id"});
     }
   }
@@ -552,8 +552,8 @@ std::vector<std::string> config_warnings(const Config& config) {
     if (!connect_warning(service).empty()) warnings.push_back(fmt::format("service \"{}\": {}", service.name, connect_warning(service)));
   for (const ServiceDefinition& service : config.services)
     if (!is_mesh_name(service.name))
-      warnings.push_back(fmt::format("service \"{}\" will be in the catalog only, without a name in .{} or a certificate: use letters, digits "
-                                     "and hyphens, 63 at most", service.name, config.domain));
+      warnings.push_back(fmt::format("service \"{}\" will be in the catalog only, without a name in .{} or"
+                                     " a certificate: use at most 63 letters, digits and hyphens", service.name, config.domain));
   return warnings;
 }
 

@@ -31,14 +31,14 @@ bool is_later(std::string_view text) {
 
 Status check_parts(const JoinTicket& ticket) {
   const auto bad = [](std::string_view what) {
-    return error(Code::Invalid, "the join token carries {}; make a new one with 'meshctl token join'", what);
+    return error(Code::Invalid, "the join token contains {}; create a new one with 'meshctl token join'", what);
   };
   if (!Uuid::parse(ticket.cluster_id).ok()) return bad("no cluster id");
   if (!Uuid::parse(ticket.token_id).ok()) return bad("no token id");
   if (ticket.datacenter.empty() || ticket.domain.empty()) return bad("no datacenter or no domain");
   if (ticket.servers.empty() || ticket.servers.size() > kJoinTicketServersMax) return bad("no usable list of servers");
   if (!check_server_names(ticket.server_names).ok()) return bad("an invalid server address");
-  if (ticket.ca_key_hash.size() != kHashBytes) return bad("no hash of the cluster's key");
+  if (ticket.ca_key_hash.size() != kHashBytes) return bad("no CA key hash");
   if (ticket.secret.size() != kJoinSecretBytes) return bad("no secret");
   return {};
 }
@@ -55,17 +55,17 @@ Result<JoinTicket> JoinTicket::parse(std::string_view text) {
   const std::string token = decode_secret_text(text);
   if (token.empty()) return error(Code::Invalid, "the join token is empty");
   if (!token.starts_with(kJoinTicketPrefix)) {
-    if (is_later(token)) return error(Code::Unsupported, "the join token is of a later release than this program");
-    return error(Code::Invalid, "this is no join token: those begin with \"{}\"", kJoinTicketPrefix);
+    if (is_later(token)) return error(Code::Unsupported, "the join token requires a later release");
+    return error(Code::Invalid, "not a valid join token: it must begin with \"{}\"", kJoinTicketPrefix);
   }
   if (token.size() > kJoinTicketTextMax) return error(Code::Invalid, "the join token is longer than {} bytes", kJoinTicketTextMax);
   const Result<Bytes> bytes = base64url_decode(token.substr(kJoinTicketPrefix.size()));
   const std::size_t size = bytes.ok() ? bytes->size() : 0;
   if (size < kTicketSumBytes || checksum(ByteView(*bytes).substr(0, size - kTicketSumBytes)) != bytes->substr(size - kTicketSumBytes)) {
-    return error(Code::Invalid, "the join token is cut short or damaged: copy the whole line");
+    return error(Code::Invalid, "the join token is truncated or corrupt: copy the whole line");
   }
   Result<JoinTicket> ticket = decode<JoinTicket>(ByteView(*bytes).substr(0, size - kTicketSumBytes));
-  if (!ticket.ok()) return error(Code::Invalid, "the join token is damaged: {}", ticket.error().message);
+  if (!ticket.ok()) return error(Code::Invalid, "the join token is corrupt: {}", ticket.error().message);
   MESH_TRY_STATUS(check_parts(*ticket));
   return ticket;
 }

@@ -41,7 +41,7 @@ bool is_name_of(SpiffeId::Kind kind, std::string_view name) {
 }
 
 Error bad_uri(std::string_view uri) {
-  return error(Code::Invalid, "\"{}\" is no identity of a mesh", uri.substr(0, kUriBytesMax));
+  return error(Code::Invalid, "\"{}\" is not a valid mesh identity", uri.substr(0, kUriBytesMax));
 }
 
 }  // namespace
@@ -72,13 +72,13 @@ std::string SpiffeId::uri() const {
 }
 
 Result<SpiffeId> identity_in(std::span<const std::string> uris, const ClusterName& cluster) {
-  if (uris.size() != 1) return error(Code::Unauthenticated, "a certificate with {} URIs, one is expected", uris.size());
+  if (uris.size() != 1) return error(Code::Unauthenticated, "the certificate has {} URIs; expected one", uris.size());
   auto id = SpiffeId::parse(uris.front());
   if (!id.ok()) return error(Code::Unauthenticated, "{}", id.error().message);
   if (id->trust_domain != cluster.trust_domain)
-    return error(Code::Unauthenticated, "{} is of another mesh than {}", uris.front(), cluster.trust_domain);
+    return error(Code::Unauthenticated, "{} belongs to a mesh other than {}", uris.front(), cluster.trust_domain);
   if (!same_name(id->datacenter, cluster.datacenter))
-    return error(Code::Unauthenticated, "{} is of another datacenter than {}; datacenters cannot be joined yet",
+    return error(Code::Unauthenticated, "{} belongs to a datacenter other than {}; federation is not supported",
                  uris.front(), cluster.datacenter);
   return id;
 }
@@ -115,7 +115,7 @@ Result<Sni> parse_sni(std::string_view name) {
     Sni sni{folded.substr(0, first), folded.substr(first + 1, second - first - 1), folded.substr(second + 1)};
     if (is_dns_label(sni.service) && is_dns_label(sni.datacenter) && is_trust_domain(sni.trust_domain)) return sni;
   }
-  return error(Code::Invalid, "\"{}\" is no server name of a mesh", name.substr(0, kDnsNameMax));
+  return error(Code::Invalid, "\"{}\" is not a valid mesh server name", name.substr(0, kDnsNameMax));
 }
 
 }  // namespace mesh::model

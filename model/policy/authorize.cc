@@ -19,7 +19,7 @@ void make_key(std::string& key, std::string_view source, std::string_view destin
 }
 
 std::optional<TokenFault> token_fault(const JwtAccepted& accepted, TokenFacts* tokens) {
-  if (tokens == nullptr) return TokenFault{ReasonCode::TokenRequired, false, fmt::format("a token of {} is needed", accepted.name)};
+  if (tokens == nullptr) return TokenFault{ReasonCode::TokenRequired, false, fmt::format("a token from {} is required", accepted.name)};
   const auto claims = tokens->claims(accepted.name);
   if (!claims.ok()) {
     const Code code = claims.error().code;
@@ -27,7 +27,7 @@ std::optional<TokenFault> token_fault(const JwtAccepted& accepted, TokenFacts* t
   }
   const JwtClaim* missing = missing_claim(**claims, accepted);
   if (missing == nullptr) return std::nullopt;
-  return TokenFault{ReasonCode::ClaimsNotAllowed, true, fmt::format("the token of {} does not have the claim {} that is needed", accepted.name, fmt::join(missing->path, "."))};
+  return TokenFault{ReasonCode::ClaimsNotAllowed, true, fmt::format("the token from {} lacks the required claim {}", accepted.name, fmt::join(missing->path, "."))};
 }
 
 int nearness(const TokenFault& fault) {

@@ -32,7 +32,7 @@ void match_faults(std::string_view field, const ListOf<HeaderNameMatch>& matches
     const auto given = std::count_if(std::begin(parts), std::end(parts), [](const std::string* part) { return !part->empty(); });
     if (given != 1) return faults.add("{}.{}: each needs one of Exact, Prefix, Suffix and Contains", kHttpService, field);
     for (const std::string* part : parts)
-      if (!part->empty() && !is_header_name(*part)) faults.add("{}.{}: '{}' is in no name of a header", kHttpService, field, part->substr(0, 64));
+      if (!part->empty() && !is_header_name(*part)) faults.add("{}.{}: '{}' cannot occur in a header name", kHttpService, field, part->substr(0, 64));
   }
 }
 
@@ -40,23 +40,23 @@ void target_faults(const ConfigEntry& entry, const AuthorizerTarget& target, Fau
   if (target.service.name.empty() == target.uri.empty()) return faults.add("{}.Target needs one of Service and URI", kHttpService);
   if (target.uri.empty()) faults.name(fmt::format("{}.Target.Service.Name", kHttpService), target.service.name);
   else if (const auto port = authorizer_port(target.uri); !port.ok()) faults.add("{}.Target.URI: {}", kHttpService, port.error().message);
-  if (same_name(target.service.name, entry.name)) faults.add("{}.Target.Service: {} cannot decide on requests to itself", kHttpService, entry.name.substr(0, 64));
+  if (same_name(target.service.name, entry.name)) faults.add("{}.Target.Service: {} cannot authorize requests to itself", kHttpService, entry.name.substr(0, 64));
   if (target.timeout != Duration{} && (target.timeout < kHttpTimeoutMin || target.timeout > kAuthorizerTimeMax))
-    faults.add("{}.Target.Timeout {} is out of bounds; from {} to {}", kHttpService, format_duration(target.timeout), format_duration(kHttpTimeoutMin), format_duration(kAuthorizerTimeMax));
+    faults.add("{}.Target.Timeout {} is out of range; use {} to {}", kHttpService, format_duration(target.timeout), format_duration(kHttpTimeoutMin), format_duration(kAuthorizerTimeMax));
 }
 
 void http_faults(const ConfigEntry& entry, const HttpAuthorizer& http, Faults& faults) {
   target_faults(entry, http.target, faults);
   if (!http.path_prefix.empty()) {
     const auto path = normal_path(http.path_prefix);
-    if (!path.ok() || *path != http.path_prefix) faults.add("{}.PathPrefix {} is no path in its plain form", kHttpService, http.path_prefix.substr(0, 64));
+    if (!path.ok() || *path != http.path_prefix) faults.add("{}.PathPrefix {} is not a normalized path", kHttpService, http.path_prefix.substr(0, 64));
   }
   match_faults("AuthorizationRequest.AllowedHeaders", http.authorization_request.allowed_headers, faults);
   const auto& add = http.authorization_request.headers_to_add;
   faults.at_most(fmt::format("{}.AuthorizationRequest.HeadersToAdd", kHttpService), add.size(), kAuthorizerHeadersMax);
   for (const HeaderValue& one : add)
     if (!is_header_name(one.key) || is_framing_header(one.key) || !text_fault(one.value, kServiceMetaValueMax).empty())
-      faults.add("{}.AuthorizationRequest.HeadersToAdd: '{}' is no header that can be added, or its value is none", kHttpService, one.key.substr(0, 64));
+      faults.add("{}.AuthorizationRequest.HeadersToAdd: header '{}' is reserved or has an invalid name or value", kHttpService, one.key.substr(0, 64));
   match_faults("AuthorizationResponse.AllowedUpstreamHeaders", http.authorization_response.allowed_upstream_headers, faults);
   match_faults("AuthorizationResponse.AllowedUpstreamHeadersToAppend", http.authorization_response.allowed_upstream_headers_to_append, faults);
   match_faults("AuthorizationResponse.AllowedClientHeaders", http.authorization_response.allowed_client_headers, faults);
@@ -67,13 +67,13 @@ void http_faults(const ConfigEntry& entry, const HttpAuthorizer& http, Faults& f
 void ext_authz_faults(const ConfigEntry& entry, Faults& faults) {
   if (entry.envoy_extensions.empty()) return;
   const EnvoyExtension& one = entry.envoy_extensions.front();
-  if (entry.envoy_extensions.size() > 1 || one.name != kExtAuthzName) return faults.add("EnvoyExtensions: there is none here but one {}", kExtAuthzName);
+  if (entry.envoy_extensions.size() > 1 || one.name != kExtAuthzName) return faults.add("EnvoyExtensions: only a single {} is supported", kExtAuthzName);
   const ExtAuthzArguments& arguments = one.arguments;
-  if (!arguments.proxy_type.empty() && arguments.proxy_type != "connect-proxy") faults.add("EnvoyExtensions[0].Arguments.ProxyType is connect-proxy or missing");
-  if (!arguments.listener_type.empty() && arguments.listener_type != "inbound") faults.add("EnvoyExtensions[0].Arguments.ListenerType is inbound or missing");
+  if (!arguments.proxy_type.empty() && arguments.proxy_type != "connect-proxy") faults.add("EnvoyExtensions[0].Arguments.ProxyType must be connect-proxy or omitted");
+  if (!arguments.listener_type.empty() && arguments.listener_type != "inbound") faults.add("EnvoyExtensions[0].Arguments.ListenerType must be inbound or omitted");
   const std::uint32_t status = arguments.config.status_on_error;
-  if (status != 0 && (status < 400 || status > 599)) faults.add("EnvoyExtensions[0].Arguments.Config.StatusOnError {} is no failure; 400 to 599", status);
-  if (!arguments.config.http_service) return faults.add("{} is missing: authorizers are asked by HTTP", kHttpService);
+  if (status != 0 && (status < 400 || status > 599)) faults.add("EnvoyExtensions[0].Arguments.Config.StatusOnError {} is not an error status; use 400 to 599", status);
+  if (!arguments.config.http_service) return faults.add("{} is missing: only HTTP authorizers are supported", kHttpService);
   http_faults(entry, *arguments.config.http_service, faults);
 }
 
@@ -91,7 +91,7 @@ Result<std::uint16_t> authorizer_port(std::string_view uri) {
     const auto [end, fault] = std::from_chars(rest.data(), rest.data() + rest.size(), port);
     if (fault == std::errc() && end == rest.data() + rest.size() && port != 0) return port;
   }
-  return error(Code::Invalid, "'{}' is not localhost:PORT or 127.0.0.1:PORT; a program on another host is a Service", uri.substr(0, 64));
+  return error(Code::Invalid, "'{}' is not localhost:PORT or 127.0.0.1:PORT; use Service for an authorizer on another host", uri.substr(0, 64));
 }
 
 std::string describe(const AuthorizerTarget& target) { return target.uri.empty() ? target.service.name : target.uri; }

@@ -10,10 +10,10 @@ namespace {
 
 Status check_permission(const Permission& permission) {
   if (permission.action == IntentionAction::Audit)
-    return error(Code::Invalid, "a permission allows or denies; audit is an action of the whole intention");
+    return error(Code::Invalid, "a permission's action must be allow or deny; audit applies only to a whole intention");
   if (!permission.http.query_param.empty() || permission.http.case_insensitive)
-    return error(Code::Invalid, "a permission knows neither QueryParam nor CaseInsensitive: programs differ in how they read a query");
-  if (permission.jwt && permission.action != IntentionAction::Allow) return error(Code::Invalid, "JWT belongs to permissions that allow: without its token nothing would be denied");
+    return error(Code::Invalid, "permissions do not support QueryParam or CaseInsensitive, because applications parse requests differently");
+  if (permission.jwt && permission.action != IntentionAction::Allow) return error(Code::Invalid, "JWT is valid only in allow permissions: a caller could bypass a deny by omitting the token");
   if (permission.jwt) MESH_TRY_STATUS(check_requirement(*permission.jwt));
   return check_http_match(permission.http).context("reading a permission");
 }
@@ -43,12 +43,12 @@ bool has_same_effect(const Intention& a, const Intention& b) {
 
 Status check_rule(const Intention& intention) {
   if (intention.action == IntentionAction::Audit || (intention.audit && intention.action != IntentionAction::Allow))
-    return error(Code::Invalid, "an audit lets through: its row has Action allow and Audit true");
+    return error(Code::Invalid, "an audit intention allows traffic: set Action to allow and Audit to true");
   if (intention.permissions.size() > kPermissionsMax)
-    return error(Code::Invalid, "an intention has {} permissions at most", kPermissionsMax);
+    return error(Code::Invalid, "an intention can have at most {} permissions", kPermissionsMax);
   for (const Permission& permission : intention.permissions) MESH_TRY_STATUS(check_permission(permission));
   if (intention.jwt && (intention.audit || (intention.permissions.empty() && intention.action != IntentionAction::Allow)))
-    return error(Code::Invalid, "JWT belongs to an intention that allows");
+    return error(Code::Invalid, "JWT is valid only in an intention that allows traffic");
   return intention.jwt ? check_requirement(*intention.jwt) : Status();
 }
 

@@ -33,7 +33,7 @@ constexpr std::size_t kKeyHashDigits = 64;
 void local_faults(const LocalKeySet& local, Faults& faults) {
   constexpr std::string_view kAt = "JSONWebKeySet.Local";
   if (local.jwks.empty() == local.filename.empty()) return faults.add("{} needs one of JWKS and Filename", kAt);
-  if (!local.filename.empty() && !local.filename.starts_with('/')) faults.add("{}.Filename {} is no absolute path", kAt, local.filename.substr(0, 64));
+  if (!local.filename.empty() && !local.filename.starts_with('/')) faults.add("{}.Filename {} is not an absolute path", kAt, local.filename.substr(0, 64));
   if (local.jwks.empty()) return;
   const auto text = base64_decode(local.jwks);
   if (!text.ok()) return faults.add("{}.JWKS is not base64: {}", kAt, text.error().message);
@@ -41,16 +41,16 @@ void local_faults(const LocalKeySet& local, Faults& faults) {
   const auto keys = parse_jwks(*text, of_keys);
   if (!keys.ok()) return faults.add("{}.JWKS: {}", kAt, keys.error().message);
   for (const std::string& fault : of_keys) faults.add("{}.JWKS: {}", kAt, fault);
-  if (keys->empty() && of_keys.empty()) faults.add("{}.JWKS has no key for signatures of RSA, P-256, P-384 or Ed25519", kAt);
+  if (keys->empty() && of_keys.empty()) faults.add("{}.JWKS has no RSA, P-256, P-384 or Ed25519 signing key", kAt);
 }
 
 void remote_faults(const RemoteKeySet& remote, Faults& faults) {
   constexpr std::string_view kAt = "JSONWebKeySet.Remote";
   const bool known = remote.uri.starts_with("https://") || remote.uri.starts_with("http://");
-  if (!known || remote.uri.size() > kServiceMetaValueMax) faults.add("{}.URI '{}' is no URL that begins with https:// or http://", kAt, remote.uri.substr(0, 64));
+  if (!known || remote.uri.size() > kServiceMetaValueMax) faults.add("{}.URI '{}' is not an https:// or http:// URL", kAt, remote.uri.substr(0, 64));
   const auto check = [&](std::string_view name, Duration declared, Duration least) {
     if (declared != Duration{} && (declared < least || declared > kKeySetPauseMax))
-      faults.add("{}.{} {} is not from {} to {}", kAt, name, format_duration(declared), format_duration(least), format_duration(kKeySetPauseMax));
+      faults.add("{}.{} {} is out of range; use {} to {}", kAt, name, format_duration(declared), format_duration(least), format_duration(kKeySetPauseMax));
   };
   const KeySetBackOff& back_off = remote.retry_policy.retry_policy_back_off;
   check("CacheDuration", remote.cache_duration, kKeySetCacheMin);
@@ -64,7 +64,7 @@ void location_faults(const std::string& at, const JwtLocation& location, Faults&
   if (int{location.header.has_value()} + int{location.query_param.has_value()} + int{location.cookie.has_value()} != 1)
     return faults.add("{} needs one of Header, QueryParam and Cookie", at);
   const std::string& name = location.header ? location.header->name : location.cookie ? location.cookie->name : location.query_param->name;
-  if (location.query_param ? name.empty() : !is_header_name(name)) faults.add("{}: '{}' is no name", at, name.substr(0, 64));
+  if (location.query_param ? name.empty() : !is_header_name(name)) faults.add("{}: '{}' is not a valid name", at, name.substr(0, 64));
 }
 
 bool is_key_hash(std::string_view text) {
@@ -77,25 +77,25 @@ void consumer_faults(const ConfigEntry& entry, Faults& faults) {
   std::set<std::string> names, hashes;
   for (const ApiConsumer& one : entry.consumers) {
     faults.name("Consumers: a Name", one.name);
-    if (!names.insert(fold_name(one.name)).second) faults.add("Consumers: {} comes twice", one.name.substr(0, 64));
+    if (!names.insert(fold_name(one.name)).second) faults.add("Consumers: {} is listed twice", one.name.substr(0, 64));
     faults.at_most(fmt::format("Consumers: KeyHashes of {}", one.name.substr(0, 64)), one.key_hashes.size(), kApiKeysMax);
     for (const std::string& hash : one.key_hashes)
-      if (!is_key_hash(hash)) faults.add("Consumers: a KeyHash of {} is no SHA-256 in {} small hex digits; 'meshctl config key' makes keys", one.name.substr(0, 64), kKeyHashDigits);
-      else if (!hashes.insert(hash).second) faults.add("Consumers: a key of {} is another one's, too", one.name.substr(0, 64));
+      if (!is_key_hash(hash)) faults.add("Consumers: a KeyHash of {} is not a SHA-256 hash of {} lowercase hex digits; generate keys with 'meshctl config key'", one.name.substr(0, 64), kKeyHashDigits);
+      else if (!hashes.insert(hash).second) faults.add("Consumers: {} has a key that is already in use", one.name.substr(0, 64));
   }
-  if (!entry.issuer.empty() || !entry.audiences.empty() || entry.clock_skew_seconds != 0) faults.add("Issuer, Audiences and ClockSkewSeconds are of tokens, not of Consumers");
+  if (!entry.issuer.empty() || !entry.audiences.empty() || entry.clock_skew_seconds != 0) faults.add("Issuer, Audiences and ClockSkewSeconds apply to JWTs and cannot be combined with Consumers");
   for (const JwtLocation& location : entry.locations)
-    if (location.cookie) faults.add("Locations: an API key stands in a Header or QueryParam, not in a Cookie");
+    if (location.cookie) faults.add("Locations: an API key must be in a Header or QueryParam, not in a Cookie");
 }
 
 }  // namespace
 
 Status check_requirement(const JwtRequirement& requirement) {
   if (requirement.providers.empty() || requirement.providers.size() > kJwtProvidersMax)
-    return error(Code::Invalid, "JWT.Providers has {} entries; from 1 to {}", requirement.providers.size(), kJwtProvidersMax);
+    return error(Code::Invalid, "JWT.Providers has {} entries; specify 1 to {}", requirement.providers.size(), kJwtProvidersMax);
   for (const JwtAccepted& one : requirement.providers) {
     if (const std::string_view fault = name_fault(one.name); !fault.empty()) return error(Code::Invalid, "JWT.Providers: the Name '{}' {}", one.name.substr(0, 64), fault);
-    if (one.verify_claims.size() > kJwtClaimsMax) return error(Code::Invalid, "JWT: over {} VerifyClaims of {}", kJwtClaimsMax, one.name);
+    if (one.verify_claims.size() > kJwtClaimsMax) return error(Code::Invalid, "JWT: more than {} VerifyClaims for {}", kJwtClaimsMax, one.name);
     for (const JwtClaim& claim : one.verify_claims)
       if (claim.path.empty() || claim.path.size() > kJwtClaimsMax) return error(Code::Invalid, "JWT: VerifyClaims of {} need a Path of 1 to {} names", one.name, kJwtClaimsMax);
   }
@@ -105,7 +105,7 @@ Status check_requirement(const JwtRequirement& requirement) {
 void jwt_provider_faults(const ConfigEntry& entry, Faults& faults) {
   if (!entry.consumers.empty()) {
     consumer_faults(entry, faults);
-    if (entry.json_web_key_set) faults.add("there is either a JSONWebKeySet, for tokens, or Consumers, with API keys");
+    if (entry.json_web_key_set) faults.add("specify either JSONWebKeySet (for JWTs) or Consumers (for API keys)");
   } else if (!entry.json_web_key_set || entry.json_web_key_set->local.has_value() == entry.json_web_key_set->remote.has_value()) faults.add("JSONWebKeySet needs one of Local and Remote");
   else if (entry.json_web_key_set->local) local_faults(*entry.json_web_key_set->local, faults);
   else remote_faults(*entry.json_web_key_set->remote, faults);
@@ -113,8 +113,8 @@ void jwt_provider_faults(const ConfigEntry& entry, Faults& faults) {
   faults.at_most("Locations", entry.locations.size(), kJwtLocationsMax);
   for (std::size_t i = 0; i < std::min(entry.locations.size(), kJwtLocationsMax); ++i) location_faults(fmt::format("Locations[{}]", i), entry.locations[i], faults);
   if (entry.forwarding && (!is_header_name(entry.forwarding->header_name) || is_framing_header(entry.forwarding->header_name)))
-    faults.add("Forwarding.HeaderName '{}' is no name of a header that a program could get", entry.forwarding->header_name.substr(0, 64));
-  if (entry.clock_skew_seconds > kClockSkewSecondsMax) faults.add("ClockSkewSeconds {} is over {}", entry.clock_skew_seconds, kClockSkewSecondsMax);
+    faults.add("Forwarding.HeaderName '{}' is an invalid or reserved header name", entry.forwarding->header_name.substr(0, 64));
+  if (entry.clock_skew_seconds > kClockSkewSecondsMax) faults.add("ClockSkewSeconds {} exceeds {}", entry.clock_skew_seconds, kClockSkewSecondsMax);
 }
 
 std::vector<JwtLocation> locations_of(const ConfigEntry& provider) {

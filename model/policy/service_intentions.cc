@@ -12,12 +12,12 @@ MESH_MESSAGE_TABLE(IntentionSource, MESH_INTENTION_SOURCE_FIELDS)
 MESH_MESSAGE_TABLE(ServiceIntentions, MESH_SERVICE_INTENTIONS_FIELDS)
 
 Result<Intention> intention_of(const ServiceIntentions& entry, const IntentionSource& source) {
-  if (source.name.empty()) return error(Code::Invalid, "{}: a source without a name", entry.name);
+  if (source.name.empty()) return error(Code::Invalid, "{}: the source name is missing", entry.name);
   const std::string pair = fmt::format("{} -> {}", source.name, entry.name);
   if (source.action.has_value() == !source.permissions.empty())
-    return error(Code::Invalid, "{}: it needs an action, or permissions", pair);
+    return error(Code::Invalid, "{}: specify an action or permissions", pair);
   if (!source.type.empty() && source.type != "consul")
-    return error(Code::Invalid, "{}: its type is consul, not {}", pair, source.type);
+    return error(Code::Invalid, "{}: the type must be consul, not {}", pair, source.type);
   if (source.audit && source.action == IntentionAction::Deny)
     return error(Code::Invalid, "{}: Audit lets traffic through, which contradicts Action deny; remove one", pair);
   Intention out;

@@ -49,13 +49,13 @@ namespace {
 
 // With what does the same here.
 constexpr std::pair<std::string_view, std::string_view> kOtherKinds[] = {
-    {"service-intentions", "who may call whom is written to /v1/connect/intentions, or by meshctl intentions"},
-    {"inline-certificate", "every agent would have its key; the gateway's host names the files, in `certificates:` of its `ingress:`"},
-    {"file-system-certificate", "the gateway's host names the files, in `certificates:` of its `ingress:`"},
-    {"terminating-gateway", "a service outside the mesh is registered with its `address:`"},
-    {"mesh", "TLS between hosts has no settings, X-Forwarded-Client-Cert is always cleaned, and `meshctl capture` limits where a unit may connect"},
-    {"exported-services", "a mesh is one datacenter: it has no peers"},
-    {"sameness-group", "a mesh is one datacenter: it has no peers"},
+    {"service-intentions", "manage intentions with /v1/connect/intentions or meshctl intentions"},
+    {"inline-certificate", "this would copy the private key to every agent; list the files on the gateway host, under `certificates:` in `ingress:`"},
+    {"file-system-certificate", "list the files on the gateway host, under `certificates:` in `ingress:`"},
+    {"terminating-gateway", "register an external service with its `address:`"},
+    {"mesh", "TLS between hosts has no settings, X-Forwarded-Client-Cert is always sanitized, and `meshctl capture` limits where a unit may connect"},
+    {"exported-services", "a mesh has one datacenter, and peering is not supported"},
+    {"sameness-group", "a mesh has one datacenter, and peering is not supported"},
 };
 
 constexpr double kPercent = 100;
@@ -101,33 +101,33 @@ void fields_of_other_kinds(const ConfigEntry& entry, Faults& faults) {
 // Empty: a default, always good.
 void service_faults(std::string_view field, const std::string& service, const std::string& subset, Faults& faults) {
   if (!service.empty()) faults.name(fmt::format("{}.Service", field), service);
-  if (!subset.empty() && !is_dns_label(subset)) faults.add("{}.ServiceSubset {} is no name of a subset", field, subset.substr(0, 64));
+  if (!subset.empty() && !is_dns_label(subset)) faults.add("{}.ServiceSubset {} is not a valid subset name", field, subset.substr(0, 64));
 }
 
 void timeout_faults(std::string_view field, Duration time, Faults& faults) {
   if (time == Duration{} || (time >= kHttpTimeoutMin && time <= kHttpTimeoutMax)) return;
-  faults.add("{} {} is out of bounds; from {} to {}", field, format_duration(time), format_duration(kHttpTimeoutMin), format_duration(kHttpTimeoutMax));
+  faults.add("{} {} is out of range; use {} to {}", field, format_duration(time), format_duration(kHttpTimeoutMin), format_duration(kHttpTimeoutMax));
 }
 
 void percentage_faults(std::string_view at, const std::optional<double>& percentage, Faults& faults) {
-  if (percentage && !(*percentage >= 0 && *percentage <= kPercent)) faults.add("{}.Percentage {} is none", at, *percentage);
+  if (percentage && !(*percentage >= 0 && *percentage <= kPercent)) faults.add("{}.Percentage {} is out of range; use 0 to 100", at, *percentage);
 }
 
 // Those of what is to fail on purpose.
 void injection_faults(const std::string& at, const RouteFault& fault, Faults& faults) {
   if (fault.delay) {
     const Duration time = fault.delay->fixed_delay;
-    if (time <= Duration{} || time > kFaultDelayMax) faults.add("{}.Delay.FixedDelay {} is out of bounds; more than 0 and at most {}", at, format_duration(time), format_duration(kFaultDelayMax));
+    if (time <= Duration{} || time > kFaultDelayMax) faults.add("{}.Delay.FixedDelay {} is out of range; use more than 0 and at most {}", at, format_duration(time), format_duration(kFaultDelayMax));
     percentage_faults(at + ".Delay", fault.delay->percentage, faults);
   }
   if (fault.response_rate_limit) {
-    if (fault.response_rate_limit->bytes_per_second == 0) faults.add("{}.ResponseRateLimit.BytesPerSecond is missing; 1 or more", at);
+    if (fault.response_rate_limit->bytes_per_second == 0) faults.add("{}.ResponseRateLimit.BytesPerSecond is missing; use 1 or more", at);
     percentage_faults(at + ".ResponseRateLimit", fault.response_rate_limit->percentage, faults);
   }
   if (!fault.abort) return;
   const std::uint32_t status = fault.abort->http_status;
-  if (status != 0 && (status < 400 || status > 599)) faults.add("{}.Abort.HTTPStatus {} is no failure; 400 to 599", at, status);
-  if (fault.abort->grpc_status > 16) faults.add("{}.Abort.GRPCStatus {} is none of gRPC; 1 to 16", at, fault.abort->grpc_status);
+  if (status != 0 && (status < 400 || status > 599)) faults.add("{}.Abort.HTTPStatus {} is not an error status; use 400 to 599", at, status);
+  if (fault.abort->grpc_status > 16) faults.add("{}.Abort.GRPCStatus {} is not a gRPC error status; use 1 to 16", at, fault.abort->grpc_status);
   percentage_faults(at + ".Abort", fault.abort->percentage, faults);
 }
 
@@ -140,44 +140,44 @@ void mirror_faults(const std::string& at, const RequestMirror& mirror, Faults& f
 
 void rewrite_faults(const std::string& at, const std::string& rewrite, const HttpMatch& match, Faults& faults) {
   if (rewrite.empty()) return;
-  if (match.path_exact.empty() && match.path_prefix.empty()) faults.add("{} needs a PathPrefix or PathExact that it replaces", at);
+  if (match.path_exact.empty() && match.path_prefix.empty()) faults.add("{} needs a PathPrefix or PathExact to replace", at);
   path_faults(at, rewrite, faults);
 }
 
 void redirect_faults(const std::string& at, const RequestRedirect& to, const HttpMatch& match, Faults& faults) {
   if (to == RequestRedirect{}) return;
   constexpr std::uint32_t kStatuses[] = {0, 301, 302, 303, 307, 308};
-  if (std::find(std::begin(kStatuses), std::end(kStatuses), to.status_code) == std::end(kStatuses)) faults.add("{}.StatusCode {} is none of 301, 302, 303, 307 and 308", at, to.status_code);
+  if (std::find(std::begin(kStatuses), std::end(kStatuses), to.status_code) == std::end(kStatuses)) faults.add("{}.StatusCode {} is not 301, 302, 303, 307 or 308", at, to.status_code);
   if (!to.scheme.empty() && to.scheme != "http" && to.scheme != "https") faults.add("{}.Scheme {} is neither http nor https", at, to.scheme.substr(0, 64));
-  if (!is_authority(to.host)) faults.add("{}.Host {} is no name or address", at, to.host.substr(0, 64));
+  if (!is_authority(to.host)) faults.add("{}.Host {} is not a valid host name or address", at, to.host.substr(0, 64));
   if (!to.path.empty()) path_faults(at + ".Path", to.path, faults);
   rewrite_faults(at + ".PrefixRewrite", to.prefix_rewrite, match, faults);
-  if (!to.path.empty() && !to.prefix_rewrite.empty()) faults.add("{} has either a Path or a PrefixRewrite", at);
-  if (to.scheme.empty() && to.host.empty() && to.path.empty() && to.prefix_rewrite.empty()) faults.add("{} leads to where the request was: it needs a Scheme, Host, Path or PrefixRewrite", at);
+  if (!to.path.empty() && !to.prefix_rewrite.empty()) faults.add("{}: Path and PrefixRewrite are mutually exclusive", at);
+  if (to.scheme.empty() && to.host.empty() && to.path.empty() && to.prefix_rewrite.empty()) faults.add("{} redirects to the same URL: set Scheme, Host, Path or PrefixRewrite", at);
 }
 
 void direct_response_faults(const std::string& at, const DirectResponse& response, Faults& faults) {
   if (response == DirectResponse{}) return;
-  if (response.status < 200 || response.status > 599) faults.add("{}.Status {} is out of bounds; from 200 to 599", at, response.status);
-  if (response.body.size() > kDirectResponseBytesMax) faults.add("{}.Body has {} bytes, at most {}", at, response.body.size(), kDirectResponseBytesMax);
-  if (!response.body.empty() && (response.status == 204 || response.status == 304)) faults.add("{}: an answer with the status {} has no Body", at, response.status);
+  if (response.status < 200 || response.status > 599) faults.add("{}.Status {} is out of range; use 200 to 599", at, response.status);
+  if (response.body.size() > kDirectResponseBytesMax) faults.add("{}.Body has {} bytes; the limit is {}", at, response.body.size(), kDirectResponseBytesMax);
+  if (!response.body.empty() && (response.status == 204 || response.status == 304)) faults.add("{}: a response with status {} cannot have a Body", at, response.status);
 }
 
 // A route that answers by itself sends nothing on.
 void own_answer_faults(const std::string& at, const RouteDestination& to, Faults& faults) {
   if (!answers_itself(to)) return;
-  if (to.request_redirect != RequestRedirect{} && to.direct_response != DirectResponse{}) faults.add("{} has either a RequestRedirect or a DirectResponse", at);
+  if (to.request_redirect != RequestRedirect{} && to.direct_response != DirectResponse{}) faults.add("{}: RequestRedirect and DirectResponse are mutually exclusive", at);
   RouteDestination rest;
   rest.request_redirect = to.request_redirect;
   rest.direct_response = to.direct_response;
   rest.response_headers = to.response_headers;
-  if (rest != to) faults.add("{}: beside a RequestRedirect or DirectResponse only ResponseHeaders have an effect", at);
+  if (rest != to) faults.add("{}: only ResponseHeaders can be combined with RequestRedirect or DirectResponse", at);
 }
 
 void source_faults(const std::string& at, const ListOf<std::string>& sources, Faults& faults) {
   faults.at_most(at, sources.size(), kRouteSourcesMax);
   for (const std::string_view source : sources) {
-    if (source == kAnyService) faults.add("{}: {} is no caller; without Sources a route is for everybody", at, source);
+    if (source == kAnyService) faults.add("{}: {} is not a valid source; omit Sources to match all callers", at, source);
     else faults.name(at, is_node_source(source) ? source.substr(kNodeSourcePrefix.size()) : source);
   }
 }
@@ -208,20 +208,20 @@ void canary_faults(const ConfigEntry& entry, Faults& faults) {
   std::size_t named = 0;
   double others = 0;
   for (const ServiceSplit& split : entry.splits) is_canary(entry, split) ? void(++named) : void(others += split.weight);
-  if (named != 1) faults.add("Canary names {} of the Splits, not one, by its Service and ServiceSubset", named);
-  else if (!(others > 0)) faults.add("Canary: the other Splits have no weight: there is nothing to compare it with");
-  if (canary.version.size() > kCanaryVersionBytesMax) faults.add("Canary.Version has {} bytes, at most {}", canary.version.size(), kCanaryVersionBytesMax);
+  if (named != 1) faults.add("Canary matches {} of the Splits; its Service and ServiceSubset must match exactly one", named);
+  else if (!(others > 0)) faults.add("Canary: the other Splits have no weight, so there is no baseline to compare with");
+  if (canary.version.size() > kCanaryVersionBytesMax) faults.add("Canary.Version has {} bytes; the limit is {}", canary.version.size(), kCanaryVersionBytesMax);
   faults.at_most("Canary.Steps", canary.steps.size(), kCanaryStepsMax);
   double before = 0;
   for (const double step : canary.steps) {
-    if (!(step >= before + kWeightStep && step <= kPercent)) faults.add("Canary.Steps: {} after {}; they are percentages, each more than the one before", step, before);
+    if (!(step >= before + kWeightStep && step <= kPercent)) faults.add("Canary.Steps: {} after {} is invalid; steps must be increasing percentages", step, before);
     before = step;
   }
   if (canary.interval != Duration{} && (canary.interval < kCanaryIntervalMin || canary.interval > kCanaryIntervalMax))
-    faults.add("Canary.Interval {} is out of bounds; from {} to {}", format_duration(canary.interval), format_duration(kCanaryIntervalMin), format_duration(kCanaryIntervalMax));
-  if (const double increase = canary.max_error_increase.value_or(0); !(increase >= 0 && increase <= kPercent)) faults.add("Canary.MaxErrorIncrease {} is no percentage", increase);
+    faults.add("Canary.Interval {} is out of range; use {} to {}", format_duration(canary.interval), format_duration(kCanaryIntervalMin), format_duration(kCanaryIntervalMax));
+  if (const double increase = canary.max_error_increase.value_or(0); !(increase >= 0 && increase <= kPercent)) faults.add("Canary.MaxErrorIncrease {} is not a valid percentage", increase);
   if (canary.max_latency_ratio != 0 && !(canary.max_latency_ratio >= 1 && canary.max_latency_ratio <= kLatencyRatioMax))
-    faults.add("Canary.MaxLatencyRatio {} is out of bounds; from 1 to {}", canary.max_latency_ratio, kLatencyRatioMax);
+    faults.add("Canary.MaxLatencyRatio {} is out of range; use 1 to {}", canary.max_latency_ratio, kLatencyRatioMax);
 }
 
 void splitter_faults(const ConfigEntry& entry, Faults& faults) {
@@ -229,8 +229,8 @@ void splitter_faults(const ConfigEntry& entry, Faults& faults) {
   for (std::size_t i = 0; i < std::min(entry.splits.size(), kSplitsMax); ++i) {
     const ServiceSplit& split = entry.splits[i];
     const std::string at = fmt::format("Splits[{}]", i);
-    if (!(split.weight >= 0 && split.weight <= kPercent)) faults.add("{}.Weight {} is no percentage", at, split.weight);
-    else if (split.weight != 0 && split.weight < kWeightStep) faults.add("{}.Weight {} is under {}", at, split.weight, kWeightStep);
+    if (!(split.weight >= 0 && split.weight <= kPercent)) faults.add("{}.Weight {} is not a valid percentage", at, split.weight);
+    else if (split.weight != 0 && split.weight < kWeightStep) faults.add("{}.Weight {} is below the minimum of {}", at, split.weight, kWeightStep);
     sum += split.weight;
     service_faults(at, split.service, split.service_subset, faults);
     header_faults(at + ".RequestHeaders", split.request_headers, faults);
@@ -238,38 +238,38 @@ void splitter_faults(const ConfigEntry& entry, Faults& faults) {
   }
   faults.at_most("Splits", entry.splits.size(), kSplitsMax);
   if (entry.splits.empty()) faults.add("Splits is missing");
-  else if (!(std::abs(sum - kPercent) < kWeightStep)) faults.add("the weights of Splits are {} in all, not 100", sum);
+  else if (!(std::abs(sum - kPercent) < kWeightStep)) faults.add("the weights of Splits add up to {}, not 100", sum);
   if (entry.canary && entry.splits.size() <= kSplitsMax) canary_faults(entry, faults);
 }
 
 void balancer_faults(const LoadBalancer& balancer, Faults& faults) {
   const bool hashes = balancer.policy == Balancer::RingHash || balancer.policy == Balancer::Maglev;
-  if (hashes == balancer.hash_policies.empty()) faults.add("LoadBalancer: HashPolicies belong to the policies ring_hash and maglev, and these need some");
+  if (hashes == balancer.hash_policies.empty()) faults.add("LoadBalancer: HashPolicies are required for ring_hash and maglev, and not allowed for other policies");
   faults.at_most("LoadBalancer.HashPolicies", balancer.hash_policies.size(), kHashPoliciesMax);
   for (const HashPolicy& policy : balancer.hash_policies) {
     const bool known = policy.field == "header" || policy.field == "cookie" || policy.field == "query_parameter";
     if (policy.source_ip ? !policy.field.empty() : !known || !is_header_name(policy.field_value))
-      faults.add("LoadBalancer.HashPolicies: either SourceIP, or Field (header, cookie, query_parameter) with its name as FieldValue");
-    if (policy.cookie_config != CookieConfig{} && policy.field != "cookie") faults.add("LoadBalancer.HashPolicies: CookieConfig belongs to the field cookie");
+      faults.add("LoadBalancer.HashPolicies: specify either SourceIP, or Field (header, cookie, query_parameter) and FieldValue");
+    if (policy.cookie_config != CookieConfig{} && policy.field != "cookie") faults.add("LoadBalancer.HashPolicies: CookieConfig requires Field cookie");
     const std::string& path = policy.cookie_config.path;
-    if (!text_fault(path, kServiceMetaValueMax).empty() || path.find(';') != path.npos) faults.add("LoadBalancer.HashPolicies: the path of a cookie holds what no path does");
+    if (!text_fault(path, kServiceMetaValueMax).empty() || path.find(';') != path.npos) faults.add("LoadBalancer.HashPolicies: the cookie path contains invalid characters");
   }
 }
 
 void upstream_faults(std::string_view at, const UpstreamSettings& settings, Faults& faults) {
   if (settings.limits && settings.limits->max_pending_requests == 0U)
-    faults.add("{}.Limits.MaxPendingRequests 0 would let no request make the first connection; at least 1", at);
+    faults.add("{}.Limits.MaxPendingRequests 0 would block the first connection; use at least 1", at);
   if (!settings.passive_health_check) return;
   const PassiveHealthCheck& check = *settings.passive_health_check;
   for (const auto& [field, percent] : {std::pair("EnforcingConsecutive5xx", check.enforcing_consecutive_5xx), std::pair("MaxEjectionPercent", check.max_ejection_percent)})
-    if (percent.value_or(0) > kPercent) faults.add("{}.PassiveHealthCheck.{} {} is no percentage", at, field, *percent);
+    if (percent.value_or(0) > kPercent) faults.add("{}.PassiveHealthCheck.{} {} is not a valid percentage", at, field, *percent);
   for (const auto& [field, time] : {std::pair("Interval", check.interval), std::pair("BaseEjectionTime", check.base_ejection_time)})
     if (time != Duration{} && (time < kPassiveTimeMin || time > kPassiveTimeMax))
-      faults.add("{}.PassiveHealthCheck.{} {} is out of bounds; from {} to {}", at, field, format_duration(time), format_duration(kPassiveTimeMin), format_duration(kPassiveTimeMax));
+      faults.add("{}.PassiveHealthCheck.{} {} is out of range; use {} to {}", at, field, format_duration(time), format_duration(kPassiveTimeMin), format_duration(kPassiveTimeMax));
 }
 
 void upstreams_faults(const UpstreamConfig& config, Faults& faults) {
-  if (!config.defaults.name.empty()) faults.add("UpstreamConfig.Defaults has no Name: what is for {} alone belongs to Overrides", config.defaults.name.substr(0, 64));
+  if (!config.defaults.name.empty()) faults.add("UpstreamConfig.Defaults cannot have a Name: put the settings for {} in Overrides", config.defaults.name.substr(0, 64));
   upstream_faults("UpstreamConfig.Defaults", config.defaults, faults);
   faults.at_most("UpstreamConfig.Overrides", config.overrides.size(), kUpstreamsMax);
   std::set<std::string> names;
@@ -277,7 +277,7 @@ void upstreams_faults(const UpstreamConfig& config, Faults& faults) {
     const UpstreamSettings& one = config.overrides[i];
     const std::string at = fmt::format("UpstreamConfig.Overrides[{}]", i);
     faults.name(at + ".Name", one.name);
-    if (!names.insert(fold_name(one.name)).second) faults.add("{}: there is another one for {}", at, one.name.substr(0, 64));
+    if (!names.insert(fold_name(one.name)).second) faults.add("{}: duplicate override for {}", at, one.name.substr(0, 64));
     upstream_faults(at, one, faults);
   }
 }
@@ -286,15 +286,15 @@ void resolver_faults(const ConfigEntry& entry, Faults& faults) {
   faults.at_most("Subsets", entry.subsets.size(), kSubsetsMax);
   if (entry.subsets.size() > kSubsetsMax) return;
   for (const auto& [name, subset] : entry.subsets)
-    if (!is_dns_label(name)) faults.add("Subsets: {} is no DNS label", name.substr(0, 64));
+    if (!is_dns_label(name)) faults.add("Subsets: {} is not a valid DNS label", name.substr(0, 64));
     else if (const auto filter = Filter::compile(subset.filter, what_selector_names); !subset.filter.empty() && !filter.ok()) faults.add("Subsets.{}.Filter: {}", name, filter.error().message);
   const bool known = entry.default_subset.empty() || entry.subsets.contains(entry.default_subset);
   if (!known) faults.add("DefaultSubset {} is not in Subsets", entry.default_subset);
   const ServiceTarget& redirect = entry.redirect;
   service_faults("Redirect", redirect.service, redirect.service_subset, faults);
   if (redirect != ServiceTarget{} && !(entry.subsets.empty() && entry.failover.empty() && entry.panic_threshold == 0))
-    faults.add("a resolver with a Redirect has neither Subsets nor Failover nor PanicThreshold: those of the other service count");
-  if (entry.panic_threshold > kPercent) faults.add("PanicThreshold {} is no percentage", entry.panic_threshold);
+    faults.add("Redirect cannot be combined with Subsets, Failover or PanicThreshold: set them on the target service");
+  if (entry.panic_threshold > kPercent) faults.add("PanicThreshold {} is not a valid percentage", entry.panic_threshold);
   for (const auto& [of, failover] : entry.failover) {
     const std::string at = fmt::format("Failover[{}]", of);
     if (of != kAnyService && !entry.subsets.contains(of)) faults.add("{}: there is no such subset", at);
@@ -302,7 +302,7 @@ void resolver_faults(const ConfigEntry& entry, Faults& faults) {
     faults.at_most(at, failover.targets.size() + failover.datacenters.size(), kFailoverTargetsMax);
     for (const ServiceTarget& target : failover.targets) service_faults(at + ".Targets", target.service, target.service_subset, faults);
     const bool one = !failover.service.empty() || !failover.service_subset.empty() || !failover.datacenters.empty();
-    if (one == !failover.targets.empty()) faults.add("{} has either Targets, or one or more of Service, ServiceSubset and Datacenters", at);
+    if (one == !failover.targets.empty()) faults.add("{} needs either Targets, or one or more of Service, ServiceSubset and Datacenters", at);
   }
   timeout_faults("RequestTimeout", entry.request_timeout, faults);
   balancer_faults(entry.load_balancer, faults);
@@ -326,7 +326,7 @@ void rate_limit_faults(std::string_view at, const RateLimitLevel& limits, Faults
 void path_faults(std::string_view at, const std::string& path, Faults& faults) {
   const auto plain = [](char c) { return c > ' ' && c <= '~' && c != '?'; };
   const auto normal = normal_path(path);
-  if (!normal.ok() || *normal != path || !std::all_of(path.begin(), path.end(), plain)) faults.add("{} {} is no path in its plain form", at, path.substr(0, 64));
+  if (!normal.ok() || *normal != path || !std::all_of(path.begin(), path.end(), plain)) faults.add("{} {} is not a normalized path", at, path.substr(0, 64));
 }
 
 void time_faults(const std::string& at, const RouteDestination& to, Faults& faults) {
@@ -335,20 +335,20 @@ void time_faults(const std::string& at, const RouteDestination& to, Faults& faul
 }
 
 void retry_faults(const std::string& at, const RouteDestination& to, Faults& faults) {
-  if (to.num_retries > kHttpRetriesMax) faults.add("{}.NumRetries {} is over {}", at, to.num_retries, kHttpRetriesMax);
+  if (to.num_retries > kHttpRetriesMax) faults.add("{}.NumRetries {} exceeds {}", at, to.num_retries, kHttpRetriesMax);
   if (const auto statuses = retry_statuses(to); !statuses.ok()) faults.add("{}.{}", at, statuses.error().message);
 }
 
 void host_faults(std::string_view at, const ListOf<std::string>& hosts, Faults& faults) {
   faults.at_most(at, hosts.size(), kRouteHostsMax);
   for (const std::string& host : hosts)
-    if (!is_host_pattern(host)) faults.add("{}: {} is no name of a host; write it as shop.example.com or *.example.com, without a port", at, host.substr(0, 64));
+    if (!is_host_pattern(host)) faults.add("{}: {} is not a valid host name; write it as shop.example.com or *.example.com, without a port", at, host.substr(0, 64));
 }
 
 Result<ConfigKind> config_kind(std::string_view text) {
   const auto kind = enum_from_text<ConfigKind>(text);
   if (kind && *kind != ConfigKind::None) return *kind;
-  std::string message = fmt::format("there are no entries of the kind '{}', only {}", text.substr(0, 64), fmt::join(config_kinds(), ", "));
+  std::string message = fmt::format("unsupported entry kind '{}'; supported kinds: {}", text.substr(0, 64), fmt::join(config_kinds(), ", "));
   for (const auto& [other, instead] : kOtherKinds)
     if (other == text) message += fmt::format("; {}", instead);
   return Error(Code::Invalid, std::move(message));
@@ -371,13 +371,13 @@ std::string config_key(ConfigKind kind, std::string_view name) { return static_c
 
 std::vector<std::string> config_entry_faults(const ConfigEntry& entry) {
   Faults faults;
-  if (entry.kind == ConfigKind::None) faults.add("Kind is missing: one of {}", fmt::join(config_kinds(), ", "));
+  if (entry.kind == ConfigKind::None) faults.add("Kind is missing: use one of {}", fmt::join(config_kinds(), ", "));
   faults.name("Name", entry.name);
-  if (entry.kind == ConfigKind::ProxyDefaults && entry.name != kProxyDefaultsName) faults.add("Name of proxy-defaults is {}", kProxyDefaultsName);
+  if (entry.kind == ConfigKind::ProxyDefaults && entry.name != kProxyDefaultsName) faults.add("Name of proxy-defaults must be {}", kProxyDefaultsName);
   faults.meta("Meta", entry.meta);
   fields_of_other_kinds(entry, faults);
   if (const std::size_t bytes = encode(entry).size(); bytes > kConfigEntryBytesMax) {
-    faults.add("{} bytes in all, at most {}", bytes, kConfigEntryBytesMax);
+    faults.add("the entry takes {} bytes; the limit is {}", bytes, kConfigEntryBytesMax);
     return faults.take();  // the rest would cost too much to look at
   }
   faults.at_most("Routes", entry.routes.size(), kRoutesMax);
@@ -448,11 +448,11 @@ Result<std::vector<std::uint32_t>> retry_statuses(const RouteDestination& destin
       {"internal", {13}},        {"unavailable", {14}}};
   std::vector<std::uint32_t> out = destination.retry_on_status_codes;
   for (const std::uint32_t status : out)
-    if (status < 400 || status > 599) return error(Code::Invalid, "RetryOnStatusCodes: {} is no failure", status);
+    if (status < 400 || status > 599) return error(Code::Invalid, "RetryOnStatusCodes: {} is not an error status", status);
   for (const std::string& name : destination.retry_on) {
     const auto known = kNamed.find(name);
     if (known != kNamed.end()) out.insert(out.end(), known->second.begin(), known->second.end());
-    else if (name != "5xx") return error(Code::Invalid, "RetryOn: {} is none of Envoy's names that are known here", name.substr(0, 64));
+    else if (name != "5xx") return error(Code::Invalid, "RetryOn: {} is not a supported retry condition", name.substr(0, 64));
     else
       for (std::uint32_t status = 500; status <= 599; ++status) out.push_back(status);
   }

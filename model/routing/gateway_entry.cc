@@ -46,24 +46,24 @@ HttpMatch http_match_of(const GatewayMatch& match) {
 void api_listener_faults(const std::string& at, const GatewayListener& listener, Faults& faults) {
   faults.name(at + ".Name", listener.name);
   if (!listener.hostname.empty()) host_faults(at + ".Hostname", {listener.hostname}, faults);
-  if (!listener.hostname.empty() && listener.protocol == Protocol::Tcp) faults.add("{}.Hostname needs the Protocol http", at);
-  if (!listener.services.empty()) faults.add("{}: an http-route or tcp-route names the services of an api-gateway", at);
-  if (listener.tls.enabled) faults.add("{}.TLS: a listener of an api-gateway names Certificates", at);
-  if (listener.tls.certificates.size() > 1) faults.add("{}.TLS has one certificate; for more let listeners with a Hostname each share the port", at);
+  if (!listener.hostname.empty() && listener.protocol == Protocol::Tcp) faults.add("{}.Hostname requires Protocol http", at);
+  if (!listener.services.empty()) faults.add("{}: attach services to an api-gateway with an http-route or tcp-route", at);
+  if (listener.tls.enabled) faults.add("{}.TLS: an api-gateway listener enables TLS through Certificates", at);
+  if (listener.tls.certificates.size() > 1) faults.add("{}.TLS accepts one certificate; for more, add listeners with the same port and a different Hostname", at);
   for (const EntryReference& certificate : listener.tls.certificates) faults.name(at + ".TLS.Certificates.Name", certificate.name);
 }
 
 void ingress_listener_faults(const std::string& at, const GatewayListener& listener, Faults& faults) {
-  if (!listener.name.empty() || !listener.hostname.empty() || !listener.tls.certificates.empty()) faults.add("{}: Name, Hostname and Certificates belong to an api-gateway", at);
+  if (!listener.name.empty() || !listener.hostname.empty() || !listener.tls.certificates.empty()) faults.add("{}: Name, Hostname and Certificates are valid only in an api-gateway", at);
   if (listener.services.empty()) faults.add("{}.Services is missing", at);
   faults.at_most(at + ".Services", listener.services.size(), listener.protocol == Protocol::Tcp ? 1 : kGatewayServicesMax);
   std::set<std::string> taken;
   for (std::size_t i = 0; i < std::min(listener.services.size(), kGatewayServicesMax); ++i) {
     const IngressService& service = listener.services[i];
     const std::string field = fmt::format("{}.Services[{}]", at, i);
-    if (service.name == kAnyService) faults.add("{}: name each service that clients from outside may reach, not {}", field, kAnyService);
+    if (service.name == kAnyService) faults.add("{}: list each service that external clients may reach; {} is not allowed", field, kAnyService);
     else faults.name(field + ".Name", service.name);
-    if (listener.protocol == Protocol::Tcp && service != IngressService{.name = service.name}) faults.add("{}: Hosts and headers need the Protocol http", field);
+    if (listener.protocol == Protocol::Tcp && service != IngressService{.name = service.name}) faults.add("{}: Hosts and headers require Protocol http", field);
     if (service.hosts != ListOf<std::string>{"*"}) host_faults(field + ".Hosts", service.hosts, faults);
     for (const std::string& host : hosts_of(service))
       if (!taken.insert(fold_name(host)).second) faults.add("{}: the host {} is given twice", field, host.substr(0, 64));
@@ -84,21 +84,21 @@ void listener_faults(const ConfigEntry& entry, Faults& faults) {
     if (all[i].port == 0) faults.add("{}.Port is missing", at);
     entry.kind == ConfigKind::ApiGateway ? api_listener_faults(at, all[i], faults) : ingress_listener_faults(at, all[i], faults);
     for (std::size_t before = 0; before < i; ++before) {
-      if (!all[i].name.empty() && same_name(all[i].name, all[before].name)) faults.add("{} has the Name of Listeners[{}]", at, before);
+      if (!all[i].name.empty() && same_name(all[i].name, all[before].name)) faults.add("{} has the same Name as Listeners[{}]", at, before);
       if (all[i].port == all[before].port && !may_share_a_port(all[i], all[before]))
-        faults.add("{} has the Port of Listeners[{}]; listeners share one if they speak http, differ in Hostname, and all or none have TLS", at, before);
+        faults.add("{} has the same Port as Listeners[{}]; to share a port, listeners must use http, differ in Hostname, and either all or none use TLS", at, before);
     }
   }
-  if (!entry.tls.certificates.empty()) faults.add("TLS.Certificates belong to the listeners of an api-gateway");
+  if (!entry.tls.certificates.empty()) faults.add("TLS.Certificates is valid only in api-gateway listeners");
   faults.at_most("Hosts of listeners with TLS", tls_hosts_of(entry).size(), kGatewayTlsHostsMax);
 }
 
 void parent_faults(const ConfigEntry& entry, Faults& faults) {
-  if (entry.parents.empty()) faults.add("Parents is missing: the api-gateway that the route is for");
+  if (entry.parents.empty()) faults.add("Parents is missing: specify the api-gateway to attach the route to");
   faults.at_most("Parents", entry.parents.size(), kGatewayParentsMax);
   for (const EntryReference& parent : entry.parents) {
     faults.name("Parents.Name", parent.name);
-    if (!parent.kind.empty() && parent.kind != enum_text(ConfigKind::ApiGateway)) faults.add("Parents.Kind is api-gateway, not {}", parent.kind.substr(0, 64));
+    if (!parent.kind.empty() && parent.kind != enum_text(ConfigKind::ApiGateway)) faults.add("Parents.Kind must be api-gateway, not {}", parent.kind.substr(0, 64));
   }
 }
 
@@ -128,7 +128,7 @@ void rule_faults(const std::string& at, const GatewayRule& rule, Faults& faults)
     const HttpMatch http = http_match_of(match);
     if (http.path_exact.empty() && http.path_prefix.empty() && http.path_regex.empty()) faults.add("{}.Matches.Path needs a Value, and exact, prefix or regex as its Match", at);
     else if (const Status fault = check_http_match(http); !fault.ok()) faults.add("{}.Matches: {}", at, fault.error().message);
-    else if (rewrites && !http.path_regex.empty()) faults.add("{}: URLRewrite needs an exact path or a prefix that it replaces", at);
+    else if (rewrites && !http.path_regex.empty()) faults.add("{}: URLRewrite needs an exact path or a prefix to replace", at);
   }
 }
 
@@ -142,7 +142,7 @@ void gateway_entry_faults(const ConfigEntry& entry, Faults& faults) {
   faults.at_most("Rules", entry.rules.size(), kRoutesMax);
   for (std::size_t i = 0; i < std::min(entry.rules.size(), kRoutesMax); ++i) rule_faults(fmt::format("Rules[{}]", i), entry.rules[i], faults);
   if (entry.kind != ConfigKind::TcpRoute) return;
-  if (entry.services.size() != 1 || entry.services.front() != GatewayBackend{.name = entry.services.front().name}) faults.add("Services of a tcp-route has one service, by its Name alone");
+  if (entry.services.size() != 1 || entry.services.front() != GatewayBackend{.name = entry.services.front().name}) faults.add("Services of a tcp-route must list one service, with only its Name");
   else faults.name("Services.Name", entry.services.front().name);
 }
 

@@ -28,20 +28,20 @@ bool is_authority(std::string_view host) {
 
 void header_faults(std::string_view field, const HeaderChanges& changes, Faults& faults) {
   const auto name = [&](const std::string& header) {
-    if (!is_header_name(header)) faults.add("{}: '{}' is no name of a header", field, header.substr(0, 64));
-    else if (is_framing_header(header)) faults.add("{}: {} is not for a route to change", field, header);
+    if (!is_header_name(header)) faults.add("{}: '{}' is not a valid header name", field, header.substr(0, 64));
+    else if (is_framing_header(header)) faults.add("{}: a route cannot modify {}", field, header);
   };
   faults.at_most(field, changes.add.size() + changes.set.size() + changes.remove.size(), kHeaderChangesMax);
   for (const std::string& header : changes.remove) name(header);
   const auto is_host = [](const std::string& header) { return same_name(header, "host"); };
   if (std::any_of(changes.remove.begin(), changes.remove.end(), is_host) || std::any_of(changes.add.begin(), changes.add.end(), [&](const auto& one) { return is_host(one.first); }))
-    faults.add("{}: a request has one Host; Set gives it another one", field);
+    faults.add("{}: a request has exactly one Host header; use Set to replace it", field);
   for (const MapOf<std::string>* values : {&changes.set, &changes.add}) {
     for (const auto& [header, value] : *values) {
       name(header);
       if (const std::string fault = text_fault(value, kServiceMetaValueMax); !fault.empty()) faults.add("{}: the value of {} {}", field, header, fault);
-      if (is_host(header) && (value.empty() || !is_authority(value))) faults.add("{}: the Host {} is no name or address", field, value.substr(0, 64));
-      if (value.find('%') != value.rfind('%')) faults.add("{}: {} holds a variable of Envoy, which is not known here", field, header);
+      if (is_host(header) && (value.empty() || !is_authority(value))) faults.add("{}: Host {} is not a valid host name or address", field, value.substr(0, 64));
+      if (value.find('%') != value.rfind('%')) faults.add("{}: {} contains an Envoy variable, which is not supported", field, header);
     }
   }
 }

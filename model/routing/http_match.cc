@@ -37,7 +37,7 @@ Result<std::string> decode_what_may_stand(std::string_view path) {
     }
     const int high = at + 2 < path.size() ? hex_value(path[at + 1]) : -1;
     const int low = high >= 0 ? hex_value(path[at + 2]) : -1;
-    if (low < 0) return error(Code::Invalid, "a broken %-encoding in the path");
+    if (low < 0) return error(Code::Invalid, "invalid percent-encoding in the path");
     const auto c = static_cast<char>(high * 16 + low);
     if (c == '\0' || c == '/' || c == '\\') return error(Code::Invalid, "an encoded slash, backslash or NUL in the path");
     append(c);
@@ -173,18 +173,18 @@ bool same_to_programs(std::string_view a, std::string_view b) {
 Status check_http_match(const HttpMatch& match) {
   const auto given = [](auto... tests) { return (0 + ... + (tests ? 1 : 0)); };
   if (given(!match.path_exact.empty(), !match.path_prefix.empty(), !match.path_regex.empty()) > 1)
-    return error(Code::Invalid, "there is more than one of PathExact, PathPrefix and PathRegex");
+    return error(Code::Invalid, "PathExact, PathPrefix and PathRegex are mutually exclusive");
   for (const std::string& path : {match.path_exact, match.path_prefix}) {
     if (path.empty()) continue;
     MESH_TRY(normal, normal_path(path).context("the path '{}'", path));
-    if (normal != path) return error(Code::Invalid, "the path '{}' is compared as '{}': write it so", path, normal);
+    if (normal != path) return error(Code::Invalid, "the path '{}' is not normalized; write it as '{}'", path, normal);
   }
   if (match.header.size() + match.query_param.size() > kHttpTestsMax)
-    return error(Code::Invalid, "there are over {} tests of headers and parameters", kHttpTestsMax);
+    return error(Code::Invalid, "more than {} header and query parameter matchers", kHttpTestsMax);
   for (const std::string& method : match.methods)
-    if (std::any_of(method.begin(), method.end(), [](char c) { return is_letter(c) && !is_upper(c); })) return error(Code::Invalid, "the method '{}' is written in upper case", method);
+    if (std::any_of(method.begin(), method.end(), [](char c) { return is_letter(c) && !is_upper(c); })) return error(Code::Invalid, "the method '{}' must be uppercase", method);
   for (const HeaderMatch& header : match.header) {
-    if (!header.name.empty() && !is_header_name(header.name)) return error(Code::Invalid, "no header is called '{}'; :authority is Host", header.name);
+    if (!header.name.empty() && !is_header_name(header.name)) return error(Code::Invalid, "'{}' is not a valid header name; use Host for :authority", header.name);
     const int tests = given(header.present, !header.exact.empty(), !header.prefix.empty(), !header.suffix.empty(), !header.contains.empty(), !header.regex.empty());
     if (header.name.empty() || tests != 1) return error(Code::Invalid, "Header '{}' needs a Name and one of Present, Exact, Prefix, Suffix, Contains and Regex", header.name);
   }

@@ -243,7 +243,7 @@ Result<std::string> RouteWay::rewritten(std::string_view path) const {
   if (!same_name(path.substr(0, prefix.size()), prefix)) path = plain;  // it has matched so
   auto made = normal_path(prefix_rewrite + std::string(path.substr(prefix.size())));
   if (made.ok() && made->starts_with(prefix_rewrite)) return made;
-  return error(Code::Invalid, "{} behind {} is no path", path.substr(prefix.size()), prefix_rewrite);
+  return error(Code::Invalid, "appending {} to {} gives an invalid path", path.substr(prefix.size()), prefix_rewrite);
 }
 
 void change(std::vector<std::pair<std::string, std::string>>& headers, const HeaderChangeList& changes) {

@@ -10,9 +10,9 @@ namespace {
 
 std::string own_answer(const RouteDestination& to) {
   const RequestRedirect& redirect = to.request_redirect;
-  if (redirect == RequestRedirect{}) return fmt::format("is answered with {} by the route: no instance is asked", to.direct_response.status);
-  const auto or_same = [](const std::string& given) { return given.empty() ? std::string_view("the same") : std::string_view(given); };
-  return fmt::format("is sent elsewhere by the route, no instance is asked: scheme {}, host {}, path {}", or_same(redirect.scheme), or_same(redirect.host),
+  if (redirect == RequestRedirect{}) return fmt::format("gets a direct {} response from the route", to.direct_response.status);
+  const auto or_same = [](const std::string& given) { return given.empty() ? std::string_view("unchanged") : std::string_view(given); };
+  return fmt::format("is redirected by the route: scheme {}, host {}, path {}", or_same(redirect.scheme), or_same(redirect.host),
                      redirect.path.empty() && !redirect.prefix_rewrite.empty() ? fmt::format("from {}", redirect.prefix_rewrite) : std::string(or_same(redirect.path)));
 }
 
@@ -43,7 +43,7 @@ std::string describe_ways(const RouteChain::Rule& rule) {
 std::string describe(const std::vector<RouteTarget>& targets) {
   std::vector<std::string> names;
   for (const RouteTarget& target : targets) names.push_back(target.text());
-  return fmt::format("{}", fmt::join(names, ", without a healthy instance to "));
+  return fmt::format("{}", fmt::join(names, ", failing over to "));
 }
 
 }  // namespace mesh::model

@@ -159,11 +159,11 @@ Result<Command> decode_command(ByteView payload) {
   if (payload.empty()) return error(Code::Corrupt, "an empty command");
   const auto version = static_cast<std::uint8_t>(payload.front());
   if (version != kCommandVersion)
-    return error(Code::Unsupported, "a command of layout {}; this release knows {}", version, kCommandVersion);
+    return error(Code::Unsupported, "command format version {}; this release supports {}", version, kCommandVersion);
   MESH_TRY(command, decode<Command>(payload.substr(1)).context("while decoding a command"));
   if (command.level == 0 || command.level > kCommandLevel)
     return error(Code::Unsupported, "a command of level {}; this release applies up to {}", command.level, kCommandLevel);
-  if (!is_whole(command)) return error(Code::Corrupt, "a command of kind '{}' without that body alone", enum_text(command.kind));
+  if (!is_whole(command)) return error(Code::Corrupt, "a command of kind '{}' must have exactly one body, of that kind", enum_text(command.kind));
   return command;
 }
 

@@ -41,19 +41,19 @@ std::string check_definition_fault(const CheckDefinition& definition) {
   constexpr std::string_view kKinds = "http, tcp, grpc, ttl, udp, h2ping, args, os_service and alias_service";
   if (const auto fault = text_fault(definition.check_id, kCheckIdMax); !fault.empty()) return "check_id " + fault;
   const std::string id = fold_name(definition.check_id);
-  if (same_name(id, kSerfHealth) || id == "_node_maintenance" || id.starts_with("_service_maintenance:")) return "check_id is that of a check of the mesh's own";
+  if (same_name(id, kSerfHealth) || id == "_node_maintenance" || id.starts_with("_service_maintenance:")) return "check_id is reserved for a built-in check";
   int kinds = 0;
   for (const auto& [name, set] : check_kinds(definition)) kinds += set;
-  if (kinds != 1) return fmt::format("a check {} one of {}", kinds == 0 ? "needs" : "has only", kKinds);
+  if (kinds != 1) return fmt::format("a check {} one of {}", kinds == 0 ? "needs" : "can have only", kKinds);
   const Flap& flap = definition.flap;
-  if (flap.falls == 1 || flap.falls > kFlapFallsMax) return fmt::format("flap.falls is from 2 to {}", kFlapFallsMax);
+  if (flap.falls == 1 || flap.falls > kFlapFallsMax) return fmt::format("flap.falls must be from 2 to {}", kFlapFallsMax);
   if (std::min(flap.within, flap.hold) < Duration{} || std::max({flap.within, flap.hold, definition.interval}) > hours(24 * 365))
-    return "flap.within, flap.hold and interval are from 0s to a year";
+    return "flap.within, flap.hold and interval must be from 0s to a year";
   if (definition.ttl < Duration{}) return "ttl is negative";
   if (definition.timeout < Duration{}) return "timeout is negative";
   if (definition.deregister_after < Duration{}) return "deregister_critical_service_after is negative";
   if (definition.interval != Duration{} && definition.interval < kCheckIntervalMin) {
-    return "interval is under 100ms";
+    return "interval must be at least 100ms";
   }
   const bool web = definition.http.starts_with("http://") || definition.http.starts_with("https://");
   if (!definition.http.empty() && !web) return "http is not a URL that starts with http:// or https://";

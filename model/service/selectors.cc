@@ -37,7 +37,7 @@ Result<Filter::Named> what_selector_names(std::span<const std::string> selector)
   for (const std::string& name : selector.first(is_joined ? 2 : 1)) {
     if (std::find(known.begin(), known.end(), name) != known.end()) continue;
     const auto near = near_miss(name, known);
-    return error(Code::Invalid, "Selector \"{}\" is not valid{}", name.substr(0, 64), near ? fmt::format("; did you mean {}?", *near) : ": it is a name of the answer's JSON");
+    return error(Code::Invalid, "Selector \"{}\" is not valid{}", name.substr(0, 64), near ? fmt::format("; did you mean {}?", *near) : ": use a field name from the JSON response");
   }
   return std::any_of(selector.begin(), selector.end() - 1, has_free_keys) ? Filter::Named::Key : Filter::Named::Field;
 }

@@ -153,12 +153,12 @@ void upstream_faults(const ServiceDefinition& definition, Faults& faults) {
     if (bind.empty()) continue;
     const bool path = bind.starts_with('/');
     if (path && bind.size() > kUnixBindBytesMax)
-      faults.add("upstreams[{}].bind is a path of {} bytes; a unix socket's has at most {}", i, bind.size(), kUnixBindBytesMax);
+      faults.add("upstreams[{}].bind is {} bytes long; the limit for a unix socket path is {}", i, bind.size(), kUnixBindBytesMax);
     else if (path ? !text_fault(bind, kUnixBindBytesMax).empty() || bind.ends_with('/') : !is_socket_address(bind))
-      faults.add("upstreams[{}].bind \"{}\" is no address to listen on; write it as 127.0.0.1:9191, [::1]:9191 or /run/web/db.sock",
+      faults.add("upstreams[{}].bind \"{}\" is not a valid listen address; write it as 127.0.0.1:9191, [::1]:9191 or /run/web/db.sock",
                  i, shown(bind));
     if (const auto [at, fresh] = binds.emplace(bind, i); !fresh)
-      faults.add("upstreams[{}].bind {} is that of upstreams[{}] too; give each its own", i, shown(bind), at->second);
+      faults.add("upstreams[{}].bind {} is already used by upstreams[{}]; use a different address", i, shown(bind), at->second);
   }
 }
 
@@ -168,10 +168,10 @@ void tls_faults(const ServiceDefinition& definition, Faults& faults) {
   const ServiceTls& tls = definition.tls;
   if (tls == ServiceTls{}) return;
   if (!is_dns_name(tls.name))
-    faults.add("tls.name \"{}\" is no server name; write the one in the certificate of its program, as db.example.com", shown(tls.name));
-  if (!tls.ca.empty() && !is_file(tls.ca)) faults.add("tls.ca \"{}\" is no absolute path of a file", shown(tls.ca));
+    faults.add("tls.name \"{}\" is not a valid server name; use the name in the application's certificate, such as db.example.com", shown(tls.name));
+  if (!tls.ca.empty() && !is_file(tls.ca)) faults.add("tls.ca \"{}\" is not an absolute file path", shown(tls.ca));
   if (definition.proxy_protocol != ProxyProtocol::None)
-    faults.add("tls and proxy_protocol are both given; a program that is called by TLS is not told who calls");
+    faults.add("tls and proxy_protocol are mutually exclusive; specify only one");
 }
 
 void server_name_faults(const std::string& field, const Ingress& ingress, Faults& faults) {
@@ -179,30 +179,30 @@ void server_name_faults(const std::string& field, const Ingress& ingress, Faults
   std::map<std::string, std::string_view> seen;
   for (const auto& [name, service] : ingress.sni) {
     if (!is_host_pattern(name))
-      faults.add("{}.sni \"{}\" is no server name; write it as shop.example.com or *.example.com", field, shown(name));
+      faults.add("{}.sni \"{}\" is not a valid server name; write it as shop.example.com or *.example.com", field, shown(name));
     else if (const auto [at, fresh] = seen.emplace(fold_name(name), name); !fresh)
-      faults.add("{}.sni has {} twice, as {} too", field, name, at->second);
+      faults.add("{}.sni lists {} twice (also as {})", field, name, at->second);
     faults.name(fmt::format("{}.sni.{}", field, shown(name)), service);
   }
 }
 
 void key_file_faults(const std::string& field, const IngressTls& tls, Faults& faults) {
-  if (!is_file(tls.certificate) || !is_file(tls.key)) faults.add("{} needs certificate and key, both the absolute path of a file", field);
+  if (!is_file(tls.certificate) || !is_file(tls.key)) faults.add("{} needs certificate and key, both as absolute file paths", field);
 }
 
 void bind_faults(const std::string& field, const Ingress& ingress, Faults& faults) {
   if (!is_socket_address(ingress.bind))
-    faults.add("{}.bind \"{}\" is no address to listen on; write it as 0.0.0.0:443, 10.0.0.11:443 or [::]:443", field, shown(ingress.bind));
-  if (ingress.service.empty() && ingress.sni.empty()) faults.add("{} leads nowhere; write service: NAME, or sni: {{SERVER_NAME: NAME}}", field);
+    faults.add("{}.bind \"{}\" is not a valid listen address; write it as 0.0.0.0:443, 10.0.0.11:443 or [::]:443", field, shown(ingress.bind));
+  if (ingress.service.empty() && ingress.sni.empty()) faults.add("{} has no destination; write service: NAME, or sni: {{SERVER_NAME: NAME}}", field);
   if (!ingress.service.empty()) faults.name(field + ".service", ingress.service);
   server_name_faults(field, ingress, faults);
-  if (!ingress.certificates.empty()) faults.add("{}.certificates are for the listeners of a gateway; beside bind write tls:", field);
+  if (!ingress.certificates.empty()) faults.add("{}.certificates is valid only with gateway; with bind, use tls", field);
 }
 
 void gateway_faults(const std::string& field, const Ingress& ingress, Faults& faults) {
-  if (!is_ip(ingress.gateway)) faults.add("{}.gateway \"{}\" is no IP address; write it as 0.0.0.0, 10.0.0.11 or \"::\", without a port", field, shown(ingress.gateway));
+  if (!is_ip(ingress.gateway)) faults.add("{}.gateway \"{}\" is not an IP address; write it as 0.0.0.0, 10.0.0.11 or \"::\", without a port", field, shown(ingress.gateway));
   if (!ingress.bind.empty() || !ingress.service.empty() || !ingress.port_name.empty() || !ingress.sni.empty())
-    faults.add("{}: beside gateway there is no bind, service, port_name or sni; the gateway's entry says that", field);
+    faults.add("{}: gateway cannot be combined with bind, service, port_name or sni; the gateway's configuration entry defines those", field);
   faults.at_most(field + ".certificates", ingress.certificates.size(), kIngressCertificatesMax);
   for (const auto& [name, files] : ingress.certificates) key_file_faults(fmt::format("{}.certificates.{}", field, shown(name)), files, faults);
 }
@@ -215,12 +215,12 @@ void ingress_faults(const ServiceDefinition& definition, Faults& faults) {
     const std::string field = fmt::format("ingress[{}]", i);
     ingress.gateway.empty() ? bind_faults(field, ingress, faults) : gateway_faults(field, ingress, faults);
     if (const auto [at, fresh] = binds.emplace(ingress.gateway.empty() ? ingress.bind : ingress.gateway, i); !fresh && !at->first.empty())
-      faults.add("{}: {} is the address of ingress[{}] too; give each its own, or one of them all server names (sni)", field, shown(at->first), at->second);
+      faults.add("{}: {} is already used by ingress[{}]; use a different address, or list all server names (sni) in one ingress", field, shown(at->first), at->second);
     if (ingress.tls != IngressTls{}) key_file_faults(field + ".tls", ingress.tls, faults);
     for (const auto& [key, networks] : {std::pair(field + ".allow", &ingress.allow), std::pair(field + ".trusted_proxies", &ingress.trusted_proxies)}) {
       faults.at_most(key, networks->size(), kIngressNetworksMax);
       for (const std::string& network : *networks)
-        if (!is_network(network)) faults.add("{} \"{}\" is no network; write it as 10.9.0.0/16, fd00::/8 or one address", key, shown(network));
+        if (!is_network(network)) faults.add("{} \"{}\" is not a valid network; write it as 10.9.0.0/16, fd00::/8 or one address", key, shown(network));
     }
   }
 }
@@ -246,17 +246,18 @@ bool is_cgroup_path(std::string_view path) {
 
 void process_faults(const ProcessMatch& process, Faults& faults) {
   if (!process.unit.empty() && !is_unit_name(process.unit))
-    faults.add("process.unit \"{}\" is no unit that runs processes; write it as web.service or web.scope", shown(process.unit));
+    faults.add("process.unit \"{}\" is not a unit that runs processes; write it as web.service or web.scope", shown(process.unit));
   if (!process.cgroup.empty() && !is_cgroup_path(process.cgroup))
-    faults.add("process.cgroup \"{}\" is no path below the root of the cgroup tree; write it as system.slice/web.service",
+    faults.add("process.cgroup \"{}\" is not a path below the cgroup root; write it as system.slice/web.service",
                shown(process.cgroup));
   if (!process.unit.empty() && !process.cgroup.empty())
-    faults.add("process.unit and process.cgroup are both given; keep one");
+    faults.add("process.unit and process.cgroup are mutually exclusive; specify only one");
   if (!is_account_name(process.user))
-    faults.add("process.user \"{}\" is no user; write a name or a number", shown(process.user));
+    faults.add("process.user \"{}\" is not a valid user; use a name or a UID", shown(process.user));
   if (!process.exe.empty())
-    faults.add("process.exe cannot prove who calls: any user can run a program with code of their own loaded into it; "
-               "give the program its own unit or user and write process.unit or process.user");
+    faults.add("process.exe cannot prove a caller's identity, because any user can run an executable with "
+               "injected code; give the application a dedicated unit or user and set process.unit or "
+               "process.user");
 }
 
 void timeout_faults(const Timeouts& timeouts, Faults& faults) {
@@ -269,7 +270,7 @@ void timeout_faults(const Timeouts& timeouts, Faults& faults) {
               {"tcp_keepalive", timeouts.tcp_keepalive, kTcpKeepaliveMax}};
   for (const auto& row : rows) {
     if (row.value == Duration{} || (row.value >= kServiceTimeoutMin && row.value <= row.max)) continue;
-    faults.add("timeouts.{} {} is out of bounds; at least {}{}", row.name, format_duration(row.value), format_duration(kServiceTimeoutMin),
+    faults.add("timeouts.{} {} is out of range; use at least {}{}", row.name, format_duration(row.value), format_duration(kServiceTimeoutMin),
                row.max == Duration::max() ? "" : fmt::format(", at most {}", format_duration(row.max)));
   }
 }
@@ -279,26 +280,26 @@ void http_faults(const ServiceDefinition& definition, Faults& faults) {
   if (http == ServiceHttp{}) return;
   const auto speaks_http = [](const ServicePort& port) { return port.protocol != Protocol::Tcp; };
   if (definition.protocol == Protocol::Tcp && std::none_of(definition.ports.begin(), definition.ports.end(), speaks_http))
-    faults.add("http is given, and no port speaks it; write protocol: http, http2 or grpc");
+    faults.add("http is set, but no port uses HTTP; set protocol to http, http2 or grpc");
   for (const auto& [name, value] : {std::pair("timeout", http.timeout), std::pair("try_timeout", http.try_timeout), std::pair("idle_timeout", http.idle_timeout)})
     if (value != Duration{} && (value < kHttpTimeoutMin || value > kHttpTimeoutMax))
-      faults.add("http.{} {} is out of bounds; from {} to {}", name, format_duration(value), format_duration(kHttpTimeoutMin), format_duration(kHttpTimeoutMax));
+      faults.add("http.{} {} is out of range; use {} to {}", name, format_duration(value), format_duration(kHttpTimeoutMin), format_duration(kHttpTimeoutMax));
   if (http.timeout != Duration{} && http.try_timeout > http.timeout)
-    faults.add("http.try_timeout {} is over http.timeout {}, which ends all tries", format_duration(http.try_timeout), format_duration(http.timeout));
+    faults.add("http.try_timeout {} exceeds http.timeout {}, which covers all attempts", format_duration(http.try_timeout), format_duration(http.timeout));
   if (const std::string fault = hedge_fault(http.hedge); !fault.empty()) faults.add("http.hedge: {}", fault);
-  if (http.retries > kHttpRetriesMax) faults.add("http.retries {} is over {}", http.retries, kHttpRetriesMax);
-  if (!http.retry_on.empty() && http.retries == 0) faults.add("http.retry_on is given without http.retries; write how many a request may have, as 2");
+  if (http.retries > kHttpRetriesMax) faults.add("http.retries {} exceeds {}", http.retries, kHttpRetriesMax);
+  if (!http.retry_on.empty() && http.retries == 0) faults.add("http.retry_on requires http.retries; set a retry count, such as 2");
   faults.at_most("http.retry_on", http.retry_on.size(), kHttpRetryOnMax);
   for (const std::uint32_t status : http.retry_on)
     if (!(status >= 400 && status <= 599) && !(status >= 1 && status <= kGrpcStatusMax))
-      faults.add("http.retry_on {} is no failure; write a status from 400 to 599, or one of gRPC from 1 to {}", status, kGrpcStatusMax);
+      faults.add("http.retry_on {} is not an error status; use an HTTP status from 400 to 599 or a gRPC status from 1 to {}", status, kGrpcStatusMax);
 }
 
 void exposure_faults(const ServiceDefinition& definition, Faults& faults) {
   faults.at_most("exposure_except", definition.exposure_except.size(), kExposureExceptMax);
   for (std::size_t i = 0; i < definition.exposure_except.size() && i < kExposureExceptMax; ++i)
     if (const std::string& network = definition.exposure_except[i]; !is_network(network))
-      faults.add("exposure_except[{}] \"{}\" is no network; write it as 10.9.0.0/16, fd00::/8 or 10.0.0.7", i, shown(network));
+      faults.add("exposure_except[{}] \"{}\" is not a valid network; write it as 10.9.0.0/16, fd00::/8 or 10.0.0.7", i, shown(network));
 }
 
 }  // namespace
@@ -336,14 +337,14 @@ std::string_view connect_warning(const ServiceDefinition& definition) {
     return "upstreams with destination_peer, destination_namespace or destination_partition stay closed: "
            "peers, namespaces and admin partitions are not supported";
   if (definition.connect.sidecar) return "no sidecar is registered or needed: the agent carries this service's traffic, and opens the sidecar's upstreams, except those in another datacenter";
-  if (definition.kind != ServiceKind::Typical) return "a proxy or gateway of Consul is kept in the catalog only: the agent carries the traffic, and serves no Envoy";
-  return definition.connect.native ? "Connect.Native is kept in the catalog only: the agent makes the mutual TLS, and calls the program without" : "";
+  if (definition.kind != ServiceKind::Typical) return "a Consul proxy or gateway is recorded in the catalog only: the agent carries the traffic and does not configure Envoy";
+  return definition.connect.native ? "Connect.Native is recorded in the catalog only: the agent terminates mutual TLS and connects to the application without it" : "";
 }
 
 std::string hedge_fault(const Hedge& hedge) {
-  if (hedge.percentile >= 100) return fmt::format("the percentile {} is none; write 95", hedge.percentile);
+  if (hedge.percentile >= 100) return fmt::format("percentile {} is out of range; use a value such as 95", hedge.percentile);
   if (hedge.after == Duration{} || (hedge.after >= kHttpTimeoutMin && hedge.after <= kHttpTimeoutMax)) return {};
-  return fmt::format("after {} is out of bounds; from {} to {}", format_duration(hedge.after), format_duration(kHttpTimeoutMin), format_duration(kHttpTimeoutMax));
+  return fmt::format("after {} is out of range; use {} to {}", format_duration(hedge.after), format_duration(kHttpTimeoutMin), format_duration(kHttpTimeoutMax));
 }
 
 std::optional<std::uint32_t> mode_of(const UpstreamSocket& socket) {

@@ -58,8 +58,8 @@ class Pair {
       if (later == allowed.end() || !is_over(*flow, *later->second)) refused_.push_back(flow);
     }
     for (const auto& [what, flow] : allowed) allowed_.push_back(flow);
-    if (std::any_of(flows.begin(), flows.end(), [](const Flow* flow) { return verdict_of(*flow) == Verdict::Granted; })) note("what a grant let through is not proposed");
-    else if (allowed_.empty()) note("refused, and not proposed");
+    if (std::any_of(flows.begin(), flows.end(), [](const Flow* flow) { return verdict_of(*flow) == Verdict::Granted; })) note("traffic allowed by a grant is not proposed");
+    else if (allowed_.empty()) note("denied, so not proposed");
   }
 
   [[nodiscard]] std::optional<Intention> intention() {
@@ -69,7 +69,7 @@ class Pair {
     out.destination = allowed_.front()->destination;
     if (!allowed_.front()->method.empty()) out.permissions = permissions();
     else if (refused_.empty()) out.action = IntentionAction::Allow;
-    else note("connections got through, and others or requests were refused: not proposed");
+    else note("some connections were allowed, but other connections or requests were denied: not proposed");
     const bool any = out.action == IntentionAction::Allow || !out.permissions.empty();
     return any ? std::optional(std::move(out)) : std::nullopt;
   }
@@ -81,7 +81,7 @@ class Pair {
   Paths allowed_paths() {
     std::map<std::string, std::vector<std::string>> by_method;
     for (const Flow* flow : allowed_) {
-      if (flow->method == kOtherMethod) note("unusual methods are not proposed");
+      if (flow->method == kOtherMethod) note("nonstandard methods are not proposed");
       else if (!flow->path.empty()) by_method[flow->method].push_back(flow->path);
     }
     Paths out;
@@ -106,7 +106,7 @@ class Pair {
           continue;
         }
         methods.erase(refused->method);
-        note(fmt::format("{} {} was refused, too: not proposed", refused->method, path));
+        note(fmt::format("{} {} was also denied: not proposed", refused->method, path));
       }
     std::erase_if(allowed, [](const auto& one) { return one.second.empty(); });
     return out;
@@ -121,7 +121,7 @@ class Pair {
     for (const auto& [path, methods] : paths)
       if (!is_needless(paths, path, methods)) out.push_back(permission_for(IntentionAction::Allow, path, methods));
     if (out.size() <= kPermissionsMax) return out;
-    note("too much was refused among what got through: not proposed");
+    note("too many denied requests overlap the allowed ones: not proposed");
     return {};
   }
 
@@ -151,7 +151,7 @@ Proposal propose(const std::vector<Flow>& flows, const std::vector<Intention>& p
   for (const auto& [names, seen] : pairs) {
     const Intention* const rule = rule_for(present, names.second, names.first);
     if (rule != nullptr && asks_for_more(*rule)) {
-      out.notes.push_back(fmt::format("{} -> {}: its intention asks for tokens or headers, which are not on record; it stays", names.second, names.first));
+      out.notes.push_back(fmt::format("{} -> {}: intention left unchanged because it matches on tokens or headers, which are not recorded", names.second, names.first));
       continue;
     }
     if (auto intention = Pair(seen, out.notes).intention()) out.intentions.push_back(std::move(*intention));

@@ -68,7 +68,7 @@ Aead::~Aead() = default;
 
 Result<Aead> Aead::make(ByteView key) {
   if (key.size() != 16 && key.size() != 32)
-    return error(Code::Invalid, "a key of AES-GCM has 16 or 32 bytes, not {}", key.size());
+    return error(Code::Invalid, "an AES-GCM key must have 16 or 32 bytes, not {}", key.size());
   return Aead(make_gcm_key(key));
 }
 
@@ -81,11 +81,11 @@ Bytes Aead::seal(const Context& context, ByteView plain) const {
 
 Result<Bytes> Aead::open(const Context& context, ByteView sealed) const {
   CHECK(context.nonce.size() == kNonceBytes);
-  if (sealed.size() < kTagBytes) return error(Code::Corrupt, "sealed bytes are shorter than their tag");
+  if (sealed.size() < kTagBytes) return error(Code::Corrupt, "the ciphertext is shorter than its authentication tag");
   const std::size_t size = sealed.size() - kTagBytes;
   Bytes out(size, '\0');
   if (!key_->open({context.nonce, context.additional}, sealed.substr(0, size), sealed.substr(size), out.data()))
-    return error(Code::Corrupt, "sealed bytes were changed, or the key is another");
+    return error(Code::Corrupt, "decryption failed: the data was modified or the key is wrong");
   return out;
 }
 

@@ -38,11 +38,11 @@ Bytes bytes_of(const mbedtls_mpi& number, std::size_t size) {
 Result<JsonWebKey> key_in_pem(const std::string& pem) {
   PkKey key;
   const int code = mbedtls_pk_parse_public_key(key.get(), mbedtls_bytes(pem), pem.size() + 1);  // PEM is known by its NUL
-  if (code != 0) return mbedtls_error(Code::Invalid, "it is no public key in PEM", code);
+  if (code != 0) return mbedtls_error(Code::Invalid, "not a PEM public key", code);
   if (const mbedtls_rsa_context* rsa = mbedtls_pk_get_type(key.get()) == MBEDTLS_PK_RSA ? mbedtls_pk_rsa(*key.get()) : nullptr)
     return JsonWebKey{.id = {}, .first = bytes_of(rsa->N, mbedtls_mpi_size(&rsa->N)), .second = bytes_of(rsa->E, mbedtls_mpi_size(&rsa->E))};
   const mbedtls_ecp_keypair& pair = *mbedtls_pk_ec(*key.get());
-  if (pair.grp.id != MBEDTLS_ECP_DP_SECP256R1 && pair.grp.id != MBEDTLS_ECP_DP_SECP384R1) return error(Code::Invalid, "its curve is neither P-256 nor P-384");
+  if (pair.grp.id != MBEDTLS_ECP_DP_SECP256R1 && pair.grp.id != MBEDTLS_ECP_DP_SECP384R1) return error(Code::Invalid, "the key's curve must be P-256 or P-384");
   const std::size_t size = pair.grp.pbits / 8;
   return JsonWebKey{.id = {}, .type = pair.grp.id == MBEDTLS_ECP_DP_SECP256R1 ? JwtKeyType::P256 : JwtKeyType::P384, .first = bytes_of(pair.Q.X, size), .second = bytes_of(pair.Q.Y, size)};
 }
@@ -80,8 +80,8 @@ Status KeySet::check_signature(const JsonWebToken& token) const {
     if (key.key->has_signed(signature_kind(token.algorithm), token.signed_part, token.signature)) return {};
     if (++tried == kTokenKeysTriedMax) break;
   }
-  if (tried != 0) return error(Code::Unauthenticated, "its signature is wrong");
-  return error(Code::Unauthenticated, "no key of its issuer has its kid and is for {}", enum_text(token.algorithm));
+  if (tried != 0) return error(Code::Unauthenticated, "the token's signature is invalid");
+  return error(Code::Unauthenticated, "no issuer key matches the token's kid and algorithm {}", enum_text(token.algorithm));
 }
 
 }  // namespace mesh::net

@@ -38,7 +38,7 @@ Result<std::unique_ptr<PkKey>> parse_any_private_key(ByteView pem) {
 
 Result<std::unique_ptr<PkKey>> parse_private_key(ByteView pem) {
   MESH_TRY(key, parse_any_private_key(pem));
-  if (!is_p256(*key->get())) return error(Code::Unsupported, "a private key is not of the curve P-256");
+  if (!is_p256(*key->get())) return error(Code::Unsupported, "the private key must use curve P-256");
   return key;
 }
 

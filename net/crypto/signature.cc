@@ -145,25 +145,25 @@ class Ed25519Key final : public PublicKey {
 
 Result<std::shared_ptr<const PublicKey>> rsa_key(ByteView modulus, ByteView exponent) {
   constexpr std::size_t kBytesMax = kRsaBitsMax / 8 + 1;  // with a zero in front, as some write them
-  if (modulus.size() > kBytesMax || exponent.size() > kBytesMax) return error(Code::Invalid, "a number of an RSA key is too long");
+  if (modulus.size() > kBytesMax || exponent.size() > kBytesMax) return error(Code::Invalid, "the RSA modulus or exponent is too long");
   const BigNumber n(modulus), e(exponent);
-  if (n.bits() < kRsaBitsMin || n.bits() > kRsaBitsMax) return error(Code::Invalid, "an RSA key has {} bits; from {} to {}", n.bits(), kRsaBitsMin, kRsaBitsMax);
-  if (e.bits() < 2 || e.bits() > kRsaExponentBitsMax || !e.is_odd() || !n.is_odd()) return error(Code::Invalid, "the numbers are of no RSA key that is in use");
+  if (n.bits() < kRsaBitsMin || n.bits() > kRsaBitsMax) return error(Code::Invalid, "the RSA key has {} bits; use {} to {}", n.bits(), kRsaBitsMin, kRsaBitsMax);
+  if (e.bits() < 2 || e.bits() > kRsaExponentBitsMax || !e.is_odd() || !n.is_odd()) return error(Code::Invalid, "unsupported RSA key parameters");
   auto key = std::make_shared<const RsaKey>(n, e);
-  if (!key->good()) return error(Code::Invalid, "the numbers are of no RSA key");
+  if (!key->good()) return error(Code::Invalid, "invalid RSA key parameters");
   return std::shared_ptr<const PublicKey>(std::move(key));
 }
 
 Result<std::shared_ptr<const PublicKey>> elliptic_key(EllipticCurve curve, ByteView x, ByteView y) {
   const std::size_t size = EllipticKey::coordinate_bytes(curve);
-  if (x.size() != size || y.size() != size) return error(Code::Invalid, "a coordinate of this curve has {} bytes", size);
+  if (x.size() != size || y.size() != size) return error(Code::Invalid, "coordinates on this curve must have {} bytes", size);
   auto key = std::make_shared<const EllipticKey>(curve, BigNumber(x), BigNumber(y));
   if (!key->good()) return error(Code::Invalid, "the point is not on the curve");
   return std::shared_ptr<const PublicKey>(std::move(key));
 }
 
 Result<std::shared_ptr<const PublicKey>> ed25519_key(ByteView point) {
-  if (point.size() != ED25519_KEY_SIZE) return error(Code::Invalid, "a key of Ed25519 has {} bytes", ED25519_KEY_SIZE);
+  if (point.size() != ED25519_KEY_SIZE) return error(Code::Invalid, "an Ed25519 key must have {} bytes", ED25519_KEY_SIZE);
   return std::shared_ptr<const PublicKey>(std::make_shared<const Ed25519Key>(point));
 }
 

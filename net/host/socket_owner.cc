@@ -148,25 +148,25 @@ Result<SocketFacts> SocketOwner::ask(const Question& question) {
     const ssize_t size = ::recv(fd_.get(), answer.data(), answer.size(), MSG_DONTWAIT);
     if (size < 0) return socket_error("sock_diag", errno);
     nlmsghdr head;
-    if (static_cast<std::size_t>(size) < sizeof head) return error(Code::Io, "sock_diag: an answer without a head");
+    if (static_cast<std::size_t>(size) < sizeof head) return error(Code::Io, "sock_diag: the response has no header");
     std::memcpy(&head, answer.data(), sizeof head);
     if (head.nlmsg_seq != sequence_) continue;
     const std::size_t length = std::min<std::size_t>(head.nlmsg_len, static_cast<std::size_t>(size));
     if (head.nlmsg_type == NLMSG_ERROR && length >= NLMSG_LENGTH(sizeof(int))) {
       int failure = 0;
       std::memcpy(&failure, answer.data() + NLMSG_HDRLEN, sizeof failure);
-      if (failure == -ENOENT) return error(Code::NotFound, "there is no {} on this host", question.what());
+      if (failure == -ENOENT) return error(Code::NotFound, "cannot find {} on this host", question.what());
       return socket_error("sock_diag", -failure);
     }
     inet_diag_msg found;
     if (head.nlmsg_type != SOCK_DIAG_BY_FAMILY || length < NLMSG_LENGTH(sizeof found))
-      return error(Code::Io, "sock_diag: an answer of type {} and {} bytes", head.nlmsg_type, length);
+      return error(Code::Io, "sock_diag: unexpected response of type {} and {} bytes", head.nlmsg_type, length);
     std::memcpy(&found, answer.data() + NLMSG_HDRLEN, sizeof found);
-    if (!question.answered_by(found)) return error(Code::NotFound, "there is no {} on this host any more", question.what());
+    if (!question.answered_by(found)) return error(Code::NotFound, "{} no longer exists on this host", question.what());
     const std::size_t before = NLMSG_LENGTH(NLMSG_ALIGN(sizeof found));
     return facts_of(found, answer.data() + std::min(before, length), length - std::min(before, length));
   }
-  return error(Code::Io, "sock_diag: only answers to earlier questions");
+  return error(Code::Io, "sock_diag: received only stale responses");
 }
 
 Result<std::vector<SocketEntry>> SocketOwner::sockets() {
@@ -194,11 +194,11 @@ Status SocketOwner::list(std::uint8_t family, std::vector<SocketEntry>& into) {
     nlmsghdr head;
     for (std::size_t at = 0; at + sizeof head <= static_cast<std::size_t>(size); at += NLMSG_ALIGN(head.nlmsg_len)) {
       std::memcpy(&head, part.data() + at, sizeof head);
-      if (head.nlmsg_len < sizeof head || head.nlmsg_len > static_cast<std::size_t>(size) - at) return error(Code::Io, "sock_diag: a list that is cut");
+      if (head.nlmsg_len < sizeof head || head.nlmsg_len > static_cast<std::size_t>(size) - at) return error(Code::Io, "sock_diag: truncated dump");
       if (head.nlmsg_seq != sequence_) continue;
       if (head.nlmsg_type == NLMSG_DONE) return {};
       if (head.nlmsg_type != SOCK_DIAG_BY_FAMILY || head.nlmsg_len < NLMSG_LENGTH(sizeof(inet_diag_msg)))
-        return error(Code::Io, "sock_diag: a list with a message of type {}", head.nlmsg_type);
+        return error(Code::Io, "sock_diag: unexpected message type {} in a dump", head.nlmsg_type);
       into.push_back(entry_of(part.data() + at + NLMSG_HDRLEN, head.nlmsg_len - NLMSG_HDRLEN));
     }
   }

@@ -42,7 +42,7 @@ Result<std::unique_ptr<SendBatch>> SendBatch::open() {
   auto ring = std::make_unique<io_uring>();
   if (const int code = io_uring_queue_init(kSendsMax, ring.get(), 0); code != 0) return socket_error("set up io_uring", -code);
   std::unique_ptr<SendBatch> batch(new SendBatch(std::move(ring)));
-  if (!can_send(*batch->ring_)) return error(Code::Unavailable, "io_uring of this kernel cannot send");
+  if (!can_send(*batch->ring_)) return error(Code::Unavailable, "this kernel's io_uring does not support send");
   return batch;
 }
 
@@ -91,7 +91,7 @@ std::size_t SendBatch::send_together(Results& results) {
   }
   if (taken == count_) return taken;
   // The others are still in the ring, and the next call would send them again.
-  LOG_WARN("io_uring has refused sends; this thread makes them one by one from now on", {"offered", count_}, {"result", code});
+  LOG_WARN("io_uring rejected a batch; this thread falls back to individual sends", {"offered", count_}, {"result", code});
   close_ring();
   return taken;
 }

@@ -3,14 +3,14 @@
 namespace mesh::net {
 
 RpcReply::~RpcReply() {
-  if (sink_ != nullptr) finish(error(Code::Unavailable, "the server gave no answer"));
+  if (sink_ != nullptr) finish(error(Code::Unavailable, "the server did not respond"));
 }
 
 void RpcReply::finish(Result<Bytes> result) {
   CHECK(sink_ != nullptr, "an RPC is answered twice");
   const auto sink = std::move(sink_);
   if (result.ok() && result->size() > kRpcMessageBytesMax)
-    return sink->finish(error(Code::Overloaded, "the answer has {} bytes, the limit is {}", result->size(),
+    return sink->finish(error(Code::Overloaded, "the response of {} bytes exceeds the limit of {}", result->size(),
                               kRpcMessageBytesMax));
   sink->finish(std::move(result));
 }

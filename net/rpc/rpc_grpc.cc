@@ -83,7 +83,7 @@ Result<int> parse_grpc_status(std::string_view text) {
   int status = -1;
   const auto [end, failure] = std::from_chars(text.data(), text.data() + text.size(), status);
   if (failure != std::errc() || end != text.data() + text.size() || status < 0 || status > kStatusMax)
-    return error(Code::Corrupt, "a grpc-status that is no number from 0 to {}", kStatusMax);
+    return error(Code::Corrupt, "grpc-status must be a number from 0 to {}", kStatusMax);
   return status;
 }
 
@@ -96,7 +96,7 @@ std::string format_grpc_timeout(Duration left) {
 }
 
 Result<Duration> parse_grpc_timeout(std::string_view text) {
-  const auto refuse = [] { return error(Code::Invalid, "a grpc-timeout that is not up to eight digits and a unit"); };
+  const auto refuse = [] { return error(Code::Invalid, "grpc-timeout must be up to eight digits and a unit"); };
   constexpr std::size_t kDigitsMax = 8;
   if (text.size() < 2 || text.size() > kDigitsMax + 1) return refuse();
   std::int64_t count = 0;
@@ -145,11 +145,11 @@ Bytes grpc_prefix(std::size_t message_bytes) {
 }
 
 Result<std::size_t> GrpcReader::length_of(ByteView prefix) const {
-  if (prefix[0] == 1) return error(Code::Unsupported, "compressed messages are not taken");
-  if (prefix[0] != 0) return error(Code::Corrupt, "a message begins with byte {}", static_cast<unsigned char>(prefix[0]));
+  if (prefix[0] == 1) return error(Code::Unsupported, "compressed messages are not supported");
+  if (prefix[0] != 0) return error(Code::Corrupt, "invalid message flag byte {}", static_cast<unsigned char>(prefix[0]));
   const std::size_t length = read_be32(prefix.substr(1));
   if (length > message_bytes_max_)
-    return error(Code::Invalid, "a message of {} bytes is over the limit of {}", length, message_bytes_max_);
+    return error(Code::Invalid, "a message of {} bytes exceeds the limit of {}", length, message_bytes_max_);
   return length;
 }
 

@@ -78,7 +78,7 @@ std::size_t RpcHalf::count_unfinished() {
 
 void RpcHalf::maybe_complete() {
   if (!complete() || stopped_ || !ready() || std::exchange(completed_, true)) return;
-  if (reader_.unfinished_bytes() != 0) return on_broken(error(Code::Corrupt, "the last message is cut off"));
+  if (reader_.unfinished_bytes() != 0) return on_broken(error(Code::Corrupt, "the last message is truncated"));
   on_complete();
 }
 

@@ -14,7 +14,7 @@ namespace {
 class ClientEnd;
 
 Error too_large(std::size_t bytes) {
-  return error(Code::Invalid, "a message of {} bytes is over the limit of {}", bytes, kRpcMessageBytesMax);
+  return error(Code::Invalid, "a message of {} bytes exceeds the limit of {}", bytes, kRpcMessageBytesMax);
 }
 
 Http2Options client_options(const RpcHttp2ChannelOptions& options, const RpcMetrics& metrics) {
@@ -111,7 +111,7 @@ class ClientEnd : public RpcHalf {
     ended(std::move(why));
   }
   [[nodiscard]] Status take_outcome() {
-    if (!outcome_) return error(Code::Internal, "the server's answer has no status");
+    if (!outcome_) return error(Code::Internal, "the server's response has no status");
     return std::move(*outcome_);
   }
   // It is over, as the user will hear.
@@ -160,9 +160,9 @@ void ClientEnd::on_headers(Http2Headers headers, Headers kind) {
   int status = 0;
   std::from_chars(text.data(), text.data() + text.size(), status);
   if (status != 200)
-    return ended(error(code_of_http_status(status), "the server answers with HTTP status {}", status));
+    return ended(error(code_of_http_status(status), "the server returned HTTP status {}", status));
   if (!is_grpc_content_type(headers.get("content-type").value_or("")))
-    return ended(error(Code::Internal, "the server's answer is not gRPC"));
+    return ended(error(Code::Internal, "the server's response is not gRPC"));
 }
 
 class Http2Call final : public RpcCall, public ClientEnd {
@@ -179,13 +179,13 @@ class Http2Call final : public RpcCall, public ClientEnd {
       return;
     }
     stop_reading();
-    ended(error(Code::Internal, "the server sends two answers to one call"));
+    ended(error(Code::Internal, "the server sent two responses to one call"));
   }
   void on_complete() override { ended(take_outcome()); }
-  void timed_out() { ended(error(Code::Timeout, "no answer in time")); }
+  void timed_out() { ended(error(Code::Timeout, "request timed out")); }
   void ended(Status status) override {
     if (!on_reply_) return;
-    if (status.ok() && !answer_) status = error(Code::Internal, "the server's answer is empty");
+    if (status.ok() && !answer_) status = error(Code::Internal, "the server's response is empty");
     timer_.stop();
     leave(status);
     stop_reading();

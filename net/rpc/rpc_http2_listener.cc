@@ -53,7 +53,7 @@ class RpcHttp2Listener::Core::Connection final : public Http2SessionObserver {
   void on_closed(const Status&) override { core_.removed(*this); }
   void shut_down(MonoTime deadline) { session_->shut_down(deadline); }
   void end(Error why) { session_->close(std::move(why)); }
-  void make_room() { session_->close(error(Code::Overloaded, "others want to join, too")); }
+  void make_room() { session_->close(error(Code::Overloaded, "too many concurrent join connections")); }
   void left(ServerEnd& end);
 
   [[nodiscard]] Core& core() { return core_; }
@@ -201,7 +201,7 @@ class ServerCall final : public ServerEnd {
 
   void on_message(ByteView) override {
     if (!request_) request_ = reader().take_message();
-    else finish(error(Code::Invalid, "a call has one request"));
+    else finish(error(Code::Invalid, "a unary call accepts only one request"));
   }
   void on_complete() override {
     if (!request_) return finish(error(Code::Invalid, "a call needs a request"));
@@ -212,7 +212,7 @@ class ServerCall final : public ServerEnd {
   void timed_out() {
     const auto keep = shared_from_this();
     timer_.reset();
-    answer_status(error(Code::Timeout, "no answer in time"));
+    answer_status(error(Code::Timeout, "request timed out"));
     UniqueFunction<void()> fn = std::exchange(on_cancelled_, nullptr);
     if (fn) fn();
   }
@@ -302,7 +302,7 @@ class ServerStream final : public ServerEnd {
 bool ServerStream::send(SharedBytes message) {
   if (over()) return true;
   if (message->size() > kRpcMessageBytesMax)
-    return give_up(error(Code::Invalid, "a message of {} bytes is over the limit of {}", message->size(), kRpcMessageBytesMax));
+    return give_up(error(Code::Invalid, "a message of {} bytes exceeds the limit of {}", message->size(), kRpcMessageBytesMax));
   const std::size_t queued = stream_->queued_bytes() + message->size();
   if (queued > kRpcStreamQueueBytesMax)
     return give_up(error(Code::Overloaded, "the client is {} bytes behind, the limit is {}", queued, kRpcStreamQueueBytesMax));
@@ -345,7 +345,7 @@ Http2Options server_options(const RpcHttp2ListenerOptions& options, const RpcMet
 RpcHttp2Listener::Core::Connection::Connection(Core& core, std::unique_ptr<ByteStream> stream, const IpAddress& from, RpcPeer peer)
     : core_(core), from_(from), peer_(std::move(peer)) {
   if (joining()) {
-    life_.emplace(core.loop, [this] { session_->close(error(Code::Timeout, "the time for joining is over")); });
+    life_.emplace(core.loop, [this] { session_->close(error(Code::Timeout, "the join connection timed out")); });
     life_->start_after(core.options.joining_time_max);
   }
   session_ = std::make_unique<Http2Session>(std::move(stream), Http2Session::Role::Server,
@@ -450,7 +450,7 @@ void RpcHttp2Listener::end_if(const std::function<bool(const RpcPeer&)>& untrust
   for (const auto& [key, connection] : core_->connections)
     if (untrusted(connection->peer())) ended.push_back(key);
   for (Core::Connection* connection : ended)
-    if (core_->connections.contains(connection)) connection->end(error(Code::Denied, "the certificate of this connection is not trusted any more"));
+    if (core_->connections.contains(connection)) connection->end(error(Code::Denied, "this connection's certificate is no longer trusted"));
 }
 
 void RpcHttp2Listener::stop(MonoTime deadline, UniqueFunction<void()> on_stopped) {

@@ -22,7 +22,7 @@ std::size_t cost_of(ByteView message) { return message.size() + kMessageCostByte
 Error server_gone() { return error(Code::Unavailable, "the server is not running"); }
 
 Error local_too_large(std::size_t bytes) {
-  return error(Code::Invalid, "a message of {} bytes is over the limit of {}", bytes, kRpcMessageBytesMax);
+  return error(Code::Invalid, "a message of {} bytes exceeds the limit of {}", bytes, kRpcMessageBytesMax);
 }
 
 // One direction of a stream, the sender's side: what was sent and is not yet consumed.
@@ -128,7 +128,7 @@ struct ClientCall : std::enable_shared_from_this<ClientCall> {
     if (!on_reply) return;
     const auto keep = shared_from_this();
     tell_server();
-    complete(error(Code::Timeout, "no answer in time"));
+    complete(error(Code::Timeout, "request timed out"));
   }
   void tell_server();
 
@@ -224,7 +224,7 @@ class ReplySink final : public RpcReplySink {
     std::size_t bytes = result.ok() ? result->size() : 0;
     if (on_the_way_->load() + bytes > kRpcRepliesBytesMax) {
       bytes = 0;
-      result = error(Code::Overloaded, "answers of {} bytes wait for the caller already", on_the_way_->load());
+      result = error(Code::Overloaded, "{} bytes of responses are already queued for the caller", on_the_way_->load());
     }
     *on_the_way_ += bytes;
     (void)client_.post([call = std::move(call_), result = std::move(result), on_the_way = on_the_way_, bytes]() mutable {
@@ -282,7 +282,7 @@ class StreamSink final : public RpcStreamSink {
     const bool sent = at_client([message = std::move(message)](ClientStream& stream) mutable {
       stream.arrived(std::move(message));
     });
-    if (!sent) return give_up(error(Code::Unavailable, "the client is gone"));
+    if (!sent) return give_up(error(Code::Unavailable, "the client disconnected"));
     return *room;
   }
   void end(Status status) override {
@@ -407,7 +407,7 @@ bool ClientStream::send(SharedBytes message) {
     return *room;
   }
   end = std::move(room).error();
-  at_server([](StreamSink& sink) { sink.closed(error(Code::Cancelled, "the client gave up")); });
+  at_server([](StreamSink& sink) { sink.closed(error(Code::Cancelled, "the client cancelled the call")); });
   deliver_later();
   return true;
 }
@@ -442,7 +442,7 @@ void ClientStream::deliver_later() {
 void ClientStream::cancel() {
   if (std::exchange(observer, nullptr) == nullptr) return;
   inbox.waiting.clear();
-  if (!end) at_server([](StreamSink& sink) { sink.closed(error(Code::Cancelled, "the client gave up")); });
+  if (!end) at_server([](StreamSink& sink) { sink.closed(error(Code::Cancelled, "the client cancelled the call")); });
 }
 
 class LocalCall final : public RpcCall {

@@ -5,12 +5,12 @@ namespace mesh::net {
 RpcMetrics::RpcMetrics(MetricRegistry* registry, std::string_view side) {
   if (registry == nullptr) return;
   const auto name = [side](std::string_view what) { return fmt::format("meshd_rpc_{}_{}", side, what); };
-  connections = registry->gauge({name("connections"), "RPC connections over HTTP/2 that are open"});
-  received_bytes = registry->counter({name("received_bytes_total"), "Bytes received on RPC connections, TLS apart"});
-  sent_bytes = registry->counter({name("sent_bytes_total"), "Bytes sent on RPC connections, TLS apart"});
-  calls_ = registry->counters({name("calls_total"), "RPC calls and streams that have ended", {"method", "code"}});
-  refused_ = registry->counters({name("refused_total"), "RPC connections that were refused or failed to be made", {"reason"}});
-  time_ = registry->histograms({name("call_seconds"), "From the start of an RPC call or stream to its end", {"method"}},
+  connections = registry->gauge({name("connections"), "Open HTTP/2 RPC connections."});
+  received_bytes = registry->counter({name("received_bytes_total"), "Bytes received on RPC connections, excluding TLS overhead."});
+  sent_bytes = registry->counter({name("sent_bytes_total"), "Bytes sent on RPC connections, excluding TLS overhead."});
+  calls_ = registry->counters({name("calls_total"), "Completed RPC calls and streams.", {"method", "code"}});
+  refused_ = registry->counters({name("refused_total"), "RPC connections that were rejected or could not be established.", {"reason"}});
+  time_ = registry->histograms({name("call_seconds"), "Duration of RPC calls and streams.", {"method"}},
                                HistogramScale::latency());
 }
 

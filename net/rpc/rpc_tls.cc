@@ -119,13 +119,13 @@ void RpcTlsListener::Core::shaken(Handshakes::iterator which, const IpAddress& f
   if (const auto count = by_address.find(from); --count->second == 0) by_address.erase(count);
   if (!stream.ok()) {
     metrics.refused("handshake");
-    LOG_INFO("an RPC connection proved nobody", {"from", from.to_string()}, {"why", stream.error().message});
+    LOG_INFO("RPC connection failed to authenticate", {"from", from.to_string()}, {"why", stream.error().message});
     return;
   }
   auto peer = options.peer_of((*stream)->peer());
   if (!peer.ok()) {
     metrics.refused("peer");
-    LOG_INFO("an RPC connection was refused", {"from", from.to_string()}, {"why", peer.error().message});
+    LOG_INFO("RPC connection rejected", {"from", from.to_string()}, {"why", peer.error().message});
     return;
   }
   if (const CertificateInfo* shown = (*stream)->peer(); shown != nullptr) {

@@ -78,7 +78,7 @@ void StreamConnect::Operation::connected(int status) {
 }
 
 void StreamConnect::Operation::timed_out() {
-  finish(error(Code::Timeout, "while connecting to {}: no answer in time", to.to_string()));
+  finish(error(Code::Timeout, "while connecting to {}: timed out", to.to_string()));
 }
 
 void StreamConnect::Operation::finish(Result<std::unique_ptr<Stream>> result) {

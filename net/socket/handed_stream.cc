@@ -22,7 +22,7 @@ Result<std::unique_ptr<ByteStream>> take_over(Loop& loop, HandedStream handed) {
   if (handed.state.write_ended) socket->shutdown_write();
   if (!handed.state.tls) return std::unique_ptr<ByteStream>(std::move(socket));
   HandedTls& tls = *handed.state.tls;
-  if (!is_key(tls.write) || !is_key(tls.read)) return error(Code::Invalid, "a connection was handed over with a key that is none");
+  if (!is_key(tls.write) || !is_key(tls.read)) return error(Code::Invalid, "a connection was handed over with an invalid key");
   TlsSession session;
   session.write = std::move(tls.write);
   session.read = std::move(tls.read);

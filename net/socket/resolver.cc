@@ -49,7 +49,7 @@ Result<std::vector<IpAddress>> to_addresses(const std::string& host, int status,
 struct Resolve::Operation {
   Operation(Loop& on_loop, std::string name, OnDone done)
       : loop(on_loop), host(std::move(name)), on_done(std::move(done)), timer(on_loop, [this] {
-          finish(error(Code::Timeout, "while resolving {}: no answer in time", host));
+          finish(error(Code::Timeout, "while resolving {}: timed out", host));
         }) {}
 
   // What libuv's worker keeps; it may finish after the operation was destroyed.
@@ -83,7 +83,7 @@ void Resolve::Operation::start(const std::shared_ptr<Operation>& operation) {
   if (is_localhost(operation->host))
     return answer_later(std::vector<IpAddress>{IpAddress::parse("::1").value(), IpAddress::loopback()});
   if (operation->host.empty() || operation->host.size() > kHostBytesMax)
-    return answer_later(error(Code::NotFound, "a host name has 1 to {} bytes", kHostBytesMax));
+    return answer_later(error(Code::NotFound, "a host name must be 1 to {} bytes long", kHostBytesMax));
   auto* request = new Request{{}, operation};
   request->uv.data = request;
   addrinfo hints{};

@@ -103,7 +103,7 @@ Error socket_error(std::string_view what, int errno_value) {
 
 Error address_in_use(const Endpoint& where, PortProtocol protocol) {
   if (where.is_unix())
-    return error(Code::Conflict, "another process answers on {}: stop it or choose another path", where.to_string());
+    return error(Code::Conflict, "another process is listening on {}: stop it or choose another path", where.to_string());
   const auto owner = port_owner(protocol, where.address());
   return error(Code::Conflict, "port {} is in use by {}: stop it or choose another port", where.to_string(),
                owner.value_or("another process"));

@@ -335,7 +335,7 @@ bool Stream::queued_more(std::size_t bytes) {
   queued_bytes_ += bytes;
   if (options_.share != nullptr) options_.share->queued(bytes);
   if (queued_bytes_ > options_.queue_bytes_max) {
-    fail_later(error(Code::Overloaded, "{} bytes of output wait for {}, the limit is {}", queued_bytes_,
+    fail_later(error(Code::Overloaded, "{} bytes of output are queued for {}; the limit is {}", queued_bytes_,
                      remote_.to_string(), options_.queue_bytes_max));
     return true;
   }
@@ -395,7 +395,7 @@ void Stream::check_stall() {
   const std::size_t left = uv_stream_get_write_queue_size(&block_->uv.stream);
   const std::size_t taken = stall_mark_ - left;
   if (taken < options_.write_bytes_min)
-    return fail_now(error(Code::Timeout, "{} has taken {} bytes in {} ms, and {} wait", remote_.to_string(), taken,
+    return fail_now(error(Code::Timeout, "{} reads too slowly: {} bytes in {} ms, with {} still queued", remote_.to_string(), taken,
                           to_millis(options_.write_stall_max), queued_bytes_));
   stall_mark_ = left;
   stall_->start_after(options_.write_stall_max);

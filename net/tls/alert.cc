@@ -47,16 +47,16 @@ Meaning meaning_of(Alert alert) {
     case Alert::CertificateExpired:
     case Alert::CertificateUnknown:
     case Alert::UnknownCa: return {Code::Unauthenticated, "did not accept our certificate"};
-    case Alert::AccessDenied: return {Code::Denied, "does not let us in"};
-    case Alert::UnrecognizedName: return {Code::NotFound, "does not serve the name that was asked for"};
-    case Alert::HandshakeFailure: return {Code::Unauthenticated, "ended the handshake: it may want a certificate"};
+    case Alert::AccessDenied: return {Code::Denied, "rejected the connection"};
+    case Alert::UnrecognizedName: return {Code::NotFound, "does not serve the requested name"};
+    case Alert::HandshakeFailure: return {Code::Unauthenticated, "aborted the handshake: it may require a certificate"};
     case Alert::ProtocolVersion:
-    case Alert::InsufficientSecurity: return {Code::Unsupported, "speaks no version or suite of TLS that we do"};
-    case Alert::NoApplicationProtocol: return {Code::Unsupported, "speaks no application protocol that we do"};
-    case Alert::UserCanceled: return {Code::Overloaded, "has more handshakes than it can do"};  // so our own servers say
+    case Alert::InsufficientSecurity: return {Code::Unsupported, "supports none of our TLS versions or cipher suites"};
+    case Alert::NoApplicationProtocol: return {Code::Unsupported, "supports none of our application protocols"};
+    case Alert::UserCanceled: return {Code::Overloaded, "is overloaded with TLS handshakes"};  // so our own servers say
     case Alert::CloseNotify:
-    case Alert::InternalError: return {Code::Unavailable, "gave up the handshake"};
-    default: return {Code::Corrupt, "found a fault in the handshake"};
+    case Alert::InternalError: return {Code::Unavailable, "aborted the handshake"};
+    default: return {Code::Corrupt, "reported a handshake error"};
   }
 }
 

@@ -43,11 +43,11 @@ class X509CsrWriter {
 
 Result<CertificateInfo> read_certificate(ByteView der) {
   if (der.size() > kCertificatePemBytesMax)
-    return error(Code::Invalid, "a certificate of {} bytes, the limit is {}", der.size(), kCertificatePemBytesMax);
+    return error(Code::Invalid, "a certificate of {} bytes exceeds the limit of {}", der.size(), kCertificatePemBytesMax);
   X509List list;
   const int code = mbedtls_x509_crt_parse_der(list.get(), mbedtls_bytes(der), der.size());
   if (code != 0) return mbedtls_error(Code::Invalid, "read a certificate", code);
-  if (!is_p256(list.get()->pk)) return error(Code::Unsupported, "a certificate's key is not of the curve P-256");
+  if (!is_p256(list.get()->pk)) return error(Code::Unsupported, "the certificate's key must use curve P-256");
   return describe_certificate(*list.get());
 }
 
@@ -69,7 +69,7 @@ Result<Bytes> make_csr(ByteView key_pem) {
   mbedtls_x509write_csr_set_key(writer.get(), key->get());
   // mbedTLS 2.28 does not read a request with an empty subject. Nobody looks at this one.
   const int named = mbedtls_x509write_csr_set_subject_name(writer.get(), "CN=mesh");
-  if (named != 0) return mbedtls_error(Code::Internal, "name a certificate request", named);
+  if (named != 0) return mbedtls_error(Code::Internal, "set the subject of a certificate request", named);
   std::array<unsigned char, kCsrBytesMax> buffer;
   const int size =
       mbedtls_x509write_csr_der(writer.get(), buffer.data(), buffer.size(), mbedtls_random, nullptr);
@@ -96,12 +96,12 @@ Result<Bytes> make_authority_csr(ByteView key_pem, const std::string& common_nam
 
 Result<CsrInfo> read_csr(ByteView der) {
   if (der.size() > kCsrBytesMax)
-    return error(Code::Invalid, "a certificate request of {} bytes, the limit is {}", der.size(), kCsrBytesMax);
+    return error(Code::Invalid, "a certificate request of {} bytes exceeds the limit of {}", der.size(), kCsrBytesMax);
   X509Csr csr;
   int code = mbedtls_x509_csr_parse_der(csr.get(), mbedtls_bytes(der), der.size());
   if (code != 0) return mbedtls_error(Code::Invalid, "read a certificate request", code);
   const mbedtls_x509_csr& raw = *csr.get();
-  if (!is_p256(raw.pk)) return error(Code::Unsupported, "the key of a certificate request is not of the curve P-256");
+  if (!is_p256(raw.pk)) return error(Code::Unsupported, "the certificate request's key must use curve P-256");
   if (raw.sig_md != MBEDTLS_MD_SHA256 || raw.sig_pk != MBEDTLS_PK_ECDSA)
     return error(Code::Unsupported, "a certificate request is not signed with ECDSA and SHA-256");
   const Bytes hash = sha256(ByteView(reinterpret_cast<const char*>(raw.cri.p), raw.cri.len));

@@ -85,9 +85,9 @@ std::optional<ByteView> server_name_in(ByteView body) {
   return found.value_or(ByteView());
 }
 
-Error malformed() { return error(Code::Corrupt, "the client's first message is malformed"); }
+Error malformed() { return error(Code::Corrupt, "the ClientHello is malformed"); }
 Error too_large() {
-  return error(Code::Corrupt, "the client's first message takes over {} bytes or {} records", kClientHelloBytesMax, kClientHelloRecordsMax);
+  return error(Code::Corrupt, "the ClientHello exceeds {} bytes or {} records", kClientHelloBytesMax, kClientHelloRecordsMax);
 }
 
 }  // namespace

@@ -76,13 +76,14 @@ Status parse_given_authority(ByteView pem, X509List& into) {
   MESH_TRY(other, parse_with_extensions(der, into));
   const mbedtls_x509_crt& given = *into.get();
   if (!is_p256(given.pk))
-    return error(Code::Unsupported, "the key of the first certificate is not P-256: put the mesh's CA certificate first, or have "
-                                    "this CA sign a request of 'meshctl ca request'");
+    return error(Code::Unsupported, "the key of the first certificate is not P-256: put the mesh's CA "
+                                    "certificate first, or have this CA sign a request from 'meshctl ca "
+                                    "request'");
   MESH_TRY_STATUS(check_given_uses(given));
   if (other.name_constraints)
-    return error(Code::Unsupported, "the certificate has name constraints, which the mesh cannot enforce: have it issued without");
+    return error(Code::Unsupported, "the certificate has name constraints, which the mesh cannot enforce: have it issued without them");
   if (!other.unknown_critical.empty())
-    return error(Code::Unsupported, "the certificate has the unsupported critical extension {}: have it issued without",
+    return error(Code::Unsupported, "the certificate has the unsupported critical extension {}: have it issued without that extension",
                  other.unknown_critical);
   if (given.subject_raw.len > kGivenNameBytesMax || other.key_identifier.size() > kKeyIdentifierBytesMax)
     return error(Code::Unsupported, "the certificate's subject is over {} bytes, or its key identifier over {}: use a shorter one",

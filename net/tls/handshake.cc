@@ -49,7 +49,7 @@ class TlsHandshake::Operation final : StreamObserver {
   // Nothing is spent on a client before it speaks.
   void start_server(TlsServerOptions options) {
     if (!options.select || (options.trust == nullptr && options.clients == TlsWorld::Mesh))
-      return fail_later(error(Code::Invalid, "a TLS server needs a choice of certificates and a trust bundle"));
+      return fail_later(error(Code::Invalid, "a TLS server needs a certificate selector and a trust bundle"));
     server_options_ = std::make_unique<TlsServerOptions>(std::move(options));
     stream_->resume_reading();
   }
@@ -187,8 +187,8 @@ void TlsHandshake::Operation::refuse(Error failure, bool alerted) {
 // TLS has no alert for this; "canceled for some reason unrelated to a protocol failure" (RFC 5246, 7.2.2) is nearest, and
 // lets a client try elsewhere at once.
 void TlsHandshake::Operation::refuse_overloaded() {
-  const std::string_view what = !begun_ ? "waited for its turn" : stepping_ ? "waited for its next step" : "had a silent peer";
-  Error failure = error(Code::Overloaded, "our side has more TLS handshakes than it can do in time; this one {}, and ended after {} ms",
+  const std::string_view what = !begun_ ? "was still queued" : stepping_ ? "was waiting for a worker" : "was waiting for the peer";
+  Error failure = error(Code::Overloaded, "this host is overloaded with TLS handshakes; this one {} and was dropped after {} ms",
                         what, to_millis(loop_.now() - entered_at_));
   const bool tell = side_ == HandshakeSide::Server && !begun_;
   if (tell) stream_->write(plain_alert(Alert::UserCanceled));
@@ -211,7 +211,7 @@ void TlsHandshake::Operation::on_timer() {
     pool_->expire(std::exchange(id_, 0));
     return refuse_overloaded();
   }
-  fail(error(Code::Timeout, "not done by its deadline"));
+  fail(error(Code::Timeout, "timed out"));
 }
 
 void TlsHandshake::Operation::fail_later(Error failure) {
@@ -227,7 +227,7 @@ void TlsHandshake::Operation::fail(Error failure) {
   handshake_.reset();
   *self_ = nullptr;  // a step on its way finds nobody
   OnDone on_done = std::move(on_done_);
-  on_done(std::move(failure).context("while shaking hands with {}", remote_));
+  on_done(std::move(failure).context("TLS handshake with {}", remote_));
 }
 
 TlsHandshake::TlsHandshake(HandshakePool& pool, std::unique_ptr<Stream> stream, TlsClientOptions options, OnDone on_done)

@@ -14,9 +14,9 @@ Result<std::shared_ptr<const TlsIdentity>> TlsIdentity::from_pem(ByteView chain_
   MESH_TRY_STATUS(parse_certificates(chain_pem, parts->chain, world));
   MESH_TRY(key, world == TlsWorld::Mesh ? parse_private_key(key_pem) : parse_any_private_key(key_pem));
   if (!same_key(parts->chain.get()->pk, *key->get()))
-    return error(Code::Precondition, "the key is not that of the first certificate");
+    return error(Code::Precondition, "the key does not match the first certificate");
   if (world == TlsWorld::Outside && !is_strong_key(*key->get()))
-    return error(Code::Unsupported, "the key is neither RSA of 2048 to 8192 bits nor of the curves P-256, P-384 and P-521");
+    return error(Code::Unsupported, "the key must be RSA (2048 to 8192 bits), P-256, P-384 or P-521");
   MESH_TRY(leaf, describe_certificate(*parts->chain.get(), world));
   prepare_for_sharing(*key->get(), true);
   parts->key = std::move(key);
@@ -34,10 +34,10 @@ Result<std::shared_ptr<const TrustBundle>> TrustBundle::from_pem(const std::vect
   auto parts = std::make_unique<Parts>();
   std::vector<CertificateInfo> roots;
   for (const std::string& pem : pems) MESH_TRY_STATUS(parse_certificates(pem, parts->roots, world));
-  if (pems.empty()) return error(Code::Invalid, "a trust bundle without a root");
+  if (pems.empty()) return error(Code::Invalid, "the trust bundle has no root certificate");
   for (mbedtls_x509_crt* root = parts->roots.get(); root != nullptr; root = root->next) {
     MESH_TRY(info, describe_certificate(*root, world));
-    if (!info.authority && world == TlsWorld::Mesh) return error(Code::Precondition, "'{}' may not sign certificates: it is no root", info.subject);
+    if (!info.authority && world == TlsWorld::Mesh) return error(Code::Precondition, "'{}' is not a CA certificate", info.subject);
     prepare_for_sharing(root->pk, false);
     roots.push_back(std::move(info));
   }
@@ -52,7 +52,7 @@ Result<CertificateInfo> TrustBundle::verify(ByteView chain_pem, WallTime now) co
   MESH_TRY_STATUS(parse_certificates(chain_pem, chain, world_));
   MESH_TRY(flags, check_chain(*chain.get(), parts_->roots, now));
   if (flags != 0)
-    return error(Code::Unauthenticated, "a certificate is refused: {}", describe_verdict(flags, *chain.get()));
+    return error(Code::Unauthenticated, "certificate rejected: {}", describe_verdict(flags, *chain.get()));
   return describe_certificate(*chain.get());
 }
 

@@ -99,10 +99,10 @@ RecordReader::Step RecordReader::next(ByteView input, char* out) {
   if (input.size() < kRecordHeaderBytes) return {.whole = kRecordHeaderBytes};
   const auto type = static_cast<RecordType>(input[0]);
   if (input[1] != kVersionMajor || input[2] != kVersionMinor)
-    return fail(Alert::ProtocolVersion, error(Code::Corrupt, "a record that is not of TLS 1.2"));
+    return fail(Alert::ProtocolVersion, error(Code::Corrupt, "not a TLS 1.2 record"));
   const std::size_t length = read_be16(input.substr(3));
   if (length > kRecordBytesMax - kRecordHeaderBytes)
-    return fail(Alert::RecordOverflow, error(Code::Corrupt, "a record of {} bytes", length));
+    return fail(Alert::RecordOverflow, error(Code::Corrupt, "invalid record size of {} bytes", length));
   if (length < kRecordNonceBytes + kGcmTagBytes)
     return fail(Alert::BadRecordMac, error(Code::Corrupt, "a record of {} bytes, too short for its tag", length));
   const std::size_t whole = kRecordHeaderBytes + length;
@@ -116,7 +116,7 @@ RecordReader::Step RecordReader::next(ByteView input, char* out) {
   const ByteView encrypted = input.substr(kRecordPrefixBytes, plain_size);
   const ByteView tag = input.substr(kRecordPrefixBytes + plain_size, kGcmTagBytes);
   if (!gcm().open({nonce.view(), additional.view()}, encrypted, tag, out))
-    return fail(Alert::BadRecordMac, error(Code::Corrupt, "a record was changed on its way"));
+    return fail(Alert::BadRecordMac, error(Code::Corrupt, "a TLS record failed authentication"));
   ++sequence_;
   return take(type, ByteView(out, plain_size), whole);
 }
@@ -130,23 +130,23 @@ RecordReader::Step RecordReader::take(RecordType type, ByteView plain, std::size
     case RecordType::Alert: return take_alert(plain, used);
     case RecordType::Handshake:
       // HelloRequest or ClientHello: the keys of a connection are never made anew.
-      return fail(Alert::UnexpectedMessage, error(Code::Corrupt, "the peer asks for renegotiation"));
+      return fail(Alert::UnexpectedMessage, error(Code::Corrupt, "the peer requested renegotiation, which is not supported"));
     case RecordType::ChangeCipherSpec: break;
   }
   return fail(Alert::UnexpectedMessage,
-              error(Code::Corrupt, "a record of type {} after the handshake", static_cast<unsigned>(type)));
+              error(Code::Corrupt, "unexpected record type {} after the handshake", static_cast<unsigned>(type)));
 }
 
 RecordReader::Step RecordReader::take_alert(ByteView plain, std::size_t used) {
   if (plain.size() != 2)
-    return fail(Alert::DecodeError, error(Code::Corrupt, "an alert of {} bytes", plain.size()));
+    return fail(Alert::DecodeError, error(Code::Corrupt, "invalid alert size of {} bytes", plain.size()));
   const auto level = static_cast<std::uint8_t>(plain[0]);
   const auto alert = static_cast<std::uint8_t>(plain[1]);
   if (level != kAlertWarning && level != kAlertFatal)
-    return fail(Alert::IllegalParameter, error(Code::Corrupt, "an alert of level {}", level));
+    return fail(Alert::IllegalParameter, error(Code::Corrupt, "invalid alert level {}", level));
   if (static_cast<Alert>(alert) == Alert::CloseNotify) return {.what = What::End, .used = used};
   if (level == kAlertWarning) return idle(used);
-  Step step = fail(Alert::CloseNotify, error(Code::Unavailable, "the peer ended TLS: {}", alert_text(alert)));
+  Step step = fail(Alert::CloseNotify, error(Code::Unavailable, "the peer aborted the TLS session: {}", alert_text(alert)));
   alert_.reset();  // a fatal alert is not answered
   return step;
 }

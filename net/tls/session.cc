@@ -101,7 +101,7 @@ class HandshakeSession::Machine {
   void send_alert(Alert alert);
   [[nodiscard]] Error explain(int code);
   [[nodiscard]] Error no_common_protocol() const {
-    return error(Code::Unsupported, "our side refused {}: it names no application protocol (ALPN) that we do", peer());
+    return error(Code::Unsupported, "this host rejected {}: no common application protocol (ALPN)", peer());
   }
   // The other side is none of ours.
   [[nodiscard]] bool outside() const {
@@ -323,18 +323,18 @@ void HandshakeSession::Machine::send_alert(Alert alert) {
 Error HandshakeSession::Machine::explain(int code) {
   switch (code) {
     case MBEDTLS_ERR_SSL_FATAL_ALERT_MESSAGE: return refused_by_peer(peer(), ssl_.in_msg[1]);
-    case MBEDTLS_ERR_SSL_PEER_CLOSE_NOTIFY: return error(Code::Unavailable, "{} gave up the handshake", peer());
+    case MBEDTLS_ERR_SSL_PEER_CLOSE_NOTIFY: return error(Code::Unavailable, "{} aborted the handshake", peer());
     case MBEDTLS_ERR_SSL_NO_CLIENT_CERTIFICATE:
-      return error(Code::Unauthenticated, "our side refused the client: it showed no certificate");
+      return error(Code::Unauthenticated, "this host rejected the client: it presented no certificate");
     case MBEDTLS_ERR_SSL_NO_CIPHER_CHOSEN:
     case MBEDTLS_ERR_SSL_NO_USABLE_CIPHERSUITE:
       if (!is_client_ && shown_ == nullptr)
-        return error(Code::NotFound, "our side refused the client: it names no server (SNI)");
-      return error(Code::Unsupported, "our side refused {}: it offers no suite of TLS that we speak", peer());
+        return error(Code::NotFound, "this host rejected the client: it sent no server name (SNI)");
+      return error(Code::Unsupported, "this host rejected {}: no common cipher suite", peer());
     case MBEDTLS_ERR_SSL_BAD_HS_PROTOCOL_VERSION:
-      return error(Code::Unsupported, "our side refused {}: it does not speak TLS 1.2", peer());
-    case MBEDTLS_ERR_SSL_ALLOC_FAILED: return mbedtls_error(Code::Internal, "shake hands", code);
-    default: return mbedtls_error(Code::Corrupt, fmt::format("our side refused {}", peer()), code);
+      return error(Code::Unsupported, "this host rejected {}: it does not support TLS 1.2", peer());
+    case MBEDTLS_ERR_SSL_ALLOC_FAILED: return mbedtls_error(Code::Internal, "TLS handshake", code);
+    default: return mbedtls_error(Code::Corrupt, fmt::format("this host rejected {}", peer()), code);
   }
 }
 
@@ -346,7 +346,7 @@ void HandshakeSession::Machine::offer_session() {
   offered_ = revive(tickets().kept(kept_as()), *before.get());
   if (!offered_) return;
   offered_ticket_ = ticket_of(*before.get());
-  check(mbedtls_ssl_set_session(&ssl_, before.get()), "take up a session");
+  check(mbedtls_ssl_set_session(&ssl_, before.get()), "resume a session");
 }
 
 void HandshakeSession::Machine::end_client() {
@@ -433,7 +433,7 @@ int HandshakeSession::Machine::on_server_name(void* self, mbedtls_ssl_context* s
   const bool good = first && size <= kServerNameBytesMax && is_name_text(text);
   if (good) machine.shown_ = machine.server_.select(text);
   if (!good || machine.shown_ == nullptr) {
-    machine.refusal_ = error(Code::NotFound, "our side refused the client: it asks for '{}', which is not served here",
+    machine.refusal_ = error(Code::NotFound, "this host rejected the client: it requested '{}', which is not served here",
                              good ? text : "(not a name)");
     return -1;  // alert unrecognized_name
   }
@@ -523,7 +523,7 @@ std::uint32_t HandshakeSession::Machine::judge_certificate(mbedtls_x509_crt& lea
   if (mbedtls_x509_crt_check_key_usage(&leaf, MBEDTLS_X509_KU_DIGITAL_SIGNATURE) != 0)
     flags |= MBEDTLS_X509_BADCERT_KEY_USAGE;
   if (flags != 0) {
-    refusal_ = error(Code::Unauthenticated, "our side refused the certificate of {}: {}", peer(),
+    refusal_ = error(Code::Unauthenticated, "this host rejected the certificate of {}: {}", peer(),
                      describe_verdict(flags, leaf));
     return flags;
   }
@@ -532,7 +532,7 @@ std::uint32_t HandshakeSession::Machine::judge_certificate(mbedtls_x509_crt& lea
   Status verdict = info.ok() ? Status{} : Status(info.error());
   if (info.ok() && verify) verdict = verify(*info);
   if (!verdict.ok()) {
-    refusal_ = error(verdict.error().code, "our side refused the certificate of {}: {}", peer(), verdict.error().message);
+    refusal_ = error(verdict.error().code, "this host rejected the certificate of {}: {}", peer(), verdict.error().message);
     return MBEDTLS_X509_BADCERT_OTHER;  // alert access_denied
   }
   session.peer = std::move(*info);

@@ -59,7 +59,7 @@ constexpr char kServerAndClient[] = "\x30\x14\x06\x08\x2b\x06\x01\x05\x05\x07\x0
 Status check_text(std::string_view what, ByteView text) {
   if (is_name_text(text)) return {};
   if (text.empty()) return error(Code::Invalid, "{} is empty", what);
-  return error(Code::Invalid, "{} holds a byte that is not printable ASCII", what);
+  return error(Code::Invalid, "{} contains a byte that is not printable ASCII", what);
 }
 
 // YYYYMMDDhhmmss, as mbedTLS takes it.
@@ -104,7 +104,7 @@ class CertificateWriter {
     set(mbedtls_x509write_crt_set_extension, oid.data(), oid.size(), critical ? 1 : 0, mbedtls_bytes(value), value.size());
   }
   Status set_validity(const Validity& validity) {
-    if (validity.not_before >= validity.not_after) return error(Code::Invalid, "a certificate ends before it begins");
+    if (validity.not_before >= validity.not_after) return error(Code::Invalid, "the certificate would expire before it becomes valid");
     MESH_TRY(from, validity_text(validity.not_before));
     MESH_TRY(to, validity_text(validity.not_after));
     set(mbedtls_x509write_crt_set_validity, from.c_str(), to.c_str());
@@ -113,7 +113,7 @@ class CertificateWriter {
   Status set_serial(ByteView serial) {
     const bool good = !serial.empty() && serial.size() <= kSerialBytesMax && (serial[0] & 0x80) == 0 &&
                       serial.find_first_not_of('\0') != ByteView::npos;
-    if (!good) return error(Code::Invalid, "a serial number has 1 to {} bytes and is above zero", kSerialBytesMax);
+    if (!good) return error(Code::Invalid, "a serial number must be positive and 1 to {} bytes long", kSerialBytesMax);
     mbedtls_mpi number;
     mbedtls_mpi_init(&number);
     if (code_ == 0) code_ = mbedtls_mpi_read_binary(&number, mbedtls_bytes(serial), serial.size());
@@ -181,7 +181,7 @@ Status check_common_name(std::string_view name) {
   const bool sized = !name.empty() && name.size() <= kCommonNameBytesMax;
   constexpr std::string_view kAllowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789 .-";
   if (!sized || name.find_first_not_of(kAllowed) != std::string_view::npos)
-    return error(Code::Invalid, "the name of a root has 1 to {} letters, digits, spaces, dots or hyphens",
+    return error(Code::Invalid, "a root's name must be 1 to {} letters, digits, spaces, dots or hyphens",
                  kCommonNameBytesMax);
   return {};
 }
@@ -191,14 +191,14 @@ Status check_leaf(const LeafSpec& spec) {
   if (!spec.uri.empty()) MESH_TRY_STATUS(check_text("the URI of a leaf", spec.uri));
   if (spec.uri.size() > kCertificateNameBytesMax) return error(Code::Invalid, "the URI of a leaf is too long");
   if (spec.dns_names.size() >= kCertificateNamesMax)
-    return error(Code::Invalid, "a leaf of more than {} names", kCertificateNamesMax);
+    return error(Code::Invalid, "a leaf certificate can have at most {} names", kCertificateNamesMax);
   std::size_t bytes = spec.uri.size();
   for (const std::string& name : spec.dns_names) {
     MESH_TRY_STATUS(check_text("a DNS name of a leaf", name));
     if (name.size() > kCertificateNameBytesMax) return error(Code::Invalid, "a DNS name of a leaf is too long");
     bytes += name.size() + 4;
   }
-  if (bytes > kNamesBytesMax) return error(Code::Invalid, "the names of a leaf have more than {} bytes", kNamesBytesMax);
+  if (bytes > kNamesBytesMax) return error(Code::Invalid, "the leaf certificate's names exceed {} bytes", kNamesBytesMax);
   return {};
 }
 
@@ -232,7 +232,7 @@ Result<std::unique_ptr<PkKey>> parse_given_key(ByteView key_pem, const mbedtls_x
   // A key file states its public half; only a signature shows that the private half fits it.
   MESH_TRY(proof, make_csr(key_pem));
   if (same_key(certificate.pk, *(*key)->get()) && read_csr(proof).ok()) return key;
-  return error(Code::Precondition, "the key does not belong to the first certificate: give the key that its request was made with");
+  return error(Code::Precondition, "the key does not belong to the first certificate: provide the key that signed its certificate request");
 }
 
 }  // namespace
@@ -288,7 +288,7 @@ Result<Signer> Signer::from_pem(ByteView certificate_pem, ByteView key_pem) {
   MESH_TRY_STATUS(parse_certificates(certificate_pem, parts->root));
   MESH_TRY(key, parse_private_key(key_pem));
   const mbedtls_x509_crt& root = *parts->root.get();
-  if (!same_key(root.pk, *key->get())) return error(Code::Precondition, "the key is not that of the root certificate");
+  if (!same_key(root.pk, *key->get())) return error(Code::Precondition, "the key does not match the root certificate");
   if (root.ca_istrue == 0 || mbedtls_x509_crt_check_key_usage(&root, MBEDTLS_X509_KU_KEY_CERT_SIGN) != 0)
     return error(Code::Precondition, "the root certificate may not sign certificates");
   MESH_TRY(info, describe_certificate(root));
@@ -304,7 +304,7 @@ Result<Bytes> Signer::sign_leaf(const LeafSpec& spec) const {
   PkKey subject;
   const int code = mbedtls_pk_parse_public_key(subject.get(), mbedtls_bytes(spec.public_key), spec.public_key.size());
   if (code != 0) return mbedtls_error(Code::Invalid, "read the key of a leaf", code);
-  if (!is_p256(*subject.get())) return error(Code::Unsupported, "the key of a leaf is not of the curve P-256");
+  if (!is_p256(*subject.get())) return error(Code::Unsupported, "the leaf certificate's key must use curve P-256");
 
   CertificateWriter writer;
   mbedtls_x509write_crt_set_subject_key(writer.get(), subject.get());
@@ -326,7 +326,7 @@ Result<Bytes> Signer::cross_sign(ByteView root_pem) const {
   X509List other;
   MESH_TRY_STATUS(parse_certificates(root_pem, other));
   MESH_TRY(info, describe_certificate(*other.get()));
-  if (!info.authority || info.uris.size() != 1) return error(Code::Invalid, "'{}' is no root of a mesh", info.subject);
+  if (!info.authority || info.uris.size() != 1) return error(Code::Invalid, "'{}' is not a mesh root certificate", info.subject);
   CertificateWriter writer;
   MESH_TRY_STATUS(set_subject_like(writer, *other.get()));
   mbedtls_x509write_crt_set_issuer_key(writer.get(), parts_->key->get());

@@ -8,7 +8,7 @@ Result<Bytes> read_system_roots() {
   // Debian, SUSE, Red Hat.
   for (const char* path : {"/etc/ssl/certs/ca-certificates.crt", "/etc/ssl/ca-bundle.pem", "/etc/pki/tls/certs/ca-bundle.crt"})
     if (auto text = read_file(path, ByteCount{kOutsidePemBytesMax}); text.ok()) return text;
-  return error(Code::NotFound, "this host has no list of roots (package ca-certificates)");
+  return error(Code::NotFound, "this host has no system CA bundle (install ca-certificates)");
 }
 
 Result<std::shared_ptr<const TrustBundle>> load_system_roots() {

@@ -43,9 +43,9 @@ std::string name_text(const mbedtls_x509_name& name) {
 }
 
 Status add_name(ByteView name, std::vector<std::string>& to) {
-  if (!is_name_text(name)) return error(Code::Invalid, "a certificate has a name with bytes that no name may have");
+  if (!is_name_text(name)) return error(Code::Invalid, "a certificate name contains invalid bytes");
   if (name.size() > kCertificateNameBytesMax)
-    return error(Code::Invalid, "a certificate has a name of {} bytes, the limit is {}", name.size(),
+    return error(Code::Invalid, "a certificate name of {} bytes exceeds the limit of {}", name.size(),
                  kCertificateNameBytesMax);
   to.emplace_back(name);
   return {};
@@ -83,15 +83,15 @@ Status parse_certificates(ByteView pem, X509List& into, TlsWorld world) {
   const bool mesh = world == TlsWorld::Mesh;
   const std::size_t bytes_max = mesh ? kCertificatePemBytesMax : kOutsidePemBytesMax;
   const std::size_t count_max = mesh ? kCertificateChainMax : kOutsideListMax;
-  if (pem.size() > bytes_max) return error(Code::Invalid, "certificates of {} bytes, the limit is {}", pem.size(), bytes_max);
+  if (pem.size() > bytes_max) return error(Code::Invalid, "certificates of {} bytes exceed the limit of {}", pem.size(), bytes_max);
   const Bytes text(pem);  // mbedTLS wants the zero behind it to be counted
   const int code = mbedtls_x509_crt_parse(into.get(), mbedtls_bytes(text), text.size() + 1);
   if (code < 0) return mbedtls_error(Code::Invalid, "read certificates in PEM", code);
-  if (code > 0 && mesh) return error(Code::Invalid, "{} of the certificates in a PEM text cannot be read", code);
+  if (code > 0 && mesh) return error(Code::Invalid, "cannot parse {} of the PEM certificates", code);
   std::size_t count = 0;
   for (const mbedtls_x509_crt* one = into.get(); one != nullptr; one = one->next) {
     if (++count > count_max) return error(Code::Invalid, "more than {} certificates in one chain or list", count_max);
-    if (mesh && !is_p256(one->pk)) return error(Code::Unsupported, "a certificate's key is not of the curve P-256");
+    if (mesh && !is_p256(one->pk)) return error(Code::Unsupported, "the certificate's key must use curve P-256");
   }
   return {};
 }
@@ -133,17 +133,17 @@ std::string describe_verdict(std::uint32_t flags, const mbedtls_x509_crt& leaf) 
   if ((flags & MBEDTLS_X509_BADCERT_NOT_TRUSTED) != 0)
     return fmt::format("its issuer is not trusted ({})", name_text(leaf.issuer));
   if ((flags & MBEDTLS_X509_BADCERT_EXPIRED) != 0)
-    return fmt::format("it, or one above it, has expired (not after {})", format_time(to_wall_time(leaf.valid_to)));
+    return fmt::format("a certificate in the chain has expired (not after {})", format_time(to_wall_time(leaf.valid_to)));
   if ((flags & MBEDTLS_X509_BADCERT_FUTURE) != 0)
-    return fmt::format("it, or one above it, is not valid yet (not before {}): are the clocks right?",
+    return fmt::format("a certificate in the chain is not valid yet (not before {}): check the clocks",
                        format_time(to_wall_time(leaf.valid_from)));
-  if ((flags & MBEDTLS_X509_BADCERT_CN_MISMATCH) != 0) return "it is for another name";
+  if ((flags & MBEDTLS_X509_BADCERT_CN_MISMATCH) != 0) return "it was issued for another name";
   constexpr std::uint32_t kUsage =
       MBEDTLS_X509_BADCERT_KEY_USAGE | MBEDTLS_X509_BADCERT_EXT_KEY_USAGE | MBEDTLS_X509_BADCERT_NS_CERT_TYPE;
-  if ((flags & kUsage) != 0) return "it is not for this use (client or server)";
+  if ((flags & kUsage) != 0) return "its key usage does not permit this role (client or server)";
   constexpr std::uint32_t kAlgorithm =
       MBEDTLS_X509_BADCERT_BAD_MD | MBEDTLS_X509_BADCERT_BAD_PK | MBEDTLS_X509_BADCERT_BAD_KEY;
-  if ((flags & kAlgorithm) != 0) return "its signature or key is of a kind that is not accepted";
+  if ((flags & kAlgorithm) != 0) return "its signature algorithm or key type is not supported";
   return fmt::format("it was not accepted (0x{:x})", flags);
 }
 
@@ -169,7 +169,7 @@ Result<std::uint32_t> check_chain(const mbedtls_x509_crt& chain, const X509List&
                                            &kCertificateProfile, nullptr, &flags, judge_at, &now);
   if (code == 0) return std::uint32_t{0};
   if (code == MBEDTLS_ERR_X509_CERT_VERIFY_FAILED && flags != 0) return flags;
-  return mbedtls_error(Code::Unauthenticated, "check a chain of certificates", code);
+  return mbedtls_error(Code::Unauthenticated, "verify a certificate chain", code);
 }
 
 }  // namespace mesh::net

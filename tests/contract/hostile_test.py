@@ -53,7 +53,7 @@ THINGS = story(
     put("", "catalog/register", {**OWN, "Service": {"ID": "pay-1", "Service": "pay"}, "Check": {"CheckID": "paid", "ServiceID": "pay-1"}}),
     put("", "agent/service/register", {"Name": "web"}), soon(get("", "catalog/service/web", Has({"Node": "s"}))), put("", "txn", [key("set", "k/open"), key("set", "k/secret")]))
 CATALOG = [
-    *[put(f"no service has a check {name}", "agent/service/register", {"Name": "web", "Check": {"CheckID": name, "TTL": "1h"}}, Text("mesh's own"), 400)
+    *[put(f"no service has a check {name}", "agent/service/register", {"Name": "web", "Check": {"CheckID": name, "TTL": "1h"}}, Text("built-in check"), 400)
       for name in ("serfHealth", "SERFHEALTH", "_node_maintenance")],
     put("nor by the catalog", "catalog/register", {**NAS, "Check": {"CheckID": "serfHealth", "ServiceID": "web"}}, Text("reserved for a node check"), 400, token="@web"),
     refused("no write of a node is free", "PUT catalog/register", NAS, ""),

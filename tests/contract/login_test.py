@@ -122,7 +122,7 @@ def static_keys(rsa, ec):
 def bad_tokens(rsa, ec, stranger):
     keyed_by_public = signed_part({"alg": "HS256"}, claims())
     head, _, signature = ec.sign(claims()).split(".")
-    bad = (("has expired", ec.sign(claims(exp=NOW - HOUR)), "expired"), ("never expires", ec.sign(claims(exp=None)), "never expires"),
+    bad = (("has expired", ec.sign(claims(exp=NOW - HOUR)), "expired"), ("never expires", ec.sign(claims(exp=None)), "no exp claim"),
            ("does not count yet", ec.sign(claims(nbf=NOW + HOUR // 2)), "yet"), ("is for another audience", ec.sign(claims(aud="other")), "audience"),
            ("is for no audience", ec.sign(claims(aud=None)), "audience"), ("has the algorithm none", signed_part({"alg": "none"}, claims()) + ".", "alg"),
            ("has the public key as its secret", f"{keyed_by_public}.{b64url(hmac.digest(rsa.pem.encode(), keyed_by_public.encode(), 'sha256'))}", "alg"),
@@ -245,7 +245,7 @@ def discovery(suite, key):
         works("a JWKSURL has a CA, too", "jwks-tls", secure.url, JWKSURL=secure.keys_url, JWKSCACert=own),
         works("its certificate may be for an address", "by-address", secure.url, JWKSURL=f"https://{secure.address}/keys", JWKSCACert=own),
         fails("another CA does not do", "other-ca", secure.url, "not trusted", OIDCDiscoveryCACert=other),
-        fails("nor do those of the host", "no-ca", secure.url, "not trusted|roots"),
+        fails("nor do those of the host", "no-ca", secure.url, "not trusted|CA bundle"),
         fails("https does not lead to http", "mixed", mixed.url, "jwks_uri", OIDCDiscoveryCACert=own),
         fails("an issuer that is not there is named so", "absent", "http://" + refusing(suite), "refused"),
     ]

@@ -234,7 +234,7 @@ class Test:
     def what_is_wrong_is_said(self):
         said = [self.host.refused("on", "legacy"), self.host.refused("on", "system.slice"), self.host.refused("on", "/"),
                 self.host.refused("off", "nobody"), self.host.refused("on", "x", "--except", "10.0.0.0/33")]
-        for text, wanted in zip(said, ("already captured", "/PATH", "every process", "capture status", "no network")):
+        for text, wanted in zip(said, ("already captured", "/PATH", "every process", "capture status", "not a valid network")):
             expect(wanted in text, f"{text!r} does not say {wanted!r}")
         expect("pending: it does not run" in self.host.capture("on", "later"), "a unit that does not run")
         self.host.capture("off", "later")

@@ -122,7 +122,7 @@ class Entries:
         told = self.a.ctl("routes", "test", "GET", "/admin/./x?y", "--to", "edge:8443", "-H", "host: shop.test:8443", "-f", entries)
         expect(all(part in told for part in ("100 %", "GET /x?y", "x-team: blue", "route 1 of web")), told)
         shown = self.a.ctl("routes", "show", "edge:8443", "-f", entries)
-        expect("admin.ingress.*" in shown and "answered with 404" in shown, shown)
+        expect("admin.ingress.*" in shown and "direct 404 response" in shown, shown)
         changes = self.a.ctl("apply", "-f", entries, "--diff")
         expect("ingress-gateway/edge: new" in changes and "edge -> web: new\n  + Action: allow" in changes, changes)
         expect(self.a.ctl_json("config", "list") == [] and self.a.ctl_json("intentions", "list") == [], "something was written")

@@ -245,7 +245,7 @@ class Gateway:
         with open(old[1], "w") as out:
             out.write("no key\n")
         self.a.reload()
-        line = self.wait_logged(self.a, "a file for TLS is no good", old[1])
+        line = self.wait_logged(self.a, "TLS file is unusable", old[1])
         expect(self.call(self.c, self.a.host.address, 8444, "db.example.com", old[0]) == "db got ping", "the old certificate went with the bad key")
         before = open(old[0]).read()
         self.site = self.certificate("db.example.com", kind=EC)
@@ -257,7 +257,7 @@ class Gateway:
     def late_certificate(self):
         """It is not there when the agent starts, and has expired later."""
         name = "late.example.com"
-        self.wait_logged(self.a, "a file for TLS is no good", f"{name}.crt", "nobody gets through")
+        self.wait_logged(self.a, "TLS file is unusable", f"{name}.crt", "connections that need it fail")
         # The log leaves out what is too much at a time, and the clients that said nothing are still being told of.
         wait_until("a refusal", lambda: [self.call(self.c, self.a.host.address, 8445)] and self.logged(self.a, "NO_IDENTITY", "0.0.0.0:8445"))
         certificate, key = self.certificate(name)
@@ -265,7 +265,7 @@ class Gateway:
         request = self.c.path("late.csr")
         self.c.run(["openssl", "req", "-new", "-key", key, "-subj", "/CN=test", "-addext", f"subjectAltName=DNS:{name}", "-out", request])
         self.c.run(["openssl", "x509", "-req", "-in", request, "-signkey", key, "-days", "-1", "-copy_extensions", "copy", "-out", certificate])
-        line = self.wait_logged(self.a, "has expired on", f"{name}.crt")
+        line = self.wait_logged(self.a, "expired on", f"{name}.crt")
         got = self.call(self.c, self.a.host.address, 8445, name, certificate)
         expect("certificate has expired" in got, f"a client got {got}")
         return line

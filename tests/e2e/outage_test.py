@@ -113,7 +113,7 @@ class Outage:
         self.server.kill()
         self.restart_agents(14 * DAY)
         status, out = self.get("web")
-        expect("while shaking hands" in out, f"expired certificates let through {status}: {out}")
+        expect("TLS handshake with" in out, f"expired certificates let through {status}: {out}")
         self.start_at(self.server, "server", 14 * DAY)
         self.await_traffic()
         return "eleven days without a server: certificates have expired and nothing passes; with the server back all goes on by itself"
@@ -129,7 +129,7 @@ class Outage:
         expect(page.split("\nmeshd_proxy_grace_connections_total ")[1].split()[0] != "0", "the use of grace is not counted")
         self.restart_agents(25 * DAY)
         status, out = self.get("web")
-        expect("while shaking hands" in out, f"after the grace: {status}: {out}")
+        expect("TLS handshake with" in out, f"after the grace: {status}: {out}")
         return "tls.grace of 3 days: 2 days after certificates expired web answers and vault is refused; after 4 nothing passes"
 
     def steps(self):

@@ -204,7 +204,7 @@ class Policy:
         wait_until("legacy reaches db", lambda: self.call("127.0.0.1", 15433, LEGACY) == "ping")
         expect(self.call("127.0.0.1", 15433, STRANGER) == "", "a stranger got through legacy's upstream")
         expect(self.call("db.mesh", 5432, STRANGER) == "", "* let in a process that is no service")
-        line = self.wait_logged(self.a, "no process can act as this service", "service=cache", "root")
+        line = self.wait_logged(self.a, "cannot identify the service's processes", "service=cache", "root")
         return f"whoever listens on legacy's port is legacy, and * means services only; {line}"
 
     def taken_address(self):

@@ -82,7 +82,7 @@ class Pool:
         old = self.keyring("list")["PrimaryKeyID"]
         pool = self.keyring("install")
         new = next(key for key in pool["KeyIDs"].values() if key != old)
-        for words, why in ((("remove", old), "in use"), (("use", "0" * 8), "or the ID"), (("install", "c2hvcnQ="), "32 bytes")):
+        for words, why in ((("remove", old), "primary gossip key"), (("use", "0" * 8), "or the ID"), (("install", "c2hvcnQ="), "32 bytes")):
             refused = self.server.host.run([self.server.programs.meshctl, "keyring", *words, "--address", self.server.socket], check=False)
             expect(refused[0] != 0 and why in refused[2], f"keyring {words} gave {refused}")
         expect(self.keyring("use", new)["PrimaryKeyID"] == new, "the new key is not in use")

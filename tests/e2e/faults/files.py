@@ -63,7 +63,7 @@ def edited_but_not_restarted(lab):
 @case("files")
 def key_readable_by_others(lab):
     os.chmod(lab.b.host.path("data", "gossip.key"), 0o644)
-    lab.run_fix(lab.b, lab.doctor(lab.b, "identity", "gossip.key may be read by others"), "chmod")
+    lab.run_fix(lab.b, lab.doctor(lab.b, "identity", "gossip.key is readable by other users"), "chmod")
 
 
 @case("files")

@@ -48,23 +48,23 @@ TEST_CASE("what a correct member cannot send is refused, and says why") {
   const std::vector<Row> kWrong = {
       {"no sender", [](Packet& p) { p.sender.clear(); }},
       {"no sender", [](Packet& p) { p.sender = Bytes(16, '\0'); }},
-      {"a ping of no member", [](Packet& p) { p.ping->target = "short"; }},
-      {"an ack about no member", [](Packet& p) { p.ack = Answer{1, Bytes(17, 'x')}; }},
-      {"a nack about no member", [](Packet& p) { p.nack = Answer{1, ""}; }},
-      {"a ping request for no member", [](Packet& p) { p.ping_request = PingRequest{1, kId, "abc", 80}; }},
-      {"a ping request for no member", [](Packet& p) { p.ping_request = PingRequest{1, kId, "abcd", 0}; }},
-      {"a rumor about no member", [](Packet& p) { p.rumors[0].id = ""; }},
+      {"invalid member ID in a ping", [](Packet& p) { p.ping->target = "short"; }},
+      {"invalid member ID in an ack", [](Packet& p) { p.ack = Answer{1, Bytes(17, 'x')}; }},
+      {"invalid member ID in a nack", [](Packet& p) { p.nack = Answer{1, ""}; }},
+      {"invalid member ID in a ping request", [](Packet& p) { p.ping_request = PingRequest{1, kId, "abc", 80}; }},
+      {"invalid member ID in a ping request", [](Packet& p) { p.ping_request = PingRequest{1, kId, "abcd", 0}; }},
+      {"invalid member ID in a rumor", [](Packet& p) { p.rumors[0].id = ""; }},
       {"out of range", [](Packet& p) { p.rumors[0].incarnation = Incarnation(0); }},
       {"out of range", [](Packet& p) { p.rumors[0].incarnation = kIncarnationMax + 1; }},
       {"details of incarnation 6", [](Packet& p) { p.rumors[0].details_incarnation = Incarnation(6); }},
-      {"an accuser that is no member", [](Packet& p) { p.rumors[0].accuser = "me"; }},
+      {"invalid accuser ID", [](Packet& p) { p.rumors[0].accuser = "me"; }},
       {"a rumor with no address", [](Packet& p) { p.rumors[0].ip = ""; }},
       {"a rumor with no address", [](Packet& p) { p.rumors[0].port = 0; }},
       {"details but no address", [](Packet& p) {
          p.rumors[0].state = MemberState::Failed;
          p.rumors[0].ip = "";
        }},
-      {"attributes of 513 bytes", [](Packet& p) { p.rumors[0].attributes = Bytes(513, 'x'); }},
+      {"attributes take 513 bytes", [](Packet& p) { p.rumors[0].attributes = Bytes(513, 'x'); }},
       {"while reading a gossip packet", [](Packet& p) { p.rumors[0].attributes = "\x0a\x7f"; }},
   };
   for (const Row& row : kWrong) {

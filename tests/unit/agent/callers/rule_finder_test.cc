@@ -53,7 +53,7 @@ TEST_CASE("a written unit is its cgroup and all below; it follows a restart, and
   World world;
   world.add("web", 1, unit("web.service"));
   world.look();
-  EXPECT_EQ(world.note("web-0"), "the unit web.service does not run");
+  EXPECT_EQ(world.note("web-0"), "the unit web.service is not running");
   EXPECT(world.last.rules->guards("web"));
   EXPECT_EQ(world.last.rules->rules()[0].folder, world.host->cgroup_root.file("system.slice/web.service"));
   const auto first = world.host->cgroup("system.slice/web.service");
@@ -127,13 +127,13 @@ TEST_CASE("root and a user of several services identify nobody by default") {
   EXPECT_EQ(world.who({.uid = 33}), "node");
   EXPECT_EQ(world.who({.uid = 0}), "node");
   EXPECT_EQ(world.who({.uid = 34}), "web");
-  EXPECT_EQ(world.note("web-0"), "the user 33 that listens on its port runs api too (fix)");
-  EXPECT_EQ(world.note("api-1"), "the user 33 that listens on its port runs web too (fix)");
-  EXPECT_EQ(world.note("admin-2"), "root listens on its port, and not every process of root is the service (fix)");
+  EXPECT_EQ(world.note("web-0"), "the user 33 listens on its port but also runs api (fix)");
+  EXPECT_EQ(world.note("api-1"), "the user 33 listens on its port but also runs web (fix)");
+  EXPECT_EQ(world.note("admin-2"), "root listens on its port, and the root user alone cannot identify a service (fix)");
   world.services[0].rule = user("33");  // written: web is the user's, api still cannot have it
   world.look();
   EXPECT_EQ(world.who({.uid = 33}), "web");
-  EXPECT_EQ(world.note("api-1"), "the user 33 that listens on its port runs web too (fix)");
+  EXPECT_EQ(world.note("api-1"), "the user 33 listens on its port but also runs web (fix)");
 }
 
 TEST_CASE("without a rule the unit that listens on the port is the service, also as root and with a shared user") {
@@ -151,7 +151,7 @@ TEST_CASE("without a rule the unit that listens on the port is the service, also
   world.host->listeners.erase(80);
   world.look();
   EXPECT(world.last.rules->guards("web"));
-  EXPECT_EQ(world.note("web-0"), "the unit web.service does not run");
+  EXPECT_EQ(world.note("web-0"), "the unit web.service is not running");
   const auto again = world.host->cgroup("system.slice/web.service");  // it calls before it listens
   world.look();
   EXPECT_EQ(world.who({.uid = 33, .cgroup = again}), "web");
@@ -186,9 +186,9 @@ TEST_CASE("a unit that starts programs of many stands for none of them") {
   EXPECT_EQ(world.who({.uid = 4001, .cgroup = cron}), "s80");
   EXPECT_EQ(world.who({.uid = 4001, .cgroup = 1}), "s80");  // its user, wherever it is
   EXPECT_EQ(world.who({.uid = 0, .cgroup = docker}), "node");
-  EXPECT_EQ(world.note("s81-1"), "root listens on its port in docker.service, which runs programs of others too (fix)");
-  EXPECT_EQ(world.note("s82-2"), "the system manager listens on its port (socket activation), so its processes cannot be told by it (fix)");
-  EXPECT_EQ(world.note("s83-3"), "root listens on its port in pair.service, which is the unit of s84 too (fix)");
+  EXPECT_EQ(world.note("s81-1"), "root listens on its port in docker.service, which also runs unrelated processes (fix)");
+  EXPECT_EQ(world.note("s82-2"), "systemd listens on its port (socket activation), so the port does not identify its processes (fix)");
+  EXPECT_EQ(world.note("s83-3"), "root listens on its port in pair.service, a unit shared with s84 (fix)");
   EXPECT_FALSE(model::stands_for_itself("cron.service"));
   EXPECT_FALSE(model::stands_for_itself("user@1000.service"));
   EXPECT_FALSE(model::stands_for_itself("sshd@3-10.0.0.1.service"));

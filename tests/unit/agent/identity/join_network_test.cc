@@ -144,7 +144,7 @@ TEST_CASE("a server whose authority is another, or of another mesh, is not told 
     rig.ticket.servers = {server.server};
     const auto joined = rig.join();
     REQUIRE(!joined.ok());
-    EXPECT(contains(error_text(joined), "another mesh"));
+    EXPECT(contains(error_text(joined), "belong to this mesh"));
     EXPECT(contains(error_text(joined), to_hex(rig.ticket.ca_key_hash)));
   }
   SUBCASE("another mesh") {
@@ -152,7 +152,7 @@ TEST_CASE("a server whose authority is another, or of another mesh, is not told 
     rig.ticket.servers = {server.server};
     const auto joined = rig.join();
     REQUIRE(!joined.ok());
-    EXPECT(contains(error_text(joined), "another mesh"));
+    EXPECT(contains(error_text(joined), "belong to this mesh"));
   }
 }
 

@@ -100,7 +100,7 @@ TEST_CASE("an answer without a usable gossip key makes no node") {
     response.gossip_keys.pop_back();
     return JoinAnswer{.reached = true, .result = encode(response)};
   };
-  EXPECT(contains(why(rig.join()), "gossip keys of 31 bytes"));
+  EXPECT(contains(why(rig.join()), "gossip keyring of 31 bytes"));
   EXPECT(*rig.files().state() == JoinState::Begun);
 }
 
@@ -146,7 +146,7 @@ TEST_CASE("no server at all: every address with its reason, and the next attempt
   };
   const std::string message = why(rig.join());
   EXPECT(contains(message, "10.0.0.1:8300: connection refused; 10.0.0.2:8300: connection refused"));
-  EXPECT(contains(message, "check that they run"));
+  EXPECT(contains(message, "check that the servers are running"));
   EXPECT(*rig.files().state() == JoinState::Begun);
   rig.caller.answer = [&](const std::string&, const model::JoinRequest& request) { return rig.admit(request); };
   REQUIRE(rig.join().ok());
@@ -196,7 +196,7 @@ TEST_CASE("a token that is used up is told at once, with the remedy, and no othe
   const auto joined = rig.join();
   REQUIRE(!joined.ok());
   EXPECT_EQ(outcome_of(joined), Code::Denied);
-  EXPECT(contains(why(joined), "10.0.0.1:8300 does not let this host in: unknown, used up"));
+  EXPECT(contains(why(joined), "10.0.0.1:8300 rejected the join request: unknown, used up"));
   EXPECT(contains(why(joined), "meshctl token join"));
   EXPECT_EQ(rig.caller.asked.size(), 1);
 }
@@ -209,8 +209,8 @@ TEST_CASE("a certificate of another mesh: what was expected, what came, and what
   const std::string message = why(rig.join());
   EXPECT(contains(message, "has key 1234"));
   EXPECT(contains(message, to_hex(rig.ticket.ca_key_hash)));
-  EXPECT(contains(message, "another mesh"));
-  EXPECT(contains(message, "a clock that is far off (here it is "));
+  EXPECT(contains(message, "belong to this mesh"));
+  EXPECT(contains(message, "the clock is correct (this host's time is "));
 }
 
 TEST_CASE("a host that is joined stays what it is") {
@@ -219,7 +219,7 @@ TEST_CASE("a host that is joined stays what it is") {
   const auto again = rig.join();
   REQUIRE(!again.ok());
   EXPECT_EQ(outcome_of(again), Code::Precondition);
-  EXPECT(contains(why(again), "of cluster c0000000-0000-4000-8000-000000000000 already"));
+  EXPECT(contains(why(again), "of cluster c0000000-0000-4000-8000-000000000000, which issued this token"));
   EXPECT(contains(why(again), "run 'meshctl leave'"));
   EXPECT(rig.files().read().ok());
 }

@@ -54,7 +54,7 @@ TEST_CASE("a gossip key that is missing, damaged or of a later release is refuse
   REQUIRE(write_file_atomic(files.gossip_key_path(), good, {.mode = 0644}).ok());
   EXPECT(contains(why(files), "run 'chmod 600 " + files.gossip_key_path() + "'"));
   REQUIRE(remove_tree(files.gossip_key_path()).ok());
-  EXPECT(contains(why(files), "is gone"));
+  EXPECT(contains(why(files), "is missing"));
 }
 
 TEST_CASE("what is not joined, or only begun, says what to do") {
@@ -88,13 +88,13 @@ TEST_CASE("parts that do not belong together are refused") {
     NodeRecord other = node_record();
     other.node_id = kClusterId;
     REQUIRE(files.write_certificate(rig.authority.sign_key(*files.read_key(), node_spiffe_id(other).uri())).ok());
-    EXPECT(contains(why(files), "is the certificate of"));
+    EXPECT(contains(why(files), "was issued for"));
   }
   SUBCASE("the record of another cluster") {
     NodeRecord other = node_record();
     other.cluster_id = kNodeUuid;
     REQUIRE(files.write_record(other).ok());
-    EXPECT(contains(why(files), "is the certificate of"));
+    EXPECT(contains(why(files), "was issued for"));
   }
   SUBCASE("a record of a later layout, or damaged") {
     NodeRecord other = node_record();
@@ -113,7 +113,7 @@ TEST_CASE("parts that do not belong together are refused") {
     EXPECT(contains(why(files), "cluster remove NAME"));
     REQUIRE(remove_tree(files.record_path()).ok());
     REQUIRE(make_dirs(files.record_path()).ok());
-    EXPECT(contains(why(files), files.record_path() + " is a folder"));
+    EXPECT(contains(why(files), files.record_path() + " is a directory"));
     REQUIRE(remove_tree(files.record_path()).ok());
     for (const std::string& text : {std::string(), std::string(300'000, ' '), std::string("\xff\x00{", 3), std::string("[]")}) {
       REQUIRE(write_file_atomic(files.record_path(), text).ok());
@@ -122,7 +122,7 @@ TEST_CASE("parts that do not belong together are refused") {
       EXPECT(why(files).find('\n') == std::string::npos);
     }
     REQUIRE(write_file_atomic(files.data_dir() + "/server.json", "{}").ok());  // beside it: nobody is told to remove that
-    EXPECT(contains(why(files), "holds a server's state: remove that only when"));
+    EXPECT(contains(why(files), "contains server state: delete it only if"));
   }
   SUBCASE("a certificate or roots that are rubbish") {
     for (const std::string& path : {files.certificate_path(), files.roots_path()}) {

@@ -172,7 +172,7 @@ TEST_CASE("what a route does beside sending on is told, and a failure on purpose
   made.chains = std::make_shared<const ChainTable>(ChainTable{{"db", *model::RouteChain::compile(catalog, "db")}});
   const std::string all = text(made, "web", "db");
   CAPTURE(all);
-  EXPECT(all.find("ok routes db /old/*: is sent elsewhere by the route, no instance is asked: scheme https, host the same, path from /new/\n"
+  EXPECT(all.find("ok routes db /old/*: is redirected by the route: scheme https, host unchanged, path from /new/\n"
                   "ok routes db /*: to db\n"
                   "warning fault db /*: on purpose: 10 % of the requests wait for 2s; 20 % of the requests get their answer at 1000 bytes a second; all requests fail (FAULT_INJECTED)\n"
                   "ok mirror db /*: 5 % of the requests go to api as well\n") != all.npos);

@@ -26,7 +26,7 @@ struct Lines final : LogSink {
   Lines() : before(set_log_sink(this)) {}
   ~Lines() override { set_log_sink(before); }
   void write(LogLevel, std::string_view line) override {
-    if (line.find("traces are ") != line.npos) all.emplace_back(line);
+    if (line.find("trace export ") != line.npos) all.emplace_back(line);
   }
   std::vector<std::string> all;
   LogSink* before;
@@ -89,7 +89,7 @@ TEST_CASE("a collector that takes some spans and rejects others says why") {
   f.collector.body = std::string("\x0a\x05\x08\x02\x12\x01!", 7);  // ExportTracePartialSuccess{2, "!"}
   f.put(3);
   REQUIRE(f.until([&] { return f.counts("meshd_spans_delivered_total 1"); }));
-  EXPECT_EQ(f.exporter.fault(), "it rejects 2 of 3 spans: !");
+  EXPECT_EQ(f.exporter.fault(), "the collector rejected 2 of 3 spans: !");
 }
 
 TEST_CASE("who no longer wants traces does not ask a collector that is away again and again") {

@@ -165,7 +165,7 @@ TEST_CASE("the file of another node is refused, and what can no longer be regist
   LocalState next(node());
   const auto refused = restore_local(*stored, kThen, next);
   REQUIRE_EQ(refused.size(), 1);
-  EXPECT(refused[0].starts_with("service web: name holds a slash"));
+  EXPECT(refused[0].starts_with("service web: name contains a slash"));
   EXPECT(next.services().empty());
 }
 

@@ -36,8 +36,8 @@ TEST_CASE("reading refuses what is missing, too large or a folder") {
 TEST_CASE("reading never waits: a pipe or a device is refused, and a huge file before it is read") {
   const TempDir dir = TempDir::make().value();
   REQUIRE_EQ(::mkfifo(dir.file("pipe").c_str(), 0600), 0);
-  EXPECT_EQ(error_text(read_file(dir.file("pipe"), kMax)), dir.file("pipe") + " is a pipe, where a file is expected");
-  EXPECT_EQ(error_text(read_file("/dev/zero", kMax)), "/dev/zero is a device, where a file is expected");
+  EXPECT_EQ(error_text(read_file(dir.file("pipe"), kMax)), dir.file("pipe") + " is a pipe, not a regular file");
+  EXPECT_EQ(error_text(read_file("/dev/zero", kMax)), "/dev/zero is a device, not a regular file");
   REQUIRE(write_file_atomic(dir.file("huge"), "").ok());
   REQUIRE_EQ(::truncate(dir.file("huge").c_str(), off_t{1} << 40), 0);
   EXPECT_EQ(outcome_of(read_file(dir.file("huge"), kMax)), Code::Overloaded);

@@ -113,12 +113,12 @@ TEST_CASE("durations may be numbers of nanoseconds and messages may be their sho
 TEST_CASE("a wrong value is refused with its path, what it is and what is expected") {
   EXPECT_EQ(fault_of(R"({"CheckInterval":"soon"})"), "CheckInterval: text \"soon\" is not a duration such as 10s or 1m30s");
   EXPECT_EQ(fault_of(R"({"parts":[{},{"service_port":70000}]})"),
-            "parts[1].service_port: number 70000 is not a whole number from 0 to 65535");
-  EXPECT_EQ(fault_of(R"({"Offset":2147483648})"), "Offset: number 2147483648 is not a whole number from -2147483648 to 2147483647");
+            "parts[1].service_port: number 70000 is not an integer from 0 to 65535");
+  EXPECT_EQ(fault_of(R"({"Offset":2147483648})"), "Offset: number 2147483648 is not an integer from -2147483648 to 2147483647");
   EXPECT_EQ(fault_of(R"({"Mode":"maybe"})"), "Mode: text \"maybe\" is not off, on or automatic");
   EXPECT_EQ(fault_of(R"({"Name":7})"), "Name: number 7 is not text");
   EXPECT_EQ(fault_of(R"({"Meta":{"k":1}})"), "Meta.k: number 1 is not text");
-  EXPECT_EQ(fault_of(R"({"Meta":{"k":null}})"), "Meta.k: nothing where text is expected");
+  EXPECT_EQ(fault_of(R"({"Meta":{"k":null}})"), "Meta.k: no value where text is expected");
   EXPECT_EQ(fault_of(R"({"Enabled":"yes"})"), "Enabled: text \"yes\" is not true or false");
   EXPECT_EQ(fault_of(R"({"Value":"%%"})"), "Value: text \"%%\" is not base64 text");
   EXPECT_EQ(fault_of(R"({"Parts":{}})"), "Parts: an object where a list is expected (put it in brackets: [...])");
@@ -171,9 +171,9 @@ TEST_CASE("all faults of a YAML text are collected with their places and hints")
             "f.yaml:1:7: name: a list is not text\n"
             "f.yaml:2:1: chek_interval: unknown name (did you mean check_interval?)\n"
             "f.yaml:3:17: check_interval: \"5\" is not a duration such as 10s or 1m30s\n"
-            "f.yaml:5:19: parts[0].service_port: \"99999\" is not a whole number from 0 to 65535\n"
+            "f.yaml:5:19: parts[0].service_port: \"99999\" is not an integer from 0 to 65535\n"
             "f.yaml:6:5: parts[0].prot: unknown name\n"
-            "f.yaml:8:1: parts[1]: nothing where an object is expected\n"
+            "f.yaml:8:1: parts[1]: no value where an object is expected\n"
             "f.yaml:8:10: enabled: text \"true\" is not true or false\n"
             "f.yaml:9:1: Name: given twice, in two spellings");
 }

@@ -13,7 +13,8 @@ constexpr std::string_view kEntry = R"({
 void expect_all(bool wanted, const std::vector<std::string>& expressions) {
   const JsonValue entry = parse_json(kEntry).value();
   for (const std::string& expression : expressions) {
-    CAPTURE(expression);
+    const auto& input = expression;
+    CAPTURE(input);
     const auto filter = Filter::compile(expression);
     CAPTURE(error_text(filter));
     REQUIRE(filter.ok());
@@ -53,7 +54,7 @@ TEST_CASE("of a list on the way one element is enough, for the opposite of a tes
 
 TEST_CASE("a wrong expression is told where, and what was expected") {
   const std::pair<std::string, const char*> cases[] = {
-      {"", "expected a name, a number or a text in quotes at the end"},
+      {"", "expected a name, a number or a quoted string at the end"},
       {"Node", "expected an operator: ==, !=, in, contains, matches, is empty at the end"},
       {"Port > 5", "expected an operator: ==, !=, in, contains, matches, is empty at character 6, not >"},
       {"Port == 5 Node == a", "expected 'and', 'or' or the end at character 11, not Node"},
@@ -62,15 +63,16 @@ TEST_CASE("a wrong expression is told where, and what was expected") {
       {"Port not == 5", "expected 'in', 'contains' or 'matches' at character 10, not =="},
       {"\"v1\" == Tags", "expected a selector such as Service.Meta.version at character 1, not \"v1\""},
       {"Tags in v1 and 5 == Port", "expected a selector such as Service.Meta.version at character 16, not 5"},
-      {"Meta..a == 5", "expected a name, a number or a text in quotes at character 6, not .a"},
-      {"Meta[a] == 5", "expected a text in quotes at character 6, not a]"},
+      {"Meta..a == 5", "expected a name, a number or a quoted string at character 6, not .a"},
+      {"Meta[a] == 5", "expected a quoted string at character 6, not a]"},
       {"Meta[`a` == 5", "expected ']' at character 10, not =="},
-      {"A == \"b", "expected a text whose quote ends at character 6, not \"b"},
+      {"A == \"b", "expected a string with a closing quote at character 6, not \"b"},
       {"A matches \"\\d\"", "expected \\\" or \\\\ behind each \\ (in `...` a \\ is plain) at character 11, not \"\\d\""},
-      {"A matches `(`", "'(' is no regular expression (RE2 syntax): missing ): ("},
+      {"A matches `(`", "'(' is not a valid regular expression (RE2 syntax): missing ): ("},
   };
   for (const auto& [expression, wanted] : cases) {
-    CAPTURE(expression);
+    const auto& input = expression;
+    CAPTURE(input);
     EXPECT_EQ(outcome_of(Filter::compile(expression)), Code::Invalid);
     EXPECT_EQ(error_text(Filter::compile(expression)), wanted);
   }

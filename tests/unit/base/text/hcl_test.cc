@@ -34,15 +34,15 @@ TEST_CASE("HCL and JSON give one tree") {
 
 TEST_CASE("a fault of HCL is told with its place") {
   const std::pair<std::string, const char*> cases[] = {
-      {"a = b", "f:1:5: b is no value: a text stands in quotes"},
-      {"a {\n b = 1", "f:2:7: the text ends where a name or } is expected"},
-      {"a = \"x\nb = 1", "f:1:5: the text has no closing quote on its line"},
-      {"a = \"c:\\dir\"", "f:1:5: the text has a wrong escape: a backslash itself is written twice"},
+      {"a = b", "f:1:5: b is not a valid value: strings must be quoted"},
+      {"a {\n b = 1", "f:2:7: the input ends where a name or } is expected"},
+      {"a = \"x\nb = 1", "f:1:5: the string has no closing quote on its line"},
+      {"a = \"c:\\dir\"", "f:1:5: invalid escape sequence: double the backslash for a literal one"},
       {"a = [1 2]", "f:1:8: '2' where , or ] is expected"},
-      {"a = <<E\nx", "f:2:2: no line with E ends the text"},
+      {"a = <<E\nx", "f:2:2: the heredoc has no closing E line"},
       {"{} x", "f:1:4: 'x' where the end is expected"},
       {"/* a", "f:1:1: '/' where a name is expected"},
-      {"a = " + std::string(100'000, '['), "f:1:37: nested over 32 deep"},
+      {"a = " + std::string(100'000, '['), "f:1:37: nested more than 32 levels deep"},
   };
   for (const auto& [text, fault] : cases) EXPECT_EQ(read(text), fault);
 }

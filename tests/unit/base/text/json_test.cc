@@ -67,9 +67,9 @@ TEST_CASE("faults are refused with their place") {
 }
 
 TEST_CASE("text over the size or depth limit is refused and deep text does not use the stack") {
-  EXPECT_EQ(fault_of("[1,2]", {.size_max = 4}), "JSON of 5 bytes is over the limit of 4");
+  EXPECT_EQ(fault_of("[1,2]", {.size_max = 4}), "JSON input of 5 bytes exceeds the limit of 4");
   EXPECT_EQ(fault_of("[[[]]]", {.depth_max = 3}), "accepted");
-  EXPECT_EQ(fault_of("[[[[]]]]", {.depth_max = 3}), "JSON line 1 column 4: nested over 3 deep");
+  EXPECT_EQ(fault_of("[[[[]]]]", {.depth_max = 3}), "JSON line 1 column 4: nested more than 3 levels deep");
   EXPECT_EQ(fault_of(R"([1,{"a":2}])", {.values_max = 4}), "accepted");
   EXPECT(fault_of(R"([1,{"a":2}])", {.values_max = 3}).ends_with("more than 3 values"));
   EXPECT_NE(fault_of(std::string(1'000'000, '[')), "accepted");

@@ -65,7 +65,7 @@ TEST_CASE("several documents are read where they are wanted, up to a limit") {
   EXPECT(findings.empty());
   (void)parse_yaml_documents("--- 1\n--- 2\n--- 3\n", "f.yaml", findings, {.documents_max = 2});
   REQUIRE_EQ(findings.size(), 1U);
-  EXPECT_EQ(findings[0].to_string(), "f.yaml: more than 2 documents (make a list of them)");
+  EXPECT_EQ(findings[0].to_string(), "f.yaml: more than 2 documents (combine them into a list)");
 }
 
 TEST_CASE("names that are no text are refused") {
@@ -79,12 +79,12 @@ TEST_CASE("a fault of the grammar is told with its place") {
   EXPECT_EQ(faults_of("a: \"x\\\"\n"), "f.yaml:1:4: the quote is never closed");
   EXPECT_EQ(faults_of("\xef\xbb\xbfk: \"\xc3\xa4\"\na: 'x''y'\nb: \"\\\"\"\n"), "");
   EXPECT(faults_of("\tb: 1\n").starts_with("f.yaml:1:"));
-  EXPECT_EQ(faults_of("b: \xff\n"), "f.yaml: the text is not UTF-8, or holds a zero byte");
+  EXPECT_EQ(faults_of("b: \xff\n"), "f.yaml: the input is not UTF-8, or contains a NUL byte");
 }
 
 TEST_CASE("size and depth have limits") {
-  EXPECT_EQ(faults_of("a: 12345", {.size_max = 5}), "f.yaml: 8 bytes are over the limit of 5");
-  EXPECT_EQ(faults_of("a: {b: {c: 1}}", {.depth_max = 2}), "f.yaml:1:8: nested over 2 deep");
+  EXPECT_EQ(faults_of("a: 12345", {.size_max = 5}), "f.yaml: 8 bytes exceed the limit of 5");
+  EXPECT_EQ(faults_of("a: {b: {c: 1}}", {.depth_max = 2}), "f.yaml:1:8: nested more than 2 levels deep");
   EXPECT_EQ(faults_of("a: {b: {c: 1}}", {.depth_max = 3}), "");
   EXPECT_NE(faults_of(std::string(100'000, '[')), "");
 }

@@ -241,7 +241,7 @@ TEST_CASE("a file that the agent would refuse, with all the others, leaves no tr
   REQUIRE(write_file_atomic(dir.file("a.yaml"), "services: [{name: shop, port: 80}]\n").ok());
   const auto refused = write_config_file(sources, "shop", "services: [{name: shop, port: 81}]\n");
   REQUIRE_FALSE(refused.ok());
-  EXPECT(has(error_text(refused), "is defined in"));
+  EXPECT(has(error_text(refused), "is already defined in"));
   EXPECT(has(error_text(refused), dir.file("a.yaml")));  // not where it was tried
   EXPECT_FALSE(read_file(dir.file("shop.yaml"), ByteCount{4096}).ok());
 }

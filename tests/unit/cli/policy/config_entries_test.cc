@@ -75,8 +75,8 @@ TEST_CASE("all that is wrong in a file is told at once, with its place") {
       "f.yaml");
   REQUIRE(!entries.ok());
   const std::string& told = entries.error().message;
-  for (const char* part : {"f.yaml:4:6: splits[0].wieght: unknown name (did you mean weight?)", "\nf.yaml:6:3: the weights of Splits are 50 in all, not 100",
-                           "\nf.yaml:7:10: there are no entries of the kind 'terminating-gateway'", "`address:`", "\nf.yaml:8:3: an entry needs a kind",
+  for (const char* part : {"f.yaml:4:6: splits[0].wieght: unknown name (did you mean weight?)", "\nf.yaml:6:3: the weights of Splits add up to 50, not 100",
+                           "\nf.yaml:7:10: unsupported entry kind 'terminating-gateway'", "`address:`", "\nf.yaml:8:3: an entry needs a kind",
                            "\nf.yaml:10:3: service-defaults/A is defined twice"}) {
     CAPTURE(told);
     CAPTURE(part);

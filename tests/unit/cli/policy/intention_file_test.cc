@@ -43,7 +43,7 @@ TEST_CASE("what is wrong with a file of intentions is told all at once, with its
                                     "a.yaml");
   REQUIRE_FALSE(read.ok());
   const std::string& told = read.error().message;
-  for (const char* part : {"a.yaml:1", "web -> api: it needs an action, or permissions", "A -> api is defined twice", "a.yaml:4", "service name is missing", "b -> db"})
+  for (const char* part : {"a.yaml:1", "web -> api: specify an action or permissions", "A -> api is defined twice", "a.yaml:4", "service name is missing", "b -> db"})
     EXPECT(told.find(part) != std::string::npos);
   CAPTURE(told);
   EXPECT_FALSE(read_intentions("", "a.yaml").ok());

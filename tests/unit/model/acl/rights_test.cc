@@ -42,7 +42,8 @@ TEST_CASE("the exact rule wins, then the longest prefix, then deny over write ov
                                          {to_read(Mesh), true},            {to_write(Mesh), false},        {to_read(Intention, "web"), true},
                                          {to_write(Intention, "web"), false}, {to_read(Acl), false}};
   for (const auto& [need, allowed] : cases) {
-    CAPTURE(std::string(need.name));
+    const std::string input(need.name);
+    CAPTURE(input);
     EXPECT_EQ(rights.allows(need), allowed);
   }
   EXPECT_FALSE(rights.allows({Key, AclAccess::Write, "a/", Need::Of::All}));  // not a/x
@@ -91,7 +92,7 @@ TEST_CASE("a token has no rights from its expiry on") {
 }
 
 TEST_CASE("rules that are wrong are told with their place, and a name cannot smuggle one in") {
-  EXPECT_EQ(error_text(parse_acl_rules("\nservce \"a\" { policy = \"read\" }")), "Rules:2:1: servce is no resource (did you mean service?)");
+  EXPECT_EQ(error_text(parse_acl_rules("\nservce \"a\" { policy = \"read\" }")), "Rules:2:1: servce is not a known resource (did you mean service?)");
   for (const char* text : {R"(key = "read")", R"(key "a" {})", R"(node "a" { policy = "list" })", R"(acl_prefix = "read")", R"(key "a" { policy = "read", intentions = "read" })"})
     EXPECT(outcome_of(parse_acl_rules(text)) == Code::Invalid);
   EXPECT(outcome_of(rules_of({.services = {{.name = "a\" { policy = \"read\" } acl = \"write\" #"}}}, "dc1")) == Code::Invalid);

@@ -84,11 +84,11 @@ TEST_CASE("names of DNS labels get mesh names, others live in the catalog, some 
   }
   EXPECT_FALSE(is_mesh_name(std::string(64, 'a')));
   EXPECT_EQ(name_fault("web_1"), "");
-  EXPECT_EQ(name_fault(std::string(256, 'a')), "is over 255 bytes");
-  EXPECT_EQ(name_fault("a\nb"), "holds a control character");
+  EXPECT_EQ(name_fault(std::string(256, 'a')), "exceeds 255 bytes");
+  EXPECT_EQ(name_fault("a\nb"), "contains a control character");
   EXPECT_EQ(name_fault("\xff"), "is not UTF-8");
   EXPECT_EQ(name_fault("*"), "is the wildcard *");
-  EXPECT_EQ(name_fault(".."), "is a step in a path");
+  EXPECT_EQ(name_fault(".."), "is a relative path segment");
 }
 
 TEST_CASE("names are compared and ordered without case") {

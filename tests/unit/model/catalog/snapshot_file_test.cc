@@ -72,7 +72,7 @@ TEST_CASE("a flipped bit anywhere is found, and the message says where") {
 TEST_CASE("a file that is cut anywhere is refused, and so is one with something behind it") {
   const Bytes file = some_file();
   for (std::size_t size = 0; size < file.size(); ++size) REQUIRE_FALSE(read_back(ByteView(file).substr(0, size), 512).status.ok());
-  EXPECT(read_back(ByteView(file).substr(0, file.size() - 1)).status.error().message.find("cut off") != std::string::npos);
+  EXPECT(read_back(ByteView(file).substr(0, file.size() - 1)).status.error().message.find("truncated") != std::string::npos);
   EXPECT(read_back(file + "x").status.error().code == Code::Corrupt);
 }
 

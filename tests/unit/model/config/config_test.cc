@@ -62,8 +62,8 @@ TEST_CASE("a fault inside a service is told with its own line and column") {
   const auto loaded = load_config(folder.sources());
   REQUIRE(!loaded.ok());
   CAPTURE(error_text(loaded));
-  EXPECT(has(error_text(loaded), "meshd.yaml:6:25: services[0]: upstreams[1].bind \"localhost:1\" is no address to listen on"));
-  EXPECT(has(error_text(loaded), "meshd.yaml:7:20: services[0]: process.exe cannot prove who calls"));
+  EXPECT(has(error_text(loaded), "meshd.yaml:6:25: services[0]: upstreams[1].bind \"localhost:1\" is not a valid listen address"));
+  EXPECT(has(error_text(loaded), "meshd.yaml:7:20: services[0]: process.exe cannot prove a caller's identity"));
 }
 
 TEST_CASE("all faults of all sources are told at once, each with its place") {
@@ -92,7 +92,7 @@ TEST_CASE("routes in a host's file are told where they belong, and a gateway has
   folder.write("conf.d/a.yaml", "services: [{name: edge, ingress: [{gateway: '0.0.0.0:80', service: web, certificates: {a: {key: /a}}}]}]\n");
   const std::string told = load_config(folder.sources()).error().message;
   CAPTURE(told);
-  for (const char* part : {"for 'meshctl apply'", "is no IP address", "beside gateway there is no bind", "certificates.a needs certificate and key"}) EXPECT(has(told, part));
+  for (const char* part : {"run 'meshctl apply'", "is not an IP address", "gateway cannot be combined with bind", "certificates.a needs certificate and key"}) EXPECT(has(told, part));
 }
 
 TEST_CASE("a service that gets no name in DNS is valid, with a warning") {
@@ -169,7 +169,7 @@ TEST_CASE("two instances with one id are refused, with both places") {
   const auto loaded = load_config(folder.sources());
   REQUIRE(!loaded.ok());
   EXPECT(has(error_text(loaded), "again.yaml"));
-  EXPECT(has(error_text(loaded), "meshd.yaml already"));
+  EXPECT(has(error_text(loaded), "meshd.yaml (give each instance its own id)"));
 }
 
 TEST_CASE("the main file may be a pipe for a person who waits, not for a daemon") {

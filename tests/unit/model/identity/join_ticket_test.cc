@@ -42,8 +42,8 @@ TEST_CASE("every cut and every changed letter of a join token is noticed, and th
 
 TEST_CASE("a wrong join token is told by what is wrong with it") {
   EXPECT(why("").find("empty") != std::string::npos);
-  EXPECT(why("hello").find("no join token") != std::string::npos);
-  EXPECT(why(ticket().text().substr(0, 50)).find("cut short") != std::string::npos);
+  EXPECT(why("hello").find("not a valid join token") != std::string::npos);
+  EXPECT(why(ticket().text().substr(0, 50)).find("truncated") != std::string::npos);
   EXPECT(why("mesh1." + std::string(5000, 'A')).find("longer") != std::string::npos);
   const Result<JoinTicket> later = JoinTicket::parse("mesh2.AAAA");
   EXPECT(outcome_of(later) == Code::Unsupported);
@@ -65,7 +65,7 @@ TEST_CASE("a wrong join token is told by what is wrong with it") {
 TEST_CASE("well-formed bytes that are no join token are refused") {
   Bytes bytes = "\xff\xff\xff";
   append_be64(bytes, xxh3_64("\xff\xff\xff"));
-  EXPECT(why("mesh1." + base64url_encode(bytes)).find("damaged") != std::string::npos);
+  EXPECT(why("mesh1." + base64url_encode(bytes)).find("corrupt") != std::string::npos);
 }
 
 TEST_CASE("the JSON of a join token's content has no secret") {

@@ -34,11 +34,11 @@ TEST_CASE("an authorizer is declared as Consul has it, and its faults name their
       {"{}", "", "Target needs one of Service and URI"},
       {R"({"URI":"authz.example:9000"})", "", "'authz.example:9000' is not localhost:PORT"},
       {R"({"URI":"127.0.0.1:70000"})", "", "is not localhost:PORT"},
-      {R"({"Service":{"Name":"API"}})", "", "api cannot decide on requests to itself"},
-      {R"({"Service":{"Name":"authz"},"Timeout":"2h"})", "", "Timeout 2h0m0s is out of bounds"},
-      {R"({"URI":"localhost:1"})", R"(,"PathPrefix":"check")", "PathPrefix check is no path"},
+      {R"({"Service":{"Name":"API"}})", "", "api cannot authorize requests to itself"},
+      {R"({"Service":{"Name":"authz"},"Timeout":"2h"})", "", "Timeout 2h0m0s is out of range"},
+      {R"({"URI":"localhost:1"})", R"(,"PathPrefix":"check")", "PathPrefix check is not a normalized path"},
       {R"({"URI":"localhost:1"})", R"(,"AuthorizationRequest":{"AllowedHeaders":[{"Exact":"a","Prefix":"b"}]})", "AllowedHeaders: each needs one of"},
-      {R"({"URI":"localhost:1"})", R"(,"AuthorizationRequest":{"HeadersToAdd":[{"Key":"Content-Length","Value":"1"}]})", "'Content-Length' is no header that can be added"},
+      {R"({"URI":"localhost:1"})", R"(,"AuthorizationRequest":{"HeadersToAdd":[{"Key":"Content-Length","Value":"1"}]})", "header 'Content-Length' is reserved"},
   };
   for (const auto& one : cases) {
     CAPTURE(one.fault);
@@ -50,7 +50,7 @@ TEST_CASE("an authorizer is declared as Consul has it, and its faults name their
   other.kind = ConfigKind::ServiceDefaults;
   other.name = "api";
   other.envoy_extensions.emplace_back().name = "builtin/lua";
-  EXPECT_EQ(config_entry_faults(other), std::vector<std::string>{"EnvoyExtensions: there is none here but one builtin/ext-authz"});
+  EXPECT_EQ(config_entry_faults(other), std::vector<std::string>{"EnvoyExtensions: only a single builtin/ext-authz is supported"});
 }
 
 TEST_CASE("headers are named in whatever case, and with _ for -") {

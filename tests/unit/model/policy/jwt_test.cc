@@ -30,23 +30,23 @@ TEST_CASE("a token is refused for what two readers could understand differently,
       {token(R"({"alg":"rs256"})", "{}"), "algorithm 'rs256'"},
       {token(R"({"alg":["RS256"]})", "{}"), "alg is a list"},
       {token(R"({"typ":"JWT"})", "{}"), "algorithm ''"},
-      {token(R"({"alg":"RS256","alg":"none"})", "{}"), "comes twice"},
-      {token(R"({"alg":"RS256","\u0061lg":"none"})", "{}"), "comes twice"},
+      {token(R"({"alg":"RS256","alg":"none"})", "{}"), "duplicate key"},
+      {token(R"({"alg":"RS256","\u0061lg":"none"})", "{}"), "duplicate key"},
       {token(R"({"alg":"RS256","crit":["exp"],"exp":1})", "{}"), "crit"},
       {token(R"({"alg":"RS256","kid":7})", "{}"), "kid is number 7"},
-      {token(R"({"alg":"RS256"})", R"({"sub":"ann","sub":"bob"})"), "comes twice"},
-      {token(R"({"alg":"RS256"})", R"({"a":{"sub":1,"sub":2}})"), "comes twice"},
+      {token(R"({"alg":"RS256"})", R"({"sub":"ann","sub":"bob"})"), "duplicate key"},
+      {token(R"({"alg":"RS256"})", R"({"a":{"sub":1,"sub":2}})"), "duplicate key"},
       {token(R"({"alg":"RS256"})", "[]"), "a list instead of an object"},
-      {token(R"({"alg":"RS256"})", "{} {}"), "its claims"},
+      {token(R"({"alg":"RS256"})", "{} {}"), "token claims"},
       {token(R"({"alg":"RS256"})", std::string(40, '[')), "nested"},
       {"", "three parts"},
       {"a.b", "three parts"},
       {"a.b.c.d.e", "three parts"},
-      {token(R"({"alg":"RS256"})", "{}") + "=", "its signature"},
-      {token(R"({"alg":"RS256"})", "{}") + "\n", "its signature"},
-      {" " + token(R"({"alg":"RS256"})", "{}"), "its header"},
-      {token(R"({"alg":"RS256"})", "{}").replace(0, 1, "+"), "its header"},
-      {token(R"({"alg":"RS256"})", std::string(kJwtBytesMax, ' ')), "is over"},
+      {token(R"({"alg":"RS256"})", "{}") + "=", "token signature"},
+      {token(R"({"alg":"RS256"})", "{}") + "\n", "token signature"},
+      {" " + token(R"({"alg":"RS256"})", "{}"), "token header"},
+      {token(R"({"alg":"RS256"})", "{}").replace(0, 1, "+"), "token header"},
+      {token(R"({"alg":"RS256"})", std::string(kJwtBytesMax, ' ')), "exceeds"},
   };
   for (const auto& one : cases) {
     CAPTURE(one.text.substr(0, 100));
@@ -75,16 +75,16 @@ TEST_CASE("a key set gives the keys for signatures; those that are malformed, pr
       {good, 1, ""},
       {good + R"(,{"kty":"oct","k":"c2VjcmV0"},{"kty":"RSA","use":"enc","n":"AQAB","e":"AQAB"},{"kty":"RSA","alg":"RSA-OAEP"},{"kty":"EC","crv":"secp256k1"},{"kty":"RSA","key_ops":["encrypt"]})", 1, ""},
       {good + R"(,{"kty":"RSA","kid":"a","n":"AQAB","e":"AQAB"})", 2, ""},
-      {good + "," + good, 1, "keys[1]: another one has the same kid"},
+      {good + "," + good, 1, "keys[1]: duplicate kid"},
       {R"({"kty":"RSA","e":"AQAB"},)" + good, 1, "keys[0]: n is missing"},
       {"", 0, ""},
       {R"({"kty":"oct","k":"c2VjcmV0"})", 0, ""},
       {R"({"kty":"RSA","e":"AQAB"})", 0, "n is missing"},
       {R"({"kty":"RSA","n":"AQ==","e":"AQAB"})", 0, "keys[0]: n"},
       {R"({"kty":"EC","crv":"P-256","x":"AQAB","y":7})", 0, "y is number 7"},
-      {R"({"kty":"RSA","alg":"ES256","n":"AQAB","e":"AQAB"})", 0, "is not for a key"},
+      {R"({"kty":"RSA","alg":"ES256","n":"AQAB","e":"AQAB"})", 0, "does not match the key type"},
       {R"({"kty":"OKP","crv":"Ed25519","x":"AQAB","d":"AQAB"})", 0, "private key"},
-      {R"({"kty":"RSA","kty":"EC"})", 0, "comes twice"},
+      {R"({"kty":"RSA","kty":"EC"})", 0, "duplicate key"},
       {R"({"x":"AQAB"})", 0, "kty is missing"},
       {"7", 0, "number 7 instead"},
   };
@@ -153,7 +153,7 @@ struct Tokens final : TokenFacts {
   Result<const JsonValue*> claims(std::string_view provider) override {
     if (provider == "dark") return error(Code::Unavailable, "no keys");
     const auto found = good.find(std::string(provider));
-    if (found == good.end()) return error(Code::NotFound, "a token of {} is needed", provider);
+    if (found == good.end()) return error(Code::NotFound, "a token from {} is required", provider);
     return &found->second;
   }
   std::map<std::string, JsonValue> good;

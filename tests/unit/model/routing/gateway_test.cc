@@ -190,15 +190,15 @@ TEST_CASE("the certificate of an ingress-gateway names the hosts of its listener
 TEST_CASE("what is wrong with an entry of a gateway is named") {
   const std::pair<std::string_view, std::string_view> cases[] = {
       {"{kind: api-gateway, name: e, listeners: [{name: a}]}", "Listeners[0].Port is missing"},
-      {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1}, {name: A, port: 2}]}", "has the Name of Listeners[0]"},
-      {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1, protocol: http}, {name: b, port: 1, protocol: http}]}", "has the Port of Listeners[0]"},
-      {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1, protocol: http}, {name: b, port: 1, protocol: http, hostname: b, tls: {certificates: [c]}}]}", "has the Port"},
-      {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1, protocol: http, hostname: 'a:1'}]}", "a:1 is no name of a host"},
-      {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1, tls: {certificates: [b, c]}}]}", "has one certificate"},
+      {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1}, {name: A, port: 2}]}", "has the same Name as Listeners[0]"},
+      {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1, protocol: http}, {name: b, port: 1, protocol: http}]}", "has the same Port as Listeners[0]"},
+      {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1, protocol: http}, {name: b, port: 1, protocol: http, hostname: b, tls: {certificates: [c]}}]}", "has the same Port"},
+      {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1, protocol: http, hostname: 'a:1'}]}", "a:1 is not a valid host name"},
+      {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1, tls: {certificates: [b, c]}}]}", "accepts one certificate"},
       {"{kind: api-gateway, name: e, tls: {enabled: true}}", "TLS belongs to a ingress-gateway"},
-      {"{kind: ingress-gateway, name: e, listeners: [{port: 1, services: [a, b]}]}", "Services: 2 entries, at most 1"},
-      {"{kind: ingress-gateway, name: e, listeners: [{port: 1, services: [{name: a, hosts: [h]}]}]}", "need the Protocol http"},
-      {"{kind: ingress-gateway, name: e, listeners: [{port: 1, protocol: http, services: ['*']}]}", "name each service"},
+      {"{kind: ingress-gateway, name: e, listeners: [{port: 1, services: [a, b]}]}", "Services: 2 entries exceed the limit of 1"},
+      {"{kind: ingress-gateway, name: e, listeners: [{port: 1, services: [{name: a, hosts: [h]}]}]}", "require Protocol http"},
+      {"{kind: ingress-gateway, name: e, listeners: [{port: 1, protocol: http, services: ['*']}]}", "list each service"},
       {"{kind: ingress-gateway, name: e, listeners: [{port: 1, protocol: http, services: [{name: a, hosts: [h]}, {name: b, hosts: [H]}]}]}", "the host H is given twice"},
       {"{kind: http-route, name: r, rules: [{services: [a]}]}", "Parents is missing"},
       {"{kind: http-route, name: r, parents: [e], rules: [{}]}", "Rules[0].Services is missing"},
@@ -207,13 +207,14 @@ TEST_CASE("what is wrong with an entry of a gateway is named") {
       {"{kind: http-route, name: r, parents: [e], rules: [{services: [a], matches: [{query: [{match: suffix, name: q, value: x}]}]}]}", "QueryParam 'q'"},
       {"{kind: http-route, name: r, parents: [e], rules: [{services: [a], matches: [{path: {match: regex, value: a}}], filters: {url_rewrite: {path: /}}}]}", "URLRewrite needs an exact path"},
       {"{kind: http-route, name: r, parents: [e], rules: [{services: [a], filters: {retry_filter: {num_retries: 99}}}]}", "Rules[0].Filters.RetryFilter.NumRetries 99"},
-      {"{kind: http-route, name: r, parents: [e], rules: [{services: [{name: a, filters: {headers: [{set: {x-meshd-source: a}}]}}]}]}", "not for a route to change"},
-      {"{kind: tcp-route, name: r, parents: [e], services: [a, b]}", "has one service"},
+      {"{kind: http-route, name: r, parents: [e], rules: [{services: [{name: a, filters: {headers: [{set: {x-meshd-source: a}}]}}]}]}", "a route cannot modify"},
+      {"{kind: tcp-route, name: r, parents: [e], services: [a, b]}", "must list one service"},
       {"{kind: service-router, name: r, parents: [e]}", "Parents belongs to a http-route"},
   };
   for (const auto& [entry, part] : cases) {
     const std::string told = faults_of(entry);
-    CAPTURE(entry);
+    const auto& input = entry;
+    CAPTURE(input);
     CAPTURE(told);
     EXPECT(told.find(part) != std::string::npos);
   }

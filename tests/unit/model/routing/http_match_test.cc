@@ -22,7 +22,8 @@ TEST_CASE("a path has one form, whatever disguises it") {
       {"/a|b[%5d", "/a%7Cb%5B%5D"},
   };
   for (const auto& [path, normal] : cases) {
-    CAPTURE(path);
+    const auto& input = path;
+    CAPTURE(input);
     const auto found = normal_path(path);
     REQUIRE(found.ok());
     EXPECT_EQ(*found, normal);

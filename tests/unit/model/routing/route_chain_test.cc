@@ -180,7 +180,7 @@ TEST_CASE("the faults of an entry name its field") {
   EXPECT_EQ(faults(resolver("web", {"v1"}, "v1")), "");
   ConfigEntry mixed = splitter("web", {share(60, ""), share(30, "api")});
   mixed.routes.emplace_back();
-  EXPECT_EQ(faults(mixed), "Routes belongs to a service-router, not to a service-splitter; the weights of Splits are 90 in all, not 100");
+  EXPECT_EQ(faults(mixed), "Routes belongs to a service-router, not to a service-splitter; the weights of Splits add up to 90, not 100");
   ConfigEntry router = entry(ConfigKind::ServiceRouter, "web");
   router.routes = {route("/a/../b", "web")};
   router.routes[0].destination.request_headers.set["content-length"] = "1";
@@ -188,7 +188,7 @@ TEST_CASE("the faults of an entry name its field") {
   router.routes[0].destination.retry_on = {"sometimes"};
   router.routes[0].destination.prefix_rewrite = "/a HTTP/1.1";
   const std::string found = faults(router);
-  for (const char* part : {"compared as '/b'", "content-length is not for a route to change", "the value of x holds a control character", "RetryOn: sometimes", "PrefixRewrite /a HTTP/1.1 is no path"}) EXPECT(found.find(part) != found.npos);
+  for (const char* part : {"write it as '/b'", "a route cannot modify content-length", "the value of x contains a control character", "RetryOn: sometimes", "PrefixRewrite /a HTTP/1.1 is not a normalized path"}) EXPECT(found.find(part) != found.npos);
 }
 
 TEST_CASE("a canary is one of the splits, with steps that go up") {
@@ -200,15 +200,15 @@ TEST_CASE("a canary is one of the splits, with steps that go up") {
   EXPECT_EQ(faults(web), "");
   web.canary = Canary{.service = {}, .service_subset = "v3", .steps = {5, 5, 101}, .interval = milliseconds(1), .min_requests = 0, .max_error_increase = -1, .max_latency_ratio = 0.5};
   EXPECT_EQ(faults(web),
-            "Canary names 0 of the Splits, not one, by its Service and ServiceSubset\n"
-            "Canary.Steps: 5 after 5; they are percentages, each more than the one before\n"
-            "Canary.Steps: 101 after 5; they are percentages, each more than the one before\n"
-            "Canary.Interval 1ms is out of bounds; from 1s to 168h0m0s\n"
-            "Canary.MaxErrorIncrease -1 is no percentage\n"
-            "Canary.MaxLatencyRatio 0.5 is out of bounds; from 1 to 100");
+            "Canary matches 0 of the Splits; its Service and ServiceSubset must match exactly one\n"
+            "Canary.Steps: 5 after 5 is invalid; steps must be increasing percentages\n"
+            "Canary.Steps: 101 after 5 is invalid; steps must be increasing percentages\n"
+            "Canary.Interval 1ms is out of range; use 1s to 168h0m0s\n"
+            "Canary.MaxErrorIncrease -1 is not a valid percentage\n"
+            "Canary.MaxLatencyRatio 0.5 is out of range; use 1 to 100");
   web = splitter("web", {share(0, "", "v1"), share(100, "", "v2")});
   web.canary.emplace().service_subset = "v2";
-  EXPECT_EQ(faults(web), "Canary: the other Splits have no weight: there is nothing to compare it with");
+  EXPECT_EQ(faults(web), "Canary: the other Splits have no weight, so there is no baseline to compare with");
 }
 
 TEST_CASE("what a route does beside sending on is checked field by field") {
@@ -220,13 +220,13 @@ TEST_CASE("what a route does beside sending on is checked field by field") {
   to.fault.response_rate_limit = FaultRate{.bytes_per_second = 0, .percentage = 200};
   to.request_mirror.percentage = 5;
   EXPECT_EQ(fmt::format("{}", fmt::join(config_entry_faults(router), "\n")),
-            "Routes[0].Destination.Fault.Delay.FixedDelay 1h0m0s is out of bounds; more than 0 and at most 5m0s\n"
-            "Routes[0].Destination.Fault.Delay.Percentage 101 is none\n"
-            "Routes[0].Destination.Fault.ResponseRateLimit.BytesPerSecond is missing; 1 or more\n"
-            "Routes[0].Destination.Fault.ResponseRateLimit.Percentage 200 is none\n"
-            "Routes[0].Destination.Fault.Abort.HTTPStatus 200 is no failure; 400 to 599\n"
-            "Routes[0].Destination.Fault.Abort.GRPCStatus 17 is none of gRPC; 1 to 16\n"
-            "Routes[0].Destination.Fault.Abort.Percentage -1 is none\n"
+            "Routes[0].Destination.Fault.Delay.FixedDelay 1h0m0s is out of range; use more than 0 and at most 5m0s\n"
+            "Routes[0].Destination.Fault.Delay.Percentage 101 is out of range; use 0 to 100\n"
+            "Routes[0].Destination.Fault.ResponseRateLimit.BytesPerSecond is missing; use 1 or more\n"
+            "Routes[0].Destination.Fault.ResponseRateLimit.Percentage 200 is out of range; use 0 to 100\n"
+            "Routes[0].Destination.Fault.Abort.HTTPStatus 200 is not an error status; use 400 to 599\n"
+            "Routes[0].Destination.Fault.Abort.GRPCStatus 17 is not a gRPC error status; use 1 to 16\n"
+            "Routes[0].Destination.Fault.Abort.Percentage -1 is out of range; use 0 to 100\n"
             "Routes[0].Destination.RequestMirror needs a Service or ServiceSubset");
   ConfigEntry mirror = entry(ConfigKind::ServiceRouter, "web");
   mirror.routes = {route("/a", "web")};
@@ -242,15 +242,15 @@ TEST_CASE("a route that answers by itself says where to, or what, and nothing el
   router.routes[1].destination.direct_response = {.status = 204, .body = "text"};
   router.routes[2].destination.request_redirect.status_code = 301;
   EXPECT_EQ(fmt::format("{}", fmt::join(config_entry_faults(router), "\n")),
-            "Routes[0].Destination.RequestRedirect.StatusCode 200 is none of 301, 302, 303, 307 and 308\n"
+            "Routes[0].Destination.RequestRedirect.StatusCode 200 is not 301, 302, 303, 307 or 308\n"
             "Routes[0].Destination.RequestRedirect.Scheme ftp is neither http nor https\n"
-            "Routes[0].Destination.RequestRedirect.Host a/b is no name or address\n"
-            "Routes[0].Destination.RequestRedirect.Path /a//b is no path in its plain form\n"
-            "Routes[0].Destination.RequestRedirect.PrefixRewrite needs a PathPrefix or PathExact that it replaces\n"
-            "Routes[0].Destination.RequestRedirect has either a Path or a PrefixRewrite\n"
-            "Routes[1].Destination.DirectResponse: an answer with the status 204 has no Body\n"
-            "Routes[1].Destination: beside a RequestRedirect or DirectResponse only ResponseHeaders have an effect\n"
-            "Routes[2].Destination.RequestRedirect leads to where the request was: it needs a Scheme, Host, Path or PrefixRewrite");
+            "Routes[0].Destination.RequestRedirect.Host a/b is not a valid host name or address\n"
+            "Routes[0].Destination.RequestRedirect.Path /a//b is not a normalized path\n"
+            "Routes[0].Destination.RequestRedirect.PrefixRewrite needs a PathPrefix or PathExact to replace\n"
+            "Routes[0].Destination.RequestRedirect: Path and PrefixRewrite are mutually exclusive\n"
+            "Routes[1].Destination.DirectResponse: a response with status 204 cannot have a Body\n"
+            "Routes[1].Destination: only ResponseHeaders can be combined with RequestRedirect or DirectResponse\n"
+            "Routes[2].Destination.RequestRedirect redirects to the same URL: set Scheme, Host, Path or PrefixRewrite");
 }
 
 TEST_CASE("the faults of rate limits name their field") {
@@ -263,10 +263,10 @@ TEST_CASE("the faults of rate limits name their field") {
   limits.routes[2].path_prefix = limits.routes[2].path_regex = "/a";
   EXPECT_EQ(fmt::format("{}", fmt::join(config_entry_faults(defaults), "\n")),
             "RateLimits.InstanceLevel.RequestsMaxBurst needs RequestsPerSecond\n"
-            "RateLimits.InstanceLevel.Routes[0]: the path '/a//b' is compared as '/a/b': write it so\n"
+            "RateLimits.InstanceLevel.Routes[0]: the path '/a//b' is not normalized; write it as '/a/b'\n"
             "RateLimits.InstanceLevel.Routes[0].RequestsPerSecond is missing\n"
             "RateLimits.InstanceLevel.Routes[1] needs a PathExact, PathPrefix or PathRegex\n"
-            "RateLimits.InstanceLevel.Routes[2]: there is more than one of PathExact, PathPrefix and PathRegex\n"
+            "RateLimits.InstanceLevel.Routes[2]: PathExact, PathPrefix and PathRegex are mutually exclusive\n"
             "RateLimits.InstanceLevel.Routes[2].RequestsPerSecond is missing");
   defaults.rate_limits = {};
   defaults.rate_limits.cluster_level.per_caller = true;
@@ -290,8 +290,8 @@ TEST_CASE("limits for calls to a service are the override's, block by block, the
   web.upstream_config.defaults.passive_health_check->interval = milliseconds(1);
   web.upstream_config.overrides.push_back(web.upstream_config.overrides[0]);
   EXPECT_EQ(fmt::format("{}", fmt::join(config_entry_faults(web), "; ")),
-            "UpstreamConfig.Defaults has no Name: what is for x alone belongs to Overrides; UpstreamConfig.Defaults.PassiveHealthCheck.MaxEjectionPercent 101 is no percentage; "
-            "UpstreamConfig.Defaults.PassiveHealthCheck.Interval 1ms is out of bounds; from 100ms to 1h0m0s; UpstreamConfig.Overrides[1]: there is another one for DB");
+            "UpstreamConfig.Defaults cannot have a Name: put the settings for x in Overrides; UpstreamConfig.Defaults.PassiveHealthCheck.MaxEjectionPercent 101 is not a valid percentage; "
+            "UpstreamConfig.Defaults.PassiveHealthCheck.Interval 1ms is out of range; use 100ms to 1h0m0s; UpstreamConfig.Overrides[1]: duplicate override for DB");
   ConfigEntry elsewhere = entry(ConfigKind::ServiceResolver, "web");
   elsewhere.upstream_config = web.upstream_config;
   EXPECT(config_entry_faults(elsewhere).front().starts_with("UpstreamConfig belongs to a service-defaults"));

@@ -45,7 +45,7 @@ TEST_CASE("exposure and its networks are read and shown; a word or network that 
   EXPECT_EQ(row.exposure_except.size(), 2u);
   EXPECT(to_json(row).find(R"("Exposure":"mesh","ExposureExcept":["10.9.0.0/16","fd00::1"])") != std::string::npos);
   EXPECT_EQ(first_fault(R"({"Name":"db","Port":1,"ExposureExcept":["10.0.0.0/33"]})"),
-            "exposure_except[0] \"10.0.0.0/33\" is no network; write it as 10.9.0.0/16, fd00::/8 or 10.0.0.7");
+            "exposure_except[0] \"10.0.0.0/33\" is not a valid network; write it as 10.9.0.0/16, fd00::/8 or 10.0.0.7");
   for (const char* wrong : {"db.example", "10.0.0.0/", "10.0.0.0/8x", "fd00::/129", ""}) {
     ServiceDefinition one = db;
     one.exposure_except = {wrong};
@@ -58,9 +58,9 @@ TEST_CASE("timeouts are read, shown and held to their bounds") {
   EXPECT(service_definition_faults(db).empty());
   const Timeouts expected{.idle = hours(8), .half_close = minutes(10), .tcp_user = seconds(30), .tcp_keepalive = seconds(10)};
   EXPECT(instance_of(db, NodeId("n1")).timeouts == expected);
-  EXPECT_EQ(first_fault(R"({"Name":"db","Port":1,"Timeouts":{"Idle":"10ms"}})"), "timeouts.idle 10ms is out of bounds; at least 1s");
+  EXPECT_EQ(first_fault(R"({"Name":"db","Port":1,"Timeouts":{"Idle":"10ms"}})"), "timeouts.idle 10ms is out of range; use at least 1s");
   EXPECT_EQ(first_fault(R"({"Name":"db","Port":1,"Timeouts":{"TCPKeepalive":"24h"}})"),
-            "timeouts.tcp_keepalive 24h0m0s is out of bounds; at least 1s, at most 9h0m0s");
+            "timeouts.tcp_keepalive 24h0m0s is out of range; use at least 1s, at most 9h0m0s");
 }
 
 TEST_CASE("times and retries of requests are read and held to their bounds") {
@@ -69,12 +69,12 @@ TEST_CASE("times and retries of requests are read and held to their bounds") {
   const ServiceHttp expected{.timeout = seconds(10), .try_timeout = milliseconds(500), .retries = 2, .retry_on = {503, 14}};
   EXPECT(instance_of(api, NodeId("n1")).http == expected);
   const auto fault_of = [](std::string_view http) { return first_fault(fmt::format(R"({{"Name":"api","Port":1,"Protocol":"http","HTTP":{}}})", http)); };
-  EXPECT_EQ(fault_of(R"({"Timeout":"1us"})"), "http.timeout 1us is out of bounds; from 1ms to 24h0m0s");
-  EXPECT_EQ(fault_of(R"({"Timeout":"1s","TryTimeout":"2s"})"), "http.try_timeout 2s is over http.timeout 1s, which ends all tries");
-  EXPECT_EQ(fault_of(R"({"Retries":11})"), "http.retries 11 is over 10");
-  EXPECT_EQ(fault_of(R"({"RetryOn":[503]})"), "http.retry_on is given without http.retries; write how many a request may have, as 2");
-  EXPECT_EQ(fault_of(R"({"Retries":1,"RetryOn":[200]})"), "http.retry_on 200 is no failure; write a status from 400 to 599, or one of gRPC from 1 to 16");
-  EXPECT_EQ(first_fault(R"({"Name":"db","Port":1,"HTTP":{"Retries":1}})"), "http is given, and no port speaks it; write protocol: http, http2 or grpc");
+  EXPECT_EQ(fault_of(R"({"Timeout":"1us"})"), "http.timeout 1us is out of range; use 1ms to 24h0m0s");
+  EXPECT_EQ(fault_of(R"({"Timeout":"1s","TryTimeout":"2s"})"), "http.try_timeout 2s exceeds http.timeout 1s, which covers all attempts");
+  EXPECT_EQ(fault_of(R"({"Retries":11})"), "http.retries 11 exceeds 10");
+  EXPECT_EQ(fault_of(R"({"RetryOn":[503]})"), "http.retry_on requires http.retries; set a retry count, such as 2");
+  EXPECT_EQ(fault_of(R"({"Retries":1,"RetryOn":[200]})"), "http.retry_on 200 is not an error status; use an HTTP status from 400 to 599 or a gRPC status from 1 to 16");
+  EXPECT_EQ(first_fault(R"({"Name":"db","Port":1,"HTTP":{"Retries":1}})"), "http is set, but no port uses HTTP; set protocol to http, http2 or grpc");
 }
 
 TEST_CASE("a full registration in snake case reads like one in camel case") {
@@ -126,8 +126,8 @@ TEST_CASE("checks get Consul's ids, with a number when there are several") {
 
 TEST_CASE("what cannot be registered is told in words") {
   EXPECT_EQ(first_fault("{}"), "name is empty");
-  EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"CheckID":"SerfHealth","TTL":"1s"}})"), "check: check_id is that of a check of the mesh's own");
-  EXPECT_EQ(first_fault(R"({"Name":"a/b"})"), "name holds a slash");
+  EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"CheckID":"SerfHealth","TTL":"1s"}})"), "check: check_id is reserved for a built-in check");
+  EXPECT_EQ(first_fault(R"({"Name":"a/b"})"), "name contains a slash");
   EXPECT_EQ(first_fault(R"({"Name":"Query"})"), "name Query is reserved by DNS");
   EXPECT_EQ(first_fault(R"({"Name":"a","Port":1,"Ports":[{"Port":2}]})"),
             "port 1 and ports[0].port 2 differ; give only one of port and ports");
@@ -135,17 +135,17 @@ TEST_CASE("what cannot be registered is told in words") {
   EXPECT_EQ(first_fault(R"({"Name":"a","Ports":[{"Port":1},{"Name":"b","Port":2,"MeshPort":1}]})"),
             "ports[1].mesh_port 1 is used twice");
   EXPECT_EQ(first_fault(R"({"Name":"a","Checks":[{}]})"), "checks[0]: a check needs one of http, tcp, grpc, ttl, udp, h2ping, args, os_service and alias_service");
-  EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"HTTP":"x","TTL":"1s"}})"), "check: a check has only one of http, tcp, grpc, ttl, udp, h2ping, args, os_service and alias_service");
+  EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"HTTP":"x","TTL":"1s"}})"), "check: a check can have only one of http, tcp, grpc, ttl, udp, h2ping, args, os_service and alias_service");
   EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"HTTP":"localhost/x"}})"),
             "check: http is not a URL that starts with http:// or https://");
-  EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"TCP":"x:1","Interval":"1ms"}})"), "check: interval is under 100ms");
+  EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"TCP":"x:1","Interval":"1ms"}})"), "check: interval must be at least 100ms");
   EXPECT_EQ(first_fault(R"({"Name":"a","Upstreams":[{}]})"), "upstreams[0].name is empty");
-  EXPECT_EQ(first_fault(R"({"Name":"a","Address":"x\u0000"})"), "address holds a control character");
-  EXPECT_EQ(first_fault(R"({"Name":"a","Tags":["v1","\u001b[31m"]})"), "tags[1] holds a control character");
-  EXPECT_EQ(first_fault(R"({"Name":"a","Address":")" + std::string(256, 'x') + R"("})"), "address is over 255 bytes");
-  EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"CheckID":"c\n","TTL":"1s"}})"), "check: check_id holds a control character");
+  EXPECT_EQ(first_fault(R"({"Name":"a","Address":"x\u0000"})"), "address contains a control character");
+  EXPECT_EQ(first_fault(R"({"Name":"a","Tags":["v1","\u001b[31m"]})"), "tags[1] contains a control character");
+  EXPECT_EQ(first_fault(R"({"Name":"a","Address":")" + std::string(256, 'x') + R"("})"), "address exceeds 255 bytes");
+  EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"CheckID":"c\n","TTL":"1s"}})"), "check: check_id contains a control character");
   EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"CheckID":")" + std::string(513, 'c') + R"(","TTL":"1s"}})"),
-            "check: check_id is over 512 bytes");
+            "check: check_id exceeds 512 bytes");
 }
 
 TEST_CASE("the permissions of an upstream's socket need a unix socket, an octal mode and plain names") {
@@ -169,14 +169,14 @@ TEST_CASE("an upstream's own address is an IP address with a port or the path of
   for (const char* bad : {"9191", ":9191", "localhost:9191", "127.0.0.1:0", "127.0.0.1:65536", "127.0.0.1:", "127.0.0.1",
                           "::1:80", "[127.0.0.1]:80", "[::1]", "run/db.sock", "/run/", "unix:/run/db.sock", "127.0.0.1:+80"}) {
     CAPTURE(bad);
-    EXPECT_EQ(fault_of(bad), fmt::format("upstreams[0].bind \"{}\" is no address to listen on; write it as "
+    EXPECT_EQ(fault_of(bad), fmt::format("upstreams[0].bind \"{}\" is not a valid listen address; write it as "
                                          "127.0.0.1:9191, [::1]:9191 or /run/web/db.sock", bad));
   }
   EXPECT_EQ(fault_of("/" + std::string(107, 'x')),
-            "upstreams[0].bind is a path of 108 bytes; a unix socket's has at most 107");
+            "upstreams[0].bind is 108 bytes long; the limit for a unix socket path is 107");
   EXPECT_EQ(first_fault(R"({"Name":"a","Upstreams":[{"DestinationName":"b","Bind":"127.0.0.1:1"},
                          {"DestinationName":"c","Bind":"127.0.0.1:1"}]})"),
-            "upstreams[1].bind 127.0.0.1:1 is that of upstreams[0] too; give each its own");
+            "upstreams[1].bind 127.0.0.1:1 is already used by upstreams[0]; use a different address");
 }
 
 TEST_CASE("an ingress has an address of its own, leads somewhere, and names servers and networks") {
@@ -184,31 +184,31 @@ TEST_CASE("an ingress has an address of its own, leads somewhere, and names serv
   EXPECT_EQ(fault_of(R"({"bind":"0.0.0.0:443","sni":{"shop.example.com":"web","*.api.example.com":"api"},"allow":["10.9.0.0/16","fd00::1"]})"), "");
   EXPECT_EQ(fault_of(R"({"Bind":"[::]:443","Service":"web"})"), "");
   EXPECT_EQ(fault_of(R"({"Bind":"443","Service":"web"})"),
-            "ingress[0].bind \"443\" is no address to listen on; write it as 0.0.0.0:443, 10.0.0.11:443 or [::]:443");
-  EXPECT_EQ(fault_of(R"({"Bind":"0.0.0.0:1"})"), "ingress[0] leads nowhere; write service: NAME, or sni: {SERVER_NAME: NAME}");
+            "ingress[0].bind \"443\" is not a valid listen address; write it as 0.0.0.0:443, 10.0.0.11:443 or [::]:443");
+  EXPECT_EQ(fault_of(R"({"Bind":"0.0.0.0:1"})"), "ingress[0] has no destination; write service: NAME, or sni: {SERVER_NAME: NAME}");
   EXPECT_EQ(fault_of(R"({"Bind":"0.0.0.0:1","Service":"*"})"), "ingress[0].service is the wildcard *");
   EXPECT_EQ(fault_of(R"({"Bind":"0.0.0.0:1","SNI":{"*":"web"}})"),
-            "ingress[0].sni \"*\" is no server name; write it as shop.example.com or *.example.com");
-  EXPECT_EQ(fault_of(R"({"Bind":"0.0.0.0:1","SNI":{"A.b":"web","a.b":"api"}})"), "ingress[0].sni has a.b twice, as A.b too");
+            "ingress[0].sni \"*\" is not a valid server name; write it as shop.example.com or *.example.com");
+  EXPECT_EQ(fault_of(R"({"Bind":"0.0.0.0:1","SNI":{"A.b":"web","a.b":"api"}})"), "ingress[0].sni lists a.b twice (also as A.b)");
   EXPECT_EQ(fault_of(R"({"Bind":"0.0.0.0:1","SNI":{"a.b":""}})"), "ingress[0].sni.a.b is empty");
   for (const char* bad : {"10.9.0.0/33", "fd00::/129", "host", "10.9.0.0/", ""}) {
     CAPTURE(bad);
     EXPECT_EQ(fault_of(fmt::format(R"({{"Bind":"0.0.0.0:1","Service":"web","Allow":["{}"]}})", bad)),
-              fmt::format("ingress[0].allow \"{}\" is no network; write it as 10.9.0.0/16, fd00::/8 or one address", bad));
+              fmt::format("ingress[0].allow \"{}\" is not a valid network; write it as 10.9.0.0/16, fd00::/8 or one address", bad));
   }
   EXPECT_EQ(fault_of(R"({"Bind":"0.0.0.0:1","Service":"a"},{"Bind":"0.0.0.0:1","Service":"b"})"),
-            "ingress[1]: 0.0.0.0:1 is the address of ingress[0] too; give each its own, or one of them all server names (sni)");
+            "ingress[1]: 0.0.0.0:1 is already used by ingress[0]; use a different address, or list all server names (sni) in one ingress");
 }
 
 TEST_CASE("TLS with others needs a server name, or the paths of certificate and key") {
   EXPECT_EQ(first_fault(R"({"name":"a","tls":{"name":"db.example.com","ca":"/etc/ca.pem"}})"), "");
   EXPECT_EQ(first_fault(R"({"Name":"a","TLS":{"CA":"/etc/ca.pem"}})"),
-            "tls.name \"\" is no server name; write the one in the certificate of its program, as db.example.com");
-  EXPECT_EQ(first_fault(R"({"Name":"a","TLS":{"Name":"db","CA":"ca.pem"}})"), "tls.ca \"ca.pem\" is no absolute path of a file");
+            "tls.name \"\" is not a valid server name; use the name in the application's certificate, such as db.example.com");
+  EXPECT_EQ(first_fault(R"({"Name":"a","TLS":{"Name":"db","CA":"ca.pem"}})"), "tls.ca \"ca.pem\" is not an absolute file path");
   EXPECT_EQ(first_fault(R"({"Name":"a","ProxyProtocol":"v2","TLS":{"Name":"db"}})"),
-            "tls and proxy_protocol are both given; a program that is called by TLS is not told who calls");
+            "tls and proxy_protocol are mutually exclusive; specify only one");
   EXPECT_EQ(first_fault(R"({"Name":"a","Ingress":[{"Bind":"0.0.0.0:1","Service":"b","TLS":{"Certificate":"/etc/a.crt"}}]})"),
-            "ingress[0].tls needs certificate and key, both the absolute path of a file");
+            "ingress[0].tls needs certificate and key, both as absolute file paths");
 }
 
 TEST_CASE("the rule that says which processes are the service is read or refused in words") {
@@ -217,15 +217,15 @@ TEST_CASE("the rule that says which processes are the service is read or refused
                            R"("Cgroup":"system.slice/web.service")", R"("Cgroup":"/apps/web")"})
     EXPECT_EQ(fault_of(good), "");
   EXPECT_EQ(fault_of(R"("Unit":"web")"),
-            "process.unit \"web\" is no unit that runs processes; write it as web.service or web.scope");
-  EXPECT_EQ(fault_of(R"("Cgroup":"a/../b")"), "process.cgroup \"a/../b\" is no path below the root of the cgroup tree; "
+            "process.unit \"web\" is not a unit that runs processes; write it as web.service or web.scope");
+  EXPECT_EQ(fault_of(R"("Cgroup":"a/../b")"), "process.cgroup \"a/../b\" is not a path below the cgroup root; "
                                               "write it as system.slice/web.service");
   EXPECT_EQ(fault_of(R"("Cgroup":"/")").substr(0, 18), "process.cgroup \"/\"");
-  EXPECT_EQ(fault_of(R"("Unit":"a.service","Cgroup":"b")"), "process.unit and process.cgroup are both given; keep one");
-  EXPECT_EQ(fault_of(R"("User":"a b")"), "process.user \"a b\" is no user; write a name or a number");
+  EXPECT_EQ(fault_of(R"("Unit":"a.service","Cgroup":"b")"), "process.unit and process.cgroup are mutually exclusive; specify only one");
+  EXPECT_EQ(fault_of(R"("User":"a b")"), "process.user \"a b\" is not a valid user; use a name or a UID");
   EXPECT_EQ(fault_of(R"("Exe":"/usr/bin/a")"),
-            "process.exe cannot prove who calls: any user can run a program with code of their own loaded into it; "
-            "give the program its own unit or user and write process.unit or process.user");
+            "process.exe cannot prove a caller's identity, because any user can run an executable with injected code; "
+            "give the application a dedicated unit or user and set process.unit or process.user");
 }
 
 TEST_CASE("a port is found by name, the main one without") {

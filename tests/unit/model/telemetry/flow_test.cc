@@ -86,7 +86,7 @@ TEST_CASE("proposed intentions allow what got through, as narrowly as it is know
   EXPECT(all[0].action == IntentionAction::Allow);
   EXPECT_EQ(all[2].destination, "db");
   EXPECT_EQ(all[1].source, "web");
-  EXPECT_EQ(made.notes, std::vector<std::string>{"evil -> db: refused, and not proposed"});
+  EXPECT_EQ(made.notes, std::vector<std::string>{"evil -> db: denied, so not proposed"});
   REQUIRE_EQ(all[1].permissions.size(), 3u);
   EXPECT_EQ(describe(all[1].permissions[0].http), "GET, POST /v1/items");
   EXPECT_EQ(describe(all[1].permissions[1].http), "GET /v1/items/new");
@@ -99,17 +99,17 @@ TEST_CASE("what nobody can tell is left to a person") {
     EXPECT(proposal.intentions.empty());
     return proposal.notes.empty() ? std::string() : proposal.notes[0];
   };
-  EXPECT_EQ(notes({request("web", "api", "GET", "/u/{}"), refused(request("web", "api", "GET", "/u/{}"))}), "web -> api: GET /u/{} was refused, too: not proposed");
-  EXPECT_EQ(notes({request("web", "api", "GET", "/a", 1), refused(request("web", "api", "GET", "/a", 2))}), "web -> api: GET /a was refused, too: not proposed");
+  EXPECT_EQ(notes({request("web", "api", "GET", "/u/{}"), refused(request("web", "api", "GET", "/u/{}"))}), "web -> api: GET /u/{} was also denied: not proposed");
+  EXPECT_EQ(notes({request("web", "api", "GET", "/a", 1), refused(request("web", "api", "GET", "/a", 2))}), "web -> api: GET /a was also denied: not proposed");
   Flow granted = connection("web", "db");
   granted.granted = granted.count;
-  EXPECT_EQ(notes({granted}), "web -> db: what a grant let through is not proposed");
-  EXPECT_EQ(notes({request("web", "api", std::string(kOtherMethod), "/a")}), "web -> api: unusual methods are not proposed");
+  EXPECT_EQ(notes({granted}), "web -> db: traffic allowed by a grant is not proposed");
+  EXPECT_EQ(notes({request("web", "api", std::string(kOtherMethod), "/a")}), "web -> api: nonstandard methods are not proposed");
   Intention present;
   present.source = kAnyService;
   present.destination = "API";
   present.jwt.emplace();
-  EXPECT(notes({request("web", "api", "GET", "/a")}, {present}).ends_with("it stays"));
+  EXPECT(notes({request("web", "api", "GET", "/a")}, {present}).ends_with("which are not recorded"));
   EXPECT_EQ(propose({request("web", "api", "GET", "/a", 2), refused(request("web", "api", "GET", "/a", 1))}, {}).intentions.size(), 1u);  // allowed since
 }
 

@@ -42,8 +42,8 @@ TEST_CASE("a template covers what it stands for") {
   EXPECT(covers("/a/*", "/a/{}/c"));
   EXPECT(covers("/*", "/"));
   EXPECT(covers("/a/{}", "/a/{}"));
-  for (const auto& [whole, part] : std::vector<std::pair<std::string, std::string>>{{"/a/{*}", "/a"}, {"/a/{*}", "/a/"}, {"/a/{*}", "/a/b/c"}, {"/a/{*}", "/a/*"}, {"/a/*", "/a"}, {"/a/b", "/a/{}"}})
-    EXPECT_FALSE_MESSAGE(covers(whole, part), whole, " ", part);
+  for (const auto& paths : std::vector<std::pair<std::string, std::string>>{{"/a/{*}", "/a"}, {"/a/{*}", "/a/"}, {"/a/{*}", "/a/b/c"}, {"/a/{*}", "/a/*"}, {"/a/*", "/a"}, {"/a/b", "/a/{}"}})
+    EXPECT_FALSE_MESSAGE(covers(paths.first, paths.second), paths.first, " ", paths.second);
 }
 
 TEST_CASE("many names in one place are an id, and many paths end where they differ") {

@@ -20,8 +20,8 @@ std::string fault_of(ByteView bytes) {
 }
 
 constexpr const char* kNotTls = "the client does not speak TLS";
-constexpr const char* kMalformed = "the client's first message is malformed";
-constexpr const char* kTooLarge = "the client's first message takes over 16384 bytes or 64 records";
+constexpr const char* kMalformed = "the ClientHello is malformed";
+constexpr const char* kTooLarge = "the ClientHello exceeds 16384 bytes or 64 records";
 
 TEST_CASE("the server name of a client's first message is found") {
   const Authority authority;

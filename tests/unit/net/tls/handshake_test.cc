@@ -105,7 +105,7 @@ TEST_CASE("a certificate of another authority is refused and both sides say so")
     TlsAttempt attempt(loop, pool, client_options(peers.client, other.trust), server_options(peers.server, peers.authority.trust));
     REQUIRE(attempt.finish(loop));
     CAPTURE(told(attempt));
-    EXPECT(has(attempt.a_failure, "our side refused the certificate of the server: its issuer is not trusted"));
+    EXPECT(has(attempt.a_failure, "this host rejected the certificate of the server: its issuer is not trusted"));
     EXPECT(has(attempt.b_failure, "the client did not accept our certificate: unknown CA"));
     EXPECT_EQ(attempt.a_failure->code, Code::Unauthenticated);
     EXPECT_EQ(attempt.b_failure->code, Code::Unauthenticated);
@@ -116,7 +116,7 @@ TEST_CASE("a certificate of another authority is refused and both sides say so")
     REQUIRE(attempt.finish(loop));
     CAPTURE(told(attempt));
     EXPECT(has(attempt.a_failure, "the server did not accept our certificate: unknown CA"));
-    EXPECT(has(attempt.b_failure, "our side refused the certificate of the client: its issuer is not trusted"));
+    EXPECT(has(attempt.b_failure, "this host rejected the certificate of the client: its issuer is not trusted"));
   }
   SUBCASE("the client's, where none is needed") {
     TlsServerOptions server = server_options(peers.server, peers.authority.trust);
@@ -125,7 +125,7 @@ TEST_CASE("a certificate of another authority is refused and both sides say so")
     REQUIRE(attempt.finish(loop));
     CAPTURE(told(attempt));
     EXPECT(attempt.a_failure.has_value());
-    EXPECT(has(attempt.b_failure, "our side refused the certificate of the client: its issuer is not trusted"));
+    EXPECT(has(attempt.b_failure, "this host rejected the certificate of the client: its issuer is not trusted"));
   }
 }
 
@@ -189,8 +189,8 @@ TEST_CASE("a client without a certificate is refused unless that is allowed") {
     TlsAttempt attempt(loop, pool, client_options(nullptr, peers.authority.trust), std::move(server));
     REQUIRE(attempt.finish(loop));
     CAPTURE(told(attempt));
-    EXPECT(has(attempt.b_failure, "our side refused the client: it showed no certificate"));
-    EXPECT(has(attempt.a_failure, "it may want a certificate: handshake failure (alert 40)"));
+    EXPECT(has(attempt.b_failure, "this host rejected the client: it presented no certificate"));
+    EXPECT(has(attempt.a_failure, "it may require a certificate: handshake failure (alert 40)"));
     EXPECT_EQ(attempt.b_failure->code, Code::Unauthenticated);
   }
   SUBCASE("allowed") {
@@ -213,8 +213,8 @@ TEST_CASE("the server's name decides which certificate is shown") {
     TlsAttempt attempt(loop, pool, std::move(client), server_options(peers.server, peers.authority.trust));
     REQUIRE(attempt.finish(loop));
     CAPTURE(told(attempt));
-    EXPECT(has(attempt.a_failure, "the server does not serve the name that was asked for: unrecognized name (alert 112)"));
-    EXPECT(has(attempt.b_failure, "it asks for 'db.dc1.test.mesh', which is not served here"));
+    EXPECT(has(attempt.a_failure, "the server does not serve the requested name: unrecognized name (alert 112)"));
+    EXPECT(has(attempt.b_failure, "it requested 'db.dc1.test.mesh', which is not served here"));
     EXPECT_EQ(attempt.a_failure->code, Code::NotFound);
     EXPECT_EQ(attempt.b_failure->code, Code::NotFound);
   }
@@ -224,7 +224,7 @@ TEST_CASE("the server's name decides which certificate is shown") {
     TlsAttempt attempt(loop, pool, std::move(client), std::move(server));
     REQUIRE(attempt.finish(loop));
     CAPTURE(told(attempt));
-    EXPECT(has(attempt.a_failure, "it is for another name"));
+    EXPECT(has(attempt.a_failure, "it was issued for another name"));
     EXPECT(has(attempt.b_failure, "bad certificate (alert 42)"));
   }
   SUBCASE("one of two") {
@@ -255,7 +255,7 @@ TEST_CASE("what the caller's check refuses ends the handshake before it is done"
     REQUIRE(attempt.finish(loop));
     CAPTURE(told(attempt));
     EXPECT(has(attempt.a_failure, "svc/web' is not welcome"));
-    EXPECT(has(attempt.b_failure, "the client does not let us in: access denied (alert 49)"));
+    EXPECT(has(attempt.b_failure, "the client rejected the connection: access denied (alert 49)"));
     EXPECT_EQ(attempt.a_failure->code, Code::Denied);
   }
   SUBCASE("the server's check") {
@@ -264,7 +264,7 @@ TEST_CASE("what the caller's check refuses ends the handshake before it is done"
     REQUIRE(attempt.finish(loop));
     CAPTURE(told(attempt));
     EXPECT(has(attempt.b_failure, "svc/shop' is not welcome"));
-    EXPECT(has(attempt.a_failure, "the server does not let us in: access denied (alert 49)"));
+    EXPECT(has(attempt.a_failure, "the server rejected the connection: access denied (alert 49)"));
     EXPECT_EQ(attempt.a_failure->code, Code::Denied);
   }
 }
@@ -320,7 +320,7 @@ TEST_CASE("a client that knows only the hash of the root's key trusts that root 
   }
   SUBCASE("another name") {
     client.server_name = "db.dc1.test.mesh";
-    refusal = "it is for another name";
+    refusal = "it was issued for another name";
   }
   server.select = [shown = peers.authority.identity(kServerUri, {kServerName}, validity, with_root)](std::string_view) {
     return shown;
@@ -343,11 +343,11 @@ TEST_CASE("a peer that says nothing or nonsense costs one connection and a deadl
   std::string expected;
   SUBCASE("silence") {
     options.deadline = loop.now() + milliseconds(20);
-    expected = "not done by its deadline";
+    expected = "timed out";
   }
   SUBCASE("a web browser without TLS") {
     pair.a->write("GET / HTTP/1.1\r\nHost: x\r\n\r\n");
-    expected = "our side refused the client";
+    expected = "this host rejected the client";
   }
   SUBCASE("a peer that leaves") {
     pair.a->shutdown_write();
@@ -359,7 +359,7 @@ TEST_CASE("a peer that says nothing or nonsense costs one connection and a deadl
   REQUIRE(wait_for(loop, [&] { return failure.has_value(); }));
   CAPTURE(failure->message);
   EXPECT(has(failure, expected));
-  EXPECT(has(failure, "while shaking hands with 127.0.0.1:"));
+  EXPECT(has(failure, "TLS handshake with 127.0.0.1:"));
 }
 
 TEST_CASE("many handshakes at a time share certificates and roots") {

@@ -157,7 +157,7 @@ TEST_CASE("we understand their alert about a changed record") {
     REQUIRE(wait_for(link.loop, [&] { return link.pair.at_a.received.size() == 4 + kRecordOverheadBytes; }));
     link.pair.at_a.received.back() ^= 1;
     REQUIRE(link.until([&] { return link.seen.failure.has_value(); }));
-    EXPECT_EQ(link.seen.failure->message, fmt::format("the peer ended TLS: {}", alert_text(static_cast<std::uint8_t>(Alert::BadRecordMac))));
+    EXPECT_EQ(link.seen.failure->message, fmt::format("the peer aborted the TLS session: {}", alert_text(static_cast<std::uint8_t>(Alert::BadRecordMac))));
   }
 }
 

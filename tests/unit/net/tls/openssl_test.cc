@@ -110,7 +110,7 @@ TEST_CASE("openssl s_client is refused with the right alert") {
   REQUIRE(wait_for(loop, [&] { return ours.failure.has_value() || ours.stream != nullptr; }));
   REQUIRE(ours.failure.has_value());
   CAPTURE(ours.failure->message);
-  EXPECT_NE(ours.failure->message.find("our side refused the client"), std::string::npos);
+  EXPECT_NE(ours.failure->message.find("this host rejected the client"), std::string::npos);
   theirs.finish(loop);
   CAPTURE(theirs.at.received);
   EXPECT(theirs.said(alert));

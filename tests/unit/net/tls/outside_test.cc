@@ -62,7 +62,7 @@ TEST_CASE("another name, another root and a certificate that has ended are refus
   const Site site(loop, kRsa);
   TlsClientOptions client = site.client("other.example.com");
   TlsServerOptions server = site.server();
-  std::string told = "it is for another name";
+  std::string told = "it was issued for another name";
   SUBCASE("name") {}
   SUBCASE("root") {
     client = Site(loop, kRsa).client();

@@ -199,11 +199,11 @@ TEST_CASE("a ticket does not get a revoked client in") {
   std::string why;
   SUBCASE("the caller's check refuses it now") {
     connections.server.verify = [](const CertificateInfo&) -> Status { return error(Code::Denied, "revoked"); };
-    why = "our side refused the certificate of the client: revoked";
+    why = "this host rejected the certificate of the client: revoked";
   }
   SUBCASE("its root is not trusted any more") {
     connections.server.trust = Authority("other root").trust;
-    why = "our side refused the certificate of the client: its issuer is not trusted";
+    why = "this host rejected the certificate of the client: its issuer is not trusted";
   }
   const auto attempt = connections.connect();
   EXPECT_EQ(attempt->a, nullptr);
@@ -223,7 +223,7 @@ TEST_CASE("a kept session does not make a client believe a revoked server") {
   const auto attempt = connections.connect();
   REQUIRE(attempt->a_failure.has_value());
   CAPTURE(attempt->a_failure->message);
-  EXPECT_NE(attempt->a_failure->message.find("our side refused the certificate of the server"), std::string::npos);
+  EXPECT_NE(attempt->a_failure->message.find("this host rejected the certificate of the server"), std::string::npos);
   connections.expect(1, 0);
 }
 

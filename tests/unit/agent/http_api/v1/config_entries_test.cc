@@ -46,7 +46,7 @@ TEST_CASE("other kinds than there are: what to use instead") {
   ApiFixture at;
   EXPECT_EQ(line(at.get("/v1/config/terminating-gateway")), "200 []");
   EXPECT(line(at.put("/v1/config", R"({"Kind":"terminating-gateway"})")).find("`address:`") != std::string::npos);
-  EXPECT(line(at.get("/v1/config/nonsense/web")).starts_with("400 there are no entries of the kind 'nonsense', only service-defaults"));
+  EXPECT(line(at.get("/v1/config/nonsense/web")).starts_with("400 unsupported entry kind 'nonsense'; supported kinds: service-defaults"));
   EXPECT_EQ(at.del("/v1/config/mesh/mesh").status, 400);
   EXPECT_EQ(line(at.put("/v1/config", R"({"Name":"web"})")), "400 Kind: required");
   EXPECT(at.commands.empty());
@@ -76,7 +76,7 @@ TEST_CASE("an entry of service-intentions is the rules of one destination: writt
     return line(at.put(target, R"({"Kind":"service-intentions","Name":"db","Sources":[)" + sources + "]}"));
   };
   EXPECT(refused("/v1/config", "").starts_with("400 Sources: at least one"));
-  EXPECT(refused("/v1/config", R"({"Name":"a"})").starts_with("400 a -> db: it needs an action"));
+  EXPECT(refused("/v1/config", R"({"Name":"a"})").starts_with("400 a -> db: specify an action"));
   EXPECT(refused("/v1/config", R"({"Name":"a","Action":"deny"},{"Name":"A","Action":"deny"})")
              .starts_with("400 Sources: A is given twice"));
   EXPECT(refused("/v1/config?cas=1", R"({"Name":"a","Action":"deny"})").starts_with("501 cas"));

@@ -122,8 +122,8 @@ TEST_CASE("a damaged, cut or empty file is refused with the place, and never cou
   damaged[700'000] = static_cast<char>(damaged[700'000] ^ 1);
   const net::HttpResponse answer = restore(at, damaged);
   EXPECT_EQ(answer.status, 400);
-  EXPECT(answer.body.find("damaged at byte") != std::string::npos);
-  EXPECT(restore(at, good.substr(0, good.size() - 1)).body.find("cut off") != std::string::npos);
+  EXPECT(answer.body.find("corrupt at byte") != std::string::npos);
+  EXPECT(restore(at, good.substr(0, good.size() - 1)).body.find("truncated") != std::string::npos);
   EXPECT_EQ(restore(at, "not a state at all").status, 400);
   EXPECT_EQ(restore(at, "").status, 400);
   REQUIRE(at.wait([&] { return !at.commands.empty() && at.commands.back().restore->op == model::RestoreOp::Abort; }));

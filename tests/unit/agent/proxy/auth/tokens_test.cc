@@ -47,15 +47,15 @@ TEST_CASE("no token gets through by a key or algorithm that is not its own") {
   } cases[] = {
       {with_header(rs256, R"({"alg":"none"})"), "algorithm 'none'"},
       {with_header(rs256, R"({"alg":"HS256","kid":"rsa"})"), "algorithm 'HS256'"},
-      {with_header(rs256, R"({"alg":"ES256","kid":"rsa"})"), "no key of its issuer"},
-      {with_header(es256, R"({"alg":"RS256","kid":"p256"})"), "no key of its issuer"},
-      {with_header(es256, R"({"alg":"ES256","kid":"p384"})"), "no key of its issuer"},
-      {with_header(rs256, R"({"alg":"PS256","kid":"rsa"})"), "signature is wrong"},
-      {tokens::signed_token(tokens::kClaims, R"({"alg":"EdDSA","kid":"rsa"})"), "no key of its issuer"},
+      {with_header(rs256, R"({"alg":"ES256","kid":"rsa"})"), "no issuer key matches"},
+      {with_header(es256, R"({"alg":"RS256","kid":"p256"})"), "no issuer key matches"},
+      {with_header(es256, R"({"alg":"ES256","kid":"p384"})"), "no issuer key matches"},
+      {with_header(rs256, R"({"alg":"PS256","kid":"rsa"})"), "signature is invalid"},
+      {tokens::signed_token(tokens::kClaims, R"({"alg":"EdDSA","kid":"rsa"})"), "no issuer key matches"},
       {tokens::signed_token(tokens::kClaims, R"({"alg":"EdDSA","kid":"ed","crit":["b64"],"b64":false})"), "crit"},
-      {tokens::signed_token(tokens::kClaims, R"({"alg":"EdDSA","jwk":)" + tokens::ed25519_key("mine") + R"(,"kid":"mine"})"), "no key of its issuer"},
+      {tokens::signed_token(tokens::kClaims, R"({"alg":"EdDSA","jwk":)" + tokens::ed25519_key("mine") + R"(,"kid":"mine"})"), "no issuer key matches"},
       {tokens::signed_token(R"({"exp":"soon"})"), "exp is text"},
-      {tokens::signed_token(R"({"sub":"ann","sub":"root"})"), "comes twice"},
+      {tokens::signed_token(R"({"sub":"ann","sub":"root"})"), "duplicate key"},
   };
   for (const auto& one : cases) {
     CAPTURE(one.token);
@@ -191,10 +191,10 @@ TEST_CASE("a request without a good token is answered with 401 and a challenge, 
   } cases[] = {
       {net::http_request("GET", "/"), 401, "TOKEN_REQUIRED", "Bearer realm=\"db\""},
       {net::http_request("GET", "/", {{"Authorization", "Basic YTpi"}}), 401, "TOKEN_REQUIRED", "Bearer realm=\"db\""},
-      {site.with("x"), 401, "TOKEN_REQUIRED", "Bearer realm=\"db\", error=\"invalid_token\", error_description=\"a token of Okta: it has not the three parts of a signed token\""},
-      {site.with(old), 401, "TOKEN_REQUIRED", "Bearer realm=\"db\", error=\"invalid_token\", error_description=\"a token of Okta: it has expired\""},
+      {site.with("x"), 401, "TOKEN_REQUIRED", "Bearer realm=\"db\", error=\"invalid_token\", error_description=\"a token of Okta: a signed token must have three parts\""},
+      {site.with(old), 401, "TOKEN_REQUIRED", "Bearer realm=\"db\", error=\"invalid_token\", error_description=\"a token of Okta: the token has expired\""},
       {std::move(twice), 401, "TOKEN_REQUIRED", "Bearer realm=\"db\", error=\"invalid_token\", error_description=\"a token of Okta: the request has two of them\""},
-      {site.with(red), 403, "CLAIMS_NOT_ALLOWED", "Bearer realm=\"db\", error=\"insufficient_scope\", error_description=\"the token of Okta does not have the claim realm.team that is needed\""},
+      {site.with(red), 403, "CLAIMS_NOT_ALLOWED", "Bearer realm=\"db\", error=\"insufficient_scope\", error_description=\"the token from Okta lacks the required claim realm.team\""},
   };
   for (const auto& one : cases) {
     const auto got = site.answered(one.head);
