@@ -1,7 +1,7 @@
 // The messages between agents and servers: what an agent's RPC channel carries and what the servers answer.
 // docs/internals/formats/watch.md specifies the watch stream. Values; any thread.
 //
-// To add a call: its path and messages here, its handler in server/rpc_service.cc, its caller in agent/rpc/server_client.cc.
+// To add a call: its path and messages here, its handler in a service (server/README.md), its caller in agent/rpc/server_client.cc.
 #pragma once
 
 #include <cstdint>
