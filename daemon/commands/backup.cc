@@ -15,6 +15,7 @@
 #include "cli/invocation.h"
 #include "daemon/commands/command_line.h"
 #include "daemon/commands/first_server_files.h"
+#include "daemon/commands/membership.h"
 #include "daemon/host_config.h"
 #include "net/loop/loop.h"
 #include "net/socket/tcp.h"
@@ -238,6 +239,7 @@ Status run_restore(model::Config config, const cli::Parsed& parsed) {
   };
   const server::RestoreTarget target{config.data_dir, config.node, rpc_address(config), save};
   MESH_TRY(made, server::restore_server(backup.image, target, wall_now()));
+  (void)bind_identity(config, made.node_id);  // a failure must not hide a new cluster's management token
   MESH_TRY_STATUS(give_to_daemon_user(config.data_dir));
   BackupReport report = report_of(parsed.arguments.front(), backup);
   report.node = made.node_name;

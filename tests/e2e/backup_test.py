@@ -128,6 +128,8 @@ class Backup(Servers):
         copy.host.run(["ip", "neigh", "flush", "all"])
         report = self.backup(copy, "restore", "--as-new-cluster")
         expect(report["ClusterID"] != self.cluster_info["ClusterID"], "the cluster ID was reused")
+        marker = copy.host.path("data", "consul-rules")
+        expect(os.path.exists(marker), "the restored server counts as upgraded from 0.1.0")
         copy.start_daemon("server")
         wait_until("the copy has only itself", lambda: nodes(copy) == {copy.name}, 30, 0.1)
         expect(len(copy.http.json("/v1/connect/intentions")) == 1, "the intention was not copied")
