@@ -97,7 +97,7 @@ def reload_without_servers(fleet):
     expect(front.run(["systemctl", "reload", AGENT], check=False)[0] != 0, "a failed reload exits with 0")
     wait_until("the error in the status", lambda: "typo.yaml:1:1" in front.unit(AGENT)["StatusText"], 10, 0.1)
     os.remove(front.path("/etc/meshd/conf.d/typo.yaml"))
-    front.run(["systemctl", "restart", STEER], timeout=90)  # changes the owner of /run/meshd
+    front.run(["systemctl", "restart", STEER], timeout=90)
     front.run(["systemctl", "reload", AGENT])
     return "in ACL mode deny, systemctl reload fails for a typo and succeeds without it"
 

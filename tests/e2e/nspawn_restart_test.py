@@ -6,7 +6,7 @@ import os
 
 from harness import Failed, expect, wait_until
 from long_streams import SERVICES, Streams
-from nspawn_fleet import AGENT, run_part
+from nspawn_fleet import AGENT, STEER, run_part
 
 SETTINGS = "/etc/meshd/conf.d/settings.yaml"
 UPSTREAM_SOCKET = "/run/meshd/site.sock"
@@ -78,10 +78,19 @@ def package_upgrade(fleet):
         os.remove(host.path(SETTINGS))
         host.run(["dpkg", "--configure", "--pending"], timeout=90)
     result = replacing(fleet, fleet.hosts, upgrade)
-    # The upgrade restarts meshd-steer, and systemd then gives everything in /run/meshd to root.
     owner = fleet.server.run(["stat", "-c", "%U %a", UPSTREAM_SOCKET])[1].strip()
     expect(owner == "meshd 660", f"{UPSTREAM_SOCKET} has owner and mode {owner}")
     return result
+
+
+def helper_restart(fleet):
+    host = fleet.server
+    expect("Failed" not in host.journal(STEER), f"a start of the helper failed: {host.journal(STEER)}")
+    host.run(["chmod", "0755", "/run/meshd"])  # as the agent's unit of release 0.1.0 leaves it
+    host.run(["systemctl", "restart", STEER], timeout=90)
+    owners = host.run(["stat", "-c", "%U", "/run/meshd", "/run/meshd/main.sock", UPSTREAM_SOCKET])[1].split()
+    expect(owners == ["meshd"] * 3, f"the directory and its sockets belong to {owners}")
+    return "restarting meshd-steer leaves the agent's sockets alone"
 
 
 def plain_restart(fleet):
@@ -109,4 +118,5 @@ def crash(fleet):
     return "systemd restarts a successor that is killed while its predecessor drains"
 
 
-run_part("regen", [None, None], [mesh, replacements, rollback, package_upgrade, plain_restart, crash])
+run_part("regen", [None, None],
+         [mesh, replacements, rollback, package_upgrade, helper_restart, plain_restart, crash])
