@@ -6,7 +6,7 @@ CheckResult alias_result(const model::CheckDefinition& alias, const LocalState& 
   const std::string& id = alias.alias_service;
   const bool here = alias.alias_node.empty() || model::same_name(alias.alias_node, local.node().name);
   const model::Node* node = here ? &local.node() : catalog.find_node(alias.alias_node);
-  if (node == nullptr) return {model::CheckStatus::Critical, fmt::format("there is no node {}", alias.alias_node)};
+  if (node == nullptr) return {model::CheckStatus::Critical, fmt::format("node {} not found", alias.alias_node)};
   if (!id.empty() && !(here ? local.services().contains(id) : catalog.instance(node->id, id) != nullptr))
     return {model::CheckStatus::Critical, fmt::format("node {} has no instance with the ID {}", node->name, id)};
   std::vector<const model::Check*> checks = here ? std::vector<const model::Check*>() : catalog.checks_on(node->id);

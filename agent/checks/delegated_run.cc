@@ -24,12 +24,12 @@ Result<model::CheckDefinition> read_delegated_check() {
   std::array<char, 4096> buffer;
   while (!line.ends_with('\n')) {
     const ssize_t size = recv(STDIN_FILENO, buffer.data(), buffer.size(), 0);
-    if (size <= 0 || line.size() > kDelegatedBytesMax) return error(Code::Invalid, "standard input is no connection of an agent: meshd-check.socket starts this");
+    if (size <= 0 || line.size() > kDelegatedBytesMax) return error(Code::Invalid, "standard input is not a connection from an agent; this command is started by meshd-check.socket");
     line.append(buffer.data(), static_cast<std::size_t>(size));
   }
   MESH_TRY(json, parse_json(line, {.size_max = line.size()}));
   MESH_TRY(check, from_json<model::CheckDefinition>(json));
-  if (check.args.empty()) return error(Code::Invalid, "the check names no program");
+  if (check.args.empty()) return error(Code::Invalid, "the check has no command");
   return check;
 }
 
@@ -38,7 +38,7 @@ Result<model::CheckDefinition> read_delegated_check() {
 DelegatedRun::DelegatedRun(const RunParts& parts, const std::string& socket_path, OnDone on_done)
     : request_(to_json(model::CheckDefinition{.timeout = parts.deadline - parts.loop.now(), .args = parts.check.args, .container = parts.check.container}) + '\n'),
       on_done_(std::move(on_done)),
-      timer_(parts.loop, [this] { fail("no answer in time"); }),
+      timer_(parts.loop, [this] { fail("timed out"); }),
       connect_(std::make_unique<net::StreamConnect>(parts.loop, net::Endpoint(net::UnixPath{socket_path}), net::ConnectOptions{.deadline = parts.deadline},
                                                     [this](Result<std::unique_ptr<net::Stream>> stream) { connected(std::move(stream)); })) {
   timer_.start_at(parts.deadline + kLastWordsTime);
@@ -54,13 +54,13 @@ void DelegatedRun::connected(Result<std::unique_ptr<net::Stream>> stream) {
 
 void DelegatedRun::on_data(ByteView data) {
   answer_.append(data);
-  if (answer_.size() > kDelegatedAnswerBytesMax) fail("its answer is too long");
+  if (answer_.size() > kDelegatedAnswerBytesMax) fail("the response is too large");
 }
 
 void DelegatedRun::on_end() {
   const std::size_t end = answer_.find('\n');
   const auto status = end == answer_.npos ? std::nullopt : enum_from_text<model::CheckStatus>(answer_.substr(0, end));
-  status ? finish({*status, answer_.substr(end + 1)}) : fail("it ended without a result");
+  status ? finish({*status, answer_.substr(end + 1)}) : fail("the script runner exited without a result");
 }
 
 void DelegatedRun::fail(std::string_view why) {
@@ -84,7 +84,7 @@ Status serve_delegated_run() {
   loop.run_until([&] { return result || given_up; }, check.timeout + kLastWordsTime);
   if (!result) return {};
   const std::string answer = fmt::format("{}\n{}", enum_text(result->status), result->output);
-  return send(STDIN_FILENO, answer.data(), answer.size(), MSG_NOSIGNAL) >= 0 ? Status() : io_error("while answering the agent", errno);
+  return send(STDIN_FILENO, answer.data(), answer.size(), MSG_NOSIGNAL) >= 0 ? Status() : io_error("while responding to the agent", errno);
 }
 
 }  // namespace mesh::agent

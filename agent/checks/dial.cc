@@ -13,7 +13,7 @@ Result<net::TlsClientOptions> CheckTls::options(const model::CheckDefinition& ch
     roots_ = std::move(roots);
   }
   const std::string& name = check.tls_server_name.empty() ? host : check.tls_server_name;
-  if (name.size() > net::kServerNameBytesMax) return error(Code::Invalid, "the server name is over {} bytes", net::kServerNameBytesMax);
+  if (name.size() > net::kServerNameBytesMax) return error(Code::Invalid, "the server name exceeds {} bytes", net::kServerNameBytesMax);
   return net::TlsClientOptions{.trust = check.tls_skip_verify ? nullptr : roots_, .unchecked = check.tls_skip_verify, .server_name = name};
 }
 

@@ -32,8 +32,8 @@ MESH_MESSAGE_TABLE(HealthReply, MESH_GRPC_HEALTH_REPLY_FIELDS)
 
 std::string_view text_of(const Error& refused) {
   switch (refused.code) {
-    case Code::Unsupported: return "the program does not offer grpc.health.v1.Health";
-    case Code::NotFound: return "the program knows no such service";
+    case Code::Unsupported: return "the application does not implement grpc.health.v1.Health";
+    case Code::NotFound: return "the application does not know this service";
     default: return refused.message.empty() ? code_name(refused.code) : std::string_view(refused.message);
   }
 }

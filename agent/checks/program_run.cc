@@ -48,15 +48,15 @@ ProgramRun::ProgramRun(net::Loop& loop, const model::CheckDefinition& check, Mon
 
 Status ProgramRun::start(net::Loop& loop, const std::vector<std::string>& words) {
   std::array<int, 2> ends{};
-  if (pipe2(ends.data(), O_CLOEXEC) != 0) return io_error("while making a pipe", errno);
+  if (pipe2(ends.data(), O_CLOEXEC) != 0) return io_error("while creating a pipe", errno);
   pipe_ = UniqueFd(ends[0]);
   const UniqueFd theirs(ends[1]);
   fcntl(pipe_.get(), F_SETFL, O_NONBLOCK);
   const Result<pid_t> process = spawn(words, {.output = theirs.get(), .environment = environment_of_checks().data()});
-  if (!process.ok()) return process.error().code == Code::NotFound ? error(Code::NotFound, "this host has no program '{}', or the unit hides it", words.front()) : process.error();
+  if (!process.ok()) return process.error().code == Code::NotFound ? error(Code::NotFound, "command '{}' was not found, or the unit's sandbox hides it", words.front()) : process.error();
   process_ = *process;
   process_descriptor_ = UniqueFd(static_cast<int>(syscall(SYS_pidfd_open, process_, 0)));
-  if (!process_descriptor_) return io_error("while watching its process", errno);
+  if (!process_descriptor_) return io_error("while watching the script's process", errno);
   MESH_TRY(has_output, net::Readable::watch(loop, pipe_.get(), [this] { read_output(); }));
   has_output_ = std::move(has_output);
   MESH_TRY(has_ended, net::Readable::watch(loop, process_descriptor_.get(), [this] { ended(); }));
@@ -77,7 +77,7 @@ void ProgramRun::ended() {
   siginfo_t how{};
   if (waitid(P_PID, static_cast<id_t>(process_), &how, WEXITED | WNOHANG | WNOWAIT) == 0 && how.si_pid == 0) return;
   read_output();
-  if (how.si_code != CLD_EXITED) return finish(model::CheckStatus::Critical, fmt::format("it was ended by signal {}", how.si_status));
+  if (how.si_code != CLD_EXITED) return finish(model::CheckStatus::Critical, fmt::format("the script was killed by signal {}", how.si_status));
   const bool by_docker = type_ == "docker" && (output_.starts_with("Error") || output_.find("Docker daemon") != output_.npos || output_.find("docker.sock") != output_.npos);
   const bool warns = how.si_status == 1 && type_ != "os_service" && !by_docker;
   finish(how.si_status == 0 ? model::CheckStatus::Passing : warns ? model::CheckStatus::Warning : model::CheckStatus::Critical, {});

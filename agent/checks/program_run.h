@@ -47,7 +47,7 @@ class ProgramRun final : public CheckRun {
   const std::string_view type_;
   OnDone on_done_;
   std::string output_;
-  std::string failure_ = "it did not end in time, and was killed";  // for the timer
+  std::string failure_ = "the script timed out and was killed";  // for the timer
   pid_t process_ = -1;
   UniqueFd pipe_, process_descriptor_;
   std::unique_ptr<net::Readable> has_output_, has_ended_;

@@ -142,7 +142,7 @@ void CheckRunner::Scheduled::expired() {
 Status check_script(const model::CheckDefinition& definition, Source source, model::ScriptChecks allowed) {
   const auto needed = source == Source::File ? model::ScriptChecks::Local : model::ScriptChecks::All;
   if (definition.args.empty() || allowed >= needed) return {};
-  return error(Code::Denied, "Scripts are disabled on this agent: without script_socket they would run as its user, who has its keys; 'script_checks: {}' in meshd.yaml allows this one", enum_text(needed));
+  return error(Code::Denied, "Scripts are disabled on this agent: without script_socket they would run as the agent's user, which can read its keys; set 'script_checks: {}' in meshd.yaml to allow this one", enum_text(needed));
 }
 
 CheckRunner::CheckRunner(net::Loop& loop, Rng rng, Options options)

@@ -63,7 +63,7 @@ Result<net::HostPort> parse_host_port(std::string_view text) {
   }
   if (host.empty()) host = kNoHostMeans;
   MESH_TRY(port, net::parse_port(text.substr(colon + 1)));
-  if (port == 0) return bad("has port 0, to which nothing connects");
+  if (port == 0) return bad("has port 0, which is not a valid destination");
   return net::HostPort{std::string(host), port};
 }
 

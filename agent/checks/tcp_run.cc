@@ -23,7 +23,7 @@ TcpRun::TcpRun(const RunParts& parts, OnDone on_done)
       where_(pings_ ? parts.check.h2ping : parts.check.tcp),
       deadline_(parts.deadline),
       on_done_(std::move(on_done)),
-      timer_(parts.loop, [this] { finish(model::CheckStatus::Critical, "no answer in time"); }),
+      timer_(parts.loop, [this] { finish(model::CheckStatus::Critical, "timed out"); }),
       dial_(parts.loop, parse_host_port(where_), dial_of(parts), [this](Result<std::unique_ptr<net::ByteStream>> stream) { connected(std::move(stream)); }) {}
 
 void TcpRun::connected(Result<std::unique_ptr<net::ByteStream>> stream) {
@@ -40,7 +40,7 @@ void TcpRun::on_data(ByteView data) {
   frames_.append(data);
   while (frames_.size() >= kFrameHeadBytes) {
     const std::size_t size = read_be32(frames_) >> 8;
-    if (size > kFrameBytesMax) return finish(model::CheckStatus::Critical, "it does not speak HTTP/2");
+    if (size > kFrameBytesMax) return finish(model::CheckStatus::Critical, "the application does not speak HTTP/2");
     if (frames_.size() < kFrameHeadBytes + size) return;
     if (ByteView(frames_).substr(3, 2) == kPingAck) return finish(model::CheckStatus::Passing, "answered");
     frames_.erase(0, kFrameHeadBytes + size);

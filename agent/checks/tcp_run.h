@@ -17,7 +17,7 @@ class TcpRun final : public CheckRun, net::StreamObserver {
  private:
   void connected(Result<std::unique_ptr<net::ByteStream>> stream);
   void on_data(ByteView data) override;
-  void on_end() override { finish(model::CheckStatus::Critical, "closed without an answer"); }
+  void on_end() override { finish(model::CheckStatus::Critical, "closed without a response"); }
   void on_failed(const Error& error) override { finish(model::CheckStatus::Critical, error.message); }
   void finish(model::CheckStatus status, std::string_view what);
 

@@ -73,7 +73,7 @@ Status check_host(const net::HttpRequest& request, const net::HttpPeer& peer, co
   for (const std::string_view domain : {std::string_view("localhost"), std::string_view("consul"), std::string_view(rules.domain)}) {
     if (is_below(name, domain)) return {};
   }
-  return error(Code::Denied, "Host: \"{}\" is no name of this agent; use its IP address, localhost or a name below .{}",
+  return error(Code::Denied, "Host: \"{}\" is not a name of this agent; use its IP address, localhost or a name under .{}",
                name, rules.domain);
 }
 
@@ -84,8 +84,8 @@ Status check_origin(const net::HttpRequest& request) {
   const bool own = scheme != std::string_view::npos &&
                    net::equals_ignore_case(origin->substr(scheme + 3), request.headers.get("Host").value_or(""));
   if (own) return {};
-  return error(Code::Denied, "Origin: \"{}\" is another site than Host: \"{}\", and pages of other sites may not write here; a "
-                             "program need not send Origin, and a proxy before this agent has to pass Host on",
+  return error(Code::Denied, "Origin: \"{}\" does not match Host: \"{}\", and cross-site writes are not allowed; an "
+                             "API client can omit Origin, and a reverse proxy must forward Host",
                *origin, request.headers.get("Host").value_or(""));
 }
 

@@ -64,7 +64,7 @@ HttpApi::HttpApi(net::Loop& loop, AgentControl& control, ServerClient& servers, 
   if (options.metrics == nullptr) return;
   requests_ = options.metrics->counter({.name = "meshd_http_requests_total", .help = "Requests to the HTTP API."});
   refusals_ = options.metrics->counters({.name = "meshd_http_refusals_total",
-                                         .help = "Requests to the HTTP API that no handler saw.",
+                                         .help = "HTTP API requests rejected before they reached a handler.",
                                          .labels = {"status"}});
 }
 

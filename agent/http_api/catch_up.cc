@@ -22,7 +22,7 @@ void CatchUp::release() {
     if (view_->catalog.index() >= one.index) {
       one.done(view_);
     } else if (one.deadline <= loop_.now()) {
-      one.done(error(Code::Timeout, "the servers have it, but this agent's catalog is behind them (at {}, wanted {})", view_->catalog.index(), one.index));
+      one.done(error(Code::Timeout, "this agent's catalog has not caught up with the servers (at index {}, needs {})", view_->catalog.index(), one.index));
     } else {
       timer_.start_at(std::min(timer_.deadline(), one.deadline));
       waiting_.push_back(std::move(one));

@@ -16,7 +16,7 @@ void LineStream::start(std::unique_ptr<Call> call, Options options, Next next) {
   ApiParts& parts = call->parts();
   if (parts.taps.full())
     return call->fail(error(Code::Overloaded,
-                            "{} answers that go on are read from this agent already: end one of them first",
+                            "too many streaming responses ({}); close one first",
                             Transfers::kTransfersMax));
   auto stream = std::make_unique<LineStream>(parts, call->take_exchange(), std::move(options), std::move(next));
   LineStream& started = *stream;

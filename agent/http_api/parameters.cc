@@ -7,81 +7,81 @@ namespace mesh::agent {
 namespace {
 
 constexpr std::array kParameters = {
-    Parameter{"acquire", "locks the key for the session with this ID; false: another one has it, or a lock-delay is on it"},
-    Parameter{"address", "ADDRESS:PORT of its RPC"},
-    Parameter{"at", "a time, or how long ago"},
-    Parameter{"authmethod", "only those of this auth method"},
-    Parameter{"by", "source or destination: what `name` is"},
-    Parameter{"cached", "from what this agent knows, as `stale`; tells its age in seconds (`Age`)"},
-    Parameter{"cas", "only if the entry's ModifyIndex is this; 0: only if there is none"},
-    Parameter{"cgroup", "id of a cgroup (version 2): the inode of its folder"},
-    Parameter{"change", "its Index in the history"},
-    Parameter{"connect", "instances as `catalog/connect` has them"},
-    Parameter{"consistent", "the leader confirms with a quorum first"},
-    Parameter{"dc", "datacenter; another one than the agent's is refused"},
-    Parameter{"destination", "service called, or *"},
-    Parameter{"drill", "tell what would happen, and change nothing"},
+    Parameter{"acquire", "lock the key with this session; false if another session holds it or a lock delay applies"},
+    Parameter{"address", "the server's RPC address, ADDRESS:PORT"},
+    Parameter{"at", "a timestamp, or a duration before now"},
+    Parameter{"authmethod", "filter by auth method"},
+    Parameter{"by", "whether `name` is a source or a destination"},
+    Parameter{"cached", "like `stale`; the `Age` header gives the data's age in seconds"},
+    Parameter{"cas", "write only if ModifyIndex matches; 0 requires that the entry does not exist"},
+    Parameter{"cgroup", "cgroup v2 ID, the inode of its directory"},
+    Parameter{"change", "the change's Index in the history"},
+    Parameter{"connect", "return Connect-capable instances"},
+    Parameter{"consistent", "have the leader confirm the read with a quorum"},
+    Parameter{"dc", "the datacenter, which must be the agent's own"},
+    Parameter{"destination", "the destination service, or *"},
+    Parameter{"drill", "dry run"},
     Parameter{"enable", "true or false"},
-    Parameter{"expanded", "with its policies and roles in full"},
-    Parameter{"filter", "only elements for which this expression holds: [below](#filters)"},
-    Parameter{"flags", "a number kept with the value"},
-    Parameter{"for", "ends after this time, at most and by default 1h"},
-    Parameter{"force", "also if a host that lives is cut off by it until it reaches a server"},
-    Parameter{"format", "of health: text for one word; of metrics: prometheus"},
-    Parameter{"from", "a time, or how long ago"},
-    Parameter{"global", "there is one datacenter: no effect"},
-    Parameter{"hash", "wait until the ContentHash is another than this"},
-    Parameter{"header", "of an HTTP request, NAME:VALUE; may be repeated"},
-    Parameter{"headers", "shown, too, without credentials"},
-    Parameter{"id", "node id, name or number of a server"},
-    Parameter{"index", "wait until there is something newer than this index"},
-    Parameter{"keys", "keys alone"},
+    Parameter{"expanded", "include the token's policies and roles"},
+    Parameter{"filter", "a [filter expression](#filters)"},
+    Parameter{"flags", "a number stored with the value"},
+    Parameter{"for", "how long to observe, at most 1h; by default 1h for tap, 2s for traffic and since startup for tax"},
+    Parameter{"force", "proceed even if a live host would be cut off until it reaches a server"},
+    Parameter{"format", "`text` for health, `prometheus` for metrics"},
+    Parameter{"from", "start of the period: a timestamp, or a duration before now"},
+    Parameter{"global", "no effect"},
+    Parameter{"hash", "block until ContentHash differs from this value"},
+    Parameter{"header", "an HTTP request header, NAME:VALUE; may be repeated"},
+    Parameter{"headers", "include headers, except credentials"},
+    Parameter{"id", "a server's node ID, name or server ID"},
+    Parameter{"index", "block until there is a change after this index"},
+    Parameter{"keys", "return only keys"},
     Parameter{"kind", "node, service, check, intention, grant, the kind of an entry, token, policy, role, member or cluster"},
-    Parameter{"limit", "so many at most"},
-    Parameter{"local-only", "there is one datacenter: no effect"},
-    Parameter{"logjson", "a JSON object a line"},
+    Parameter{"limit", "maximum number of results"},
+    Parameter{"local-only", "no effect"},
+    Parameter{"logjson", "write JSON lines"},
     Parameter{"loglevel", "trace, debug, info, warn or error; default info"},
-    Parameter{"merge-central-config", "services are shown as they were registered, which is all there is: no effect"},
-    Parameter{"method", "of an HTTP request: GET"},
-    Parameter{"name", "only events of this name; of rules: the service, may be repeated"},
-    Parameter{"near", "nearest first, by the round trips from this node: its name, or _agent"},
-    Parameter{"node", "only nodes whose name this pattern matches; of the history: this node"},
+    Parameter{"merge-central-config", "no effect"},
+    Parameter{"method", "an HTTP method, such as GET"},
+    Parameter{"name", "an event name; for intentions, a service name, which may be repeated"},
+    Parameter{"near", "sort by round-trip time from this node; `_agent` is the local node"},
+    Parameter{"node", "for events, a node name pattern; otherwise a node name"},
     Parameter{"node-meta", "only nodes with this pair, KEY:VALUE; may be repeated"},
     Parameter{"note", "output of the check"},
     Parameter{"passing", "only instances whose checks all pass"},
-    Parameter{"path", "of an HTTP request; of a tap, its beginning, as routes have rewritten it"},
-    Parameter{"policy", "only those with the policy of this ID"},
+    Parameter{"path", "an HTTP request path; for tap, a prefix of the rewritten path"},
+    Parameter{"policy", "filter by policy ID"},
     Parameter{"pretty", "indented JSON"},
-    Parameter{"prune", "no effect: it is gone anyway"},
-    Parameter{"raw", "the bare value; a saved state without its archive"},
-    Parameter{"reason", "why, for people"},
-    Parameter{"recurse", "everything with the key as prefix"},
-    Parameter{"relay-factor", "nodes answer the servers directly: no effect"},
-    Parameter{"release", "gives the lock up that the session with this ID has; false: it has none"},
-    Parameter{"replace-existing-checks", "checks of the service that are not given are removed"},
+    Parameter{"prune", "no effect; a removed node is always pruned"},
+    Parameter{"raw", "return only the value, or a snapshot without its archive"},
+    Parameter{"reason", "a free-text reason"},
+    Parameter{"recurse", "treat the key as a prefix"},
+    Parameter{"relay-factor", "no effect"},
+    Parameter{"release", "release this session's lock; false if it does not hold the lock"},
+    Parameter{"replace-existing-checks", "remove the service's checks that the request omits"},
     Parameter{"revoked", "only revoked certificates"},
-    Parameter{"role", "only those with the role of this ID"},
-    Parameter{"separator", "with keys: cut behind its first occurrence after the prefix"},
-    Parameter{"service", "only nodes with a service whose name this pattern matches; of flows and history: only what concerns this service"},
-    Parameter{"servicename", "only those with the identity of this service"},
-    Parameter{"since", "only what was seen at most so long ago, as 1h30m; of the history also a time"},
-    Parameter{"source", "service, * or node/NAME that calls"},
-    Parameter{"stale", "from what this agent knows, also when no server answers"},
-    Parameter{"status", "of an answer, as 503 or 5xx"},
+    Parameter{"role", "filter by role ID"},
+    Parameter{"separator", "with `keys`, truncate each key after the first separator that follows the prefix"},
+    Parameter{"service", "for events, a service name pattern; otherwise a service name"},
+    Parameter{"servicename", "filter by service identity"},
+    Parameter{"since", "maximum age, such as 1h30m; the history also accepts a timestamp"},
+    Parameter{"source", "the calling service, * or node/NAME"},
+    Parameter{"stale", "read the agent's cached state, even if no server is reachable"},
+    Parameter{"status", "a response status, such as 503 or 5xx"},
     Parameter{"tag", "only instances with this tag; may be repeated"},
-    Parameter{"to", "likewise; default: now"},
-    Parameter{"uid", "number of a user of this host"},
-    Parameter{"undo", "what it was before that change"},
-    Parameter{"wait", "at most this long, as 10s or 1m30s; default 5m, at most 10m, and up to a sixteenth more"},
-    Parameter{"wan", "servers of all datacenters: empty, there is one"},
+    Parameter{"to", "end of the period: a timestamp, or a duration before now; default now"},
+    Parameter{"uid", "a local user ID"},
+    Parameter{"undo", "restore the state before the change instead"},
+    Parameter{"wait", "maximum time to block; default 5m, at most 10m, plus up to 1/16 of jitter"},
+    Parameter{"wan", "the WAN pool, which is always empty"},
 };
 
 std::string method_of(const Route& route) { return std::string(net::method_name(route.method)); }
 
 std::string needs_of(const Route& route) {
   const auto need = need_of(route.access, {});
-  if (need) return fmt::format("`{}:{}`{}", enum_text(need->resource), enum_text(need->access), need->by_rule ? " by a rule" : "");
-  return route.access == Access::Rows ? "each row" : route.access == Access::Named ? "what it names" : "";
+  if (need) return fmt::format("`{}:{}`{}", enum_text(need->resource), enum_text(need->access), need->by_rule ? " (explicit rule)" : "");
+  return route.access == Access::Rows ? "filtered" : route.access == Access::Named ? "per resource" : "";
 }
 
 std::string parameters_of(const Route& route) {
@@ -103,43 +103,56 @@ std::span<const Parameter> parameters() { return kParameters; }
 
 std::string api_page() {
   std::string out =
-      "# HTTP API\n\n"
-      "Generated from agent/http_api/route_list.h. Paths, fields, headers and semantics are Consul's; what of Consul "
-      "is here, and\n"
-      "what is not, stands in [compatibility.md](compatibility.md). Reads of shared data (marked *) also take `index`, "
-      "`wait`,\n"
-      "`stale`, `consistent`, `cached` and `dc`, answer with `X-Consul-Index`, `X-Consul-KnownLeader` and "
-      "`X-Consul-LastContact`,\n"
-      "and block when `index` is given. All take `pretty`.\n\n"
-      "| method | path | parameters | [needs](acl.md) | what |\n| --- | --- | --- | --- | --- |\n";
+      "# HTTP API\n"
+      "\n"
+      "This page is generated from the route table. Paths, fields, headers and semantics follow Consul's API;\n"
+      "[compatibility.md](compatibility.md) lists the differences. Every endpoint accepts `pretty`.\n"
+      "\n"
+      "Endpoints marked * support blocking queries. They accept `index`, `wait`, `stale`, `consistent`,\n"
+      "`cached` and `dc`, and return `X-Consul-Index`, `X-Consul-KnownLeader` and `X-Consul-LastContact`.\n"
+      "\n"
+      "| Method | Path | Parameters | [Permission](acl.md) | Description |\n"
+      "| --- | --- | --- | --- | --- |\n";
   for (const Route& route : routes()) {
     const bool marked = route.scope == Scope::Shared || route.scope == Scope::Pool;
     out += "| " + method_of(route) + (marked ? " * | `" : " | `") + std::string(route.path) + "` | " +
            parameters_of(route) + " | " + needs_of(route) + " | " + std::string(route.doc) + " |\n";
   }
-  out += "\n| parameter | meaning |\n| --- | --- |\n";
+  out += "\n## Parameters\n\n| Parameter | Meaning |\n| --- | --- |\n";
   for (const Parameter& parameter : parameters()) {
     out += "| `" + std::string(parameter.name) + "` | " + std::string(parameter.doc) + " |\n";
   }
   out +=
-      "\nErrors are one line of text. 400: the request, with the field and the reason. 403: the caller may not, or a "
-      "browser\n"
-      "asks for a page of another site (`Origin`, `Host`). 404: no such path or thing. 405: the path with another "
-      "method, see\n"
-      "`Allow`. 413: too large. 429: a limit of the agent ([limits.md](limits.md)). 500: no leader, no answer in "
-      "time,\n"
-      "another datacenter, as Consul answers. 501: not offered. `X-Mesh-Error` holds the kind as one word. A client "
-      "that says\n"
-      "how long it waits (`X-Mesh-Timeout: 2s`) is told shortly before that what did not answer.\n"
-      "\n## Filters\n\n"
-      "    Service.Meta.version == \"2\" and (\"v1\" in Service.Tags or not Node.Node matches \"^db-\")\n\n"
-      "`filter` takes Consul's expressions: `==`, `!=`, `in`, `contains`, `matches` and `is empty`, each with `not`, "
-      "too, joined by\n"
-      "`and`, `or`, `not` and parentheses. Names are those of the element's JSON; a key that is no plain name is in "
-      "brackets:\n"
-      "`Meta[\"a.b\"]`. An element is a service of a node (`catalog/node`), an instance as `catalog/service` shows it\n"
-      "(`catalog/services`), else what the list has. A name that is not there counts as empty; Consul refuses some "
-      "such names.\n";
+      "\n"
+      "## Errors\n"
+      "\n"
+      "An error response is one line of text. The header `X-Mesh-Error` gives its kind.\n"
+      "\n"
+      "| Status | Meaning |\n"
+      "| --- | --- |\n"
+      "| 400 | Invalid request; the text names the field |\n"
+      "| 403 | Permission denied, or a cross-site browser request (`Origin`, `Host`) |\n"
+      "| 404 | Unknown path or object |\n"
+      "| 405 | Wrong method; see `Allow` |\n"
+      "| 413 | Body too large |\n"
+      "| 429 | A [limit](limits.md) was reached |\n"
+      "| 500 | No leader, a timeout or an unknown datacenter, as in Consul |\n"
+      "| 501 | Unsupported Consul endpoint |\n"
+      "\n"
+      "A client can send its timeout, such as `X-Mesh-Timeout: 2s`. Shortly before it expires, the agent\n"
+      "reports what it was waiting for.\n"
+      "\n"
+      "## Filters\n"
+      "\n"
+      "    Service.Meta.version == \"2\" and (\"v1\" in Service.Tags or not Node.Node matches \"^db-\")\n"
+      "\n"
+      "`filter` accepts Consul's operators `==`, `!=`, `in`, `contains`, `matches` and `is empty`, and their\n"
+      "negations. Combine them with `and`, `or`, `not` and parentheses. Selectors are JSON field names; put\n"
+      "other keys in brackets, as in `Meta[\"a.b\"]`. An unknown selector counts as empty, where Consul may\n"
+      "reject it.\n"
+      "\n"
+      "The filter applies to each list element. For `catalog/node` it applies to each service, and for\n"
+      "`catalog/services` to each instance as `catalog/service` returns it.\n";
   return out;
 }
 

@@ -15,26 +15,28 @@
 
 #define MESH_ROUTES(READ, ACT)                                                                                         \
   READ(Own, AgentRead, Get, "/v1/agent/self", agent_self, "",                                                          \
-      "The agent: its configuration, version and member entry")                                                        \
-  ACT(AgentWrite, Get, "/v1/agent/host", agent_host, "", "The host: memory, processors, disk, system")                 \
-  READ(Own, Free, Get, "/v1/agent/version", agent_version, "", "Of Consul's API that is spoken, and of this agent")    \
+      "Returns the agent's configuration, version and member entry")                                                   \
+  ACT(AgentWrite, Get, "/v1/agent/host", agent_host, "", "Returns the host's memory, CPU, disk and operating system")  \
+  READ(Own, Free, Get, "/v1/agent/version", agent_version, "",                                                         \
+      "Returns the supported Consul API version and the agent's version")                                              \
   READ(Own, Rows, Get, "/v1/agent/members", agent_members, "wan filter",                                               \
-      "Members of the mesh by gossip: status 1 alive, 3 left, 4 failed")                                               \
-  READ(Own, Rows, Get, "/v1/agent/services", agent_services, "filter", "Services registered on this agent, by id")     \
+      "Lists gossip members; status is 1 (alive), 3 (left) or 4 (failed)")                                             \
+  READ(Own, Rows, Get, "/v1/agent/services", agent_services, "filter", "Lists this agent's services by ID")            \
   READ(Content, Named, Get, "/v1/agent/service/+id", agent_service, "hash wait",                                       \
-      "One service registered on this agent; waits until its ContentHash is another than `hash`")                      \
+      "Returns a local service; with `hash`, blocks until its ContentHash differs")                                    \
   ACT(Named, Get, "/v1/agent/health/service/id/+id", agent_health_by_id, "format",                                     \
-      "Health of one service here: 200 passing, 429 warning, 503 critical or in maintenance")                          \
+      "Returns a local service's health: 200 passing, 429 warning, 503 critical or in maintenance")                    \
   ACT(Named, Get, "/v1/agent/health/service/name/:service", agent_health_by_name, "format",                            \
-      "Of all services here with this name: the worst")                                                                \
-  READ(Own, Rows, Get, "/v1/agent/checks", agent_checks, "filter", "Checks of this agent, by id")                      \
+      "Returns the worst health among local services with this name")                                                  \
+  READ(Own, Rows, Get, "/v1/agent/checks", agent_checks, "filter", "Lists this agent's checks by ID")                  \
   ACT(Named, Put, "/v1/agent/service/register", agent_service_register, "replace-existing-checks",                     \
       "Registers or replaces a service on this agent")                                                                 \
   ACT(Named, Put, "/v1/agent/service/deregister/+id", agent_service_deregister, "",                                    \
       "Removes a service and its checks")                                                                              \
   ACT(Named, Put, "/v1/agent/service/maintenance/+id", agent_service_maintenance, "enable reason",                     \
-      "Takes a service out of DNS and the mesh, or back in; lasts over restarts")                                      \
-  ACT(Named, Put, "/v1/agent/maintenance", agent_maintenance, "enable reason", "The same of all that is on this node") \
+      "Enables or disables maintenance mode for a service; persists across restarts")                                  \
+  ACT(Named, Put, "/v1/agent/maintenance", agent_maintenance, "enable reason",                                         \
+      "Enables or disables maintenance mode for the node")                                                             \
   ACT(Named, Put, "/v1/agent/check/register", agent_check_register, "", "Registers or replaces a check")               \
   ACT(Named, Put, "/v1/agent/check/deregister/+id", agent_check_deregister, "", "Removes a check")                     \
   ACT(Named, Put, "/v1/agent/check/pass/+id", agent_check_pass, "note", "Reports a TTL check as passing")              \
@@ -44,236 +46,245 @@
   ACT(Named, Put, "/v1/catalog/register", catalog_register, "dc",                                                      \
       "Writes a node, a service and checks to the catalog")                                                            \
   ACT(Named, Put, "/v1/catalog/deregister", catalog_deregister, "dc", "Removes a node, a service or a check")          \
-  READ(Own, Free, Get, "/v1/catalog/datacenters", catalog_datacenters, "", "Names of the known datacenters")           \
-  READ(Shared, Rows, Get, "/v1/catalog/nodes", catalog_nodes, "node-meta near filter", "All nodes")                    \
+  READ(Own, Free, Get, "/v1/catalog/datacenters", catalog_datacenters, "", "Lists datacenters")                        \
+  READ(Shared, Rows, Get, "/v1/catalog/nodes", catalog_nodes, "node-meta near filter", "Lists nodes")                  \
   READ(Shared, Rows, Get, "/v1/catalog/services", catalog_services, "node-meta filter",                                \
-      "Service names with their tags")                                                                                 \
+      "Lists service names and their tags")                                                                            \
   READ(Shared, Named, Get, "/v1/discovery-chain/:service", discovery_chain, "",                                        \
-      "Where requests to a service go, by the configuration entries of the mesh")                                      \
+      "Returns a service's routing, compiled from the configuration entries")                                          \
   READ(Shared, Rows, Get, "/v1/catalog/service/:service", catalog_service, "tag node-meta near filter merge-central-config", \
-      "Instances of a service, healthy or not")                                                                        \
+      "Lists all instances of a service, regardless of health")                                                        \
   READ(Shared, Rows, Get, "/v1/catalog/connect/:service", catalog_connect, "tag node-meta near filter",                \
-      "Its instances that are Connect.Native, and connect-proxies before it")                                          \
+      "Lists a service's Connect-native instances and connect proxies")                                                \
   READ(Shared, Named, Get, "/v1/catalog/gateway-services/:gateway", catalog_gateway_services, "",                      \
-      "Where the entry of an ingress-gateway leads")                                                                   \
-  READ(Shared, Rows, Get, "/v1/catalog/node/:node", catalog_node, "filter", "A node and its services, by service id")  \
+      "Lists the services of an ingress gateway")                                                                      \
+  READ(Shared, Rows, Get, "/v1/catalog/node/:node", catalog_node, "filter",                                            \
+      "Returns a node and its services, keyed by service ID")                                                          \
   READ(Shared, Rows, Get, "/v1/catalog/node-services/:node", catalog_node_services, "filter merge-central-config",     \
-      "The same with a list")                                                                                          \
-  READ(Shared, Rows, Get, "/v1/health/node/:node", health_node, "filter", "Checks on a node")                          \
-  READ(Shared, Rows, Get, "/v1/health/checks/:service", health_checks, "node-meta near filter", "Checks of a service") \
+      "Returns a node and a list of its services")                                                                     \
+  READ(Shared, Rows, Get, "/v1/health/node/:node", health_node, "filter", "Lists a node's checks")                     \
+  READ(Shared, Rows, Get, "/v1/health/checks/:service", health_checks, "node-meta near filter",                        \
+      "Lists a service's checks")                                                                                      \
   READ(Shared, Rows, Get, "/v1/health/service/:service", health_service, "passing tag node-meta near filter merge-central-config", \
-      "Instances of a service with their nodes and checks")                                                            \
+      "Lists a service's instances with their nodes and checks")                                                       \
   READ(Shared, Rows, Get, "/v1/health/connect/:service", health_connect, "passing tag node-meta near filter",          \
-      "The same of `catalog/connect`")                                                                                 \
+      "Lists a service's Connect-capable instances with their nodes and checks")                                       \
   READ(Shared, Rows, Get, "/v1/health/ingress/:service", health_ingress, "passing tag node-meta near filter",          \
-      "The same of the ingress-gateways that lead to it")                                                              \
+      "Lists the ingress gateways that route to a service, with their checks")                                         \
   READ(Shared, Rows, Get, "/v1/health/state/:state", health_state, "node-meta near filter",                            \
-      "Checks in a state: any, passing, warning or critical")                                                          \
+      "Lists checks by state: any, passing, warning or critical")                                                      \
   ACT(Named, Get, "/v1/kv/*key", kv_get, "recurse keys separator raw index wait stale consistent dc",                  \
-      "An entry, all entries or keys with a prefix, or the bare value")                                                \
-  ACT(Named, Put, "/v1/kv/*key", kv_put, "flags cas acquire release dc", "Sets an entry; answers true or false")       \
+      "Reads a key, or all keys with a prefix")                                                                        \
+  ACT(Named, Put, "/v1/kv/*key", kv_put, "flags cas acquire release dc", "Writes a key; returns true or false")        \
   ACT(Named, Delete, "/v1/kv/*key", kv_delete, "recurse cas dc",                                                       \
-      "Deletes an entry or all with a prefix; true or false")                                                          \
+      "Deletes a key, or all keys with a prefix; returns true or false")                                               \
   ACT(Named, Put, "/v1/txn", txn, "stale consistent dc",                                                               \
-      "All of up to 128 operations, or none (409). Of keys, nodes, services and checks: get, set, cas, delete, delete-cas; of keys also delete-tree, lock, unlock, get-or-empty, get-tree, check-index, check-session, check-not-exists") \
-  ACT(Named, Put, "/v1/session/create", session_create, "dc", "Makes a session, to hold locks by; answers its ID")     \
+      "Applies up to 128 operations atomically, or returns 409. Verbs for keys, nodes, services and checks: get, set, cas, delete, delete-cas. For keys only: delete-tree, lock, unlock, get-or-empty, get-tree, check-index, check-session, check-not-exists") \
+  ACT(Named, Put, "/v1/session/create", session_create, "dc", "Creates a session and returns its ID")                  \
   ACT(Named, Put, "/v1/session/destroy/:session", session_destroy, "dc",                                               \
-      "Ends a session, and releases or deletes what it holds")                                                         \
+      "Destroys a session and releases or deletes its keys")                                                           \
   ACT(Named, Put, "/v1/session/renew/:session", session_renew, "dc",                                                   \
-      "It lives for its TTL from now on, at least; 404: it has ended")                                                 \
+      "Renews a session's TTL; 404 if it has expired")                                                                 \
   ACT(Rows, Get, "/v1/session/info/:session", session_info, "index wait stale consistent dc",                          \
-      "One session, or an empty list")                                                                                 \
-  ACT(Rows, Get, "/v1/session/node/:node", session_node, "index wait stale consistent dc", "The sessions of a node")   \
-  ACT(Rows, Get, "/v1/session/list", session_list, "index wait stale consistent dc", "All sessions")                   \
+      "Returns a session, or an empty list")                                                                           \
+  ACT(Rows, Get, "/v1/session/node/:node", session_node, "index wait stale consistent dc", "Lists a node's sessions")  \
+  ACT(Rows, Get, "/v1/session/list", session_list, "index wait stale consistent dc", "Lists all sessions")             \
   READ(Pool, Rows, Get, "/v1/coordinate/nodes", coordinate_nodes, "",                                                  \
-      "Where gossip places the nodes: the distance of two is about their round trip")                                  \
-  READ(Pool, Rows, Get, "/v1/coordinate/node/:node", coordinate_node, "", "The same of one node")                      \
-  READ(Own, Rows, Get, "/v1/coordinate/datacenters", coordinate_datacenters, "", "The same of the servers")            \
+      "Lists network coordinates, whose distance estimates round-trip time")                                           \
+  READ(Pool, Rows, Get, "/v1/coordinate/node/:node", coordinate_node, "", "Returns a node's network coordinate")       \
+  READ(Own, Rows, Get, "/v1/coordinate/datacenters", coordinate_datacenters, "",                                       \
+      "Lists the servers' network coordinates")                                                                        \
   ACT(Named, Put, "/v1/event/fire/:name", event_fire, "node service tag dc",                                           \
-      "Tells all nodes: at most 512 bytes, once to each")                                                              \
-  READ(Pool, Rows, Get, "/v1/event/list", event_list, "name", "The last events that were meant for this node")         \
-  ACT(Named, Post, "/v1/query", query_put, "dc", "Makes a prepared query; answers its ID")                             \
-  READ(Shared, Rows, Get, "/v1/query", query_list, "", "All of them")                                                  \
-  READ(Shared, Named, Get, "/v1/query/:id", query_show, "", "One, in a list")                                          \
-  ACT(Named, Put, "/v1/query/:id", query_put, "dc", "Replaces it")                                                     \
-  ACT(Named, Delete, "/v1/query/:id", query_delete, "dc", "Deletes it")                                                \
+      "Sends an event of at most 512 bytes to all nodes")                                                              \
+  READ(Pool, Rows, Get, "/v1/event/list", event_list, "name", "Lists recent events for this node")                     \
+  ACT(Named, Post, "/v1/query", query_put, "dc", "Creates a prepared query and returns its ID")                        \
+  READ(Shared, Rows, Get, "/v1/query", query_list, "", "Lists prepared queries")                                       \
+  READ(Shared, Named, Get, "/v1/query/:id", query_show, "", "Returns a list with one prepared query")                  \
+  ACT(Named, Put, "/v1/query/:id", query_put, "dc", "Replaces a prepared query")                                       \
+  ACT(Named, Delete, "/v1/query/:id", query_delete, "dc", "Deletes a prepared query")                                  \
   READ(Shared, Rows, Get, "/v1/query/:id/execute", query_execute, "near limit connect",                                \
-      "Its healthy instances, shuffled or nearest first; by ID or name")                                               \
-  READ(Shared, Named, Get, "/v1/query/:id/explain", query_explain, "", "What a template makes of a name")              \
-  READ(Shared, Rows, Get, "/v1/connect/intentions", intentions_list, "filter", "Who may call whom")                    \
+      "Executes a query by ID or name; returns healthy instances, shuffled or nearest first")                          \
+  READ(Shared, Named, Get, "/v1/query/:id/explain", query_explain, "",                                                 \
+      "Shows how a query template expands for a name")                                                                 \
+  READ(Shared, Rows, Get, "/v1/connect/intentions", intentions_list, "filter", "Lists intentions")                     \
   READ(Shared, Named, Get, "/v1/connect/intentions/exact", intention_exact, "source destination",                      \
-      "The rule for this pair")                                                                                        \
+      "Returns the intention for a source and destination")                                                            \
   READ(Shared, Named, Get, "/v1/connect/intentions/match", intentions_match, "by name",                                \
-      "Rules for a service that calls or is called, by name: the first that fits decides")                             \
+      "Lists the intentions that match a source or destination, in precedence order")                                  \
   READ(Shared, Named, Get, "/v1/connect/intentions/check", intention_check, "source destination",                      \
-      "Whether a connection would be allowed, decided by the data plane's own code")                                   \
+      "Tests whether the proxy would allow a connection")                                                              \
   ACT(Named, Put, "/v1/connect/intentions/exact", intention_exact_put, "source destination",                           \
-      "Sets the rule for this pair")                                                                                   \
-  ACT(Named, Delete, "/v1/connect/intentions/exact", intention_exact_delete, "source destination", "Removes it")       \
-  ACT(Named, Post, "/v1/connect/intentions", intention_create, "", "Makes a rule; answers its ID")                     \
-  READ(Shared, Named, Get, "/v1/connect/intentions/:id", intention_by_id, "", "One rule")                              \
-  ACT(Named, Put, "/v1/connect/intentions/:id", intention_update, "", "Replaces it")                                   \
-  ACT(Named, Delete, "/v1/connect/intentions/:id", intention_delete, "", "Removes it")                                 \
+      "Creates or replaces the intention for a source and destination")                                                \
+  ACT(Named, Delete, "/v1/connect/intentions/exact", intention_exact_delete, "source destination",                     \
+      "Deletes the intention for a source and destination")                                                            \
+  ACT(Named, Post, "/v1/connect/intentions", intention_create, "", "Creates an intention and returns its ID")          \
+  READ(Shared, Named, Get, "/v1/connect/intentions/:id", intention_by_id, "", "Returns an intention")                  \
+  ACT(Named, Put, "/v1/connect/intentions/:id", intention_update, "", "Replaces an intention")                         \
+  ACT(Named, Delete, "/v1/connect/intentions/:id", intention_delete, "", "Deletes an intention")                       \
   READ(Shared, Free, Get, "/v1/connect/ca/roots", connect_ca_roots, "",                                                \
-      "Certificates of the mesh's authority, as Consul's clients read them")                                           \
-  READ(Pool, Free, Get, "/v1/agent/connect/ca/roots", connect_ca_roots, "", "The same, also when no server answers")   \
+      "Lists the CA's root certificates")                                                                              \
+  READ(Pool, Free, Get, "/v1/agent/connect/ca/roots", connect_ca_roots, "",                                            \
+      "Lists the CA's root certificates, even if no server is reachable")                                              \
   ACT(Named, Get, "/v1/agent/connect/ca/leaf/:service", connect_ca_leaf, "index wait",                                 \
-      "A certificate with its key for a service of this node; needs a rule that lets write it")                        \
+      "Returns a certificate and key for a local service; requires an explicit `service:write` rule")                  \
   READ(Shared, OperatorRead, Get, "/v1/connect/ca/configuration", connect_ca_configuration, "",                        \
-      "What kind of authority it is")                                                                                  \
+      "Returns the CA configuration")                                                                                  \
   ACT(AclWrite, Put, "/v1/connect/ca/configuration", connect_ca_configuration_put, "dc",                               \
-      "Has a given CA sign: `RootCert` and `PrivateKey` in `Config`")                                                  \
+      "Switches to the CA given by `RootCert` and `PrivateKey` in `Config`")                                           \
   ACT(Named, Post, "/v1/agent/connect/authorize", connect_authorize, "",                                               \
-      "Whether the holder of a certificate of the mesh may call `Target`")                                             \
+      "Tests whether a client certificate's identity may call `Target`")                                               \
   READ(Shared, Rows, Get, "/v1/mesh/intentions/default", intention_default, "",                                        \
       "Returns DefaultAction, the action for traffic that no intention matches")                                       \
   ACT(Named, Put, "/v1/mesh/intentions/default", intention_default_put, "",                                            \
       "Sets DefaultAction to allow or deny; requires write access to the intentions of all services")                  \
   READ(Shared, Rows, Get, "/v1/mesh/grants", grants_list, "",                                                          \
-      "Who may call whom for a time, whatever the intentions say; also the last that are over")                        \
+      "Lists active and recently expired temporary grants, which override intentions")                                 \
   ACT(Named, Put, "/v1/mesh/grants", grant_make, "source destination",                                                 \
-      "Lets a service call another `For` a time, and says `Why`; answers its ID")                                      \
-  ACT(Named, Delete, "/v1/mesh/grants", grant_end, "source destination", "Ends that sooner")                           \
+      "Creates a grant with the duration `For` and the reason `Why`; returns its ID")                                  \
+  ACT(Named, Delete, "/v1/mesh/grants", grant_end, "source destination", "Revokes a grant")                            \
   READ(Shared, Rows, Get, "/v1/config/:kind", config_list, "filter",                                                   \
       "Configuration entries of a kind: service-defaults, service-router, service-splitter, service-resolver, service-intentions, proxy-defaults, jwt-provider, ingress-gateway, api-gateway, http-route, tcp-route") \
-  READ(Shared, Named, Get, "/v1/config/:kind/:name", config_show, "", "One of them")                                   \
+  READ(Shared, Named, Get, "/v1/config/:kind/:name", config_show, "", "Returns a configuration entry")                 \
   ACT(Named, Put, "/v1/config", config_put, "cas dc",                                                                  \
-      "Writes one; true, or false if `cas` is another index. Refused: what would lead nowhere or in a circle")         \
+      "Writes an entry; returns false if `cas` does not match. Dangling references and loops are rejected")            \
   ACT(Named, Delete, "/v1/config/:kind/:name", config_delete, "cas dc",                                                \
-      "Deletes it; true or false with `cas`, else an empty object")                                                    \
+      "Deletes an entry; returns true or false with `cas`, otherwise an empty object")                                 \
   ACT(Free, Put, "/v1/acl/bootstrap", acl_bootstrap, "",                                                               \
-      "The first token of a cluster that has never had one, as that of `meshd dev`")                                   \
-  READ(Own, Free, Get, "/v1/acl/replication", acl_replication, "", "Never enabled: there is one datacenter")           \
+      "Creates the first token of a cluster that has never had one, such as `meshd dev`")                              \
+  READ(Own, Free, Get, "/v1/acl/replication", acl_replication, "", "Reports that ACL replication is disabled")         \
   READ(Shared, AclRead, Get, "/v1/acl/tokens", acl_tokens, "policy role servicename authmethod",                       \
-      "All tokens, without their secrets")                                                                             \
-  ACT(Rows, Get, "/v1/acl/token/self", acl_token_self, "", "The token of the request")                                 \
-  READ(Shared, AclRead, Get, "/v1/acl/token/:id", acl_token, "expanded", "One token")                                  \
-  ACT(AclWrite, Put, "/v1/acl/token", acl_token_put, "dc", "Makes a token; the answer has its secret, this once")      \
+      "Lists tokens, without their secrets")                                                                           \
+  ACT(Rows, Get, "/v1/acl/token/self", acl_token_self, "", "Returns the request's token")                              \
+  READ(Shared, AclRead, Get, "/v1/acl/token/:id", acl_token, "expanded", "Returns a token")                            \
+  ACT(AclWrite, Put, "/v1/acl/token", acl_token_put, "dc", "Creates a token; only this response contains its secret")  \
   ACT(AclWrite, Put, "/v1/acl/token/:id", acl_token_put, "dc",                                                         \
-      "Replaces its description, policies, roles and identities")                                                      \
-  ACT(AclWrite, Put, "/v1/acl/token/:id/clone", acl_token_clone, "dc", "Makes another one with the same rights")       \
-  ACT(AclWrite, Delete, "/v1/acl/token/:id", acl_token_delete, "dc", "Deletes it")                                     \
-  READ(Shared, AclRead, Get, "/v1/acl/policies", acl_policies, "", "All policies")                                     \
-  READ(Shared, AclRead, Get, "/v1/acl/policy/name/*name", acl_policy_named, "", "One by its name")                     \
-  READ(Shared, AclRead, Get, "/v1/acl/policy/:id", acl_policy, "", "One by its ID")                                    \
-  ACT(AclWrite, Put, "/v1/acl/policy", acl_policy_put, "dc", "Makes a policy")                                         \
-  ACT(AclWrite, Put, "/v1/acl/policy/:id", acl_policy_put, "dc", "Replaces it")                                        \
-  ACT(AclWrite, Delete, "/v1/acl/policy/:id", acl_policy_delete, "dc", "Deletes it; who has it loses its rights")      \
-  READ(Shared, AclRead, Get, "/v1/acl/roles", acl_roles, "policy", "All roles")                                        \
-  READ(Shared, AclRead, Get, "/v1/acl/role/name/*name", acl_role_named, "", "One by its name")                         \
-  READ(Shared, AclRead, Get, "/v1/acl/role/:id", acl_role, "", "One by its ID")                                        \
-  ACT(AclWrite, Put, "/v1/acl/role", acl_role_put, "dc", "Makes a role")                                               \
-  ACT(AclWrite, Put, "/v1/acl/role/:id", acl_role_put, "dc", "Replaces it")                                            \
-  ACT(AclWrite, Delete, "/v1/acl/role/:id", acl_role_delete, "dc", "Deletes it; who has it loses its rights")          \
+      "Replaces a token's description, policies, roles and identities")                                                \
+  ACT(AclWrite, Put, "/v1/acl/token/:id/clone", acl_token_clone, "dc", "Creates a token with the same permissions")    \
+  ACT(AclWrite, Delete, "/v1/acl/token/:id", acl_token_delete, "dc", "Deletes a token")                                \
+  READ(Shared, AclRead, Get, "/v1/acl/policies", acl_policies, "", "Lists policies")                                   \
+  READ(Shared, AclRead, Get, "/v1/acl/policy/name/*name", acl_policy_named, "", "Returns a policy by name")            \
+  READ(Shared, AclRead, Get, "/v1/acl/policy/:id", acl_policy, "", "Returns a policy by ID")                           \
+  ACT(AclWrite, Put, "/v1/acl/policy", acl_policy_put, "dc", "Creates a policy")                                       \
+  ACT(AclWrite, Put, "/v1/acl/policy/:id", acl_policy_put, "dc", "Replaces a policy")                                  \
+  ACT(AclWrite, Delete, "/v1/acl/policy/:id", acl_policy_delete, "dc",                                                 \
+      "Deletes a policy, which revokes its permissions")                                                               \
+  READ(Shared, AclRead, Get, "/v1/acl/roles", acl_roles, "policy", "Lists roles")                                      \
+  READ(Shared, AclRead, Get, "/v1/acl/role/name/*name", acl_role_named, "", "Returns a role by name")                  \
+  READ(Shared, AclRead, Get, "/v1/acl/role/:id", acl_role, "", "Returns a role by ID")                                 \
+  ACT(AclWrite, Put, "/v1/acl/role", acl_role_put, "dc", "Creates a role")                                             \
+  ACT(AclWrite, Put, "/v1/acl/role/:id", acl_role_put, "dc", "Replaces a role")                                        \
+  ACT(AclWrite, Delete, "/v1/acl/role/:id", acl_role_delete, "dc", "Deletes a role, which revokes its permissions")    \
   READ(Shared, AclRead, Get, "/v1/acl/auth-methods", acl_auth_methods, "",                                             \
-      "Whose JSON Web Tokens are good for a login")                                                                    \
-  READ(Shared, AclRead, Get, "/v1/acl/auth-method/:name", acl_auth_method, "", "One of them")                          \
-  ACT(AclWrite, Put, "/v1/acl/auth-method", acl_auth_method_put, "dc", "Makes one")                                    \
-  ACT(AclWrite, Put, "/v1/acl/auth-method/:name", acl_auth_method_put, "dc", "Replaces it")                            \
+      "Lists auth methods")                                                                                            \
+  READ(Shared, AclRead, Get, "/v1/acl/auth-method/:name", acl_auth_method, "", "Returns an auth method")               \
+  ACT(AclWrite, Put, "/v1/acl/auth-method", acl_auth_method_put, "dc", "Creates an auth method")                       \
+  ACT(AclWrite, Put, "/v1/acl/auth-method/:name", acl_auth_method_put, "dc", "Replaces an auth method")                \
   ACT(AclWrite, Delete, "/v1/acl/auth-method/:name", acl_auth_method_delete, "dc",                                     \
-      "Deletes it, with its binding rules and tokens")                                                                 \
-  READ(Shared, AclRead, Get, "/v1/acl/binding-rules", acl_binding_rules, "authmethod", "Which rights a login gets")    \
-  READ(Shared, AclRead, Get, "/v1/acl/binding-rule/:id", acl_binding_rule, "", "One of them")                          \
-  ACT(AclWrite, Put, "/v1/acl/binding-rule", acl_binding_rule_put, "dc", "Makes one")                                  \
-  ACT(AclWrite, Put, "/v1/acl/binding-rule/:id", acl_binding_rule_put, "dc", "Replaces it")                            \
-  ACT(AclWrite, Delete, "/v1/acl/binding-rule/:id", acl_binding_rule_delete, "dc", "Deletes it")                       \
-  ACT(Free, Post, "/v1/acl/login", acl_login, "dc", "A token for the `BearerToken` of an `AuthMethod`")                \
-  ACT(Named, Post, "/v1/acl/logout", acl_logout, "dc", "Deletes the token of the request, if a login has made it")     \
-  READ(Own, AclRead, Get, "/v1/acl/templated-policies", acl_templates, "", "Policies that are made from a name")       \
-  READ(Own, AclRead, Get, "/v1/acl/templated-policy/name/*name", acl_template, "", "One of them")                      \
+      "Deletes an auth method with its binding rules and tokens")                                                      \
+  READ(Shared, AclRead, Get, "/v1/acl/binding-rules", acl_binding_rules, "authmethod", "Lists binding rules")          \
+  READ(Shared, AclRead, Get, "/v1/acl/binding-rule/:id", acl_binding_rule, "", "Returns a binding rule")               \
+  ACT(AclWrite, Put, "/v1/acl/binding-rule", acl_binding_rule_put, "dc", "Creates a binding rule")                     \
+  ACT(AclWrite, Put, "/v1/acl/binding-rule/:id", acl_binding_rule_put, "dc", "Replaces a binding rule")                \
+  ACT(AclWrite, Delete, "/v1/acl/binding-rule/:id", acl_binding_rule_delete, "dc", "Deletes a binding rule")           \
+  ACT(Free, Post, "/v1/acl/login", acl_login, "dc", "Exchanges the `BearerToken` of an `AuthMethod` for an ACL token") \
+  ACT(Named, Post, "/v1/acl/logout", acl_logout, "dc", "Deletes the request's token if a login created it")            \
+  READ(Own, AclRead, Get, "/v1/acl/templated-policies", acl_templates, "", "Lists templated policies")                 \
+  READ(Own, AclRead, Get, "/v1/acl/templated-policy/name/*name", acl_template, "", "Returns a templated policy")       \
   ACT(AclRead, Post, "/v1/acl/templated-policy/preview/*name", acl_template_preview, "",                               \
-      "Its rules for the `Name` in the body")                                                                          \
+      "Renders a templated policy for the `Name` in the body")                                                         \
   READ(Shared, OperatorRead, Get, "/v1/mesh/acl", acl_mode, "",                                                        \
-      "The `Mode` of the API: what becomes of a request that no rule decides")                                         \
-  ACT(AclWrite, Put, "/v1/mesh/acl", acl_mode_put, "", "Sets it: deny, migrating or allow")                            \
+      "Returns the ACL `Mode`, which decides requests that match no rule")                                             \
+  ACT(AclWrite, Put, "/v1/mesh/acl", acl_mode_put, "", "Sets the ACL mode to deny, migrating or allow")                \
   ACT(AgentSecrets, Put, "/v1/agent/token/:name", agent_token, "",                                                     \
-      "Sets the `Token` that stands for callers without one, until the agent ends: default, dns or operator")          \
-  ACT(Free, Get, "/v1/status/leader", status_leader, "dc", "RPC address of the Raft leader; empty if none is known")   \
-  ACT(Free, Get, "/v1/status/peers", status_peers, "dc", "RPC addresses of the Raft servers")                          \
+      "Sets the agent's default, dns or operator `Token` until the agent exits")                                       \
+  ACT(Free, Get, "/v1/status/leader", status_leader, "dc",                                                             \
+      "Returns the Raft leader's RPC address, or an empty string")                                                     \
+  ACT(Free, Get, "/v1/status/peers", status_peers, "dc", "Lists the servers' RPC addresses")                           \
   ACT(OperatorRead, Get, "/v1/operator/raft/configuration", raft_configuration, "dc",                                  \
-      "The servers of the Raft configuration")                                                                         \
+      "Returns the Raft configuration")                                                                                \
   ACT(OperatorWrite, Delete, "/v1/operator/raft/peer", raft_peer_delete, "id address dc",                              \
-      "Takes a server that has failed out of the cluster, for good")                                                   \
+      "Permanently removes a failed server")                                                                           \
   ACT(KeyringRead, Get, "/v1/operator/keyring", keyring_list, "local-only relay-factor",                               \
-      "Keys of gossip, and how many nodes have them")                                                                  \
-  ACT(KeyringWrite, Post, "/v1/operator/keyring", keyring_install, "relay-factor", "Installs a key on every node")     \
+      "Lists gossip keys and how many nodes have each")                                                                \
+  ACT(KeyringWrite, Post, "/v1/operator/keyring", keyring_install, "relay-factor",                                     \
+      "Installs a gossip key on every node")                                                                           \
   ACT(KeyringWrite, Put, "/v1/operator/keyring", keyring_use, "force relay-factor",                                    \
-      "Has every node use a key that is installed")                                                                    \
+      "Makes an installed gossip key the primary key")                                                                 \
   ACT(KeyringWrite, Delete, "/v1/operator/keyring", keyring_remove, "force relay-factor",                              \
-      "Removes a key that is not in use")                                                                              \
+      "Removes a gossip key other than the primary")                                                                   \
   ACT(OperatorWrite, Post, "/v1/operator/raft/transfer-leader", raft_transfer_leader, "id dc",                         \
-      "Hands leadership over, to this server or to any")                                                               \
+      "Transfers leadership, optionally to a given server")                                                            \
   ACT(OperatorRead, Get, "/v1/operator/autopilot/health", autopilot_health, "dc",                                      \
-      "How the servers are, and how many may fail; 429 when one is not well")                                          \
+      "Returns server health and failure tolerance; 429 if a server is unhealthy")                                     \
   ACT(OperatorRead, Get, "/v1/operator/autopilot/state", autopilot_state, "dc",                                        \
-      "The same by server, with its part in Raft")                                                                     \
+      "Returns each server's health and Raft role")                                                                    \
   ACT(OperatorRead, Get, "/v1/operator/autopilot/configuration", autopilot_configuration, "stale dc",                  \
-      "When a server is well, and when it gets and loses its vote")                                                    \
+      "Returns the thresholds for server health, promotion and demotion")                                              \
   ACT(OperatorWrite, Put, "/v1/operator/autopilot/configuration", autopilot_configuration_put, "cas dc",               \
-      "Sets it for the cluster, in the place of what the servers' files say")                                          \
+      "Sets the autopilot configuration, overriding the servers' files")                                               \
   READ(Shared, OperatorRead, Get, "/v1/operator/usage", operator_usage, "global",                                      \
-      "How many nodes, services and instances there are")                                                              \
+      "Counts nodes, services and instances")                                                                          \
   ACT(AclWrite, Get, "/v1/snapshot", snapshot_save, "stale raw dc",                                                    \
-      "The whole state as a file ([format](formats/snapshot.md))")                                                     \
-  ACT(AclWrite, Put, "/v1/snapshot", snapshot_restore, "dc", "Brings a saved state back, in one step or not at all")   \
+      "Saves a snapshot ([format](../internals/formats/snapshot.md))")                                                 \
+  ACT(AclWrite, Put, "/v1/snapshot", snapshot_restore, "dc", "Restores a snapshot atomically")                         \
   ACT(AgentWrite, Put, "/v1/agent/join/:address", agent_join, "wan",                                                   \
-      "Done if a member of the mesh has this address; hosts join by a token: `meshctl join`")                          \
+      "Succeeds if a member has this address; to add a host, use `meshctl join`")                                      \
   ACT(OperatorWrite, Put, "/v1/agent/force-leave/:node", agent_force_leave, "prune wan",                               \
-      "Takes a node that has failed out of the mesh, for good")                                                        \
+      "Permanently removes a failed node")                                                                             \
   ACT(AgentWrite, Put, "/v1/agent/reload", agent_reload, "",                                                           \
       "Reloads the configuration atomically; header X-Mesh-Restart-Required lists keys that need a restart")           \
-  ACT(AgentSecrets, Get, "/v1/agent/monitor", agent_monitor, "loglevel logjson", "The agent's log from now on")        \
+  ACT(AgentSecrets, Get, "/v1/agent/monitor", agent_monitor, "loglevel logjson", "Streams the agent's log")            \
   ACT(AgentRead, Get, "/v1/agent/metrics", agent_metrics, "format",                                                    \
-      "Metrics as Consul's JSON: totals since the start; `format=prometheus`, or such an Accept: as /metrics")         \
+      "Returns totals since startup in Consul's JSON format, or in Prometheus format if requested")                    \
   ACT(AgentSecrets, Get, "/v1/agent/metrics/stream", agent_metrics_stream, "",                                         \
-      "The same every 10 s, a JSON object a line")                                                                     \
+      "Streams the metrics as one JSON line every 10 s")                                                               \
   ACT(AgentWrite, Put, "/v1/agent/leave", agent_leave, "",                                                             \
-      "Takes this node out of the mesh; a server out of the cluster too")                                              \
+      "Removes this node from the mesh and, if it is a server, from the Raft cluster")                                 \
   ACT(OperatorWrite, Delete, "/v1/mesh/members/:node", mesh_member_delete, "",                                         \
-      "Takes another node out of the mesh: by name or id")                                                             \
+      "Removes another node by name or ID")                                                                            \
   ACT(OperatorRead, Get, "/v1/mesh/cluster", mesh_cluster, "stale",                                                    \
-      "The cluster as its leader sees it; `stale`: as the server that this agent uses does")                           \
+      "Returns the leader's view of the cluster or, with `stale`, that of this agent's server")                        \
   ACT(OperatorRead, Get, "/v1/mesh/certificates", certificates_list, "service node revoked",                           \
       "Lists unexpired and revoked certificates; service and node are exact names")                                    \
   ACT(AclWrite, Delete, "/v1/mesh/certificates/:serial", certificate_revoke, "reason",                                 \
       "Revokes a service certificate")                                                                                 \
   ACT(OperatorRead, Get, "/v1/mesh/ca", mesh_ca, "",                                                                   \
-      "The roots that the mesh trusts, and who has not taken up the one that signs")                                   \
+      "Lists the trusted roots and the hosts that do not use the active one yet")                                      \
   ACT(AclWrite, Post, "/v1/mesh/ca", mesh_ca_rotate, "drill",                                                          \
-      "Has a new root sign; `drill`: tells who would not follow, and changes nothing")                                 \
+      "Rotates the root CA; `drill` only lists the hosts that would not follow")                                       \
   ACT(AclWrite, Put, "/v1/mesh/ca", mesh_ca_adopt, "",                                                                 \
-      "Has a given CA sign: `Certificate` (PEM) and `Key` (PEM, or a `SealedKey`) in the body")                        \
+      "Switches to the CA given by `Certificate` (PEM) and `Key` (PEM or a `SealedKey`)")                              \
   ACT(AclWrite, Post, "/v1/mesh/ca/request", mesh_ca_request, "",                                                      \
-      "A `CSR` for an outside CA, and its `SealedKey`; changes nothing")                                               \
-  ACT(AclWrite, Delete, "/v1/mesh/ca/:root", mesh_ca_revoke, "force", "Trusts a root that was replaced no longer")     \
-  ACT(AgentRead, Get, "/v1/mesh/doctor", mesh_doctor, "", "How this host is: findings, each with what to do")          \
+      "Generates a `CSR` for an external CA, and its `SealedKey`; changes nothing")                                    \
+  ACT(AclWrite, Delete, "/v1/mesh/ca/:root", mesh_ca_revoke, "force", "Stops trusting a replaced root")                \
+  ACT(AgentRead, Get, "/v1/mesh/doctor", mesh_doctor, "", "Diagnoses this host and suggests a fix for each finding")   \
   ACT(AgentRead, Get, "/v1/mesh/connections", mesh_connections, "source destination",                                  \
-      "The connections that this agent carries at this moment")                                                        \
+      "Lists this agent's open proxied connections")                                                                   \
   ACT(AgentSecrets, Get, "/v1/mesh/tap", mesh_tap, "source destination method path status headers limit for",          \
-      "HTTP requests and connections of this host as they end, a JSON object a line")                                  \
+      "Streams this host's completed requests and connections as JSON lines")                                          \
   ACT(OperatorRead, Get, "/v1/mesh/flows", mesh_flows, "service since",                                                \
-      "Who has called whom in the whole mesh, by method and path, for the last 30 days")                               \
+      "Lists the mesh's traffic flows of the last 30 days, by method and path")                                        \
   ACT(OperatorRead, Get, "/v1/mesh/rollout", mesh_rollout, "",                                                         \
-      "Which nodes lack some of the intentions, entries and policies, and which")                                      \
+      "Lists nodes that have not applied the latest intentions, entries and policies")                                 \
   ACT(OperatorRead, Get, "/v1/mesh/history", history_list, "since service node kind change limit",                     \
-      "The last changes, 100 unless `limit` says: who, when, before and after ([history.md](history.md))")             \
+      "Lists recent changes, 100 by default ([change history](../observability.md#change-history))")                   \
   ACT(OperatorRead, Get, "/v1/mesh/history/state", history_state, "at service node kind",                              \
-      "All rows as they were at a time")                                                                               \
+      "Returns the state at a past time")                                                                              \
   ACT(OperatorRead, Get, "/v1/mesh/history/diff", history_diff, "from to service node kind",                           \
-      "Each row that differs between two times")                                                                       \
+      "Lists the rows that differ between two times")                                                                  \
   ACT(OperatorRead, Post, "/v1/mesh/history/rollback", history_rollback, "change undo reason",                         \
-      "Makes an intention, entry, policy or role what it was after a change; needs what writing it needs, too")        \
+      "Restores an intention, entry, policy or role to its state after a change; requires write access to it")         \
   ACT(AgentRead, Get, "/v1/mesh/explain", mesh_explain, "source destination method path header",                       \
-      "Why a connection, or an HTTP request, would be made or refused, step by step, by the data plane's own tables")  \
+      "Explains step by step how the proxy would route and authorize a connection or request")                         \
   ACT(AgentSecrets, Post, "/v1/mesh/probe", mesh_probe, "source destination method path header",                       \
-      "The steps of explain, plus a test connection to each instance that names the failing hop")                      \
+      "Like explain, but also connects to each instance and names the failing hop")                                    \
   ACT(AgentRead, Get, "/v1/mesh/whoami", mesh_whoami, "uid cgroup",                                                    \
-      "Who a process of this host with this user and cgroup is when it calls")                                         \
+      "Returns the mesh identity of a local process with this user and cgroup")                                        \
   ACT(AclWrite, Post, "/v1/mesh/join-tokens", mesh_join_token_create, "",                                              \
-      "Makes a join token; the answer shows it, once")                                                                 \
+      "Creates a join token; only this response contains its secret")                                                  \
   ACT(AclWrite, Get, "/v1/mesh/join-tokens", mesh_join_token_list, "",                                                 \
       "Lists join tokens, without secrets, and the hosts that joined with them")                                       \
   ACT(AclWrite, Delete, "/v1/mesh/join-tokens/:id", mesh_join_token_delete, "", "Revokes a join token")                \
   ACT(Free, Get, "/v1/mesh/ready", mesh_ready, "",                                                                     \
-      "200 if this host is ready to use the mesh, otherwise 503 with the reason ([hosts.md](hosts.md))")               \
+      "200 if this host is ready to use the mesh, otherwise 503 with the reason ([hosts](../hosts.md))")               \
   ACT(AgentRead, Get, "/metrics", metrics, "", "Metrics in the Prometheus text format ([metrics.md](metrics.md))")

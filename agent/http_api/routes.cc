@@ -64,8 +64,8 @@ bool fits(std::string_view pattern, std::string_view path, std::vector<std::stri
 }
 
 constexpr std::string_view kPaid = "a feature of Consul Enterprise, which this mesh does not have";
-constexpr std::string_view kLegacyAcl = "this is of the ACL system that Consul 1.11 removed: use /v1/acl/token and /v1/acl/policy";
-constexpr std::string_view kNoPeers = "a mesh is one datacenter: it has no peers";
+constexpr std::string_view kLegacyAcl = "the legacy ACL system, removed in Consul 1.11, is not supported; use /v1/acl/token and /v1/acl/policy";
+constexpr std::string_view kNoPeers = "peering is not supported; a mesh is one datacenter";
 
 constexpr NotOffered kNotOffered[] = {
     {"/v1/acl/clone/*", kLegacyAcl},
@@ -78,7 +78,7 @@ constexpr NotOffered kNotOffered[] = {
     {"/v1/agent/metrics/certificates", "/metrics has meshd_certificate_expires_seconds"},
     {"/v1/coordinate/update", "coordinates come from gossip alone"},
     {"/v1/exported-services", kNoPeers},
-    {"/v1/internal/*", "it is no public API, but for Consul's own pages and programs"},
+    {"/v1/internal/*", "Consul's internal API is not supported"},
     {"/v1/namespace", kPaid},
     {"/v1/namespace/:name", kPaid},
     {"/v1/namespaces", kPaid},
@@ -103,7 +103,7 @@ Status Route::read(Reading& reading) const {
   if (access != Access::Free && !bearer.may_do_all && !bearer.accessor.empty() && reading.rights().token() == nullptr) return model::acl_not_found();
   if (const auto need = need_of(access, reading.view().local.node().name)) MESH_TRY_STATUS(reading.rights().require(*need));
   MESH_TRY_STATUS(std::get<ReadHandler>(handler)(reading));
-  return reading.filter_is_spent() ? error(Code::Invalid, "filter: its regular expressions are too large for so much text; use smaller ones, or a cheaper test before them") : Status();
+  return reading.filter_is_spent() ? error(Code::Invalid, "filter: the regular expressions are too expensive for this much data; simplify them or put a cheaper condition first") : Status();
 }
 
 std::span<const Route> routes() { return kRoutes; }

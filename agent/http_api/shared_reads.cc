@@ -45,7 +45,7 @@ SharedReads::SharedReads(net::Loop& loop, ServerClient& servers, Rng rng, Metric
     : loop_(loop), servers_(servers), rng_(std::move(rng)), timer_(loop, [this] { work(); }) {
   if (metrics == nullptr) return;
   waiting_ = metrics->gauge({.name = "meshd_http_waiting_reads", .help = "API reads that wait for a change or a server."});
-  woken_ = metrics->counter({.name = "meshd_http_woken_reads_total", .help = "Blocking API reads answered by a change."});
+  woken_ = metrics->counter({.name = "meshd_http_woken_reads_total", .help = "Blocking API reads completed by a change."});
 }
 
 std::optional<SharedReads::ReadId> SharedReads::start(const Route& route, Target target, AgentViewPtr view, Answer answer) {
@@ -60,7 +60,7 @@ std::optional<SharedReads::ReadId> SharedReads::start(const Route& route, Target
   if (!options.ok()) return refuse(options.error());
   if (const auto selection = Selection::of(target); !selection.ok()) return refuse(selection.error());  // now, not when something changes
   if (route.scope == Scope::Content) options->min_index = content_hash_of(target.query.get("hash").value_or(""));
-  if (reads_.size() >= kWaitingReadsMax) return refuse(error(Code::Overloaded, "{} reads wait already: try again later", reads_.size()));
+  if (reads_.size() >= kWaitingReadsMax) return refuse(error(Code::Overloaded, "too many pending reads ({}); retry later", reads_.size()));
   Read read;
   read.id = next_id_++;
   read.route = &route;
@@ -96,7 +96,7 @@ void SharedReads::on_barrier(ReadId id, const Result<std::uint64_t>& index) {
   const auto found = reads_.find(id);
   if (found == reads_.end()) return;  // the client has gone
   if (!index.ok()) {
-    return fail(id, error(index.error().code, "No cluster leader: {}; ?stale answers from what this agent knows",
+    return fail(id, error(index.error().code, "No cluster leader: {}; use ?stale to read this agent's cached catalog",
                           index.error().message));
   }
   found->second.barrier_done = true;
@@ -278,7 +278,7 @@ bool SharedReads::step_deadline() {
   } else if (!read.barrier_done || !view_->replica_ready) {
     fail(id, no_catalog());
   } else {
-    fail(id, error(Code::Timeout, "this agent's catalog is behind the servers (at {}, wanted {}); ?stale answers from it",
+    fail(id, error(Code::Timeout, "this agent's catalog is behind the servers (at {}, wanted {}); use ?stale to read it anyway",
                    view_->catalog.index(), read.fresh_from));
   }
   return true;

@@ -31,7 +31,7 @@ Result<ReadOptions> read_options(const Target& target) {
   const bool consistent = target.flag("consistent");
   options.cached = target.flag("cached");
   if (consistent && (stale || options.cached)) {
-    return error(Code::Invalid, "{}, consistent: cannot be had at once, give one of them", stale ? "stale" : "cached");
+    return error(Code::Invalid, "{} and consistent are mutually exclusive; specify only one", stale ? "stale" : "cached");
   }
   if (stale) options.mode = model::ReadMode::Stale;
   if (consistent) options.mode = model::ReadMode::Consistent;
@@ -51,7 +51,7 @@ Status check_place(const net::QueryParameters& query, const net::HttpHeaders& he
   const auto check = [](std::string_view name, std::string_view value) -> Status {
     const bool has_default = name != "peer" && name != "sg" && name != "sameness-group";
     if (value.empty() || (has_default && (value == "default" || value == "*"))) return {};
-    return error(Code::Invalid, "{}: \"{}\" is not there: a mesh has one namespace and partition, \"default\", and no peers", name, value);
+    return error(Code::Invalid, "{}: \"{}\" is not supported: a mesh has one namespace and partition, \"default\", and no peers", name, value);
   };
   for (const auto& [name, value] : query.items())
     if (name == "ns" || name == "partition" || name == "peer" || name == "sg" || name == "sameness-group")

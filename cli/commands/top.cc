@@ -44,7 +44,7 @@ std::string text_of(const Tax& tax) {
                row.cpu_per_thousand == 0 ? "-" : fmt::format("{:.0f} ms", 1000 * row.cpu_per_thousand)});
   }
   std::string out = table.text();
-  if (tax.pairs.size() > kRowsShown) out += fmt::format("the dearest {} of {}; --json has all\n", kRowsShown, tax.pairs.size());
+  if (tax.pairs.size() > kRowsShown) out += fmt::format("the most expensive {} of {}; --json has all\n", kRowsShown, tax.pairs.size());
   out += fmt::format("this host: {:.2f} s of CPU, {:.0f} open connections", tax.cpu, tax.connections);
   if (tax.memory_per_connection != 0) out += fmt::format(" of {:.1f} KiB each", tax.memory_per_connection / 1024);
   return out + '\n';
@@ -68,7 +68,7 @@ struct TwoReadings {
 Result<TwoReadings> read_twice(Invocation& run, std::string_view usual) {
   const auto look = parse_duration(run.flag("for", usual));
   if (!look || *look < kLookMin || *look > kLookMax)
-    return error(Code::Invalid, "--for: '{}' is not a time such as 2s or 5m, from {} to {}", run.flag("for"), format_duration(kLookMin), format_duration(kLookMax));
+    return error(Code::Invalid, "--for: '{}' is not a duration such as 2s or 5m, from {} to {}", run.flag("for"), format_duration(kLookMin), format_duration(kLookMax));
   MESH_TRY(client, run.client());
   TwoReadings read;
   MESH_TRY(before, read_metrics(*client));
@@ -108,20 +108,21 @@ Status show_tax(Invocation& run) {
 
 std::vector<Command> top_commands() {
   return {{.path = "top",
-           .summary = "Who calls whom through this host, how often, and how it goes",
-           .details = "Looks at the agent's metrics twice. One line for each caller and service, the busiest first: connections that ended, and the\n"
-                      "share that was refused or never came about; HTTP requests, the share without an answer or with a status of failure, and their\n"
-                      "times; bytes a second. outbound: calls of this host's programs; inbound: those that came from other hosts.",
-           .flags = {{.name = "for", .value = "TIME", .help = "between the two looks (default: 2s)"}},
-           .examples = {{"meshctl top", "the last two seconds"}, {"watch meshctl top", "all the time"}},
+           .summary = "Show request rates, errors and latency on this host",
+           .details = "Samples the agent's metrics twice and prints one line per source and destination, busiest first.\n"
+                      "REFUSED is the share that was denied, rate limited or could not connect. FAILED is the share of\n"
+                      "HTTP requests with no response or a server error. Outbound traffic comes from this host's\n"
+                      "applications, and inbound traffic from other hosts.",
+           .flags = {{.name = "for", .value = "TIME", .help = "sampling interval (default: 2s)"}},
+           .examples = {{"meshctl top", "sample two seconds"}, {"watch meshctl top", "refresh continuously"}},
            .run = top},
           {.path = "tax",
-           .summary = "What the mesh costs those who call each other through this host",
-           .details = "Of HTTP requests that went well at once, the time of half of them, and of all but one in a hundred: in the agents of both\n"
-                      "hosts, in the program called, and the rest, which is the network's. inbound: the other host's agent knows the times. CPU is\n"
-                      "that of this host's data plane, by what each pair had of its requests, connections and bytes.",
-           .flags = {{.name = "service", .value = "NAME", .help = "only calls of it and to it"},
-                     {.name = "for", .value = "TIME", .help = "what comes in this time (default: all since the agent began)"}},
+           .summary = "Show the latency and CPU overhead of the mesh on this host",
+           .details = "Splits the median and p99 latency of HTTP requests that succeeded without a retry into time in the\n"
+                      "two agents, the application and the network. For inbound traffic, run it on the calling host.\n"
+                      "This proxy's CPU time is divided by each pair's share of requests, connections and bytes.",
+           .flags = {{.name = "service", .value = "NAME", .help = "only traffic from or to this service"},
+                     {.name = "for", .value = "TIME", .help = "sampling interval (default: since the agent started)"}},
            .examples = {{"meshctl tax --service api", "what the mesh adds to api's requests"}},
            .run = show_tax}};
 }

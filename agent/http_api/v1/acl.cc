@@ -264,7 +264,7 @@ void handlers::acl_login(std::unique_ptr<Call> call) {
 
 void handlers::acl_logout(std::unique_ptr<Call> call) {
   const AclObject* own = call->rights().token();
-  if (own == nullptr || own->auth_method.empty()) return call->fail(error(Code::Denied, "Permission denied: the token of this request is of no login"));
+  if (own == nullptr || own->auth_method.empty()) return call->fail(error(Code::Denied, "Permission denied: this token was not created by a login"));
   model::Command command = model::make_command(model::AclDeleteCommand{AclKind::Token, own->id});
   confirm_acl_write(std::move(call), std::move(command));
 }
@@ -277,7 +277,7 @@ void handlers::acl_bootstrap(std::unique_ptr<Call> call) {
 void handlers::acl_token_self(std::unique_ptr<Call> call) {
   const AclObject* own = call->rights().token();
   const bool stands_in = own != nullptr && own->id == model::kAnonymousAccessor && call->caller().token != model::kAnonymousSecret;
-  if (own == nullptr && call->caller().trusted) return call->fail(error(Code::NotFound, "the caller has no token: the kernel vouches for it"));
+  if (own == nullptr && call->caller().trusted) return call->fail(error(Code::NotFound, "the caller has no token; it is authenticated by its socket credentials"));
   if (own == nullptr || stands_in) return call->fail(model::acl_not_found());
   const bool is_agents = call->caller().token == call->parts().access.tokens.for_anybody;  // which the caller need not know
   net::HttpResponse response = call->json([&](JsonWriter& out) { write_acl(out, call->view().catalog, *own, is_agents ? kHiddenSecret : std::string_view(call->caller().token)); });
@@ -348,7 +348,7 @@ void handlers::agent_token(std::unique_ptr<Call> call) {
   else if (name == "dns") tokens.for_dns = std::move(body->secret);
   else if (name == "operator") tokens.for_operators = std::move(body->secret);
   else if (std::find(std::begin(kNotNeeded), std::end(kNotNeeded), name) == std::end(kNotNeeded))
-    return call->fail(error(Code::NotFound, "Token \"{}\" is unknown: there are default, dns and operator", name));
+    return call->fail(error(Code::NotFound, "Token \"{}\" is unknown: expected default, dns or operator", name));
   if (call->parts().host.on_dns_token) call->parts().host.on_dns_token();
   call->ok();
 }

@@ -128,7 +128,7 @@ void handlers::agent_maintenance(std::unique_ptr<Call> call) { maintain(std::mov
 
 void handlers::agent_reload(std::unique_ptr<Call> call) {
   Reload& reload = call->parts().host.reload;
-  if (!reload) return call->fail(error(Code::Unsupported, "this agent has no configuration to read again"));
+  if (!reload) return call->fail(error(Code::Unsupported, "this agent has no configuration to reload"));
   reload([call = std::move(call)](const ReloadResult& keys) {
     if (!keys.ok()) return call->fail(keys.error());
     net::HttpResponse response;

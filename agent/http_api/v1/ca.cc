@@ -31,14 +31,14 @@ Result<CaSettings> ca_settings(const Call& call) {
   MESH_TRY(json, call.json_body());
   MESH_TRY(loose, from_json<CaConfiguration>(json));
   if (loose.provider != "consul")
-    return error(Code::Invalid, "Provider: only \"consul\", the mesh's own authority; it may sign below another one: 'meshctl ca request'");
+    return error(Code::Invalid, "Provider: only \"consul\", the built-in CA, is supported; to chain it to an external CA, run 'meshctl ca request'");
   const auto strict = from_json<CaConfiguration>(json, {.refuse_unknown = true, .allow_idle = true});
   if (!strict.ok()) return error(Code::Invalid, "{}; only RootCert and PrivateKey of Config can be set, no lifetimes or rates", strict.error().message);
   const CaSettings& settings = strict->settings;
   if ((!settings.key_type.empty() && settings.key_type != "ec") || (settings.key_bits != 0 && settings.key_bits != 256))
     return error(Code::Invalid, "Config: PrivateKeyType, PrivateKeyBits: only ec with 256");
   if (settings.certificate.empty() != settings.key.empty())
-    return error(Code::Invalid, "Config: RootCert, PrivateKey: give both; 'meshctl ca rotate' makes a root without either");
+    return error(Code::Invalid, "Config: RootCert, PrivateKey: both are required; 'meshctl ca rotate' generates a new root");
   return settings;
 }
 

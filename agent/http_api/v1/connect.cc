@@ -20,7 +20,7 @@ Result<std::string> caller_in(const model::Catalog& catalog, const std::string& 
   const model::Cluster* cluster = catalog.cluster();
   if (cluster == nullptr) return error(Code::Unavailable, "this agent has no catalog yet");
   if (id.trust_domain != model::trust_domain(cluster->id, cluster->domain))
-    return error(Code::Denied, "the certificate is of another mesh: {}", id.trust_domain);
+    return error(Code::Denied, "the certificate was issued by another mesh: {}", id.trust_domain);
   if (id.kind == model::SpiffeId::Kind::Service) return id.name;
   const model::Node* node = catalog.node(id.name);
   if (node == nullptr) return error(Code::Denied, "the mesh has no node {}", id.name);
@@ -101,7 +101,7 @@ void handlers::connect_authorize(std::unique_ptr<Call> call) {
     const model::Decision decision =
         model::rules_at(call->view().catalog, call->view().made_at).decide(*source, body->target);
     answer.authorized = decision.allowed;
-    answer.reason = decision.rule.empty() ? "no intention names them: the default decides"
+    answer.reason = decision.rule.empty() ? "no intention matches, so the default action applies"
                                           : fmt::format("Matched intention: {}", decision.rule);
   } else {
     answer.reason = source.error().message;

@@ -49,7 +49,7 @@ Status handlers::coordinate_node(Reading& reading) {
     reading.json().end_list();
     return {};
   }
-  return error(Code::NotFound, "gossip has no coordinate of a node {}", reading.argument(0));
+  return error(Code::NotFound, "no network coordinate for node {}", reading.argument(0));
 }
 
 // Of the servers, as Consul has it for its pool of all datacenters.

@@ -36,7 +36,7 @@ void handlers::event_fire(std::unique_ptr<Call> call) {
   Result<gossip::UserEvent> event = event_of(*call);
   if (!event.ok()) return call->fail(event.error());
   FireEvent& fire = call->parts().host.fire;
-  if (!fire) return call->fail(error(Code::Unsupported, "this agent fires no events"));
+  if (!fire) return call->fail(error(Code::Unsupported, "this agent cannot fire events"));
   fire(std::move(*event), answer_with_message(std::move(call)));
 }
 

@@ -23,7 +23,7 @@ void write_checks(Reading& reading, const Selection& selection, std::vector<cons
 Result<std::optional<model::CheckStatus>> state_of(const std::string& text) {
   if (text == "any") return std::optional<model::CheckStatus>();
   if (const auto status = enum_from_text<model::CheckStatus>(text)) return status;
-  return error(Code::Invalid, "state: \"{}\" is none of any, passing, warning, critical", text);
+  return error(Code::Invalid, "state: \"{}\" is not any, passing, warning or critical", text);
 }
 
 }  // namespace

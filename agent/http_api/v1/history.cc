@@ -31,7 +31,7 @@ struct HistoryRead {
 
   static void begin(std::unique_ptr<Call> call, WallTime since, Done done) {
     const std::shared_ptr<char> place = call->parts().history_reads;
-    if (place.use_count() > kHistoryReadsMax + 1) return call->fail(error(Code::Overloaded, "{} reads of the history are under way: try again", kHistoryReadsMax));
+    if (place.use_count() > kHistoryReadsMax + 1) return call->fail(error(Code::Overloaded, "too many concurrent history reads ({}); retry later", kHistoryReadsMax));
     ask(HistoryRead{std::move(call), since, std::move(done), place}, {model::HistoryPart::Policy, model::history_key(model::HistoryPart::Policy, since, 0, 0)});
   }
 
@@ -68,7 +68,7 @@ Result<WallTime> time_asked(const Call& call, std::string_view parameter, WallTi
   if (const auto time = parse_time(text)) return *time;
   const auto ago = parse_duration(text);
   if (ago && *ago >= Duration{} && *ago <= model::kHistoryKept * 12) return wall_now() - call.view().clock_ahead.value_or(Duration{}) - *ago;
-  return error(Code::Invalid, "{}: \"{}\" is neither a time such as 2024-05-01T12:00:00Z nor how long ago, as 1h30m", parameter, text);
+  return error(Code::Invalid, "{}: \"{}\" is neither a time such as 2024-05-01T12:00:00Z nor a duration such as 1h30m", parameter, text);
 }
 
 // None: the request does not ask for it, or may not see it.
@@ -173,7 +173,7 @@ Result<model::Command> rollback_of(const model::Catalog& catalog, const HistoryE
   }
   const auto object = entry.table_id == model::kTableAcl ? rolled_back_row<model::AclObject>(entry, undo) : model::AclObject{};
   if (!object.ok() || object->kind == model::AclKind::Token)
-    return error(Code::Invalid, "change {} is of no intention, configuration entry, policy or role: only those are rolled back", entry.index);
+    return error(Code::Invalid, "change {} cannot be rolled back; only intentions, configuration entries, policies and roles can", entry.index);
   if (!exists) return model::make_command(model::AclDeleteCommand{object->kind, object->id});
   return model::make_command(model::AclPutCommand{.object = *object, .replace = catalog.acl_object(object->kind, object->id) != nullptr});
 }

@@ -77,7 +77,7 @@ void answer_read(Call& call, model::KvReadResponse answer) {
 
 Status check_one_of(const net::QueryParameters& query) {
   const int given = static_cast<int>(query.has("cas")) + static_cast<int>(query.has("acquire")) + static_cast<int>(query.has("release"));
-  return given <= 1 ? Status() : error(Code::Invalid, "cas, acquire, release: cannot be had at once, give one of them");
+  return given <= 1 ? Status() : error(Code::Invalid, "cas, acquire and release are mutually exclusive; specify only one");
 }
 
 Result<model::KvCommand> put_command(Call& call) {
@@ -105,7 +105,7 @@ Result<model::KvCommand> delete_command(Call& call) {
   MESH_TRY_STATUS(call.check_datacenter());
   MESH_TRY(cas, call.target().number("cas"));
   const bool recurse = call.target().flag("recurse");
-  if (cas && recurse) return error(Code::Invalid, "cas, recurse: cannot be had at once, give one of them");
+  if (cas && recurse) return error(Code::Invalid, "cas and recurse are mutually exclusive; specify only one");
   if (!recurse) MESH_TRY_STATUS(check_key(call.argument(0)));
   MESH_TRY_STATUS(check_key_text(call.argument(0)));
   model::KvCommand command;

@@ -37,7 +37,7 @@ void Leaves::get(const std::string& service, std::uint64_t seen, MonoTime deadli
   const std::string name = model::fold_name(service);
   const bool full = entries_.size() >= kLeavesMax && !entries_.contains(name);
   Entry& entry = entries_[name];
-  if (full) take(entry, error(Code::Overloaded, "this agent holds the certificates of {} services already", kLeavesMax));
+  if (full) take(entry, error(Code::Overloaded, "this agent already holds the maximum of {} service certificates", kLeavesMax));
   if (entry.waiters.size() >= kLeafWaitersMax) std::prev(entry.waiters.end(), kLeafWaitersMax)->deadline = {};
   entry.waiters.push_back({seen, deadline, std::move(done)});
   timer_.start_after({});

@@ -51,7 +51,7 @@ class Leaves {
     Done done;
   };
   struct Entry {
-    Result<IssuedLeaf> leaf = error(Code::Timeout, "no server has signed it yet");
+    Result<IssuedLeaf> leaf = error(Code::Timeout, "the certificate has not been issued yet");
     std::uint64_t roots_index = 0;  // when it was asked for
     MonoTime renew_at{};
     bool asking = false;

@@ -45,7 +45,7 @@ void remove_failed(std::unique_ptr<Call> call, const Result<model::NodeId>& node
   if (lives(call->view(), *node))
     return call->fail(
         error(Code::Precondition,
-              "{} lives, and would have to join anew: 'meshctl leave' there, or 'meshctl cluster remove' takes it out",
+              "{} is alive and would have to rejoin; run 'meshctl leave' there, or 'meshctl cluster remove'",
               node->text()));
   revoke(std::move(call), *node, [](Call& done, const model::CommandResult&) { done.ok(); });
 }
@@ -104,7 +104,7 @@ void handlers::agent_join(std::unique_ptr<Call> call) {
   if (joined) return call->ok();
   call->fail(error(
       Code::Unsupported,
-      "{} is no member of this mesh, which hosts join by a token: 'meshctl token join' here, 'meshctl join' there",
+      "{} is not a member of this mesh; run 'meshctl token join' here and 'meshctl join' on that host",
       ip));
 }
 

@@ -19,7 +19,7 @@ std::optional<model::Finding> staleness(const AgentView& view) {
   if (view.connected) return std::nullopt;
   const Duration age = std::chrono::floor<std::chrono::seconds>(std::max(mono_now() - view.fresh_at, Duration{}));
   return model::Finding{model::FindingLevel::Warning, "catalog", "this host",
-                        fmt::format("no server is reached: instances and intentions are those of {} ago", format_duration(age)), "meshctl doctor"};
+                        fmt::format("no server is reachable; instances and intentions were last updated {} ago", format_duration(age)), "meshctl doctor"};
 }
 
 ClusterAnswer cluster_of(const AgentView& view, model::StatusResponse status) {
@@ -54,7 +54,7 @@ void answer_any_server(std::unique_ptr<Call> call) {
 
 constexpr Duration kLeaderTime = seconds(2);
 
-Error no_data_plane() { return error(Code::Unsupported, "this agent carries no connections"); }
+Error no_data_plane() { return error(Code::Unsupported, "this agent has no proxy"); }
 
 // As the data plane names services; empty: not given.
 std::string service_named(const Call& call, std::string_view parameter) {
@@ -70,8 +70,8 @@ void answer_explain(std::unique_ptr<Call> call, Explain& explain) {
     if (!field.ok()) return call->fail(field.error());
     question.headers.push_back(std::move(*field));
   }
-  if (question.source.empty() || question.destination.empty()) return call->fail(error(Code::Invalid, "source and destination are needed"));
-  if (question.method.empty() != question.path.empty()) return call->fail(error(Code::Invalid, "a request has a method and a path"));
+  if (question.source.empty() || question.destination.empty()) return call->fail(error(Code::Invalid, "source and destination are required"));
+  if (question.method.empty() != question.path.empty()) return call->fail(error(Code::Invalid, "an HTTP request requires both method and path"));
   auto stale = staleness(call->view());
   explain(std::move(question), [stale = std::move(stale), answer = answer_with_message(std::move(call))](Result<model::Diagnosis> steps) mutable {
     if (steps.ok() && stale) steps->findings.insert(steps->findings.begin(), std::move(*stale));
@@ -94,7 +94,7 @@ void handlers::mesh_cluster(std::unique_ptr<Call> call) {
 
 void handlers::mesh_doctor(std::unique_ptr<Call> call) {
   Examine& examine = call->parts().host.examine;
-  if (!examine) return call->fail(error(Code::Unsupported, "this agent does not look at its host"));
+  if (!examine) return call->fail(error(Code::Unsupported, "host diagnostics are not available on this agent"));
   examine(answer_with_message(std::move(call)));
 }
 
@@ -119,7 +119,7 @@ void handlers::mesh_flows(std::unique_ptr<Call> call) {
   request.service = service_named(*call, "service");
   if (const auto since = call->target().query.get("since")) {
     const auto duration = parse_duration(*since);
-    if (!duration || *duration < Duration{}) return call->fail(error(Code::Invalid, "since: \"{}\" is no duration such as 24h", *since));
+    if (!duration || *duration < Duration{}) return call->fail(error(Code::Invalid, "since: \"{}\" is not a duration such as 24h", *since));
     request.since = *duration;
   }
   ServerClient& servers = call->parts().servers;
@@ -142,7 +142,7 @@ void handlers::mesh_whoami(std::unique_ptr<Call> call) {
   if (!identify) return call->fail(no_data_plane());
   const auto uid = call->target().number("uid"), cgroup = call->target().number("cgroup");
   if (!uid.ok() || !cgroup.ok()) return call->fail((uid.ok() ? cgroup : uid).error());
-  if (!*uid || **uid > UINT32_MAX) return call->fail(error(Code::Invalid, "uid is needed, as a number"));
+  if (!*uid || **uid > UINT32_MAX) return call->fail(error(Code::Invalid, "a numeric uid is required"));
   identify(static_cast<uid_t>(**uid), *cgroup, answer_with_message(std::move(call)));
 }
 

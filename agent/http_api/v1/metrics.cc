@@ -126,7 +126,7 @@ void handlers::agent_monitor(std::unique_ptr<Call> call) {
                     [watch = std::move(watch)](std::string& out) {
                       const LogWatch::Seen seen = watch->take();
                       for (const std::string& line : seen.lines) out.append(line).push_back('\n');
-                      if (seen.lost != 0) out += fmt::format("{} lines were lost: they were not read in time\n", seen.lost);
+                      if (seen.lost != 0) out += fmt::format("{} lines were dropped because the client read too slowly\n", seen.lost);
                       return true;
                     });
 }

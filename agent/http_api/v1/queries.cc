@@ -27,7 +27,7 @@ Result<model::Command> query_command(const Call& call, std::string id) {
   const std::string_view token = given == nullptr ? "" : given->string().value_or("");
   const model::PreparedQuery* present = call.view().catalog.queries().find(id);
   if (token == kHiddenToken && (present == nullptr || present->selection != query.selection || present->pattern != query.pattern || (query.is_template() && present->name != query.name)))
-    return error(Code::Invalid, "Token: a query that selects something else needs its secret again");
+    return error(Code::Invalid, "Token: supply the secret again when changing what a query selects");
   if (!token.empty()) query.token_hash = token == kHiddenToken ? present->token_hash : net::sha256(token);
   query.id = std::move(id);
   return model::make_command(model::QueryPutCommand{std::move(query)});

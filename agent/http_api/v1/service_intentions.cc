@@ -41,10 +41,10 @@ Rules ending_rules(const model::Catalog& catalog, const std::string& destination
 Status check_write(const Call& call) {
   MESH_TRY_STATUS(call.check_datacenter());
   if (!call.view().replica_ready || !call.view().connected)
-    return error(Code::Unavailable, "this agent's catalog is not current, so it cannot tell which rules end: try again");
+    return error(Code::Unavailable, "this agent's catalog is not current, so it cannot tell which intentions to delete; retry later");
   if (!call.target().query.has("cas")) return {};
   return error(Code::Unsupported,
-               "cas: an entry of service-intentions is written rule by rule, which cannot be compared as a whole");
+               "cas: not supported for service-intentions, which is written one source at a time");
 }
 
 model::Command end_of(const model::Intention& rule, const std::string& by) {
@@ -63,7 +63,7 @@ Result<std::vector<model::Command>> writes_of(Call& call) {
   if (entry.name.empty()) return error(Code::Invalid, "Name: required");
   MESH_TRY_STATUS(call.rights().require(model::intentions_to(entry.name, model::AclAccess::Write)));
   if (entry.sources.empty())
-    return error(Code::Invalid, "Sources: at least one is needed; DELETE /v1/config/service-intentions/{} ends all",
+    return error(Code::Invalid, "Sources: at least one is required; DELETE /v1/config/service-intentions/{} removes them all",
                  entry.name);
   std::vector<model::Command> out;
   std::set<std::string, model::NameLess> sources;

@@ -205,7 +205,7 @@ bool has_body(const net::HttpHeaders& headers) {
 Status check_begin(const Call& call) {
   MESH_TRY_STATUS(call.check_datacenter());
   if (!call.parts().transfers.full()) return {};
-  return error(Code::Overloaded, "{} saves and restores are under way at this agent", Transfers::kTransfersMax);
+  return error(Code::Overloaded, "too many concurrent snapshot transfers ({}); retry later", Transfers::kTransfersMax);
 }
 
 }  // namespace
@@ -223,7 +223,7 @@ void handlers::snapshot_save(std::unique_ptr<Call> call) {
 
 void handlers::snapshot_restore(std::unique_ptr<Call> call) {
   if (const Status ready = check_begin(*call); !ready.ok()) return call->fail(ready.error());
-  if (!has_body(call->headers())) return call->fail(error(Code::Invalid, "body: empty, a saved state is expected"));
+  if (!has_body(call->headers())) return call->fail(error(Code::Invalid, "body: empty, a snapshot is expected"));
   Transfers& transfers = call->parts().transfers;
   auto transfer = std::make_unique<RestoreTransfer>(std::move(call));
   RestoreTransfer& started = *transfer;

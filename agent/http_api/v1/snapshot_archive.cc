@@ -53,7 +53,7 @@ Result<Bytes> ArchiveReader::next() {
 }
 
 Status ArchiveReader::finish() const {
-  return ended_ && header_.empty() && gunzip_.is_whole() ? Status() : error(Code::Invalid, "this archive is cut off, or has something behind its end");
+  return ended_ && header_.empty() && gunzip_.is_whole() ? Status() : error(Code::Invalid, "the archive is truncated or has trailing data");
 }
 
 Status ArchiveReader::enter(ByteView header) {
@@ -61,7 +61,7 @@ Status ArchiveReader::enter(ByteView header) {
   std::from_chars(header.data() + kTarSizeAt, header.data() + kTarTimeAt, size, 8);  // none in a block of zeros
   const bool of_state = header.substr(0, header.find('\0')) == kStateMember;
   if (++members_ > kMembersMax + state_bytes_ / kStateBytesOfMember || (!of_state && size > kOtherMemberBytesMax))
-    return error(Code::Invalid, "this archive is no saved state: it has too many members, or others than meta.json, state.bin and SHA256SUMS");
+    return error(Code::Invalid, "the archive is not a snapshot; it must contain only meta.json, state.bin and SHA256SUMS");
   ended_ = header.find_first_not_of('\0') == ByteView::npos;
   state_left_ = of_state ? size : 0;
   skip_ = (of_state ? 0 : size) + tar_padding(size);

@@ -30,7 +30,7 @@ Result<TapQuestion> question_of(const Target& target) {
   asked.limit = limit.value_or(UINT64_MAX);
   if (const std::string time = text("for"); !time.empty()) {
     const auto parsed = parse_duration(time);
-    if (!parsed || *parsed <= Duration{} || *parsed > kTapTimeMax) return error(Code::Invalid, "for: \"{}\" is not a time such as 30s, at most {}", time, format_duration(kTapTimeMax));
+    if (!parsed || *parsed <= Duration{} || *parsed > kTapTimeMax) return error(Code::Invalid, "for: \"{}\" is not a duration such as 30s, at most {}", time, format_duration(kTapTimeMax));
     asked.time = *parsed;
   }
   if (asked.limit == 0) return error(Code::Invalid, "limit: 0 shows nothing");
@@ -55,7 +55,7 @@ LineStream::Next lines_of(std::unique_ptr<proxy::Taps::Tap> tap, std::uint64_t l
 // Who calls what is not for everybody on the host: route_list.h.
 void handlers::mesh_tap(std::unique_ptr<Call> call) {
   OpenTap& open = call->parts().host.tap;
-  if (!open) return call->fail(error(Code::Unsupported, "this agent carries no connections"));
+  if (!open) return call->fail(error(Code::Unsupported, "this agent has no proxy"));
   auto asked = question_of(call->target());
   if (!asked.ok()) return call->fail(asked.error());
   model::TapFilter filter = asked->filter;

@@ -28,7 +28,7 @@ Result<model::ServiceInstance> txn_instance(const JsonValue& json, model::TxnVer
 // kind: KV, Node, Service or Check, which is also the name of the row inside.
 Result<model::TxnOp> txn_op_of(std::string_view kind, const JsonValue& json) {
   const auto verb = enum_from_text<model::TxnVerb>(txn_member(json, "Verb").string().value_or(""));
-  if (!verb) return error(Code::Invalid, "Verb: {} is none of get, set, cas, delete and the others of docs/reference/api.md", txn_member(json, "Verb").describe());
+  if (!verb) return error(Code::Invalid, "Verb: {} is not a known verb; see docs/reference/api.md", txn_member(json, "Verb").describe());
   const JsonValue& inner = kind == "KV" ? json : txn_member(json, kind);
   model::TxnOp op{.verb = *verb, .index = txn_member(inner, kind == "KV" ? "Index" : "ModifyIndex").unsigned_integer().value_or(0)};
   if (kind == "KV") {
@@ -112,7 +112,7 @@ net::HttpResponse txn_response(const Call& call, const model::TxnOutcome& outcom
 
 void answer_txn(Call& call, const model::CommandResult& result) {
   if (result.txn) return call.reply(txn_response(call, *result.txn));
-  call.fail(error(Code::Internal, "the transaction was {} at index {}; its results were lost with a server's answer", result.applied ? "applied" : "rolled back", result.index));
+  call.fail(error(Code::Internal, "the transaction was {} at index {}, but the response with its results was lost", result.applied ? "applied" : "rolled back", result.index));
 }
 
 }  // namespace
