@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "agent/checks/dial.h"
+#include "agent/checks/check_tls.h"
 #include "agent/checks/run.h"
 #include "net/rpc/rpc_http2.h"
 #include "net/loop/timer.h"

@@ -12,7 +12,7 @@
 #include <string>
 #include <string_view>
 
-#include "agent/checks/dial.h"
+#include "agent/checks/check_tls.h"
 #include "agent/checks/run.h"
 #include "net/http1/client.h"
 #include "net/loop/timer.h"

@@ -21,7 +21,7 @@
 #include <string>
 #include <string_view>
 
-#include "agent/checks/dial.h"
+#include "agent/checks/check_tls.h"
 #include "agent/checks/program_run.h"
 #include "agent/checks/run.h"
 #include "agent/state/local_state.h"

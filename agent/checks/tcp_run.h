@@ -5,7 +5,7 @@
 #include <memory>
 #include <string>
 
-#include "agent/checks/dial.h"
+#include "agent/checks/check_tls.h"
 #include "agent/checks/run.h"
 
 namespace mesh::agent {

@@ -1,4 +1,4 @@
-#include "agent/checks/dial.h"
+#include "agent/checks/check_tls.h"
 
 #include "net/tls/system_roots.h"
 #include "net/tls/tls_stream.h"
