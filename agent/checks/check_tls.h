@@ -1,7 +1,4 @@
-// Dial: a connection for a check, from a host's name to a stream that does not read yet, through TLS if the check wants it.
-//
-// Agent loop. on_done is called once, never from inside the constructor, and may destroy the object. Destroying cancels.
-// Errors: those of the target, of resolving, connecting and TLS.
+// Turns the TLS settings of a health check into a dial target. Agent loop.
 #pragma once
 
 #include <memory>
@@ -10,9 +7,7 @@
 #include <vector>
 
 #include "model/service/check.h"
-#include "net/socket/reach.h"
-#include "net/loop/timer.h"
-#include "net/tls/handshake.h"
+#include "net/tls/dial.h"
 
 namespace mesh::agent {
 
@@ -35,28 +30,6 @@ struct DialOptions {
   std::vector<std::string> alpn{};
 };
 
-class Dial {
- public:
-  using OnDone = UniqueFunction<void(Result<std::unique_ptr<net::ByteStream>>)>;
-
-  Dial(net::Loop& loop, const Result<net::HostPort>& where, DialOptions options, OnDone on_done);
-  Dial(const Dial&) = delete;
-  Dial& operator=(const Dial&) = delete;
-
- private:
-  void connect(const Result<net::Endpoint>& reached);
-  void secure(Result<std::unique_ptr<net::Stream>> connected);
-  void finish(Result<std::unique_ptr<net::ByteStream>> result);
-
-  net::Loop& loop_;
-  const MonoTime deadline_;
-  CheckTls* const tls_;
-  Result<net::TlsClientOptions> client_ = net::TlsClientOptions{};  // or what is wrong from the start, for the timer
-  OnDone on_done_;
-  net::Timer fault_timer_;
-  std::optional<net::Reach> reach_;
-  std::optional<net::StreamConnect> connect_;
-  std::optional<net::TlsHandshake> handshake_;
-};
+[[nodiscard]] Result<net::DialTarget> dial_target(const Result<net::HostPort>& where, DialOptions options);
 
 }  // namespace mesh::agent

@@ -27,7 +27,7 @@ class GrpcRun final : public CheckRun {
   const bool tls_;
   const MonoTime deadline_;
   OnDone on_done_;
-  Dial dial_;
+  net::Dial dial_;
   std::unique_ptr<net::RpcHttp2Channel> channel_;
   std::unique_ptr<net::RpcCall> call_;
 };

@@ -53,7 +53,7 @@ HttpRun::HttpRun(const RunParts& parts, OnDone on_done)
 void HttpRun::visit(Result<net::HttpUrl> url) {
   if (url.ok()) url_ = *url;
   output_.clear();
-  dial_ = std::make_unique<Dial>(loop_, url.ok() ? Result<net::HostPort>(net::HostPort{url_.host, url_.port}) : url.error(), DialOptions{definition_, deadline_, url_.tls ? &tls_ : nullptr},
+  dial_ = std::make_unique<net::Dial>(loop_, dial_target(url.ok() ? Result<net::HostPort>(net::HostPort{url_.host, url_.port}) : url.error(), DialOptions{definition_, deadline_, url_.tls ? &tls_ : nullptr}),
                                  [this](Result<std::unique_ptr<net::ByteStream>> connected) { send(std::move(connected)); });
 }
 

@@ -50,7 +50,7 @@ class HttpRun final : public CheckRun {
   net::HttpUrl own_;    // the definition's URL
   net::HttpUrl url_;    // the one in hand
   int redirects_ = 0;
-  std::unique_ptr<Dial> dial_;
+  std::unique_ptr<net::Dial> dial_;
   std::unique_ptr<net::Http1Call> call_;
 };
 

@@ -24,7 +24,7 @@ TcpRun::TcpRun(const RunParts& parts, OnDone on_done)
       deadline_(parts.deadline),
       on_done_(std::move(on_done)),
       timer_(parts.loop, [this] { finish(model::CheckStatus::Critical, "timed out"); }),
-      dial_(parts.loop, parse_host_port(where_), dial_of(parts), [this](Result<std::unique_ptr<net::ByteStream>> stream) { connected(std::move(stream)); }) {}
+      dial_(parts.loop, dial_target(parse_host_port(where_), dial_of(parts)), [this](Result<std::unique_ptr<net::ByteStream>> stream) { connected(std::move(stream)); }) {}
 
 void TcpRun::connected(Result<std::unique_ptr<net::ByteStream>> stream) {
   if (!stream.ok()) return finish(model::CheckStatus::Critical, stream.error().message);

@@ -26,7 +26,7 @@ class TcpRun final : public CheckRun, net::StreamObserver {
   const MonoTime deadline_;
   OnDone on_done_;
   net::Timer timer_;
-  Dial dial_;
+  net::Dial dial_;
   std::unique_ptr<net::ByteStream> stream_;
   Bytes frames_;  // what is not looked at yet
 };

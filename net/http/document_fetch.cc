@@ -5,39 +5,26 @@
 #include "net/loop/loop.h"
 
 namespace mesh::net {
+namespace {
+
+Result<DialTarget> document_server(HandshakePool& pool, const DocumentFetchOptions& options) {
+  const HttpUrl& url = options.url;
+  if (url.tls && options.roots == nullptr)
+    return error(Code::Unauthenticated, "no CA certificates to verify {} with; install ca-certificates", url.host);
+  return DialTarget{{url.host, url.port}, options.deadline, url.tls ? &pool : nullptr,
+                    {.trust = options.roots, .server_name = url.host}};
+}
+
+}  // namespace
 
 DocumentFetch::DocumentFetch(Loop& loop, HandshakePool& pool, DocumentFetchOptions options, OnDone on_done)
-    : loop_(loop),
-      pool_(pool),
-      options_(std::move(options)),
+    : options_(std::move(options)),
       on_done_(std::move(on_done)),
-      deadline_(loop, [this] { finish(error(Code::Timeout, "no answer in time")); }),
-      reach_(loop, HostPort{options_.url.host, options_.url.port}, options_.deadline,
-             [this](Result<Endpoint> reached) {
-               if (!reached.ok()) return finish(std::move(reached).error());
-               connect(*reached);
-             }) {
+      deadline_(loop, [this] { finish(error(Code::Timeout, "timed out")); }),
+      dial_(loop, document_server(pool, options_), [this](Result<std::unique_ptr<ByteStream>> stream) {
+        stream.ok() ? ask(std::move(*stream)) : finish(std::move(stream).error());
+      }) {
   deadline_.start_at(options_.deadline);
-}
-
-void DocumentFetch::connect(const Endpoint& to) {
-  connect_ = std::make_unique<StreamConnect>(loop_, to, ConnectOptions{.deadline = options_.deadline}, [this](Result<std::unique_ptr<Stream>> result) {
-    if (!result.ok()) return finish(std::move(result).error());
-    if (options_.url.tls) return secure(std::move(*result));
-    ask(std::move(*result));
-  });
-}
-
-void DocumentFetch::secure(std::unique_ptr<Stream> stream) {
-  if (options_.roots == nullptr) return finish(error(Code::Unauthenticated, "this host has no list of roots to know {} by (package ca-certificates)", options_.url.host));
-  TlsClientOptions tls;
-  tls.trust = options_.roots;
-  tls.server_name = options_.url.host;
-  tls.deadline = options_.deadline;
-  handshake_ = std::make_unique<TlsHandshake>(pool_, std::move(stream), std::move(tls), [this](Result<std::unique_ptr<TlsStream>> secured) {
-    if (!secured.ok()) return finish(std::move(secured).error());
-    ask(std::move(*secured));
-  });
 }
 
 void DocumentFetch::ask(std::unique_ptr<ByteStream> stream) {

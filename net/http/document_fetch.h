@@ -11,10 +11,8 @@
 #include "base/function.h"
 #include "base/result.h"
 #include "net/http/stream.h"
-#include "net/socket/reach.h"
-#include "net/socket/tcp.h"
 #include "net/loop/timer.h"
-#include "net/tls/handshake.h"
+#include "net/tls/dial.h"
 #include "net/url.h"
 
 namespace mesh::net {
@@ -37,8 +35,6 @@ class DocumentFetch final : HttpStreamObserver, HttpClientObserver {
   DocumentFetch& operator=(const DocumentFetch&) = delete;
 
  private:
-  void connect(const Endpoint& to);
-  void secure(std::unique_ptr<Stream> stream);
   void ask(std::unique_ptr<ByteStream> stream);
   void on_answer(HttpResponse head, bool ends) override;
   void on_data(ByteView data) override;
@@ -47,15 +43,11 @@ class DocumentFetch final : HttpStreamObserver, HttpClientObserver {
   void on_closed(const Status&) override {}
   void finish(Result<std::string> result);
 
-  Loop& loop_;
-  HandshakePool& pool_;
   DocumentFetchOptions options_;
   OnDone on_done_;
   std::string body_;
   Timer deadline_;
-  Reach reach_;
-  std::unique_ptr<StreamConnect> connect_;
-  std::unique_ptr<TlsHandshake> handshake_;
+  Dial dial_;
   std::unique_ptr<HttpClientSession> session_;
   std::unique_ptr<HttpStream> stream_;
 };
