@@ -55,7 +55,6 @@ cli_lib = static_library('cli',
   'policy/intention_file.cc',
   'policy/intention_notes.cc',
   'invocation.cc',
-  'metric_text.cc',
   'output.cc',
   'parse.cc',
   'policy/policy_file.cc',
@@ -65,8 +64,6 @@ cli_lib = static_library('cli',
   'resolver/resolver_plan.cc',
   'self.cc',
   'policy/short_form.cc',
-  'tax.cc',
-  'traffic.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h', dependencies: [base, model, net])
 cli = declare_dependency(link_with: cli_lib, include_directories: root, dependencies: [base, model, net])
 

@@ -60,6 +60,7 @@ bool must_be_known(const Route& route, const model::Catalog& catalog) {
 HttpApi::HttpApi(net::Loop& loop, AgentControl& control, ServerClient& servers, Rng rng, ApiOptions options)
     : parts_{loop, control, servers, options.metrics, std::move(options.host), Transfers(loop), Transfers(loop), CatchUp(loop), Leaves(loop, servers), std::move(options.access)},
       audit_(options.audit),
+      static_routes_(options.static_files),
       reads_(loop, servers, std::move(rng), options.metrics) {
   if (options.metrics == nullptr) return;
   requests_ = options.metrics->counter({.name = "meshd_http_requests_total", .help = "Requests to the HTTP API."});
@@ -92,6 +93,7 @@ void HttpApi::handle(net::HttpRequest request, const net::HttpPeer& peer,
     audit_.follow(nullptr, request, {.arguments = {}, .query = {}, .bearer = {.from = peer.remote}}, {}, *exchange);
     return exchange->reply(error_response(own.error()));
   }
+  if (auto file = static_routes_.respond(request)) return exchange->reply(std::move(*file));
   auto routed = find_route(request.method, request.path());
   auto query = net::QueryParameters::parse(request.query());
   const Status place = query.ok() ? check_place(*query, request.headers) : Status(query.error());
@@ -182,6 +184,7 @@ void HttpApi::reload_tokens(const model::AgentTokens& before, const model::Agent
   // Blocking queries and streams would otherwise keep the permissions of the previous token.
   reads_.finish_all("the agent's default token changed; retry the request");
   parts_.taps.end_all();
+  parts_.samples.end_all();
 }
 
 // A token that is not known has no rights.

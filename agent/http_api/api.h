@@ -12,6 +12,7 @@
 #include "agent/http_api/audit.h"
 #include "agent/http_api/call.h"
 #include "agent/http_api/shared_reads.h"
+#include "agent/http_api/static_files.h"
 #include "base/telemetry/metrics.h"
 #include "base/rng.h"
 #include "net/http1/server.h"
@@ -23,6 +24,7 @@ struct ApiOptions {
   AccessRules access{};
   HostParts host{};
   AuditLog audit{};
+  std::span<const StaticFile> static_files{};
 };
 
 class HttpApi final : public net::HttpHandler {
@@ -35,6 +37,7 @@ class HttpApi final : public net::HttpHandler {
   void release_waiting() {
     reads_.finish_all();
     parts_.taps.end_all();
+    parts_.samples.end_all();
   }
 
   BodyPlan body_plan(const net::HttpRequest& request) override;
@@ -65,6 +68,7 @@ class HttpApi final : public net::HttpHandler {
 
   ApiParts parts_;
   AuditLog audit_;
+  StaticRoutes static_routes_;
   AgentViewPtr view_;
   SharedReads reads_;
   Counter requests_;

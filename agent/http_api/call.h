@@ -95,6 +95,7 @@ struct ApiParts {
   Leaves leaves;
   AccessRules access;
   FairQuota watches{kServerWaitsMax};  // blocking queries on keys and sessions, by ApiCaller::client
+  Transfers samples{loop};             // separate from taps, which need more permissions
   std::shared_ptr<char> history_reads = std::make_shared<char>();  // each one under way holds it
 };
 

@@ -262,6 +262,10 @@
       "Lists this agent's open proxied connections")                                                                   \
   ACT(AgentSecrets, Get, "/v1/mesh/tap", mesh_tap, "source destination method path status headers limit for",          \
       "Streams this host's completed requests and connections as JSON lines")                                          \
+  ACT(AgentRead, Get, "/v1/mesh/traffic", mesh_traffic, "for",                                                         \
+      "Samples this host's rates, errors and latency per service pair, like `meshctl top --json`")                     \
+  ACT(AgentRead, Get, "/v1/mesh/tax", mesh_tax, "service for",                                                         \
+      "Returns the mesh's latency and CPU overhead on this host, like `meshctl tax --json`")                           \
   ACT(OperatorRead, Get, "/v1/mesh/flows", mesh_flows, "service since",                                                \
       "Lists the mesh's traffic flows of the last 30 days, by method and path")                                        \
   ACT(OperatorRead, Get, "/v1/mesh/rollout", mesh_rollout, "",                                                         \

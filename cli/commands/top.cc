@@ -7,8 +7,8 @@
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "cli/tax.h"
-#include "cli/traffic.h"
+#include "model/telemetry/tax.h"
+#include "model/telemetry/traffic.h"
 
 namespace mesh::cli {
 namespace {
@@ -21,10 +21,10 @@ std::string rate(double value) { return value == 0 ? "-" : fmt::format("{:.{}f}"
 std::string percent(double share) { return share == 0 ? "-" : fmt::format("{:.1f}%", 100 * share); }
 std::string time_text(double seconds) { return seconds == 0 ? "-" : fmt::format("{:.1f}ms", 1000 * seconds); }
 
-std::string text_of(const Traffic& traffic) {
+std::string text_of(const model::Traffic& traffic) {
   Table table({"SOURCE", "DESTINATION", "DIRECTION", "CONN/S", "REFUSED", "REQ/S", "FAILED", "MEDIAN", "P99", "SENT/S", "RECEIVED/S"});
   for (std::size_t i = 0; i < std::min(traffic.pairs.size(), kRowsShown); ++i) {
-    const PairTraffic& row = traffic.pairs[i];
+    const model::PairTraffic& row = traffic.pairs[i];
     table.add({row.source, row.destination, row.direction, rate(row.connections), percent(row.refused), rate(row.requests), percent(row.failed),
                time_text(row.median), time_text(row.p99), rate(row.sent), rate(row.received)});
   }
@@ -35,10 +35,10 @@ std::string text_of(const Traffic& traffic) {
 
 std::string both(double median, double p99) { return median == 0 && p99 == 0 ? "-" : fmt::format("{:.3g} / {:.3g} ms", 1000 * median, 1000 * p99); }
 
-std::string text_of(const Tax& tax) {
+std::string text_of(const model::Tax& tax) {
   Table table({"SOURCE", "DESTINATION", "DIRECTION", "REQUESTS", "MESH P50 / P99", "APPLICATION", "NETWORK", "CPU PER 1000 REQUESTS"});
   for (std::size_t i = 0; i < std::min(tax.pairs.size(), kRowsShown); ++i) {
-    const PairTax& row = tax.pairs[i];
+    const model::PairTax& row = tax.pairs[i];
     table.add({row.source, row.destination, row.direction, fmt::format("{:.0f}", row.requests), both(row.mesh_median, row.mesh_p99),
                both(row.application_median, row.application_p99), both(row.network_median, row.network_p99),
                row.cpu_per_thousand == 0 ? "-" : fmt::format("{:.0f} ms", 1000 * row.cpu_per_thousand)});
@@ -90,18 +90,18 @@ Status show_traffic(Invocation& run, const M& message) {
 
 Status top(Invocation& run) {
   MESH_TRY(read, read_twice(run, "2s"));
-  return show_traffic(run, traffic_between(read.before, read.after, read.apart));
+  return show_traffic(run, model::traffic_between(read.before, read.after, read.apart));
 }
 
 Status show_tax(Invocation& run) {
   const std::string service = run.flag("service");
   if (run.has("for")) {
     MESH_TRY(read, read_twice(run, ""));
-    return show_traffic(run, tax_between(read.before, read.after, service));
+    return show_traffic(run, model::tax_between(read.before, read.after, service));
   }
   MESH_TRY(client, run.client());
   MESH_TRY(now, read_metrics(*client));
-  return show_traffic(run, tax_between({}, now, service));
+  return show_traffic(run, model::tax_between({}, now, service));
 }
 
 }  // namespace

@@ -81,7 +81,7 @@ def scripts(suite, path):
         does("the unit listens", serve_checks, suite, path),
         *[script(name, text, Interval="3s") for name, text in (("b", 'echo "by $RUN_BY"; exit 1'), ("c", "echo so far; sleep 600"), ("d", "yes | head -c 100000; exit 2"))],
         story("it runs the script", comes_to("b", "warning", "by the unit\n")),
-        story("and ends one that hangs", comes_to("c", "critical", Text("did not end in time", "so far"))),
+        story("and ends one that hangs", comes_to("c", "critical", Text("timed out", "so far"))),
         story("output is cut", comes_to("d", "critical", Text(r"^[y\n]{2000,4096}$"))),
         story("a check that goes ends its script", script("e", f"echo $$ >{mark}; exec sleep 600", Interval="1m", Timeout="1m"),
               does("", wait_until, "its start", lambda: pid_in(mark), 90), put("", "agent/check/deregister/e"), Case("", has_ended)),

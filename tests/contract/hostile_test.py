@@ -81,7 +81,7 @@ CATALOG = [
 ]
 QUERIES = [
     story("a template's token does not serve other names", post("", "query", {**LENT, "Token": "@root"}, {"ID": Keep("lent")}),
-          put("", "query/@lent", {**LENT, "Name": "", "Token": "<hidden>"}, Text("its secret again"), 400, token="@queries")),
+          put("", "query/@lent", {**LENT, "Name": "", "Token": "<hidden>"}, Text("the secret again"), 400, token="@queries")),
     story("no expression works on a long name", post("", "query", {"Name": "r", "Template": {**TEMPLATE, "Regexp": "(a*)" * 255 + "$"}, "Service": {"Service": "x"}}),
           get("", "query/raaa/execute?consistent"), get("", f"query/r{'a' * 8000}/execute", status=404)),
 ]

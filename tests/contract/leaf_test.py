@@ -72,7 +72,7 @@ def rotation(server):
         *[put(f"what cannot be had is refused: {name}", "connect/ca/configuration", {"Provider": "consul", **body}, Text(name), 400) for name, body in (
             ("Provider", {"Provider": "vault", "Config": {"Token": "t"}}), ("Confg", {"Confg": {"RootCert": "c"}}),
             ("LeafCertTTL", {"Config": {"LeafCertTTL": "72h"}}), ("PrivateKeyType", {"Config": {"PrivateKeyType": "rsa"}}),
-            ("give both", {"Config": {"PrivateKey": "k"}}), ("certificate", {"Config": {"PrivateKey": "k", "RootCert": "c"}}))],
+            ("both are required", {"Config": {"PrivateKey": "k"}}), ("certificate", {"Config": {"PrivateKey": "k", "RootCert": "c"}}))],
         blocks("when the root is replaced, a query that waits gets a new leaf; one whose token has gone does not", LEAF + "web", [registered("meanwhile"), rotates],
                {"SerialNumber": Not("@serial"), "PrivateKeyPEM": Not("@key"), "ModifyIndex": Not("@index")}, token="@web"),
         get("there are two roots then", "agent/connect/ca/roots", {"Roots": [dict, dict]}),

@@ -311,6 +311,11 @@ envoy_extensions:
     def who_calls_whom(self):
         load = Load(self.a.host, "load-top", ("http", self.url, "--rate", "100"))
         rows = wait_until("requests are seen", lambda: [row for row in self.a.ctl_json("top", "--for", "1s") if row["Destination"] == "api" and row["Requests"] > 50], 10)
+        connection = self.a.http.connection(10)
+        connection.request("GET", "/v1/mesh/traffic?for=1s")
+        sampled = json.load(connection.getresponse())
+        connection.close()
+        expect(any(row["Destination"] == "api" and row["Requests"] > 0 for row in sampled), f"{sampled}")
         load.stop()
         row = rows[0]
         expect(row["Source"] == f"node/{self.a.name}" and row["Failed"] == 0 and 0 < row["Median"] <= row["P99"], f"{row}")

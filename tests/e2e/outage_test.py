@@ -97,7 +97,7 @@ class Outage:
         age = -self.seconds_until(self.client, "meshd_catalog_current_seconds")
         expect(abs(age - 72 * HOUR) < HOUR, f"the catalog is said to be {age:.0f} s old")
         told = self.client.ctl("explain", f"node/{self.client.name}", "web", check=False)
-        expect("instances and intentions are those of 72h" in told, f"explain does not tell how old its knowledge is: {told}")
+        expect("instances and intentions were last updated 72h" in told, f"explain does not tell how old its knowledge is: {told}")
         left = min(self.days_left(host) for host in (self.web, self.client))
         expect(left > 3, f"the first certificate ends in {left:.1f} days")
         return f"agents started anew, 72 h later: web answers, vault is refused, DNS knows web; certificates last {left:.1f} days more"

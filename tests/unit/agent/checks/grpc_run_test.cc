@@ -58,7 +58,7 @@ TEST_CASE("grpc check: passing while the program, or its service of that name, s
   program.status = 2;
   EXPECT_EQ(program.check(""), "critical NOT_SERVING");
   program.refusal = error(Code::NotFound, "");
-  EXPECT_EQ(program.check("/shop.Ordres"), "critical the program knows no such service");
+  EXPECT_EQ(program.check("/shop.Ordres"), "critical the application does not know this service");
   program.refusal.reset();
   program.status = 9;
   EXPECT(program.check("").starts_with("critical "));
@@ -66,7 +66,7 @@ TEST_CASE("grpc check: passing while the program, or its service of that name, s
 
 TEST_CASE("grpc check: critical with the reason when there is no such answer") {
   Program program;
-  EXPECT_EQ(program.check(""), "critical the program does not offer grpc.health.v1.Health");
+  EXPECT_EQ(program.check(""), "critical the application does not implement grpc.health.v1.Health");
   Program silent;
   silent.offer_health();
   silent.status = -1;

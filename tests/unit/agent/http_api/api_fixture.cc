@@ -22,6 +22,7 @@ ApiFixture::ApiFixture() : local(node_of(kHostA, "host-a", "10.0.0.1")) {
   rpc_listener_ = std::make_unique<net::LocalRpcListener>(loop, rpc_);
   channel_ = rpc_listener_->connect(loop);
   servers_ = std::make_unique<ServerClient>(loop, *channel_, Rng(1));
+  static constexpr StaticFile kFiles[] = {{"/page.html", "text/html", "<p>hello</p>"}};
   api_ = std::make_unique<HttpApi>(
       loop, *this, *servers_, Rng(2),
       ApiOptions{.metrics = &metrics,
@@ -43,7 +44,8 @@ ApiFixture::ApiFixture() : local(node_of(kHostA, "host-a", "10.0.0.1")) {
                           .reload =
                               [this](UniqueFunction<void(ReloadResult)> done) {
                                 loop.post([this, done = std::move(done)]() mutable { done(reload_ends); });
-                              }}});
+                              }},
+                 .static_files = kFiles});
   server_ = std::make_unique<net::Http1Server>(loop, *api_);
   REQUIRE(server_->listen(net::Endpoint(net::IpAddress::loopback(), 0)).ok());
   REQUIRE(server_->listen(net::Endpoint(net::UnixPath{folder_.file("agent.sock")})).ok());

@@ -134,7 +134,7 @@ TEST_CASE("health of nodes, of a service and by state") {
   EXPECT_EQ(at.get("/v1/health/state/warning").body, "[]");
   const auto wrong = at.get("/v1/health/state/broken");
   EXPECT_EQ(wrong.status, 400);
-  EXPECT_EQ(wrong.body, "state: \"broken\" is none of any, passing, warning, critical");
+  EXPECT_EQ(wrong.body, "state: \"broken\" is not any, passing, warning or critical");
 }
 
 TEST_CASE("agent/self and members name the node") {

@@ -1,8 +1,8 @@
-#include "cli/tax.h"
+#include "model/telemetry/tax.h"
 
 #include "tests/test.h"
 
-namespace mesh::cli::tax_test {
+namespace mesh::model::tax_test {
 
 std::string times(std::string_view part, int quick, int all) {
   const std::string labels = fmt::format("source=\"web\",destination=\"api\",part=\"{}\"", part);
@@ -45,4 +45,4 @@ TEST_CASE("since the agent began, of one service, or of nobody") {
   EXPECT(tax_between({}, "meshd_proxy_cpu_seconds_total 5\n").pairs.empty());
 }
 
-}  // namespace mesh::cli::tax_test
+}  // namespace mesh::model::tax_test

@@ -1,12 +1,12 @@
-#include "cli/tax.h"
+#include "model/telemetry/tax.h"
 
 #include <algorithm>
 #include <map>
 #include <tuple>
 
-#include "cli/metric_text.h"
+#include "model/telemetry/metric_text.h"
 
-namespace mesh::cli {
+namespace mesh::model {
 
 MESH_MESSAGE_TABLE(PairTax, MESH_PAIR_TAX_FIELDS)
 MESH_MESSAGE_TABLE(Tax, MESH_TAX_FIELDS)
@@ -90,4 +90,4 @@ Tax tax_between(std::string_view before, std::string_view after, std::string_vie
   return tax;
 }
 
-}  // namespace mesh::cli
+}  // namespace mesh::model

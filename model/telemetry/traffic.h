@@ -9,7 +9,7 @@
 #include "base/schema/message.h"
 #include "base/time.h"
 
-namespace mesh::cli {
+namespace mesh::model {
 
 #define MESH_PAIR_TRAFFIC_FIELDS(F)                                                                          \
   F(1, std::string, direction, "Direction", "outbound: of programs of this host; inbound: of other hosts")   \
@@ -35,4 +35,4 @@ struct Traffic {
 // Of two readings in the Prometheus text format, taken so far apart. REQUIRES apart > 0.
 [[nodiscard]] Traffic traffic_between(std::string_view before, std::string_view after, Duration apart);
 
-}  // namespace mesh::cli
+}  // namespace mesh::model

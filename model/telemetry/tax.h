@@ -7,7 +7,7 @@
 
 #include "base/schema/message.h"
 
-namespace mesh::cli {
+namespace mesh::model {
 
 #define MESH_PAIR_TAX_FIELDS(F)                                                                                                \
   F(1, std::string, direction, "Direction", "outbound: of programs of this host; inbound: of other hosts, whose agents know the times") \
@@ -41,4 +41,4 @@ inline constexpr double kConnectionsTold = 100;
 // Of two readings in the Prometheus text format. before: empty for all since the agent began. service: only pairs with it; empty: all.
 [[nodiscard]] Tax tax_between(std::string_view before, std::string_view after, std::string_view service = {});
 
-}  // namespace mesh::cli
+}  // namespace mesh::model

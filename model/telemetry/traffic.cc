@@ -1,4 +1,4 @@
-#include "cli/traffic.h"
+#include "model/telemetry/traffic.h"
 
 #include <algorithm>
 #include <array>
@@ -6,9 +6,9 @@
 #include <map>
 #include <tuple>
 
-#include "cli/metric_text.h"
+#include "model/telemetry/metric_text.h"
 
-namespace mesh::cli {
+namespace mesh::model {
 
 MESH_MESSAGE_TABLE(PairTraffic, MESH_PAIR_TRAFFIC_FIELDS)
 MESH_MESSAGE_TABLE(Traffic, MESH_TRAFFIC_FIELDS)
@@ -26,9 +26,9 @@ struct FlowSums {
   double ended = 0, refused = 0, requests = 0, turned_down = 0, failed = 0, sent = 0, received = 0;
   std::map<double, double> took;  // requests by the bound of their seconds; each holds those before it, too
 };
-using Pair = std::tuple<std::string, std::string, std::string>;  // direction, source, destination
+using PairKey = std::tuple<std::string, std::string, std::string>;  // direction, source, destination
 
-void add(std::map<Pair, FlowSums>& pairs, const MetricSeries& series, double value) {
+void add(std::map<PairKey, FlowSums>& pairs, const MetricSeries& series, double value) {
   if (!series.name.starts_with(kPrefix) || !series.labels.contains("source")) return;
   const std::string_view name = series.name.substr(kPrefix.size());
   FlowSums& sums = pairs[{series.label("direction"), series.label("source"), series.label("destination")}];
@@ -57,7 +57,7 @@ double share(double part, double all) { return all <= 0 ? 0 : part / all; }
 }  // namespace
 
 Traffic traffic_between(std::string_view before, std::string_view after, Duration apart) {
-  std::map<Pair, FlowSums> pairs;
+  std::map<PairKey, FlowSums> pairs;
   for_each_growth(before, after, [&](const MetricSeries& series, double grown) { add(pairs, series, grown); });
   const double time = std::chrono::duration<double>(apart).count();
   Traffic out;
@@ -79,4 +79,4 @@ Traffic traffic_between(std::string_view before, std::string_view after, Duratio
   return out;
 }
 
-}  // namespace mesh::cli
+}  // namespace mesh::model

@@ -1,8 +1,8 @@
-#include "cli/traffic.h"
+#include "model/telemetry/traffic.h"
 
 #include "tests/test.h"
 
-namespace mesh::cli::traffic_test {
+namespace mesh::model::traffic_test {
 
 // What an agent says of one pair after so many calls, a tenth of which failed and took a second.
 std::string reading(int calls) {
@@ -45,4 +45,4 @@ TEST_CASE("who was silent is left out, and so is what is no metric") {
     EXPECT(traffic_between({}, text, seconds(1)).pairs.empty());
 }
 
-}  // namespace mesh::cli::traffic_test
+}  // namespace mesh::model::traffic_test

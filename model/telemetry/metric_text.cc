@@ -1,4 +1,4 @@
-#include "cli/metric_text.h"
+#include "model/telemetry/metric_text.h"
 
 #include <algorithm>
 #include <charconv>
@@ -7,7 +7,7 @@
 #include <optional>
 #include <unordered_map>
 
-namespace mesh::cli {
+namespace mesh::model {
 
 namespace {
 
@@ -95,4 +95,4 @@ double quantile(const std::map<double, double>& below, double share) {
   return 0;
 }
 
-}  // namespace mesh::cli
+}  // namespace mesh::model

@@ -7,7 +7,7 @@
 
 #include "base/function.h"
 
-namespace mesh::cli {
+namespace mesh::model {
 
 // A line of the text format: NAME{LABEL="VALUE",...} NUMBER
 struct MetricSeries {
@@ -28,4 +28,4 @@ void for_each_growth(std::string_view before, std::string_view after, UniqueFunc
 // between two bounds.
 [[nodiscard]] double quantile(const std::map<double, double>& below, double share);
 
-}  // namespace mesh::cli
+}  // namespace mesh::model
