@@ -39,10 +39,11 @@ std::vector<model::NodeId> ReapPlan::decide(MonoTime now, WallTime wall, const S
   for (const auto& [id, downtime] : down_) {
     const model::Member& member = *state.member(id);
     const Duration timeout = member.ephemeral ? timeouts_.ephemeral : timeouts_.ordinary;
-    if (timeout == Duration{} || !is_reapable(state, member)) continue;
+    if (timeout == Duration{}) continue;
     const Duration total = std::max<Duration>(now - downtime.since, wall - member.down_since.value_or(wall));
     const Duration confirmed = now - std::max(downtime.since, resumed_at_);
-    if (total >= timeout && confirmed >= std::min(timeout, kReapConfirmation)) due.push_back(member.node_id);
+    if (total >= timeout && confirmed >= std::min(timeout, kReapConfirmation) && is_reapable(state, member))
+      due.push_back(member.node_id);
     if (due.size() == kReapBatchMax) break;
   }
   return due;

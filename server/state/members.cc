@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "model/names.h"
+#include "model/policy/authorize.h"
 #include "model/rpc/protocol.h"
 #include "net/crypto/crypto.h"
 #include "server/state/agent_levels.h"
@@ -120,7 +121,15 @@ bool is_down(const State& state, const model::NodeId& node_id) {
 }
 
 bool is_reapable(const State& state, const model::Member& member) {
-  return member.kind == model::JoinKind::Agent && !member.revoked_at && is_down(state, member.node_id);
+  if (member.kind != model::JoinKind::Agent || member.revoked_at || !is_down(state, member.node_id)) return false;
+  if (member.ephemeral) return true;
+  // Proxies need the node's row to match its certificate, which is still valid, with rules for node/NAME.
+  const std::string source = model::node_source(member.name);
+  for (const model::Intention* rule : state.catalog().intentions()) {
+    const bool allows_all = rule->action == model::IntentionAction::Allow && rule->permissions.empty() && !rule->jwt;
+    if (!allows_all && model::same_name(rule->source, source)) return false;
+  }
+  return true;
 }
 
 Status resolve_member_name(const State& state, model::MemberRevokeCommand& body) {

@@ -105,6 +105,20 @@ struct Fleet {
   }
 };
 
+TEST_CASE("a host that an intention restricts by name is not reaped") {
+  Fleet fleet(3, 2);
+  model::IntentionUpsertCommand deny;
+  deny.intention.id = host(9).text();
+  deny.intention.source = "node/host-4";
+  deny.intention.destination = "db";
+  deny.intention.action = model::IntentionAction::Deny;
+  REQUIRE_EQ(fleet.log.run(deny).code, 0);
+  fleet.report({4, 5}, MemberState::Failed);
+  fleet.pass(hours(73));
+  EXPECT(fleet.listed(4));
+  EXPECT(!fleet.listed(5));
+}
+
 TEST_CASE("an agent is reaped after 72 hours despite elections, and remains a member") {
   Fleet fleet(3, 2);
   fleet.report({3, 4}, MemberState::Failed);
