@@ -98,7 +98,8 @@ ConsulValues values_to_keep(const Config& before, const Config& now) {
     if (before.ports.*port == kPortOff)
       kept["ports." + name] = "-1";
     else if (is != was && !is_wildcard_address(was) && !is.starts_with("127.") && is != "::1")
-      kept["addresses." + name] = was;
+      kept["addresses." + name] =
+          name == "http" && !now.http_socket.empty() ? was + " unix://" + now.http_socket : was;
   };
   listener("http", &Config::Ports::http, &Config::http_address);
   listener("https", &Config::Ports::https, &Config::https_address);
@@ -114,8 +115,7 @@ ConsulValues values_to_keep(const Config& before, const Config& now) {
   }
   if (!now.tokens.for_anybody.empty() && now.tokens.for_anybody != before.tokens.for_anybody)
     kept["acl.tokens.default"] = before.tokens.for_anybody;
-  if (!now.tokens.for_dns.empty() && now.tokens.for_dns != before.tokens.for_dns)
-    kept["acl.tokens.dns"] = before.tokens.for_dns;
+  if (now.tokens.for_dns != before.tokens.for_dns) kept["acl.tokens.dns"] = before.tokens.for_dns;
   return kept;
 }
 

@@ -142,6 +142,8 @@ TEST_CASE("Consul's merge rules open nothing on an upgraded host until its opera
   EXPECT(upgraded("Enable_Script_Checks = true", "").script_checks == ScriptChecks::Off);
   EXPECT(upgraded("enable_script_checks = true", "enable_local_script_checks = true").script_checks == ScriptChecks::Local);
   EXPECT_EQ(upgraded(R"(ACL_Token = "a")", "").tokens.for_anybody, "");
+  EXPECT_EQ(upgraded(R"(acl { tokens { dns = "a" } })", R"(acl { tokens { dns = "" } })").tokens.for_dns, "a");
+  EXPECT_EQ(upgraded(R"(addresses { http = "0.0.0.0 unix:///x" })", R"(client_addr = "::1")").http_socket, "/x");
   const std::string https = R"(ports { https = 1 } cert_file = "/c", key_file = "/k", ca_file = "/ca", verify_incoming = true)";
   EXPECT(upgraded(https, "verify_incoming = false").https.verify_clients);
   EXPECT_FALSE(upgraded(https, "verify_incoming = false", true).https.verify_clients);
