@@ -31,7 +31,7 @@ Result<ReadOptions> read_options(const Target& target) {
   const bool consistent = target.flag("consistent");
   options.cached = target.flag("cached");
   if (consistent && (stale || options.cached)) {
-    return error(Code::Invalid, "{} and consistent are mutually exclusive; specify only one", stale ? "stale" : "cached");
+    return error(Code::Invalid, "{}, consistent: mutually exclusive; specify only one", stale ? "stale" : "cached");
   }
   if (stale) options.mode = model::ReadMode::Stale;
   if (consistent) options.mode = model::ReadMode::Consistent;

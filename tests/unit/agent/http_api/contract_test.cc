@@ -91,7 +91,7 @@ const std::vector<Behaviour> kAgent = {
     {"to join who is a member", "consul join, Ansible", put("/v1/agent/join/10.0.0.1:8301")},
     {"to join others", "consul join", put("/v1/agent/join/10.9.9.9"), 501, "meshctl join"},
     {"a node that has failed is taken out", "consul force-leave", put("/v1/agent/force-leave/host-b?prune")},
-    {"one that lives is not", "consul force-leave", put("/v1/agent/force-leave/host-a"), 500, "lives"},
+    {"one that lives is not", "consul force-leave", put("/v1/agent/force-leave/host-a"), 500, "is alive"},
     {"an unknown level of the log", "consul monitor", get("/v1/agent/monitor?loglevel=loud&token=" + std::string(kGoodToken)), 400, "Unknown log level: loud"},
 };
 
@@ -136,7 +136,7 @@ const std::vector<Behaviour> kConnect = {
     {"may the holder of a certificate call", "haproxy-consul-connect", post("/v1/agent/connect/authorize",
      R"({"Target":"db","ClientCertURI":"spiffe://c1a00000-0000-4000-8000-000000000001.mesh/ns/default/dc/dc1/svc/web","ClientCertSerial":"01"})"), 200, R"({"Authorized":true,"Reason":"Matched intention: 1c0d)"},
     {"not with one of another mesh", "haproxy-consul-connect", post("/v1/agent/connect/authorize",
-     R"({"Target":"db","ClientCertURI":"spiffe://c1a00000-0000-4000-8000-000000000002.mesh/ns/default/dc/dc1/svc/web"})"), 200, R"({"Authorized":false,"Reason":"the certificate is of another mesh)"},
+     R"({"Target":"db","ClientCertURI":"spiffe://c1a00000-0000-4000-8000-000000000002.mesh/ns/default/dc/dc1/svc/web"})"), 200, R"({"Authorized":false,"Reason":"the certificate was issued by another mesh)"},
     {"intentions as configuration entries", "Terraform, consul config", get("/v1/config/service-intentions/db"), 200, R"("Kind":"service-intentions","Name":"db","Sources":[{"Name":"web","Action":"allow")"},
 };
 

@@ -106,7 +106,7 @@ TEST_CASE("wrong sessions and locks are refused by name") {
   EXPECT(line(at.put("/v1/session/create", R"({"LockDelay":"soon"})")).starts_with("400 LockDelay"));
   EXPECT(line(at.put("/v1/session/create?dc=elsewhere")).starts_with("500 No path to datacenter"));
   EXPECT(line(at.put("/v1/kv/a?acquire=", "v")).starts_with("400 acquire"));
-  EXPECT(line(at.put("/v1/kv/a?acquire=1&cas=3", "v")).starts_with("400 cas, acquire, release"));
+  EXPECT(line(at.put("/v1/kv/a?acquire=1&cas=3", "v")).starts_with("400 cas, acquire and release"));
   EXPECT(at.commands.empty());
 }
 
