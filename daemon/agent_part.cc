@@ -108,6 +108,25 @@ Status AgentPart::open_mesh() {
   return {};
 }
 
+Status AgentPart::open_dev_proxy(net::HandshakePool& pool) {
+  const agent::NodeFiles files(options_.config.data_dir);
+  MESH_TRY(node, files.read());
+  auto opened = std::make_unique<MeshPart>(loop_, pool, metrics_);
+  MESH_TRY_STATUS(opened->open({.config = options_.config,
+                                .files = files,
+                                .node = std::move(node),
+                                .on_identities = [](const proxy::Identities&) {},
+                                .on_servers = {},
+                                .handed = {},
+                                .dns = {},
+                                .on_dns_answers = {},
+                                .dev = true},
+                               *channel_, *agent_->disk(), rng_.fork()));
+  mesh_ = std::move(opened);
+  mesh_->update(agent_->view());
+  return {};
+}
+
 void AgentPart::servers_told(const std::vector<std::string>& servers) {
   servers_told_ = servers;
   gossip_->set_servers(servers);
@@ -184,14 +203,15 @@ void AgentPart::commit_reload(PreparedReload prepared) {
 
 agent::DoctorFacts AgentPart::facts() {
   DoctorSources sources{.config = options_.config, .view = *agent_->view(), .http = http_at_, .dns = dns_at_};
-  if (mesh_ != nullptr) {
-    sources.mesh = mesh_.get();
+  sources.mesh = mesh_.get();
+  const bool joined = mesh_ != nullptr && !mesh_->is_dev();
+  if (joined) {
     sources.server = server_;
     sources.pool = gossip_->fact();
     sources.link = options_.membership->describe_link();
   }
   agent::DoctorFacts facts = facts_from(sources, loop_.now());
-  if (mesh_ != nullptr) {
+  if (joined) {
     facts.clone = options_.membership->clones->fact();
     facts.lost_address = options_.membership->lost_address();
     facts.discovery_errors = discovery_->errors();
@@ -202,6 +222,9 @@ agent::DoctorFacts AgentPart::facts() {
 DoctorInput AgentPart::doctor_input() {
   DoctorInput input{.facts = facts(), .view = agent_->view()};
   if (mesh_ == nullptr) return input;
+  input.data_plane = &mesh_->proxy();
+  input.snapshot = mesh_->snapshot();
+  if (mesh_->is_dev()) return input;
   if (options_.read_config) input.files = FileCheck{options_.read_config, options_.config, options_.agent.node, server_};
   const gossip::Driver& driver = gossip_->driver();
   input.network = {.seal = driver.seal(),
@@ -210,8 +233,6 @@ DoctorInput AgentPart::doctor_input() {
                    .bind = driver.local().ip,
                    .peers = agent::doctor::select_peers(*input.view, rng_)};
   input.servers = &agent_->servers();
-  input.data_plane = &mesh_->proxy();
-  input.snapshot = mesh_->snapshot();
   return input;
 }
 

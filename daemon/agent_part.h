@@ -65,6 +65,9 @@ class AgentPart {
   // Subscribes, registers the configured services, opens the data plane. Errors: a service that cannot be registered;
   // MeshPart::open's.
   Status start();
+  // Opens the data plane of `meshd dev`. After an error the agent continues without one. REQUIRES start(), a data
+  // directory and no membership.
+  Status open_dev_proxy(net::HandshakePool& pool);
   // What local applications still need before they can use mesh names; empty if nothing. REQUIRES start().
   [[nodiscard]] std::string_view pending_startup() const;
   // Calls `done` on the agent loop once the API loop has processed everything sent to it so far.

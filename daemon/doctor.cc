@@ -24,7 +24,7 @@ void add_ports(const DoctorSources& from, agent::DoctorFacts& to) {
   for (const net::Address& address : from.dns)
     for (const PortProtocol protocol : {PortProtocol::Udp, PortProtocol::Tcp})
       to.ports.push_back({.key = "ports.dns", .protocol = protocol, .where = address});
-  if (from.mesh == nullptr) return;
+  if (from.mesh == nullptr || from.mesh->is_dev()) return;
   add_port(from, to, "ports.mesh", from.config.ports.mesh, PortProtocol::Tcp);
   for (const PortProtocol protocol : {PortProtocol::Udp, PortProtocol::Tcp})
     add_port(from, to, "ports.gossip", from.config.ports.gossip, protocol);
@@ -85,7 +85,7 @@ agent::ServersFact servers_fact(const DoctorSources& from, MonoTime now) {
   servers.connected = from.view.connected;
   servers.leader = from.view.leader;
   servers.link = from.link;
-  if (from.mesh != nullptr) servers.addresses = from.mesh->servers();
+  if (from.mesh != nullptr && !from.mesh->is_dev()) servers.addresses = from.mesh->servers();
   if (from.view.replica_ready) servers.age = std::max(now - from.view.fresh_at, Duration{});
   return servers;
 }
@@ -139,15 +139,16 @@ agent::DoctorFacts facts_from(const DoctorSources& from, MonoTime now) {
   facts.clock_ahead = from.view.clock_ahead;
   if (from.view.kv_bytes_max != 0) facts.keys = agent::KeysFact{.bytes = from.view.kv_bytes, .bytes_max = from.view.kv_bytes_max};
   if (from.mesh == nullptr) return facts;
-  add_exposures(from, facts);
   if (const auto& snapshot = from.mesh->snapshot()) add_listeners(*snapshot, facts);
-  facts.pool = from.pool;
   facts.certificates = from.mesh->certificates();
   facts.authority_ends = from.mesh->authority_ends();
-  facts.steering = steering_fact(*from.mesh);
-  add_egress(*from.mesh, facts);
   for (agent::TokenKeys::Fault& fault : from.mesh->token_key_faults()) facts.token_keys.push_back({std::move(fault.provider), std::move(fault.text), fault.has_keys});
   if (const agent::TraceExporter& traces = from.mesh->traces(); traces.tracing() != nullptr) facts.traces = {.to = traces.to(), .trouble = traces.fault()};
+  if (from.mesh->is_dev()) return facts;
+  add_exposures(from, facts);
+  facts.pool = from.pool;
+  facts.steering = steering_fact(*from.mesh);
+  add_egress(*from.mesh, facts);
   facts.dns = dns_fact(from);
   facts.data_dir.emplace().path = from.config.data_dir;
   if (from.server) facts.data_dir->bytes_wanted = 2 * from.view.kv_bytes;  // a state that replaces another stands beside it

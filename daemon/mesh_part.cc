@@ -72,15 +72,20 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
 
   expire_series();
   proxy_->take_over(std::move(options.handed));
-  steer(options);
+  if (options.dev) {
+    dev_.emplace(geteuid() == 0);
+    callers_->disable_inference();
+  } else {
+    steer(options);
+    registered_ = std::make_unique<RegisteredWriter>(loop_, disk, metrics_, options.config.run_dir);
+    registered_->configure(options.config.services);
+  }
   canaries_ = std::make_unique<agent::CanaryReports>(loop_, servers, [this] { return proxy_->take_canary_report(); });
   burst_memory_ = std::make_unique<BurstMemory>(loop_, disk, [this] { return proxy_->open_connections(); },
                                                 metrics_.gauge({"meshd_proxy_idle_memory_bytes", "Resident memory when this host last had no connection to carry; 0: it always had one"}));
   flows_ = std::make_unique<agent::FlowHistory>(agent::FlowHistory::Parts{
       loop_, servers, disk, metrics_, options.config.data_dir, [this](const agent::FlowHistory::OnTaken& take) { proxy_->take_flows(loop_.ref(), take); }});
   rates_ = std::make_unique<agent::RateReports>(loop_, servers, proxy_->cluster_rates(), metrics_);
-  registered_ = std::make_unique<RegisteredWriter>(loop_, disk, metrics_, options.config.run_dir);
-  registered_->configure(options.config.services);
   const bool server = options.node.record.kind == model::JoinKind::Server;
   keeper_ = std::make_unique<agent::CertificateKeeper>(
       loop_, servers, disk, metrics_, std::move(rng),
@@ -137,7 +142,7 @@ void MeshPart::update_when_due() {
 void MeshPart::update_sources(const agent::AgentViewPtr& view) {
   view_ = view;
   if (keeper_ == nullptr) return;
-  if (view->replica_ready) registered_->update(*view);
+  if (view->replica_ready && !dev_) registered_->update(*view);
   callers_->update(view->local);
   names_->update(view->local);
   refresh_token_keys();
@@ -176,8 +181,9 @@ void MeshPart::publish() {
                             .files = tls_files_->contents(),
                             .tokens = token_keys_->providers(),
                             .tracing = traces_->tracing(),
-                            .registered = registered_->addresses(),
-                            .accounts = callers_->accounts()});
+                            .registered = dev_ ? nullptr : registered_->addresses(),
+                            .accounts = callers_->accounts(),
+                            .dev = dev_ ? &*dev_ : nullptr});
   publish_timer_.start_at(agent::PublishSchedule::rebuild_time(loop_.now(), now, next->rules->until()));
   if (next == published_) return;
   published_ = next;

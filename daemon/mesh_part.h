@@ -6,6 +6,7 @@
 
 #include <list>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "agent/callers/caller_watch.h"
@@ -13,6 +14,7 @@
 #include "agent/dns/server.h"
 #include "agent/reports/flow_history.h"
 #include "agent/identity/certificate_keeper.h"
+#include "agent/proxy_config/dev_listeners.h"
 #include "agent/proxy_config/outside_names.h"
 #include "agent/proxy/handed_connection.h"
 #include "agent/proxy/proxy.h"
@@ -53,6 +55,9 @@ class MeshPart {
     std::vector<proxy::HandedConnection> handed;     // of the process before this one
     dns::Server::SteeredSockets dns;                 // for meshd-steer; open as long as this object
     UniqueFunction<void(UniqueFd)> on_dns_answers;  // see SteerClient
+    // `meshd dev`: no steering, and listeners only on loopback. One user typically runs every service, so the
+    // upstream listener identifies the caller unless its service has a `process` rule.
+    bool dev = false;
   };
 
   MeshPart(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics);
@@ -73,6 +78,8 @@ class MeshPart {
   [[nodiscard]] std::unique_ptr<DataPlane> release_data_plane();
   void stop();
 
+  // If true, there is no steering to query, and reload(), drain() and hand_over() must not be called.
+  [[nodiscard]] bool is_dev() const { return dev_.has_value(); }
   // REQUIRES open().
   [[nodiscard]] const proxy::Proxy& proxy() const { return *proxy_; }
   [[nodiscard]] proxy::Proxy& proxy() { return *proxy_; }
@@ -129,6 +136,7 @@ class MeshPart {
   std::unique_ptr<agent::TlsFiles> tls_files_;
   std::unique_ptr<agent::TokenKeys> token_keys_;
   std::unique_ptr<agent::TraceExporter> traces_;
+  std::optional<agent::DevListeners> dev_;
   agent::ProxyFeed feed_;
   net::Timer expiry_timer_{loop_, [this] { expire_series(); }};
   net::Timer publish_timer_;  // until a grant is over, or changes have waited long enough

@@ -14,6 +14,7 @@ Status check_data_plane_ready(const MeshPart& mesh, Duration uptime) {
   if (mesh.snapshot() == nullptr) return waiting_for("the proxy configuration");
   for (const agent::CertificateFact& certificate : mesh.certificates())
     if (!certificate.not_after || *certificate.not_after <= wall_now()) return waiting_for("a certificate");
+  if (mesh.is_dev()) return {};
   if (!mesh.steering().settled || (!mesh.helper_runs() && uptime < kSteeringWait))
     return waiting_for("meshd-steer");
   return {};

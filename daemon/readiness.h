@@ -13,7 +13,7 @@ class MeshPart;
 inline constexpr Duration kSteeringWait = seconds(10);
 
 // Returns Unavailable with the first unmet condition. The message contains no names, because the route needs
-// no token. `mesh` is null in `meshd dev`.
+// no token. `mesh` is null if the agent has no proxy.
 [[nodiscard]] Status check_ready(const agent::AgentView& view, const MeshPart* mesh, Duration uptime);
 
 }  // namespace mesh::daemon

@@ -39,6 +39,7 @@ void CallerWatch::update(const LocalState& local) {
   if (revision_ == local.revision()) return;
   revision_ = local.revision();
   auto services = processes_of(local);
+  for (ServiceProcess& service : services) service.infer = infer_;
   if (services == services_) return;  // a check has changed
   services_ = std::move(services);
   look();

@@ -28,6 +28,8 @@ class CallerWatch {
   CallerWatch(const CallerWatch&) = delete;
   CallerWatch& operator=(const CallerWatch&) = delete;
 
+  // Uses only explicit `process` rules. Call it before update().
+  void disable_inference() { infer_ = false; }
   // The services may have changed.
   void update(const LocalState& local);
 
@@ -52,6 +54,7 @@ class CallerWatch {
   Accounts accounts_;
   std::set<std::string> account_failures_;  // as logged
   Gauge unknown_;  // services whose processes cannot be told until somebody does something
+  bool infer_ = true;
   bool looked_ = false;
   bool looking_ = false;
   bool again_ = false;

@@ -82,11 +82,11 @@ FoundRules RuleFinder::find(const std::vector<ServiceProcess>& services) {
   for (const ServiceProcess& service : services) {
     ids.insert(service.id);
     if (has_rule(service)) find_written(round, service);
-    else look_at_listener(round, service);
+    else if (service.infer) look_at_listener(round, service);
   }
   std::erase_if(listeners_, [&](const auto& known) { return !ids.contains(known.first); });
   for (const ServiceProcess& service : services)
-    if (!has_rule(service)) find_default(round, service);
+    if (!has_rule(service) && service.infer) find_default(round, service);
   std::erase_if(units_, [&](const auto& known) { return !round.services_of_unit.contains(known.first); });
   FoundRules found{std::make_shared<const proxy::ProcessRules>(std::move(round.rules), std::move(round.guarded),
                                                                round.tree ? round.tree->ids() : std::vector<std::uint64_t>()),

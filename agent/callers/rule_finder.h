@@ -34,6 +34,7 @@ struct ServiceProcess {
   model::ProcessMatch rule;
   std::vector<net::Address> listens;  // the main port first
   std::vector<model::UpstreamSocket> sockets{};
+  bool infer = true;  // without a rule, derive one from the listening process
 
   friend bool operator==(const ServiceProcess&, const ServiceProcess&) = default;
 };

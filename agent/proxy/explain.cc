@@ -27,6 +27,8 @@ std::string processes_of(const ProxySnapshot& snapshot, const std::string& servi
   Parts who;
   for (const ServiceBind& bind : *snapshot.binds)
     if (bind.ingress != nullptr && bind.owner == service) who.push_back(fmt::format("whoever connects to {} from outside", bind.at.to_string()));
+  for (const ServiceBind& bind : *snapshot.binds)
+    if (bind.calls_as_owner && bind.owner == service) who.push_back("any client of " + bind.at.to_string());
   for (const ProcessRule& rule : snapshot.processes->rules())
     if (rule.service == service) who.push_back(describe(rule));
   return joined(who);

@@ -132,6 +132,8 @@ struct ServiceBind {
   Route to;           // where server names decide: for all other names and for none; without a service they lead nowhere
   std::shared_ptr<const Ingress> ingress{};  // null: for an upstream
   net::SocketAccess access{.mode = 0666};    // of a unix socket; may_use_bind() applies as well
+  bool calls_as_owner = false;               // `meshd dev`: every local client has the owner's identity
+  bool exclusive = false;                    // `meshd dev`: no SO_REUSEPORT; requires a single worker
 
   friend bool operator==(const ServiceBind&, const ServiceBind&) = default;
 };

@@ -186,7 +186,7 @@ void Worker::open_binds() {
 
 void Worker::open_bind(Bind& bind) {
   // The map's nodes do not move, also from map to map: the listener may keep the address of what it is for.
-  const net::ListenOptions options{.reuse_port = bind.what.ingress != nullptr, .access = bind.what.access};
+  const net::ListenOptions options{.reuse_port = bind.what.ingress != nullptr && !bind.what.exclusive, .access = bind.what.access};
   auto made = net::StreamListener::listen(loop_, bind.what.at, options,
                                           [this, what = &bind.what](std::unique_ptr<net::Stream> stream) {
                                             accept_outbound(std::move(stream), what);

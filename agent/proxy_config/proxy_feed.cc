@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "agent/proxy_config/dev_listeners.h"
 #include "base/text/filter.h"
 #include "base/text/json.h"
 #include "base/schema/message_json.h"
@@ -215,7 +216,8 @@ std::optional<ServiceBind> bind_of(const model::ServiceInstance& owner, const mo
   if (!at.ok()) return std::nullopt;
   return ServiceBind{*at, model::fold_name(owner.name),
                      Route{model::fold_name(upstream.name), upstream.port_name, model::Protocol::Tcp}, nullptr,
-                     access_of(upstream.socket, input.accounts)};
+                     access_of(upstream.socket, input.accounts),
+                     input.dev != nullptr && owner.process == model::ProcessMatch{}};
 }
 
 // Without certificates. Its texts were checked when it was declared.
@@ -482,6 +484,7 @@ void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& ne
     }
   }
   assign(next.instances, std::move(instances));
+  if (input.dev != nullptr) input.dev->confine(binds);
   assign(next.binds, std::move(binds));
 }
 

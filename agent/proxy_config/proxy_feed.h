@@ -24,6 +24,8 @@
 
 namespace mesh::agent {
 
+class DevListeners;
+
 // Of machines without an agent, by host name, in the order to try them.
 using NamedAddresses = std::map<std::string, std::vector<net::IpAddress>, std::less<>>;
 
@@ -61,6 +63,7 @@ struct ProxyFeedInput {
   std::shared_ptr<const proxy::Tracing> tracing = nullptr;  // see trace_exporter.h; null: none
   std::shared_ptr<const proxy::RegisteredAddresses> registered = nullptr;  // see registered_feed.h; null: none
   Accounts accounts{};  // see agent/callers/caller_watch.h
+  DevListeners* dev = nullptr;  // set only in `meshd dev`
 };
 
 // Where the programs of a service with this declared address are dialled: the address, loopback without one. Nothing for a

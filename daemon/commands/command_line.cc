@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <cstdio>
 
+#include "base/os/file.h"
 #include "base/version.h"
 #include "cli/config_files.h"
 #include "cli/help.h"
@@ -16,6 +17,7 @@ namespace {
 
 constexpr const char* kConfigFile = "/etc/meshd/meshd.yaml";
 constexpr const char* kConfigFolder = "/etc/meshd/conf.d";
+constexpr ByteCount kServicesFileBytesMax{4 << 20};
 
 cli::Flag consul_flag() { return {.name = "consul-config", .value = "PATH", .help = "Consul configuration file or directory, in HCL or JSON; repeatable", .repeated = true}; }
 
@@ -30,6 +32,7 @@ std::vector<cli::Flag> setting_flags() {
 std::vector<cli::Flag> dev_flags() {
   std::vector<cli::Flag> flags = setting_flags();
   std::erase_if(flags, [](const cli::Flag& flag) { return flag.name == "data-dir" || flag.name == "run-dir"; });
+  flags.insert(flags.begin(), {.name = "services", .value = "FILE", .help = "YAML file with 'services:', as in conf.d; required for an ingress"});
   return flags;
 }
 
@@ -109,7 +112,11 @@ std::vector<cli::Command> commands() {
       {.path = "dev",
        .summary = "Run a single-host development mesh on loopback",
        .details = "Needs no root or configuration. All data is deleted on exit (Ctrl-C).\n"
-                  "Any local process has write access, so do not use it in production.",
+                  "Any local process has write access, so do not use it in production.\n"
+                  "\n"
+                  "The proxy serves upstream and ingress listeners, but not NAME.mesh addresses.\n"
+                  "A client of an upstream listener calls as the service that declares it, unless\n"
+                  "that service has a process rule. See docs/quickstart.md.",
        .flags = dev_flags(),
        .examples = {{"meshd dev", "HTTP API on 127.0.0.1:8500, DNS on 127.0.0.1:8600"},
                     {"meshd dev --http-port 0 --dns-port 0", "use free ports and print them on the first line"}}},
@@ -188,7 +195,14 @@ Result<model::Config> config_of(const cli::Parsed& parsed, char** environment) {
     const auto given = parsed.flags.find(setting.flag);
     if (given != parsed.flags.end()) sources.flags.emplace_back(setting.flag, given->second.back());
   }
-  return cli::load_config(sources);
+  MESH_TRY(config, cli::load_config(sources));
+  if (parsed.flags.contains("services")) {
+    const std::string file = flag_of(parsed, "services");
+    MESH_TRY(text, read_input_file(file, kServicesFileBytesMax));
+    MESH_TRY(services, model::read_service_file(text, file));
+    config.services.insert(config.services.end(), services.begin(), services.end());
+  }
+  return config;
 }
 
 CommandLine read_command_line(int argc, char** argv) {

@@ -4,10 +4,12 @@
 #include <optional>
 
 #include "base/os/file.h"
+#include "base/telemetry/log.h"
 #include "base/telemetry/log_writer.h"
 #include "base/uuid.h"
 #include "base/version.h"
 #include "daemon/agent_part.h"
+#include "daemon/commands/first_server_files.h"
 #include "daemon/process/line_log.h"
 #include "daemon/process/process.h"
 #include "daemon/process/seed.h"
@@ -21,6 +23,32 @@ namespace {
 
 constexpr std::string_view kAddress = "127.0.0.1";
 
+constexpr std::string_view kNextSteps = R"(
+Try this in another terminal, in an empty directory:
+
+  export MESHD_HTTP_ADDR={}
+  python3 -m http.server --bind 127.0.0.1 8080 &
+  echo 'services: [{{name: api, port: 8080, protocol: http}},
+    {{name: web, upstreams: [{{name: api, bind: "127.0.0.1:9080"}}]}}]' > services.yaml
+  meshctl services register services.yaml
+  curl --retry 3 --retry-connrefused 127.0.0.1:9080   # web calls api
+  meshctl intentions deny web api
+  meshctl explain web api
+
+docs/quickstart.md has more. Ctrl-C stops the mesh and deletes its data.
+
+)";
+
+// Overrides the settings that could collide with a real agent on this host, or with another `meshd dev`.
+model::Config isolated_config(model::Config config, std::string data_dir) {
+  config.data_dir = std::move(data_dir);
+  config.run_dir.clear();  // no agent.sock
+  config.bind = config.advertise = std::string(kAddress);
+  config.ports.mesh = 0;
+  config.proxy_threads = 1;  // see ServiceBind::exclusive
+  return config;
+}
+
 // The node is the server's, so the server vouches for its health.
 agent::AgentOptions agent_options(const model::Config& config, const server::CreatedCluster& cluster) {
   agent::AgentOptions options;
@@ -30,6 +58,7 @@ agent::AgentOptions agent_options(const model::Config& config, const server::Cre
   options.node.datacenter = config.datacenter;
   options.node.version = std::string(version());
   options.domain = config.domain;
+  options.data_dir = config.data_dir;
   return options;
 }
 
@@ -41,10 +70,10 @@ class Dev {
   Status start() {
     MESH_TRY(data, TempDir::make("meshd-dev"));
     data_.emplace(std::move(data));
+    config_ = isolated_config(config_, data_->file("agent"));
     MESH_TRY(cluster, start_server());
     AgentPart::Options options{config_, agent_options(config_, cluster)};
     options.config.node = options.agent.node.name;
-    options.config.run_dir.clear();  // no socket: it would be a real agent's
     return agent_.open(std::move(options), [this](net::Loop& loop) { return server_.connect(loop); }, rng_.fork());
   }
 
@@ -52,7 +81,12 @@ class Dev {
     server_.start();
     server_.gossip_started();  // with nobody
     Status status = agent_.start();
-    if (status.ok()) status = process_.run();
+    if (status.ok()) {
+      // Some sandboxes lack the socket diagnostics that the proxy needs. The API and DNS are still useful there.
+      if (const Status opened = agent_.open_dev_proxy(pool_); !opened.ok())
+        LOG_ERROR("cannot start the proxy; serving only the HTTP API and DNS", {"error", opened.error()});
+      status = process_.run();
+    }
     agent_.stop();
     server_.stop();
     return status;
@@ -72,6 +106,7 @@ class Dev {
                                               .rpc_address = options.rpc_address,
                                               .default_allow = true,
                                               .bootstrap_open = true}));
+    MESH_TRY_STATUS(write_first_server_files(agent::NodeFiles(config_.data_dir), cluster, options.rpc_address));
     MESH_TRY_STATUS(server_.open(options, [this](const Error& reason) { process_.fail(reason); }));
     return cluster;
   }
@@ -83,12 +118,17 @@ class Dev {
     std::printf("meshd dev: ready; HTTP %s, DNS %s, data %s\n", http.empty() ? "off" : http[0].to_string().c_str(),
                 dns.empty() ? "off" : dns[0].to_string().c_str(), data_->path().c_str());
     std::fflush(stdout);
+    // Scripts parse stdout, and also stderr if the log is JSON.
+    const bool verbose = config_.log_level == "info" || config_.log_level == "debug";
+    if (verbose && config_.log_format == "text" && config_.ports.http != model::kPortOff && !http.empty())
+      std::fputs(fmt::format(kNextSteps, http[0].to_string()).c_str(), stderr);
   }
 
   model::Config config_;
   Process process_;  // hears signals before there is a folder to remove
   std::optional<TempDir> data_;
   Rng rng_ = random_rng();
+  net::HandshakePool pool_;
   ServerPart server_{process_.metrics()};
   AgentPart agent_;
 };

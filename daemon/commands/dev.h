@@ -1,5 +1,6 @@
 // `meshd dev`: a cluster of one server, and an agent, in one process on loopback, with their data in a temporary
 // folder. The loops and who talks to whom are those of a real host; only the RPC transport is the in-process one.
+// The proxy serves upstream and ingress listeners. There is no gossip and no steering.
 #pragma once
 
 #include "base/result.h"

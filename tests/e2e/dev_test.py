@@ -141,7 +141,7 @@ def a_program_runs_under_a_lock(dev):
     out, err = holder.communicate(timeout=10)  # returns when all that has its output has ended
     expect((holder.returncode, out) == (128 + signal.SIGTERM, "") and "is lost" in err, f"a lost lock gave {holder.returncode}: {out!r} {err!r}")
     missing = lock("jobs/b", "--", "/no/such/program")
-    expect("no program" in missing.communicate(timeout=10)[1] and missing.returncode == 127, f"a program that is not there gave {missing.returncode}")
+    expect("not found" in missing.communicate(timeout=10)[1] and missing.returncode == 127, f"a program that is not there gave {missing.returncode}")
     for key, words, status in (  # the parent is the guard
             ("jobs/b", "sleep 60 & exit 3", 3),
             ("jobs/b", "for i in $(seq 100); do sleep 60 & [ $i = 5 ] && kill -KILL $PPID; done; wait", 128 + signal.SIGKILL),

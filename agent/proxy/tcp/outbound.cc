@@ -112,6 +112,10 @@ std::optional<EndReport> OutboundConnection::find_way(const net::Stream& client)
 std::optional<EndReport> OutboundConnection::find_caller(const CallerFacts& facts) {
   if (facts.foreign) return EndReport{ReasonCode::CallerNotAllowed, "the kernel knows no process of this host that holds the other end", {}};
   caller_ = facts;
+  if (bind_ && bind_->calls_as_owner) {
+    source_ = bind_->owner;
+    return std::nullopt;
+  }
   Caller caller = caller_of(*snapshot_, facts, worker_.cgroups());
   source_ = std::move(caller.source);
   if (!caller.unsure.empty())
