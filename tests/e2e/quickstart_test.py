@@ -1,0 +1,143 @@
+#!/usr/bin/env python3
+"""Runs the one-host quickstart, the examples and the hints of `meshd dev` as printed.
+
+Each step has its own network, processes and /run. Root is needed only to create those namespaces.
+nspawn_quickstart_test.py runs the two-host quickstart. Argument: the build folder.
+"""
+
+import json
+import os
+import pathlib
+import shlex
+import shutil
+import sys
+import tempfile
+
+from harness import Steps, as_user, expect
+from mesh import Programs
+from transcript import QUICKSTART, ROOT, Command, Shell, read_commands
+
+ISOLATE = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", "sh", "-ec",
+           'ip link set lo up; mount -t tmpfs none /run; mount -t tmpfs none /var/lib; "$@"; exit', "sh"]
+
+
+class Session(Shell):
+    def __init__(self, folder, user="nobody"):
+        self.home = pathlib.Path(tempfile.mkdtemp(dir=folder))
+        shutil.chown(self.home, user)
+        sanitizers = [f"{name}={value}" for name, value in os.environ.items() if name.endswith("SAN_OPTIONS")]
+        super().__init__([*ISOLATE, *as_user(user), "env", "-i", f"--chdir={self.home}", *sanitizers,
+                          f"TMPDIR={self.home}", f"PATH={folder}/bin:/usr/bin:/bin", "bash"])
+
+    def check(self, text, output=""):
+        return Command("", text, output).check(self.execute)
+
+    def write_services(self, *services):
+        self.check(f"echo {shlex.quote(json.dumps({'services': services}))} >services.yaml")
+
+    def start_mesh(self, *services):
+        self.write_services({"name": "api", "port": 8080, "protocol": "http"}, *services)
+        self.check("meshd dev --services services.yaml >out 2>log & mesh=$!")
+        self.check("python3 ../examples/app.py api 8080 &")
+        self.check("meshctl wait")
+
+    def register(self, **service):
+        self.write_services(service)
+        self.check("meshctl services register services.yaml")
+
+    def wait_for_log(self, pattern, log="log"):
+        self.check(f"until grep -qs {shlex.quote(pattern)} {log}; do sleep 0.05; done")
+
+
+def run_page(folder, page):
+    commands = [command for command in read_commands(page) if not command.host]
+    expect(any(command.output for command in commands), "the page shows no output")
+    with Session(folder) as shell:
+        if page != QUICKSTART:
+            shell.check(f"cd ../examples/{page.parent.name}")
+        for command in commands:
+            command.check(shell.execute)
+        shell.check("wait")
+        expect(not list(shell.home.glob("meshd-dev*")), "meshd dev left its data behind")
+    return f"{len(commands)} commands"
+
+
+def printed_hints_work(folder):
+    with Session(folder) as shell:
+        shell.check("meshd dev --http-port 0 >out 2>log &")
+        shell.wait_for_log("quickstart.md")
+        shell.check("wc -l <out", "1")
+        hints = shell.check("sed -n 's/^  //p' log").replace("\n ", " ").splitlines()
+        for hint in hints[:-1]:
+            shell.check(hint, "...Directory listing..." if hint.startswith("curl") else "")
+        shell.check(hints[-1] + " # exit status 4", "...DENIED_BY_INTENTION...")
+
+
+def listeners_identify_callers(folder):
+    with Session(folder) as shell:
+        shell.start_mesh()
+        shell.register(name="web", upstreams=[{"name": "api", "bind": "127.0.0.1:9080"}])
+        shell.register(name="batch", upstreams=[{"name": "api", "bind": f"{shell.home}/api.sock"}])
+        shell.check("curl -s --unix-socket api.sock localhost", "hello from api")
+        shell.check("meshctl wait && meshctl explain --probe web api && meshctl doctor")
+        shell.check("meshctl intentions deny batch api")
+        shell.check("curl -s --unix-socket api.sock localhost", "...DENIED_BY_INTENTION...")
+        shell.check("curl -s 127.0.0.1:9080", "hello from api")
+        shell.register(name="web", process={"user": "root"},
+                       upstreams=[{"name": "api", "bind": "127.0.0.1:9080"}])
+        shell.check("curl -s 127.0.0.1:9080 || grep CALLER_NOT_ALLOWED log", "...CALLER_NOT_ALLOWED...")
+
+
+def root_leaves_the_host_alone(folder):
+    with Session(folder, "root") as shell:
+        shell.check("mkdir /run/meshd /var/lib/meshd && ip address add 10.77.0.1/32 dev lo")
+        shell.check("python3 -c \"import socket; s = socket.socket(socket.AF_UNIX); "
+                    "s.bind('/run/meshd/steer.sock'); s.listen(); print('listening', flush=True); "
+                    "s.accept(); print('contacted')\" >steer &")
+        shell.wait_for_log("listening", "steer")
+        shell.check("export MESHD_BIND=10.77.0.1 MESHD_DATA_DIR=/var/lib/meshd MESHD_RUN_DIR=/run/meshd")
+        shell.start_mesh({"name": "edge", "ingress": [{"service": "api", "bind": bind}
+                                                      for bind in ("0.0.0.0:8000", "10.77.0.1:8001")]})
+        shell.register(name="web", upstreams=[{"name": "api", "bind": "/run/meshd/api.sock"}])
+        shell.wait_for_log("does not open.*api.sock")
+        shell.check("curl -s 127.0.0.1:8000", "hello from api")
+        shell.wait_for_log("does not open.*10.77.0.1:8001")
+        listeners = shell.check("ss -Hlntu | awk '{print $5}'").split()
+        expect(all(one.startswith("127.0.0.1:") and ":830" not in one for one in listeners), listeners)
+        shell.check("find /run/meshd /var/lib/meshd -mindepth 1", "/run/meshd/steer.sock")
+        shell.check("kill $mesh && wait $mesh")
+        shell.check("cat steer", "listening")
+
+
+def two_meshes_do_not_share_an_ingress(folder):
+    edge = {"name": "edge", "ingress": [{"service": "api", "bind": "127.0.0.1:8000"}]}
+    with Session(folder) as shell:
+        shell.start_mesh(edge)
+        shell.check("curl -s 127.0.0.1:8000", "hello from api")
+        shell.check("meshd dev --services services.yaml --http-port 0 --dns-port 0 >second 2>&1 &")
+        shell.wait_for_log("127.0.0.1:8000", "second")
+        shell.check("ss -Hlnt sport 8000 | wc -l", "1")
+
+
+def bad_service_files_are_rejected(folder):
+    with Session(folder) as shell:
+        shell.check("meshd dev --services missing.yaml # exit status 1", "...missing.yaml...")
+        shell.write_services({"name": "api", "prot": 80})
+        shell.check("meshd dev --services services.yaml # exit status 2", "...services.yaml:1...prot...")
+
+
+def main():
+    steps = Steps()
+    with tempfile.TemporaryDirectory(prefix="quickstart-") as folder:
+        os.chmod(folder, 0o755)
+        Programs(sys.argv[1]).installed(f"{folder}/bin")
+        shutil.copytree(ROOT / "examples", f"{folder}/examples")
+        for page in [QUICKSTART, *sorted(ROOT.glob("examples/*/README.md"))]:
+            steps.step(str(page.relative_to(ROOT)), lambda: run_page(folder, page))
+        for test in (printed_hints_work, listeners_identify_callers, root_leaves_the_host_alone,
+                     two_meshes_do_not_share_an_ingress, bad_service_files_are_rejected):
+            steps.step(test.__name__.replace("_", " "), lambda: test(folder))
+    steps.finish()
+
+
+main()
