@@ -128,12 +128,28 @@ release() {
     -Dcpp_args="-Wno-maybe-uninitialized -Wno-array-bounds" "$@"
 }
 
+# Reads ninja's output. If $progress is set, updates one line on a terminal, or prints a line for every 5% to a pipe.
+show_progress() {
+  local line percent shown=-1 start=$SECONDS step=5 ending='\n'
+  [ -t 1 ] && step=1 ending='\r'
+  while IFS= read -r line; do
+    [[ -n ${progress-} && $line =~ ^\[([0-9]+)/([1-9][0-9]*)\] ]] || continue
+    percent=$((100 * BASH_REMATCH[1] / BASH_REMATCH[2]))
+    [ $((percent / step)) -ne "$shown" ] || continue
+    shown=$((percent / step))
+    printf '   %3d%% (%d of %d steps, %d s)%b' "$percent" "${BASH_REMATCH[@]:1}" $((SECONDS - start)) "$ending"
+  done
+  if [ -t 1 ] && [ "$shown" -ge 0 ]; then echo; fi
+}
+
 # build FOLDER [TARGET...]: quiet unless it fails; then the first errors. The whole log is FOLDER.build.log.
+# `progress=1 build ...` also shows progress.
 build() {
   local folder=$1
   shift
   # Huge pages save the compiler most of its page faults.
-  GLIBC_TUNABLES=glibc.malloc.hugetlb=1 ninja -k 0 -j "$jobs" -C "$folder" "$@" >"$folder.build.log" 2>&1 && return 0
+  GLIBC_TUNABLES=glibc.malloc.hugetlb=1 NINJA_STATUS='[%f/%t] ' ninja -k 0 -j "$jobs" -C "$folder" "$@" 2>&1 |
+    tee "$folder.build.log" | show_progress && return 0
   grep -m 20 -A 6 -E 'error:|FAILED:|undefined reference' "$folder.build.log" >&2 || tail -n 30 "$folder.build.log" >&2
   return 1
 }

@@ -216,15 +216,8 @@ class Steps:
         self.passed = 0
         self.failed = 0
         self.daemons = []
-        self.rows = []  # (name, whether it held, seconds)
 
     def step(self, name, function):
-        started = time.monotonic()
-        held = self.outcome(name, function)
-        self.rows.append((name, held, time.monotonic() - started))
-        return held
-
-    def outcome(self, name, function):
         try:
             outcome = function()
             self.passed += 1

@@ -2,22 +2,19 @@
 
 import json
 import os
+import shlex
 import shutil
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 
-from harness import DevDaemon, expect, run, wait_until
+from harness import Daemon, DevDaemon, expect, run, wait_until
+from hosts import LOAD
 
 USER = "nobody"  # where root runs the demo: meshd dev needs no privilege
-NGINX_CONF = """
-daemon off; worker_processes 1; pid {folder}/nginx.pid; error_log {folder}/nginx.log; user root;
-events {{ worker_connections 64; }}
-http {{ access_log off;
-  client_body_temp_path {folder}/b; proxy_temp_path {folder}/p; fastcgi_temp_path {folder}/f; uwsgi_temp_path {folder}/u; scgi_temp_path {folder}/s;
-  server {{ listen 127.0.0.1:{port}; location / {{ return 200 "hello from nginx\\n"; }} }} }}
-"""
+APP = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../examples/app.py")
 
 
 def free_port():
@@ -33,20 +30,22 @@ class DevSteps:
         self.programs = programs.installed(os.path.join(self.folder, "bin"))
         self.figures = figures
         self.dev = None
-        self.nginx = None
+        self.processes = []
+        self.upstream = None
         self.web_port = free_port()
 
     def steps(self):
-        return [("meshd dev: no root, configuration or arguments", self.start),
-                ("dev: a program that knows no mesh", self.legacy_program),
-                ("dev: register by the HTTP API", self.register_by_http),
-                ("dev: register by meshctl from YAML", self.register_by_cli),
-                ("dev: every service has a mesh address", self.names_and_mesh_addresses),
-                ("dev: reach the program by its name", self.curl_through_dns),
-                ("dev: a failing check", self.check_fails_and_recovers),
-                ("dev: watch the catalog", self.watch),
-                ("dev: keys and values", self.key_values),
-                ("dev: the end", self.restart_keeps_nothing)]
+        return [("Start meshd dev without root", self.start),
+                ("Start a web server", self.legacy_program),
+                ("Register it with the HTTP API", self.register_by_http),
+                ("Register services from YAML", self.register_by_cli),
+                ("Mesh addresses", self.names_and_mesh_addresses),
+                ("Service discovery", self.curl_through_dns),
+                ("Call through the proxy", self.call_through_proxy),
+                ("Deny the call", self.deny),
+                ("Health checks", self.check_fails_and_recovers),
+                ("Watch the catalog", self.watch),
+                ("Key-value store", self.key_values)]
 
     def daemons(self):
         return [self.dev] if self.dev else []
@@ -54,22 +53,34 @@ class DevSteps:
     def ctl(self, *arguments):
         return run([self.programs.meshctl, *arguments, "--address", self.dev.http_address])[1]
 
+    def spawn(self, name, *arguments):
+        self.processes.append(Daemon([sys.executable, "-B", *arguments], os.path.join(self.folder, f"{name}.log")))
+        return self.processes[-1]
+
+    def wait_for_response(self, text):
+        wait_until(f"the response {text}", lambda: text in run(["curl", "-s", self.upstream], check=False)[1], 20)
+
+    def keep(self):
+        """Starts light traffic. Returns commands for the user to try."""
+        self.spawn("load", LOAD, "http", f"http://{self.upstream}/", "--rate", "5", "--result", os.devnull).read_ready_line()
+        return [f"PATH={shlex.quote(os.path.dirname(self.programs.meshctl))}:$PATH",
+                f"export MESHD_HTTP_ADDR={self.dev.http_address}",
+                f"curl -s {self.upstream}",
+                "meshctl top",
+                "meshctl tap --to web --limit 5",
+                "meshctl explain shop web"]
+
     def start(self):
         user = USER if os.geteuid() == 0 else None
         self.dev = DevDaemon(self.programs.meshd, os.path.join(self.folder, "meshd.log"), user=user)
         status, _, _ = self.dev.http.call("GET", "/v1/status/leader")
-        first_answer = time.monotonic() - self.dev.started
         expect(status == 200, f"status/leader gave {status}")
-        self.figures.append(("dev: start to the first answer", f"{1000 * first_answer:.0f} ms"))
-        return f"ready in {1000 * self.dev.ready_seconds:.0f} ms, HTTP {self.dev.http_address}, DNS {self.dev.dns_address}"
+        return f"ready in {1000 * self.dev.ready_seconds:.0f} ms"
 
     def legacy_program(self):
-        conf = os.path.join(self.folder, "nginx.conf")
-        with open(conf, "w") as out:
-            out.write(NGINX_CONF.format(folder=self.folder, port=self.web_port))
-        self.nginx = subprocess.Popen([shutil.which("nginx") or "/usr/sbin/nginx", "-c", conf])
-        wait_until("nginx answers", lambda: self.port_open(self.web_port))
-        return f"nginx, which knows nothing of a mesh, listens on 127.0.0.1:{self.web_port}"
+        self.spawn("web", APP, "web", str(self.web_port))
+        wait_until("the web server listens", lambda: self.port_open(self.web_port), 20)
+        return f"listening on 127.0.0.1:{self.web_port}"
 
     @staticmethod
     def port_open(port):
@@ -78,32 +89,44 @@ class DevSteps:
 
     def register_by_http(self):
         started = time.monotonic()
-        self.dev.http.put("/v1/agent/service/register", {"Name": "web", "Port": self.web_port, "Tags": ["nginx"]})
+        self.dev.http.put("/v1/agent/service/register", {"Name": "web", "Port": self.web_port, "Protocol": "http"})
         answer = self.dev.dig("web.service.mesh", "SRV")
         elapsed = time.monotonic() - started
         expect(len(answer) == 1 and answer[0].split()[2] == str(self.web_port), f"SRV gave {answer}")
-        self.figures.append(("dev: register by HTTP until dig has the answer", f"{1000 * elapsed:.0f} ms, dig included"))
-        return f"dig web.service.mesh SRV -> {answer[0]}"
+        return f"web.service.mesh resolves after {1000 * elapsed:.0f} ms"
 
     def register_by_cli(self):
         definition = os.path.join(self.folder, "cache.yaml")
+        self.upstream = f"127.0.0.1:{free_port()}"
         with open(definition, "w") as out:
-            out.write("services:\n  - name: cache\n    port: 6379\n    tags: [redis]\n")
+            out.write("services:\n  - name: cache\n    port: 6379\n    tags: [redis]\n"
+                      f"  - name: shop\n    upstreams: [{{name: web, bind: '{self.upstream}'}}]\n")
         self.ctl("services", "register", definition)
         answer = self.dev.dig("cache.service.mesh", "SRV")
         expect(len(answer) == 1 and answer[0].split()[2] == "6379", f"SRV gave {answer}")
-        return f"meshctl services register cache.yaml; dig cache.service.mesh SRV -> {answer[0]}"
+        return "cache, and shop with an upstream listener for web"
 
     def names_and_mesh_addresses(self):
         web, cache = self.dev.dig("web.mesh"), self.dev.dig("cache.mesh")
         expect(len(web) == 1 and len(cache) == 1 and web != cache, f"mesh addresses {web} {cache}")
-        return f"web.mesh {web[0]}, cache.mesh {cache[0]}"
+        return f"web.mesh is {web[0]} and cache.mesh is {cache[0]}"
 
     def curl_through_dns(self):
         host, port = self.dev.dig("web.service.mesh")[0], self.dev.dig("web.service.mesh", "SRV")[0].split()[2]
         _, out, _ = run(["curl", "-sS", f"http://{host}:{port}/"])
-        expect(out == "hello from nginx\n", f"curl gave {out!r}")
-        return f"curl to the address that DNS gave -> {out.strip()!r}"
+        expect(out == "hello from web\n", f"curl gave {out!r}")
+        return "curl reaches web at the address and port from DNS"
+
+    def call_through_proxy(self):
+        self.wait_for_response("hello from web")
+        return f"shop reaches web at {self.upstream}"
+
+    def deny(self):
+        self.ctl("intentions", "deny", "shop", "web")
+        self.wait_for_response("DENIED_BY_INTENTION")
+        self.ctl("intentions", "allow", "shop", "web")
+        self.wait_for_response("hello from web")
+        return "shop gets DENIED_BY_INTENTION until it is allowed again"
 
     def check_fails_and_recovers(self):
         self.dev.http.put("/v1/agent/check/register", {"Name": "ready", "ServiceID": "web", "TTL": "60s", "Status": "passing"})
@@ -113,8 +136,8 @@ class DevSteps:
         gone = time.monotonic() - started
         self.dev.http.put("/v1/agent/check/pass/ready")
         expect(len(self.dev.dig("web.service.mesh")) == 1, "the instance is not back")
-        self.figures.append(("dev: failed check until gone from DNS", f"{1000 * gone:.0f} ms, dig included"))
-        return "the instance left DNS when its check failed and came back when it passed"
+        self.dev.http.put("/v1/agent/check/deregister/ready")  # it would expire under --keep
+        return f"a failing instance left DNS in {1000 * gone:.0f} ms and returned when it recovered"
 
     def watch(self):
         _, headers, _ = self.dev.http.call("GET", "/v1/catalog/services")
@@ -125,27 +148,25 @@ class DevSteps:
         self.dev.http.put("/v1/agent/service/register", {"Name": "queue", "Port": 5672})
         out, _ = waiter.communicate(timeout=10)
         expect("queue" in json.loads(out), f"woke with {out}")
-        return "a blocking query woke with the new service in its answer"
+        return "a blocking query reported a new service"
 
     def key_values(self):
         self.ctl("kv", "put", "app/color", "blue")
         value = self.ctl("kv", "get", "app/color").strip()
         expect(value == "blue", f"kv get gave {value!r}")
-        return "meshctl kv put app/color blue; kv get -> blue"
+        return "wrote a key and read it back"
 
     def restart_keeps_nothing(self):
         memory, cpu = self.dev.memory_mib(), self.dev.cpu_seconds()
-        self.figures.append(("dev: memory of server and agent in one process", f"{memory:.1f} MiB"))
-        self.figures.append(("dev: CPU used in all", f"{cpu:.2f} s"))
+        self.figures.append(("Memory and CPU time of meshd dev", f"{memory:.1f} MiB, {cpu:.2f} s"))
         data = self.dev.data_dir
         status = self.dev.stop()
         expect(status == 0 and not os.path.exists(data), f"exit status {status}, data folder left: {os.path.exists(data)}")
-        return f"Ctrl-C: exit status 0, {data} is gone"
+        return "its data is deleted"
 
     def stop(self):
-        if self.nginx:
-            self.nginx.terminate()
-            self.nginx.wait(5)
+        for process in reversed(self.processes):
+            process.stop(process.stop_signal)
         if self.dev and self.dev.process.poll() is None:
             self.dev.stop()
         shutil.rmtree(self.folder, ignore_errors=True)

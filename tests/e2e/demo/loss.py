@@ -5,7 +5,7 @@ import time
 
 from harness import expect, wait_until
 from hosts import failures_text
-from world import WEB_USER, agree, answers
+from world import WEB_USER, agree
 
 
 class LossSteps:
@@ -13,10 +13,10 @@ class LossSteps:
         self.w = world
 
     def steps(self):
-        return [("the leader is killed under load", self.leader_killed),
-                ("the killed server comes back", self.killed_comes_back),
-                ("all servers gone", self.servers_gone),
-                ("the servers come back", self.servers_back)]
+        return [("Kill the leader", self.leader_killed),
+                ("Restart that server", self.killed_comes_back),
+                ("Stop all servers", self.servers_gone),
+                ("Restart the servers", self.servers_back)]
 
     def leader_killed(self):
         """Requests between d and e must not notice; calls from the killed host itself go through the killed agent."""
@@ -38,12 +38,10 @@ class LossSteps:
         kept = set(w.keys(w.d, "demo/gap"))
         missing = [number for number in written["acknowledged"] if f"demo/gap/{number:06}" not in kept]
         expect(not missing, f"{len(missing)} acknowledged writes are lost, the first is {missing[:1]}")
-        w.figures.append(("leader killed: requests failed between hosts that are not servers", f"{result['failed']} of {result['requests']}"))
-        w.figures.append(("leader killed: gap in writes through a surviving agent", f"{written['gap_seconds']:.2f} s"))
-        w.figures.append(("leader killed until another leads / until its host is critical in the catalog", f"{elected:.2f} s / {noticed:.2f} s"))
-        return (f"SIGKILL of {self.killed.name}; {answers(result)} at {w.d.name}, 0 failed; {leader.name} leads, seen {elected:.2f} s later, its host is critical after {noticed:.2f} s; "
-                f"writes at {w.e.name}: gap {written['gap_seconds']:.2f} s, {len(written['acknowledged'])} acknowledged and all there, {written['failed']} failed; "
-                f"apart from that, through the killed agent: {lost['failed']} of {lost['requests']} failed")
+        w.figures.append(("Leader killed: failed requests from its own host", f"{lost['failed']} of {lost['requests']}"))
+        w.figures.append(("Leader killed: pause in writes", f"{written['gap_seconds']:.2f} s"))
+        w.figures.append(("Leader killed: time until its host is marked critical", f"{noticed:.2f} s"))
+        return f"{leader.name} took over in {elected:.1f} s; 0 of {result['requests']} requests between other hosts failed"
 
     @staticmethod
     def serf_health(host, node):
@@ -54,9 +52,9 @@ class LossSteps:
         w = self.w
         self.killed.start_daemon("server")
         began = time.monotonic()
-        held = agree(w.hosts)
+        agree(w.hosts)
         expect(w.reaches_web(self.killed), "web.mesh does not answer there")
-        return f"{self.killed.name} started again: the same catalog on every host {time.monotonic() - began:.1f} s later ({held}), its clients reach web.mesh"
+        return f"all hosts have the same catalog after {time.monotonic() - began:.1f} s"
 
     def servers_gone(self):
         w = self.w
@@ -78,8 +76,7 @@ class LossSteps:
             host.start_daemon("agent")
         wait_until("restarted agents serve what they knew", lambda: all(len(host.dig("web.service.mesh")) == 2 for host in (w.d, w.e)), 10)
         self.mesh_works()
-        return (f"{answers(result)} at {w.d.name}, 0 failed; curl, psql and redis-cli between {w.d.name} and {w.e.name} work by name, "
-                f"node/{w.e.name} -> cache stays denied; a write is refused: {err.strip()}; both agents restarted: the same again")
+        return f"DNS and policy still work; 0 of {result['requests']} requests failed"
 
     def may_use_cache(self, host):
         return self.w.redis(host, "ping", check=False) == "PONG"
@@ -104,5 +101,5 @@ class LossSteps:
         expect(w.a.ctl("kv", "get", "demo/back").strip() == "again", "the key is not there")
         w.a.ctl("intentions", "allow", f"node/{w.e.name}", "cache")
         wait_until("an intention is in force again", lambda: self.may_use_cache(w.e))
-        held = agree(w.hosts)
-        return f"writes work {writable:.1f} s after the start, {w.e.name} may use cache again; every host's catalog is the same: {held}"
+        agree(w.hosts)
+        return f"writes succeed again after {writable:.1f} s"

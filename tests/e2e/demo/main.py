@@ -7,28 +7,30 @@ ordinary user. Waits are bounded; no step is tried again.
 """
 
 import argparse
+import contextlib
 import os
 import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from background import Background, exit_on_signals  # noqa: E402
 from dev import DevSteps  # noqa: E402
-from harness import Daemon, Failed, Steps, expect  # noqa: E402
+from harness import Daemon, Failed, Steps  # noqa: E402
 from hosts import Network  # noqa: E402
 from loss import LossSteps  # noqa: E402
 from make import MakeSteps  # noqa: E402
-from mesh import Programs  # noqa: E402
+from mesh import Programs, end  # noqa: E402
 from policy import PolicySteps  # noqa: E402
 from traffic import TrafficSteps  # noqa: E402
 from world import World  # noqa: E402
 
-PARTS = {"dev": "meshd dev on loopback", "traffic": "clients reach programs by name", "policy": "who may call whom",
-         "loss": "servers are killed and stopped"}
+PARTS = {"dev": "One host with meshd dev", "traffic": "Traffic", "policy": "Authorization", "loss": "Server failures"}
 
 
-def run_all(steps, named_steps, daemons):
+def run_all(steps, title, named_steps, daemons):
     """Runs steps until one fails; returns whether all held."""
+    print(f"\n{title}", flush=True)
     for name, step in named_steps:
         steps.daemons = daemons()
         if not steps.step(name, step):
@@ -36,64 +38,86 @@ def run_all(steps, named_steps, daemons):
     return True
 
 
-def run_dev(steps, programs, figures):
-    dev = DevSteps(programs, figures)
-    try:
-        return run_all(steps, dev.steps(), dev.daemons)
-    finally:
-        dev.stop()
-
-
-def run_mesh(steps, programs, figures, parts):
-    with Network("demo", 5) as network:
-        programs.installed(os.path.join(network.folder, "bin"))
-        world = World(network, programs, figures)
-        rows = MakeSteps(world).steps()
-        for part, group in (("traffic", TrafficSteps), ("policy", PolicySteps), ("loss", LossSteps)):
-            if part in parts:
-                rows += group(world).steps()
-        rows.append(("the end", lambda: the_end(world)))
-        return run_all(steps, rows, world.daemons)
-
-
-def the_end(world):
-    """Memory and CPU of each daemon, then every one of them ends in order."""
+def run_parts(steps, figures, options, cleanup):
+    """With --keep, returns the folder of the last mesh and commands to try on it, unless a step failed."""
+    if "dev" in options.only:
+        dev = DevSteps(Programs(options.build), figures)
+        cleanup.callback(dev.stop)
+        if not run_all(steps, PARTS["dev"], dev.steps(), dev.daemons):
+            return None
+        last = options.only == {"dev"}
+        if last and options.keep:
+            return dev.folder, dev.keep()
+        if not steps.step("Stop meshd dev", dev.restart_keeps_nothing) or last:
+            return None
+        cleanup.close()
+    network = cleanup.enter_context(Network("demo", 5))
+    world = World(network, Programs(options.build).installed(os.path.join(network.folder, "bin")), figures)
+    groups = [("A mesh of five hosts", MakeSteps)]
+    for part, group in (("traffic", TrafficSteps), ("policy", PolicySteps), ("loss", LossSteps)):
+        if part in options.only:
+            groups.append((PARTS[part], group))
+    if not all(run_all(steps, title, group(world).steps(), world.daemons) for title, group in groups):
+        return None
     for host in world.hosts:
-        kind = "server" if host in world.servers else "agent"
-        world.figures.append((f"{host.name}, {kind}: memory, CPU since its start {time.monotonic() - host.daemon.started:.0f} s ago",
-                              f"{host.daemon.memory_mib():.1f} MiB, {host.daemon.cpu_seconds():.2f} s"))
-    for host in reversed(world.hosts):
-        status = host.daemon.stop(seconds=40)
-        expect(status == 0, f"{host.name} ended with {status}: {host.daemon.log_tail()}")
-    return "all five daemons end with status 0"
+        figures.append((f"Memory and CPU time of {host.verb} {host.name} after {time.monotonic() - host.daemon.started:.0f} s",
+                        f"{host.daemon.memory_mib():.1f} MiB, {host.daemon.cpu_seconds():.2f} s"))
+    if options.keep:
+        return network.folder, world.keep()
+    steps.step("Stop the mesh", lambda: stop_mesh(world))
+    return None
 
 
-def print_table(steps, figures):
-    rows = [(name, f"{'ok' if held else 'FAIL'}, {seconds:.1f} s") for name, held, seconds in steps.rows]
-    width = max(len(what) for what, _ in rows + figures)
-    for title, part in (("step", rows), ("figure", figures)):
-        print(f"\n{title}\n{'-' * width}")
-        for what, figure in part:
-            print(f"{what:<{width}}  {figure}")
+def stop_mesh(world):
+    end(world.hosts)
+    return "all five daemons exited cleanly"
+
+
+def print_figures(figures):
+    width = max(len(what) for what, _ in figures)
+    print("\nMeasurements")
+    for what, figure in figures:
+        print(f"  {what:<{width}}  {figure}")
     print(flush=True)
 
 
-def main():
+def print_usage(folder, commands):
+    print("The mesh is still running, with light traffic. Try:\n")
+    for command in commands:
+        print(f"    {command}")
+    print(f"\nLogs are in {folder}. To stop the mesh and delete its files:\n\n    kill {os.getpid()}\n")
+
+
+def parse_options():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("build", help="build folder")
-    parser.add_argument("--only", action="append", choices=list(PARTS), help="; ".join(f"{name}: {what}" for name, what in PARTS.items()))
+    parser.add_argument("--only", action="append", choices=list(PARTS), help="run only this part; repeatable")
+    parser.add_argument("--keep", action="store_true", help="leave the mesh running with traffic")
     options = parser.parse_args()
-    parts = options.only or list(PARTS)
-    steps, figures, started = Steps(Daemon.complaints), [], time.monotonic()
-    try:
-        held = "dev" not in parts or run_dev(steps, Programs(options.build), figures)
-        if held and parts != ["dev"]:
-            run_mesh(steps, Programs(options.build), figures, parts)
-    except Failed as failure:
-        print(f"FAIL  {failure}")
-        steps.failed += 1
-    figures.append(("time of the whole run", f"{time.monotonic() - started:.0f} s"))
-    print_table(steps, figures)
+    if not options.only and os.geteuid() != 0:
+        print("Running only the one-host part. The five-host mesh needs root: sudo scripts/demo", flush=True)
+        options.only = ["dev"]
+    options.only = set(options.only or PARTS)
+    return options
+
+
+def main():
+    options = parse_options()
+    background = Background() if options.keep else None
+    exit_on_signals()
+    steps, figures, started, kept = Steps(Daemon.complaints), [], time.monotonic(), None
+    with contextlib.ExitStack() as cleanup:
+        try:
+            kept = run_parts(steps, figures, options, cleanup)
+        except Failed as failure:
+            print(f"FAIL  {failure}")
+            steps.failed += 1
+        figures.append(("Total time", f"{time.monotonic() - started:.0f} s"))
+        print_figures(figures)
+        if kept:
+            print_usage(*kept)
+            print(f"{steps.passed} passed, {steps.failed} failed")
+            background.detach()
     steps.finish()
 
 

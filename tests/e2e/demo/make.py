@@ -13,11 +13,11 @@ class MakeSteps:
         self.w = world
 
     def steps(self):
-        return [("a cluster by one command", self.cluster),
-                ("every further host by one join token", self.join),
-                ("programs that know no mesh", self.start_programs),
-                ("services in three ways", self.register),
-                ("nothing may call until someone allows it", self.default_deny)]
+        return [("Create a cluster", self.cluster),
+                ("Join four more hosts", self.join),
+                ("Start unmodified applications", self.start_programs),
+                ("Register services", self.register),
+                ("Default deny", self.default_deny)]
 
     def cluster(self):
         made = self.w.a.init()
@@ -25,7 +25,7 @@ class MakeSteps:
         self.w.a.start_steer()
         self.w.a.start_daemon("server")
         leader = self.w.wait_for_leader(self.w.a)
-        return f"meshctl cluster init on {self.w.a.name}: cluster {made['ClusterID'][:8]}, default action deny; {leader.name} leads"
+        return f"{leader.name} is the leader"
 
     def join(self):
         for host in self.w.hosts[1:]:
@@ -41,12 +41,12 @@ class MakeSteps:
             wait_until(f"{host.name} sees five members", lambda h=host: {m["Name"] for m in h.ctl_json("members")} == names)
         wait_until("three servers that vote", lambda: set(self.w.e.ctl_json("cluster", "status")["Voters"]) == {
             f"{host.host.address}:8300" for host in self.w.servers}, 15)
-        return f"meshctl members shows {len(names)} on every host, cluster status three voters, {time.monotonic() - started:.1f} s after the last join"
+        return f"three servers and two agents, ready in {time.monotonic() - started:.1f} s"
 
     def start_programs(self):
         for program in self.w.make_programs().values():
             program.start()
-        return "; ".join(f"{program.name} on {program.host.name} {program.bind}:{program.port}" for program in self.w.programs.values())
+        return "nginx on two hosts, PostgreSQL and Redis"
 
     def register(self):
         w = self.w
@@ -66,8 +66,7 @@ class MakeSteps:
         started = time.monotonic()
         wait_until("web with two healthy instances, db and cache on host a", self.all_seen)
         seen = time.monotonic() - started
-        return (f"web on {w.d.name} by conf.d and SIGHUP, web and db on {w.e.name} by meshctl, cache on {w.d.name} by HTTP; "
-                f"{w.a.name} sees them in DNS and API, healthy, {seen:.1f} s later")
+        return f"web, db and cache are healthy after {seen:.1f} s"
 
     def all_seen(self):
         a = self.w.a
@@ -85,6 +84,5 @@ class MakeSteps:
         for host in w.hosts:
             for service in ("web", "cache"):
                 w.a.ctl("intentions", "allow", f"node/{host.name}", service)
-        started = time.monotonic()
         wait_until("web.mesh answers", lambda: w.reaches_web(w.a))
-        return f"curl http://web.mesh/ gives 403, {refusal.splitlines()[0]}; meshctl intentions allow node/... web: it answers {1000 * (time.monotonic() - started):.0f} ms later"
+        return "web.mesh returns 403 until an intention allows the call"

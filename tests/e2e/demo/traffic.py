@@ -20,25 +20,24 @@ class TrafficSteps:
         self.w = world
 
     def steps(self):
-        return [("curl, psql and redis-cli by name", self.clients),
-                ("nothing readable on the wire", self.capture),
-                ("programs bind the ports that the mesh serves", self.same_ports),
-                ("an unhealthy instance leaves at once", self.failing_check),
-                ("a retry saves a request", self.retry),
-                ("a canary that fails is rolled back by itself", self.canary),
-                ("a denied path, and why", self.explained),
-                ("who calls whom, and what the mesh costs them", self.told),
-                ("added latency", self.latency)]
+        return [("Connect by name", self.clients),
+                ("Mutual TLS", self.capture),
+                ("No port conflicts", self.same_ports),
+                ("Health checks", self.failing_check),
+                ("Retries", self.retry),
+                ("Canary release", self.canary),
+                ("Explain a denied path", self.explained),
+                ("Observability", self.told),
+                ("Added median latency", self.latency)]
 
     def clients(self):
         w = self.w
         expect(not open_port(w.a.host, 80) and not open_port(w.a.host, 8080), f"{w.a.name} runs a web server")
-        told = [f"curl web.mesh on {host.name}: {w.both_pages(host)}" for host in (w.a, w.d)]
-        version = w.sql(w.a, "show server_version").split()[0]
+        for host in (w.a, w.d):
+            w.both_pages(host)
+        expect(w.sql(w.a, "select 1") == "1", "PostgreSQL does not respond")
         expect(w.redis(w.a, "set", "color", "blue") == "OK" and w.redis(w.e, "get", "color") == "blue", "redis does not answer")
-        told.append(f"psql -h db.mesh on {w.a.name}: PostgreSQL {version}")
-        told.append(f"redis-cli -h cache.mesh: set on {w.a.name}, read on {w.e.name}")
-        return "; ".join(told)
+        return "curl, psql and redis-cli reach web.mesh, db.mesh and cache.mesh"
 
     def capture(self):
         """The same bytes twice: through the mesh, then past it, which shows that the capture would have seen them."""
@@ -57,8 +56,7 @@ class TrafficSteps:
         control = Capture(w.network)
         w.a.curl(f"http://{w.e.host.address}:8080/")
         expect(b"that only the two ends may read" in control.stop(), "the capture does not see what is in clear")
-        return (f"web, db and cache called from {w.a.name}: {capture.packets} packets, {len(data) // 1024} KiB on the bridge hold none of the payload; "
-                "the same page fetched past the mesh is readable in a capture")
+        return f"no plaintext in {capture.packets} captured packets"
 
     def same_ports(self):
         """nginx on 0.0.0.0:80 of a host whose agent answers web.mesh:80; PostgreSQL on 0.0.0.0:5432 beside db.mesh:5432."""
@@ -67,7 +65,7 @@ class TrafficSteps:
         for _ in range(2):
             own.start()
             expect(w.a.curl("http://127.0.0.1/")[1] == "a page of host a's own\n", "the program's own port gives another page")
-            answers = w.both_pages(w.a)
+            w.both_pages(w.a)
             own.stop()
         for name in ("db", "web on e"):
             w.programs[name].stop()
@@ -76,8 +74,7 @@ class TrafficSteps:
                    lambda: len(w.a.dig("web.service.mesh")) == 2 and w.sql(w.a, "select 1", check=False)[1] == "1")
         expect(w.sql(w.e, "select 1", user=WEB_USER) == "1", "db.mesh on the host of PostgreSQL itself")
         w.both_pages(w.e)
-        return (f"nginx on 0.0.0.0:80 of {w.a.name}, twice, while web.mesh:80 there gave {answers}; "
-                f"PostgreSQL on 0.0.0.0:5432 and nginx on 0.0.0.0:8080 of {w.e.name} stopped and started beside db.mesh:5432 and web.mesh:8080")
+        return "a local nginx listens on port 80 while web.mesh:80 keeps working"
 
     def failing_check(self):
         w = self.w
@@ -92,13 +89,11 @@ class TrafficSteps:
         began = time.monotonic()
         wait_until("the instance is back in DNS", lambda: len(w.a.dig("web.service.mesh")) == 2, 10)
         back = time.monotonic() - began
-        answers = w.both_pages(w.a)
+        w.both_pages(w.a)
         result = load.stop()
         expect(result["failed"] == 0, f"{result['failed']} of {result['requests']} requests failed: {failures_text(result)}")
         expect(set(alone) == {w.d.name}, f"traffic still reached {alone}")
-        w.figures.append(("failing check (every 1 s) until gone from DNS and traffic of another host", f"{gone:.2f} s"))
-        return (f"/health of {w.e.name} gave 404: out of DNS on {w.a.name} after {gone:.2f} s, 8 of 8 calls to {w.d.name}; healthy: back after {back:.2f} s, {answers}; "
-                f"{result['requests']} requests meanwhile, 0 failed")
+        return f"a failing instance was removed in {gone:.1f} s and restored in {back:.1f} s"
 
     def retry(self):
         """The pages of one instance fail, its checks do not: who asked never hears of it."""
@@ -124,7 +119,7 @@ class TrafficSteps:
         w.a.ctl("config", "delete", "service-router", "web")
         expect(set(answers) == {w.d.name}, f"pages came from {answers}")
         w.both_pages(w.a)
-        return f"pages of {w.e.name} fail: all {answers.total()} calls get one from {w.d.name}, {made:.0f} of them at the second try"
+        return f"all {answers.total()} requests succeeded despite a broken instance ({made:.0f} retried)"
 
     def canary(self):
         """The instance of one host is the new version. It does well at first; then its pages fail, and nobody is there to notice."""
@@ -150,7 +145,7 @@ class TrafficSteps:
         began = time.monotonic()
         wait_until("the canary is rolled back", lambda: status().get("State") == "rolled-back", 20)
         took = time.monotonic() - began
-        why = status()["History"][-1]["Reason"]
+        expect(status()["History"][-1]["Reason"], "the rollback has no reason")
         result = load.stop()
         alone = w.pages(w.a, times=20)
         expect(set(alone) == {w.d.name}, f"after the rollback pages came from {alone}")
@@ -161,9 +156,7 @@ class TrafficSteps:
         for kind in ("service-splitter", "service-resolver"):
             w.a.ctl("config", "delete", kind, "web")
         w.both_pages(w.a)
-        w.figures.append(("failing canary until it was rolled back by itself", f"{took:.2f} s"))
-        return (f"20 %, then 50 % of the requests to {w.e.name}; its pages fail: back at 0 % after {took:.2f} s by itself, "
-                f"{why}; {result['failed']} of {result['requests']} requests met it")
+        return f"reached 50%, began to fail, and was rolled back in {took:.1f} s"
 
     def explained(self):
         w = self.w
@@ -173,17 +166,17 @@ class TrafficSteps:
         why = next(line for line in w.a.ctl("explain", caller, "web", "GET", "/", check=False).splitlines() if "DENIED" in line)
         w.a.ctl("intentions", "allow", caller, "web", "--replace")
         wait_until("web.mesh answers", lambda: w.reaches_web(w.a))
-        return f"only GET below /public/ is allowed; meshctl explain {caller} web GET / says: {' '.join(why.split())}"
+        return f"meshctl explain reports {re.search('DENIED[A-Z_]*', why)[0]}"
 
     def told(self):
         w = self.w
         tax = next(line for line in w.a.ctl("tax", "--service", "web").splitlines() if "outbound" in line)
         wait_until("the calls are on record", lambda: "-> web: " in w.a.ctl("graph", "--service", "web"), 15)
-        graph = w.a.ctl("graph", "--service", "web").split()
         columns = ("requests", "in the mesh", "in nginx", "in the network", "CPU of this host per 1,000")
         figures = dict(zip(columns, re.split(r"\s{2,}", tax.strip())[3:]))
-        w.figures.append((f"a request of {w.a.name} to web, median / p99, in the mesh; in nginx", f"{figures['in the mesh']}; {figures['in nginx']}"))
-        return f"meshctl graph: {' '.join(graph)}; meshctl tax: " + ", ".join(f"{name} {figure}" for name, figure in figures.items())
+        w.figures.append(("Request time in the mesh, median / p99", figures["in the mesh"]))
+        w.figures.append(("Request time in nginx, median / p99", figures["in nginx"]))
+        return "meshctl graph lists the callers of web, and meshctl tax their overhead"
 
     def latency(self):
         w = self.w
@@ -195,7 +188,7 @@ class TrafficSteps:
         figures = json.loads(out)
         wait_until("both instances again", lambda: len(w.d.dig("web.service.mesh")) == 2, 10)
         added = {what: figures["mesh"][what] - figures["direct"][what] for what in ("request", "connect")}
-        for what, text in (("request", "p50 of a request on an open connection"), ("connect", "p50 of a new connection and one request")):
-            w.figures.append((f"{text}, {w.d.name} to {w.e.name}",
-                              f"{figures['mesh'][what]:.2f} ms, direct without TLS {figures['direct'][what]:.2f} ms: +{added[what]:.2f} ms"))
-        return f"+{added['request']:.2f} ms p50 a request, +{added['connect']:.2f} ms with a new connection (TLS handshake and policy included)"
+        for what, text in (("request", "Median latency, open connection"), ("connect", "Median latency, new connection")):
+            w.figures.append((text,
+                              f"{figures['mesh'][what]:.2f} ms ({figures['direct'][what]:.2f} ms without mesh or TLS)"))
+        return f"{added['request']:.2f} ms per request, {added['connect']:.2f} ms with a new connection"

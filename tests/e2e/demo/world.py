@@ -1,6 +1,8 @@
 """The five hosts of the demo, the programs on them, and what its steps share."""
 
 import json
+import os
+import shlex
 
 from harness import expect, wait_until
 from hosts import Load
@@ -58,7 +60,6 @@ class World:
             counts.update(self.pages(host, **options))
             return set(counts) == {self.d.name, self.e.name}
         wait_until("both instances answer", both, 15)
-        return ", ".join(f"{count} from {name}" for name, count in sorted(counts.items()))
 
     def reaches_web(self, host, user=None):
         return host.curl("http://web.mesh/", check=False, user=user)[0] == 0
@@ -87,17 +88,29 @@ class World:
         """load.py on a host; the object has stop() for its result."""
         return Load(host.host, name, words)
 
+    def keep(self):
+        """Starts light traffic. Returns commands for the user to try."""
+        self.start_load(self.a, "load-keep", "http", "http://web.mesh/", "--rate", "5")
+        for host in self.hosts:
+            path = os.path.join(os.path.dirname(host.programs.meshctl), host.name)
+            enter = shlex.join(host.host.inside(["env", f"MESHD_HTTP_ADDR={host.socket}"]))
+            with open(path, "w") as out:
+                out.write(f'#!/bin/sh\nexec {enter} "${{@:-bash}}"\n')
+            os.chmod(path, 0o755)
+        a = self.a.name
+        return [f"PATH={shlex.quote(os.path.dirname(path))}:$PATH     # in a root shell",
+                f"{a} meshctl members     # {a} to {self.e.name} run a command on that host",
+                f"{a} curl -s http://web.mesh/",
+                f"{a} meshctl top",
+                f"{a} meshctl tap --to web --limit 5",
+                f"{a} meshctl explain node/{a} web"]
+
     def wait_for_leader(self, host, other_than=None, seconds=10):
         """The host that leads, as another host's agent knows it."""
         def led():
             status = json.loads(host.ctl("cluster", "status", "--json", check=False) or "{}")
             return next((server for server in self.servers if server is not other_than and status.get("Leader") == f"{server.host.address}:8300"), None)
         return wait_until("a leader", led, seconds)
-
-
-def answers(result):
-    """How many requests of a load each nginx answered."""
-    return ", ".join(f"{count} answered by {page.removeprefix(PAGE.format(''))}" for page, count in sorted(result["answers"].items()))
 
 
 def content(host):
@@ -127,7 +140,7 @@ def critical(copy):
 
 
 def agree(hosts, seconds=20):
-    """Waits until every host's copy of the catalog is the same and all is healthy; returns what that copy holds."""
+    """Waits until every host's copy of the catalog is the same and all is healthy."""
     seen = ["nothing was seen"]
 
     def equal():
@@ -137,6 +150,3 @@ def agree(hosts, seconds=20):
         wait_until("the same healthy catalog on every host", equal, seconds, pause=0.1)
     except Exception as failure:
         raise type(failure)(f"{failure}: {seen[0]}") from None
-    copy = content(hosts[0])
-    return (f"{len(copy['nodes'])} nodes, {len(copy['services'])} services, {len(copy['checks'])} checks, "
-            f"{len(copy['intentions'])} intentions")

@@ -1,0 +1,53 @@
+#!/usr/bin/env python3
+"""Runs the demo with --keep, then uses and stops the mesh with the commands that it printed.
+
+Arguments: the build folder, then "unprivileged" or "root".
+"""
+
+import os
+import re
+import shutil
+import sys
+import tempfile
+
+from harness import PYTHON, Steps, as_user, expect, run, wait_until
+from mesh import Programs
+from transcript import ROOT
+
+
+def keep_and_stop(command, user):
+    status, output, errors = run([*user, PYTHON, "-B", *command, "--keep"], timeout=270, check=False)
+    print(output, flush=True)
+    expect(status == 0, f"exit status {status}: {errors}")
+    *hints, stop = re.findall(r"^    (\S.*)", output, re.M)
+    folder = re.search(r"Logs are in (\S+)\. ", output)[1]
+    try:
+        expect(all(len(line) <= 100 for line in output.splitlines() if line.startswith("ok")), "a long line")
+        used = run([*user, "bash", "-ec", "\n".join(hints)], timeout=60)[1]
+        expect(len(re.findall(r"-> web .*GET / .*200", used)) == 5, f"tap shows no traffic:\n{used}")
+    finally:
+        run([*user, "bash", "-c", stop])
+    wait_until("cleanup", lambda: not os.path.exists(folder), 60)
+    return output
+
+
+def unprivileged(build):
+    with tempfile.TemporaryDirectory() as copy:  # another user may be unable to read the source tree
+        os.chmod(copy, 0o755)
+        for folder in ("tests/e2e", "examples", "packaging"):
+            shutil.copytree(ROOT / folder, f"{copy}/{folder}")
+        for name, target in vars(Programs(copy)).items():
+            os.makedirs(os.path.dirname(target), exist_ok=True)
+            shutil.copy(getattr(Programs(build), name), target)
+        user = as_user("nobody" if os.geteuid() == 0 else None)
+        output = keep_and_stop([f"{copy}/tests/e2e/demo/main.py", copy], user)
+    expect("needs root" in output, "the demo does not mention the parts that it skipped")
+
+
+def root(build):
+    keep_and_stop([str(ROOT / "tests/e2e/demo/main.py"), build], [])
+
+
+steps = Steps()
+steps.step(sys.argv[2], lambda: {"unprivileged": unprivileged, "root": root}[sys.argv[2]](sys.argv[1]))
+steps.finish()
