@@ -40,6 +40,9 @@ if get_option('b_sanitize') == 'none' and get_option('optimization') not in ['0'
   add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2', cpp.get_supported_arguments(
     '-fstack-protector-strong', '-fstack-clash-protection', '-fcf-protection', '-mbranch-protection=standard'), language: ['c', 'cpp'])
   add_project_link_arguments('-Wl,-z,relro,-z,now', language: ['c', 'cpp'])
+  # A unity object holds a whole library, of which meshctl and the privileged meshd-steer need little.
+  add_project_arguments('-ffunction-sections', '-fdata-sections', language: 'cpp')
+  add_project_link_arguments('-Wl,--gc-sections', language: 'cpp')
 endif
 if get_option('fuzz')
   # Every object is instrumented; the fuzz targets alone link libFuzzer's main.
