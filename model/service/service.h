@@ -81,7 +81,7 @@ struct Upstream {
   MESH_MESSAGE(Upstream, MESH_UPSTREAM_FIELDS)
 };
 
-// When a connection to the service ends although neither side has ended it. 0: never by this; see docs/reference/configuration.md.
+// When a connection to the service ends although neither side has ended it. 0: never by this; see docs/reference/service-definitions.md.
 #define MESH_TIMEOUTS_FIELDS(F)                                                                              \
   F(1, Duration, idle, "Idle", "without a byte in either direction", kOmitEmpty)                             \
   F(2, Duration, half_close, "HalfClose", "the same once one side has ended its direction", kOmitEmpty)      \
@@ -91,7 +91,7 @@ struct Timeouts {
   MESH_MESSAGE(Timeouts, MESH_TIMEOUTS_FIELDS)
 };
 
-// What a host lets happen to the service before it refuses (OVERLOADED); see docs/reference/configuration.md.
+// What a host lets happen to the service before it refuses (OVERLOADED); see docs/reference/service-definitions.md.
 #define MESH_SERVICE_LIMITS_FIELDS(F)                                                                        \
   F(1, std::uint32_t, max_connections, "MaxConnections", "open at a time through one host; 0: 16384", kOmitEmpty)
 struct ServiceLimits {
@@ -143,7 +143,7 @@ struct Hedge {
 #define MESH_PRIORITY_VALUES(E) E(0, Normal, "normal") E(1, Low, "low") E(2, High, "high")
 MESH_ENUM(Priority, std::uint8_t, MESH_PRIORITY_VALUES)
 
-// What becomes of an HTTP request to the service that takes long, or with which an instance fails; see docs/reference/configuration.md.
+// What becomes of an HTTP request to the service that takes long, or with which an instance fails; see docs/reference/service-definitions.md.
 #define MESH_SERVICE_HTTP_FIELDS(F)                                                                          \
   F(1, Duration, timeout, "Timeout", "from the head of a request to the end of its answer; 0: none", kOmitEmpty) \
   F(2, Duration, try_timeout, "TryTimeout", "from the end of a request to the head of an instance's answer; 0: none", kOmitEmpty) \

@@ -8,7 +8,7 @@
 namespace mesh::model {
 
 // A .service that is not known to start programs of many. Scopes never: they hold what somebody else has started. To add a
-// name: kStarters in the .cc, and docs/reference/configuration.md.
+// name: kStarters in the .cc, and docs/reference/service-definitions.md.
 [[nodiscard]] bool stands_for_itself(std::string_view unit);
 
 }  // namespace mesh::model

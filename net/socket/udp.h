@@ -42,7 +42,7 @@ class UdpSocket {
   bool send(const Address& to, ByteView data);
 
   // What send() is given leaves by `raw` from now on (IPv4 only), with `source_port`: for a socket that receives what was
-  // sent to an address it is not bound to (docs/internals/formats/steer.md, "The answers' socket"). `raw` is a raw socket of
+  // sent to an address it is not bound to (docs/internals/formats/steer.md, "The DNS response socket"). `raw` is a raw socket of
   // protocol UDP, bound to the source address. Nothing waits: what the kernel does not take at once is dropped.
   void answer_through(UniqueFd raw, std::uint16_t source_port);
 

@@ -9,15 +9,15 @@ DOCS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "doc
 PAGE = os.path.join(DOCS, "metrics.md")
 HEAD = """# Metrics
 
-`GET /metrics` of a host's HTTP API, in the Prometheus text format, or in OpenMetrics for who accepts `application/openmetrics-text`, as Prometheus does. There the buckets of meshd_proxy_http_request_seconds have the last recorded trace as their exemplar. A server has all of these, an agent those of its parts. What each limit counts: [limits.md](limits.md).
+`GET /metrics` returns the Prometheus text format, or OpenMetrics if the client accepts `application/openmetrics-text`. In OpenMetrics, each bucket of meshd_proxy_http_request_seconds has its latest trace as an exemplar. Servers export every metric below, and agents a subset. [Limits](limits.md) names the metric for each limit.
 
-Series of the data plane with the name of a service expire: one that no connection has used for one to three hours is gone, and starts at 0 when it comes again.
+A proxy series with a service label expires after one to three hours without traffic, and restarts at 0.
 
-Not in the list because they come with what they count: with `recursors`, meshd_dns_forwards_total, meshd_dns_forwards_shared_total, meshd_dns_forwards_cached_total, meshd_dns_forward_loops_total, meshd_dns_forward_failures_total, meshd_dns_forward_seconds.
+With `recursors` configured, the agent also exports meshd_dns_forwards_total, meshd_dns_forwards_shared_total, meshd_dns_forwards_cached_total, meshd_dns_forward_loops_total, meshd_dns_forward_failures_total and meshd_dns_forward_seconds.
 
-Made from a running server's answer; tests/e2e/members_test.py compares it. After a change: `MESH_WRITE_METRICS=1 tests/e2e/members_test.py BUILD-FOLDER`.
+This page is generated from a running server by `MESH_WRITE_METRICS=1 tests/e2e/members_test.py BUILD-FOLDER`.
 
-| metric | kind | what it tells |
+| Metric | Type | Description |
 | --- | --- | --- |
 """
 
