@@ -4,6 +4,7 @@
 // uses on everything, including the results of filter().
 #pragma once
 
+#include <functional>
 #include <set>
 #include <string>
 #include <string_view>

@@ -110,7 +110,7 @@ def proven_by_its_source(tree, header):
 def _check_one(root, tree, header, command, behind, cache):
     if "#pragma once" not in tree[header]:
         return Finding(header, 0, "headers", "lacks #pragma once or another guard") if "#ifndef" not in tree[header] else None
-    if proven_by_its_source(tree, header):
+    if proven_by_its_source(tree, header) or header.endswith(".bpf.h"):  # BPF headers are C
         return None
     mark = Path(cache) / _key(tree, header, command) if cache else None
     if mark and mark.exists():
