@@ -4,7 +4,7 @@
 
 #include "agent/proxy/handed_connection.h"
 #include "agent/proxy/http/http_calls.h"
-#include "agent/proxy/worker.h"
+#include "agent/proxy/worker_context.h"
 #include "base/telemetry/log.h"
 #include "net/socket/tcp_limits.h"
 
@@ -51,7 +51,7 @@ class Connection::Resting final : net::StreamObserver {
   Connection& owner_;
 };
 
-Connection::Connection(Worker& worker, Direction direction)
+Connection::Connection(WorkerContext& worker, Direction direction)
     : worker_(worker), direction_(direction), accepted_at_(worker.loop().now()) {}
 
 Connection::~Connection() = default;
@@ -64,19 +64,17 @@ Status Connection::admit(const std::string& caller, const std::string& service, 
   return {};
 }
 
-model::Decision Connection::decide(const std::string& instance) {
-  instance_ = instance;
+model::Decision Connection::decide(const std::string& id, const LocalInstance* instance) {
+  instance_ = id;
   model::Decision decision = authorize_now();
   note_audit(decision);
-  const LocalInstance* found = find_instance(*worker_.snapshot(), instance);  // another host names it: it may be none
-  if (found != nullptr && found->service == destination_) worker_.flows().count(source_, destination_, decision);
+  worker_.admission().count_flow(source_, instance, decision);
   return decision;
 }
 
 // Once for each connection, also for one that is older than the audit: those that never end are to be known, too.
 void Connection::note_audit(const model::Decision& decision) {
-  const bool told = std::exchange(audited_, decision.audited());
-  if (told || !audited_) return;
+  if (!admission_.update(decision)) return;
   worker_.metrics().audited(source_, destination_, decision.reason);
   LOG_INFO("connection would be denied", {"source", source_}, {"destination", destination_}, {"reason", enum_text(decision.reason)},
            {"rule", decision.rule}, {"endpoint", instance_});
@@ -86,32 +84,21 @@ void Connection::recheck() {
   if (finished_) return;
   if (http_) return http_->recheck();
   if (instance_.empty()) return;
-  const ProxySnapshot& snapshot = *worker_.snapshot();
   const model::Decision decision = authorize_now();
-  // Without keys nobody can tell; it is looked at again when they come.
-  if (!decision.allowed && decision.reason != ReasonCode::NoTokenKeys) return cut({ReasonCode::NoLongerAllowed, "policy changed", decision.rule});
+  if (auto rejection = Admission::recheck(decision)) return cut(std::move(*rejection));
   note_audit(decision);
-  // An instance that is gone keeps its connections: a service deregisters before it ends its work.
-  const LocalInstance* instance = find_instance(snapshot, instance_);
-  if (instance != nullptr && instance->service != destination_)
-    return cut({ReasonCode::InstanceReplaced, "the instance id belongs to another service now", {}});
+  if (auto rejection = worker_.admission().recheck_instance(instance_, destination_)) cut(std::move(*rejection));
 }
 
 std::optional<EndReport> Connection::take_peer(const net::TrustBundle& found_good_by, Peer peer) {
   peer_ = std::move(peer);
   const auto removed = removed_roots(&found_good_by, worker_.snapshot()->identities->trust.get());
-  return peer_fault(removed);
-}
-
-std::optional<EndReport> Connection::peer_fault(std::span<const Bytes> removed_roots) const {
-  const auto why = why_untrusted(*peer_, {removed_roots, *worker_.snapshot()->removed, worker_.snapshot()->revoked.get()});
-  if (why.empty()) return std::nullopt;
-  return EndReport{ReasonCode::PeerNoLongerTrusted, std::string(why), {}};
+  return worker_.admission().recheck_peer(*peer_, removed);
 }
 
 void Connection::recheck_peer(std::span<const Bytes> removed_roots) {
   if (finished_ || !peer_) return;
-  if (auto fault = peer_fault(removed_roots)) cut(std::move(*fault));
+  if (auto fault = worker_.admission().recheck_peer(*peer_, removed_roots)) cut(std::move(*fault));
 }
 
 void Connection::relay(std::unique_ptr<net::ByteStream> source, std::unique_ptr<net::ByteStream> destination,
@@ -155,7 +142,7 @@ void Connection::refuse_http(EndReport report, std::unique_ptr<net::ByteStream> 
 void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteStream> client, Bytes early, std::optional<EndReport> refusal) {
   if (direction_ == Direction::Outbound) worker_.rounds().join(*this, worker_.loop().now() + kRestAfter);
   http_ = std::make_unique<HttpCalls>(
-      worker_, HttpCalls::From{direction_, source_, destination_, port, client->remote(), std::move(refusal), party_.caller, outsider_}, std::move(client), std::move(early), worker_.share_of(party_),
+      worker_, HttpOrigin{direction_, source_, destination_, port, client->remote(), std::move(refusal), party_.caller, outsider_}, std::move(client), std::move(early), worker_.share_of(party_),
       [this](EndReport report) { finish(std::move(report)); }, [this](HttpCalls::Switched switched) {
         worker_.loop().destroy_later(std::move(http_));
         worker_.rounds().leave(*this);
@@ -205,17 +192,13 @@ void Connection::end_rest() {
 }
 
 model::Decision Connection::authorize_now() const {
-  if (!request_) {
-    model::Decision decision = authorize(*worker_.snapshot(), source_, destination_);
-    const bool unasked = decision.reason == ReasonCode::Connected && !decision.granted && worker_.snapshot()->authorizers->contains(destination_);  // it decides on requests
-    return unasked ? model::Decision{false, ReasonCode::DeniedByAuthorizer, {}} : decision;
-  }
+  if (!request_) return worker_.admission().authorize(source_, destination_);
   std::vector<std::pair<std::string, std::string>> headers;
   for (std::size_t n = 0; n + 1 < request_->headers.size(); n += 2) headers.emplace_back(request_->headers[n], request_->headers[n + 1]);
   model::HttpFacts facts{request_->method, request_->path, headers, request_->query};
   RequestTokens tokens(worker_.snapshot()->tokens, worker_.tokens(), facts, {.has_begun = true});
   facts.tokens = &tokens;
-  return authorize(*worker_.snapshot(), source_, destination_, &facts);
+  return worker_.admission().authorize(source_, destination_, &facts);
 }
 
 // ---- from process to process ----

@@ -16,7 +16,7 @@
 #include "agent/proxy/limits/budgets.h"
 #include "agent/proxy/balancing/candidates.h"
 #include "agent/proxy/telemetry/metrics.h"
-#include "agent/proxy/auth/peer.h"
+#include "agent/proxy/auth/admission.h"
 #include "agent/proxy/tcp/relay.h"
 #include "agent/proxy/rounds.h"
 #include "agent/proxy/snapshot.h"
@@ -29,11 +29,10 @@
 namespace mesh::proxy {
 
 class HttpCalls;
-class Worker;
+class WorkerContext;
 struct ConnectionState;
 struct HandedConnection;
 struct Outsider;
-struct OwnAnswer;
 
 // What was allowed: asked again when policy changes, in another process, too.
 #define MESH_ALLOWED_REQUEST_FIELDS(F)                                                     \
@@ -45,17 +44,9 @@ struct AllowedRequest {
   MESH_MESSAGE(AllowedRequest, MESH_ALLOWED_REQUEST_FIELDS)
 };
 
-struct EndReport {
-  model::ReasonCode reason = model::ReasonCode::Connected;
-  std::string text;  // for people; may be empty
-  std::string rule;  // id of the intention that decided
-  std::string endpoint{};  // the instance that was asked, if not the connection's own
-  std::shared_ptr<const OwnAnswer> answer{};  // of an HTTP request; null: what the reason stands for
-};
-
 class Connection : private Rounds::Visited {
  public:
-  Connection(Worker& worker, Direction direction);
+  Connection(WorkerContext& worker, Direction direction);
   virtual ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
@@ -93,7 +84,7 @@ class Connection : private Rounds::Visited {
   // Takes a place of the caller's budget at the service. Error Overloaded. Once.
   [[nodiscard]] Status admit(const std::string& caller, const std::string& service, bool anyway = false);
   // From here on recheck() holds the connection to policy: destination_ is the service, instance_ one of this node.
-  [[nodiscard]] model::Decision decide(const std::string& instance);
+  [[nodiscard]] model::Decision decide(const std::string& id, const LocalInstance* instance);
   // An instance of another node is tried: policy is its node's.
   void leave_local() { instance_.clear(); }
   // The other agent's certificate was found good by this bundle, and is checked again from here on. A report: it does not
@@ -111,7 +102,7 @@ class Connection : private Rounds::Visited {
   void go_on(const ConnectionState& before, std::unique_ptr<net::ByteStream> client);
   void finish(EndReport report);
 
-  Worker& worker_;
+  WorkerContext& worker_;
   std::string source_;       // proven name; empty: not known yet
   std::string destination_;  // service called; empty: not known yet
   Party party_;              // what it counts for, once admitted
@@ -128,7 +119,6 @@ class Connection : private Rounds::Visited {
   void start_relay(std::unique_ptr<net::ByteStream> source, std::unique_ptr<net::ByteStream> destination, const RelayStart& start, const model::Timeouts& timeouts);
   [[nodiscard]] model::Decision authorize_now() const;
   void make_relay(std::unique_ptr<net::ByteStream> source, std::unique_ptr<net::ByteStream> destination, Duration idle, Duration half_close);
-  [[nodiscard]] std::optional<EndReport> peer_fault(std::span<const Bytes> removed_roots) const;
   void start_http(const std::string& port, std::unique_ptr<net::ByteStream> client, Bytes early, std::optional<EndReport> refusal = std::nullopt);
   void take_state(const ConnectionState& before);
   void fill_state(ConnectionState& state) const;
@@ -142,7 +132,7 @@ class Connection : private Rounds::Visited {
   std::string instance_;  // set: decided here, on this node
   std::optional<Peer> peer_;  // none: no other agent (yet)
   std::unique_ptr<const AllowedRequest> request_;  // after which the two speak another protocol than HTTP; null: they never spoke it
-  bool audited_ = false;  // it is told that it would be denied
+  AdmissionState admission_;
   bool finished_ = false;
   std::uint32_t requests_seen_ = 0;  // at the last visit
   std::unique_ptr<Relay> relay_;

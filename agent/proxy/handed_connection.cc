@@ -1,13 +1,13 @@
 #include "agent/proxy/handed_connection.h"
 
-#include "agent/proxy/worker.h"
+#include "agent/proxy/worker_context.h"
 
 namespace mesh::proxy {
 
 MESH_MESSAGE_TABLE(HttpState, MESH_HTTP_STATE_FIELDS)
 MESH_MESSAGE_TABLE(ConnectionState, MESH_CONNECTION_STATE_FIELDS)
 
-ContinuedConnection::ContinuedConnection(Worker& worker, HandedConnection handed)
+ContinuedConnection::ContinuedConnection(WorkerContext& worker, HandedConnection handed)
     : Connection(worker, handed.state.side == model::ConnectionSide::Source ? Direction::Outbound : Direction::Inbound),
       from_elsewhere_(handed.state.from_elsewhere),
       handed_(std::move(handed)) {}

@@ -49,7 +49,7 @@ struct HandedConnection {
 // The successor's side of it. Policy is checked when the first snapshot comes.
 class ContinuedConnection final : public Connection {
  public:
-  ContinuedConnection(Worker& worker, HandedConnection handed);
+  ContinuedConnection(WorkerContext& worker, HandedConnection handed);
   void start() override;
   [[nodiscard]] bool from_elsewhere() const override { return from_elsewhere_; }
 

@@ -139,10 +139,10 @@ model::CanaryReport Proxy::take_canary_report() { return budgets_->canaries.take
 
 void Proxy::take_flows(const net::LoopRef& where, const std::function<void(FlowTally::Taken)>& take) const {
   for (const auto& worker : workers_) {
-    if (!worker->flows().has_more()) continue;
+    if (!worker->admission().flows().has_more()) continue;
     worker->loop().post([weak = std::weak_ptr(worker), where, take] {
       const auto alive = weak.lock();
-      if (alive != nullptr) (void)where.post([take, taken = alive->flows().take(wall_now())]() mutable { take(std::move(taken)); });
+      if (alive != nullptr) (void)where.post([take, taken = alive->admission().flows().take(wall_now())]() mutable { take(std::move(taken)); });
     });
   }
 }

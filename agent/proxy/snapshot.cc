@@ -88,9 +88,9 @@ const LocalInstance* find_instance(const ProxySnapshot& snapshot, std::string_vi
   return found == snapshot.instances->end() ? nullptr : &found->second;
 }
 
-std::string_view why_not_opaque(const LocalInstance& instance, std::string_view port) {
-  if (!instance.is_told_caller || protocol_of(instance, port) == model::Protocol::Tcp) return {};
-  return "the port takes HTTP alone, since it is told its callers (client_cert_header); do all instances declare their protocol?";
+const LocalInstance* find_instance(const ProxySnapshot& snapshot, std::string_view id, std::string_view service) {
+  const LocalInstance* found = find_instance(snapshot, id);
+  return found != nullptr && found->service == service ? found : nullptr;
 }
 
 const net::Endpoint* find_dial(const LocalInstance& instance, std::string_view port) {

@@ -208,10 +208,10 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 // Limits and ejection for calls from the source to the service. Null: nothing is said of them.
 [[nodiscard]] std::shared_ptr<const model::UpstreamSettings> find_upstream(const ProxySnapshot& snapshot, const std::string& source, std::string_view service);
 [[nodiscard]] const LocalInstance* find_instance(const ProxySnapshot& snapshot, std::string_view id);
+// Also null if the instance belongs to another service.
+[[nodiscard]] const LocalInstance* find_instance(const ProxySnapshot& snapshot, std::string_view id, std::string_view service);
 // What the program behind this port (empty name: the main one) speaks.
 [[nodiscard]] model::Protocol protocol_of(const LocalInstance& instance, std::string_view port);
-// Why bytes may not pass to that port as they are; empty: they may.
-[[nodiscard]] std::string_view why_not_opaque(const LocalInstance& instance, std::string_view port);
 // Where the instance's port is dialled (empty name: the main one); null: it has none.
 [[nodiscard]] const net::Endpoint* find_dial(const LocalInstance& instance, std::string_view port);
 

@@ -5,7 +5,6 @@
 #include "base/telemetry/log.h"
 #include "net/ip_network.h"
 #include "net/host/original_destination.h"
-#include "net/tls/handshake.h"
 
 namespace mesh::proxy {
 
@@ -18,26 +17,6 @@ constexpr Duration kHandOverPause = milliseconds(5);  // between looks at what i
 std::string host_of(const net::Endpoint& from) { return from.is_unix() ? std::string() : net::host_network(from.address().ip); }
 
 }  // namespace
-
-Worker::Worker(net::Loop& loop, const WorkerOptions& options, net::HandshakePool& pool, const CallerProof& proof,
-               SharedBudgets& budgets, ProxyMetrics& metrics)
-    : loop_(loop),
-      options_(options),
-      pool_(pool),
-      proof_(proof),
-      cgroups_(proof),
-      metrics_(metrics),
-      snapshot_(std::make_shared<const ProxySnapshot>()),
-      rng_(options.seed),
-      rounds_(loop),
-      refusals_(loop, std::min(kRefusalsWaitingMax, options.limits.connections_max / 16)),
-      tokens_(metrics.tokens_checked),
-      http_(*this),
-      budgets_(budgets),
-      shares_(budgets.queue),
-      bind_timer_(loop, [this] { open_binds(); }),
-      drain_timer_(loop, [this] { drain_time_over(); }),
-      hand_over_timer_(loop, [this] { try_to_hand_over(); }) {}
 
 Worker::~Worker() {
   on_drained_ = nullptr;
@@ -67,11 +46,6 @@ Result<std::uint16_t> Worker::listen_ipv6(std::uint16_t port) {
   return outbound_ipv6_->local().address().port;
 }
 
-net::HandshakePool& Worker::outside_pool() {
-  if (outside_pool_ == nullptr) outside_pool_ = std::make_unique<net::HandshakePool>(net::HandshakePoolOptions{.threads = 1, .thread_name = "outside-tls"});
-  return *outside_pool_;
-}
-
 // ---- snapshots ----
 
 void Worker::take(ProxySnapshotPtr snapshot) {
@@ -87,7 +61,7 @@ void Worker::take(ProxySnapshotPtr snapshot) {
   if (before->rules != snapshot_->rules || before->instances != snapshot_->instances || before->tokens != snapshot_->tokens) recheck_all();
   if (before->identities->trust != snapshot_->identities->trust || before->removed != snapshot_->removed || before->revoked != snapshot_->revoked)
     recheck_peers(*before);
-  if (before->endpoints != snapshot_->endpoints) forget_idle_services();
+  if (before->endpoints != snapshot_->endpoints) selector().prune();
   if (before->endpoints != snapshot_->endpoints && options_.makes_binds) count_panics();
 }
 
@@ -106,7 +80,7 @@ std::vector<Connection*> Worker::open_connections() const {
 
 void Worker::recheck_all() {
   for (Connection* connection : open_connections()) connection->recheck();
-  mirrors_.recheck();
+  mirrors().recheck();
 }
 
 void Worker::recheck_peers(const ProxySnapshot& before) {
@@ -115,7 +89,7 @@ void Worker::recheck_peers(const ProxySnapshot& before) {
   const auto& ended = snapshot_->identities->ended_roots;
   std::erase_if(removed, [&ended](const Bytes& root) { return std::find(ended.begin(), ended.end(), root) != ended.end(); });
   for (Connection* connection : open_connections()) connection->recheck_peer(removed);
-  http_.recheck_peers(removed);
+  http().recheck_peers(removed);
 }
 
 std::vector<Bytes> Worker::unknown_roots() const {
@@ -127,12 +101,6 @@ std::vector<Bytes> Worker::unknown_roots() const {
     if (std::find(unknown.begin(), unknown.end(), *root) == unknown.end()) unknown.push_back(*root);
   }
   return unknown;
-}
-
-void Worker::forget_idle_services() {
-  std::erase_if(services_, [this](const auto& entry) {
-    return entry.second.connections == 0 && !snapshot_->endpoints->contains(entry.first);
-  });
 }
 
 // ---- addresses that services declare ----
@@ -206,11 +174,11 @@ void Worker::open_bind(Bind& bind) {
 bool Worker::full(Direction direction, const net::Endpoint& from) {
   metrics_.accepted(direction);
   if (metrics_.families().open_now <= limits().connections_max &&
-      (direction == Direction::Outbound || inbound_pending_.take(host_of(from), limits().inbound_pending_max)))
+      (direction == Direction::Outbound || inbound_pending().take(host_of(from), limits().inbound_pending_max)))
     return false;
   metrics_.closed(direction, {}, {}, ReasonCode::Overloaded);
   LOG_WARN("connection refused", {"direction", direction_name(direction)}, {"reason", enum_text(ReasonCode::Overloaded)}, {"from", from.to_string()},
-           {"open", metrics_.families().open_now.load()}, {"pending", inbound_pending_.taken()}, {"of_that_host", inbound_pending_.of(host_of(from))});
+           {"open", metrics_.families().open_now.load()}, {"pending", inbound_pending().taken()}, {"of_that_host", inbound_pending().of(host_of(from))});
   return true;
 }
 
@@ -231,62 +199,6 @@ void Worker::add(std::unique_ptr<Connection> connection) {
   connections_.emplace(started, std::move(connection));
   if (started->from_elsewhere()) ++from_elsewhere_;
   started->start();
-}
-
-Status Worker::admit(const Party& party, bool anyway) {
-  const auto endpoints = find_endpoints(*snapshot_, party.service);
-  const std::size_t own_max = endpoints == nullptr ? 0 : endpoints->connections_max;
-  const std::size_t service_max = own_max != 0 ? own_max : limits().connections_per_service_max;
-  MESH_TRY_STATUS(budgets_.connections.take(party, anyway ? ConnectionBudget::kAnyway : service_max));
-  shares_.join(party);
-  ++services_[party.service].connections;
-  return {};
-}
-
-Status Worker::begin_setup(const Party& party) {
-  if (outbound_pending_.take(party.name(), limits().outbound_pending_max)) return {};
-  return error(Code::Overloaded, "{} connections are being set up, {} of them of {}; keep connections open instead of making new ones",
-               outbound_pending_.taken(), outbound_pending_.of(party.name()), party.name());
-}
-
-// name: by which they are kept.
-Candidates* Worker::candidates_as(const std::string& name, const std::string& service, const std::string& pool, const std::string& port) {
-  const auto endpoints = find_endpoints(*snapshot_, pool);
-  if (endpoints == nullptr) return nullptr;
-  const auto list = endpoints->ports.find(port);
-  if (list == endpoints->ports.end()) return nullptr;
-  Candidates& found = services_[service].pools[name].try_emplace(port, limits().candidates).first->second;
-  found.take(EndpointList(endpoints, &list->second), loop_.now());
-  return &found;
-}
-
-Candidates* Worker::candidates(const std::string& service, const std::string& pool, const std::string& port) { return candidates_as(pool, service, pool, port); }
-
-Candidates* Worker::candidates(const std::string& service, const std::string& pool, const std::string& port, const std::string& caller,
-                               const model::PassiveHealthCheck& wanted) {
-  Candidates* const found = candidates_as(Party{caller, pool}.name(), service, pool, port);
-  if (found != nullptr) found->set_options(options_with(limits().candidates, wanted));
-  return found;
-}
-
-Result<BreakerPlace> Worker::take_place(const std::shared_ptr<Breaker>& breaker, BreakerKind kind, std::optional<std::uint32_t> max,
-                                        const std::string& caller, const std::string& service) {
-  if (!max) return BreakerPlace();
-  if (breaker->take(kind, *max)) return BreakerPlace(breaker, kind);
-  const auto [limit, what] = kind == BreakerKind::Connections        ? std::pair("MaxConnections", "connections")
-                             : kind == BreakerKind::Requests         ? std::pair("MaxConcurrentRequests", "requests")
-                             : kind == BreakerKind::AdaptiveRequests ? std::pair("Adaptive", "requests")
-                                                                     : std::pair("MaxPendingRequests", "requests without a connection");
-  metrics_.families().limited.with({caller, service, limit}).add();
-  return error(Code::Overloaded, "{} has {} {} to {} already, as many as {} of its service-defaults lets it", caller, *max, what, service, limit);
-}
-
-void Worker::leave(const Party& party) {
-  const auto found = services_.find(party.service);
-  CHECK(found != services_.end() && found->second.connections != 0, "{} has no connection to leave", party.service);
-  --found->second.connections;
-  shares_.leave(party);
-  budgets_.connections.leave(party);
 }
 
 void Worker::remove(Connection& connection) {

@@ -5,7 +5,7 @@
 
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/http/http_trace.h"
-#include "agent/proxy/worker.h"
+#include "agent/proxy/worker_context.h"
 #include "base/text/time_text.h"
 #include "model/routing/config_entry.h"
 #include "net/rpc/rpc_grpc.h"
@@ -74,7 +74,7 @@ bool is_clients(const model::AuthorizationResponse& declared, std::string_view n
 
 }  // namespace
 
-Authorization::Authorization(Worker& worker, std::shared_ptr<const model::ExtAuthz> by, About about, OnDone on_done)
+Authorization::Authorization(WorkerContext& worker, std::shared_ptr<const model::ExtAuthz> by, About about, OnDone on_done)
     : worker_(worker), by_(std::move(by)), service_(about.service), on_done_(std::move(on_done)), began_(worker.loop().now()), timer_(worker.loop(), [this] { time_passed(); }) {
   const model::AuthorizerTarget& target = http().target;
   timer_.start_after(target.timeout == Duration{} ? model::kAuthorizerTimeDefault : target.timeout);
@@ -108,7 +108,7 @@ void Authorization::ask_service(const std::string& service, net::HttpRequest que
     way = std::make_shared<model::RouteWay>();
     way->targets = chain->targets();
   }
-  const HttpCalls::From asker{Direction::Outbound, service_, service, {}, net::Endpoint(net::IpAddress::loopback(), 0)};
+  const HttpOrigin asker{Direction::Outbound, service_, service, {}, net::Endpoint(net::IpAddress::loopback(), 0)};
   calls_ = std::make_unique<HttpCalls>(worker_, asker, [this](const EndReport& report) {
     if (!decided_) fail(fmt::format("{}: {}", enum_text(report.reason), report.text));
   });

@@ -14,7 +14,7 @@
 #include <string_view>
 
 #include "agent/proxy/limits/budgets.h"
-#include "agent/proxy/connection.h"
+#include "agent/proxy/end_report.h"
 #include "model/policy/ext_authz.h"
 #include "net/http/stream.h"
 #include "net/loop/timer.h"
@@ -23,7 +23,7 @@ namespace mesh::proxy {
 
 class HttpCalls;
 class HttpTrace;
-class Worker;
+class WorkerContext;
 
 inline constexpr std::size_t kAuthorizerConnectionsMax = 64;     // of a worker, at one port; more requests wait
 inline constexpr std::size_t kAuthorizerAnswerBytesMax = 16 * 1024;  // a longer body is left out
@@ -46,7 +46,7 @@ class Authorization final : net::HttpStreamObserver {
   };
   using OnDone = UniqueFunction<void()>;
 
-  Authorization(Worker& worker, std::shared_ptr<const model::ExtAuthz> by, About about, OnDone on_done);
+  Authorization(WorkerContext& worker, std::shared_ptr<const model::ExtAuthz> by, About about, OnDone on_done);
   ~Authorization() override;
   Authorization(const Authorization&) = delete;
   Authorization& operator=(const Authorization&) = delete;
@@ -81,7 +81,7 @@ class Authorization final : net::HttpStreamObserver {
   [[nodiscard]] const model::HttpAuthorizer& http() const { return *by_->http_service; }
   [[nodiscard]] bool allows() const { return fault_.empty() && answer_.status / 100 == 2; }
 
-  Worker& worker_;
+  WorkerContext& worker_;
   const std::shared_ptr<const model::ExtAuthz> by_;
   const std::string service_;
   OnDone on_done_;

@@ -2,36 +2,32 @@
 
 #include <algorithm>
 
-#include "agent/proxy/worker.h"
+#include "agent/proxy/balancing/selector.h"
 
 namespace mesh::proxy {
 
-bool Attempts::next(Worker& worker, const Asked& asked, MonoTime now) {
+bool Attempts::next(EndpointSelector& selector, const Asked& asked, MonoTime now) {
   chosen_ = {};
   const std::size_t count = std::max<std::size_t>(asked.targets.size(), 1);
-  for (bool used_up = failed() - tried_before_ >= worker.limits().attempts_max; at_ < count; ++at_, tried_before_ = tried_.size(), used_up = false) {
+  for (bool used_up = failed() - tried_before_ >= selector.attempts_max(); at_ < count; ++at_, tried_before_ = tried_.size(), used_up = false) {
     more_ = at_ + 1 < count;
     if (used_up) continue;
-    find_candidates(worker, asked);
-    if (candidates_ != nullptr) chosen_ = candidates_->choose(std::span(tried_).subspan(tried_before_), now, worker.rng(), asked.sticky);
+    find_candidates(selector, asked, now);
+    if (candidates_ != nullptr) chosen_ = candidates_->choose(std::span(tried_).subspan(tried_before_), now, selector.rng(), asked.sticky);
     if (has_chosen()) return true;
     if (reached_) return false;
   }
   return false;
 }
 
-void Attempts::find_candidates(Worker& worker, const Asked& asked) {
+void Attempts::find_candidates(EndpointSelector& selector, const Asked& asked, MonoTime now) {
   target_ = asked.targets.empty() ? nullptr : &asked.targets[at_];
-  const auto find = [&] {
-    const std::string pool = target_ == nullptr ? asked.service : target_->text();
-    if (asked.upstream == nullptr || !asked.upstream->passive_health_check) return worker.candidates(asked.service, pool, port_);
-    return worker.candidates(asked.service, pool, port_, *asked.caller, *asked.upstream->passive_health_check);
-  };
+  const std::string pool = target_ == nullptr ? asked.service : target_->text();
   port_ = asked.port;
-  candidates_ = find();
+  candidates_ = selector.candidates(asked, pool, port_, now);
   if (candidates_ != nullptr || service(asked.service) == asked.service) return;
   port_.clear();  // another service names its ports otherwise: its main one
-  candidates_ = find();
+  candidates_ = selector.candidates(asked, pool, port_, now);
 }
 
 void Attempts::exclude(bool reached) {

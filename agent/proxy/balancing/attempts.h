@@ -9,12 +9,12 @@
 #include <vector>
 
 #include "agent/proxy/balancing/candidates.h"
+#include "agent/proxy/end_report.h"
 #include "model/routing/route_chain.h"
 
 namespace mesh::proxy {
 
-class Worker;
-struct EndReport;
+class EndpointSelector;
 
 // What was asked for. The targets outlive the attempts; none: the service itself.
 struct Asked {
@@ -29,7 +29,7 @@ struct Asked {
 class Attempts {
  public:
   // Chooses another instance. False: everybody who can be asked has been; nobody() says why.
-  [[nodiscard]] bool next(Worker& worker, const Asked& asked, MonoTime now);
+  [[nodiscard]] bool next(EndpointSelector& selector, const Asked& asked, MonoTime now);
   // The one that was chosen is not chosen again. reached: it can be had, so the next target does not stand in for this one.
   void exclude(bool reached = false);
   void start_over();
@@ -60,12 +60,12 @@ class Attempts {
   [[nodiscard]] const std::string& port() const { return port_; }
 
  private:
-  void find_candidates(Worker& worker, const Asked& asked);
+  void find_candidates(EndpointSelector& selector, const Asked& asked, MonoTime now);
 
   std::size_t at_ = 0;                         // of the targets
   const model::RouteTarget* target_ = nullptr;
   std::string port_;
-  Candidates* candidates_ = nullptr;           // the worker's
+  Candidates* candidates_ = nullptr;           // the selector's
   Candidate chosen_;
   std::vector<std::uint32_t> tried_;
   std::size_t tried_before_ = 0;               // of other targets

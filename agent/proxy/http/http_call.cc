@@ -1,17 +1,15 @@
 #include "agent/proxy/http/http_call.h"
 
 #include <algorithm>
+#include <charconv>
 
-#include "agent/proxy/auth/authorization.h"
-#include "agent/proxy/http/forwarded.h"
 #include "agent/proxy/tcp/host_dial.h"
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/http/http_hedge.h"
-#include "agent/proxy/http/http_trace.h"
-#include "agent/proxy/http/mirrors.h"
 #include "agent/proxy/tcp/program_dial.h"
-#include "agent/proxy/auth/tokens.h"
-#include "agent/proxy/worker.h"
+#include "agent/proxy/worker_context.h"
+#include "base/clock.h"
+#include "base/telemetry/log.h"
 #include "base/text/time_text.h"
 #include "net/http/grpc_web.h"
 #include "net/http/headers.h"
@@ -52,6 +50,7 @@ int status_of(ReasonCode reason) {
 // Before everybody is asked again; the first one, doubled by each that follows.
 constexpr Duration kPause = milliseconds(25);
 constexpr Duration kPauseMax = seconds(1);
+constexpr Duration kRestMax = seconds(60);  // after a Retry-After
 constexpr std::size_t kGrpcMessageBytesMax = 1024;
 constexpr int kSwitchingStatus = 101;  // from here on another protocol is spoken
 constexpr unsigned kInformationalMax = 32;  // before an answer: nothing holds back who sends them
@@ -113,7 +112,7 @@ bool is_server_failure(int status) { return status >= 500 && status != 501 && st
 
 EndReport answered_with(OwnAnswer answer, ReasonCode reason, std::string text) { return {reason, std::move(text), {}, {}, std::make_shared<const OwnAnswer>(std::move(answer))}; }
 
-EndReport HttpCall::Attempt::failure(net::HttpReset reset) const {
+EndReport HttpAttempt::failure(net::HttpReset reset) const {
   const Code code = reset.why.code;
   const ReasonCode reason = reset.again != net::HttpReset::Again::Elsewhere ? (code == Code::Corrupt ? ReasonCode::ProtocolError : ReasonCode::ResetByDestination)
                             : code == kOverloadedHere                       ? ReasonCode::Overloaded
@@ -122,46 +121,67 @@ EndReport HttpCall::Attempt::failure(net::HttpReset reset) const {
   return {reason, std::move(reset.why.message), {}, endpoint};
 }
 
+std::string ProxiedRequest::path_fault() const {
+  const auto normal = model::normal_path(head.path());
+  return normal.ok() ? std::string() : normal.error().message;
+}
+
+void ProxiedRequest::use_normal_path() {
+  if (!path.empty()) head.target.replace(0, head.path().size(), path);
+}
+
+Step StageContext::reject_path(std::string_view feature) {
+  return respond(answered_with({.status = 400}, ReasonCode::NoRoute, fmt::format("{} by path: {}", feature, request.path_fault())));
+}
+
 HttpCall::HttpCall(HttpCalls& calls, std::unique_ptr<net::HttpStream> client, net::HttpRequest request, bool ends)
-    : head(std::move(request)), calls_(calls), client_(std::move(client)), ends_(ends), arrived_at_(calls.worker_.loop().turn_began()), received_at_(arrived_at_) {
+    : calls_(calls), request_{std::move(request)}, client_(std::move(client)), ends_(ends), arrived_at_(calls.worker_.loop().turn_began()), received_at_(arrived_at_) {
+  if (auto path = model::normal_path(request_.head.path()); path.ok()) request_.path = std::move(*path);
   client_->set_observer(&client_side_);
 }
 
 HttpCall::~HttpCall() = default;
 
-std::string HttpCall::path_fault() const {
-  const auto normal = model::normal_path(head.path());
-  return normal.ok() ? std::string() : normal.error().message;
-}
-
-void HttpCall::go_by(std::shared_ptr<const model::RouteWay> chosen, Sticky to_instance) {
-  way = std::move(chosen);
-  sticky = std::move(to_instance);
-  change(head.headers.fields(), way->request_headers);
-  if (!way->by_path || path.empty()) return;
-  auto sent_on = way->rewritten(path);
-  if (!sent_on.ok()) turn_down({ReasonCode::NoRoute, std::move(sent_on).error().message, {}});
-  else path = std::move(*sent_on);
-  use_normal_path();
-}
-
-void HttpCall::use_normal_path() {
-  if (!path.empty()) head.target.replace(0, head.path().size(), path);
-}
-
 void HttpCall::speak_grpc() {
   grpc_web_ = true;
-  client_ = net::as_grpc(std::move(client_), head);
+  client_ = net::as_grpc(std::move(client_), request_.head);
   client_->set_observer(&client_side_);
 }
 
-void HttpCall::start(std::shared_ptr<const model::ServiceHttp> declared) {
-  declared_ = std::move(declared);
-  if (terms.timeout != Duration{}) deadline_ = arrived_at_ + terms.timeout;
-  if (declared_ && head.upgrade.empty()) idle_time_ = declared_->idle_timeout;
-  if (declared_ && declared_->max_message_bytes != 0 && (to_grpc || is_grpc(head.headers))) request_messages_.emplace(declared_->max_message_bytes);
+const std::string& HttpCall::service() const { return instances_.service(calls_.from_.destination); }
+
+const LocalInstance* HttpCall::local_instance() const { return find_instance(*calls_.worker_.snapshot(), current_.instance, service()); }
+
+StageContext HttpCall::stage_context() { return {calls_.worker_, calls_, calls_.from_, *this, request_, current_, instances_}; }
+
+model::Decision HttpCall::reauthorize() {
+  StageContext context = stage_context();
+  return stages_.policy.decide(context);
+}
+
+void HttpCall::recheck() {
+  if (current_.instance.empty()) return;
+  if (auto rejection = Admission::recheck(reauthorize())) cut(std::move(*rejection));
+}
+
+void HttpCall::start() {
+  StageContext context = stage_context();
+  stages_.on_arrival(context);
+  if (context.response) local_response_ = std::make_unique<EndReport>(std::move(*context.response));
+  begin();
+}
+
+void HttpCall::start_internal(std::shared_ptr<const model::RouteWay> route, Duration timeout) {
+  stages_.route.preset(std::move(route));
+  stages_.settings.preset(timeout);
+  begin();
+}
+
+void HttpCall::begin() {
+  if (terms().timeout != Duration{}) deadline_ = arrived_at_ + terms().timeout;
+  if (settings() && request_.head.upgrade.empty()) idle_time_ = settings()->idle_timeout;
   moved();
-  const Duration delay = fault ? fault->delay : Duration{};
+  const Duration delay = stages_.actions.fault() ? stages_.actions.fault()->delay : Duration{};
   wake_at(delay == Duration{} ? kNever : arrived_at_ + delay);
   if (delay == Duration{}) attempt();
 }
@@ -169,34 +189,44 @@ void HttpCall::start(std::shared_ptr<const model::ServiceHttp> declared) {
 // ---- which instance, and when ----
 
 void HttpCall::attempt() {
-  ++tries;
-  current = {.began = calls_.worker_.loop().now()};
-  current.asked = current.began;
-  opened(calls_.open(*this));
+  ++tries_;
+  current_ = {.began = calls_.worker_.loop().now()};
+  current_.asked = current_.began;
+  StageContext context = stage_context();
+  opened(open(context), context);
 }
 
-void HttpCall::opened(Opened found) {
-  if (std::holds_alternative<std::monostate>(found)) {  // neither the time nor the second try of the instance before goes on beside it
+Step HttpCall::open(StageContext& context) {
+  if (calls_.from_.refusal) return context.respond(*calls_.from_.refusal);
+  return local_response_ ? context.respond(*local_response_) : stages_.on_attempt(context);
+}
+
+void HttpCall::opened(Step step, StageContext& context) {
+  if (step == Step::Pause) {  // neither the time nor the second try of the instance before goes on beside it
     hedge_.reset();
     return wake_at(kNever);
   }
-  if (auto* why_not = std::get_if<EndReport>(&found)) {
-    if (!instances.has_chosen() && instances.failed() != 0) {
-      --tries;  // nobody was asked
+  if (auto& why_not = context.response; step == Step::Respond) {
+    if (!instances_.has_chosen() && instances_.failed() != 0) {
+      --tries_;  // nobody was asked
       return start_over();
     }
-    return may_go_elsewhere(why_not->reason) && instances.has_chosen() ? try_elsewhere(std::move(*why_not)) : refuse(*why_not);
+    return may_go_elsewhere(why_not->reason) && instances_.has_chosen() ? try_elsewhere(std::move(*why_not)) : refuse(*why_not);
   }
-  server_ = std::move(std::get<std::unique_ptr<net::HttpStream>>(found));
+  server_ = std::move(context.upstream);
   retry_taken_ = false;
   send_kept();
   if (request_ended_ || ends_) await_answer();
 }
 
-void HttpCall::go_on(Opened found) {
-  Authorization::Held held = std::exchange(authorization->held, {});
-  current.asked = calls_.worker_.loop().now();
-  opened(std::move(found));
+void HttpCall::resume(std::string_view port, const std::optional<net::Endpoint>& remote_client) {
+  StageContext context = stage_context();
+  context.port = port;
+  context.remote_client = remote_client;
+  const Step step = stages_.on_resume(context);
+  Authorization::Held held = std::exchange(authorization()->held, {});
+  current_.asked = calls_.worker_.loop().now();
+  opened(step, context);
   if (finished_ && client_) client_->consume(held.body.size());
   if (!finished_ && !held.body.empty()) request_data(held.body);
   if (!finished_ && held.trailers) request_ended(std::move(*held.trailers));
@@ -204,21 +234,21 @@ void HttpCall::go_on(Opened found) {
 
 void HttpCall::send_kept() {
   if (!replay_.empty() && server_->send(replay_)) client_->consume(std::exchange(owed_to_client_, 0));
-  if (authorization) authorization->clean(trailers_);  // they may have come before it was asked
+  if (authorization()) authorization()->clean(trailers_);  // they may have come before it was asked
   if (request_ended_ && !ends_) server_->end(trailers_);
 }
 
 // The instance could not be asked, or has failed with the request.
 void HttpCall::try_elsewhere(EndReport why) {
   if (hedge_ && hedge_->take_over(why)) return;
-  calls_.failed(*this, why);
+  failed(why);
   server_.reset();
-  current.waits.release();
-  instances.exclude(was_reached(why.reason));
+  current_.waits.release();
+  instances_.exclude(was_reached(why.reason));
   last_failure_ = std::make_unique<EndReport>(std::move(why));
   if (!replayable_) return refuse(last_failure());
-  if (!calls_.may_try_again(*this)) return start_over();
-  calls_.try_ended(*this, last_failure());
+  if (calls_.from_.direction == Direction::Inbound || !instances_.may_go_on(calls_.worker_.limits().attempts_max)) return start_over();
+  try_ended(last_failure());
   attempt();
 }
 
@@ -232,12 +262,12 @@ bool HttpCall::try_again(const EndReport& why, bool undone) {
 
 void HttpCall::failed_here(const EndReport& why) {
   if (try_again(why)) return;
-  calls_.failed(*this, why);
+  failed(why);
   refuse(why);
 }
 
 bool HttpCall::take_retry() {
-  if (retries_ == terms.retries || !calls_.grant_retry(*this)) return false;
+  if (retries_ == terms().retries || !grant_retry()) return false;
   ++retries_;
   return retry_taken_ = true;
 }
@@ -245,23 +275,23 @@ bool HttpCall::take_retry() {
 // Everybody who can be asked has been.
 void HttpCall::start_over() {
   if (!retry_taken_ && !take_retry()) return refuse(last_failure());
-  calls_.try_ended(*this, last_failure());
+  try_ended(last_failure());
   retry_taken_ = false;
-  instances.start_over();
+  instances_.start_over();
   const Duration pause = std::min<Duration>(kPause * (1 << std::min(retries_ - 1, 6U)), kPauseMax);
   wake_at(calls_.worker_.loop().now() + calls_.worker_.rng().between(pause / 2, pause));
 }
 
 bool HttpCall::declares_failure(std::uint32_t status) const {
-  if (declared_ == nullptr || terms.retries == 0) return false;
-  return std::find(declared_->retry_on.begin(), declared_->retry_on.end(), status) != declared_->retry_on.end();
+  if (settings() == nullptr || terms().retries == 0) return false;
+  return std::find(settings()->retry_on.begin(), settings()->retry_on.end(), status) != settings()->retry_on.end();
 }
 
 // The instance has the whole request.
 void HttpCall::await_answer() {
-  if (server_ && !server_->waits()) current.asked = calls_.worker_.loop().now();
-  if (declared_ && declared_->try_timeout != Duration{}) wake_at(calls_.worker_.loop().now() + declared_->try_timeout);
-  if (declared_ && declared_->hedge != model::Hedge{} && HttpHedge::allows(*this)) hedge_ = std::make_unique<HttpHedge>(calls_, *this, declared_->hedge);
+  if (server_ && !server_->waits()) current_.asked = calls_.worker_.loop().now();
+  if (settings() && settings()->try_timeout != Duration{}) wake_at(calls_.worker_.loop().now() + settings()->try_timeout);
+  if (settings() && settings()->hedge != model::Hedge{} && HttpHedge::allows(*this)) hedge_ = std::make_unique<HttpHedge>(calls_, *this, settings()->hedge);
 }
 
 // The deadline is kept where the request has entered the mesh: a second clock would race with that one.
@@ -280,22 +310,22 @@ void HttpCall::time_passed() {
   wake_at(kNever);
   if (hedge_) hedge_->time_passed();
   hedge_.reset();
-  if (due == deadline_) return out_of_time({ReasonCode::AnswerTimeout, "no answer within " + format_duration(terms.timeout), {}, current.endpoint});
-  if (due == idle_at_) return out_of_time({ReasonCode::IdleTimeout, "no byte for " + format_duration(idle_time_), {}, current.endpoint});
+  if (due == deadline_) return out_of_time({ReasonCode::AnswerTimeout, "no answer within " + format_duration(terms().timeout), {}, current_.endpoint});
+  if (due == idle_at_) return out_of_time({ReasonCode::IdleTimeout, "no byte for " + format_duration(idle_time_), {}, current_.endpoint});
   if (server_ == nullptr) return attempt();
   try_timed_out();
 }
 
 void HttpCall::try_timed_out() {
-  const std::string limit = format_duration(declared_->try_timeout);
-  if (!server_->waits()) return failed_here({ReasonCode::AnswerTimeout, "no answer within " + limit, {}, current.endpoint});
-  try_elsewhere({current.instance.empty() ? ReasonCode::HostTimeout : ReasonCode::ConnectTimeout, "no connection within " + limit, {}, current.endpoint});
+  const std::string limit = format_duration(settings()->try_timeout);
+  if (!server_->waits()) return failed_here({ReasonCode::AnswerTimeout, "no answer within " + limit, {}, current_.endpoint});
+  try_elsewhere({current_.instance.empty() ? ReasonCode::HostTimeout : ReasonCode::ConnectTimeout, "no connection within " + limit, {}, current_.endpoint});
 }
 
 void HttpCall::out_of_time(EndReport report) {
   if (status_ == 0 && instance_has_all()) {
-    if (report.reason == ReasonCode::AnswerTimeout && terms.timeout_is_callers) calls_.given_up(*this);
-    else calls_.failed(*this, report);
+    if (report.reason == ReasonCode::AnswerTimeout && terms().timeout_is_callers) given_up();
+    else failed(report);
   }
   break_off(std::move(report), Code::Timeout);
 }
@@ -308,7 +338,7 @@ void HttpCall::moved() {
 // ---- the request ----
 
 void HttpCall::request_data(ByteView data) {
-  if (!finished_ && tries == 0 && replay_.size() + data.size() > kReplayBytesMax) {  // no more is kept: its delay is over
+  if (!finished_ && tries_ == 0 && replay_.size() + data.size() > kReplayBytesMax) {  // no more is kept: its delay is over
     wake_at(kNever);
     attempt();
   }
@@ -317,11 +347,11 @@ void HttpCall::request_data(ByteView data) {
     return;
   }
   moved();
-  if (authorization && authorization->waits()) return void(authorization->held.body.append(data));
+  if (authorization() && authorization()->waits()) return void(authorization()->held.body.append(data));
   if (request_messages_ && request_messages_->take(data)) return too_large(*request_messages_);
   calls_.sent(data.size());
-  sent += data.size();
-  if (mirror) mirror->data(data);
+  sent_ += data.size();
+  if (MirrorFeed* mirror = stages_.actions.mirror()) mirror->data(data);
   keep_for_replay(data);
   if (server_ == nullptr) {  // kept until the next try
     client_->consume(data.size());
@@ -340,12 +370,12 @@ void HttpCall::keep_for_replay(ByteView data) {
 }
 
 void HttpCall::request_ended(net::HttpHeaders trailers) {
-  if (authorization && authorization->waits()) return void(authorization->held.trailers = std::move(trailers));
+  if (authorization() && authorization()->waits()) return void(authorization()->held.trailers = std::move(trailers));
   request_ended_ = true;
   drop_payload_headers(*calls_.worker_.snapshot()->tokens, trailers);
   drop_forwarding({}, trailers);
-  if (authorization) authorization->clean(trailers);
-  if (mirror) mirror->end(trailers);
+  if (authorization()) authorization()->clean(trailers);
+  if (MirrorFeed* mirror = stages_.actions.mirror()) mirror->end(trailers);
   if (ends_ && status_ != kSwitchingStatus) return;
   received_at_ = calls_.worker_.loop().turn_began();
   trailers_ = trailers;
@@ -360,14 +390,14 @@ void HttpCall::ClientSide::on_writable() {
 }
 
 void HttpCall::ClientSide::on_reset(net::HttpReset reset) {
-  if (call.status_ == 0 && call.instance_has_all()) call.calls_.given_up(call);
+  if (call.status_ == 0 && call.instance_has_all()) call.given_up();
   call.client_.reset();
   call.finish({ReasonCode::ResetBySource, std::move(reset.why.message), {}});
 }
 
 void HttpCall::ServerSide::on_connection() {
-  call.current.waits.release();
-  call.current.asked = call.calls_.worker_.loop().now();
+  call.current_.waits.release();
+  call.current_.asked = call.calls_.worker_.loop().now();
 }
 
 // ---- the answer ----
@@ -375,29 +405,29 @@ void HttpCall::ServerSide::on_connection() {
 void HttpCall::answered(net::HttpResponse answer, bool ends) {
   moved();
   if (answer.status == kSwitchingStatus) return switch_protocol(std::move(answer));
-  if (answer.status < 200 && ++informed_ > kInformationalMax) return refuse({ReasonCode::ProtocolError, "informational answers without end", {}, current.endpoint});
+  if (answer.status < 200 && ++informed_ > kInformationalMax) return refuse({ReasonCode::ProtocolError, "informational answers without end", {}, current_.endpoint});
   if (answer.status < 200) return client_->answer(std::move(answer), false);
-  if (!current.instance.empty()) {  // no program speaks for an agent
+  if (!current_.instance.empty()) {  // no program speaks for an agent
     answer.headers.remove(kReasonHeader);
     answer.headers.remove(net::kTimesHeader);
   }
   if (!answer.headers.get("date")) answer.headers.add("date", calls_.worker_.http().date());
-  refused = refusal_in(answer);
-  if (refused && may_go_elsewhere(*refused)) return try_elsewhere({*refused, refusal_text(*refused, current.endpoint), {}, current.endpoint});
+  refused_ = refusal_in(answer);
+  if (refused_ && may_go_elsewhere(*refused_)) return try_elsewhere({*refused_, refusal_text(*refused_, current_.endpoint), {}, current_.endpoint});
   const auto grpc_only = ends ? grpc_status_in(answer.headers) : std::nullopt;
   const int grpc = grpc_only.value_or(0);
   const auto status = static_cast<std::uint32_t>(grpc != 0 ? grpc : answer.status);
-  if (answer.status == 503) calls_.heed_retry_after(*this, answer.headers);
-  const bool broke_there = refused && status_of(*refused) == 502;
-  if (const bool declared = broke_there || (!refused && declares_failure(status)); declared || (!refused && is_failure(answer.status, grpc))) {
-    const EndReport report{broke_there ? *refused : ReasonCode::FailureAnswered, fmt::format("{} answers with status {}", current.endpoint, status), {}, current.endpoint};
+  if (answer.status == 503) heed_retry_after(answer.headers);
+  const bool broke_there = refused_ && status_of(*refused_) == 502;
+  if (const bool declared = broke_there || (!refused_ && declares_failure(status)); declared || (!refused_ && is_failure(answer.status, grpc))) {
+    const EndReport report{broke_there ? *refused_ : ReasonCode::FailureAnswered, fmt::format("{} answers with status {}", current_.endpoint, status), {}, current_.endpoint};
     if (hedge_ && hedge_->take_over(report)) return;
     if (declared && try_again(report, grpc != 0)) return;
-    calls_.failed(*this, report);
-  } else if (refused) {
+    failed(report);
+  } else if (refused_) {
     if (hedge_ && hedge_->take_over()) return;
   } else {
-    calls_.answered(*this);
+    succeeded();
   }
   if (step_at_ != kNever) wake_at(kNever);
   if (hedge_) hedge_->answered();
@@ -405,19 +435,18 @@ void HttpCall::answered(net::HttpResponse answer, bool ends) {
   status_ = answer.status;
   free_bytes(replay_);
   answer_ended_ = ends;
-  if (calls_.from_.direction == Direction::Outbound && is_grpc(answer.headers)) answer_messages_.emplace(declared_ ? declared_->max_message_bytes : 0);
-  if (grpc_only) calls_.count_grpc(*this, *grpc_only);
-  calls_.pass_on(*this, answer.headers);
-  if (way) change(answer.headers.fields(), way->response_headers);
-  if (!sticky.set_cookie.empty()) answer.headers.add("set-cookie", std::move(sticky.set_cookie));
+  if (calls_.from_.direction == Direction::Outbound && is_grpc(answer.headers)) answer_messages_.emplace(settings() ? settings()->max_message_bytes : 0);
+  if (grpc_only) count_grpc(*grpc_only);
+  pass_on(answer.headers);
+  stages_.route.on_response(answer.headers);
   client_->answer(std::move(answer), ends);
 }
 
 // Both connections are the programs' from here on. One that others share (HTTP/2) stays: then bodies carry the other protocol.
 void HttpCall::switch_protocol(net::HttpResponse answer) {
-  if (head.upgrade.empty()) return refuse({ReasonCode::ProtocolError, "another protocol was accepted that nobody asked for", {}, current.endpoint});
-  if (const std::string accept = net::websocket_accept(head); !accept.empty() && answer.headers.get("sec-websocket-accept") != accept)
-    return refuse({ReasonCode::ProtocolError, "the program accepts WebSocket with a wrong Sec-WebSocket-Accept", {}, current.endpoint});
+  if (request_.head.upgrade.empty()) return refuse({ReasonCode::ProtocolError, "another protocol was accepted that nobody asked for", {}, current_.endpoint});
+  if (const std::string accept = net::websocket_accept(request_.head); !accept.empty() && answer.headers.get("sec-websocket-accept") != accept)
+    return refuse({ReasonCode::ProtocolError, "the program accepts WebSocket with a wrong Sec-WebSocket-Accept", {}, current_.endpoint});
   status_ = answer.status;
   timer_.reset();
   const bool apart = client_->has_own_connection() && server_->has_own_connection();
@@ -426,15 +455,16 @@ void HttpCall::switch_protocol(net::HttpResponse answer) {
   auto server = server_->take_connection();
   auto client = client_->take_connection();
   if (!server || !client) return cut({ReasonCode::ResetBySource, "the client is gone", {}});
-  calls_.switched(*this, std::move(*client), std::move(*server));
+  succeeded();
+  calls_.switched(*this, std::move(*client), std::move(*server), std::move(instances_.chosen().use), stages_.breaker.release());
 }
 
 // With the limits of a connection, not of a request.
 void HttpCall::stay_for_upgrade() {
-  calls_.answered(*this);
-  if (net::is_websocket(head)) going_away_ = std::make_unique<GoingAway>();
+  succeeded();
+  if (net::is_websocket(request_.head)) going_away_ = std::make_unique<GoingAway>();
   if (calls_.ending_) go_away();
-  if (const LocalInstance* instance = calls_.instance_here(*this)) idle_time_ = instance->timeouts.idle;
+  if (const LocalInstance* instance = local_instance()) idle_time_ = instance->timeouts.idle;
   deadline_ = kNever;
   moved();
   wake_at(kNever);
@@ -447,7 +477,7 @@ void HttpCall::go_away() {
 void HttpCall::answer_data(ByteView data) {
   moved();
   calls_.received(data.size());
-  received += data.size();
+  received_ += data.size();
   if (const auto before = answer_messages_ ? answer_messages_->take(data) : std::nullopt) {
     client_->send(data.substr(0, *before));
     return too_large(*answer_messages_);
@@ -460,8 +490,8 @@ void HttpCall::answer_data(ByteView data) {
 }
 
 void HttpCall::too_large(const MessageLimit& limit) {
-  const std::string text = fmt::format("a message of {} bytes; the service allows {} (http.max_message_bytes)", limit.found_bytes(), declared_->max_message_bytes);
-  break_off({ReasonCode::MessageTooLarge, text, {}, current.endpoint}, Code::Overloaded);
+  const std::string text = fmt::format("a message of {} bytes; the service allows {} (http.max_message_bytes)", limit.found_bytes(), settings()->max_message_bytes);
+  break_off({ReasonCode::MessageTooLarge, text, {}, current_.endpoint}, Code::Overloaded);
 }
 
 // So that the client learns why, where that can still be said: by an answer, or by the trailers of gRPC between two messages.
@@ -486,13 +516,13 @@ void HttpCall::response_lost(EndReport report) {
 void HttpCall::end_with_grpc_status(int grpc, EndReport report) {
   net::HttpHeaders trailers;
   add_grpc_status(trailers, grpc, text_of(report));
-  calls_.count_grpc(*this, grpc);
+  count_grpc(grpc);
   client_->end(std::move(trailers));
   finish(std::move(report));
 }
 
 void HttpCall::ServerSide::on_end(net::HttpHeaders trailers) {
-  if (const auto grpc = grpc_status_in(trailers)) call.calls_.count_grpc(call, *grpc);
+  if (const auto grpc = grpc_status_in(trailers)) call.count_grpc(*grpc);
   if (!call.answer_ended_) call.client_->end(std::move(trailers));
   call.finish({ReasonCode::Connected, {}, {}});
 }
@@ -503,17 +533,100 @@ void HttpCall::ServerSide::on_writable() {
 }
 
 void HttpCall::server_reset(net::HttpReset reset) {
-  if (status_ != 0) return response_lost({ReasonCode::ResetByDestination, std::move(reset.why.message), {}, current.endpoint});
+  if (status_ != 0) return response_lost({ReasonCode::ResetByDestination, std::move(reset.why.message), {}, current_.endpoint});
   if (reset.again == net::HttpReset::Again::Here && replayable_ && !std::exchange(asked_again_, true)) {
     server_.reset();
     return attempt();
   }
   const bool reached = reset.again != net::HttpReset::Again::Elsewhere;
   const bool ours = reset.why.code == kOverloadedHere;
-  EndReport report = current.failure(std::move(reset));
+  EndReport report = current_.failure(std::move(reset));
   if (reached) return failed_here(report);
   if (!ours) return try_elsewhere(std::move(report));
   if (!hedge_ || !hedge_->take_over()) refuse(report);
+}
+
+// ---- feedback for load balancing and telemetry ----
+
+// An instance that stalls or dies fails all its requests together, often more than the budget holds. Once it is
+// ejected it gets no first attempts but probes, so moving those requests cannot multiply the service's load.
+bool HttpCall::grant_retry() {
+  const bool stranded = tries_ == 1 && instances_.chosen().use.ejected();
+  const bool granted = stranded || calls_.worker_.selector().retries(calls_.from_.destination).take(calls_.worker_.loop().now());
+  calls_.worker_.metrics().families().http_retries.with({calls_.from_.destination, granted ? "yes" : "no"}).add();
+  return granted;
+}
+
+void HttpCall::failed(const EndReport& report) {
+  if (calls_.from_.direction == Direction::Inbound) return;
+  calls_.worker_.metrics().attempt_failed(calls_.from_.destination, report.reason);
+  if (!instances_.has_chosen() || (calls_.is_mirror() && was_reached(report.reason))) return;  // its time is not that of the clients
+  Candidates& candidates = instances_.candidates();
+  const InstanceUse& use = instances_.chosen().use;
+  const MonoTime now = calls_.worker_.loop().now();
+  const bool reached = was_reached(report.reason);
+  if (report.reason == ReasonCode::AnswerTimeout) calls_.learn(now - current_.asked, now);
+  const bool ejected = reached ? candidates.failed_request(use, now - current_.asked, now) : candidates.failed(use, now - current_.began, now);
+  leave_out(candidates, now);
+  if (ejected) calls_.worker_.report_ejection(calls_.from_.destination, current_.endpoint, reached ? "failures" : "unreachable", report);
+}
+
+void HttpCall::succeeded() {
+  const MonoTime now = current_.answered = calls_.worker_.loop().now();
+  if (!instances_.has_chosen()) return;
+  Candidates& candidates = instances_.candidates();
+  (void)candidates.answered(instances_.chosen().use, now - current_.asked, now);
+  calls_.learn(now - current_.asked, now);
+  leave_out(candidates, now);
+}
+
+void HttpCall::pass_on(net::HttpHeaders& answer) {
+  std::optional<TimeShares> there;
+  if (current_.instance.empty()) {  // another agent answers
+    there = parse_times(answer.get(net::kTimesHeader).value_or(""));
+    answer.remove(net::kTimesHeader);
+  }
+  if (calls_.worker_.taps().any_for_headers()) answer_headers_ = std::make_unique<net::HttpHeaders>(answer);
+  if (!went_at_once() || calls_.is_mirror() || (!there && current_.instance.empty())) return;
+  const TimeShares shares = split_time({received_at_, current_.asked, calls_.worker_.loop().turn_began(), current_.answered}, there);
+  if (calls_.from_.direction == Direction::Inbound) return answer.add(std::string(net::kTimesHeader), times_text(shares));
+  calls_.metrics_->observe(shares);
+}
+
+void HttpCall::given_up() {
+  if (!instances_.has_chosen() || calls_.is_mirror()) return;
+  const MonoTime now = calls_.worker_.loop().now();
+  Candidates::waited(instances_.chosen().use, now - current_.asked, now);
+  calls_.learn(now - current_.asked, now);
+}
+
+void HttpCall::leave_out(Candidates& candidates, MonoTime now) {
+  for (const Candidates::Ejected& one : candidates.compare(now)) {
+    calls_.worker_.metrics().ejected(calls_.from_.destination, "outlier");
+    LOG_INFO("an instance that does worse than the others is left out for a while", {"destination", calls_.from_.destination}, {"endpoint", one.instance_id}, {"text", one.why});
+  }
+}
+
+// In seconds; a date is ignored (RFC 9110 section 10.2.3).
+void HttpCall::heed_retry_after(const net::HttpHeaders& headers) {
+  const auto text = headers.get("retry-after");
+  std::uint32_t after = 0;
+  if (!text || !instances_.has_chosen() || std::from_chars(text->data(), text->data() + text->size(), after).ec != std::errc()) return;
+  Candidates::rest(instances_.chosen().use, calls_.worker_.loop().now() + std::min<Duration>(seconds(after), kRestMax));
+}
+
+void HttpCall::count_grpc(int status) {
+  calls_.metrics_->count_grpc(status);
+  grpc_status_ = status;
+}
+
+// The other host's agent has its own span of a try there.
+void HttpCall::try_ended(const EndReport& why) {
+  const auto& tracing = calls_.worker_.snapshot()->tracing;
+  const MonoTime now = calls_.worker_.loop().now();
+  if (trace() && tracing && !current_.instance.empty())
+    trace()->end_try({*this, calls_.from_.source, service(), calls_.from_.address, why, 0, wall_now(), now - arrived_at_, now - current_.began}, *tracing->spans, calls_.worker_.rng());
+  current_.instance.clear();
 }
 
 // ---- the end ----
@@ -522,7 +635,7 @@ void HttpCall::refuse(const EndReport& report) {
   const bool has_body = report.answer && report.answer->body;
   if (has_body && report.reason == ReasonCode::Connected) return answer_by_route(report);
   const std::string text = text_of(report);
-  const bool by_grpc = report.answer && report.answer->grpc_status != 0 && is_grpc(head.headers);
+  const bool by_grpc = report.answer && report.answer->grpc_status != 0 && is_grpc(request_.head.headers);
   net::HttpResponse answer;
   answer.status = by_grpc ? 200 : report.answer && report.answer->status != 0 ? report.answer->status : status_of(report.reason);
   if (report.answer) answer.headers = report.answer->headers;
@@ -530,7 +643,7 @@ void HttpCall::refuse(const EndReport& report) {
   if (!has_body || by_grpc) answer.headers.set("content-type", by_grpc ? "application/grpc" : "text/plain; charset=utf-8");
   if (by_grpc) {
     add_grpc_status(answer.headers, report.answer->grpc_status, text);
-    calls_.count_grpc(*this, report.answer->grpc_status);
+    count_grpc(report.answer->grpc_status);
   }
   answer_with(std::move(answer), by_grpc ? std::string() : has_body ? *report.answer->body : text + '\n');
   finish(report);
@@ -540,7 +653,7 @@ void HttpCall::answer_by_route(const EndReport& report) {
   net::HttpResponse answer;
   answer.status = report.answer->status;
   answer.headers = report.answer->headers;
-  change(answer.headers.fields(), way->response_headers);
+  change(answer.headers.fields(), way()->response_headers);
   answer_with(std::move(answer), *report.answer->body);
   finish(report);
 }
@@ -550,7 +663,7 @@ void HttpCall::answer_with(net::HttpResponse answer, std::string_view text) {
   answer.headers.add("date", calls_.worker_.http().date());
   if (!text.empty()) answer.headers.add("content-length", std::to_string(text.size()));
   answer.body = text;
-  net::answer_whole(*client_, std::move(answer), head.method == net::HttpMethod::Head);
+  net::answer_whole(*client_, std::move(answer), request_.head.method == net::HttpMethod::Head);
 }
 
 void HttpCall::drop() {
@@ -561,9 +674,9 @@ void HttpCall::drop() {
 // Of all but the client.
 void HttpCall::let_go() {
   finished_ = true;
-  if (authorization) authorization->stop();
-  if (mirror) mirror->stop();
-  place.release();  // the client's next request may come before this is destroyed
+  if (authorization()) authorization()->stop();
+  if (MirrorFeed* mirror = stages_.actions.mirror()) mirror->stop();
+  stages_.breaker.release();  // the client's next request may come before this is destroyed
   timer_.reset();
   hedge_.reset();
   server_.reset();
@@ -580,6 +693,6 @@ void HttpCall::finish(EndReport report) {
   calls_.finished(*this, report);
 }
 
-Duration HttpCall::took() const { return (status_ == kSwitchingStatus ? current.answered : calls_.worker_.loop().now()) - arrived_at_; }
+Duration HttpCall::took() const { return (status_ == kSwitchingStatus ? current_.answered : calls_.worker_.loop().now()) - arrived_at_; }
 
 }  // namespace mesh::proxy

@@ -11,33 +11,23 @@
 //
 // One is made for each request, and from 1 KiB on malloc tidies up first: what few of them need stands behind a pointer.
 //
-// Worker loop only. Belongs to HttpCalls, which chooses the instance and destroys it.
+// Worker loop only. Belongs to HttpCalls, which destroys it. Routing and policy are in stages.h.
 #pragma once
 
 #include <memory>
 #include <optional>
 #include <string>
-#include <variant>
-#include <vector>
 
-#include "agent/proxy/balancing/attempts.h"
-#include "agent/proxy/limits/breaker.h"
-#include "agent/proxy/connection.h"
 #include "agent/proxy/http/going_away.h"
 #include "agent/proxy/http/message_limit.h"
-#include "agent/proxy/http/request_terms.h"
-#include "agent/proxy/balancing/sticky.h"
+#include "agent/proxy/http/stages.h"
 #include "net/http/stream.h"
 #include "net/loop/timer.h"
 
 namespace mesh::proxy {
 
-class Authorization;
 class HttpCalls;
 class HttpHedge;
-class HttpTrace;
-class MirrorFeed;
-struct TokenUse;
 
 inline constexpr std::size_t kReplayBytesMax = 64 * 1024;
 inline constexpr std::string_view kReasonHeader = "x-meshd-reason";
@@ -61,25 +51,16 @@ struct OwnAnswer {
 
 class HttpCall {
  public:
-  // The stream by which an instance is asked, or why none is. Nothing yet: another program is asked first whether one may be, and go_on()
-  // follows.
-  using Opened = std::variant<std::monostate, std::unique_ptr<net::HttpStream>, EndReport>;
-
   HttpCall(HttpCalls& calls, std::unique_ptr<net::HttpStream> client, net::HttpRequest head, bool ends);
   ~HttpCall();
   HttpCall(const HttpCall&) = delete;
   HttpCall& operator=(const HttpCall&) = delete;
 
-  // Before start(): the request is changed as its route says.
-  void go_by(std::shared_ptr<const model::RouteWay> chosen, Sticky to_instance);
-  // Before start(): a client of gRPC-Web, for a program that speaks gRPC.
-  void speak_grpc();
-  // Asks the first instance, by `terms`. declared: by the service; null: nothing, or not here.
-  void start(std::shared_ptr<const model::ServiceHttp> declared);
-  // Another program has been asked whether it may.
-  void go_on(Opened found);
-  // Before start(): no instance is asked.
-  void turn_down(EndReport report) { refusal = std::make_unique<EndReport>(std::move(report)); }
+  void start();
+  // For a request that the proxy itself issues: skips the arrival stages.
+  void start_internal(std::shared_ptr<const model::RouteWay> route, Duration timeout);
+  // Ends the request if policy no longer allows it.
+  void recheck();
   // Ends it on both sides.
   void cut(EndReport report);
   // Of a WebSocket: its client is asked to close it. Any other request goes on.
@@ -87,76 +68,39 @@ class HttpCall {
   // Lets go of both sides and says nothing any more.
   void drop();
   [[nodiscard]] int status() const { return status_; }  // of the answer; 0: none yet
-  [[nodiscard]] MonoTime arrived_at() const { return arrived_at_; }
   [[nodiscard]] MonoTime deadline() const { return deadline_; }  // kNever: none
   // Until now; once another protocol is spoken, until that was accepted.
   [[nodiscard]] Duration took() const;
-  // With its last byte.
-  [[nodiscard]] MonoTime received_at() const { return received_at_; }
-  // One instance was asked once, with the whole request, and has done what it should.
-  [[nodiscard]] bool went_at_once() const { return tries == 1 && !asked_again_ && !fault && (ends_ || request_ended_) && current.answered != MonoTime{}; }
-  // Of bodies.
-  std::uint64_t sent = 0;
-  std::uint64_t received = 0;
+  [[nodiscard]] std::uint32_t slot() const { return slot_; }  // among the calls of its connection
+  void set_slot(std::uint32_t index) { slot_ = index; }
 
-  // For HttpCalls: what it knows of the call.
-  struct Attempt {
-    std::string instance{};       // of this host: decided here
-    std::string endpoint{};       // for people
-    MonoTime began{};
-    MonoTime asked{};             // since when the instance has had the request
-    MonoTime answered{};          // its answer's head is dealt with; none yet, or one of failure
-    BreakerPlace waits{};         // for a connection
-    bool beside = false;          // a second one at the same time: it waits for nobody
-
-    // Why the instance did not answer, where its stream broke.
-    [[nodiscard]] EndReport failure(net::HttpReset reset) const;
-  };
-  // On purpose.
-  struct Fault {
-    Duration delay{};                    // before the first instance is asked
-    std::uint32_t bytes_per_second = 0;  // of the answer's body; 0: as fast as they come
-    std::string told{};                  // for people
-  };
-  net::HttpRequest head;  // as it came
-  std::string path;       // of its target, in the form that policy looks at; empty: it has none
-  std::shared_ptr<const model::RouteWay> way;  // what routes make of it; null: they do not concern it
-  Sticky sticky{};        // with way
-  Attempts instances;     // outbound
-  std::unique_ptr<EndReport> refusal{};  // by its route
-  std::unique_ptr<Fault> fault{};        // likewise; null: none
-  std::shared_ptr<MirrorFeed> mirror{};  // null: none
-  RequestTerms terms{};
-  std::uint32_t slot = 0;  // among the calls of its connection
-  std::uint32_t tries = 0;
-  Attempt current;
-  bool to_grpc = false;   // its body is messages, whatever it says of its type: not every program looks at that
-  bool audited = false;
-  bool granted = false;   // let through by a grant
-  std::string admitted_to{};                // the service that has let it in here; empty: none that looks at tokens
-  std::unique_ptr<TokenUse> by_token;       // what the program gets of its tokens; null: nothing changes
-  std::unique_ptr<Authorization> authorization;  // null: no other program is asked whether it may pass
-  BreakerPlace place{};  // among the requests of its caller
-  std::unique_ptr<HttpTrace> trace;  // null: spans are not recorded
-  std::unique_ptr<net::HttpHeaders> answer_headers;  // while somebody watches (taps.h); null: nobody, or no answer
-  std::optional<int> grpc_status{};  // of its answer
-  std::optional<model::ReasonCode> refused{};  // by the other agent, whose answer is passed on
-
+  // For the stages.
+  void speak_grpc();  // translates gRPC-Web
+  void limit_messages(std::uint32_t bytes_max) { request_messages_.emplace(bytes_max); }
+  void resume(std::string_view port, const std::optional<net::Endpoint>& remote_client);
   [[nodiscard]] net::HttpStreamObserver& observer() { return server_side_; }
-  // For people: the path, or what came instead, without parameters, which may hold secrets; and why that is none.
-  [[nodiscard]] std::string shown_path() const { return model::without_parameters(path.empty() ? head.path() : path); }
-  [[nodiscard]] std::string path_fault() const;
-  // For routes and policy; they borrow from this.
-  [[nodiscard]] model::HttpFacts facts(std::string_view source) const { return {head.method_text, path.empty() ? head.path() : path, head.headers.fields(), head.query(), nullptr, source, head.upgrade}; }
-  // One without a normal form; "OPTIONS *" has none at all.
-  [[nodiscard]] bool has_odd_path() const { return path.empty() && head.target != "*"; }
-  // What was compared is what is passed on.
-  void use_normal_path();
+
+  [[nodiscard]] const ProxiedRequest& request() const { return request_; }
+  [[nodiscard]] const HttpStages& stages() const { return stages_; }
+  [[nodiscard]] const model::RouteWay* way() const { return stages_.route.way(); }
+  [[nodiscard]] const RequestTerms& terms() const { return stages_.settings.terms(); }
+  [[nodiscard]] HttpTrace* trace() const { return stages_.trace.get(); }
+  [[nodiscard]] Authorization* authorization() const { return stages_.external_auth.get(); }
+  [[nodiscard]] const Attempts& instances() const { return instances_; }
+  [[nodiscard]] const HttpAttempt& current() const { return current_; }
+  [[nodiscard]] const std::string& service() const;           // of the current attempt
+  [[nodiscard]] const LocalInstance* local_instance() const;  // null if remote or deregistered
+  [[nodiscard]] std::uint32_t tries() const { return tries_; }
+  [[nodiscard]] std::uint64_t sent() const { return sent_; }  // body bytes
+  [[nodiscard]] std::uint64_t received() const { return received_; }
+  [[nodiscard]] const net::HttpHeaders* answer_headers() const { return answer_headers_.get(); }  // only while tapped
+  [[nodiscard]] std::optional<int> grpc_status() const { return grpc_status_; }
+  [[nodiscard]] std::optional<model::ReasonCode> refused() const { return refused_; }  // by the other agent
   [[nodiscard]] bool ends() const { return ends_; }
   // The same instance is asked again, over another connection.
   [[nodiscard]] bool repeats() const { return asked_again_; }
   // It does no harm to ask two instances (RFC 9110 section 9.2.2).
-  [[nodiscard]] bool may_be_repeated() const { return net::is_idempotent(head.method) || head.headers.get("idempotency-key"); }
+  [[nodiscard]] bool may_be_repeated() const { return net::is_idempotent(request_.head.method) || request_.head.headers.get("idempotency-key"); }
 
  private:
   friend class HttpHedge;
@@ -179,15 +123,20 @@ class HttpCall {
     HttpCall& call;
   };
 
+  [[nodiscard]] const model::ServiceHttp* settings() const { return stages_.settings.declared(); }
+  [[nodiscard]] StageContext stage_context();
+  [[nodiscard]] model::Decision reauthorize();
+  void begin();
   void attempt();
-  void opened(Opened found);
+  [[nodiscard]] Step open(StageContext& context);
+  void opened(Step step, StageContext& context);
   void send_kept();
   void try_elsewhere(EndReport why);
   [[nodiscard]] bool try_again(const EndReport& why, bool undone = false);
   void failed_here(const EndReport& why);
   [[nodiscard]] bool take_retry();
   void start_over();
-  [[nodiscard]] EndReport last_failure() const { return last_failure_ ? *last_failure_ : instances.nobody(); }
+  [[nodiscard]] EndReport last_failure() const { return last_failure_ ? *last_failure_ : instances_.nobody(); }
   [[nodiscard]] bool declares_failure(std::uint32_t status) const;
   [[nodiscard]] bool instance_has_all() const { return server_ && !server_->waits() && (ends_ || request_ended_); }
   void await_answer();
@@ -208,6 +157,17 @@ class HttpCall {
   void response_lost(EndReport report);
   void end_with_grpc_status(int grpc, EndReport report);
   void server_reset(net::HttpReset reset);
+  [[nodiscard]] bool grant_retry();  // by the service's budget
+  void failed(const EndReport& report);
+  void succeeded();
+  // One instance was asked once, with the whole request, and has done what it should.
+  [[nodiscard]] bool went_at_once() const { return tries_ == 1 && !asked_again_ && !stages_.actions.fault() && (ends_ || request_ended_) && current_.answered != MonoTime{}; }
+  void pass_on(net::HttpHeaders& answer);  // adds or consumes the timing header
+  void given_up();                         // the client stopped waiting
+  void leave_out(Candidates& candidates, MonoTime now);  // outlier detection
+  void heed_retry_after(const net::HttpHeaders& headers);
+  void count_grpc(int status);
+  void try_ended(const EndReport& why);  // another attempt follows
   void refuse(const EndReport& report);
   void answer_by_route(const EndReport& report);
   void answer_with(net::HttpResponse answer, std::string_view text);
@@ -215,6 +175,18 @@ class HttpCall {
   void finish(EndReport report);
 
   HttpCalls& calls_;
+  ProxiedRequest request_;
+  HttpStages stages_;
+  std::unique_ptr<EndReport> local_response_;  // from an arrival stage; sent after any injected delay
+  Attempts instances_;                         // outbound
+  HttpAttempt current_;
+  std::uint32_t slot_ = 0;
+  std::uint32_t tries_ = 0;
+  std::uint64_t sent_ = 0;
+  std::uint64_t received_ = 0;
+  std::unique_ptr<net::HttpHeaders> answer_headers_;
+  std::optional<int> grpc_status_;
+  std::optional<model::ReasonCode> refused_;
   ClientSide client_side_{*this};
   ServerSide server_side_{*this};
   std::unique_ptr<net::HttpStream> client_;
@@ -227,7 +199,6 @@ class HttpCall {
   std::size_t owed_to_server_ = 0;
   MonoTime arrived_at_;
   MonoTime received_at_;
-  std::shared_ptr<const model::ServiceHttp> declared_;
   MonoTime deadline_ = kNever;       // of everything
   MonoTime step_at_ = kNever;        // the instance's, to begin its answer; without server_: of the next try
   Duration idle_time_{};             // without a byte in either direction; 0: no limit

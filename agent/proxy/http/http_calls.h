@@ -17,25 +17,14 @@
 #include "agent/proxy/http/http_call.h"
 #include "agent/proxy/telemetry/metrics.h"
 #include "base/telemetry/metrics.h"
-#include "net/http/pool.h"
 #include "net/http/stream.h"
 
 namespace mesh::proxy {
 
-class Worker;
+class WorkerContext;
 
 class HttpCalls final : net::HttpServerObserver {
  public:
-  struct From {
-    Direction direction = Direction::Outbound;
-    std::string source;       // proven name
-    std::string destination;  // the service
-    std::string port{};       // outbound: its name
-    net::Endpoint address{};  // of the client
-    std::optional<EndReport> refusal{};  // of every request
-    std::string caller{};                // whose limits these are (Party::caller); empty: the source's
-    std::shared_ptr<const Outsider> outsider{};  // null: the client has come by no ingress
-  };
   using OnEnd = UniqueFunction<void(EndReport)>;
   // A request after which another protocol is spoken, and the connections on which it is.
   struct Switched {
@@ -63,9 +52,9 @@ class HttpCalls final : net::HttpServerObserver {
   using OnSwitched = UniqueFunction<void(Switched)>;
 
   // early: what was read from the client already. share: of its party.
-  HttpCalls(Worker& worker, From from, std::unique_ptr<net::ByteStream> client, Bytes early, std::shared_ptr<net::StreamShare> share, OnEnd on_end, OnSwitched on_switched);
+  HttpCalls(WorkerContext& worker, HttpOrigin from, std::unique_ptr<net::ByteStream> client, Bytes early, std::shared_ptr<net::StreamShare> share, OnEnd on_end, OnSwitched on_switched);
   // Of no client's connection: for ask_once(), after whose end on_end is called.
-  HttpCalls(Worker& worker, From from, OnEnd on_end);
+  HttpCalls(WorkerContext& worker, HttpOrigin from, OnEnd on_end);
   ~HttpCalls();
   HttpCalls(const HttpCalls&) = delete;
   HttpCalls& operator=(const HttpCalls&) = delete;
@@ -87,11 +76,14 @@ class HttpCalls final : net::HttpServerObserver {
   void go_on_from(const Kept& before) { std::tie(totals_, breaker_) = std::tie(before.totals, before.breaker); }
   [[nodiscard]] const std::string& port() const { return from_.port; }
   [[nodiscard]] const net::Endpoint& client() const { return from_.address; }
+  [[nodiscard]] bool is_mirror() const { return session_ == nullptr; }  // nobody's connection: ask_once()
+  // What the caller's service-defaults say of the service now; null: nothing.
+  [[nodiscard]] const model::UpstreamSettings* upstream();
+  [[nodiscard]] const std::shared_ptr<Breaker>& breaker() const { return breaker_; }  // set if upstream() has limits
 
  private:
   friend class HttpCall;
   friend class HttpHedge;
-  using Opened = HttpCall::Opened;
 
   HttpCall& add(std::unique_ptr<net::HttpStream> client, net::HttpRequest head, bool ends);
   void on_request(std::unique_ptr<net::HttpStream> stream, net::HttpRequest head, bool ends) override;
@@ -100,72 +92,23 @@ class HttpCalls final : net::HttpServerObserver {
   void go_away();
 
   // For HttpCall.
-  [[nodiscard]] Opened open(HttpCall& call);
-  [[nodiscard]] bool may_try_again(const HttpCall& call) const;
-  [[nodiscard]] bool grant_retry(HttpCall& call);  // by the service's budget
   void sent(std::size_t bytes);
   void received(std::size_t bytes);
-  void failed(HttpCall& call, const EndReport& report);
-  void answered(HttpCall& call);
-  // These go to who asked: where the time went is taken out of them, or told with them.
-  void pass_on(HttpCall& call, net::HttpHeaders& answer);
-  // Who asked did not wait any longer.
-  void given_up(HttpCall& call);
-  void heed_retry_after(HttpCall& call, const net::HttpHeaders& headers);
-  void switched(HttpCall& call, net::HttpConnection client, net::HttpConnection server);
-  // The request goes on, elsewhere or later.
-  void try_ended(HttpCall& call, const EndReport& why);
-  void finished(HttpCall& call, const EndReport& report);
-
-  [[nodiscard]] bool is_mirror() const { return session_ == nullptr; }  // nobody's connection: ask_once()
-  // What the caller's service-defaults say of the service now; null: nothing.
-  [[nodiscard]] const model::UpstreamSettings* upstream();
-  void take_place(HttpCall& call);
   // How long an answer took, for the limit that adapts itself.
   void learn(Duration took, MonoTime now);
-  // Instances that do worse than the others.
-  void leave_out(Candidates& candidates, MonoTime now);
-  // By the service's configuration entries, if there are any.
-  void route(HttpCall& call);
-  // Null: of another agent, which has looked already.
-  [[nodiscard]] std::shared_ptr<const ServiceEndpoints> asked_service(const HttpCall& call) const;
-  [[nodiscard]] static std::shared_ptr<const model::ServiceHttp> declared_for(const HttpCall& call, const ServiceEndpoints* service);
-  // Of whom the instance is that is asked.
-  [[nodiscard]] const std::string& service_of(const HttpCall& call) const { return call.instances.service(from_.destination); }
-  [[nodiscard]] Opened choose(HttpCall& call);
-  [[nodiscard]] Opened ask_agent(HttpCall& call, const MeshEndpoint& endpoint);
-  [[nodiscard]] Opened ask_named(HttpCall& call);
-  [[nodiscard]] Opened ask_program(HttpCall& call, const std::string& instance, const std::string& port, const net::Endpoint& client);
-  // Null: the service has no such instance on this host (any more).
-  [[nodiscard]] const LocalInstance* instance_here(const HttpCall& call) const;
-  // Without what agents say to each other, with the time that is left.
-  [[nodiscard]] net::HttpRequest head_to_pass(const HttpCall& call, bool may_be_mirror) const;
-  // As the program gets it.
-  [[nodiscard]] net::HttpRequest head_for_program(const HttpCall& call, const LocalInstance& instance) const;
-  [[nodiscard]] Opened ask_authorizer(HttpCall& call, const LocalInstance& instance, const std::string& port, const net::Endpoint& client);
-  void authorized(HttpCall& call, const std::string& port, const net::Endpoint& client);
-  [[nodiscard]] Opened pass(HttpCall& call, const LocalInstance* instance, const std::string& port, const net::Endpoint& client);
-  [[nodiscard]] Opened request(net::HttpClientPool& pool, net::HttpRequest head, HttpCall& call);
-  [[nodiscard]] std::optional<EndReport> refusal(HttpCall& call);
-  void note_audit(const HttpCall& call, model::ReasonCode reason, const std::string& rule);
-  [[nodiscard]] std::optional<EndReport> over_rate(HttpCall& call, const LocalInstance& instance);
-  struct TooMuch {
-    const std::string& service;
-    const std::string& caller;
-    Duration wait;  // for its next place
-  };
-  [[nodiscard]] EndReport too_much(const TooMuch& what, std::string_view who_takes, const RequestLimits::Limit& limit);
+  void switched(const HttpCall& call, net::HttpConnection client, net::HttpConnection server, InstanceUse use, BreakerPlace place);
+  void finished(const HttpCall& call, const EndReport& report);
+
   // Once for each request, at its end: metrics, log, spans, taps.
   void record(const HttpCall& call, const EndReport& report);
   void log(const HttpCall& call, const EndReport& report, Duration took) const;
-  void count_grpc(HttpCall& call, int status);
 
-  Worker& worker_;
-  const From from_;
+  WorkerContext& worker_;
+  const HttpOrigin from_;
   OnEnd on_end_;
   OnSwitched on_switched_;
   const std::shared_ptr<HttpHandles> metrics_;
-  std::vector<std::unique_ptr<HttpCall>> calls_;  // each at its HttpCall::slot
+  std::vector<std::unique_ptr<HttpCall>> calls_;  // each at its HttpCall::slot()
   Totals totals_;
   bool ending_ = false;  // held, or shut down
   std::shared_ptr<const UpstreamTable> upstreams_;  // from which upstream_ is

@@ -4,39 +4,39 @@
 #include <utility>
 
 #include "agent/proxy/http/http_calls.h"
-#include "agent/proxy/worker.h"
+#include "agent/proxy/worker_context.h"
 
 namespace mesh::proxy {
 
 HttpHedge::HttpHedge(HttpCalls& calls, HttpCall& call, const model::Hedge& declared)
     : calls_(calls), call_(call), percentile_(declared.percentile), began_(calls.worker_.loop().now()), timer_(calls.worker_.loop(), [this] { ask(); }) {
-  const auto usual = percentile_ == 0 ? std::optional(Duration{}) : calls_.worker_.answer_times(calls_.from_.destination).value();
+  const auto usual = percentile_ == 0 ? std::optional(Duration{}) : calls_.worker_.selector().answer_times(calls_.from_.destination).value();
   if (usual) timer_.start_after(std::max(*usual, declared.after));
 }
 
 HttpHedge::~HttpHedge() { give_up(); }
 
 bool HttpHedge::allows(const HttpCall& call) {
-  return call.tries == 1 && call.replayable_ && call.head.upgrade.empty() && call.may_be_repeated();
+  return call.tries_ == 1 && call.replayable_ && call.request_.head.upgrade.empty() && call.may_be_repeated();
 }
 
 void HttpHedge::ask() {
   const MonoTime now = calls_.worker_.loop().now();
-  if (call_.status_ != 0 || call_.server_ == nullptr || call_.instances.candidates().usable() < 2) return;
-  if (!calls_.worker_.retries(calls_.from_.destination).take(now)) return;
-  const std::string instance = call_.current.instance;
-  calls_.try_ended(call_, {});  // the spans of both are to be seen
-  call_.current.instance = instance;
-  instances_ = call_.instances.beside();
+  if (call_.status_ != 0 || call_.server_ == nullptr || call_.instances_.candidates().usable() < 2) return;
+  if (!calls_.worker_.selector().retries(calls_.from_.destination).take(now)) return;
+  const std::string instance = call_.current_.instance;
+  call_.try_ended({});  // the spans of both are to be seen
+  call_.current_.instance = instance;
+  instances_ = call_.instances_.beside();
   change_places();
-  call_.current = {};
-  call_.current.began = call_.current.asked = now;
-  call_.current.beside = true;
-  HttpCalls::Opened opened = calls_.open(call_);
-  if (auto* stream = std::get_if<std::unique_ptr<net::HttpStream>>(&opened)) {
-    ++call_.tries;
-    call_.server_ = std::move(*stream);
-    call_.instances.set_reached(!server_->waits());
+  call_.current_ = {};
+  call_.current_.began = call_.current_.asked = now;
+  call_.current_.beside = true;
+  StageContext context = call_.stage_context();
+  if (call_.open(context) == Step::Continue) {
+    ++call_.tries_;
+    call_.server_ = std::move(context.upstream);
+    call_.instances_.set_reached(!server_->waits());
     return call_.send_kept();
   }
   change_places();  // nobody else can be asked
@@ -45,15 +45,15 @@ void HttpHedge::ask() {
 
 void HttpHedge::change_places() {
   std::swap(server_, call_.server_);
-  std::swap(instances_, call_.instances);
-  std::swap(now_, call_.current);
+  std::swap(instances_, call_.instances_);
+  std::swap(now_, call_.current_);
   if (server_) server_->set_observer(this);
   if (call_.server_) call_.server_->set_observer(&call_.observer());
   own_is_second_ = !own_is_second_;
 }
 
 // Policy may have changed since it was asked: HttpCalls::recheck() looks at the call's own instance.
-bool HttpHedge::other_may_answer() { return server_ != nullptr && (now_.instance.empty() || !calls_.refusal(call_)); }
+bool HttpHedge::other_may_answer() { return server_ != nullptr && (now_.instance.empty() || call_.reauthorize().allowed); }
 
 void HttpHedge::on_answer(net::HttpResponse answer, bool ends) {
   if (answer.status < 200) return;
@@ -72,7 +72,7 @@ void HttpHedge::on_reset(net::HttpReset reset) {
   if (reset.again != net::HttpReset::Again::Here && reset.why.code != kOverloadedHere) {
     const EndReport why = now_.failure(std::move(reset));
     change_places();
-    calls_.failed(call_, why);
+    call_.failed(why);
     change_places();
   }
   server_.reset();
@@ -80,14 +80,14 @@ void HttpHedge::on_reset(net::HttpReset reset) {
 
 bool HttpHedge::take_over(const EndReport& why) {
   if (!other_may_answer()) return false;
-  calls_.failed(call_, why);
+  call_.failed(why);
   return take_over();
 }
 
 bool HttpHedge::take_over() {
   if (!other_may_answer()) return false;
   change_places();
-  call_.instances.exclude_too(instances_);
+  call_.instances_.exclude_too(instances_);
   now_.waits.release();
   server_.reset();
   return true;
@@ -95,14 +95,14 @@ bool HttpHedge::take_over() {
 
 void HttpHedge::answered() {
   const MonoTime now = calls_.worker_.loop().now();
-  if (percentile_ != 0) calls_.worker_.answer_times(calls_.from_.destination).add(now - began_, percentile_);
+  if (percentile_ != 0) calls_.worker_.selector().answer_times(calls_.from_.destination).add(now - began_, percentile_);
   if (server_) calls_.worker_.metrics().families().http_hedged.with({calls_.from_.destination, own_is_second_ ? "second" : "first"}).add();
 }
 
 void HttpHedge::time_passed() {
   if (server_ == nullptr || !own_is_second_) return;
   change_places();
-  call_.instances.exclude_too(instances_);
+  call_.instances_.exclude_too(instances_);
 }
 
 // It did not answer so far: that is load, and no failure.

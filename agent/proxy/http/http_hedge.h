@@ -53,7 +53,7 @@ class HttpHedge final : public net::HttpStreamObserver {
   // The other try, while there is one.
   std::unique_ptr<net::HttpStream> server_;
   Attempts instances_;
-  HttpCall::Attempt now_;
+  HttpAttempt now_;
   bool own_is_second_ = false;
 };
 

@@ -5,7 +5,7 @@
 #include "agent/proxy/auth/authorization.h"
 #include "agent/proxy/tcp/host_dial.h"
 #include "agent/proxy/tcp/program_dial.h"
-#include "agent/proxy/worker.h"
+#include "agent/proxy/worker_context.h"
 #include "net/tls/tls_stream.h"
 
 namespace mesh::proxy {
@@ -41,18 +41,18 @@ void remember_peer(std::vector<Peer>& peers, Peer peer) {
 
 }  // namespace
 
-HttpPools::HttpPools(Worker& worker) : worker_(worker), timer_(worker.loop(), [this] { forget_idle(); }) {}
+HttpPools::HttpPools(WorkerContext& worker) : worker_(worker), timer_(worker.loop(), [this] { forget_idle(); }) {}
 
 HttpPools::~HttpPools() = default;
 
-net::HttpClientPool& HttpPools::program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, const std::string& caller) {
+net::HttpClientPool& HttpPools::program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const std::string& caller) {
   net::HttpClientPool& shared = program_pool(instance, port, greeting, {});
   if (!shared.full()) return shared;
   net::HttpClientPool& own = program_pool(instance, port, greeting, caller);
   return own.full() ? shared : own;
 }
 
-net::HttpClientPool& HttpPools::program_pool(const LocalInstance& instance, const std::string& port, const Bytes& greeting, std::string_view owner) {
+net::HttpClientPool& HttpPools::program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, std::string_view owner) {
   const auto& instances = worker_.snapshot()->instances;
   const auto known = programs_.find(ProgramKey(instance.id, port, greeting, owner));
   if (known != programs_.end()) {
@@ -69,11 +69,11 @@ net::HttpClientPool& HttpPools::program_pool(const LocalInstance& instance, cons
   options.http2.idle_time_max = kAgentIdleTimeMax;
   options.http2.keepalive_interval = kNoPings;
   if (!owner.empty()) options.connections_max = kCallersOwnConnectionsMax;
-  auto pool = std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, instance, port, greeting](net::HttpClientPool::OnConnected done) {
-    return dial_program(instance, port, greeting, std::move(done));
+  auto pool = std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, instance, name = std::string(port), greeting](net::HttpClientPool::OnConnected done) {
+    return dial_program(instance, name, greeting, std::move(done));
   });
   if (timer_.deadline() == kNever) timer_.start_after(kForgetEvery);
-  return *programs_.emplace(std::tuple(instance.id, port, greeting, std::string(owner)), Program{instance, instances, std::move(pool)}).first->second.pool;
+  return *programs_.emplace(std::tuple(instance.id, std::string(port), greeting, std::string(owner)), Program{instance, instances, std::move(pool)}).first->second.pool;
 }
 
 std::shared_ptr<void> HttpPools::dial_program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, net::HttpClientPool::OnConnected done) {
@@ -118,7 +118,7 @@ std::shared_ptr<void> HttpPools::dial_agent(const AgentCall& call, net::HttpClie
     auto& secured = std::get<SecuredHost>(result);
     const auto& now = *worker_.snapshot();
     const auto removed = removed_roots(trust.get(), now.identities->trust.get());
-    if (const auto why = why_untrusted(secured.peer, {removed, *now.removed, now.revoked.get()}); !why.empty()) return done(error(Code::Unauthenticated, "{}", why));
+    if (const auto rejection = worker_.admission().recheck_peer(secured.peer, removed)) return done(Error(Code::Unauthenticated, rejection->text));
     remember_peer(agents_[call].peers, std::move(secured.peer));
     done(std::unique_ptr<net::ByteStream>(std::move(secured.stream)));
   });
@@ -151,7 +151,7 @@ std::optional<Peer> HttpPools::peer(const AgentCall& call) const {
 
 void HttpPools::recheck_peers(std::span<const Bytes> removed_roots) {
   for (auto& [call, agent] : agents_) {
-    const auto untrusted = [&](const Peer& peer) { return !why_untrusted(peer, {removed_roots, *worker_.snapshot()->removed, worker_.snapshot()->revoked.get()}).empty(); };
+    const auto untrusted = [&](const Peer& peer) { return worker_.admission().recheck_peer(peer, removed_roots).has_value(); };
     if (std::none_of(agent.peers.begin(), agent.peers.end(), untrusted)) continue;
     agent.peers.clear();
     agent.pool->close(error(Code::Unauthenticated, "the other agent's certificate does not count any more"));

@@ -18,7 +18,7 @@
 
 namespace mesh::proxy {
 
-class Worker;
+class WorkerContext;
 
 inline constexpr std::string_view kMeshHttpAlpn = "h2";
 inline constexpr std::string_view kMeshUpgradeAlpn = "http/1.1";  // for a request after which another protocol is spoken
@@ -32,14 +32,14 @@ inline constexpr Code kOverloadedHere = Code::Precondition;
 
 class HttpPools {
  public:
-  explicit HttpPools(Worker& worker);
+  explicit HttpPools(WorkerContext& worker);
   ~HttpPools();
   HttpPools(const HttpPools&) = delete;
   HttpPools& operator=(const HttpPools&) = delete;
 
   // REQUIRES an instance of the worker's snapshot, and find_dial() of the port. greeting: what tells the program of its caller before the first byte (caller_header.h).
   // All callers share its connections; while those are taken each has kCallersOwnConnectionsMax more, so that none shuts out the others.
-  [[nodiscard]] net::HttpClientPool& program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, const std::string& caller);
+  [[nodiscard]] net::HttpClientPool& program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const std::string& caller);
   struct AgentCall {
     std::string source;
     std::string service;
@@ -72,12 +72,12 @@ class HttpPools {
     std::unique_ptr<net::HttpClientPool> pool;
     std::vector<Peer> peers{};  // of its connections, the newest last
   };
-  [[nodiscard]] net::HttpClientPool& program_pool(const LocalInstance& instance, const std::string& port, const Bytes& greeting, std::string_view owner);
+  [[nodiscard]] net::HttpClientPool& program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, std::string_view owner);
   [[nodiscard]] std::shared_ptr<void> dial_program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, net::HttpClientPool::OnConnected done);
   [[nodiscard]] std::shared_ptr<void> dial_agent(const AgentCall& call, net::HttpClientPool::OnConnected done);
   void forget_idle();
 
-  Worker& worker_;
+  WorkerContext& worker_;
   std::map<std::tuple<std::string, std::string, Bytes, std::string>, Program, ProgramOrder> programs_;  // as in ProgramKey
   std::vector<std::unique_ptr<net::HttpClientPool>> former_;  // to programs as they were reached before: until their requests end
   std::map<AgentCall, Agent> agents_;

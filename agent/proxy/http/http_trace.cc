@@ -70,13 +70,13 @@ void HttpTrace::tell(SpanKind asks, net::HttpHeaders& headers) const {
 // ---- spans ----
 
 bool HttpTrace::failed(const End& end) {
-  return end.status >= 500 || net::is_grpc_servers_fault(end.call.grpc_status.value_or(0)) || (broke_off(end.report.reason) && end.status < 400);
+  return end.status >= 500 || net::is_grpc_servers_fault(end.call.grpc_status().value_or(0)) || (broke_off(end.report.reason) && end.status < 400);
 }
 
 bool HttpTrace::end(const End& end, SpanBox& spans) const {
   if (!is_sampled(told_.context.sampling) && !failed(end)) return false;
   if (direction_ == Direction::Outbound) record(SpanKind::Client, end, spans);
-  if (direction_ == Direction::Inbound || !end.call.current.instance.empty()) record(SpanKind::Server, end, spans);
+  if (direction_ == Direction::Inbound || !end.call.current().instance.empty()) record(SpanKind::Server, end, spans);
   return true;
 }
 
@@ -96,14 +96,14 @@ SpanHead HttpTrace::head_of(SpanKind kind, const End& end) const {
   head.kind = kind;
   head.began = end.ended - (below_client ? end.last_try : end.took);
   head.ended = end.ended;
-  head.failed = failed(end) || (client && (end.status >= 400 || end.call.grpc_status > 0));
+  head.failed = failed(end) || (client && (end.status >= 400 || end.call.grpc_status() > 0));
   return head;
 }
 
 // Attributes are those of OpenTelemetry's semantic conventions for HTTP and gRPC, and ours: meshd.*.
 void HttpTrace::record(SpanKind kind, const End& end, SpanBox& spans) const {
   if (!spans.has_room()) return;
-  const net::HttpRequest& request = end.call.head;
+  const net::HttpRequest& request = end.call.request().head;
   const std::string_view path = request.path();
   const bool grpc = is_grpc(request.headers) && path.starts_with('/');
   const bool known = request.method != net::HttpMethod::Other;
@@ -116,7 +116,7 @@ void HttpTrace::record(SpanKind kind, const End& end, SpanBox& spans) const {
   if (grpc) {
     span.add("rpc.system.name", "grpc");
     span.add("rpc.method", path.substr(1));
-    if (end.call.grpc_status) span.add("rpc.response.status_code", grpc_name(*end.call.grpc_status));
+    if (end.call.grpc_status()) span.add("rpc.response.status_code", grpc_name(*end.call.grpc_status()));
   }
   if (head.failed) span.add("error.type", error_type(end));
   add_place(span, kind, end);
@@ -126,12 +126,12 @@ void HttpTrace::record(SpanKind kind, const End& end, SpanBox& spans) const {
 
 std::string HttpTrace::error_type(const End& end) {
   if (broke_off(end.report.reason)) return std::string(enum_text(end.report.reason));
-  return end.call.grpc_status > 0 ? grpc_name(*end.call.grpc_status) : std::to_string(end.status);
+  return end.call.grpc_status() > 0 ? grpc_name(*end.call.grpc_status()) : std::to_string(end.status);
 }
 
 // Without query and parameters, which may hold secrets.
 void HttpTrace::add_place(SpanWriter& span, SpanKind kind, const End& end) {
-  const net::HttpRequest& request = end.call.head;
+  const net::HttpRequest& request = end.call.request().head;
   const std::string_view authority = request.headers.get("host").value_or(end.destination);
   add_server(span, authority);
   if (kind == SpanKind::Client) return span.add("url.full", fmt::format("http://{}{}", authority, model::without_parameters(request.path())));
@@ -144,17 +144,17 @@ void HttpTrace::add_mesh(SpanWriter& span, SpanKind kind, const End& end) {
   const HttpCall& call = end.call;
   span.add("meshd.source", end.source);
   span.add("meshd.destination", end.destination);
-  span.add("meshd.instance", !call.current.instance.empty() || !call.instances.has_chosen() ? call.current.instance : call.instances.endpoint().instance_id);
+  span.add("meshd.instance", !call.current().instance.empty() || !call.instances().has_chosen() ? call.current().instance : call.instances().endpoint().instance_id);
   span.add("meshd.reason", enum_text(end.report.reason));
   span.add("meshd.rule", end.report.rule);
-  if (call.terms.timeout != Duration{}) span.add("meshd.time_left_ms", std::int64_t{to_millis(call.terms.timeout)});
+  if (call.terms().timeout != Duration{}) span.add("meshd.time_left_ms", std::int64_t{to_millis(call.terms().timeout)});
   if (kind == SpanKind::Server) {
-    if (call.authorization) span.add("meshd.authorizer", call.authorization->told());
+    if (call.authorization()) span.add("meshd.authorizer", call.authorization()->told());
     return;
   }
-  span.add("meshd.tries", std::int64_t{call.tries});
-  if (call.tries > 1) span.add("http.request.resend_count", std::int64_t{call.tries} - 1);
-  if (call.way) span.add("meshd.route", call.way->told);
+  span.add("meshd.tries", std::int64_t{call.tries()});
+  if (call.tries() > 1) span.add("http.request.resend_count", std::int64_t{call.tries()} - 1);
+  if (call.way()) span.add("meshd.route", call.way()->told);
 }
 
 std::string trace_id_in(const net::HttpHeaders& headers) {

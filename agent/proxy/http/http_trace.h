@@ -13,12 +13,13 @@
 #include <memory>
 #include <string>
 
-#include "agent/proxy/connection.h"
+#include "agent/proxy/end_report.h"
 #include "agent/proxy/telemetry/metrics.h"
 #include "agent/proxy/telemetry/span_box.h"
 #include "agent/proxy/telemetry/trace_context.h"
 #include "base/rng.h"
 #include "base/time.h"
+#include "net/address.h"
 
 namespace mesh::proxy {
 

@@ -1,6 +1,7 @@
 #include "agent/proxy/http/mirrors.h"
 
-#include "agent/proxy/worker.h"
+#include "agent/proxy/http/http_calls.h"
+#include "agent/proxy/worker_context.h"
 
 namespace mesh::proxy {
 
@@ -45,6 +46,14 @@ void MirrorFeed::give_up(std::string_view why) {
 
 // ---- the requests ----
 
+struct Mirrors::Mirror {
+  Party party;
+  std::shared_ptr<MirrorFeed> feed = std::make_shared<MirrorFeed>();
+  std::unique_ptr<HttpCalls> calls{};
+};
+
+Mirrors::Mirrors(WorkerContext& worker) : worker_(worker) {}
+
 Mirrors::~Mirrors() {
   for (const auto& [mirror, owner] : running_) {
     count(mirror->party.service, false);
@@ -68,8 +77,8 @@ void Mirrors::leave(const Party& party) {
   worker_.leave(party);
 }
 
-std::shared_ptr<MirrorFeed> Mirrors::begin(const HttpCalls::From& from, const HttpCall& original) {
-  const std::shared_ptr<const model::RouteWay> way = original.way->mirror;
+std::shared_ptr<MirrorFeed> Mirrors::begin(const HttpOrigin& from, const HttpCall& original) {
+  const std::shared_ptr<const model::RouteWay> way = original.way()->mirror;
   const std::string& service = way->targets.front().service;
   auto made = std::make_unique<Mirror>(Mirror{{from.source, service}});
   if (running_.size() >= kMirrorsMax || !admit(made->party)) {
@@ -79,12 +88,12 @@ std::shared_ptr<MirrorFeed> Mirrors::begin(const HttpCalls::From& from, const Ht
   Mirror& mirror = *made;
   const auto endpoints = find_endpoints(*worker_.snapshot(), way->targets.front().text());
   const bool has_port = endpoints != nullptr && endpoints->ports.contains(from.port);  // else its main one
-  const HttpCalls::From asker{Direction::Outbound, from.source, service, has_port ? from.port : std::string(), from.address};
+  const HttpOrigin asker{Direction::Outbound, from.source, service, has_port ? from.port : std::string(), from.address};
   mirror.calls = std::make_unique<HttpCalls>(worker_, asker, [this, &mirror](const EndReport& report) { ended(mirror, report.reason == model::ReasonCode::Connected); });
   running_.emplace(&mirror, std::move(made));
   std::shared_ptr<MirrorFeed> feed = mirror.feed;
   feed->complete_ = original.ends();
-  net::HttpRequest head = original.head;
+  net::HttpRequest head = original.request().head;
   head.headers.set(kMirrorHeader, from.destination);
   mirror.calls->ask_once(std::make_unique<MirrorStream>(feed), std::move(head), original.ends(), way, kMirrorTimeMax);
   return feed;

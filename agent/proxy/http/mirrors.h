@@ -12,9 +12,15 @@
 #include <unordered_map>
 
 #include "agent/proxy/limits/budgets.h"
-#include "agent/proxy/http/http_calls.h"
+#include "base/time.h"
+#include "net/http/stream.h"
 
 namespace mesh::proxy {
+
+class HttpCall;
+class HttpCalls;
+class WorkerContext;
+struct HttpOrigin;
 
 inline constexpr std::size_t kMirrorsMax = 256;              // at a time, of a worker
 inline constexpr std::size_t kMirrorBytesMax = 256 * 1024;   // of a body, read from the client and not taken by the mirror; of an answer
@@ -45,28 +51,24 @@ class MirrorFeed {
 
 class Mirrors {
  public:
-  explicit Mirrors(Worker& worker) : worker_(worker) {}
+  explicit Mirrors(WorkerContext& worker);
   ~Mirrors();
   Mirrors(const Mirrors&) = delete;
   Mirrors& operator=(const Mirrors&) = delete;
 
   // The request as it is sent on, by its way's mirror. REQUIRES that there is one.
-  [[nodiscard]] std::shared_ptr<MirrorFeed> begin(const HttpCalls::From& from, const HttpCall& original);
+  [[nodiscard]] std::shared_ptr<MirrorFeed> begin(const HttpOrigin& from, const HttpCall& original);
   // Policy has changed.
   void recheck();
 
  private:
-  struct Mirror {
-    Party party;
-    std::shared_ptr<MirrorFeed> feed = std::make_shared<MirrorFeed>();
-    std::unique_ptr<HttpCalls> calls{};
-  };
+  struct Mirror;
   [[nodiscard]] bool admit(const Party& party);
   void leave(const Party& party);
   void ended(Mirror& mirror, bool complete);
   void count(const std::string& service, bool answered) const;
 
-  Worker& worker_;
+  WorkerContext& worker_;
   std::unordered_map<Mirror*, std::unique_ptr<Mirror>> running_;
   std::unordered_map<std::string, std::size_t> parties_;  // their mirrors, by name
 };

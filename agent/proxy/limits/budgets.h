@@ -2,7 +2,7 @@
 // a caller and the service that it calls.
 //
 //   connections     ConnectionBudget: as many as the service may have, less a reserve for others;
-//                   those that are being set up likewise (Worker)
+//                   those that are being set up likewise (Admission)
 //   waiting bytes   PartyShares: as many as it leaves free; beyond that it goes at its readers' pace
 //   a loop's turn   PartyShares: see net/socket/stream_share.h
 //   handshakes      parties take turns: see net/tls/handshake_schedule.h

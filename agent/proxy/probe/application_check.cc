@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "agent/proxy/tcp/caller_header.h"
-#include "agent/proxy/worker.h"
+#include "agent/proxy/worker_context.h"
 
 namespace mesh::proxy {
 namespace {
@@ -36,7 +36,7 @@ ProbePermission authorize_probe(const ProxySnapshot& snapshot, const std::string
           .send_request = allowed && !per_request};
 }
 
-ApplicationCheck::ApplicationCheck(Worker& worker, Options options, OnDone on_done)
+ApplicationCheck::ApplicationCheck(WorkerContext& worker, Options options, OnDone on_done)
     : worker_(worker),
       options_(std::move(options)),
       on_done_(std::move(on_done)),
@@ -47,8 +47,7 @@ ApplicationCheck::ApplicationCheck(Worker& worker, Options options, OnDone on_do
 
 void ApplicationCheck::start() {
   const ProxySnapshot& snapshot = *worker_.snapshot();
-  const LocalInstance* instance = find_instance(snapshot, options_.instance);
-  if (instance != nullptr && instance->service != options_.service) instance = nullptr;
+  const LocalInstance* instance = find_instance(snapshot, options_.instance, options_.service);
   const auto protocol = instance == nullptr ? model::Protocol::Tcp : protocol_of(*instance, options_.port);
   bool send_request = protocol != model::Protocol::Tcp;
   if (!options_.source.empty()) {

@@ -41,7 +41,7 @@ class ApplicationCheck final : net::StreamObserver {
   // The status is a denial, or has an ApplicationReport.
   using OnDone = UniqueFunction<void(PrefaceStatus)>;
 
-  ApplicationCheck(Worker& worker, Options options, OnDone on_done);
+  ApplicationCheck(WorkerContext& worker, Options options, OnDone on_done);
 
  private:
   void start();
@@ -54,7 +54,7 @@ class ApplicationCheck final : net::StreamObserver {
   void fail(model::ReasonCode reason, std::string text);
   void finish();
 
-  Worker& worker_;
+  WorkerContext& worker_;
   Options options_;
   OnDone on_done_;
   LocalInstance instance_;

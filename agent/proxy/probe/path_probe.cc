@@ -5,7 +5,7 @@
 
 #include "agent/proxy/probe/application_check.h"
 #include "agent/proxy/tcp/host_dial.h"
-#include "agent/proxy/worker.h"
+#include "agent/proxy/worker_context.h"
 #include "net/tls/tls_stream.h"
 
 namespace mesh::proxy {
@@ -15,7 +15,7 @@ using model::ReasonCode;
 // One probe. It fills in `result`, which outlives it, and then calls on_done.
 class PathProbe final : net::StreamObserver {
  public:
-  PathProbe(Worker& worker, ProbeResult& result, UniqueFunction<void()> on_done)
+  PathProbe(WorkerContext& worker, ProbeResult& result, UniqueFunction<void()> on_done)
       : worker_(worker),
         result_(result),
         on_done_(std::move(on_done)),
@@ -54,10 +54,8 @@ class PathProbe final : net::StreamObserver {
     }
     auto& host = std::get<SecuredHost>(outcome);
     result_.step = ProbeStep::Handshake;
-    const ProxySnapshot& snapshot = *worker_.snapshot();
-    if (const auto why = why_untrusted(host.peer, {{}, *snapshot.removed, snapshot.revoked.get()});
-        !why.empty())
-      return finish(ReasonCode::PeerNoLongerTrusted, std::string(why));
+    if (auto rejection = worker_.admission().recheck_peer(host.peer, {}))
+      return finish(rejection->reason, std::move(rejection->text));
     result_.step = ProbeStep::Request;
     Preface preface;
     preface.probe_instance = result_.target.endpoint.instance_id;
@@ -121,7 +119,7 @@ class PathProbe final : net::StreamObserver {
     std::exchange(on_done_, {})();
   }
 
-  Worker& worker_;
+  WorkerContext& worker_;
   ProbeResult& result_;
   UniqueFunction<void()> on_done_;
   MonoTime deadline_;
@@ -141,7 +139,7 @@ struct PathProbes::Batch {
   ProbesDone done;
 };
 
-PathProbes::PathProbes(Worker& worker) : worker_(worker) {}
+PathProbes::PathProbes(WorkerContext& worker) : worker_(worker) {}
 
 PathProbes::~PathProbes() = default;
 

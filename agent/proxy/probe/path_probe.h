@@ -9,11 +9,11 @@
 
 namespace mesh::proxy {
 
-class Worker;
+class WorkerContext;
 
 class PathProbes {
  public:
-  explicit PathProbes(Worker& worker);
+  explicit PathProbes(WorkerContext& worker);
   ~PathProbes();
   PathProbes(const PathProbes&) = delete;
   PathProbes& operator=(const PathProbes&) = delete;
@@ -26,7 +26,7 @@ class PathProbes {
   struct Batch;
   void on_probe_done(Batch& batch);
 
-  Worker& worker_;
+  WorkerContext& worker_;
   std::list<std::unique_ptr<Batch>> batches_;
 };
 

@@ -2,11 +2,11 @@
 
 #include <utility>
 
-#include "agent/proxy/worker.h"
+#include "agent/proxy/worker_context.h"
 
 namespace mesh::proxy {
 
-ProbeResponder::ProbeResponder(Worker& worker, std::unique_ptr<net::ByteStream> stream,
+ProbeResponder::ProbeResponder(WorkerContext& worker, std::unique_ptr<net::ByteStream> stream,
                                ApplicationCheck::Options options, OnDone on_done)
     : stream_(std::move(stream)),
       on_done_(std::move(on_done)),

@@ -15,8 +15,8 @@ class ProbeResponder final : net::StreamObserver {
   using OnDone = UniqueFunction<void(model::ReasonCode)>;
 
   // REQUIRES a paused stream, and a source that its certificate proves.
-  ProbeResponder(Worker& worker, std::unique_ptr<net::ByteStream> stream, ApplicationCheck::Options options,
-                 OnDone on_done);
+  ProbeResponder(WorkerContext& worker, std::unique_ptr<net::ByteStream> stream,
+                 ApplicationCheck::Options options, OnDone on_done);
 
  private:
   void on_checked(PrefaceStatus status);

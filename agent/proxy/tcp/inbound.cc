@@ -2,7 +2,7 @@
 
 #include "agent/proxy/tcp/caller_header.h"
 #include "agent/proxy/tcp/remote_dial.h"
-#include "agent/proxy/worker.h"
+#include "agent/proxy/worker_context.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "net/tls/tls_stream.h"
@@ -23,7 +23,7 @@ std::shared_ptr<const net::TlsIdentity> select_identity(const ProxySnapshot& sna
 
 }  // namespace
 
-InboundConnection::InboundConnection(Worker& worker, std::unique_ptr<net::Stream> accepted, std::string host)
+InboundConnection::InboundConnection(WorkerContext& worker, std::unique_ptr<net::Stream> accepted, std::string host)
     : Connection(worker, Direction::Inbound), accepted_(std::move(accepted)), pending_host_(std::move(host)) {}
 
 InboundConnection::~InboundConnection() = default;
@@ -65,11 +65,9 @@ void InboundConnection::read_peer() {
   const bool http = stream_->alpn() == kMeshHttpAlpn || stream_->alpn() == kMeshUpgradeAlpn;
   if (peer == nullptr || (!http && stream_->alpn() != kMeshTcpAlpn))
     return cut({ReasonCode::HandshakeFailed, "no certificate, or neither mesh-tcp/1 nor HTTP", {}});
-  auto source = source_of(peer->uris, snapshot);
-  if (!source.ok()) return cut({ReasonCode::PeerUntrusted, source.error().message, {}});
-  auto service = service_of(stream_->server_name(), {snapshot.trust_domain, snapshot.datacenter});
-  if (!service.ok()) return cut({ReasonCode::PeerUntrusted, service.error().message, {}});
-  source_ = std::move(*source);
+  auto party = worker_.admission().identify_peer(peer->uris, stream_->server_name());
+  if (!party.ok()) return cut({ReasonCode::PeerUntrusted, party.error().message, {}});
+  source_ = std::move(party->caller);
   if (auto fault = take_peer(*trust_, peer_of(*peer, stream_->peer_root_key_hash(), {snapshot.trust_domain, snapshot.datacenter})))
     return cut(std::move(*fault));
   if (snapshot.identities->grace.covers(peer->not_after, wall_now())) {
@@ -80,13 +78,13 @@ void InboundConnection::read_peer() {
   trust_.reset();
   timer_ = std::make_unique<net::Timer>(worker_.loop(), [this] { time_over(); });
   timer_->start_after(worker_.limits().preface_time);
-  const Status place = admit(source_, *service);
+  const Status place = admit(source_, party->service);
   if (!place.ok() && !http) return refuse({ReasonCode::Overloaded, place.error().message, {}});
   if (!http) return stream_->resume_reading();
   timer_->stop();
   no_longer_pending();
   if (place.ok()) return serve_http({}, std::move(stream_));
-  CHECK(admit(source_, *service, true).ok());
+  CHECK(admit(source_, party->service, true).ok());
   refuse_http({ReasonCode::Overloaded, place.error().message, {}}, std::move(stream_));
 }
 
@@ -119,28 +117,16 @@ void InboundConnection::serve_probe(const Preface& preface) {
 }
 
 void InboundConnection::call(const Preface& preface) {
-  const ProxySnapshot& snapshot = *worker_.snapshot();
-  const model::Decision decision = decide(preface.instance);
+  const LocalInstance* instance = find_instance(*worker_.snapshot(), preface.instance, destination_);
+  const model::Decision decision = decide(preface.instance, instance);
   if (!decision.allowed) return refuse({decision.reason, "the destination's policy", decision.rule});
-  const LocalInstance* instance = find_instance(snapshot, preface.instance);
-  if (instance == nullptr || instance->service != destination_)
-    return refuse({ReasonCode::InstanceUnknown, "no such instance of the service on this node", {}});
-  const net::Endpoint* where = find_dial(*instance, preface.port);
-  if (where == nullptr) return refuse({ReasonCode::PortUnknown, "the instance has no such port", {}});
-  if (const auto why = why_not_opaque(*instance, preface.port); !why.empty()) return refuse({ReasonCode::PortUnknown, std::string(why), {}});
+  const LocalPort port = select_port(instance, preface.port, Payload::Opaque);
+  if (port.address == nullptr) return refuse(port.failure());
   timeouts_ = instance->timeouts;
   if (instance->proxy_protocol != model::ProxyProtocol::None)
-    early_.insert(0, caller_header(instance->proxy_protocol, caller_address(preface), *where, source_));
-  connect_ = std::make_unique<ProgramDial>(worker_, *instance, *where, kNever,
+    early_.insert(0, caller_header(instance->proxy_protocol, original_client(preface.source_address, stream_->remote()), *port.address, source_));
+  connect_ = std::make_unique<ProgramDial>(worker_, *instance, *port.address, kNever,
                                            [this](Result<std::unique_ptr<net::ByteStream>> result) { dialled(std::move(result)); });
-}
-
-// The program's port as its agent told it; of its host what this one sees, since programs reach the mesh by loopback addresses.
-// Clients from outside do not.
-net::Endpoint InboundConnection::caller_address(const Preface& preface) const {
-  const auto told = net::Address::parse(preface.source_address);
-  if (told.ok() && !told->ip.is_loopback()) return *told;
-  return net::Address{stream_->remote().address().ip, told.ok() ? told->port : std::uint16_t{0}};
 }
 
 // ---- the program ----
@@ -191,7 +177,7 @@ void InboundConnection::time_over() {
 }
 
 void InboundConnection::no_longer_pending() {
-  if (const auto host = std::exchange(pending_host_, std::nullopt)) worker_.pending_done(*host);
+  if (const auto host = std::exchange(pending_host_, std::nullopt)) worker_.inbound_pending().leave(*host);
 }
 
 void InboundConnection::release() {

@@ -23,7 +23,7 @@ inline constexpr Duration kRefusedLingerTime = seconds(2);  // for the status to
 class InboundConnection final : public Connection, net::StreamObserver {
  public:
   // host: for which the connection is counted while it is pending.
-  InboundConnection(Worker& worker, std::unique_ptr<net::Stream> accepted, std::string host);
+  InboundConnection(WorkerContext& worker, std::unique_ptr<net::Stream> accepted, std::string host);
   ~InboundConnection() override;
 
   void start() override;
@@ -37,7 +37,6 @@ class InboundConnection final : public Connection, net::StreamObserver {
   void preface_read(ByteView rest);
   void call(const Preface& preface);
   void serve_probe(const Preface& preface);
-  [[nodiscard]] net::Endpoint caller_address(const Preface& preface) const;
   void dialled(Result<std::unique_ptr<net::ByteStream>> result);
   void answer(const EndReport& report);
   void refuse(EndReport report);

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "agent/proxy/worker.h"
+#include "agent/proxy/worker_context.h"
 #include "model/identity/spiffe.h"
 #include "net/ip_network.h"
 #include "net/tls/client_hello.h"
@@ -55,7 +55,7 @@ const std::string* service_for(const ServiceBind& bind, std::string_view server_
   return bind.to.service.empty() ? nullptr : &bind.to.service;
 }
 
-IngressGreeting::IngressGreeting(Worker& worker, std::unique_ptr<net::Stream> client, ServiceBind bind, OnDone on_done)
+IngressGreeting::IngressGreeting(WorkerContext& worker, std::unique_ptr<net::Stream> client, ServiceBind bind, OnDone on_done)
     : worker_(worker), client_(std::move(client)), bind_(std::move(bind)), on_done_(std::move(on_done)), timer_(worker.loop(), [this] { on_timer(); }) {
   client_->set_observer(this);
   at_once_ = begin();

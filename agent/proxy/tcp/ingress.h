@@ -2,7 +2,7 @@
 //
 // Steps: may this address call -> which service: the one that the ingress is for, or by the server name, in the client's first
 // message (its bytes are passed on as they are) or in the TLS that ends here. Who does not say in time whom he wants is let go, and
-// of those who have not said it there are so many at most, hosts with few of them last (Worker::ingress_pending).
+// of those who have not said it there are so many at most, hosts with few of them last (WorkerContext::ingress_pending).
 //
 // Worker loop only. on_done is called once, never from inside the constructor, and may destroy the object. Destroying resets the
 // client.
@@ -34,7 +34,7 @@ class IngressGreeting final : net::StreamObserver {
   using OnDone = UniqueFunction<void(Outcome)>;
 
   // REQUIRES bind.ingress.
-  IngressGreeting(Worker& worker, std::unique_ptr<net::Stream> client, ServiceBind bind, OnDone on_done);
+  IngressGreeting(WorkerContext& worker, std::unique_ptr<net::Stream> client, ServiceBind bind, OnDone on_done);
   ~IngressGreeting() override;
   IngressGreeting(const IngressGreeting&) = delete;
   IngressGreeting& operator=(const IngressGreeting&) = delete;
@@ -51,7 +51,7 @@ class IngressGreeting final : net::StreamObserver {
   void refuse(EndReport report, std::optional<net::Alert> alert = std::nullopt);
   void finish(Outcome result);
 
-  Worker& worker_;
+  WorkerContext& worker_;
   std::unique_ptr<net::Stream> client_;
   ServiceBind bind_;
   OnDone on_done_;

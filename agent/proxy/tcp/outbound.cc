@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "agent/proxy/tcp/caller_header.h"
-#include "agent/proxy/worker.h"
+#include "agent/proxy/worker_context.h"
 #include "base/telemetry/log.h"
 #include "net/ip_network.h"
 #include "net/host/original_destination.h"
@@ -13,21 +13,7 @@ namespace mesh::proxy {
 
 using model::ReasonCode;
 
-namespace {
-
-// Then none of them gains anything by passing for another caller. Routes may lead anywhere.
-bool all_services_may_call(const ProxySnapshot& snapshot, const std::string& service) {
-  const auto& rules = snapshot.processes->rules();
-  if (find_chain(snapshot, service) != nullptr) return rules.empty();
-  return std::all_of(rules.begin(), rules.end(), [&](const ProcessRule& rule) {
-    const model::Decision decision = authorize(snapshot, rule.service, service);
-    return decision.allowed && !decision.by_request;
-  });
-}
-
-}  // namespace
-
-OutboundConnection::OutboundConnection(Worker& worker, std::unique_ptr<net::Stream> client, const ServiceBind* bind)
+OutboundConnection::OutboundConnection(WorkerContext& worker, std::unique_ptr<net::Stream> client, const ServiceBind* bind)
     : Connection(worker, Direction::Outbound), accepted_(std::move(client)), snapshot_(worker.snapshot()) {
   if (bind != nullptr) bind_ = std::make_unique<const ServiceBind>(*bind);
 }
@@ -53,7 +39,7 @@ void OutboundConnection::call(const std::string& caller) {
   tries_ = std::make_unique<Tries>();
   tries_->upstream = find_upstream(*snapshot_, source_, destination_);
   if (auto why_not = place.ok() ? take_place() : std::nullopt) return refuse(std::move(*why_not));
-  if (place.ok()) place = worker_.begin_setup(party_);
+  if (place.ok()) place = worker_.admission().begin_setup(party_);
   if (!place.ok()) {
     worker_.refusals().add(std::move(client_));
     return refuse({ReasonCode::Overloaded, place.error().message, {}});
@@ -67,7 +53,7 @@ void OutboundConnection::call(const std::string& caller) {
 // Of those that the caller's service-defaults let it have open.
 std::optional<EndReport> OutboundConnection::take_place() {
   if (tries_->upstream == nullptr || !tries_->upstream->limits || !tries_->upstream->limits->max_connections) return std::nullopt;
-  auto place = worker_.take_place(worker_.breaker(party_.caller, destination_), BreakerKind::Connections, tries_->upstream->limits->max_connections, source_, destination_);
+  auto place = worker_.take_place(worker_.breaker(party_), BreakerKind::Connections, tries_->upstream->limits->max_connections, source_, destination_);
   if (!place.ok()) return EndReport{ReasonCode::UpstreamLimit, place.error().message, {}};
   upstream_place_ = std::move(*place);
   return std::nullopt;
@@ -101,40 +87,14 @@ std::optional<EndReport> OutboundConnection::find_way(const net::Stream& client)
   net::Endpoint dialled = client.local();
   const Route* route = bind_ ? &bind_->to : find_mesh_route(dialled);
   if (route != nullptr) destination_ = route->service;
-  if (auto why_not = find_caller(worker_.proof().ask(client, dialled))) return why_not;
+  caller_ = worker_.proof().ask(client, dialled);
+  Admission::Identity identity = worker_.admission().identify_process(caller_, destination_, bind_.get());
+  source_ = std::move(identity.source);
+  if (identity.rejection) return std::move(identity.rejection);
   if (route == nullptr)
     return EndReport{ReasonCode::NoRoute, fmt::format("nothing answers at {}", dialled.to_string()), {}, dialled.to_string()};
   port_ = route->port;
   http_port_ = leads_to_http(*snapshot_, *route);
-  return std::nullopt;
-}
-
-std::optional<EndReport> OutboundConnection::find_caller(const CallerFacts& facts) {
-  if (facts.foreign) return EndReport{ReasonCode::CallerNotAllowed, "the kernel knows no process of this host that holds the other end", {}};
-  caller_ = facts;
-  if (bind_ && bind_->calls_as_owner) {
-    source_ = bind_->owner;
-    return std::nullopt;
-  }
-  Caller caller = caller_of(*snapshot_, facts, worker_.cgroups());
-  source_ = std::move(caller.source);
-  if (!caller.unsure.empty())
-    return EndReport{ReasonCode::CallerAmbiguous,
-                     fmt::format("{} may be {}: its control group is younger than the last look at the host, and that of {} holds more "
-                                 "than {}; call again after the next look", describe(facts), caller.unsure, caller.unsure, kCgroupWalkMax), {}};
-  if (!caller.rival.empty())
-    return EndReport{ReasonCode::CallerAmbiguous,
-                     fmt::format("the process rules of {} and {} match {} alike; make one of them narrower (process: unit and user)",
-                                 source_, caller.rival, describe(facts)), {}};
-  const bool user_unknown = facts.closed && (model::is_node_source(source_) || !why_no_service(*snapshot_, facts, worker_.cgroups()).empty());
-  if (user_unknown && !destination_.empty() && !all_services_may_call(*snapshot_, destination_))
-    return EndReport{ReasonCode::CallerAmbiguous,
-                     fmt::format("the caller closed its socket before the kernel could say who it is, and not every service of this host may "
-                                 "call {}; let it wait for the other side's end before it closes", destination_), {}};
-  if (bind_ && !may_use_bind(*snapshot_, source_, bind_->owner))
-    return EndReport{ReasonCode::CallerNotAllowed,
-                     fmt::format("{} is for the processes of {} only, and {} is none of them; run it as one of them or name it in "
-                                 "the process rule of {}", bind_->at.to_string(), bind_->owner, describe(facts), bind_->owner), {}};
   return std::nullopt;
 }
 
@@ -155,7 +115,7 @@ void OutboundConnection::next_attempt() {
   const MonoTime now = worker_.loop().now();
   const std::size_t attempts_max = worker_.limits().attempts_max;
   if (tries_->attempts.failed() != 0 && (!tries_->attempts.may_go_on(attempts_max) || now >= tries_->deadline)) return refuse(std::move(tries_->last_failure));
-  if (!tries_->attempts.next(worker_, asked(), now)) return refuse(tries_->attempts.failed() == 0 ? tries_->attempts.nobody() : std::move(tries_->last_failure));
+  if (!tries_->attempts.next(worker_.selector(), asked(), now)) return refuse(tries_->attempts.failed() == 0 ? tries_->attempts.nobody() : std::move(tries_->last_failure));
   destination_ = tries_->attempts.service(party_.service);
   tries_->began = now;
   if (tries_->attempts.endpoint().local) return try_local(tries_->attempts.endpoint());
@@ -167,17 +127,13 @@ Asked OutboundConnection::asked() const {
 }
 
 void OutboundConnection::try_local(const MeshEndpoint& endpoint) {
-  const ProxySnapshot& now = *worker_.snapshot();
-  const LocalInstance* instance = find_instance(now, endpoint.instance_id);
-  if (instance == nullptr || instance->service != destination_)
-    return attempt_failed({ReasonCode::InstanceUnknown, "the instance is gone", {}});
-  const net::Endpoint* where = find_dial(*instance, tries_->attempts.port());
-  if (where == nullptr) return attempt_failed({ReasonCode::PortUnknown, "the instance has no such port", {}});
-  if (const auto why = why_not_opaque(*instance, tries_->attempts.port()); !why.empty()) return attempt_failed({ReasonCode::PortUnknown, std::string(why), {}});
-  const model::Decision decision = decide(instance->id);
+  const LocalInstance* instance = find_instance(*worker_.snapshot(), endpoint.instance_id, destination_);
+  const LocalPort port = select_port(instance, tries_->attempts.port(), Payload::Opaque);
+  if (port.address == nullptr) return attempt_failed(port.failure());
+  const model::Decision decision = decide(instance->id, instance);
   if (!decision.allowed) return refuse({decision.reason, "policy of this host", decision.rule});
   connect_ = std::make_unique<ProgramDial>(
-      worker_, *instance, *where, tries_->deadline,
+      worker_, *instance, *port.address, tries_->deadline,
       [this, header = instance->proxy_protocol](Result<std::unique_ptr<net::ByteStream>> result) { local_connected(std::move(result), header); });
 }
 
@@ -207,11 +163,8 @@ void OutboundConnection::try_remote(const MeshEndpoint& endpoint, bool is_last) 
 void OutboundConnection::attempt_failed(EndReport report) {
   worker_.metrics().attempt_failed(destination_, report.reason);
   const MonoTime now = worker_.loop().now();
-  if (tries_->attempts.candidates().failed(tries_->attempts.chosen().use, now - tries_->began, now)) {
-    worker_.metrics().ejected(destination_, "unreachable");
-    LOG_INFO("an instance that does not connect is left out for a while", {"destination", destination_}, {"endpoint", tries_->attempts.endpoint().instance_id},
-             {"reason", enum_text(report.reason)}, {"text", report.text});
-  }
+  if (tries_->attempts.candidates().failed(tries_->attempts.chosen().use, now - tries_->began, now))
+    worker_.report_ejection(destination_, tries_->attempts.endpoint().instance_id, "unreachable", report);
   tries_->last_failure = std::move(report);
   tries_->attempts.exclude();
   next_attempt();
@@ -288,7 +241,7 @@ void OutboundConnection::on_dial_failed(DialFailure failure) {
 }
 
 void OutboundConnection::no_longer_pending() {
-  if (std::exchange(pending_, false)) worker_.set_up(party_);
+  if (std::exchange(pending_, false)) worker_.admission().end_setup(party_);
 }
 
 void OutboundConnection::release() {

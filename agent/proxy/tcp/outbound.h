@@ -26,7 +26,7 @@ inline constexpr std::size_t kEarlyBytesMax = 16 * 1024;  // of the program, sen
 class OutboundConnection final : public Connection, public DialObserver, net::StreamObserver {
  public:
   // bind: the listener was made for it; null: a mesh address.
-  OutboundConnection(Worker& worker, std::unique_ptr<net::Stream> client, const ServiceBind* bind);
+  OutboundConnection(WorkerContext& worker, std::unique_ptr<net::Stream> client, const ServiceBind* bind);
   ~OutboundConnection() override;
 
   void start() override;
@@ -46,7 +46,6 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   void greeted(IngressGreeting::Outcome outcome);
   void call(const std::string& caller);
   std::optional<EndReport> find_way(const net::Stream& client);
-  std::optional<EndReport> find_caller(const CallerFacts& facts);
   // dialled: the stream's own address; becomes what it was before a redirect.
   const Route* find_mesh_route(net::Endpoint& dialled) const;
   void next_attempt();

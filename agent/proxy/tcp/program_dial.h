@@ -22,7 +22,7 @@
 
 namespace mesh::proxy {
 
-class Worker;
+class WorkerContext;
 
 inline constexpr Duration kNextAddressAfter = milliseconds(250);
 
@@ -31,7 +31,7 @@ class ProgramDial {
   using OnDone = UniqueFunction<void(Result<std::unique_ptr<net::ByteStream>>)>;
 
   // where: find_dial() of the instance. latest: bounds the time that the worker's limits give.
-  ProgramDial(Worker& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime latest, OnDone on_done);
+  ProgramDial(WorkerContext& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime latest, OnDone on_done);
   ProgramDial(const ProgramDial&) = delete;
   ProgramDial& operator=(const ProgramDial&) = delete;
 
@@ -40,7 +40,7 @@ class ProgramDial {
   void connected(Result<std::unique_ptr<net::Stream>> result);
   void finish(Result<std::unique_ptr<net::ByteStream>> result);
 
-  Worker& worker_;
+  WorkerContext& worker_;
   MonoTime deadline_{};
   OnDone on_done_;
   std::vector<net::Endpoint> left_;  // the next one last

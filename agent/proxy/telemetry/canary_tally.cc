@@ -31,19 +31,19 @@ bool is_refusal(ReasonCode end) {
 
 // Who gives up after the answer has begun has got one; who does before has waited for too long.
 bool has_failed(const HttpCall& call, ReasonCode end) {
-  return broke_off(end) || call.status() == 0 || call.status() >= 500 || net::is_grpc_servers_fault(call.grpc_status.value_or(0)) || call.instances.stands_in();
+  return broke_off(end) || call.status() == 0 || call.status() >= 500 || net::is_grpc_servers_fault(call.grpc_status().value_or(0)) || call.instances().stands_in();
 }
 
 }  // namespace
 
 void CanaryTally::count(const HttpCall& call, ReasonCode end, Duration took) {
-  const bool own_answer = end == ReasonCode::Connected && !call.instances.has_chosen();  // of its route
-  if (end == ReasonCode::Connected) end = call.refused.value_or(end);
+  const bool own_answer = end == ReasonCode::Connected && !call.instances().has_chosen();  // of its route
+  if (end == ReasonCode::Connected) end = call.refused().value_or(end);
   if (own_answer || is_refusal(end)) return;
   const bool failed = has_failed(call, end);
   using Counts = std::map<std::pair<std::string, std::uint64_t>, model::CanaryCounts>;
   const auto add = [&](Counts& counts) {
-    for (const auto& [splitter, is_canary] : call.way->canaries) {
+    for (const auto& [splitter, is_canary] : call.way()->canaries) {
       const std::pair key(splitter->name, splitter->modify_index);
       if (counts.size() >= model::kCanariesToldMax && !counts.contains(key)) continue;
       model::CanaryCounts& of = counts[key];

@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "agent/proxy/http/http_call.h"
 #include "model/telemetry/path_template.h"
 
 namespace mesh::proxy {
@@ -58,16 +57,10 @@ void FlowTally::add(bool audited) {
   at->second.audited += audited ? 1 : 0;
 }
 
-void FlowTally::count(std::string_view source, std::string_view destination, const model::Decision& decision) {
-  set_key(source, destination, {}, verdict_of(!decision.allowed, decision.granted));
+void FlowTally::count(std::string_view source, std::string_view destination, const model::Decision& decision, FlowRequest request) {
+  set_key(source, destination, request.method, verdict_of(!decision.allowed, decision.granted));
+  if (!request.path.empty()) model::append_path_template(key_, request.path);
   add(decision.audited());
-}
-
-void FlowTally::count(std::string_view source, std::string_view destination, const HttpCall& call, bool refused) {
-  if (call.repeats()) return;
-  set_key(source, destination, call.head.method == net::HttpMethod::Other ? model::kOtherMethod : call.head.method_text, verdict_of(refused, call.granted));
-  if (!call.path.empty()) model::append_path_template(key_, call.path);
-  add(call.audited && !refused);
 }
 
 FlowTally::Taken FlowTally::take(WallTime now) {

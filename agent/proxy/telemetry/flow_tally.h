@@ -17,16 +17,17 @@
 
 namespace mesh::proxy {
 
-class HttpCall;
+// Empty for an opaque connection.
+struct FlowRequest {
+  std::string_view method;
+  std::string_view path;
+};
 
 inline constexpr std::size_t kFlowsTalliedMax = 4'096;
 
 class FlowTally {
  public:
-  // A connection.
-  void count(std::string_view source, std::string_view destination, const model::Decision& decision);
-  // A request. Not again when it is made again over another connection.
-  void count(std::string_view source, std::string_view destination, const HttpCall& call, bool refused);
+  void count(std::string_view source, std::string_view destination, const model::Decision& decision, FlowRequest request = {});
 
   [[nodiscard]] bool has_more() const { return has_more_.load(std::memory_order_relaxed); }
   struct Taken {

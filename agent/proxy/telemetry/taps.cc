@@ -4,7 +4,7 @@
 #include <array>
 #include <iterator>
 
-#include "agent/proxy/connection.h"
+#include "agent/proxy/end_report.h"
 #include "agent/proxy/http/http_call.h"
 #include "base/clock.h"
 #include "base/text/utf8.h"
@@ -111,20 +111,20 @@ void Taps::put(const Queues& queues, const model::Tapped& one) {
 
 void Taps::show(const Ended& ended, const HttpCall& call, std::span<const std::string> token_headers) const {
   const int status = call.status();
-  const std::string path = call.shown_path();
-  const Queues queues = wanting({model::TapEvent::Request, ended.source, ended.destination, call.head.method_text, path, status});
+  const std::string path = call.request().shown_path();
+  const Queues queues = wanting({model::TapEvent::Request, ended.source, ended.destination, call.request().head.method_text, path, status});
   if (queues.empty()) return;
   model::Tapped one = begin(ended, model::TapEvent::Request);
-  one.method = call.head.method_text;
+  one.method = call.request().head.method_text;
   one.path = cut(path);
   one.status = status;
-  one.tries = call.tries;
-  one.endpoint = call.current.endpoint;
-  one.sent = call.sent;
-  one.received = call.received;
+  one.tries = call.tries();
+  one.endpoint = call.current().endpoint;
+  one.sent = call.sent();
+  one.received = call.received();
   if (std::any_of(queues.begin(), queues.end(), [](const auto& queue) { return queue->filter.headers; })) {
-    one.request_headers = headers_without_credentials(call.head.headers, token_headers);
-    if (call.answer_headers) one.answer_headers = headers_without_credentials(*call.answer_headers);
+    one.request_headers = headers_without_credentials(call.request().head.headers, token_headers);
+    if (call.answer_headers()) one.answer_headers = headers_without_credentials(*call.answer_headers());
   }
   put(queues, one);
 }

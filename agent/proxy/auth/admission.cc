@@ -1,0 +1,118 @@
+#include "agent/proxy/auth/admission.h"
+
+#include <algorithm>
+
+#include "agent/proxy/auth/caller.h"
+
+namespace mesh::proxy {
+
+using model::ReasonCode;
+
+namespace {
+
+// If so, no local service gains anything by hiding its identity. Routes may lead to any service.
+bool all_services_may_call(const ProxySnapshot& snapshot, const std::string& service) {
+  const auto& rules = snapshot.processes->rules();
+  if (find_chain(snapshot, service) != nullptr) return rules.empty();
+  return std::all_of(rules.begin(), rules.end(), [&](const ProcessRule& rule) {
+    const model::Decision decision = authorize(snapshot, rule.service, service);
+    return decision.allowed && !decision.by_request;
+  });
+}
+
+}  // namespace
+
+Admission::Identity Admission::identify_process(const CallerFacts& facts, const std::string& service,
+                                                const ServiceBind* bind) const {
+  if (!facts.foreign && bind != nullptr && bind->calls_as_owner) return {bind->owner, std::nullopt};
+  Caller caller = facts.foreign ? Caller{} : caller_of(*snapshot_, facts, cgroups_);
+  const auto reject = [&caller](ReasonCode reason, std::string text) {
+    return Identity{caller.source, EndReport{reason, std::move(text), {}}};
+  };
+  if (facts.foreign)
+    return reject(ReasonCode::CallerNotAllowed,
+                  "the kernel knows no process of this host that holds the other end");
+  if (!caller.unsure.empty())
+    return reject(ReasonCode::CallerAmbiguous,
+                  fmt::format("{} may be {}: its control group is younger than the last look at the host, "
+                              "and that of {} holds more than {}; call again after the next look",
+                              describe(facts), caller.unsure, caller.unsure, kCgroupWalkMax));
+  if (!caller.rival.empty())
+    return reject(ReasonCode::CallerAmbiguous,
+                  fmt::format("the process rules of {} and {} match {} alike; make one of them narrower "
+                              "(process: unit and user)",
+                              caller.source, caller.rival, describe(facts)));
+  const bool user_unknown = facts.closed && (model::is_node_source(caller.source) ||
+                                             !why_no_service(*snapshot_, facts, cgroups_).empty());
+  if (user_unknown && !service.empty() && !all_services_may_call(*snapshot_, service))
+    return reject(
+        ReasonCode::CallerAmbiguous,
+        fmt::format("the caller closed its socket before the kernel could say who it is, and not every "
+                    "service of this host may call {}; let it wait for the other side's end before it closes",
+                    service));
+  if (bind != nullptr && !may_use_bind(*snapshot_, caller.source, bind->owner))
+    return reject(ReasonCode::CallerNotAllowed,
+                  fmt::format("{} is for the processes of {} only, and {} is none of them; run it as one of "
+                              "them or name it in the process rule of {}",
+                              bind->at.to_string(), bind->owner, describe(facts), bind->owner));
+  return {std::move(caller.source), std::nullopt};
+}
+
+Result<Party> Admission::identify_peer(std::span<const std::string> uris,
+                                       std::string_view server_name) const {
+  MESH_TRY(source, source_of(uris, *snapshot_));
+  MESH_TRY(service, service_of(server_name, {snapshot_->trust_domain, snapshot_->datacenter}));
+  return Party{std::move(source), std::move(service)};
+}
+
+Status Admission::enter(const Party& party, bool force) {
+  if (force) return budget_.take(party, ConnectionBudget::kAnyway);
+  const auto service = find_endpoints(*snapshot_, party.service);
+  const bool has_limit = service != nullptr && service->connections_max != 0;
+  return budget_.take(party, has_limit ? service->connections_max : limits_.connections_per_service_max);
+}
+
+Status Admission::begin_setup(const Party& party) {
+  if (pending_.take(party.name(), limits_.pending_max)) return {};
+  return error(
+      Code::Overloaded,
+      "{} connections are being set up, {} of them of {}; keep connections open instead of making new ones",
+      pending_.taken(), pending_.of(party.name()), party.name());
+}
+
+model::Decision Admission::authorize(const std::string& source, const std::string& service,
+                                     const model::HttpFacts* request) const {
+  model::Decision decision = proxy::authorize(*snapshot_, source, service, request);
+  if (request == nullptr && decision.reason == ReasonCode::Connected && !decision.granted &&
+      snapshot_->authorizers->contains(service))
+    decision = {false, ReasonCode::DeniedByAuthorizer, {}};
+  return decision;
+}
+
+// A token cannot be verified without keys. Their arrival triggers another recheck.
+std::optional<EndReport> Admission::recheck(const model::Decision& latest) {
+  if (latest.allowed || latest.reason == ReasonCode::NoTokenKeys) return std::nullopt;
+  return EndReport{ReasonCode::NoLongerAllowed, "policy changed", latest.rule};
+}
+
+// A deregistered instance keeps its connections, because a service deregisters before it drains.
+std::optional<EndReport> Admission::recheck_instance(std::string_view id, const std::string& service) const {
+  const LocalInstance* instance = find_instance(*snapshot_, id);
+  if (instance == nullptr || instance->service == service) return std::nullopt;
+  return EndReport{ReasonCode::InstanceReplaced, "the instance id belongs to another service now", {}};
+}
+
+std::optional<EndReport> Admission::recheck_peer(const Peer& peer,
+                                                 std::span<const Bytes> removed_roots) const {
+  const auto why = why_untrusted(peer, {removed_roots, *snapshot_->removed, snapshot_->revoked.get()});
+  if (why.empty()) return std::nullopt;
+  return EndReport{ReasonCode::PeerNoLongerTrusted, std::string(why), {}};
+}
+
+net::Address original_client(std::string_view reported, const net::Endpoint& agent) {
+  const auto client = net::Address::parse(reported);
+  if (client.ok() && !client->ip.is_loopback()) return *client;
+  return {agent.address().ip, client.ok() ? client->port : std::uint16_t{0}};
+}
+
+}  // namespace mesh::proxy

@@ -1,0 +1,53 @@
+#include "agent/proxy/balancing/selector.h"
+
+#include "agent/proxy/limits/budgets.h"
+#include "base/check.h"
+
+namespace mesh::proxy {
+
+using model::ReasonCode;
+
+void EndpointSelector::release(const std::string& service) {
+  const auto found = services_.find(service);
+  CHECK(found != services_.end() && found->second.users != 0, "{} is not retained", service);
+  --found->second.users;
+}
+
+void EndpointSelector::prune() {
+  std::erase_if(services_, [this](const auto& entry) {
+    return entry.second.users == 0 && !snapshot_->endpoints->contains(entry.first);
+  });
+}
+
+Candidates* EndpointSelector::candidates(const Asked& asked, const std::string& pool, const std::string& port,
+                                         MonoTime now) {
+  const auto endpoints = find_endpoints(*snapshot_, pool);
+  if (endpoints == nullptr) return nullptr;
+  const auto list = endpoints->ports.find(port);
+  if (list == endpoints->ports.end()) return nullptr;
+  // A caller with its own passive health check must not eject instances for other callers.
+  const bool separate = asked.upstream != nullptr && asked.upstream->passive_health_check;
+  auto& pools = services_[asked.service].pools;
+  auto& ports = separate ? pools[Party{*asked.caller, pool}.name()] : pools[pool];
+  Candidates& found = ports.try_emplace(port, options_).first->second;
+  found.take(EndpointList(endpoints, &list->second), now);
+  if (separate) found.set_options(options_with(options_, *asked.upstream->passive_health_check));
+  return &found;
+}
+
+LocalPort select_port(const LocalInstance* instance, std::string_view port, Payload payload) {
+  if (instance == nullptr)
+    return {nullptr, ReasonCode::InstanceUnknown, "no such instance of the service on this node"};
+  const net::Endpoint* address = find_dial(*instance, port);
+  if (address == nullptr) return {nullptr, ReasonCode::PortUnknown, "the instance has no such port"};
+  if (payload == Payload::Http && protocol_of(*instance, port) == model::Protocol::Tcp)
+    return {nullptr, ReasonCode::PortUnknown, "the port speaks no HTTP here (yet, or any more)"};
+  if (payload == Payload::Opaque && instance->is_told_caller &&
+      protocol_of(*instance, port) != model::Protocol::Tcp)
+    return {nullptr, ReasonCode::PortUnknown,
+            "the port takes HTTP alone, since it is told its callers (client_cert_header); do all instances "
+            "declare their protocol?"};
+  return {address, ReasonCode::Connected, {}};
+}
+
+}  // namespace mesh::proxy

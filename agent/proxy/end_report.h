@@ -1,0 +1,21 @@
+// Why a connection, a request or one attempt at an instance ended.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "model/reason_code.h"
+
+namespace mesh::proxy {
+
+struct OwnAnswer;
+
+struct EndReport {
+  model::ReasonCode reason = model::ReasonCode::Connected;
+  std::string text;                           // for display; may be empty
+  std::string rule;                           // ID of the intention that decided
+  std::string endpoint{};                     // the instance that was tried, if not the connection's own
+  std::shared_ptr<const OwnAnswer> answer{};  // overrides the reason's default HTTP response
+};
+
+}  // namespace mesh::proxy

@@ -1,0 +1,139 @@
+// The stages that run once, when a request arrives. ActionStage is in route_actions.cc.
+#include "agent/proxy/http/forwarded.h"
+#include "agent/proxy/http/http_calls.h"
+#include "agent/proxy/worker_context.h"
+#include "net/http/grpc_web.h"
+
+namespace mesh::proxy {
+
+using model::ReasonCode;
+
+namespace {
+
+Step check_ingress(StageContext& context) {
+  const Outsider* client = context.from.outsider.get();
+  if (client == nullptr) return Step::Continue;
+  net::HttpHeaders& headers = context.request.head.headers;
+  forward(*client, context.from.address.address().ip, headers);
+  if (!is_misdirected(*client, headers.get("host").value_or(""))) return Step::Continue;
+  std::string text = fmt::format("this connection is for {}; make another one", client->only_host);
+  return context.respond(answered_with({.status = 421}, ReasonCode::NoRoute, std::move(text)));
+}
+
+Sticky hash_request(StageContext& context, const std::vector<model::HashPolicy>& policies,
+                    const model::HttpFacts& facts) {
+  if (policies.empty()) return {};
+  // Local applications have the same address on every host.
+  const net::Endpoint& address = context.from.address;
+  const bool local = address.is_unix() || address.address().ip.is_loopback();
+  const std::string client = local ? context.from.source + context.worker.snapshot()->node_id.text()
+                                   : address.address().ip.to_string();
+  return sticky(policies, facts, client, context.worker.rng());
+}
+
+std::shared_ptr<const model::ServiceHttp> merge_settings(const ServiceEndpoints* service,
+                                                         const model::RouteWay* way) {
+  auto declared = service == nullptr ? nullptr : service->http;
+  if (way == nullptr || way->http == nullptr) return declared;
+  if (declared == nullptr) return way->http;
+  const model::ServiceHttp& routed = *way->http;
+  auto both = std::make_shared<model::ServiceHttp>(*declared);
+  if (routed.timeout != Duration{}) both->timeout = routed.timeout;
+  if (routed.retries != 0) both->retries = routed.retries;
+  if (routed.retries != 0) both->retry_on = routed.retry_on;
+  if (routed.idle_timeout != Duration{}) both->idle_timeout = routed.idle_timeout;
+  if (routed.hedge != model::Hedge{}) both->hedge = routed.hedge;
+  return both;
+}
+
+Step credit_retry_budget(StageContext& context) {
+  const model::ServiceHttp* declared = context.call.stages().settings.declared();
+  if (declared != nullptr && (context.call.terms().retries != 0 || declared->hedge != model::Hedge{}))
+    context.worker.selector().retries(context.from.destination).request();
+  return Step::Continue;
+}
+
+}  // namespace
+
+Step TraceStage::operator()(StageContext& context) {
+  if (const auto& tracing = context.worker.snapshot()->tracing)
+    trace_ = HttpTrace::begin(context.from.direction, context.request.head.headers, *tracing,
+                              context.worker.rng());
+  return Step::Continue;
+}
+
+Step RouteStage::operator()(StageContext& context) {
+  const auto found = find_chain(*context.worker.snapshot(), context.from.destination);
+  if (found == nullptr) return Step::Continue;
+  ProxiedRequest& request = context.request;
+  const model::HttpFacts facts = request.facts(context.from.source);
+  const model::RouteChain& chain = found->site_for(facts);
+  if (request.has_odd_path() && !chain.has_one_way(facts)) return context.reject_path("routes");
+  sticky_ = hash_request(context, chain.sticky_by(), facts);
+  constexpr auto kDraws = model::RouteChain::kDraws;
+  const auto draw = sticky_.number ? (*sticky_.number >> 32) % kDraws : context.worker.rng().below(kDraws);
+  way_ = chain.way(facts, static_cast<std::uint32_t>(draw));
+  if (way_->sticky_by != chain.sticky_by()) {  // the target service has its own hash policies
+    Sticky target = hash_request(context, way_->sticky_by, facts);
+    if (target.set_cookie.empty()) target.set_cookie = std::move(sticky_.set_cookie);
+    sticky_ = std::move(target);
+  }
+  change(request.head.headers.fields(), way_->request_headers);
+  if (!way_->by_path || request.path.empty()) return Step::Continue;
+  auto path = way_->rewritten(request.path);
+  if (path.ok()) request.path = std::move(*path);
+  request.use_normal_path();
+  return path.ok() ? Step::Continue : context.respond({ReasonCode::NoRoute, path.error().message, {}});
+}
+
+void RouteStage::on_response(net::HttpHeaders& headers) {
+  if (way_) change(headers.fields(), way_->response_headers);
+  if (!sticky_.set_cookie.empty()) headers.add("set-cookie", std::move(sticky_.set_cookie));
+}
+
+Step SettingsStage::operator()(StageContext& context) {
+  const net::HttpRequest& head = context.request.head;
+  const model::RouteWay* way = context.call.way();
+  if (context.from.direction == Direction::Outbound) {  // the caller's agent enforces these
+    const auto service = find_endpoints(
+        *context.worker.snapshot(), way != nullptr ? way->targets.front().text() : context.from.destination);
+    declared_ = merge_settings(service.get(), way);
+    const bool grpc_port = service && head.upgrade.empty() && speaks_grpc(*service, context.from.port);
+    if (grpc_port && net::is_grpc_web(head)) context.call.speak_grpc();
+    // On a gRPC port the limit applies to any content type, because some servers ignore that header.
+    if (declared_ && declared_->max_message_bytes != 0 && (grpc_port || is_grpc(head.headers)))
+      context.call.limit_messages(declared_->max_message_bytes);
+  }
+  terms_ = terms_of(head, declared_.get(), way != nullptr ? way->priority : model::Priority::Normal);
+  return Step::Continue;
+}
+
+Step BreakerStage::operator()(StageContext& context) {
+  const model::UpstreamSettings* upstream = context.connection.upstream();
+  if (upstream == nullptr || !upstream->limits) return Step::Continue;
+  const auto& breaker = context.connection.breaker();
+  const model::Priority priority = context.call.terms().priority;
+  std::optional<std::uint32_t> max = upstream->limits->max_concurrent_requests;
+  const bool adaptive = upstream->limits->adaptive && breaker->allowed() < max.value_or(UINT32_MAX);
+  if (adaptive) max = breaker->allowed();
+  if (max) max = limit_for(priority, *max);
+  const BreakerKind kind = adaptive ? BreakerKind::AdaptiveRequests : BreakerKind::Requests;
+  auto slot = context.worker.take_place(breaker, kind, max, context.from.source, context.from.destination);
+  if (slot.ok()) {
+    slot_ = std::move(*slot);
+    return Step::Continue;
+  }
+  std::string text = slot.error().message;
+  if (priority != model::Priority::Normal) text += fmt::format(" with {} priority", enum_text(priority));
+  return context.respond({ReasonCode::UpstreamLimit, std::move(text), {}});
+}
+
+void HttpStages::on_arrival(StageContext& context) {
+  // These run even after one has responded: a rejection is also traced, logged and encoded for gRPC-Web.
+  const auto run_all = [&context](auto&&... stages) { (stages(context), ...); };
+  if (context.from.direction == Direction::Inbound) return run_all(trace, settings);
+  run_all(check_ingress, trace, route, settings);
+  if (!context.response) run_stages(context, actions, breaker, credit_retry_budget);
+}
+
+}  // namespace mesh::proxy

@@ -1,0 +1,287 @@
+// The stages that run for each attempt: choose an instance, authorize the request and forward it.
+#include <algorithm>
+
+#include "agent/proxy/http/forwarded.h"
+#include "agent/proxy/http/http_calls.h"
+#include "agent/proxy/http/slow_answer.h"
+#include "agent/proxy/tcp/caller_header.h"
+#include "agent/proxy/worker_context.h"
+#include "base/telemetry/log.h"
+#include "net/http/headers.h"
+
+namespace mesh::proxy {
+
+using model::ReasonCode;
+
+namespace {
+
+// Headers between agents (docs/internals/formats/http.md). A client's own copies are dropped.
+constexpr std::string_view kInstanceHeader = "x-meshd-instance";
+constexpr std::string_view kPortHeader = "x-meshd-port";
+constexpr std::string_view kSourceHeader = "x-meshd-source";
+
+constexpr std::string_view kNotPassedOn[] = {kInstanceHeader,    kPortHeader,    kSourceHeader,
+                                             kReasonHeader,      kRetriesHeader, kPriorityHeader,
+                                             net::kTimeoutHeader};
+constexpr std::size_t kHeadersAddedUsual = 4;
+
+bool stays_here(std::string_view header, bool may_be_mirror) {
+  if (!header.starts_with('x') && !header.starts_with('X')) return false;
+  const auto is_it = [header](std::string_view name) { return net::equals_ignore_case(header, name); };
+  return std::any_of(std::begin(kNotPassedOn), std::end(kNotPassedOn), is_it) ||
+         (!may_be_mirror && is_it(kMirrorHeader));
+}
+
+net::HttpRequest head_to_forward(const StageContext& context, bool may_be_mirror) {
+  const net::HttpRequest& in = context.request.head;
+  net::HttpRequest head{in.method, in.method_text, in.target, in.version_minor, {}, {}, in.upgrade};
+  head.headers.fields().reserve(in.headers.fields().size() + kHeadersAddedUsual);
+  for (const net::HttpHeaders::Field& field : in.headers.fields())
+    if (!stays_here(field.first, may_be_mirror)) head.headers.fields().push_back(field);
+  if (context.call.deadline() != kNever && in.upgrade.empty())
+    tell_time_left(head.headers, context.call.deadline() - context.worker.loop().now());
+  return head;
+}
+
+net::HttpRequest head_for_application(const StageContext& context) {
+  const ProxySnapshot& snapshot = *context.worker.snapshot();
+  const bool inbound = context.from.direction == Direction::Inbound;
+  net::HttpRequest head = head_to_forward(context, inbound || context.connection.is_mirror());
+  drop_payload_headers(*snapshot.tokens, head.headers);
+  if (const TokenUse* tokens = context.call.stages().policy.token_use()) tokens->change(head);
+  if (context.instance->is_told_caller)
+    tell_caller({snapshot.trust_domain, snapshot.datacenter}, context.from.source, context.service(),
+                head.headers);
+  return head;
+}
+
+Step open_upstream(StageContext& context, net::HttpClientPool& pool, net::HttpRequest head) {
+  const model::UpstreamSettings* upstream = context.connection.upstream();
+  if (upstream != nullptr && upstream->limits && upstream->limits->max_pending_requests && !pool.ready()) {
+    auto slot = context.worker.take_place(context.connection.breaker(), BreakerKind::PendingRequests,
+                                          upstream->limits->max_pending_requests, context.from.source,
+                                          context.from.destination);
+    if (!slot.ok()) return context.respond({ReasonCode::UpstreamLimit, slot.error().message, {}});
+    context.attempt.waits = std::move(*slot);
+  }
+  HttpCall& call = context.call;
+  if (const auto* fault = call.stages().actions.fault(); fault != nullptr && fault->bytes_per_second != 0) {
+    auto slow = std::make_unique<SlowAnswer>(context.worker.loop(), fault->bytes_per_second, call.observer());
+    slow->answer_of(pool.request(std::move(head), call.ends(), *slow));
+    context.upstream = std::move(slow);
+  } else {
+    context.upstream = pool.request(std::move(head), call.ends(), call.observer());
+  }
+  return Step::Continue;
+}
+
+void report_audit(const StageContext& context, ReasonCode reason, const std::string& rule) {
+  context.worker.metrics().audited(context.from.source, context.service(), reason);
+  LOG_INFO("request would be denied", {"source", context.from.source}, {"destination", context.service()},
+           {"method", context.request.head.method_text}, {"path", context.request.shown_path()},
+           {"reason", enum_text(reason)}, {"rule", rule});
+}
+
+Step select_instance(StageContext& context) {
+  const HttpOrigin& from = context.from;
+  const RouteStage& route = context.call.stages().route;
+  Asked asked{from.destination, from.port, {}, route.hash(), &from.source, context.connection.upstream()};
+  if (route.way() != nullptr) asked.targets = route.way()->targets;
+  if (!context.instances.next(context.worker.selector(), asked, context.attempt.began))
+    return context.respond(context.instances.nobody());
+  const MeshEndpoint& endpoint = context.instances.endpoint();
+  context.attempt.endpoint = endpoint.instance_id;
+  if (endpoint.local) context.attempt.instance = endpoint.instance_id;
+  context.port = context.instances.port();
+  return Step::Continue;
+}
+
+// The caller's agent has already selected the instance.
+Step read_selection(StageContext& context) {
+  const net::HttpHeaders& headers = context.request.head.headers;
+  context.attempt.instance = headers.get(kInstanceHeader).value_or("");
+  if (context.attempt.instance.empty())
+    return context.respond({ReasonCode::ProtocolError, "the other agent names no instance", {}});
+  context.port = headers.get(kPortHeader).value_or("");
+  context.remote_client.emplace(
+      original_client(headers.get(kSourceHeader).value_or(""), context.from.address));
+  return Step::Continue;
+}
+
+Step resolve_port(StageContext& context) {
+  const LocalPort port = select_port(context.instance, context.port, Payload::Http);
+  context.address = port.address;
+  return port.address != nullptr ? Step::Continue : context.respond(port.failure());
+}
+
+Step limit_rate(StageContext& context) {
+  if (!context.instance->has_request_limits || context.call.repeats()) return Step::Continue;
+  WorkerContext& worker = context.worker;
+  ProxiedRequest& request = context.request;
+  const ProxySnapshot& snapshot = *worker.snapshot();
+  const std::string& service = context.service();
+  std::optional<std::string> plain;
+  if (has_limits_by_path(*snapshot.request_limits, service) ||
+      has_limits_by_path(*snapshot.cluster_limits, service)) {
+    request.use_normal_path();
+    if (request.has_odd_path()) plain = model::with_plain_slashes(request.head.path());
+    if (request.has_odd_path() && !plain) return context.reject_path("rate limits");
+  }
+  const std::string& path = plain ? *plain : request.path;
+  const TokenUse* tokens = context.call.stages().policy.token_use();
+  const std::string& caller =
+      tokens != nullptr && !tokens->consumer.empty() ? tokens->consumer : context.from.source;
+  const auto reject = [&](const std::string& scope, const RequestLimits::Limit& limit, Duration wait) {
+    worker.metrics().families().http_rate_limited.with({context.from.source, service}).add();
+    OwnAnswer response{.headers = {}, .grpc_status = net::grpc_status_of(Code::Overloaded)};
+    response.headers.add("retry-after",
+                         std::to_string(std::chrono::ceil<std::chrono::seconds>(wait).count()));
+    std::string text = fmt::format("{} {}; {} has had its part", scope, describe(limit), caller);
+    return context.respond(answered_with(std::move(response), ReasonCode::RateLimited, std::move(text)));
+  };
+  const MonoTime now = worker.loop().now();
+  if (const auto* limit = find_limit(*snapshot.request_limits, service, path))
+    if (const auto wait = worker.request_rates().take(context.instance->id, *limit, caller, now))
+      return reject(context.instance->id + " takes", *limit, *wait);
+  const auto* limit = find_limit(*snapshot.cluster_limits, service, path);
+  if (limit == nullptr) return Step::Continue;
+  const auto endpoints = find_endpoints(snapshot, service);
+  const auto wait =
+      worker.cluster_rates().take(service, *limit, caller, endpoints ? endpoints->here : 1, now);
+  return wait ? reject("all instances of " + service + " together take", *limit, *wait) : Step::Continue;
+}
+
+Step forward_to_application(StageContext& context) {
+  const LocalInstance& instance = *context.instance;
+  const HttpOrigin& from = context.from;
+  context.attempt.endpoint = context.attempt.instance;
+  net::HttpRequest head = head_for_application(context);
+  const Authorization* external = context.call.authorization();
+  if (external != nullptr && external->service() == instance.service) external->change(head.headers);
+  if (const HttpTrace* trace = context.call.trace()) trace->tell(SpanKind::Server, head.headers);
+  const net::Endpoint& client = context.remote_client ? *context.remote_client : from.address;
+  const Bytes greeting = caller_header(instance.proxy_protocol, client, *context.address, from.source);
+  const std::string_view port = context.port.empty() ? std::string_view(instance.main_port) : context.port;
+  return open_upstream(context, context.worker.http().program(instance, port, greeting, from.source),
+                       std::move(head));
+}
+
+Step forward_to_agent(StageContext& context) {
+  const ProxySnapshot& snapshot = *context.worker.snapshot();
+  const HttpOrigin& from = context.from;
+  if (identity_for(snapshot, from.source) == nullptr || snapshot.identities->trust == nullptr)
+    return context.respond(
+        {ReasonCode::NoIdentity, fmt::format("{} has no certificate (yet)", from.source), {}});
+  const MeshEndpoint& endpoint = context.instances.endpoint();
+  context.attempt.endpoint = endpoint.mesh.to_string().insert(0, endpoint.instance_id + " at ");
+  net::HttpRequest head = head_to_forward(context, context.connection.is_mirror());
+  head.headers.add(std::string(kInstanceHeader), endpoint.instance_id);
+  head.headers.add(std::string(kPortHeader), context.instances.port());
+  if (!from.address.is_unix()) head.headers.add(std::string(kSourceHeader), from.address.to_string());
+  if (const HttpTrace* trace = context.call.trace()) trace->tell(SpanKind::Client, head.headers);
+  const auto version =
+      head.upgrade.empty() ? net::HttpPoolOptions::Version::Http2 : net::HttpPoolOptions::Version::Http1;
+  auto& pool = context.worker.http().agent({from.source, context.service(), endpoint.mesh, version});
+  return open_upstream(context, pool, std::move(head));
+}
+
+Step deliver_locally(StageContext& context) {
+  return run_stages(context, resolve_port, limit_rate, forward_to_application);
+}
+
+}  // namespace
+
+Step PolicyStage::operator()(StageContext& context) {
+  const model::Decision decision = decide(context);
+  context.instance = context.call.local_instance();
+  const net::HttpRequest& head = context.request.head;
+  FlowRequest flow{head.method_text, context.request.path};
+  if (head.method == net::HttpMethod::Other) flow.method = model::kOtherMethod;
+  if (!context.call.repeats())
+    context.worker.admission().count_flow(context.from.source, context.instance, decision, flow);
+  return decision.allowed ? Step::Continue : Step::Respond;
+}
+
+model::Decision PolicyStage::decide(StageContext& context) {
+  ProxiedRequest& request = context.request;
+  const std::string& source = context.from.source;
+  const std::string& service = context.service();
+  const bool admitted = admitted_to_ == service;
+  model::HttpFacts facts = request.facts(source);
+  RequestTokens tokens(context.worker.snapshot()->tokens, context.worker.tokens(), facts,
+                       {.has_begun = admitted});
+  facts.tokens = &tokens;
+  model::Decision decision = context.worker.admission().authorize(source, service, &facts);
+  if (state_.update(decision)) report_audit(context, decision.reason, decision.rule);
+  if (decision.allowed && decision.by_request && request.path.empty()) {
+    decision.allowed = false;
+    decision.reason = ReasonCode::DeniedByDefault;
+    context.respond(
+        {decision.reason, fmt::format("permissions by path: {}", request.path_fault()), decision.rule});
+  } else if (decision.allowed) {
+    if (decision.by_request) request.use_normal_path();
+    if (!admitted && (tokens.were_asked_for() || !admitted_to_.empty())) {
+      admitted_to_ = service;
+      token_use_ = tokens.take_use();
+    }
+  } else if (decision.token) {
+    auto challenge = token_answer(*decision.token, {tokens.scheme(), service});
+    context.respond({decision.reason, decision.token->text, decision.rule, {}, std::move(challenge)});
+  } else {
+    auto text = fmt::format("{} may not {} {} of {}", source, facts.method, request.shown_path(), service);
+    context.respond({decision.reason, std::move(text), decision.rule});
+  }
+  return decision;
+}
+
+Step ExternalAuthStage::operator()(StageContext& context) {
+  if (context.instance == nullptr || !context.instance->has_authorizer) return Step::Continue;
+  if (authorization_ && authorization_->service() == context.service()) return Step::Continue;
+  if (context.attempt.beside)
+    return context.respond({ReasonCode::NoAuthorizer, "a second try does not wait for it", {}});
+  const auto& authorizers = *context.worker.snapshot()->authorizers;
+  const auto found = authorizers.find(context.service());
+  if (found == authorizers.end()) return Step::Continue;
+  HttpCall& call = context.call;
+  context.request.use_normal_path();
+  if (context.request.has_odd_path() && !call.stages().policy.state().overrides_denials()) {
+    std::string text = fmt::format("it decides by path: {}", context.request.path_fault());
+    return context.respond({ReasonCode::DeniedByAuthorizer, std::move(text), {}});
+  }
+  Authorization::About about{context.service(), context.from.source, head_for_application(context),
+                             call.trace()};
+  // After a failover, the previous service's query may still be on the call stack.
+  if (authorization_) context.worker.loop().destroy_later(std::move(authorization_));
+  authorization_ =
+      std::make_unique<Authorization>(context.worker, found->second, std::move(about),
+                                      [&call, port = std::string(context.port),
+                                       client = context.remote_client] { call.resume(port, client); });
+  return Step::Pause;
+}
+
+Step ExternalAuthStage::resume(StageContext& context) const {
+  context.worker.metrics()
+      .families()
+      .http_authorized.with({context.service(), authorization_->result()})
+      .add();
+  const AdmissionState state = context.call.stages().policy.state();
+  auto denial = authorization_->refusal();
+  if (denial && state.audited()) report_audit(context, denial->reason, {});
+  if (denial && !state.overrides_denials()) return context.respond(std::move(*denial));
+  context.instance = context.call.local_instance();  // the snapshot may have changed during the pause
+  return Step::Continue;
+}
+
+Step HttpStages::on_attempt(StageContext& context) {
+  if (context.from.direction == Direction::Inbound)
+    return run_stages(context, read_selection, policy, external_auth, deliver_locally);
+  if (select_instance(context) == Step::Respond) return Step::Respond;
+  if (!context.instances.endpoint().local) return forward_to_agent(context);
+  return run_stages(context, policy, external_auth, deliver_locally);
+}
+
+Step HttpStages::on_resume(StageContext& context) const {
+  return external_auth.resume(context) == Step::Continue ? deliver_locally(context) : Step::Respond;
+}
+
+}  // namespace mesh::proxy

@@ -1,0 +1,207 @@
+// The stages that an HTTP request passes before it is forwarded. A stage is a callable that takes a
+// StageContext and returns a Step. Those with per-request state are declared here and stored inside the
+// HttpCall. The sequences are at the ends of arrival_stages.cc and attempt_stages.cc. Worker loop only.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "agent/proxy/auth/admission.h"
+#include "agent/proxy/auth/authorization.h"
+#include "agent/proxy/auth/tokens.h"
+#include "agent/proxy/balancing/attempts.h"
+#include "agent/proxy/balancing/sticky.h"
+#include "agent/proxy/http/forwarded.h"
+#include "agent/proxy/http/http_trace.h"
+#include "agent/proxy/http/mirrors.h"
+#include "agent/proxy/http/request_terms.h"
+#include "agent/proxy/limits/breaker.h"
+
+namespace mesh::proxy {
+
+// The connection that requests arrive on.
+struct HttpOrigin {
+  Direction direction = Direction::Outbound;
+  std::string source;                          // authenticated name
+  std::string destination;                     // the service
+  std::string port{};                          // outbound: the port name
+  net::Endpoint address{};                     // of the client
+  std::optional<EndReport> refusal{};          // rejects every request
+  std::string caller{};                        // Party::caller, for limits; empty: the source
+  std::shared_ptr<const Outsider> outsider{};  // set for ingress clients
+};
+
+struct ProxiedRequest {
+  net::HttpRequest head;
+  std::string path{};  // normalized; empty if that is impossible
+
+  [[nodiscard]] std::string_view best_path() const { return path.empty() ? head.path() : path; }
+  [[nodiscard]] bool has_odd_path() const { return path.empty() && head.target != "*"; }
+  [[nodiscard]] std::string path_fault() const;
+  // Omits parameters, which may hold secrets.
+  [[nodiscard]] std::string shown_path() const { return model::without_parameters(best_path()); }
+  [[nodiscard]] model::HttpFacts facts(std::string_view source) const {
+    return {head.method_text, best_path(), head.headers.fields(), head.query(),
+            nullptr,          source,      head.upgrade};
+  }
+  // A stage that decides by path calls this, so that the application sees the same path.
+  void use_normal_path();
+};
+
+struct HttpAttempt {
+  std::string instance{};  // set if the instance is local
+  std::string endpoint{};  // for display
+  MonoTime began{};
+  MonoTime asked{};      // when the instance got the request
+  MonoTime answered{};   // when successful response headers were handled
+  BreakerPlace waits{};  // held while waiting for a connection
+  bool beside = false;   // a hedged attempt, which must not pause
+
+  [[nodiscard]] EndReport failure(net::HttpReset reset) const;
+};
+
+enum class Step : std::uint8_t { Continue, Pause, Respond };
+
+// Lives on the stack for one run of a sequence.
+struct StageContext {
+  WorkerContext& worker;
+  HttpCalls& connection;
+  const HttpOrigin& from;
+  HttpCall& call;
+  ProxiedRequest& request;
+  HttpAttempt& attempt;
+  Attempts& instances;
+
+  // Results, for later stages and the HttpCall.
+  std::string_view port{};
+  std::optional<net::Endpoint> remote_client{};  // behind another agent
+  const LocalInstance* instance = nullptr;
+  const net::Endpoint* address = nullptr;
+  std::unique_ptr<net::HttpStream> upstream{};
+  std::optional<EndReport> response{};
+
+  Step respond(EndReport report) {
+    response = std::move(report);
+    return Step::Respond;
+  }
+  Step reject_path(std::string_view feature);
+  [[nodiscard]] const std::string& service() const { return instances.service(from.destination); }
+};
+
+// Runs the stages in order until one pauses or responds.
+Step run_stages(StageContext& context, auto&& first, auto&&... rest) {
+  const Step step = first(context);
+  if constexpr (sizeof...(rest) != 0)
+    if (step == Step::Continue) return run_stages(context, rest...);
+  return step;
+}
+
+class TraceStage {
+ public:
+  Step operator()(StageContext& context);
+  [[nodiscard]] HttpTrace* get() const { return trace_.get(); }  // null if tracing is off
+
+ private:
+  std::unique_ptr<HttpTrace> trace_;
+};
+
+// Matches a route, picks a split, and rewrites the request and the response.
+class RouteStage {
+ public:
+  Step operator()(StageContext& context);
+  void preset(std::shared_ptr<const model::RouteWay> route) { way_ = std::move(route); }
+  void on_response(net::HttpHeaders& headers);
+  [[nodiscard]] const model::RouteWay* way() const { return way_.get(); }  // null without routes
+  [[nodiscard]] std::optional<std::uint64_t> hash() const { return sticky_.number; }
+
+ private:
+  std::shared_ptr<const model::RouteWay> way_;
+  Sticky sticky_;
+};
+
+// Combines the timeout, retry and gRPC settings of the service, the route and the request headers.
+class SettingsStage {
+ public:
+  Step operator()(StageContext& context);
+  void preset(Duration timeout) { terms_.timeout = timeout; }
+  [[nodiscard]] const RequestTerms& terms() const { return terms_; }
+  [[nodiscard]] const model::ServiceHttp* declared() const { return declared_.get(); }  // may be null
+
+ private:
+  RequestTerms terms_;
+  std::shared_ptr<const model::ServiceHttp> declared_;
+};
+
+// Redirects, direct responses, fault injection and mirroring.
+class ActionStage {
+ public:
+  struct Fault {
+    Duration delay{};
+    std::uint32_t bytes_per_second = 0;  // of the response body; 0: unlimited
+    std::string told{};                  // for the access log
+  };
+  Step operator()(StageContext& context);
+  [[nodiscard]] const Fault* fault() const { return fault_.get(); }
+  [[nodiscard]] MirrorFeed* mirror() const { return mirror_.get(); }
+
+ private:
+  void inject(const model::RouteFault& fault, StageContext& context);
+  Fault& note_fault(StageContext& context, std::string_view kind, std::string what);
+
+  std::unique_ptr<Fault> fault_;
+  std::shared_ptr<MirrorFeed> mirror_;
+};
+
+// The circuit breaker's limit on concurrent requests.
+class BreakerStage {
+ public:
+  Step operator()(StageContext& context);
+  BreakerPlace release() { return std::move(slot_); }
+
+ private:
+  BreakerPlace slot_;
+};
+
+// Intentions, JWTs and API keys.
+class PolicyStage {
+ public:
+  Step operator()(StageContext& context);
+  // Also used for rechecks. Sets the response if the request is denied.
+  [[nodiscard]] model::Decision decide(StageContext& context);
+  [[nodiscard]] AdmissionState state() const { return state_; }
+  [[nodiscard]] const TokenUse* token_use() const { return token_use_.get(); }
+
+ private:
+  std::string admitted_to_;  // the service that accepted the tokens
+  std::unique_ptr<TokenUse> token_use_;
+  AdmissionState state_;
+};
+
+// Pauses until the service's external authorizer has decided, then calls HttpCall::resume().
+class ExternalAuthStage {
+ public:
+  Step operator()(StageContext& context);
+  Step resume(StageContext& context) const;
+  [[nodiscard]] Authorization* get() const { return authorization_.get(); }  // null if none was queried
+
+ private:
+  std::unique_ptr<Authorization> authorization_;
+};
+
+struct HttpStages {
+  void on_arrival(StageContext& context);
+  // Continue means that the request was forwarded on context.upstream.
+  [[nodiscard]] Step on_attempt(StageContext& context);
+  [[nodiscard]] Step on_resume(StageContext& context) const;
+
+  TraceStage trace;
+  RouteStage route;
+  SettingsStage settings;
+  ActionStage actions;
+  BreakerStage breaker;
+  PolicyStage policy;
+  ExternalAuthStage external_auth;
+};
+
+}  // namespace mesh::proxy

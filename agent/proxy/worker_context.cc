@@ -1,0 +1,56 @@
+#include "agent/proxy/worker_context.h"
+
+#include "base/telemetry/log.h"
+#include "net/tls/handshake.h"
+
+namespace mesh::proxy {
+
+WorkerContext::WorkerContext(net::Loop& loop, const WorkerOptions& options, net::HandshakePool& pool,
+                             const CallerProof& proof, SharedBudgets& budgets, ProxyMetrics& metrics)
+    : loop_(loop), options_(options), metrics_(metrics), pool_(pool), proof_(proof), budgets_(budgets) {}
+
+WorkerContext::~WorkerContext() = default;
+
+Status WorkerContext::admit(const Party& party, bool force) {
+  MESH_TRY_STATUS(admission_.enter(party, force));
+  shares_.join(party);
+  selector_.retain(party.service);
+  return {};
+}
+
+void WorkerContext::leave(const Party& party) {
+  selector_.release(party.service);
+  shares_.leave(party);
+  admission_.leave(party);
+}
+
+net::HandshakePool& WorkerContext::outside_pool() {
+  if (outside_pool_ == nullptr)
+    outside_pool_ = std::make_unique<net::HandshakePool>(
+        net::HandshakePoolOptions{.threads = 1, .thread_name = "outside-tls"});
+  return *outside_pool_;
+}
+
+Result<BreakerPlace> WorkerContext::take_place(const std::shared_ptr<Breaker>& breaker, BreakerKind kind,
+                                               std::optional<std::uint32_t> max, const std::string& caller,
+                                               const std::string& service) {
+  if (!max) return BreakerPlace();
+  if (breaker->take(kind, *max)) return BreakerPlace(breaker, kind);
+  const auto [limit, what] = kind == BreakerKind::Connections ? std::pair("MaxConnections", "connections")
+                             : kind == BreakerKind::Requests  ? std::pair("MaxConcurrentRequests", "requests")
+                             : kind == BreakerKind::AdaptiveRequests
+                                 ? std::pair("Adaptive", "requests")
+                                 : std::pair("MaxPendingRequests", "requests without a connection");
+  metrics_.families().limited.with({caller, service, limit}).add();
+  return error(Code::Overloaded, "{} has {} {} to {} already, as many as {} of its service-defaults lets it",
+               caller, *max, what, service, limit);
+}
+
+void WorkerContext::report_ejection(const std::string& service, const std::string& endpoint,
+                                    std::string_view cause, const EndReport& failure) {
+  metrics_.ejected(service, cause);
+  LOG_INFO("failing instance temporarily ejected", {"destination", service}, {"endpoint", endpoint},
+           {"reason", enum_text(failure.reason)}, {"text", failure.text});
+}
+
+}  // namespace mesh::proxy

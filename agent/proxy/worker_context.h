@@ -1,0 +1,127 @@
+// The components that the connections and requests of one worker share. Listeners, the connection table,
+// draining and hot restart belong to Worker, which only Proxy sees. Worker loop only.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "agent/proxy/auth/admission.h"
+#include "agent/proxy/auth/tokens.h"
+#include "agent/proxy/balancing/selector.h"
+#include "agent/proxy/http/http_pools.h"
+#include "agent/proxy/http/mirrors.h"
+#include "agent/proxy/limits/breaker.h"
+#include "agent/proxy/limits/cluster_rates.h"
+#include "agent/proxy/limits/refusals.h"
+#include "agent/proxy/proxy.h"
+#include "agent/proxy/rounds.h"
+#include "agent/proxy/telemetry/canary_tally.h"
+#include "agent/proxy/telemetry/taps.h"
+
+namespace mesh::proxy {
+
+class Connection;
+
+struct WorkerOptions {
+  ProxyLimits limits;  // of this worker
+  std::uint64_t seed = 1;
+  bool makes_binds = false;  // opens the upstream listeners and logs bind failures
+};
+
+// Shared by all workers.
+struct SharedBudgets {
+  explicit SharedBudgets(const ProxyLimits& limits)
+      : connections(limits.connections_max),
+        queue(std::make_shared<net::QueueBudget>(limits.queued_bytes_max)) {}
+  ConnectionBudget connections;
+  std::shared_ptr<net::QueueBudget> queue;
+  RequestRates request_rates;
+  ClusterRates cluster_rates;
+  BreakerTable breakers;
+  CanaryTally canaries;
+  RecentFailures failures;
+  std::shared_ptr<Taps> taps = std::make_shared<Taps>();
+};
+
+class WorkerContext {
+ public:
+  WorkerContext(net::Loop& loop, const WorkerOptions& options, net::HandshakePool& pool,
+                const CallerProof& proof, SharedBudgets& budgets, ProxyMetrics& metrics);
+  virtual ~WorkerContext();
+  WorkerContext(const WorkerContext&) = delete;
+  WorkerContext& operator=(const WorkerContext&) = delete;
+
+  [[nodiscard]] Admission& admission() { return admission_; }
+  [[nodiscard]] EndpointSelector& selector() { return selector_; }
+  [[nodiscard]] net::Loop& loop() { return loop_; }
+  [[nodiscard]] const ProxySnapshotPtr& snapshot() const { return snapshot_; }
+  [[nodiscard]] const ProxyLimits& limits() const { return options_.limits; }
+  [[nodiscard]] net::HandshakePool& pool() { return pool_; }
+  [[nodiscard]] const CallerProof& proof() const { return proof_; }
+  [[nodiscard]] const CgroupNow& cgroups() const { return cgroups_; }
+  [[nodiscard]] WorkerMetrics& metrics() { return metrics_; }
+  [[nodiscard]] Rng& rng() { return rng_; }
+  [[nodiscard]] Rounds& rounds() { return rounds_; }
+  [[nodiscard]] Refusals& refusals() { return refusals_; }
+  [[nodiscard]] HttpPools& http() { return http_; }
+  [[nodiscard]] Mirrors& mirrors() { return mirrors_; }
+  [[nodiscard]] RecentFailures& failures() { return budgets_.failures; }
+  [[nodiscard]] RequestRates& request_rates() { return budgets_.request_rates; }
+  [[nodiscard]] ClusterRates& cluster_rates() { return budgets_.cluster_rates; }
+  [[nodiscard]] TokenCache& tokens() { return tokens_; }
+  [[nodiscard]] CanaryTally& canaries() { return budgets_.canaries; }
+  [[nodiscard]] const Taps& taps() const { return *budgets_.taps; }
+  // Separate from pool(), so that slow handshakes with external peers do not delay the mesh.
+  [[nodiscard]] net::HandshakePool& outside_pool();
+  // Connections that have not named a service yet, by remote host.
+  [[nodiscard]] Places& inbound_pending() { return inbound_pending_; }
+  [[nodiscard]] Places& ingress_pending() { return ingress_pending_; }
+
+  // Admission::enter(), which also retains the selector's state and share_of() until leave().
+  [[nodiscard]] Status admit(const Party& party, bool force);
+  void leave(const Party& party);
+  [[nodiscard]] std::shared_ptr<net::StreamShare> share_of(const Party& party) { return shares_.of(party); }
+  [[nodiscard]] std::shared_ptr<Breaker> breaker(const Party& party) {
+    return budgets_.breakers.of(party.name());
+  }
+  // Takes a circuit breaker slot, or fails with Overloaded. Without `max` the slot is empty.
+  [[nodiscard]] Result<BreakerPlace> take_place(const std::shared_ptr<Breaker>& breaker, BreakerKind kind,
+                                                std::optional<std::uint32_t> max, const std::string& caller,
+                                                const std::string& service);
+  void report_ejection(const std::string& service, const std::string& endpoint, std::string_view cause,
+                       const EndReport& failure);
+
+  // Holds or drains a connection that has just changed protocol, if this process is exiting.
+  virtual void tell_if_ending(Connection& connection) const = 0;
+  // Destroys the connection after the current callback.
+  virtual void remove(Connection& connection) = 0;
+
+ protected:
+  net::Loop& loop_;
+  WorkerOptions options_;
+  WorkerMetrics metrics_;
+  ProxySnapshotPtr snapshot_ = std::make_shared<const ProxySnapshot>();
+
+ private:
+  net::HandshakePool& pool_;
+  std::unique_ptr<net::HandshakePool> outside_pool_;  // created on first use
+  const CallerProof& proof_;
+  SharedBudgets& budgets_;
+  CgroupMemory cgroups_{proof_};
+  Rng rng_{options_.seed};
+  Rounds rounds_{loop_};
+  Refusals refusals_{loop_, std::min(kRefusalsWaitingMax, limits().connections_max / 16)};
+  TokenCache tokens_{metrics_.families().tokens_checked};
+  Admission admission_{snapshot_,
+                       cgroups_,
+                       budgets_.connections,
+                       {limits().connections_per_service_max, limits().outbound_pending_max}};
+  EndpointSelector selector_{snapshot_, rng_, limits().candidates, limits().attempts_max};
+  HttpPools http_{*this};
+  PartyShares shares_{budgets_.queue};
+  Places inbound_pending_;
+  Places ingress_pending_;
+  Mirrors mirrors_{*this};  // last: its requests use everything above
+};
+
+}  // namespace mesh::proxy

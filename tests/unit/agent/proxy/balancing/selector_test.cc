@@ -1,0 +1,107 @@
+#include "agent/proxy/balancing/selector.h"
+
+#include "tests/test.h"
+
+namespace mesh::proxy {
+namespace {
+
+struct SelectorHost {
+  SelectorHost() {
+    auto state = std::make_shared<ProxySnapshot>();
+    state->endpoints = table;
+    snapshot = state;
+  }
+  void add(const std::string& name, const std::string& port_name, int instances) {
+    auto endpoints = std::make_shared<ServiceEndpoints>();
+    for (int n = 0; n < instances; ++n) {
+      MeshEndpoint& endpoint = endpoints->ports[port_name].emplace_back();
+      endpoint.instance_id = name + std::to_string(n);
+      endpoint.healthy = true;
+    }
+    (*table)[name] = endpoints;
+  }
+  // Fails every attempt and lists the service and port of each.
+  std::string exhaust(bool reached) {
+    const model::RouteTarget targets[] = {{"db"}, {"standby"}};
+    std::string tried;
+    std::set<std::string> seen;
+    for (Attempts attempts; attempts.next(selector, {service, port, targets}, now);
+         attempts.exclude(reached)) {
+      REQUIRE(seen.insert(attempts.endpoint().instance_id).second);
+      tried += attempts.service(service) + ":" + attempts.port() + " ";
+    }
+    return tried;
+  }
+
+  std::string service = "db";
+  std::string port = "sql";
+  MonoTime now = MonoTime{} + hours(1);
+  std::shared_ptr<EndpointTable> table = std::make_shared<EndpointTable>();
+  ProxySnapshotPtr snapshot;
+  Rng rng{1};
+  EndpointSelector selector{snapshot, rng, {}, 2};
+};
+
+TEST_CASE("selection limits attempts per target and fails over only from an unreachable one") {
+  SelectorHost host;
+  EXPECT_EQ(host.exhaust(false), "");
+  host.add("standby", "", 1);
+  EXPECT_EQ(host.exhaust(false), "standby: ");
+  host.add("db", "sql", 3);
+  EXPECT_EQ(host.exhaust(false), "db:sql db:sql standby: ");
+  host.add("db", "sql", 1);
+  EXPECT_EQ(host.exhaust(true), "db:sql ");
+}
+
+TEST_CASE("selection shares ejections, except with a caller that has its own passive health check") {
+  SelectorHost host;
+  host.add("db", "sql", 2);
+  Asked asked{host.service, host.port};
+  const auto count_instances = [&] {
+    std::set<std::string> seen;
+    for (int n = 0; n < 20; ++n) {
+      Attempts attempts;
+      REQUIRE(attempts.next(host.selector, asked, host.now));
+      seen.insert(attempts.endpoint().instance_id);
+    }
+    return seen.size();
+  };
+  Attempts failing;
+  REQUIRE(failing.next(host.selector, asked, host.now));
+  REQUIRE(failing.candidates().failed(failing.chosen().use, milliseconds(1), host.now));
+  EXPECT_EQ(count_instances(), 1U);
+  const std::string caller = "web";
+  model::UpstreamSettings settings;
+  settings.passive_health_check.emplace();
+  asked.caller = &caller;
+  asked.upstream = &settings;
+  EXPECT_EQ(count_instances(), 2U);
+}
+
+TEST_CASE("selection keeps the state of a deregistered service until it is released") {
+  SelectorHost host;
+  host.selector.retain("db");
+  while (host.selector.retries("db").take(host.now)) {
+  }
+  host.selector.prune();
+  EXPECT_FALSE(host.selector.retries("db").take(host.now));
+  host.selector.release("db");
+  host.selector.prune();
+  REQUIRE(host.selector.retries("db").take(host.now));
+}
+
+TEST_CASE("selection rejects a local port that cannot take the payload") {
+  using model::ReasonCode;
+  LocalInstance db{"db-1", "db", {{"main", net::Endpoint(net::IpAddress::loopback(), 80)}}, "main"};
+  EXPECT_EQ(select_port(nullptr, "", Payload::Opaque).reason, ReasonCode::InstanceUnknown);
+  EXPECT_EQ(select_port(&db, "admin", Payload::Opaque).reason, ReasonCode::PortUnknown);
+  EXPECT_EQ(select_port(&db, "", Payload::Http).reason, ReasonCode::PortUnknown);
+  db.protocols["main"] = model::Protocol::Http;
+  REQUIRE(select_port(&db, "", Payload::Opaque).address == &db.dial.at("main"));
+  db.is_told_caller = true;  // opaque bytes could forge the caller header
+  EXPECT_EQ(select_port(&db, "", Payload::Opaque).reason, ReasonCode::PortUnknown);
+  REQUIRE(select_port(&db, "", Payload::Http).address == &db.dial.at("main"));
+}
+
+}  // namespace
+}  // namespace mesh::proxy
