@@ -26,7 +26,7 @@ std::string joined(const Parts& parts) { return fmt::format("{}", fmt::join(part
 std::string processes_of(const ProxySnapshot& snapshot, const std::string& service) {
   Parts who;
   for (const ServiceBind& bind : *snapshot.binds)
-    if (bind.ingress != nullptr && bind.owner == service) who.push_back(fmt::format("whoever connects to {} from outside", bind.at.to_string()));
+    if (bind.ingress != nullptr && bind.owner == service) who.push_back(fmt::format("any external client that connects to {}", bind.at.to_string()));
   for (const ServiceBind& bind : *snapshot.binds)
     if (bind.calls_as_owner && bind.owner == service) who.push_back("any client of " + bind.at.to_string());
   for (const ProcessRule& rule : snapshot.processes->rules())
@@ -81,14 +81,14 @@ class Explanation {
 
   void caller() {
     if (source_ == model::node_source(snapshot_.node_name)) {
-      add(FindingLevel::Ok, "caller", source_, "processes of this host that are no service");
+      add(FindingLevel::Ok, "caller", source_, "processes on this host that belong to no service");
     } else if (model::is_node_source(source_) || !runs_here(source_)) {
-      return add(FindingLevel::Ok, "caller", source_, "is not on this host: whether its processes are known as it, its own agent says");
+      return add(FindingLevel::Ok, "caller", source_, "is not on this host; run explain on its host to check how its processes are identified");
     } else {
       processes();
     }
     if (identity_for(snapshot_, source_) != nullptr) return;
-    add(FindingLevel::Error, "certificate", source_, "there is none (yet), so no other host is called (NO_IDENTITY)",
+    add(FindingLevel::Error, "certificate", source_, "no certificate has been issued, so it cannot call other hosts (NO_IDENTITY)",
         "see the agent's log; its join token must allow the service");
   }
 
@@ -96,8 +96,8 @@ class Explanation {
   void processes() {
     const std::string who = processes_of(snapshot_, source_);
     if (!who.empty()) return add(FindingLevel::Ok, "caller", source_, "is " + who);
-    add(FindingLevel::Warning, "caller", source_, fmt::format("no process of this host counts as it: they call as {}", model::node_source(snapshot_.node_name)),
-        fmt::format("name its user or unit: process: in the definition of {}", source_));
+    add(FindingLevel::Warning, "caller", source_, fmt::format("no process on this host is identified as this service; its processes call as {}", model::node_source(snapshot_.node_name)),
+        fmt::format("set process.user or process.unit in the definition of {}", source_));
   }
 
   // False: the destination is no service's name, and nothing more can be said.
@@ -106,12 +106,12 @@ class Explanation {
     for (const auto& [address, route] : *snapshot_.routes) {
       if (route.service == destination_) at[route.port] = address.to_string();
     }
-    for (const auto& [port, address] : at) add(FindingLevel::Ok, "address", address, port.empty() ? "leads to it" : fmt::format("leads to its port {}", port));
+    for (const auto& [port, address] : at) add(FindingLevel::Ok, "address", address, port.empty() ? "routes to the service" : fmt::format("routes to port {}", port));
     if (!at.empty()) return true;
     const std::size_t name_end = destination_.find_first_of(".:");
     const bool dialled = name_end != std::string::npos && find_endpoints(snapshot_, destination_) == nullptr;
-    add(FindingLevel::Error, "address", destination_, "the mesh has no address for it (NO_ROUTE)",
-        dialled ? fmt::format("name the service, not what is dialled: {}", destination_.substr(0, name_end)) : "register the service: 'meshctl services list' shows all");
+    add(FindingLevel::Error, "address", destination_, "has no mesh address (NO_ROUTE)",
+        dialled ? fmt::format("use the service name, without a domain or port: {}", destination_.substr(0, name_end)) : "register the service, or check its name with 'meshctl services list'");
     return !dialled;
   }
 
@@ -119,8 +119,8 @@ class Explanation {
   void protocol() {
     const auto known = find_endpoints(snapshot_, destination_);
     if (method_.empty() || known == nullptr || known->ports.empty() || !known->http_ports.empty()) return;
-    add(FindingLevel::Warning, "protocol", destination_, "is tcp: no request is looked at, so routes and permissions by path do not hold; what follows is of a connection",
-        "protocol: http in the definition of each instance, or in service-defaults");
+    add(FindingLevel::Warning, "protocol", destination_, "uses tcp, so HTTP routes and permissions do not apply; the results below are for a connection",
+        "set protocol: http in the definition of each instance, or in service-defaults");
     method_.clear();
   }
 
@@ -143,7 +143,7 @@ class Explanation {
     model::HttpFacts facts = request();
     if (!path_fault_.empty()) facts.path = model::target_path(question_.path);
     if (!method_.empty() && !path_fault_.empty() && !chain->has_one_way(facts)) {
-      add(FindingLevel::Error, "routes", destination_, fmt::format("{} is refused (NO_ROUTE): {}", question_.path, path_fault_));
+      add(FindingLevel::Error, "routes", destination_, fmt::format("{} is rejected (NO_ROUTE): {}", question_.path, path_fault_));
       return out;
     }
     const auto* one = method_.empty() ? nullptr : &chain->rule_for(facts);
@@ -159,7 +159,7 @@ class Explanation {
     if (!way.by_path || !path_fault_.empty()) return;
     auto sent_on = way.rewritten(path_);
     if (sent_on.ok()) path_ = std::move(*sent_on);
-    else add(FindingLevel::Error, "routes", destination_, fmt::format("{} is refused (NO_ROUTE): {}", question_.path, sent_on.error().message));
+    else add(FindingLevel::Error, "routes", destination_, fmt::format("{} is rejected (NO_ROUTE): {}", question_.path, sent_on.error().message));
   }
 
   void rule_targets(const model::RouteChain::Rule& rule, std::vector<model::RouteTarget>& out) {
@@ -172,35 +172,35 @@ class Explanation {
         if (std::find(out.begin(), out.end(), target) == out.end()) out.push_back(target);
     }
     const model::RouteWay& way = *rule.shares.front().way;
-    if (way.http) requests("by this route, before what the service says", *way.http);
+    if (way.http) requests("this route (overrides the service)", *way.http);
     if (way.acts) fault(way.acts->fault, rule);
-    if (way.mirror) add(FindingLevel::Ok, "mirror", fmt::format("{} {}", destination_, describe_match(rule)), fmt::format("{} go to {} as well", how_many(way.acts->request_mirror.percentage), describe(way.mirror->targets)));
+    if (way.mirror) add(FindingLevel::Ok, "mirror", fmt::format("{} {}", destination_, describe_match(rule)), fmt::format("{} are mirrored to {}", how_many(way.acts->request_mirror.percentage), describe(way.mirror->targets)));
   }
 
   void canary(const model::RouteWay& way) {
     for (const model::CanaryPart& part : way.canaries)
-      if (part.is_canary) add(FindingLevel::Ok, "canary", way.targets.front().text(), fmt::format("its weight moves by itself, see meshctl config show service-splitter {}", part.splitter->name));
+      if (part.is_canary) add(FindingLevel::Ok, "canary", way.targets.front().text(), fmt::format("its weight is adjusted automatically; see meshctl config show service-splitter {}", part.splitter->name));
   }
 
-  static std::string how_many(const std::optional<double>& percentage) { return percentage ? fmt::format("{:.4g} % of the requests", *percentage) : std::string("all requests"); }
+  static std::string how_many(const std::optional<double>& percentage) { return percentage ? fmt::format("{:.4g}% of requests", *percentage) : std::string("all requests"); }
 
   void fault(const model::RouteFault& fault, const model::RouteChain::Rule& rule) {
     Parts what;
-    if (fault.delay) what.push_back(fmt::format("{} wait for {}", how_many(fault.delay->percentage), format_duration(fault.delay->fixed_delay)));
+    if (fault.delay) what.push_back(fmt::format("{} are delayed by {}", how_many(fault.delay->percentage), format_duration(fault.delay->fixed_delay)));
     if (fault.response_rate_limit)
-      what.push_back(fmt::format("{} get their answer at {} bytes a second", how_many(fault.response_rate_limit->percentage), fault.response_rate_limit->bytes_per_second));
+      what.push_back(fmt::format("{} have their response throttled to {} bytes per second", how_many(fault.response_rate_limit->percentage), fault.response_rate_limit->bytes_per_second));
     if (fault.abort) what.push_back(fmt::format("{} fail (FAULT_INJECTED)", how_many(fault.abort->percentage)));
     if (!what.empty())
-      add(FindingLevel::Warning, "fault", fmt::format("{} {}", destination_, describe_match(rule)), "on purpose: " + joined(what), fmt::format("once that is known: take Fault out of service-router {}", destination_));
+      add(FindingLevel::Warning, "fault", fmt::format("{} {}", destination_, describe_match(rule)), "fault injection: " + joined(what), fmt::format("after testing, remove Fault from service-router {}", destination_));
   }
 
   void instances(const model::RouteTarget& target) {
     const std::string name = target.text();
     const auto known = find_endpoints(snapshot_, name);
-    if (!target.datacenter.empty()) return add(FindingLevel::Warning, "instances", name, "other datacenters cannot be joined yet", "leave it out of the service-resolver");
+    if (!target.datacenter.empty()) return add(FindingLevel::Warning, "instances", name, "routing to other datacenters is not supported", "remove the datacenter from the service-resolver");
     if (known == nullptr || known->ports.empty())
-      return add(FindingLevel::Error, "instances", name, "there are none (NO_HEALTHY_INSTANCE)",
-                 target.subset.empty() ? "start one where its definition stands" : fmt::format("see the filter of the subset: meshctl config show service-resolver {}", target.service));
+      return add(FindingLevel::Error, "instances", name, "has no instances (NO_HEALTHY_INSTANCE)",
+                 target.subset.empty() ? "register and start an instance" : fmt::format("check the subset's filter: meshctl config show service-resolver {}", target.service));
     for (const auto& [port, all] : known->ports)
       if (!port.empty() || known->ports.size() == 1) port_instances(name, port, all);  // "": the main ones once more
     if (known->http) requests(target.service, *known->http);
@@ -209,13 +209,13 @@ class Explanation {
   }
 
   void rate_limits(const std::string& service, bool speaks_http) {
-    for (const auto& [table, who] : {std::pair(&snapshot_.request_limits, "each instance takes"), std::pair(&snapshot_.cluster_limits, "all instances together take")}) {
+    for (const auto& [table, who] : {std::pair(&snapshot_.request_limits, "each instance accepts"), std::pair(&snapshot_.cluster_limits, "all instances together accept")}) {
       const auto limits = (*table)->find(service);
       if (limits == (*table)->end()) continue;
-      if (!speaks_http) return add(FindingLevel::Warning, "requests", service, "its limits of requests do not hold: not every instance says that HTTP is spoken there", "protocol: http in its definition, or in service-defaults");
+      if (!speaks_http) return add(FindingLevel::Warning, "requests", service, "its rate limits are not enforced because not every instance declares HTTP", "set protocol: http in its definition, or in service-defaults");
       const auto* one = method_.empty() || !path_fault_.empty() ? nullptr : limits->second.find(path_);
       for (const RequestLimits::Limit* limit : limits->second.all())
-        if (one == limit || method_.empty()) add(FindingLevel::Ok, "requests", service, fmt::format("{} {}; beyond that 429 (RATE_LIMITED)", who, describe(*limit)));
+        if (one == limit || method_.empty()) add(FindingLevel::Ok, "requests", service, fmt::format("{} {}; excess requests get 429 (RATE_LIMITED)", who, describe(*limit)));
     }
   }
 
@@ -225,8 +225,8 @@ class Explanation {
     if (found == snapshot_.authorizers->end()) return;
     const model::ExtAuthz& authz = *found->second;
     const model::AuthorizerTarget& target = authz.http_service->target;
-    add(FindingLevel::Ok, "authorizer", service, fmt::format("{} is asked about each request as well; while it does not answer requests {}", describe(target),
-                                                             authz.failure_mode_allow ? "pass" : "are refused (NO_AUTHORIZER)"));
+    add(FindingLevel::Ok, "authorizer", service, fmt::format("{} also authorizes each request; while it is unavailable, requests {}", describe(target),
+                                                             authz.failure_mode_allow ? "are allowed" : "are denied (NO_AUTHORIZER)"));
     const model::Decision may = target.uri.empty() ? authorize(snapshot_, service, model::fold_name(target.service.name)) : model::Decision{true, model::ReasonCode::Connected, {}};
     if (!may.allowed && !may.by_request)
       add(FindingLevel::Error, "authorizer", service, fmt::format("{} may not call {}", service, target.service.name), fmt::format("meshctl intentions allow {} {}", service, target.service.name));
@@ -234,15 +234,15 @@ class Explanation {
 
   void requests(const std::string& whose, const model::ServiceHttp& http) {
     Parts what;
-    if (http.retries != 0) what.push_back(fmt::format("made again up to {} times, after a broken connection or the status {}", http.retries, fmt::join(http.retry_on, ", ")));
-    for (const auto& [time, text] : {std::pair(http.try_timeout, "for an instance to begin its answer"), std::pair(http.idle_timeout, "without a byte"), std::pair(http.timeout, "in all")})
+    if (http.retries != 0) what.push_back(fmt::format("retried up to {} times after a connection failure or status {}", http.retries, fmt::join(http.retry_on, ", ")));
+    for (const auto& [time, text] : {std::pair(http.try_timeout, "per-try timeout"), std::pair(http.idle_timeout, "idle timeout"), std::pair(http.timeout, "total timeout")})
       if (time != Duration{}) what.push_back(fmt::format("{} {}", format_duration(time), text));
     if (const model::Hedge& hedge = http.hedge; hedge != model::Hedge{})
-      what.push_back(fmt::format("a second instance is asked, too, after {}{}{}", hedge.after == Duration{} ? "" : format_duration(hedge.after),
+      what.push_back(fmt::format("hedged to a second instance after {}{}{}", hedge.after == Duration{} ? "" : format_duration(hedge.after),
                           hedge.after == Duration{} || hedge.percentile == 0 ? "" : " and ",
-                          hedge.percentile == 0 ? "" : fmt::format("the time in which {} in 100 are answered", hedge.percentile)));
-    if (http.max_message_bytes != 0) what.push_back(fmt::format("messages of gRPC up to {} bytes", http.max_message_bytes));
-    if (http.allow_overrides) what.emplace_back("headers may say timeout, retries and priority");
+                          hedge.percentile == 0 ? "" : fmt::format("the p{} response time", hedge.percentile)));
+    if (http.max_message_bytes != 0) what.push_back(fmt::format("gRPC messages up to {} bytes", http.max_message_bytes));
+    if (http.allow_overrides) what.emplace_back("headers may override timeout, retries and priority");
     if (!what.empty()) add(FindingLevel::Ok, "requests", whose, joined(what));
   }
 
@@ -251,12 +251,12 @@ class Explanation {
     for (std::size_t i = 0; i < std::min(all.size(), kInstancesTold); ++i) {
       const MeshEndpoint& one = all[i];
       const std::string where = fmt::format("{} on {}", one.instance_id, node_name(snapshot_, one.node_id.text()));
-      if (one.by_panic) add(FindingLevel::Warning, "instances", where, "is not healthy, and used since most others are not either (PanicThreshold)", "meshctl health --state critical");
+      if (one.by_panic) add(FindingLevel::Warning, "instances", where, "is unhealthy but receives traffic because too few instances are healthy (PanicThreshold)", "meshctl health --state critical");
       else if (one.usable()) add(FindingLevel::Ok, "instances", where, one.local ? "healthy, on this host" : "healthy, at " + one.mesh.to_string());
-      else add(FindingLevel::Warning, "instances", where, one.healthy ? "has the weight 0" : "is not healthy", "meshctl health --state critical");
+      else add(FindingLevel::Warning, "instances", where, one.healthy ? "has weight 0" : "is not healthy", "meshctl health --state critical");
     }
     if (all.size() > kInstancesTold) add(FindingLevel::Ok, "instances", name, fmt::format("and {} more", all.size() - kInstancesTold));
-    if (!any) add(FindingLevel::Error, "instances", name, fmt::format("none is usable at port {} (NO_HEALTHY_INSTANCE)", port), "meshctl health --state critical");
+    if (!any) add(FindingLevel::Error, "instances", name, fmt::format("no instance is usable on port {} (NO_HEALTHY_INSTANCE)", port), "meshctl health --state critical");
   }
 
   // Of the connection, or of the request that was asked about.
@@ -266,22 +266,22 @@ class Explanation {
     const model::HttpFacts facts = request();
     const model::Decision decision = authorize(snapshot_, source_, service, by_request ? &facts : nullptr);
     if (by_request && !path_fault_.empty() && (decision.by_request || snapshot_.authorizers->contains(service)))
-      return add(FindingLevel::Error, "policy", pair, fmt::format("{} is refused: {}", question_.path, path_fault_));
+      return add(FindingLevel::Error, "policy", pair, fmt::format("{} is rejected: {}", question_.path, path_fault_));
     if (by_request) pair += fmt::format(" {} {}", method_, path_fault_.empty() ? path_ : question_.path);
     const auto known = find_endpoints(snapshot_, service);
     if (decision.by_request && !by_request && known != nullptr && !known->http_ports.empty())
-      return add(FindingLevel::Ok, "policy", pair, fmt::format("intention {} decides on each request", decision.rule),
-                 fmt::format("ask for one: 'meshctl explain {} {} GET /'", source_, service));
+      return add(FindingLevel::Ok, "policy", pair, fmt::format("intention {} is evaluated for each request", decision.rule),
+                 fmt::format("specify a request: 'meshctl explain {} {} GET /'", source_, service));
     if (decision.token)
-      return add(FindingLevel::Warning, "policy", pair, fmt::format("intention {} lets in requests with a token: {}", decision.rule, decision.token->text),
-                 by_request ? "no token is checked here: send the request with one, and the answer says what is wrong with it" : "only HTTP requests have tokens: this port speaks none");
+      return add(FindingLevel::Warning, "policy", pair, fmt::format("intention {} requires a token: {}", decision.rule, decision.token->text),
+                 by_request ? "explain does not check tokens; send a request with one, and the response reports any problem" : "tokens require HTTP; declare an HTTP protocol for this port");
     const std::string by = decision.rule.empty() ? "the default" : (decision.granted ? "grant " : "intention ") + decision.rule;
     if (decision.audited())
-      return add(FindingLevel::Warning, "policy", pair, fmt::format("let through by the audit of {}; it would be denied ({})", by, enum_text(decision.reason)),
-                 fmt::format("if it is to stay, 'meshctl intentions allow {} {}' before the audit ends", source_, service));
+      return add(FindingLevel::Warning, "policy", pair, fmt::format("allowed because {} is in audit mode; it would be denied ({})", by, enum_text(decision.reason)),
+                 fmt::format("to keep allowing it, run 'meshctl intentions allow {} {}' before the audit ends", source_, service));
     if (decision.allowed) return add(FindingLevel::Ok, "policy", pair, "allowed by " + by);
     const bool stands_by = !first_choices_.contains(service);
-    add(stands_by ? FindingLevel::Warning : FindingLevel::Error, "policy", pair, fmt::format("denied by {} ({}){}", by, enum_text(decision.reason), stands_by ? ", so it cannot stand in" : ""),
+    add(stands_by ? FindingLevel::Warning : FindingLevel::Error, "policy", pair, fmt::format("denied by {} ({}){}", by, enum_text(decision.reason), stands_by ? ", so it cannot be a failover target" : ""),
         fmt::format(fmt::runtime(decision.by_request ? "see its permissions: meshctl intentions show {} {}" : "meshctl intentions allow {} {}"), source_, service));
   }
 
@@ -313,13 +313,13 @@ model::ProcessIdentity identify(const ProxySnapshot& snapshot, const CallerFacts
   model::ProcessIdentity out;
   out.process = describe(facts);
   if (!caller.rival.empty()) {
-    out.reason = fmt::format("rules of {} and {} match it equally well: name a user or a unit in process: of either", caller.source, caller.rival);
+    out.reason = fmt::format("rules of {} and {} match it equally well; set process.user or process.unit for one of them", caller.source, caller.rival);
   } else if (!caller.unsure.empty()) {
-    out.reason = fmt::format("it may be {}: its cgroup is younger than the last look at the host, so ask again in some seconds", caller.unsure);
+    out.reason = fmt::format("it may be {}: its cgroup was created after the last scan; retry in a few seconds", caller.unsure);
   } else {
     out.identity = caller.source;
     out.reason = model::is_node_source(caller.source) ? why_no_service(snapshot, facts, now) : caller.source + " is " + processes_of(snapshot, caller.source);
-    if (out.reason.empty()) out.reason = "no service of this host is its user or unit";
+    if (out.reason.empty()) out.reason = "no service on this host matches its user or unit";
   }
   return out;
 }

@@ -20,7 +20,7 @@ std::string host_of(const net::Endpoint& from) { return from.is_unix() ? std::st
 
 Worker::~Worker() {
   on_drained_ = nullptr;
-  cut_all({ReasonCode::Draining, "the agent stops", {}});
+  cut_all({ReasonCode::Draining, "the agent is shutting down", {}});
 }
 
 Status Worker::listen(const net::Endpoint& outbound, const net::Endpoint& inbound) {
@@ -119,13 +119,13 @@ void Worker::update_binds() {
   for (const ServiceBind& bind : *snapshot_->binds) {
     if (bind.ingress && bind.ingress->by_entry && is_hosts_own(bind.at.address())) {
       if (options_.makes_binds)
-        LOG_WARN("a listener of a gateway stays closed: this host has its address for something else", {"gateway", bind.owner}, {"address", bind.at.to_string()}, {"try", "another port in its entry"});
+        LOG_WARN("cannot open gateway listener: its address is already in use on this host", {"gateway", bind.owner}, {"address", bind.at.to_string()}, {"try", "use a different port in the gateway's config entry"});
       continue;
     }
     if (const auto first = wanted.find(bind.at); first != wanted.end()) {
       if (options_.makes_binds)
-        LOG_WARN("two binds want one address; the first has it", {"address", bind.at.to_string()},
-                 {"service", first->second.what.owner}, {"other", bind.owner}, {"try", "another bind: for one of them"});
+        LOG_WARN("two listeners have the same address; only the first is opened", {"address", bind.at.to_string()},
+                 {"service", first->second.what.owner}, {"other", bind.owner}, {"try", "change the bind address of one of them"});
       continue;
     }
     const auto old = binds_.find(bind.at);
@@ -163,9 +163,9 @@ void Worker::open_bind(Bind& bind) {
   if (made.ok()) bind.listener = std::move(*made);
   if (!options_.makes_binds || told != (bind.listener != nullptr)) return;
   if (told)
-    LOG_INFO("an address of a service is open now", {"service", bind.what.owner}, {"address", bind.what.at.to_string()});
+    LOG_INFO("service listener opened", {"service", bind.what.owner}, {"address", bind.what.at.to_string()});
   else
-    LOG_WARN("an address of a service is not available; it is tried again", {"service", bind.what.owner}, {"error", made.error()},
+    LOG_WARN("cannot open service listener; retrying", {"service", bind.what.owner}, {"error", made.error()},
              {"every", limits().bind_retry});
 }
 
@@ -246,7 +246,7 @@ bool Worker::drains(const Connection& connection) const {
 
 void Worker::drain_time_over() {
   for (Connection* connection : open_connections())
-    if (drains(*connection)) connection->cut({ReasonCode::Draining, "the time to drain is over", {}});
+    if (drains(*connection)) connection->cut({ReasonCode::Draining, "the drain timeout expired", {}});
 }
 
 void Worker::tell_if_ending(Connection& connection) const {
@@ -299,7 +299,7 @@ void Worker::try_to_hand_over() {
   std::vector<HandedConnection> handed;
   for (Connection* connection : open) {
     if (auto one = connection->hand_over()) handed.push_back(std::move(*one));
-    else connection->cut({ReasonCode::Draining, "the agent starts anew", {}});
+    else connection->cut({ReasonCode::Draining, "the agent is restarting", {}});
   }
   std::exchange(on_handed_over_, nullptr)(std::move(handed));
 }

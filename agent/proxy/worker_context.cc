@@ -40,10 +40,11 @@ Result<BreakerPlace> WorkerContext::take_place(const std::shared_ptr<Breaker>& b
                              : kind == BreakerKind::Requests  ? std::pair("MaxConcurrentRequests", "requests")
                              : kind == BreakerKind::AdaptiveRequests
                                  ? std::pair("Adaptive", "requests")
-                                 : std::pair("MaxPendingRequests", "requests without a connection");
+                                 : std::pair("MaxPendingRequests", "pending requests");
   metrics_.families().limited.with({caller, service, limit}).add();
-  return error(Code::Overloaded, "{} has {} {} to {} already, as many as {} of its service-defaults lets it",
-               caller, *max, what, service, limit);
+  return error(Code::Overloaded,
+               "circuit breaker: {} already has {} {} to {}, the {} limit in its service-defaults", caller,
+               *max, what, service, limit);
 }
 
 void WorkerContext::report_ejection(const std::string& service, const std::string& endpoint,

@@ -187,7 +187,7 @@ class Gateway:
             self.a.ctl("intentions", "allow", "edge", service)
         wait_until("db from outside", lambda: self.call(self.c, self.a.host.address, 15432) == "db got ping")
         told = self.a.ctl("explain", "edge", "db")
-        expect(f"{self.a.host.address}:15432 from outside" in told, told)
+        expect(f"external client that connects to {self.a.host.address}:15432" in told, told)
         held = self.c.start(["python3", "-c", f"import socket; s = socket.create_connection(('{self.a.host.address}', 15432)); s.recv(1)"], "held")
         row = wait_until("the connection in the list", lambda: [one for one in self.a.ctl_json("connections", "--from", "edge")["Connections"] if one["To"]])[0]
         expect(row["From"].startswith(f"{self.c.address}:") and row["Destination"] == "db" and row["Peer"] == self.b.name, f"{row}")
@@ -231,7 +231,7 @@ class Gateway:
             expect(got == "shop got ping", f"beside 6,000 silent clients another one got {got}")
         self.wait_logged(self.a, "PREFACE_TIMEOUT", "source=edge")
         flood.stop(signal.SIGKILL)
-        return self.wait_logged(self.a, "OVERLOADED", "clients from outside")
+        return self.wait_logged(self.a, "OVERLOADED", "pending ingress handshakes")
 
     def own_address(self):
         got = self.call(self.c, self.a.host.address, 15434)
@@ -275,7 +275,7 @@ class Gateway:
         wait_until("the other program", lambda: self.call(self.c, self.a.host.address, 15440) == "other got ping")
         self.a.add_service_file("taken", 'services: [{name: edge, id: edge-2, ingress: [{bind: "0.0.0.0:15440", service: db}]}]\n')
         self.a.reload()
-        line = self.wait_logged(self.a, "an address of a service is not available", "15440")
+        line = self.wait_logged(self.a, "cannot open service listener", "15440")
         other.stop(signal.SIGTERM)
         wait_until("db at the address that was taken", lambda: self.call(self.c, self.a.host.address, 15440) == "db got ping")
         return line

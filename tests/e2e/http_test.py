@@ -219,7 +219,7 @@ envoy_extensions:
         wait_until("both ask, and are told no", lambda: all(self.ask("x") == told for _ in range(4)), 20)
         allowed = ("-H", "Authorization: let me in")
         wait_until("who is let in is answered by both", lambda: {self.ask("x", *allowed) for _ in range(4)} == {f"{host.name} GET /x 0\n" for host in self.hosts}, 20)
-        expect("authz is asked about each request" in self.a.ctl("explain", f"node/{self.a.name}", "api", check=False), "explain does not say so")
+        expect("authz also authorizes each request" in self.a.ctl("explain", f"node/{self.a.name}", "api", check=False), "explain does not say so")
         program.stop(signal.SIGTERM)
         wait_until("nobody gets in without it", lambda: all("NO_AUTHORIZER" in self.ask("x", *allowed) for _ in range(4)), 10)
         self.a.ctl("config", "delete", "service-defaults", "api")
@@ -303,7 +303,7 @@ envoy_extensions:
         for host in self.hosts:
             host.add_service_file("api", "services: [{name: api, port: 8001, protocol: http, http: {retries: 1}}]\n")
             host.reload()
-        wait_until("retries hold", lambda: "made again up to 1 times" in self.a.ctl("explain", f"node/{self.a.name}", "api", check=False), 10)
+        wait_until("retries hold", lambda: "retried up to 1 times" in self.a.ctl("explain", f"node/{self.a.name}", "api", check=False), 10)
         answers = [self.ask("only-" + host.name) for host in self.hosts for _ in range(5)]  # each may need a retry: a budget begins with 10
         expect(all(" GET /only-" in answer for answer in answers), f"{answers}")
         return "with http: {retries: 1} none of 10 requests failed that one of the two instances answers with 503"

@@ -212,11 +212,11 @@ class Policy:
         wait_until("the port is taken", lambda: self.call("127.0.0.1", 15434) == "ping")
         self.a.add_service_file("other", TAKEN)
         self.a.daemon.process.send_signal(signal.SIGHUP)
-        line = self.wait_logged(self.a, "an address of a service is not available", "15434")
+        line = self.wait_logged(self.a, "cannot open service listener", "15434")
         expect(f"pid {taken.pid}" in line, line)
         wait_until("the rest of the mesh goes on", lambda: self.call("127.0.0.1", 15433, LEGACY) == "ping")
         taken.stop(signal.SIGTERM)
-        wait_until("the address opens", lambda: self.logged(self.a, "an address of a service is open now"))
+        wait_until("the address opens", lambda: self.logged(self.a, "service listener opened"))
         return line
 
     def wrong_definitions(self):
@@ -248,7 +248,7 @@ class Policy:
         held = wait_until("an open connection from the other host", opened)
         self.a.ctl("cluster", "remove", self.b.name)
         wait_until("its open connection ends", lambda: held.process.poll() is not None)
-        self.wait_logged(self.a, "PEER_NO_LONGER_TRUSTED", f"source={name}", "its node was removed")
+        self.wait_logged(self.a, "PEER_NO_LONGER_TRUSTED", f"source={name}", "node was removed")
         told = self.removed()
         self.b.host.run([self.b.programs.meshctl, "leave", "--force", "--no-start", *self.b.place, "--address", self.b.socket])
         left = os.listdir(self.b.host.path("data"))

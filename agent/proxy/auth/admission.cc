@@ -31,29 +31,29 @@ Admission::Identity Admission::identify_process(const CallerFacts& facts, const 
   };
   if (facts.foreign)
     return reject(ReasonCode::CallerNotAllowed,
-                  "the kernel knows no process of this host that holds the other end");
+                  "the client socket does not belong to a process on this host");
   if (!caller.unsure.empty())
     return reject(ReasonCode::CallerAmbiguous,
-                  fmt::format("{} may be {}: its control group is younger than the last look at the host, "
-                              "and that of {} holds more than {}; call again after the next look",
+                  fmt::format("{} may be {}: its cgroup was created after the last scan, and {} has more "
+                              "than {} cgroups; retry in a few seconds",
                               describe(facts), caller.unsure, caller.unsure, kCgroupWalkMax));
   if (!caller.rival.empty())
-    return reject(ReasonCode::CallerAmbiguous,
-                  fmt::format("the process rules of {} and {} match {} alike; make one of them narrower "
-                              "(process: unit and user)",
-                              caller.source, caller.rival, describe(facts)));
+    return reject(
+        ReasonCode::CallerAmbiguous,
+        fmt::format(
+            "the process rules of {} and {} both match {}; make one more specific (process: unit and user)",
+            caller.source, caller.rival, describe(facts)));
   const bool user_unknown = facts.closed && (model::is_node_source(caller.source) ||
                                              !why_no_service(*snapshot_, facts, cgroups_).empty());
   if (user_unknown && !service.empty() && !all_services_may_call(*snapshot_, service))
-    return reject(
-        ReasonCode::CallerAmbiguous,
-        fmt::format("the caller closed its socket before the kernel could say who it is, and not every "
-                    "service of this host may call {}; let it wait for the other side's end before it closes",
-                    service));
+    return reject(ReasonCode::CallerAmbiguous,
+                  fmt::format("the caller closed its socket before it was identified, and not every local "
+                              "service may call {}; have it wait for the server to close first",
+                              service));
   if (bind != nullptr && !may_use_bind(*snapshot_, caller.source, bind->owner))
     return reject(ReasonCode::CallerNotAllowed,
-                  fmt::format("{} is for the processes of {} only, and {} is none of them; run it as one of "
-                              "them or name it in the process rule of {}",
+                  fmt::format("{} is reserved for service {}, which does not include {}; run the caller as "
+                              "that service or add it to the process rule of {}",
                               bind->at.to_string(), bind->owner, describe(facts), bind->owner));
   return {std::move(caller.source), std::nullopt};
 }
@@ -74,10 +74,8 @@ Status Admission::enter(const Party& party, bool force) {
 
 Status Admission::begin_setup(const Party& party) {
   if (pending_.take(party.name(), limits_.pending_max)) return {};
-  return error(
-      Code::Overloaded,
-      "{} connections are being set up, {} of them of {}; keep connections open instead of making new ones",
-      pending_.taken(), pending_.of(party.name()), party.name());
+  return error(Code::Overloaded, "too many pending connections ({} in total, {} from {}); reuse connections",
+               pending_.taken(), pending_.of(party.name()), party.name());
 }
 
 model::Decision Admission::authorize(const std::string& source, const std::string& service,
@@ -99,7 +97,7 @@ std::optional<EndReport> Admission::recheck(const model::Decision& latest) {
 std::optional<EndReport> Admission::recheck_instance(std::string_view id, const std::string& service) const {
   const LocalInstance* instance = find_instance(*snapshot_, id);
   if (instance == nullptr || instance->service == service) return std::nullopt;
-  return EndReport{ReasonCode::InstanceReplaced, "the instance id belongs to another service now", {}};
+  return EndReport{ReasonCode::InstanceReplaced, "the instance ID now belongs to another service", {}};
 }
 
 std::optional<EndReport> Admission::recheck_peer(const Peer& peer,

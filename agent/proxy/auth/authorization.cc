@@ -121,7 +121,7 @@ void Authorization::ask_service(const std::string& service, net::HttpRequest que
 void Authorization::on_answer(net::HttpResponse head, bool) {
   if (head.status < 200) return;
   if (const auto reason = head.headers.get(kReasonHeader)) fault_ = *reason;
-  else if (is_server_failure(head.status)) fault_ = fmt::format("it answers with status {}", head.status);
+  else if (is_server_failure(head.status)) fault_ = fmt::format("it returned status {}", head.status);
   answer_ = std::move(head);
 }
 
@@ -145,7 +145,7 @@ void Authorization::decide() {
 
 void Authorization::time_passed() {
   took_ = std::chrono::round<std::chrono::microseconds>(worker_.loop().now() - began_);
-  if (!std::exchange(decided_, true) || (fault_.empty() && answer_.status == 0)) fault_ = "no answer in " + format_duration(took_);
+  if (!std::exchange(decided_, true) || (fault_.empty() && answer_.status == 0)) fault_ = "no response within " + format_duration(took_);
   let_go();
   if (!on_done_) return;
   OnDone done = std::move(on_done_);
@@ -161,7 +161,7 @@ void Authorization::stop() {
 void Authorization::let_go() {
   stream_.reset();
   if (calls_ == nullptr) return;
-  calls_->stop({ReasonCode::ResetBySource, "nobody waits for the answer", {}});
+  calls_->stop({ReasonCode::ResetBySource, "the authorization request was canceled", {}});
   worker_.loop().destroy_later(std::move(calls_));
   worker_.leave(party_);
 }
@@ -178,14 +178,14 @@ std::optional<EndReport> Authorization::refusal() const {
   if (!fault_.empty()) {
     answer.status = static_cast<int>(by_->status_on_error == 0 ? kStatusOnError : by_->status_on_error);
     answer.grpc_status = net::grpc_status_of(Code::Unavailable);
-    return answered_with(std::move(answer), ReasonCode::NoAuthorizer, fmt::format("{} decides on requests to {}, and does not answer: {}", describe(http().target), service_, fault_));
+    return answered_with(std::move(answer), ReasonCode::NoAuthorizer, fmt::format("external authorizer {} for {} is unavailable: {}", describe(http().target), service_, fault_));
   }
   answer.status = answer_.status;
   answer.grpc_status = net::grpc_status_of(answer_.status == 401 ? Code::Unauthenticated : Code::Denied);
   answer.body = answer_.body;
   for (const auto& [name, value] : answer_.headers.fields())
     if (is_clients(http().authorization_response, name)) answer.headers.add(name, value);
-  return answered_with(std::move(answer), ReasonCode::DeniedByAuthorizer, fmt::format("{} answers with status {}", describe(http().target), answer_.status));
+  return answered_with(std::move(answer), ReasonCode::DeniedByAuthorizer, fmt::format("{} returned status {}", describe(http().target), answer_.status));
 }
 
 void Authorization::clean(net::HttpHeaders& headers) const {

@@ -21,7 +21,7 @@ Caller caller_of(const ProxySnapshot& snapshot, const CallerFacts& facts, const 
 
 std::string why_no_service(const ProxySnapshot& snapshot, const CallerFacts& facts, const CgroupNow& now) {
   const std::string near = snapshot.processes->near_miss(facts, now);
-  return near.empty() ? near : fmt::format("the caller ({}) is no service: {}", describe(facts), near);
+  return near.empty() ? near : fmt::format("the caller ({}) matches no service: {}", describe(facts), near);
 }
 
 bool may_use_bind(const ProxySnapshot& snapshot, const std::string& source, const std::string& owner) {

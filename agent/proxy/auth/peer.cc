@@ -30,7 +30,7 @@ Result<std::string> source_of(std::span<const std::string> uris, const ProxySnap
 Result<std::string> service_of(std::string_view server_name, const model::ClusterName& cluster) {
   MESH_TRY(sni, model::parse_sni(server_name));
   if (sni.trust_domain != cluster.trust_domain || !model::same_name(sni.datacenter, cluster.datacenter))
-    return error(Code::NotFound, "{} is not of {} in {}", server_name, cluster.trust_domain, cluster.datacenter);
+    return error(Code::NotFound, "{} does not belong to trust domain {} and datacenter {}", server_name, cluster.trust_domain, cluster.datacenter);
   return sni.service;
 }
 
@@ -42,10 +42,10 @@ Peer peer_of(const net::CertificateInfo& certificate, Bytes root_key_hash, const
 }
 
 std::string_view why_untrusted(const Peer& peer, const TrustNow& now) {
-  if (now.removed_nodes.contains(peer.node_id)) return "its node was removed from the mesh";
-  if (is_revoked(peer, now.revoked)) return "its certificate was revoked";
+  if (now.removed_nodes.contains(peer.node_id)) return "the peer's node was removed from the mesh";
+  if (is_revoked(peer, now.revoked)) return "the peer's certificate was revoked";
   const auto& roots = now.removed_roots;
-  if (std::find(roots.begin(), roots.end(), peer.root_key_hash) != roots.end()) return "its root is not trusted any more";
+  if (std::find(roots.begin(), roots.end(), peer.root_key_hash) != roots.end()) return "the peer's root CA is no longer trusted";
   return {};
 }
 

@@ -92,9 +92,9 @@ std::string ProcessRules::near_miss(const CallerFacts& facts, const CgroupNow& n
   for (const ProcessRule& rule : rules_) {
     if (rule.folder.empty()) continue;
     if (facts.cgroup && rule.uid && in_folder(rule, *facts.cgroup, now))
-      return fmt::format("it is in the control group of {}, which is {} only", rule.service, describe(rule));
+      return fmt::format("it is in the cgroup of {}, but that service requires {}", rule.service, describe(rule));
     if (rule.uid && rule.uid == facts.uid)
-      return fmt::format("it has the user of {}, which is {} only", rule.service, describe(rule));
+      return fmt::format("it runs as the user of {}, but that service requires {}", rule.service, describe(rule));
   }
   return {};
 }

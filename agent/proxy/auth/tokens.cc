@@ -86,7 +86,7 @@ Result<std::shared_ptr<const TokenProvider>> make_token_provider(std::shared_ptr
 }
 
 Result<VerifiedToken> verify_token(const TokenProvider& provider, std::string_view text) {
-  if (!provider.known) return error(Code::Unavailable, "the keys of {} are not known here (yet)", provider.declared->name);
+  if (!provider.known) return error(Code::Unavailable, "the keys of {} have not been loaded yet", provider.declared->name);
   auto token = parse_jwt(text);
   if (!token.ok()) return error(Code::Unauthenticated, "{}", token.error().message);
   auto times = times_of(token->claims, provider.leeway());
@@ -136,17 +136,17 @@ const VerifiedToken* TokenCache::keep(Known& known, std::string_view text, Verif
 Result<const JsonValue*> RequestTokens::claims(std::string_view name) {
   const auto provider = providers_->by_name.find(name);
   // One that has let the request in was taken away on purpose.
-  if (provider == providers_->by_name.end()) return error(options_.has_begun ? Code::Unauthenticated : Code::Unavailable, "there is no jwt-provider {}", name);
+  if (provider == providers_->by_name.end()) return error(options_.has_begun ? Code::Unauthenticated : Code::Unavailable, "jwt-provider {} does not exist", name);
   const auto known = std::find_if(known_.begin(), known_.end(), [&](const auto& one) { return one.first == provider->second.get(); });
   if (known != known_.end()) return known->second;
-  return known_.emplace_back(provider->second.get(), check(*provider->second).context("a token of {}", name)).second;
+  return known_.emplace_back(provider->second.get(), check(*provider->second).context("token for {}", name)).second;
 }
 
 Result<const JsonValue*> RequestTokens::check(const TokenProvider& provider) {
   Found found;
   for (const model::JwtLocation& location : provider.locations) find_token(location, request_, found);
-  if (found.several) return error(Code::Unauthenticated, "the request has two of them");
-  if (found.text.empty()) return error(Code::NotFound, "the request has none");
+  if (found.several) return error(Code::Unauthenticated, "the request has more than one");
+  if (found.text.empty()) return error(Code::NotFound, "missing from the request");
   MESH_TRY(token, cache_.verify(providers_, provider, found.text));
   if (!options_.has_begun) MESH_TRY_STATUS(check_times(token->times, wall_now()));
   pass_on(provider, found.header, *token);

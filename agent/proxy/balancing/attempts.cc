@@ -57,8 +57,8 @@ bool Attempts::is_last(std::size_t attempts_max) const {
 }
 
 EndReport Attempts::nobody() const {
-  const std::string_view why = target_ != nullptr && !target_->datacenter.empty() ? "other datacenters cannot be joined yet"
-                               : candidates_ == nullptr                           ? "there is no instance, or none with this port"
+  const std::string_view why = target_ != nullptr && !target_->datacenter.empty() ? "routing to other datacenters is not supported"
+                               : candidates_ == nullptr                           ? "no instance is registered with this port"
                                                                                   : "no instance is healthy";
   return {model::ReasonCode::NoHealthyInstance, target_ == nullptr ? std::string(why) : fmt::format("{}: {}", target_->text(), why), {}};
 }

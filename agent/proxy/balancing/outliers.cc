@@ -48,7 +48,7 @@ void add_failing(std::span<const RequestSample> samples, const std::vector<Compa
     const double expected = (peers.median * requests + 1) / (requests + 2);  // never 0: nobody is judged by one request
     const double chance = kStandardErrors * std::sqrt(expected * (1 - expected) / requests);
     if (one.value - peers.median <= std::max({kFailuresMore, chance, kDeviations * peers.deviation})) continue;
-    out.push_back({one.at, {}, fmt::format("fails with {:.0f} % of its requests, others with {:.0f} %", one.value * 100, peers.median * 100)});
+    out.push_back({one.at, {}, fmt::format("error rate {:.0f}%, compared with {:.0f}% for other instances", one.value * 100, peers.median * 100)});
   }
 }
 
@@ -60,7 +60,7 @@ void add_slow(const std::vector<Compared>& all, std::vector<Outlier>& out) {
     const bool known = std::any_of(out.begin(), out.end(), [&one](const Outlier& other) { return other.at == one.at; });
     if (known || std::exp(one.value) <= limit) continue;
     out.push_back({one.at, Duration(static_cast<std::int64_t>(limit)),
-                   fmt::format("takes {:.1f} ms to answer, others {:.1f} ms", std::exp(one.value) / kMs, usual / kMs)});
+                   fmt::format("latency {:.1f} ms, compared with {:.1f} ms for other instances", std::exp(one.value) / kMs, usual / kMs)});
   }
 }
 

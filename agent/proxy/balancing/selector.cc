@@ -41,12 +41,12 @@ LocalPort select_port(const LocalInstance* instance, std::string_view port, Payl
   const net::Endpoint* address = find_dial(*instance, port);
   if (address == nullptr) return {nullptr, ReasonCode::PortUnknown, "the instance has no such port"};
   if (payload == Payload::Http && protocol_of(*instance, port) == model::Protocol::Tcp)
-    return {nullptr, ReasonCode::PortUnknown, "the port speaks no HTTP here (yet, or any more)"};
+    return {nullptr, ReasonCode::PortUnknown, "the port is not declared as HTTP on this node"};
   if (payload == Payload::Opaque && instance->is_told_caller &&
       protocol_of(*instance, port) != model::Protocol::Tcp)
     return {nullptr, ReasonCode::PortUnknown,
-            "the port takes HTTP alone, since it is told its callers (client_cert_header); do all instances "
-            "declare their protocol?"};
+            "the port accepts only HTTP because client_cert_header is set; declare the protocol on every "
+            "instance"};
   return {address, ReasonCode::Connected, {}};
 }
 

@@ -16,7 +16,7 @@ Step check_ingress(StageContext& context) {
   net::HttpHeaders& headers = context.request.head.headers;
   forward(*client, context.from.address.address().ip, headers);
   if (!is_misdirected(*client, headers.get("host").value_or(""))) return Step::Continue;
-  std::string text = fmt::format("this connection is for {}; make another one", client->only_host);
+  std::string text = fmt::format("this connection is for {}; open a new connection", client->only_host);
   return context.respond(answered_with({.status = 421}, ReasonCode::NoRoute, std::move(text)));
 }
 

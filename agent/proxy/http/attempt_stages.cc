@@ -101,7 +101,7 @@ Step read_selection(StageContext& context) {
   const net::HttpHeaders& headers = context.request.head.headers;
   context.attempt.instance = headers.get(kInstanceHeader).value_or("");
   if (context.attempt.instance.empty())
-    return context.respond({ReasonCode::ProtocolError, "the other agent names no instance", {}});
+    return context.respond({ReasonCode::ProtocolError, "the source agent did not specify an instance", {}});
   context.port = headers.get(kPortHeader).value_or("");
   context.remote_client.emplace(
       original_client(headers.get(kSourceHeader).value_or(""), context.from.address));
@@ -136,19 +136,19 @@ Step limit_rate(StageContext& context) {
     OwnAnswer response{.headers = {}, .grpc_status = net::grpc_status_of(Code::Overloaded)};
     response.headers.add("retry-after",
                          std::to_string(std::chrono::ceil<std::chrono::seconds>(wait).count()));
-    std::string text = fmt::format("{} {}; {} has had its part", scope, describe(limit), caller);
+    std::string text = fmt::format("{} {}; {} has used its share", scope, describe(limit), caller);
     return context.respond(answered_with(std::move(response), ReasonCode::RateLimited, std::move(text)));
   };
   const MonoTime now = worker.loop().now();
   if (const auto* limit = find_limit(*snapshot.request_limits, service, path))
     if (const auto wait = worker.request_rates().take(context.instance->id, *limit, caller, now))
-      return reject(context.instance->id + " takes", *limit, *wait);
+      return reject(context.instance->id + " accepts", *limit, *wait);
   const auto* limit = find_limit(*snapshot.cluster_limits, service, path);
   if (limit == nullptr) return Step::Continue;
   const auto endpoints = find_endpoints(snapshot, service);
   const auto wait =
       worker.cluster_rates().take(service, *limit, caller, endpoints ? endpoints->here : 1, now);
-  return wait ? reject("all instances of " + service + " together take", *limit, *wait) : Step::Continue;
+  return wait ? reject("all instances of " + service + " together accept", *limit, *wait) : Step::Continue;
 }
 
 Step forward_to_application(StageContext& context) {
@@ -171,7 +171,7 @@ Step forward_to_agent(StageContext& context) {
   const HttpOrigin& from = context.from;
   if (identity_for(snapshot, from.source) == nullptr || snapshot.identities->trust == nullptr)
     return context.respond(
-        {ReasonCode::NoIdentity, fmt::format("{} has no certificate (yet)", from.source), {}});
+        {ReasonCode::NoIdentity, fmt::format("{} has no certificate yet", from.source), {}});
   const MeshEndpoint& endpoint = context.instances.endpoint();
   context.attempt.endpoint = endpoint.mesh.to_string().insert(0, endpoint.instance_id + " at ");
   net::HttpRequest head = head_to_forward(context, context.connection.is_mirror());
@@ -216,8 +216,9 @@ model::Decision PolicyStage::decide(StageContext& context) {
   if (decision.allowed && decision.by_request && request.path.empty()) {
     decision.allowed = false;
     decision.reason = ReasonCode::DeniedByDefault;
-    context.respond(
-        {decision.reason, fmt::format("permissions by path: {}", request.path_fault()), decision.rule});
+    context.respond({decision.reason,
+                     fmt::format("invalid path for HTTP permissions: {}", request.path_fault()),
+                     decision.rule});
   } else if (decision.allowed) {
     if (decision.by_request) request.use_normal_path();
     if (!admitted && (tokens.were_asked_for() || !admitted_to_.empty())) {
@@ -228,7 +229,7 @@ model::Decision PolicyStage::decide(StageContext& context) {
     auto challenge = token_answer(*decision.token, {tokens.scheme(), service});
     context.respond({decision.reason, decision.token->text, decision.rule, {}, std::move(challenge)});
   } else {
-    auto text = fmt::format("{} may not {} {} of {}", source, facts.method, request.shown_path(), service);
+    auto text = fmt::format("{} may not {} {} on {}", source, facts.method, request.shown_path(), service);
     context.respond({decision.reason, std::move(text), decision.rule});
   }
   return decision;
@@ -238,14 +239,16 @@ Step ExternalAuthStage::operator()(StageContext& context) {
   if (context.instance == nullptr || !context.instance->has_authorizer) return Step::Continue;
   if (authorization_ && authorization_->service() == context.service()) return Step::Continue;
   if (context.attempt.beside)
-    return context.respond({ReasonCode::NoAuthorizer, "a second try does not wait for it", {}});
+    return context.respond(
+        {ReasonCode::NoAuthorizer, "a hedged request cannot wait for external authorization", {}});
   const auto& authorizers = *context.worker.snapshot()->authorizers;
   const auto found = authorizers.find(context.service());
   if (found == authorizers.end()) return Step::Continue;
   HttpCall& call = context.call;
   context.request.use_normal_path();
   if (context.request.has_odd_path() && !call.stages().policy.state().overrides_denials()) {
-    std::string text = fmt::format("it decides by path: {}", context.request.path_fault());
+    std::string text =
+        fmt::format("invalid path for external authorization: {}", context.request.path_fault());
     return context.respond({ReasonCode::DeniedByAuthorizer, std::move(text), {}});
   }
   Authorization::About about{context.service(), context.from.source, head_for_application(context),

@@ -131,7 +131,7 @@ void ProxiedRequest::use_normal_path() {
 }
 
 Step StageContext::reject_path(std::string_view feature) {
-  return respond(answered_with({.status = 400}, ReasonCode::NoRoute, fmt::format("{} by path: {}", feature, request.path_fault())));
+  return respond(answered_with({.status = 400}, ReasonCode::NoRoute, fmt::format("invalid path for {}: {}", feature, request.path_fault())));
 }
 
 HttpCall::HttpCall(HttpCalls& calls, std::unique_ptr<net::HttpStream> client, net::HttpRequest request, bool ends)
@@ -310,15 +310,15 @@ void HttpCall::time_passed() {
   wake_at(kNever);
   if (hedge_) hedge_->time_passed();
   hedge_.reset();
-  if (due == deadline_) return out_of_time({ReasonCode::AnswerTimeout, "no answer within " + format_duration(terms().timeout), {}, current_.endpoint});
-  if (due == idle_at_) return out_of_time({ReasonCode::IdleTimeout, "no byte for " + format_duration(idle_time_), {}, current_.endpoint});
+  if (due == deadline_) return out_of_time({ReasonCode::AnswerTimeout, "no response within " + format_duration(terms().timeout), {}, current_.endpoint});
+  if (due == idle_at_) return out_of_time({ReasonCode::IdleTimeout, "idle for " + format_duration(idle_time_), {}, current_.endpoint});
   if (server_ == nullptr) return attempt();
   try_timed_out();
 }
 
 void HttpCall::try_timed_out() {
   const std::string limit = format_duration(settings()->try_timeout);
-  if (!server_->waits()) return failed_here({ReasonCode::AnswerTimeout, "no answer within " + limit, {}, current_.endpoint});
+  if (!server_->waits()) return failed_here({ReasonCode::AnswerTimeout, "no response within " + limit, {}, current_.endpoint});
   try_elsewhere({current_.instance.empty() ? ReasonCode::HostTimeout : ReasonCode::ConnectTimeout, "no connection within " + limit, {}, current_.endpoint});
 }
 
@@ -405,7 +405,7 @@ void HttpCall::ServerSide::on_connection() {
 void HttpCall::answered(net::HttpResponse answer, bool ends) {
   moved();
   if (answer.status == kSwitchingStatus) return switch_protocol(std::move(answer));
-  if (answer.status < 200 && ++informed_ > kInformationalMax) return refuse({ReasonCode::ProtocolError, "informational answers without end", {}, current_.endpoint});
+  if (answer.status < 200 && ++informed_ > kInformationalMax) return refuse({ReasonCode::ProtocolError, "too many informational (1xx) responses", {}, current_.endpoint});
   if (answer.status < 200) return client_->answer(std::move(answer), false);
   if (!current_.instance.empty()) {  // no program speaks for an agent
     answer.headers.remove(kReasonHeader);
@@ -420,7 +420,7 @@ void HttpCall::answered(net::HttpResponse answer, bool ends) {
   if (answer.status == 503) heed_retry_after(answer.headers);
   const bool broke_there = refused_ && status_of(*refused_) == 502;
   if (const bool declared = broke_there || (!refused_ && declares_failure(status)); declared || (!refused_ && is_failure(answer.status, grpc))) {
-    const EndReport report{broke_there ? *refused_ : ReasonCode::FailureAnswered, fmt::format("{} answers with status {}", current_.endpoint, status), {}, current_.endpoint};
+    const EndReport report{broke_there ? *refused_ : ReasonCode::FailureAnswered, fmt::format("{} returned status {}", current_.endpoint, status), {}, current_.endpoint};
     if (hedge_ && hedge_->take_over(report)) return;
     if (declared && try_again(report, grpc != 0)) return;
     failed(report);
@@ -444,9 +444,9 @@ void HttpCall::answered(net::HttpResponse answer, bool ends) {
 
 // Both connections are the programs' from here on. One that others share (HTTP/2) stays: then bodies carry the other protocol.
 void HttpCall::switch_protocol(net::HttpResponse answer) {
-  if (request_.head.upgrade.empty()) return refuse({ReasonCode::ProtocolError, "another protocol was accepted that nobody asked for", {}, current_.endpoint});
+  if (request_.head.upgrade.empty()) return refuse({ReasonCode::ProtocolError, "the application switched protocols without an upgrade request", {}, current_.endpoint});
   if (const std::string accept = net::websocket_accept(request_.head); !accept.empty() && answer.headers.get("sec-websocket-accept") != accept)
-    return refuse({ReasonCode::ProtocolError, "the program accepts WebSocket with a wrong Sec-WebSocket-Accept", {}, current_.endpoint});
+    return refuse({ReasonCode::ProtocolError, "the application returned an invalid Sec-WebSocket-Accept header", {}, current_.endpoint});
   status_ = answer.status;
   timer_.reset();
   const bool apart = client_->has_own_connection() && server_->has_own_connection();
@@ -454,7 +454,7 @@ void HttpCall::switch_protocol(net::HttpResponse answer) {
   if (!apart) return stay_for_upgrade();
   auto server = server_->take_connection();
   auto client = client_->take_connection();
-  if (!server || !client) return cut({ReasonCode::ResetBySource, "the client is gone", {}});
+  if (!server || !client) return cut({ReasonCode::ResetBySource, "the client disconnected", {}});
   succeeded();
   calls_.switched(*this, std::move(*client), std::move(*server), std::move(instances_.chosen().use), stages_.breaker.release());
 }
@@ -490,7 +490,7 @@ void HttpCall::answer_data(ByteView data) {
 }
 
 void HttpCall::too_large(const MessageLimit& limit) {
-  const std::string text = fmt::format("a message of {} bytes; the service allows {} (http.max_message_bytes)", limit.found_bytes(), settings()->max_message_bytes);
+  const std::string text = fmt::format("a message of {} bytes exceeds the service's limit of {} (http.max_message_bytes)", limit.found_bytes(), settings()->max_message_bytes);
   break_off({ReasonCode::MessageTooLarge, text, {}, current_.endpoint}, Code::Overloaded);
 }
 
@@ -603,7 +603,7 @@ void HttpCall::given_up() {
 void HttpCall::leave_out(Candidates& candidates, MonoTime now) {
   for (const Candidates::Ejected& one : candidates.compare(now)) {
     calls_.worker_.metrics().ejected(calls_.from_.destination, "outlier");
-    LOG_INFO("an instance that does worse than the others is left out for a while", {"destination", calls_.from_.destination}, {"endpoint", one.instance_id}, {"text", one.why});
+    LOG_INFO("outlier instance temporarily ejected", {"destination", calls_.from_.destination}, {"endpoint", one.instance_id}, {"text", one.why});
   }
 }
 

@@ -180,7 +180,7 @@ void HttpCalls::finished(const HttpCall& call, const EndReport& report) {
                               worker_.loop().now());
   if (broke_off(report.reason)) {
     worker_.metrics().families().http_failures.with({direction_name(from_.direction), from_.source, call.service(), enum_text(report.reason)}).add();
-    LOG_DEBUG("request not answered", {"source", from_.source}, {"destination", from_.destination}, {"method", call.request().head.method_text}, {"path", call.request().shown_path()},
+    LOG_DEBUG("request failed", {"source", from_.source}, {"destination", from_.destination}, {"method", call.request().head.method_text}, {"path", call.request().shown_path()},
               {"reason", enum_text(report.reason)}, {"text", report.text}, {"rule", report.rule}, {"endpoint", report.endpoint});
   }
   CHECK(call.slot() < calls_.size() && calls_[call.slot()].get() == &call);

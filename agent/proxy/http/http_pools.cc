@@ -154,7 +154,7 @@ void HttpPools::recheck_peers(std::span<const Bytes> removed_roots) {
     const auto untrusted = [&](const Peer& peer) { return worker_.admission().recheck_peer(peer, removed_roots).has_value(); };
     if (std::none_of(agent.peers.begin(), agent.peers.end(), untrusted)) continue;
     agent.peers.clear();
-    agent.pool->close(error(Code::Unauthenticated, "the other agent's certificate does not count any more"));
+    agent.pool->close(error(Code::Unauthenticated, "the peer agent's certificate is no longer trusted"));
   }
 }
 

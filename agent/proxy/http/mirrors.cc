@@ -26,7 +26,7 @@ class MirrorStream final : public net::HttpStream {
 
 void MirrorFeed::data(ByteView data) {
   if (observer_ == nullptr) return;
-  if (waiting_ + data.size() > kMirrorBytesMax) return give_up("the mirror takes the body too slowly");
+  if (waiting_ + data.size() > kMirrorBytesMax) return give_up("the mirror is reading the request body too slowly");
   waiting_ += data.size();
   observer_->on_data(data);
 }

@@ -36,7 +36,7 @@ EndReport own_answer(const model::RouteDestination& to, const ProxiedRequest& re
   if (to.request_redirect != model::RequestRedirect{}) {
     if (request.path.empty()) return {ReasonCode::NoRoute, request.path_fault(), {}};
     if (!to.request_redirect.scheme.empty() && to.request_redirect.host.empty() && model::without_port(request.head.headers.get("host").value_or("")).empty())
-      return {ReasonCode::NoRoute, "the request names no host, so there is none to be sent to", {}};
+      return {ReasonCode::NoRoute, "cannot redirect a request without a Host header", {}};
     answer.status = static_cast<int>(to.request_redirect.status_code == 0 ? kRedirectStatus : to.request_redirect.status_code);
     answer.headers.add("location", location(to.request_redirect, request.head));
   } else if (!to.direct_response.body.empty()) {
@@ -66,7 +66,7 @@ void ActionStage::inject(const model::RouteFault& fault, StageContext& context) 
   if (!fault.abort || !concerned(fault.abort->percentage, context.worker.rng())) return;
   const auto or_else = [](std::uint32_t given, std::uint32_t otherwise) { return static_cast<int>(given == 0 ? otherwise : given); };
   const OwnAnswer answer{.status = or_else(fault.abort->http_status, kAbortStatus), .grpc_status = or_else(fault.abort->grpc_status, kAbortGrpcStatus)};
-  context.respond(answered_with(answer, ReasonCode::FaultInjected, context.call.way()->told + " fails on purpose"));
+  context.respond(answered_with(answer, ReasonCode::FaultInjected, context.call.way()->told + " injected this fault"));
   note_fault(context, "abort", fmt::format("abort {}", answer.status));
 }
 

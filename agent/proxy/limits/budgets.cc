@@ -22,7 +22,7 @@ bool Places::take(const std::string& holder, std::size_t all) {
 
 void Places::leave(const std::string& holder) {
   const auto held = held_.find(holder);
-  CHECK(held != held_.end(), "{} has no place to leave", holder);
+  CHECK(held != held_.end(), "{} holds no slot", holder);
   if (--held->second == 0) held_.erase(held);
   --taken_;
 }
@@ -33,11 +33,11 @@ Status ConnectionBudget::take(const Party& party, std::size_t service_max) {
   return state_.change([&](State& state) -> Status {
     Places& callers = state.callers[party.service];
     if (!callers.take(party.caller, service_max))
-      return error(Code::Overloaded, "{} of the {} connections that this host allows to {} are open, {} of them of {}; keep fewer open, or "
+      return error(Code::Overloaded, "{} of the {} connections that this host allows to {} are open, {} of them from {}; open fewer, or "
                    "raise limits.max_connections of {}", callers.taken(), service_max, party.service, callers.of(party.caller), party.caller, party.service);
     if (state.services.take(party.service, service_max == kAnyway ? kAnyway : connections_max_)) return {};
     callers.leave(party.caller);
-    Error full = error(Code::Overloaded, "{} of the {} connections that this host can have are open, {} of them to {}; keep fewer open",
+    Error full = error(Code::Overloaded, "{} of the {} connections that this host allows are open, {} of them to {}; open fewer",
                        state.services.taken(), connections_max_, state.services.of(party.service), party.service);
     if (callers.taken() == 0) state.callers.erase(party.service);
     return full;

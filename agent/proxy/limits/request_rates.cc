@@ -96,8 +96,8 @@ std::vector<const RequestLimits::Limit*> RequestLimits::all() const {
 }
 
 std::string describe(const RequestLimits::Limit& limit) {
-  return fmt::format("{} requests a second{}, {} at once{}{}", limit.rate.per_second, limit.per_caller ? " from each caller" : "", limit.rate.burst,
-                     limit.paths.empty() ? "" : ", with the path ", limit.paths);
+  return fmt::format("{} requests per second{}, burst {}{}{}", limit.rate.per_second, limit.per_caller ? " from each caller" : "", limit.rate.burst,
+                     limit.paths.empty() ? "" : ", for path ", limit.paths);
 }
 
 // ---- those of a host ----

@@ -54,7 +54,7 @@ void ApplicationCheck::start() {
     const ProbePermission permission = authorize_probe(snapshot, options_.source, options_.service, protocol);
     if (!permission.connect) {
       std::exchange(on_done_, {})({static_cast<std::uint32_t>(permission.decision.reason),
-                                   "the destination's policy", permission.decision.rule});
+                                   "denied by the destination's policy", permission.decision.rule});
       return;
     }
     send_request = send_request && permission.send_request;

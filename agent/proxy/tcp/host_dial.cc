@@ -81,11 +81,11 @@ void HostDial::secured(Result<std::unique_ptr<net::TlsStream>> result) {
   if (!result.ok())
     return finish(DialFailure{handshake_reason(result.error()), result.error().message, {}, true, !begun && result.error().code == Code::Overloaded});
   if ((*result)->alpn() != target_.alpn)
-    return finish(DialFailure{ReasonCode::HandshakeFailed, fmt::format("the other agent does not speak {}", target_.alpn), {}, true});
+    return finish(DialFailure{ReasonCode::HandshakeFailed, fmt::format("the destination agent does not support {}", target_.alpn), {}, true});
   const net::CertificateInfo* certificate = (*result)->peer();
-  if (certificate == nullptr) return finish(DialFailure{ReasonCode::PeerUntrusted, "the other agent shows no certificate", {}, true});
+  if (certificate == nullptr) return finish(DialFailure{ReasonCode::PeerUntrusted, "the destination agent presented no certificate", {}, true});
   if (target_.grace.covers(certificate->not_after, wall_now()))
-    LOG_WARN("an expired certificate is accepted (tls.grace)", {"destination", target_.service}, {"serial", certificate->serial});
+    LOG_WARN("accepted an expired certificate (tls.grace)", {"destination", target_.service}, {"serial", certificate->serial});
   Peer peer = peer_of(*certificate, (*result)->peer_root_key_hash(), {target_.trust_domain, target_.datacenter});
   if (is_revoked(peer, target_.revoked.get()))  // before any application data is sent
     return finish(DialFailure{ReasonCode::PeerUntrusted, fmt::format("certificate {} was revoked", peer.serial), {}, true});

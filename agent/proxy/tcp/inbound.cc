@@ -64,7 +64,7 @@ void InboundConnection::read_peer() {
   const net::CertificateInfo* peer = stream_->peer();
   const bool http = stream_->alpn() == kMeshHttpAlpn || stream_->alpn() == kMeshUpgradeAlpn;
   if (peer == nullptr || (!http && stream_->alpn() != kMeshTcpAlpn))
-    return cut({ReasonCode::HandshakeFailed, "no certificate, or neither mesh-tcp/1 nor HTTP", {}});
+    return cut({ReasonCode::HandshakeFailed, "the peer sent no certificate, or negotiated neither mesh-tcp/1 nor HTTP", {}});
   auto party = worker_.admission().identify_peer(peer->uris, stream_->server_name());
   if (!party.ok()) return cut({ReasonCode::PeerUntrusted, party.error().message, {}});
   source_ = std::move(party->caller);
@@ -72,7 +72,7 @@ void InboundConnection::read_peer() {
     return cut(std::move(*fault));
   if (snapshot.identities->grace.covers(peer->not_after, wall_now())) {
     worker_.metrics().families().graced.add();
-    LOG_WARN("an expired certificate is accepted (tls.grace)", {"source", source_}, {"serial", peer->serial});
+    LOG_WARN("accepted an expired certificate (tls.grace)", {"source", source_}, {"serial", peer->serial});
   }
   stream_->forget_handshake();
   trust_.reset();
@@ -119,7 +119,7 @@ void InboundConnection::serve_probe(const Preface& preface) {
 void InboundConnection::call(const Preface& preface) {
   const LocalInstance* instance = find_instance(*worker_.snapshot(), preface.instance, destination_);
   const model::Decision decision = decide(preface.instance, instance);
-  if (!decision.allowed) return refuse({decision.reason, "the destination's policy", decision.rule});
+  if (!decision.allowed) return refuse({decision.reason, "denied by the destination's policy", decision.rule});
   const LocalPort port = select_port(instance, preface.port, Payload::Opaque);
   if (port.address == nullptr) return refuse(port.failure());
   timeouts_ = instance->timeouts;
@@ -163,7 +163,7 @@ void InboundConnection::refuse(EndReport report) {
 void InboundConnection::on_end() {
   peer_ended_ = true;
   if (refusing_) return finish(std::move(refused_));
-  if (!preface_done_) return cut({ReasonCode::ProtocolError, "the source ended without a preface", {}});
+  if (!preface_done_) return cut({ReasonCode::ProtocolError, "the source agent closed the connection before sending a preface", {}});
 }
 
 void InboundConnection::on_failed(const Error& error) {
@@ -173,7 +173,7 @@ void InboundConnection::on_failed(const Error& error) {
 
 void InboundConnection::time_over() {
   if (refusing_) return cut(std::move(refused_));
-  cut({ReasonCode::PrefaceTimeout, "no preface in time", {}});
+  cut({ReasonCode::PrefaceTimeout, "timed out waiting for the preface", {}});
 }
 
 void InboundConnection::no_longer_pending() {

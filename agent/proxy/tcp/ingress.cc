@@ -74,15 +74,15 @@ std::optional<IngressGreeting::Outcome> IngressGreeting::begin() {
   const Ingress& ingress = *bind_.ingress;
   const net::IpAddress& from = client_->remote().address().ip;
   if (!ingress.allow.empty() && !is_in(ingress.allow, from))
-    return EndReport{ReasonCode::CallerNotAllowed, fmt::format("{} is in none of the networks that ingress {} allows", from.to_string(), bind_.at.to_string()), {}};
+    return EndReport{ReasonCode::CallerNotAllowed, fmt::format("{} is not in the allowed networks of ingress {}", from.to_string(), bind_.at.to_string()), {}};
   const bool ends_tls = !ingress.certificates.empty();
   if (ends_tls && std::ranges::none_of(ingress.certificates, [](const IngressCertificate& one) { return one.identity != nullptr; }))
-    return EndReport{ReasonCode::NoIdentity, fmt::format("certificate or key of ingress {} cannot be read (see the agent's log), or the host names no files for that of a gateway (certificates:)", bind_.at.to_string()), {}};
+    return EndReport{ReasonCode::NoIdentity, fmt::format("ingress {} has no readable certificate and key; see the agent's log and, for a gateway, the host's certificates setting", bind_.at.to_string()), {}};
   if (!ends_tls && ingress.names.empty()) return Guest{bind_.to.service};
   std::string host = net::host_network(from);
   Places& pending = worker_.ingress_pending();
   if (!pending.take(host, worker_.limits().inbound_pending_max))
-    return EndReport{ReasonCode::Overloaded, fmt::format("{} clients from outside have not said yet whom they want, {} of them of {}", pending.taken(), pending.of(host), host), {}};
+    return EndReport{ReasonCode::Overloaded, fmt::format("too many pending ingress handshakes ({} in total, {} from {})", pending.taken(), pending.of(host), host), {}};
   host_ = std::move(host);
   return std::nullopt;
 }
@@ -124,21 +124,21 @@ void IngressGreeting::on_data(ByteView data) {
   if (wanted_ != 0) return;
   const std::string* service = service_for(bind_, hello->server_name);
   if (service == nullptr)
-    return refuse({ReasonCode::NoRoute, fmt::format("ingress {} leads nowhere for the server name '{}'", bind_.at.to_string(), hello->server_name), {}},
+    return refuse({ReasonCode::NoRoute, fmt::format("ingress {} has no route for server name '{}'", bind_.at.to_string(), hello->server_name), {}},
                   net::Alert::UnrecognizedName);
   client_->pause_reading();
   finish(Guest{*service, std::move(client_), std::move(early_)});
 }
 
 void IngressGreeting::on_end() {
-  if (early_.empty()) return refuse({ReasonCode::ResetBySource, "it sent nothing", {}});  // as load balancers do to see who is there
-  refuse({ReasonCode::ProtocolError, "the client ended within its first message", {}});
+  if (early_.empty()) return refuse({ReasonCode::ResetBySource, "the client closed the connection without sending data", {}});  // as load balancers do to see who is there
+  refuse({ReasonCode::ProtocolError, "the client closed the connection during its TLS ClientHello", {}});
 }
 
 void IngressGreeting::on_failed(const Error& error) { refuse({ReasonCode::ResetBySource, error.message, {}}); }
 
 void IngressGreeting::on_timer() {
-  if (!at_once_) return refuse({ReasonCode::PrefaceTimeout, "the client did not say in time whom it wants (TLS ClientHello)", {}});
+  if (!at_once_) return refuse({ReasonCode::PrefaceTimeout, "timed out waiting for the TLS ClientHello", {}});
   if (Guest* guest = std::get_if<Guest>(&*at_once_)) guest->client = std::move(client_);
   finish(std::move(*at_once_));
 }

@@ -92,7 +92,7 @@ std::optional<EndReport> OutboundConnection::find_way(const net::Stream& client)
   source_ = std::move(identity.source);
   if (identity.rejection) return std::move(identity.rejection);
   if (route == nullptr)
-    return EndReport{ReasonCode::NoRoute, fmt::format("nothing answers at {}", dialled.to_string()), {}, dialled.to_string()};
+    return EndReport{ReasonCode::NoRoute, fmt::format("no service has the address {}", dialled.to_string()), {}, dialled.to_string()};
   port_ = route->port;
   http_port_ = leads_to_http(*snapshot_, *route);
   return std::nullopt;
@@ -131,7 +131,7 @@ void OutboundConnection::try_local(const MeshEndpoint& endpoint) {
   const LocalPort port = select_port(instance, tries_->attempts.port(), Payload::Opaque);
   if (port.address == nullptr) return attempt_failed(port.failure());
   const model::Decision decision = decide(instance->id, instance);
-  if (!decision.allowed) return refuse({decision.reason, "policy of this host", decision.rule});
+  if (!decision.allowed) return refuse({decision.reason, "denied by this host's policy", decision.rule});
   connect_ = std::make_unique<ProgramDial>(
       worker_, *instance, *port.address, tries_->deadline,
       [this, header = instance->proxy_protocol](Result<std::unique_ptr<net::ByteStream>> result) { local_connected(std::move(result), header); });
@@ -153,7 +153,7 @@ void OutboundConnection::try_remote(const MeshEndpoint& endpoint, bool is_last) 
   target.attempt_time = is_last ? Duration::max() : worker_.limits().attempt_time;
   target.party = party_.name();
   if (target.identity == nullptr || target.trust == nullptr)
-    return refuse({ReasonCode::NoIdentity, fmt::format("{} has no certificate (yet)", source_), {}});
+    return refuse({ReasonCode::NoIdentity, fmt::format("{} has no certificate yet", source_), {}});
   Preface preface{endpoint.instance_id, tries_->attempts.port(), {}, {}};
   if (!client_->remote().is_unix()) preface.source_address = client_->remote().to_string();
   dial_ = std::make_unique<RemoteDial>(worker_.loop(), worker_.pool(), std::move(target), preface, *this);
@@ -172,7 +172,7 @@ void OutboundConnection::attempt_failed(EndReport report) {
 
 void OutboundConnection::attempt_succeeded(Duration took) {
   if (tries_->attempts.candidates().connected(tries_->attempts.chosen().use, took, worker_.loop().now()))
-    LOG_INFO("an instance that was left out connects again", {"destination", destination_}, {"endpoint", tries_->attempts.endpoint().instance_id});
+    LOG_INFO("ejected instance recovered", {"destination", destination_}, {"endpoint", tries_->attempts.endpoint().instance_id});
 }
 
 void OutboundConnection::refuse(EndReport report) {

@@ -65,10 +65,10 @@ Result<bool> FrameReader::feed(ByteView& data) {
     frame_.append(data.substr(0, count));
     data.remove_prefix(count);
     if (static_cast<std::uint8_t>(frame_[0]) != kPrefaceVersion)
-      return error(Code::Unsupported, "version {} of mesh-tcp/1, this release speaks {}",
+      return error(Code::Unsupported, "unsupported mesh-tcp/1 version {}; this release supports {}",
                    static_cast<unsigned>(static_cast<std::uint8_t>(frame_[0])), unsigned{kPrefaceVersion});
     if (frame_.size() == kPrefaceHeadBytes && length_in(frame_) > kPrefaceMessageBytesMax)
-      return error(Code::Invalid, "a record of {} bytes, the limit is {}", length_in(frame_), kPrefaceMessageBytesMax);
+      return error(Code::Invalid, "a record of {} bytes exceeds the limit of {}", length_in(frame_), kPrefaceMessageBytesMax);
   }
   return missing() == 0;
 }

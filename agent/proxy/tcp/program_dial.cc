@@ -35,7 +35,7 @@ void ProgramDial::connected(Result<std::unique_ptr<net::Stream>> result) {
   if (!result.ok()) return finish(std::move(result).error());
   if (!tls_) return finish(std::unique_ptr<net::ByteStream>(std::move(*result)));
   if (tls_->roots == nullptr)
-    return finish(error(Code::Unauthenticated, "the roots for the certificate of {} cannot be read: see the agent's log", tls_->name));
+    return finish(error(Code::Unauthenticated, "cannot read the CA certificates for {}; see the agent's log", tls_->name));
   net::TlsClientOptions options;
   options.trust = tls_->roots;
   options.server_name = tls_->name;

@@ -12,7 +12,7 @@ RemoteDial::RemoteDial(net::Loop& loop, net::HandshakePool& pool, HostTarget tar
       target_(std::move(target)),
       preface_(encode_preface(preface)),
       observer_(&observer),
-      status_timer_(loop, [this] { fail({ReasonCode::HostTimeout, "no status in time", {}}); }) {
+      status_timer_(loop, [this] { fail({ReasonCode::HostTimeout, "timed out waiting for the destination agent's status", {}}); }) {
   dial_ = std::make_unique<HostDial>(loop, pool, target_, [this](std::variant<SecuredHost, DialFailure> result) { secured(std::move(result)); });
 }
 
@@ -58,7 +58,7 @@ void RemoteDial::on_data(ByteView data) {
   std::exchange(observer_, nullptr)->on_dial_done(std::move(stream_), data);
 }
 
-void RemoteDial::on_end() { fail({ReasonCode::ProtocolError, "the other agent ended without a status", {}}); }
+void RemoteDial::on_end() { fail({ReasonCode::ProtocolError, "the destination agent closed the connection before sending a status", {}}); }
 
 void RemoteDial::on_failed(const Error& error) { fail({ReasonCode::HostUnreachable, error.message, {}}); }
 

@@ -57,79 +57,79 @@ ProxyMetrics::ProxyMetrics(MetricRegistry& registry)
       open(registry.gauges({.name = "meshd_proxy_open_connections",
                             .help = "Connections accepted and not yet closed.",
                             .labels = {"direction"}})),
-      closed(registry.counters(pairs("meshd_proxy_closed_total", "Connections ended or refused, by reason code.", {"reason"}))),
+      closed(registry.counters(pairs("meshd_proxy_closed_total", "Connections closed or rejected, by reason code.", {"reason"}))),
       audited(registry.counters(expiring(
           "meshd_proxy_audited_total",
-          "Connections let through by an audit that would be denied, by reason code.",
+          "Connections and requests allowed only because of audit mode, by reason code.",
           {"source", "destination", "reason"}))),
-      sent_bytes(registry.counters(pairs("meshd_proxy_sent_bytes_total", "Bytes from the source to the destination; of HTTP, those of bodies."))),
+      sent_bytes(registry.counters(pairs("meshd_proxy_sent_bytes_total", "Bytes from the source to the destination. For HTTP, only bodies are counted."))),
       received_bytes(
-          registry.counters(pairs("meshd_proxy_received_bytes_total", "Bytes from the destination to the source; of HTTP, those of bodies."))),
+          registry.counters(pairs("meshd_proxy_received_bytes_total", "Bytes from the destination to the source. For HTTP, only bodies are counted."))),
       handshake_failures(registry.counters({.name = "meshd_proxy_handshake_failures_total",
-                                            .help = "TLS connections that did not come about.",
+                                            .help = "Failed TLS handshakes.",
                                             .labels = {"direction", "reason"}})),
       graced(registry.counter({.name = "meshd_proxy_grace_connections_total",
                                .help = "Inbound connections accepted with an expired certificate (tls.grace)."})),
       http_rests(registry.counter({.name = "meshd_proxy_http_rests_total",
-                                   .help = "Times a client of HTTP/1.1 was silent between two requests, and its memory for HTTP was let go."})),
+                                   .help = "Times the HTTP state of an idle HTTP/1.1 connection was freed."})),
       attempt_failures(registry.counters(expiring(
           "meshd_proxy_attempt_failures_total",
-          "Instances that were tried and did not connect, or failed with an HTTP request.",
+          "Failed connection or HTTP request attempts to an instance.",
           {"destination", "reason"}))),
       ejections(registry.counters(expiring(
           "meshd_proxy_ejections_total",
-          "Times a worker has left out an instance for a while, by cause: it did not connect, failed with requests in a row, or did worse than the others.",
+          "Temporary instance ejections by a worker, by cause: unreachable, consecutive failures or outlier.",
           {"destination", "cause"}))),
       setup_seconds(registry.histograms({.name = "meshd_proxy_setup_seconds",
                                          .help = "Time from accept until bytes flow.",
                                          .labels = {"direction"}},
                                         HistogramScale::latency())),
-      http_requests(registry.counters(pairs("meshd_proxy_http_requests_total", "HTTP requests, by the status of their answer; 499: the client did not wait for it; 0: none.", {"code"}))),
-      http_failures(registry.counters(pairs("meshd_proxy_http_failures_total", "HTTP requests that this agent refused or broke off, by reason code.", {"reason"}))),
-      http_seconds(registry.histograms(pairs("meshd_proxy_http_request_seconds", "Time from the head of an HTTP request to the end of its answer."),
+      http_requests(registry.counters(pairs("meshd_proxy_http_requests_total", "HTTP requests, by response status. 499 means that the client canceled, and 0 that there was no response.", {"code"}))),
+      http_failures(registry.counters(pairs("meshd_proxy_http_failures_total", "HTTP requests that this agent rejected or aborted, by reason code.", {"reason"}))),
+      http_seconds(registry.histograms(pairs("meshd_proxy_http_request_seconds", "Time from the HTTP request headers to the end of the response."),
                                        HistogramScale::latency())),
       http_times(registry.histograms(expiring(
           "meshd_proxy_http_time_seconds",
-          "Time from the last byte of an HTTP request to the head of its answer, of calls of this host's programs that went well at once: "
-          "in the agents (mesh), in the program (application), the rest (network).",
+          "Time from the last byte of an HTTP request to the response headers, for outbound requests that succeeded on the first attempt, "
+          "split into mesh (the agents), application and network (the remainder).",
           {"source", "destination", "part"}, 3 * kPairSeriesMax), tax_scale())),
-      grpc_calls(registry.counters(pairs("meshd_proxy_grpc_calls_total", "gRPC calls that a program answered, by gRPC's status.", {"code"}))),
+      grpc_calls(registry.counters(pairs("meshd_proxy_grpc_calls_total", "Completed gRPC calls, by gRPC status.", {"code"}))),
       http_retries(registry.counters(expiring(
           "meshd_proxy_http_retries_total",
-          "HTTP requests that would be made again because an instance failed with them, and whether the budget for that let them.",
+          "HTTP retries requested, by whether the retry budget allowed them.",
           {"destination", "granted"}))),
       http_hedged(registry.counters(expiring(
           "meshd_proxy_http_hedged_total",
-          "HTTP requests of which a second instance was asked since the first one took long, and which of them answered.",
+          "Hedged HTTP requests, by the attempt that responded.",
           {"destination", "answered"}))),
       http_rate_limited(registry.counters(expiring(
           "meshd_proxy_http_rate_limited_total",
-          "HTTP requests refused by a rate limit of an instance of this host, or of all instances together.",
+          "HTTP requests rejected by a per-instance or cluster-wide rate limit.",
           {"source", "destination"}))),
       http_faults_injected(registry.counters(expiring(
           "meshd_proxy_http_faults_injected_total",
-          "HTTP requests that a route delayed, aborted or slowed down on purpose.",
+          "HTTP requests delayed, aborted or throttled by fault injection.",
           {"source", "destination", "kind"}))),
       http_mirrored(registry.counters(expiring(
           "meshd_proxy_http_mirrored_total",
-          "HTTP requests that a route has sent to this service, too, and whether it answered or was given up.",
+          "HTTP requests mirrored to this service, by whether it responded.",
           {"destination", "answered"}))),
       http_authorized(registry.counters(expiring(
           "meshd_proxy_http_authorized_total",
-          "HTTP requests about which another program was asked (EnvoyExtensions of service-defaults), and what it said; failed: nothing that counts.",
+          "External authorization checks (EnvoyExtensions in service-defaults), by result: allowed, denied or failed.",
           {"destination", "result"}))),
       tokens_checked(registry.counters(expiring(
           "meshd_proxy_tokens_checked_total",
-          "Signatures of tokens (JWT) that were checked, and what came of it; a good token is remembered. API keys are checked each time.",
+          "JWT signature and API key checks, by result. Valid JWTs are cached; API keys are checked on every request.",
           {"provider", "result"}))),
       limited(registry.counters(expiring(
           "meshd_proxy_upstream_limited_total",
-          "Connections and HTTP requests refused by a limit of the caller's service-defaults.",
+          "Connections and HTTP requests rejected by a circuit breaker in the caller's service-defaults.",
           {"source", "destination", "limit"}))),
       panics(registry.gauge({.name = "meshd_proxy_panic_services",
                              .help = "Services and subsets with so few healthy instances that all are used (PanicThreshold)."})),
       binds_failed(registry.gauge({.name = "meshd_proxy_binds_failed",
-                                    .help = "Addresses of upstreams and ingress that could not be opened."})) {}
+                                    .help = "Upstream and ingress listeners that could not be opened."})) {}
 
 WorkerMetrics::WorkerMetrics(ProxyMetrics& metrics) : metrics_(metrics) {
   for (const Direction direction : {Direction::Outbound, Direction::Inbound}) {

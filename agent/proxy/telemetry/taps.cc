@@ -66,7 +66,7 @@ Result<std::unique_ptr<Taps::Tap>> Taps::open(model::TapFilter wanted) {
     count(all);
     return true;
   });
-  if (!taken) return error(Code::Overloaded, "{} taps are open at this agent; end one of them first", kTapsMax);
+  if (!taken) return error(Code::Overloaded, "{} taps are already open on this agent; close one first", kTapsMax);
   return std::make_unique<Tap>(shared_from_this(), std::move(queue));
 }
 

@@ -43,8 +43,8 @@ std::string text(const ProxySnapshot& snapshot, const std::string& source, const
 TEST_CASE("each step of a connection is told, and what stands in its way") {
   EXPECT_EQ(text(site(false), "web", "db"),
             "ok caller web: is uid 1000\n"
-            "error certificate web: there is none (yet), so no other host is called (NO_IDENTITY)\n"
-            "ok address 127.128.0.5:5432: leads to its port main\n"
+            "error certificate web: no certificate has been issued, so it cannot call other hosts (NO_IDENTITY)\n"
+            "ok address 127.128.0.5:5432: routes to port main\n"
             "ok instances db-1 on host-b: healthy, at 10.0.0.2:8303\n"
             "warning instances db-2 on host-b: is not healthy\n"
             "error policy web -> db: denied by the default (DENIED_BY_DEFAULT)\n");
@@ -52,11 +52,11 @@ TEST_CASE("each step of a connection is told, and what stands in its way") {
 
 TEST_CASE("a service of another host and one that nobody knows") {
   EXPECT_EQ(text(site(true), "api", "cache"),
-            "ok caller api: is not on this host: whether its processes are known as it, its own agent says\n"
-            "error address cache: the mesh has no address for it (NO_ROUTE)\n"
-            "error instances cache: there are none (NO_HEALTHY_INSTANCE)\n"
+            "ok caller api: is not on this host; run explain on its host to check how its processes are identified\n"
+            "error address cache: has no mesh address (NO_ROUTE)\n"
+            "error instances cache: has no instances (NO_HEALTHY_INSTANCE)\n"
             "ok policy api -> cache: allowed by the default\n");
-  EXPECT(text(site(false), "api", "db.mesh").ends_with("error address db.mesh: the mesh has no address for it (NO_ROUTE)\n"));
+  EXPECT(text(site(false), "api", "db.mesh").ends_with("error address db.mesh: has no mesh address (NO_ROUTE)\n"));
 }
 
 TEST_CASE("an intention with permissions is told, and what it says of one request") {
@@ -76,10 +76,10 @@ TEST_CASE("an intention with permissions is told, and what it says of one reques
     const model::Finding step = explain(made, {"web", "db", method, path}).findings.back();
     return fmt::format("{} {}: {}", enum_text(step.level), step.where, step.what);
   };
-  EXPECT_EQ(policy("", ""), "ok web -> db: intention rule-1 decides on each request");
+  EXPECT_EQ(policy("", ""), "ok web -> db: intention rule-1 is evaluated for each request");
   EXPECT_EQ(policy("GET", "/public//a"), "ok web -> db GET /public/a: allowed by intention rule-1#1");
   EXPECT_EQ(policy("GET", "/a"), "error web -> db GET /a: denied by intention rule-1 (DENIED_BY_DEFAULT)");
-  EXPECT_EQ(policy("GET", "/a%2fb"), "error web -> db: /a%2fb is refused: an encoded slash, backslash or NUL in the path");
+  EXPECT_EQ(policy("GET", "/a%2fb"), "error web -> db: /a%2fb is rejected: an encoded slash, backslash or NUL in the path");
 }
 
 TEST_CASE("times and retries that a service declares are told") {
@@ -87,8 +87,8 @@ TEST_CASE("times and retries that a service declares are told") {
   auto db = std::make_shared<ServiceEndpoints>(*made.endpoints->at("db"));
   db->http = std::make_shared<const model::ServiceHttp>(model::ServiceHttp{.timeout = seconds(10), .try_timeout = seconds(1), .retries = 2, .retry_on = {503, 14}});
   made.endpoints = std::make_shared<const EndpointTable>(EndpointTable{{"db", db}});
-  EXPECT(text(made, "web", "db").find("ok requests db: made again up to 2 times, after a broken connection or the status 503, 14; "
-                                      "1s for an instance to begin its answer; 10s in all\n") != std::string::npos);
+  EXPECT(text(made, "web", "db").find("ok requests db: retried up to 2 times after a connection failure or status 503, 14; "
+                                      "1s per-try timeout; 10s total timeout\n") != std::string::npos);
 }
 
 TEST_CASE("how many requests an instance takes is told, and for one request the limit that it counts with; and who else decides") {
@@ -104,13 +104,13 @@ TEST_CASE("how many requests an instance takes is told, and for one request the 
   RequestLimitTable table;
   table.emplace("db", RequestLimits(limits));
   made.request_limits = std::make_shared<const RequestLimitTable>(std::move(table));
-  const std::string search = "ok requests db: each instance takes 2 requests a second, 2 at once, with the path /search; beyond that 429 (RATE_LIMITED)\n";
-  const std::string others = "ok requests db: each instance takes 10 requests a second, 10 at once; beyond that 429 (RATE_LIMITED)\n";
+  const std::string search = "ok requests db: each instance accepts 2 requests per second, burst 2, for path /search; excess requests get 429 (RATE_LIMITED)\n";
+  const std::string others = "ok requests db: each instance accepts 10 requests per second, burst 10; excess requests get 429 (RATE_LIMITED)\n";
   EXPECT(text(made, "web", "db").find(search + others) != std::string::npos);
   model::ExtAuthz authz;
   authz.http_service.emplace().target.service.name = "authz";
   made.authorizers = std::make_shared<const AuthorizerTable>(AuthorizerTable{{"db", std::make_shared<const model::ExtAuthz>(authz)}});
-  EXPECT(text(made, "web", "db").find("ok authorizer db: authz is asked about each request as well; while it does not answer requests are refused (NO_AUTHORIZER)\n"
+  EXPECT(text(made, "web", "db").find("ok authorizer db: authz also authorizes each request; while it is unavailable, requests are denied (NO_AUTHORIZER)\n"
                                       "error authorizer db: db may not call authz\n") != std::string::npos);
   std::string one;
   for (const model::Finding& step : explain(made, {"web", "db", "GET", "/other"}).findings) one += step.check == "requests" ? step.what : "";
@@ -145,8 +145,8 @@ TEST_CASE("routes are told, and for one request the one that it takes") {
   CAPTURE(all);
   EXPECT(all.find("ok routes db /old/*: to api; /old/ becomes /\n"
                           "ok routes db /*: 99.5 % to db; 0.5 % to api\n"
-                          "ok canary api: its weight moves by itself, see meshctl config show service-splitter db\n"
-                          "error instances api: there are none (NO_HEALTHY_INSTANCE)\n") != all.npos);
+                          "ok canary api: its weight is adjusted automatically; see meshctl config show service-splitter db\n"
+                          "error instances api: has no instances (NO_HEALTHY_INSTANCE)\n") != all.npos);
   EXPECT(all.ends_with("ok policy web -> api: allowed by the default\nok policy web -> db: allowed by the default\n"));
   const model::Diagnosis one = explain(made, {"web", "db", "GET", "/old/x?a=b"});
   EXPECT_EQ(one.findings.back().where, "web -> api GET /x");
@@ -174,8 +174,8 @@ TEST_CASE("what a route does beside sending on is told, and a failure on purpose
   CAPTURE(all);
   EXPECT(all.find("ok routes db /old/*: is redirected by the route: scheme https, host unchanged, path from /new/\n"
                   "ok routes db /*: to db\n"
-                  "warning fault db /*: on purpose: 10 % of the requests wait for 2s; 20 % of the requests get their answer at 1000 bytes a second; all requests fail (FAULT_INJECTED)\n"
-                  "ok mirror db /*: 5 % of the requests go to api as well\n") != all.npos);
+                  "warning fault db /*: fault injection: 10% of requests are delayed by 2s; 20% of requests have their response throttled to 1000 bytes per second; all requests fail (FAULT_INJECTED)\n"
+                  "ok mirror db /*: 5% of requests are mirrored to api\n") != all.npos);
 }
 
 TEST_CASE("what an audit lets through is told with the reason that it would be denied for") {
@@ -186,7 +186,7 @@ TEST_CASE("what an audit lets through is told with the reason that it would be d
   audit.action = model::IntentionAction::Allow;
   audit.audit = true;
   here.rules = std::make_shared<const model::IntentionRules>(std::vector<const model::Intention*>{&audit}, model::IntentionAction::Deny);
-  EXPECT(text(here, "web", "db").ends_with("warning policy web -> db: let through by the audit of intention a1; it would be denied (DENIED_BY_INTENTION)\n"));
+  EXPECT(text(here, "web", "db").ends_with("warning policy web -> db: allowed because intention a1 is in audit mode; it would be denied (DENIED_BY_INTENTION)\n"));
 }
 
 TEST_CASE("who a process is when it calls, and why") {
@@ -196,7 +196,7 @@ TEST_CASE("who a process is when it calls, and why") {
     return fmt::format("{} | {} | {}", who.identity, who.process, who.reason);
   };
   EXPECT_EQ(told(1000), "web | uid 1000 | web is uid 1000");
-  EXPECT_EQ(told(1001), "node/host-a | uid 1001 | no service of this host is its user or unit");
+  EXPECT_EQ(told(1001), "node/host-a | uid 1001 | no service on this host matches its user or unit");
   here.processes = std::make_shared<const ProcessRules>(std::vector<ProcessRule>{{"web", 1000}, {"db", 1000}});
   EXPECT(told(1000).starts_with(" | uid 1000 | rules of "));
 }

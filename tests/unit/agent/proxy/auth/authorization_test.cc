@@ -97,7 +97,7 @@ TEST_CASE("without a decision requests are refused, or pass if that is declared,
   site.decides.handle = [](net::HttpRecord& one) { reply(one, 500, {{"X-User", "ann"}}); };
   auto one = site.answered(net::http_request("GET", "/"));
   EXPECT_EQ(one->answer.status, 403);
-  EXPECT_EQ(one->body, fmt::format("NO_AUTHORIZER: {} decides on requests to db, and does not answer: it answers with status 500\n", site.rules.http_service->target.uri));
+  EXPECT_EQ(one->body, fmt::format("NO_AUTHORIZER: external authorizer {} for db is unavailable: it returned status 500\n", site.rules.http_service->target.uri));
   site.decides.handle = [](net::HttpRecord&) {};
   site.rules.http_service->target.timeout = milliseconds(20);
   site.rules.status_on_error = 503;
@@ -158,7 +158,7 @@ TEST_CASE("it may be a service of the mesh, which the called service may call or
   EXPECT_EQ(site.get("/x"), "401 who?");
   two.a.rules({}, model::IntentionAction::Deny);
   two.a.publish();
-  EXPECT_EQ(site.get("/x"), "403 NO_AUTHORIZER: Authz decides on requests to db, and does not answer: DENIED_BY_DEFAULT\n");
+  EXPECT_EQ(site.get("/x"), "403 NO_AUTHORIZER: external authorizer Authz for db is unavailable: DENIED_BY_DEFAULT\n");
   EXPECT_EQ(site.decides.requests.size(), 2u);
   EXPECT_EQ(site.server.requests.size(), 1u);
 }

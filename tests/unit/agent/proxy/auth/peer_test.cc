@@ -68,8 +68,8 @@ TEST_CASE("an open connection's certificate counts until its node is removed or 
   const Peer peer{"key 1", kNode};
   const std::vector<Bytes> none, gone{"key 2", "key 1"};
   EXPECT_EQ(why_untrusted(peer, {none, {"another"}}), "");
-  EXPECT_EQ(why_untrusted(peer, {none, {kNode}}), "its node was removed from the mesh");
-  EXPECT_EQ(why_untrusted(peer, {gone, {}}), "its root is not trusted any more");
+  EXPECT_EQ(why_untrusted(peer, {none, {kNode}}), "the peer's node was removed from the mesh");
+  EXPECT_EQ(why_untrusted(peer, {gone, {}}), "the peer's root CA is no longer trusted");
 }
 
 TEST_CASE("a server name gives the service, if it is of this domain and datacenter") {

@@ -104,11 +104,11 @@ TEST_CASE("a caller that is no service is told which rule it nearly meets") {
   const auto snapshot = with({{"web", 1000, "/web", {7}}, {"shop", 2000}});
   const Folders now;
   EXPECT_EQ(why_no_service(snapshot, {.uid = 0, .cgroup = 7}, now),
-            "the caller (uid 0, cgroup 7) is no service: it is in the control group of web, which is uid 1000 in /web only");
+            "the caller (uid 0, cgroup 7) matches no service: it is in the cgroup of web, but that service requires uid 1000 in /web");
   EXPECT_EQ(why_no_service(snapshot, {.uid = 0, .cgroup = 95}, now),
-            "the caller (uid 0, cgroup 95) is no service: it is in the control group of web, which is uid 1000 in /web only");
+            "the caller (uid 0, cgroup 95) matches no service: it is in the cgroup of web, but that service requires uid 1000 in /web");
   EXPECT_EQ(why_no_service(snapshot, {.uid = 1000, .cgroup = kSeen}, now),
-            "the caller (uid 1000, cgroup 10) is no service: it has the user of web, which is uid 1000 in /web only");
+            "the caller (uid 1000, cgroup 10) matches no service: it runs as the user of web, but that service requires uid 1000 in /web");
   EXPECT_EQ(why_no_service(snapshot, {.uid = 3000, .cgroup = kSeen}, now), "");
 }
 

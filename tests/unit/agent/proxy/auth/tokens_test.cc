@@ -191,9 +191,9 @@ TEST_CASE("a request without a good token is answered with 401 and a challenge, 
   } cases[] = {
       {net::http_request("GET", "/"), 401, "TOKEN_REQUIRED", "Bearer realm=\"db\""},
       {net::http_request("GET", "/", {{"Authorization", "Basic YTpi"}}), 401, "TOKEN_REQUIRED", "Bearer realm=\"db\""},
-      {site.with("x"), 401, "TOKEN_REQUIRED", "Bearer realm=\"db\", error=\"invalid_token\", error_description=\"a token of Okta: a signed token must have three parts\""},
-      {site.with(old), 401, "TOKEN_REQUIRED", "Bearer realm=\"db\", error=\"invalid_token\", error_description=\"a token of Okta: the token has expired\""},
-      {std::move(twice), 401, "TOKEN_REQUIRED", "Bearer realm=\"db\", error=\"invalid_token\", error_description=\"a token of Okta: the request has two of them\""},
+      {site.with("x"), 401, "TOKEN_REQUIRED", "Bearer realm=\"db\", error=\"invalid_token\", error_description=\"token for Okta: a signed token must have three parts\""},
+      {site.with(old), 401, "TOKEN_REQUIRED", "Bearer realm=\"db\", error=\"invalid_token\", error_description=\"token for Okta: the token has expired\""},
+      {std::move(twice), 401, "TOKEN_REQUIRED", "Bearer realm=\"db\", error=\"invalid_token\", error_description=\"token for Okta: the request has more than one\""},
       {site.with(red), 403, "CLAIMS_NOT_ALLOWED", "Bearer realm=\"db\", error=\"insufficient_scope\", error_description=\"the token from Okta lacks the required claim realm.team\""},
   };
   for (const auto& one : cases) {
@@ -253,7 +253,7 @@ TEST_CASE("an API key lets its consumer in, whom the program and limits of reque
   }
   const auto refused = site.answered(with_key("key of somebody"));
   EXPECT_EQ(refused->answer.status, 401);
-  EXPECT_EQ(refused->answer.headers.get("www-authenticate").value_or(""), "Key realm=\"db\", error=\"invalid_token\", error_description=\"a token of Okta: no consumer has this API key\"");
+  EXPECT_EQ(refused->answer.headers.get("www-authenticate").value_or(""), "Key realm=\"db\", error=\"invalid_token\", error_description=\"token for Okta: no consumer has this API key\"");
   EXPECT_EQ(site.two.b.metric("meshd_proxy_tokens_checked_total", {"result=\"good\""}), 3);
 
   // A consumer is a caller of its own, also for one claim.
@@ -269,7 +269,7 @@ TEST_CASE("an API key lets its consumer in, whom the program and limits of reque
   site.two.b.publish();
   std::string told;
   for (int n = 0; n < 50 && !told.starts_with("429"); ++n) told = site.answer(with_key("old"));
-  EXPECT_EQ(told, "429 RATE_LIMITED: db-1 takes 1 requests a second from each caller, 1 at once; acme of okta has had its part\n");
+  EXPECT_EQ(told, "429 RATE_LIMITED: db-1 accepts 1 requests per second from each caller, burst 1; acme of okta has used its share\n");
   EXPECT(site.answer(with_key("b")).starts_with("200 "));
   site.rule.jwt->providers[0].verify_claims = {{{"sub"}, "acme"}};
   site.two.b.rules({site.rule}, model::IntentionAction::Allow);

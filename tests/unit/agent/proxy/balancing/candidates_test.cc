@@ -238,7 +238,7 @@ TEST_CASE("an instance that fails more often than the others is ejected by a com
   for (const Duration out : {seconds(5), seconds(10), seconds(20)}) {
     for (const char* id : {"i0", "i1", "i2", "i3"}) requests.ask(id, 100, 0);
     requests.ask("i4", 100, 3);
-    EXPECT(requests.compare() == std::vector<std::string>{"i4 fails with 30 % of its requests, others with 0 %"});
+    EXPECT(requests.compare() == std::vector<std::string>{"i4 error rate 30%, compared with 0% for other instances"});
     requests.service.now += out - milliseconds(1);
     EXPECT_NE(requests.service.candidates.choose({}, requests.service.now, requests.service.rng).endpoint->instance_id, "i4");
     requests.service.now += milliseconds(1);
@@ -255,7 +255,7 @@ TEST_CASE("an instance that is much slower than the others is ejected, and comes
   for (const char* id : {"i0", "i1"}) requests.ask(id, 100, 0);
   requests.ask("i2", 100, 0, milliseconds(200));
   const Candidate under_way = requests.find("i2");
-  EXPECT(requests.compare() == std::vector<std::string>{"i2 takes 200.0 ms to answer, others 10.0 ms"});
+  EXPECT(requests.compare() == std::vector<std::string>{"i2 latency 200.0 ms, compared with 10.0 ms for other instances"});
   EXPECT_FALSE(requests.service.candidates.answered(under_way.use, milliseconds(10), requests.service.now));
   for (const Duration took : {milliseconds(200), milliseconds(20)}) {
     requests.service.now += seconds(10);

@@ -22,7 +22,7 @@ TEST_CASE("requests pass between hosts with their bodies, by either version of H
   EXPECT_EQ(site.two.a.metric("meshd_proxy_http_requests_total", {"outbound", "source=\"web\"", "destination=\"db\"", "code=\"200\""}), 6);
   EXPECT_EQ(site.two.b.metric("meshd_proxy_http_requests_total", {"inbound", "source=\"web\"", "destination=\"db\"", "code=\"200\""}), 6);
   for (const auto& one : site.server.requests)
-    for (const auto& [name, value] : one->request.headers.fields()) EXPECT_FALSE_MESSAGE(name.starts_with("x-meshd-"), name);
+    for (const auto& field : one->request.headers.fields()) EXPECT_FALSE_MESSAGE(field.first.starts_with("x-meshd-"), field.first);
 }
 
 TEST_CASE("each request of a connection goes to the instance whose turn it is") {
@@ -216,9 +216,9 @@ TEST_CASE("an instance that does not begin to answer in time loses the request t
   while (silent.requests.empty()) EXPECT_EQ(site.get("/"), "200 GET / ");
   REQUIRE(site.two.until([&] { return silent.requests.front()->reset.has_value(); }));
   site.server.handle = silent.handle;
-  EXPECT_EQ(site.get("/"), "504 ANSWER_TIMEOUT: no answer within 300ms\n");
+  EXPECT_EQ(site.get("/"), "504 ANSWER_TIMEOUT: no response within 300ms\n");
   site.declare({.timeout = milliseconds(400), .try_timeout = {}, .retries = 0, .retry_on = {}});
-  EXPECT_EQ(site.get("/"), "504 ANSWER_TIMEOUT: no answer within 400ms\n");
+  EXPECT_EQ(site.get("/"), "504 ANSWER_TIMEOUT: no response within 400ms\n");
   site.server.handle = silent.handle = [](net::HttpRecord& one) { one.stream->answer({}, false); };
   const auto endless = site.ask(net::http_request("GET", "/"));
   REQUIRE(site.two.until([&] { return endless->over(); }));
@@ -252,7 +252,7 @@ TEST_CASE("a program that informs without end gets no more from whom it answers"
     for (int n = 0; n < 40; ++n) one.stream->answer({.status = 103, .headers = {}, .body = {}}, false);
   };
   const std::string said = site.get("/");
-  EXPECT(said.starts_with("502 PROTOCOL_ERROR: informational answers"));
+  EXPECT(said.starts_with("502 PROTOCOL_ERROR: too many informational"));
 }
 
 TEST_CASE("a gRPC call is judged by its own status, when it failed at once") {

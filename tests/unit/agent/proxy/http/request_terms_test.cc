@@ -65,10 +65,10 @@ TEST_CASE("a call whose deadline is over ends as gRPC has it, and its instance i
   const auto call = site.ask(net::http_request("POST", "/", {kGrpc, {"grpc-timeout", "50m"}}), "");
   REQUIRE(site.two.until([&] { return call->over() && site.caller->free(); }));
   EXPECT_EQ(grpc_status(*call), "4");
-  EXPECT_EQ(site.answer(net::http_request("GET", "/", {{"x-meshd-timeout", "50"}})), "504 ANSWER_TIMEOUT: no answer within 50ms\n");
+  EXPECT_EQ(site.answer(net::http_request("GET", "/", {{"x-meshd-timeout", "50"}})), "504 ANSWER_TIMEOUT: no response within 50ms\n");
   EXPECT_EQ(site.two.a.metric("meshd_proxy_attempt_failures_total"), 0);
   site.declare({.timeout = milliseconds(50)});
-  EXPECT_EQ(site.get("/"), "504 ANSWER_TIMEOUT: no answer within 50ms\n");
+  EXPECT_EQ(site.get("/"), "504 ANSWER_TIMEOUT: no response within 50ms\n");
   EXPECT_EQ(site.two.a.metric("meshd_proxy_attempt_failures_total"), 1);
 }
 
@@ -92,7 +92,7 @@ TEST_CASE("a stream lasts as long as bytes move, and no longer") {
   EXPECT_GT(site.two.loop.now() - last, milliseconds(500));
   site.connect();
   site.server.handle = [](net::HttpRecord&) {};
-  EXPECT_EQ(site.get("/"), "504 IDLE_TIMEOUT: no byte for 600ms\n");
+  EXPECT_EQ(site.get("/"), "504 IDLE_TIMEOUT: idle for 600ms\n");
 }
 
 TEST_CASE("a client that is slow to read is no silence") {
@@ -110,7 +110,7 @@ TEST_CASE("a client that is slow to read is no silence") {
   const auto download = site.ask(net::http_request("GET", "/"));
   download->consuming = false;
   REQUIRE(site.two.until([&] { return !download->body.empty(); }));
-  for (int times = 0; times < 2; ++times) EXPECT_EQ(site.get("/silent"), "504 IDLE_TIMEOUT: no byte for 1s\n");
+  for (int times = 0; times < 2; ++times) EXPECT_EQ(site.get("/silent"), "504 IDLE_TIMEOUT: idle for 1s\n");
   download->consuming = true;
   download->stream->consume(download->body.size());
   REQUIRE(site.two.until([&] { return download->over(); }));
@@ -185,7 +185,7 @@ TEST_CASE("under a caller's limit requests of low priority are refused first, an
     fates += one.over() ? '-' : '+';
   }
   EXPECT_EQ(fates, "++-++-+-");
-  EXPECT(asked[2]->body.ends_with("lets it with low priority\n"));
+  EXPECT(asked[2]->body.ends_with("service-defaults with low priority\n"));
 }
 
 }  // namespace mesh::proxy::request_terms_test

@@ -250,7 +250,7 @@ TEST_CASE("a route's own time and retries are in force, and another datacenter i
   EXPECT_EQ(site.get("//x"), "200 GET //x ");  // nobody has compared the path
   resolver.redirect.datacenter = "dc2";
   configure(site.two.a, {resolver});
-  EXPECT_EQ(site.get("/"), "503 NO_HEALTHY_INSTANCE: db in dc2: other datacenters cannot be joined yet\n");
+  EXPECT_EQ(site.get("/"), "503 NO_HEALTHY_INSTANCE: db in dc2: routing to other datacenters is not supported\n");
 }
 
 struct Lines final : LogSink {
@@ -280,7 +280,7 @@ TEST_CASE("a route fails and delays on purpose as many requests as it says, and 
   configure(site.two.a, {router});
   const Lines lines;
   int failed = 0;
-  for (int n = 0; n < 100; ++n) failed += site.get("/half") == "500 FAULT_INJECTED: route 1 of db fails on purpose\n" ? 1 : 0;
+  for (int n = 0; n < 100; ++n) failed += site.get("/half") == "500 FAULT_INJECTED: route 1 of db injected this fault\n" ? 1 : 0;
   EXPECT(failed > 20);
   EXPECT_EQ(site.server.requests.size() + static_cast<std::size_t>(failed), 100u);
   EXPECT_EQ(site.two.a.metric("meshd_proxy_http_faults_injected_total", {"source=\"web\"", "destination=\"db\"", "kind=\"abort\""}), failed);

@@ -40,7 +40,7 @@ TEST_CASE("callers of a service and services share what there is, and who gets n
   EXPECT(budget.take({"web", "db"}, 16).ok());
   const Status refused = budget.take(batch, 16);
   EXPECT_EQ(refused.error().code, Code::Overloaded);
-  EXPECT_EQ(refused.error().message, "15 of the 16 connections that this host allows to db are open, 14 of them of batch; keep fewer open, or "
+  EXPECT_EQ(refused.error().message, "15 of the 16 connections that this host allows to db are open, 14 of them from batch; open fewer, or "
                                      "raise limits.max_connections of db");
   while (budget.take({"batch", "logs"}, 1'000).ok()) ++count;
   EXPECT_EQ(count, 14u + 73u);  // 12 of 100 are left for others

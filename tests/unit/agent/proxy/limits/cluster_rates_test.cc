@@ -67,7 +67,7 @@ TEST_CASE("each caller can have a limit of its own; beyond so many they have one
   ClusterRates rates;
   const RequestLimits limits = limits_of(100, true);
   const MonoTime now = MonoTime{} + hours(1);
-  EXPECT_EQ(describe(*limits.find("/")), "100 requests a second from each caller, 100 at once");
+  EXPECT_EQ(describe(*limits.find("/")), "100 requests per second from each caller, burst 100");
   const int one = passed(rates, limits, now, "a");
   EXPECT_EQ(passed(rates, limits, now, "b"), one);
   for (std::size_t n = 0; n < 2 * ClusterRates::kPartsMax; ++n) (void)rates.take("web", *limits.find("/"), std::to_string(n), 0.25, now);
@@ -87,7 +87,7 @@ TEST_CASE("a request that is too much for all instances together gets 429 and th
   site.two.b.publish();
   std::string got;
   for (int n = 0; n < 50 && !got.starts_with("429"); ++n) got = site.get("/");
-  EXPECT_EQ(got, "429 RATE_LIMITED: all instances of db together take 1 requests a second, 1 at once; web has had its part\n");
+  EXPECT_EQ(got, "429 RATE_LIMITED: all instances of db together accept 1 requests per second, burst 1; web has used its share\n");
   EXPECT_EQ(site.two.b.proxy->cluster_rates().report(site.two.loop.now()).needs.size(), 1u);
 }
 

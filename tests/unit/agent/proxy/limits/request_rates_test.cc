@@ -84,11 +84,11 @@ TEST_CASE("the first route of a limit that matches counts") {
     const RequestLimits::Limit* limit = limits.find(path);
     return limit == nullptr ? "none" : describe(*limit);
   };
-  EXPECT_EQ(told("/search/x"), "5 requests a second, 5 at once, with the path /search*");
-  EXPECT_EQ(told("/say"), "7 requests a second, 9 at once, with the path ~/s.*");
+  EXPECT_EQ(told("/search/x"), "5 requests per second, burst 5, for path /search*");
+  EXPECT_EQ(told("/say"), "7 requests per second, burst 9, for path ~/s.*");
   EXPECT_EQ(told("/other"), "none");
   declared.requests_per_second = 100;
-  EXPECT_EQ(told("/other"), "100 requests a second, 100 at once");
+  EXPECT_EQ(told("/other"), "100 requests per second, burst 100");
 }
 
 void limit(Host& host, const std::string& service, std::uint32_t per_second, std::uint32_t burst, model::RateLimitLevel declared = {}) {
@@ -121,7 +121,7 @@ TEST_CASE("an instance's host refuses what is too much with 429, to gRPC with it
   EXPECT(site.server.requests.size() >= 3);
   EXPECT_EQ(refused->answer.status, 429);
   EXPECT_EQ(refused->answer.headers.get("retry-after").value_or(""), "1");
-  EXPECT_EQ(refused->body, "RATE_LIMITED: db-1 takes 1 requests a second, 3 at once; web has had its part\n");
+  EXPECT_EQ(refused->body, "RATE_LIMITED: db-1 accepts 1 requests per second, burst 3; web has used its share\n");
   const auto call = ask_until_refused(net::http_request("POST", "/s/m", {{"Content-Type", "application/grpc+proto"}}));
   EXPECT_EQ(call->answer.status, 200);
   EXPECT_EQ(call->answer.headers.get("grpc-status").value_or(""), "8");

@@ -362,7 +362,7 @@ TEST_CASE("the line of a caller that is denied as the node says which service's 
   }
   set_log_sink(before);
   EXPECT_NE(lines.text.find("DENIED_BY_DEFAULT"), std::string::npos);
-  EXPECT_NE(lines.text.find("it is in the control group of web, which is uid 1000 in /web only"), std::string::npos);
+  EXPECT_NE(lines.text.find("it is in the cgroup of web, but that service requires uid 1000 in /web"), std::string::npos);
 }
 
 TEST_CASE("draining refuses new connections, waits for open ones and resets what is left at the deadline") {

@@ -31,7 +31,7 @@ TEST_CASE("a request beyond the caller's limit is refused at once, also on a con
   REQUIRE(site.two.until([&] { return second->over(); }));
   EXPECT_EQ(second->answer.status, 503);
   EXPECT_EQ(second->answer.headers.get(kReasonHeader).value_or(""), "UPSTREAM_LIMIT");
-  EXPECT_EQ(second->body, "UPSTREAM_LIMIT: web has 1 requests to db already, as many as MaxConcurrentRequests of its service-defaults lets it\n");
+  EXPECT_EQ(second->body, "UPSTREAM_LIMIT: circuit breaker: web already has 1 requests to db, the MaxConcurrentRequests limit in its service-defaults\n");
   EXPECT_EQ(limited(site.two.a, "MaxConcurrentRequests"), 1);
   net::HttpServer::echo(*held[0]);
   REQUIRE(site.two.until([&] { return first->over(); }));
