@@ -12,7 +12,7 @@
 #include "base/text/time_text.h"
 #include "cli/output.h"
 #include "model/rpc/protocol.h"
-#include "net/http1/client.h"
+#include "net/http/client.h"
 #include "net/loop/loop.h"
 #include "net/socket/sockets.h"
 

@@ -92,12 +92,12 @@ Status ApiLoop::open(const model::Config& config, std::unique_ptr<net::RpcChanne
 }
 
 Status ApiLoop::open_http(const model::Config& config) {
-  net::Http1Limits limits;
+  net::HttpServerLimits limits;
   limits.connections_max = kHttpConnectionsMax;
   limits.gzip_bytes_min = kGzipBytesMin;
   const auto per_client = static_cast<std::size_t>(config.http_max_conns_per_client);
   limits.connections_per_client_max = per_client == 0 ? kHttpConnectionsMax : per_client;
-  http_ = std::make_unique<net::Http1Server>(loop(), *api_, limits);
+  http_ = std::make_unique<net::HttpOriginServer>(loop(), *api_, limits);
   show_http_metrics();
   MESH_TRY_STATUS(open_http_socket(config));
   if (config.ports.http == model::kPortOff) return {};
@@ -147,12 +147,12 @@ void ApiLoop::show_http_metrics() {
                           [this] { return static_cast<double>(http_->connections()); });
   metrics_.gauge_function({"meshd_http_held_bytes", "Bytes of requests to the HTTP API not answered yet, and of answers not read yet"},
                           [this] { return static_cast<double>(http_->held_bytes()); });
-  const auto count = [this](std::string name, std::string help, std::uint64_t (net::Http1Server::*total)() const) {
+  const auto count = [this](std::string name, std::string help, std::uint64_t (net::HttpOriginServer::*total)() const) {
     metrics_.counter_function({std::move(name), std::move(help)}, [this, total] { return static_cast<double>((*http_.*total)()); });
   };
-  count("meshd_http_malformed_total", "HTTP requests refused before any route: malformed, too large, too slow", &net::Http1Server::refused_total);
-  count("meshd_http_connections_refused_total", "HTTP connections refused, since their client has too many", &net::Http1Server::refused_connections_total);
-  count("meshd_http_overloaded_total", "HTTP requests refused, since their client holds too many bytes", &net::Http1Server::refused_for_bytes_total);
+  count("meshd_http_malformed_total", "HTTP requests refused before any route: malformed, too large, too slow", &net::HttpOriginServer::refused_total);
+  count("meshd_http_connections_refused_total", "HTTP connections refused, since their client has too many", &net::HttpOriginServer::refused_connections_total);
+  count("meshd_http_overloaded_total", "HTTP requests refused, since their client holds too many bytes", &net::HttpOriginServer::refused_for_bytes_total);
 }
 
 // By default everyone on this host may connect; the kernel says who it is, and access.h what that allows.

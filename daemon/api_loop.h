@@ -17,7 +17,7 @@
 #include "daemon/process/line_log.h"
 #include "daemon/process/loop_thread.h"
 #include "model/config/config.h"
-#include "net/http1/server.h"
+#include "net/http/server.h"
 #include "net/rpc/rpc.h"
 #include "net/loop/timer.h"
 #include "net/tls/handshake.h"
@@ -97,7 +97,7 @@ class ApiLoop {
   agent::AgentViewPtr view_;
   std::unique_ptr<net::HandshakePool> handshakes_;  // null without HTTPS
   std::unique_ptr<HttpsFiles> https_files_;         // likewise
-  std::unique_ptr<net::Http1Server> http_;
+  std::unique_ptr<net::HttpOriginServer> http_;
   std::unique_ptr<dns::Server> dns_;
   std::vector<net::Address> dns_addresses_;  // constant after open()
   dns::Settings dns_settings_;

@@ -20,7 +20,7 @@ Result<HttpsFiles::Contents> HttpsFiles::read(const model::ConfigHttps& paths) {
   Contents contents{paths, net::sha256(chain), {}};
   contents.tls.clients = net::TlsWorld::Outside;
   contents.tls.select = [selected = *identity](std::string_view) { return selected; };
-  contents.tls.alpn = {"http/1.1"};
+  contents.tls.alpn = {"h2", "http/1.1"};
   if (!paths.verify_clients) return contents;
   MESH_TRY(roots, read_file(paths.ca, kPemBytesMax).context("https.ca"));
   MESH_TRY(trust,

@@ -54,9 +54,12 @@ net_lib = static_library('net',
 net_http_lib = static_library('net_http',
   'http/grpc_web.cc', 'http/headers.cc', 'http/http_any.cc', 'http/http1_client.cc', 'http/http1_server.cc', 'http/http1_stream.cc', 'http/http2.cc', 'http/pool.cc', 'http/websocket.cc',
   kwargs: net_kwargs)
+net_http_adapters_lib = static_library('net_http_adapters',
+  'http/client.cc', 'http/clients.cc', 'http/exchange.cc', 'http/server.cc', 'http/server_connection.cc',
+  kwargs: net_kwargs)
 net_protocols_lib = static_library('net_protocols',
-  'http1/client.cc', 'http1/clients.cc', 'http1/connection.cc', 'http1/message.cc', 'http1/parser.cc', 'http1/server.cc', 'http1/writer.cc',
+  'http1/message.cc', 'http1/parser.cc', 'http1/writer.cc',
   'http2/callbacks.cc', 'http2/output.cc', 'http2/session.cc',
   kwargs: net_kwargs)
-net = declare_dependency(link_with: [net_lib, net_http_lib, net_protocols_lib, net_crypto_lib, net_loop_lib], link_args: net_link_args,
+net = declare_dependency(link_with: [net_lib, net_http_adapters_lib, net_http_lib, net_protocols_lib, net_crypto_lib, net_loop_lib], link_args: net_link_args,
   include_directories: root, dependencies: [base, libuv])

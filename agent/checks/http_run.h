@@ -14,7 +14,7 @@
 
 #include "agent/checks/check_tls.h"
 #include "agent/checks/run.h"
-#include "net/http1/client.h"
+#include "net/http/client.h"
 #include "net/loop/timer.h"
 #include "net/url.h"
 

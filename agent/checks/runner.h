@@ -29,7 +29,7 @@
 #include "base/rng.h"
 #include "model/service/check.h"
 #include "model/names.h"
-#include "net/http1/client.h"
+#include "net/http/client.h"
 
 namespace mesh::net {
 class Loop;

@@ -18,7 +18,7 @@
 #include "model/config/config.h"
 #include "model/acl/rights.h"
 #include "net/http1/message.h"
-#include "net/http1/server.h"
+#include "net/http/server.h"
 #include "net/url.h"
 
 namespace mesh::agent {

@@ -15,7 +15,7 @@
 #include "agent/http_api/static_files.h"
 #include "base/telemetry/metrics.h"
 #include "base/rng.h"
-#include "net/http1/server.h"
+#include "net/http/server.h"
 
 namespace mesh::agent {
 
@@ -33,7 +33,7 @@ class HttpApi final : public net::HttpHandler {
 
   // A newer view; REQUIRED once before the first request is answered with other than 500. Wakes blocking reads.
   void publish(AgentViewPtr view);
-  // Before Http1Server::stop(): lets go of whoever waits, so that the drain need not wait for them.
+  // Before HttpOriginServer::stop(): lets go of whoever waits, so that the drain need not wait for them.
   void release_waiting() {
     reads_.finish_all();
     parts_.taps.end_all();

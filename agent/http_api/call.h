@@ -27,7 +27,7 @@
 #include "model/telemetry/connection.h"
 #include "model/telemetry/finding.h"
 #include "net/http1/message.h"
-#include "net/http1/server.h"
+#include "net/http/server.h"
 
 namespace mesh::net {
 class Loop;

@@ -32,7 +32,7 @@ Proxy::Proxy(std::span<net::Loop* const> loops, const ProxyOptions& options, net
     : options_(options), metrics_(std::make_unique<ProxyMetrics>(registry)), budgets_(std::make_unique<SharedBudgets>(options.limits)) {
   CHECK(!loops.empty(), "a proxy without workers");
   registry.gauge_function({"meshd_proxy_queued_bytes", "Bytes buffered in the proxy for slow readers."},
-                          [queue = budgets_->queue] { return static_cast<double>(queue->bytes.load()); });
+                          [queue = budgets_->queue] { return static_cast<double>(queue->used.load()); });
   WorkerOptions worker{limits_of_worker(options.limits, loops.size()), options.seed, true};
   worker.limits.outbound_pending_max = options.limits.outbound_pending_max;  // all that comes by an upstream's own address is the first one's
   for (net::Loop* loop : loops) {

@@ -15,7 +15,7 @@
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/rng.h"
-#include "net/http1/client.h"
+#include "net/http/client.h"
 #include "net/socket/reach.h"
 #include "net/loop/timer.h"
 #include "net/url.h"

@@ -10,7 +10,7 @@
 #include "cli/guard.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "net/http1/client.h"
+#include "net/http/client.h"
 #include "net/loop/loop.h"
 #include "net/loop/signal.h"
 #include "net/loop/timer.h"

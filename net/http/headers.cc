@@ -4,6 +4,7 @@
 #include <array>
 #include <charconv>
 
+#include "base/clock.h"
 #include "net/http1/writer.h"
 
 namespace mesh::net {
@@ -101,6 +102,11 @@ std::optional<HttpResponse> count_forward(HttpRequest& request) {
   answer.status = request.method == HttpMethod::Options ? 200 : 501;  // no request is sent back: it may hold secrets
   answer.headers.add("content-length", "0");
   return answer;
+}
+
+std::string_view current_http_date() {
+  thread_local HttpDate date;
+  return date.at(wall_now());
 }
 
 std::optional<std::uint64_t> content_length_of(const HttpHeaders& headers) {

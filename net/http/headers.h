@@ -1,4 +1,4 @@
-// What both versions of HTTP need done to headers that are passed on. Pure; any thread.
+// What both versions of HTTP need done to headers that are passed on. Any thread.
 #pragma once
 
 #include <cstdint>
@@ -27,6 +27,9 @@ void drop_from_trailers(HttpHeaders& trailers, std::span<const std::string> name
 
 // Counts Max-Forwards of OPTIONS and TRACE down (RFC 9110 section 7.6.2). An answer: it was 0, so the request goes no further.
 [[nodiscard]] std::optional<HttpResponse> count_forward(HttpRequest& request);
+
+// The value of a Date header for now, cached per thread. Valid until the next call.
+[[nodiscard]] std::string_view current_http_date();
 
 // REQUIRES headers whose Content-Length a parser has checked. Nothing: there is none.
 [[nodiscard]] std::optional<std::uint64_t> content_length_of(const HttpHeaders& headers);

@@ -19,6 +19,7 @@ namespace mesh::net {
 namespace {
 
 constexpr std::size_t kPipelinedBytesMax = 64 * 1024;
+constexpr std::size_t kOwnedBodyBytes = 64 * 1024;      // from here a body is kept instead of copied
 constexpr int kRequestsPerTurn = 64;                    // of one connection, then others have their turn
 constexpr Duration kHalfClosedTimeMax = seconds(10);    // for the next byte of an answer to who has ended its own half
 
@@ -49,6 +50,8 @@ struct ServerCore final : Http1Core {
   // Answering.
   void answer(const HttpResponse& said, bool ends) override;
   bool send(ByteView data) override;
+  bool send_owned(Bytes&& data) override;
+  [[nodiscard]] std::string_view date() const { return options.origin_server ? current_http_date() : std::string_view(); }
   void end(const HttpHeaders& trailers) override;
   void answer_complete();
   void next_request();
@@ -157,10 +160,12 @@ void ServerCore::head_arrived() {
   keep_alive = parser.keep_alive() && drain_deadline == kNever;
   answer_begun = answer_ended = false;
   const bool ends = !parser.has_body();
-  if (!use_absolute_target(request)) return refuse(400, "malformed request target");
-  if (!http10 && ends && request.headers.has_token("connection", "upgrade")) request.upgrade = request.headers.get("upgrade").value_or("");
-  upgrade = request.upgrade;
-  dropped = drop_connection_headers(request.headers);
+  if (!options.origin_server) {
+    if (!use_absolute_target(request)) return refuse(400, "malformed request target");
+    if (!http10 && ends && request.headers.has_token("connection", "upgrade")) request.upgrade = request.headers.get("upgrade").value_or("");
+    upgrade = request.upgrade;
+    dropped = drop_connection_headers(request.headers);
+  }
   enter(State::Body);
   if (observer == nullptr) return;
   observer->on_request(make_handle(), std::move(request), ends);
@@ -226,7 +231,7 @@ void ServerCore::answer(const HttpResponse& said, bool ends) {
   if (state != State::Received && !(state == State::Body && !parser.has_body())) keep_alive = false;
   using Say = Http1Framing::Connection;
   written_framing.connection = !keep_alive ? Say::Close : http10 ? Say::KeepAlive : Say::Unsaid;
-  held_head = write_response_head(said, written_framing, {});
+  held_head = write_response_head(said, written_framing, date());
   written += held_head.size();
   if (ends) end({});
   else flush_head_later();
@@ -237,6 +242,14 @@ bool ServerCore::send(ByteView data) {
   CHECK(answer_begun && !answer_ended, "a body outside its answer");
   written += data.size();
   return framing == Framing::None || write_body(data, framing == Framing::Chunked);
+}
+
+bool ServerCore::send_owned(Bytes&& data) {
+  if (state >= State::Lingering || framing != Framing::Length || data.size() < kOwnedBodyBytes || data.size() > left) return send(data);
+  written += data.size();
+  left -= data.size();
+  flush_head();
+  return stream->write_owned(std::move(data));
 }
 
 void ServerCore::end(const HttpHeaders& trailers) {
@@ -315,7 +328,9 @@ void ServerCore::abandoned() {
 
 // By us; who was asked already is told that the request broke.
 void ServerCore::refuse(int status, std::string_view why) {
+  if (state >= State::Lingering) return;
   const auto keep = shared_from_this();
+  if (observer != nullptr) observer->on_rejected();
   if (handle != nullptr) {
     const Error broken = error(Code::Corrupt, "the client breaks HTTP/1.1: {}", why);
     break_stream(broken);
@@ -323,7 +338,7 @@ void ServerCore::refuse(int status, std::string_view why) {
   }
   keep_alive = false;
   const HttpResponse response = text_response(status, why);
-  stream->write(write_response_head(response, {.content_length = response.body.size(), .connection = Http1Framing::Connection::Close}, {}) + response.body);
+  stream->write(write_response_head(response, {.content_length = response.body.size(), .connection = Http1Framing::Connection::Close}, date()) + response.body);
   linger();
 }
 
@@ -335,7 +350,7 @@ void ServerCore::enter(State next) {
     case State::Waiting: return timer.start_at(std::min(drain_deadline, loop.now() + options.idle_time_max));
     case State::Head: return timer.start_at(std::min(drain_deadline, loop.now() + options.head_time_max));
     case State::Body:
-    case State::Received: return timer.start_at(peer_ended ? std::min(drain_deadline, loop.now() + kHalfClosedTimeMax) : drain_deadline);
+    case State::Received: return timer.start_at(peer_ended && !options.origin_server ? std::min(drain_deadline, loop.now() + kHalfClosedTimeMax) : drain_deadline);
     case State::Upgraded: return timer.start_at(drain_deadline);
     case State::Lingering: return timer.start_after(options.linger_time_max);
     case State::Over: return timer.stop();
@@ -401,7 +416,7 @@ void ServerCore::linger() {
   const auto keep = shared_from_this();
   let_go();
   enter(State::Lingering);
-  backlog.clear();
+  Bytes().swap(backlog);
   stream->set_options({});  // who takes nothing more is let go in the usual time
   stream->shutdown_write();  // first: batched bytes leave with it
   if (peer_ended && stream->queued_bytes() == 0) return timer.start_after({});  // not from inside a user's call
@@ -411,6 +426,7 @@ void ServerCore::linger() {
 void ServerCore::shut_down(MonoTime deadline) {
   if (state >= State::Lingering) return;
   drain_deadline = std::min(drain_deadline, deadline);
+  keep_alive = false;
   if (state == State::Waiting && backlog.empty()) return linger();
   enter(state);
 }
@@ -456,6 +472,10 @@ class Http1ServerSession final : public HttpServerSession {
     return core_->state == ServerCore::State::Waiting && core_->parser.untouched() && !core_->peer_ended && !core_->taking;
   }
   [[nodiscard]] bool silent() const override { return releasable() && core_->backlog.empty() && core_->stream->queued_bytes() == 0; }
+  [[nodiscard]] HttpSessionUsage usage() const override {
+    return {core_->handle != nullptr ? 1u : 0u, core_->parser.incomplete_head_bytes(), core_->backlog.size(), 0};
+  }
+  void reject(int status, std::string_view message) override { core_->refuse(status, message); }
 
  private:
   std::shared_ptr<ServerCore> core_;

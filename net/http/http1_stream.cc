@@ -32,6 +32,10 @@ class Http1Stream final : public HttpStream {
     const auto core = core_;
     return core == nullptr || core->send(data);
   }
+  bool send_owned(Bytes&& data) override {
+    const auto core = core_;
+    return core == nullptr || core->send_owned(std::move(data));
+  }
   void end(HttpHeaders trailers) override {
     if (const auto core = core_) core->end(trailers);
   }

@@ -21,6 +21,7 @@ struct Http1Core : StreamObserver, std::enable_shared_from_this<Http1Core> {
   // By the user's handle. abandoned(): it is destroyed.
   virtual void answer(const HttpResponse& head, bool ends) = 0;
   virtual bool send(ByteView data) = 0;
+  virtual bool send_owned(Bytes&& data) { return send(data); }
   virtual void end(const HttpHeaders& trailers) = 0;
   virtual void consume(std::size_t bytes) = 0;
   virtual void abandoned() = 0;

@@ -55,6 +55,10 @@ class Stream final : public HttpStream, public Http2StreamObserver {
     count_bytes(data);
     return data.empty() || stream_->send_copy(data);
   }
+  bool send_owned(Bytes&& data) override {
+    count_bytes(data);
+    return stream_->send(std::move(data));
+  }
   void end(HttpHeaders trailers) override { stream_->end(http2_fields(trailers)); }
   void consume(std::size_t bytes) override { stream_->consume(bytes); }
 
@@ -146,6 +150,8 @@ class ServerSession final : public HttpServerSession, Http2SessionObserver {
       : observer_(observer), session_(std::move(stream), Http2Session::Role::Server, options, *this, std::move(early)) {}
   void shut_down(MonoTime deadline) override { session_.shut_down(deadline); }
   void hold(MonoTime deadline) override { session_.shut_down(deadline); }
+  [[nodiscard]] HttpSessionUsage usage() const override { return {session_.streams(), session_.incomplete_header_bytes(), 0, session_.queued_bytes()}; }
+  void reject(int, std::string_view message) override { session_.close(error(Code::Overloaded, "{}", message)); }
 
  private:
   void on_request(std::unique_ptr<Http2Stream> stream, Http2Headers head, bool ended) override {
@@ -156,6 +162,7 @@ class ServerSession final : public HttpServerSession, Http2SessionObserver {
     if (upgrade) add_websocket_key(*request);
     if (request.ok()) return observer_.on_request(std::move(made), std::move(*request), ended || upgrade);
     answer_whole(*made, text_response(request.error().code == Code::Unsupported ? 501 : 400, request.error().message), bodiless);
+    observer_.on_rejected();
   }
   void on_closed(const Status& why) override { observer_.on_closed(why); }
 

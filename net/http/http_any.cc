@@ -7,8 +7,6 @@ namespace mesh::net {
 
 namespace {
 
-constexpr std::string_view kHttp2Begins = "PRI ";  // no method of HTTP/1.1
-
 class AnySession final : public HttpServerSession, StreamObserver {
  public:
   AnySession(std::unique_ptr<ByteStream> stream, const HttpServerOptions& options, HttpServerObserver& observer, Bytes early)
@@ -34,6 +32,8 @@ class AnySession final : public HttpServerSession, StreamObserver {
   }
   [[nodiscard]] bool releasable() const override { return session_ ? session_->releasable() : stream_ != nullptr; }
   [[nodiscard]] bool silent() const override { return session_ ? session_->silent() : stream_ != nullptr && early_.empty(); }
+  [[nodiscard]] HttpSessionUsage usage() const override { return session_ ? session_->usage() : HttpSessionUsage{}; }
+  void reject(int status, std::string_view message) override { session_ ? session_->reject(status, message) : end(); }
 
  private:
   void on_data(ByteView data) override {

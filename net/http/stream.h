@@ -73,6 +73,8 @@ class HttpStream {
   virtual void answer(HttpResponse head, bool ends) = 0;
   // False: wait for on_writable(); what was given is still sent. REQUIRES a head that has not ended.
   virtual bool send(ByteView data) = 0;
+  // Like send(), but a large buffer is queued without a copy.
+  virtual bool send_owned(Bytes&& data) { return send(data); }
   virtual void end(HttpHeaders trailers) = 0;
   // So many bytes of on_data are dealt with: the other side may send as many more.
   virtual void consume(std::size_t bytes) = 0;
@@ -93,8 +95,18 @@ class HttpServerObserver {
   virtual ~HttpServerObserver() = default;
   // ends: no body follows (on_end is still called). Set the stream's observer before returning, or drop the stream.
   virtual void on_request(std::unique_ptr<HttpStream> stream, HttpRequest head, bool ends) = 0;
+  // The session itself responded with an error, for example to a malformed request.
+  virtual void on_rejected() {}
   // Once, when the connection is gone; streams have been reset before. Ok: in order.
   virtual void on_closed(const Status& why) = 0;
+};
+
+// What a server session holds, in addition to its socket's output queue.
+struct HttpSessionUsage {
+  std::size_t streams = 0;
+  std::size_t header_bytes = 0;  // of incomplete headers
+  std::size_t input_bytes = 0;   // not parsed yet
+  std::size_t output_bytes = 0;  // waiting for flow control
 };
 
 // A connection on which we are asked. Destroying it closes it at once; nobody is called any more.
@@ -116,6 +128,9 @@ class HttpServerSession {
   [[nodiscard]] virtual bool releasable() const { return false; }
   // Releasable, and no byte waits in either direction.
   [[nodiscard]] virtual bool silent() const { return false; }
+  [[nodiscard]] virtual HttpSessionUsage usage() const = 0;
+  // Closes the connection. HTTP/1 sends this error first, unless a response has begun.
+  virtual void reject(int status, std::string_view message) = 0;
 };
 
 class HttpClientObserver {
@@ -163,13 +178,19 @@ struct Http1ServerOptions {
   Duration head_time_max = seconds(60);       // from the first byte of a head to its last
   Duration idle_time_max = hours(1);          // between requests
   Duration linger_time_max = seconds(2);      // reading on after the last answer, so that a reset does not destroy it
+  // Requests are served here, not forwarded: targets and headers arrive unchanged, upgrades are ignored,
+  // responses get a Date, and the user decides how long to serve a half-closed client.
+  bool origin_server = false;
 };
 
 struct Http1ClientOptions {
   std::size_t headers_bytes_max = kHttpHeadersBytesMax;
   std::size_t headers_count_max = kHttpHeadersMax;
   std::size_t window_bytes = 128 * 1024;
+  bool keep_alive = true;  // false: requests carry Connection: close
 };
+
+inline constexpr std::string_view kHttp2Begins = "PRI ";  // no method of HTTP/1.1
 
 struct HttpServerOptions {
   Http1ServerOptions http1{};

@@ -62,6 +62,7 @@ class Http1Parser {
   [[nodiscard]] HttpHeaders take_trailers() { return std::exchange(trailers_, {}); }
   [[nodiscard]] const Http1Failure& failure() const { return failure_; }
   [[nodiscard]] bool untouched() const { return phase_ == Phase::Head && head_bytes_ == 0; }  // no byte of it seen yet
+  [[nodiscard]] std::size_t incomplete_head_bytes() const { return phase_ == Phase::Body || phase_ == Phase::Done ? 0 : head_bytes_; }
   // From Head on.
   [[nodiscard]] bool chunked() const { return framing_ == Framing::Chunked; }
   [[nodiscard]] bool has_body() const { return framing_ != Framing::None; }

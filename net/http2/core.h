@@ -80,6 +80,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   void shed_waiting();
   [[nodiscard]] bool still_delivers(MonoTime now) const;
   [[nodiscard]] MonoTime settings_deadline() const;
+  [[nodiscard]] MonoTime headers_deadline() const;
   void tell_writable();
   void end_if_done();
   void on_timer();
@@ -95,6 +96,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   nghttp2_session* nghttp2 = nullptr;  // lives as long as this: its callbacks may be on the stack
   std::unordered_map<std::int32_t, Http2StatePtr> states;
   Http2StatePtr heading;  // whose headers are arriving; nobody's come between
+  MonoTime heading_since;
 
   WriteBatch batch;
   std::size_t queued_bytes = 0;  // of all streams

@@ -80,6 +80,7 @@ void Http2Core::on_data(ByteView data) {
   const auto taken = nghttp2_session_mem_recv(nghttp2, reinterpret_cast<const std::uint8_t*>(data.data()), data.size());
   --depth;
   if (over) return;
+  if (headers_deadline() != kNever) arm_timer();
   const bool piles_up = nghttp2_session_get_outbound_queue_size(nghttp2) > kUnsentFramesMax + kFramesPerStream * states.size();
   if (taken >= 0 && !piles_up) return schedule_flush();
   if (piles_up || taken == NGHTTP2_ERR_FLOODED || taken == NGHTTP2_ERR_TOO_MANY_SETTINGS)
@@ -188,6 +189,7 @@ Http2StatePtr Http2Core::add(std::int32_t id) {
 
 void Http2Core::remove(const Http2StatePtr& state, Http2Error code) {
   states.erase(state->id);
+  if (heading == state) heading.reset();
   state->core = nullptr;
   queued_bytes -= state->queue.bytes();
   state->queue.clear();
@@ -318,6 +320,7 @@ void Http2Core::on_timer() {
   if (now >= linger_deadline && now < drain_deadline && still_delivers(now)) linger_deadline = now + kLingerMax;
   if (now >= linger_deadline) return finish(end_of_drain());
   if (now >= settings_deadline()) return finish(error(Code::Timeout, "{} has begun with HTTP/2 and does not go on", stream->remote().to_string()));
+  if (now >= headers_deadline()) return finish(error(Code::Timeout, "timed out reading headers from {}", stream->remote().to_string()));
   if (now >= notice_deadline) drain_further();
   if (now >= drain_deadline) return finish(error(Code::Unavailable, "the connection was being closed and its time is over"));
   check_silence(now);
@@ -335,6 +338,10 @@ bool Http2Core::still_delivers(MonoTime now) const {
 }
 
 MonoTime Http2Core::settings_deadline() const { return has_settings || role == Http2Session::Role::Client ? kNever : idle_since + options.settings_time_max; }
+
+MonoTime Http2Core::headers_deadline() const {
+  return heading == nullptr || options.headers_time_max == Duration::zero() ? kNever : heading_since + options.headers_time_max;
+}
 
 // When so many times what a request may wait for a sign of life will have passed. Somebody waits for it, who can ask elsewhere.
 MonoTime Http2Core::silent_since_request(int times) const {
@@ -361,7 +368,7 @@ void Http2Core::check_silence(MonoTime now) {
 
 void Http2Core::arm_timer() {
   if (over) return;
-  MonoTime next = std::min({linger_deadline, drain_deadline, notice_deadline, settings_deadline()});
+  MonoTime next = std::min({linger_deadline, drain_deadline, notice_deadline, settings_deadline(), headers_deadline()});
   if (linger_deadline != kNever) return timer.start_at(next);
   next = std::min(next, ping_deadline != kNever ? std::min(ping_deadline, silent_since_request(2))
                                                 : std::min(last_received + options.keepalive_interval, silent_since_request(1)));
@@ -517,6 +524,7 @@ bool Http2Session::takes_extended_connect() const {
 void Http2Session::shut_down(MonoTime deadline) { core_->shut_down(deadline); }
 void Http2Session::close(Error why) { core_->close_later(std::move(why)); }
 std::size_t Http2Session::streams() const { return core_->states.size(); }
+std::size_t Http2Session::incomplete_header_bytes() const { return core_->heading == nullptr ? 0 : core_->heading->incoming_bytes; }
 std::size_t Http2Session::queued_bytes() const { return core_->queued_bytes; }
 
 }  // namespace mesh::net

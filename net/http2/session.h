@@ -158,6 +158,7 @@ struct Http2Options {
   Duration request_silence_max = Duration::zero();         // client: nothing for so long after a request: a ping, and after as long again the peer is dead. Zero: as above
   Duration idle_time_max = Duration::zero();               // without a stream; then shut_down(). Zero: no limit
   Duration settings_time_max = seconds(60);                // server: until the client's first SETTINGS
+  Duration headers_time_max = Duration::zero();            // from the start of a header block to its end. Zero: no limit
   std::shared_ptr<StreamShare> share{};                    // counts what waits in streams; while it is full, those that wait with much are reset
   Counter received_bytes{};                                // of connections, framing included; default: not counted
   Counter sent_bytes{};
@@ -195,6 +196,7 @@ class Http2Session {
 
   [[nodiscard]] std::size_t streams() const;
   [[nodiscard]] std::size_t queued_bytes() const;  // output of all streams
+  [[nodiscard]] std::size_t incomplete_header_bytes() const;
 
  private:
   std::shared_ptr<Http2Core> core_;

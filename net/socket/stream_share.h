@@ -9,20 +9,17 @@
 // Belongs to one loop. Given to a stream by StreamOptions; a stream without one is not held to anything here.
 #pragma once
 
-#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <utility>
 
+#include "base/fair_quota.h"
+
 namespace mesh::net {
 
 // Of all loops. Any thread.
-struct QueueBudget {
-  explicit QueueBudget(std::size_t max) : bytes_max(max) {}
-  const std::size_t bytes_max;
-  std::atomic<std::size_t> bytes{0};  // that wait
-};
+using QueueBudget = FairBudget;
 
 class StreamShare {
  public:
@@ -36,27 +33,20 @@ class StreamShare {
     std::uint64_t turn = 0;  // of the loop
   };
 
-  explicit StreamShare(std::shared_ptr<QueueBudget> budget) : budget_(std::move(budget)) {}
+  explicit StreamShare(std::shared_ptr<QueueBudget> budget) : queued_(std::move(budget)) {}
 
   // May the stream read in this turn of the loop? If not, it may in one of the next.
   [[nodiscard]] bool may_read(Turn& last, std::uint64_t turn);
   void read(std::size_t bytes) { left_ -= static_cast<std::ptrdiff_t>(bytes) + kReadCostBytes; }
 
-  void queued(std::size_t bytes) {
-    bytes_ += bytes;
-    budget_->bytes.fetch_add(bytes, std::memory_order_relaxed);
-  }
-  void sent(std::size_t bytes) {
-    bytes_ -= bytes;
-    budget_->bytes.fetch_sub(bytes, std::memory_order_relaxed);
-  }
+  void queued(std::size_t bytes) { queued_.update(0, bytes); }
+  void sent(std::size_t bytes) { queued_.update(bytes, 0); }
   // It holds no fewer bytes than are free.
-  [[nodiscard]] bool full() const { return bytes_ + budget_->bytes.load(std::memory_order_relaxed) >= budget_->bytes_max; }
-  [[nodiscard]] std::size_t bytes() const { return bytes_; }
+  [[nodiscard]] bool full() const { return !queued_.has_room(1); }
+  [[nodiscard]] std::size_t bytes() const { return queued_.held(); }
 
  private:
-  std::shared_ptr<QueueBudget> budget_;
-  std::size_t bytes_ = 0;  // that wait
+  FairShare queued_;
   std::ptrdiff_t left_ = kTurnBytes;  // of this turn
   std::uint64_t turn_ = 0;
   std::uint64_t round_ = 1;  // in which each stream has its part once

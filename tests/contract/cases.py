@@ -12,11 +12,14 @@ import tempfile
 import urllib.parse
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
-from harness import DevDaemon, Failed, Http, Steps, expect, run, wait_until  # noqa: E402, F401
+import harness  # noqa: E402
+from harness import DevDaemon, Failed, Steps, expect, run, wait_until  # noqa: E402, F401
+from http2_client import Http2Connection  # noqa: E402
 from patterns import ANY, brief, fault, fill  # noqa: E402
 
 MESHD = os.path.abspath(os.path.join(sys.argv[1], "daemon", "meshd"))
 MESHCTL = os.path.abspath(os.path.join(sys.argv[1], "cli", "meshctl"))
+HTTP2 = "--http2" in sys.argv[2:]
 PATIENCE_SECONDS = 10  # for what has to come, on a machine that is busy
 
 
@@ -30,6 +33,16 @@ def write(path, text, mode=0o644):
         out.write(text)
     os.chmod(path, mode)
     return path
+
+
+class Http(harness.Http):
+    """Uses HTTP/2 if the test was started with --http2."""
+
+    def transport(self, timeout):
+        return super().connection(timeout)
+
+    def connection(self, timeout):
+        return Http2Connection(self.transport(timeout)) if HTTP2 else self.transport(timeout)
 
 
 class Agent:

@@ -7,7 +7,7 @@ import json
 import shutil
 import ssl
 
-from cases import Agent, Case, Failed, Http, Suite, blocks, ctl, expect, get, put, soon, story
+from cases import HTTP2, Agent, Case, Failed, Http, Suite, blocks, ctl, expect, get, put, soon, story
 from loopback_site import HTTPS_PORT, PORTS, Host
 from patterns import ABSENT, Text
 from targets import certificate
@@ -21,10 +21,11 @@ class Https(Http):
         self.context = ssl.create_default_context(cafile=root[0])
         self.context.check_hostname = False  # the address is this run's own
         self.context.maximum_version = newest
+        self.context.set_alpn_protocols(["h2", "http/1.1"] if HTTP2 else ["http/1.1"])
         if own:
             self.context.load_cert_chain(*own)
 
-    def connection(self, timeout):
+    def transport(self, timeout):
         return http.client.HTTPSConnection(self.address, timeout=timeout, context=self.context)
 
 
@@ -79,6 +80,15 @@ def the_log_streams_to_a_client_that_takes_gzip(agent):
     return agent.require(Text(r"\w+ \w+"), line.decode())
 
 
+def a_snapshot_is_streamed_both_ways(agent):
+    status, _, snapshot = agent.http.call("GET", "/v1/snapshot?raw")
+    expect(status == 200 and len(snapshot) > len(LARGE), f"{status}, {len(snapshot)} bytes")
+    put("", "kv/large", "changed")(agent)
+    put("", "snapshot", want=Text("empty"), status=400)(agent)
+    agent.http.put("/v1/snapshot", snapshot)
+    return soon(get("", "kv/large?raw", LARGE))(agent)
+
+
 EVERY_WAY = [
     put("a large value is written", "kv/large", LARGE, True),
     get("and read", "kv/large?raw", LARGE),
@@ -119,3 +129,4 @@ with Suite() as suite:
         turned_away("nor plain HTTP", Http(at_strict)),
         story("new files are read", change, put("", "agent/reload", token="@root"), soon(over(Https(at_server, next_root), get("", "status/leader")), 30)),
     ])
+    suite.run(unix, [a_snapshot_is_streamed_both_ways])

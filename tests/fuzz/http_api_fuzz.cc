@@ -115,7 +115,7 @@ class Site final : agent::AgentControl, server::StateObserver {
     changed_ = true;
     Bytes output;
     bool gone = false;
-    net::Http1Server server(loop_, api_);
+    net::HttpOriginServer server(loop_, api_);
     auto stream = std::make_unique<net::MemoryStream>(loop_, output);
     net::MemoryStream& peer = *stream;
     peer.gone = &gone;

@@ -98,6 +98,7 @@ class RestoreTransfer final : public Transfer, private net::HttpBodySink {
   }
 
   void on_body_end() override {
+    if (!begun_) return fail(error(Code::Invalid, "body: empty; expected a snapshot"));
     arrived_ = true;
     if (!waits_ && !answered_) go_on();
   }
@@ -198,10 +199,6 @@ class RestoreTransfer final : public Transfer, private net::HttpBodySink {
   std::shared_ptr<char> alive_ = std::make_shared<char>();
 };
 
-bool has_body(const net::HttpHeaders& headers) {
-  return headers.get("Transfer-Encoding") || headers.get("Content-Length").value_or("0") != "0";
-}
-
 Status check_begin(const Call& call) {
   MESH_TRY_STATUS(call.check_datacenter());
   if (!call.parts().transfers.full()) return {};
@@ -223,7 +220,6 @@ void handlers::snapshot_save(std::unique_ptr<Call> call) {
 
 void handlers::snapshot_restore(std::unique_ptr<Call> call) {
   if (const Status ready = check_begin(*call); !ready.ok()) return call->fail(ready.error());
-  if (!has_body(call->headers())) return call->fail(error(Code::Invalid, "body: empty, a snapshot is expected"));
   Transfers& transfers = call->parts().transfers;
   auto transfer = std::make_unique<RestoreTransfer>(std::move(call));
   RestoreTransfer& started = *transfer;

@@ -1,6 +1,6 @@
 #include "agent/checks/grpc_run.h"
 
-#include "net/http1/client.h"
+#include "net/http/client.h"
 #include "net/rpc/rpc_http2.h"
 #include "tests/unit/net/net_fixture.h"
 

@@ -5,7 +5,7 @@
 #include <charconv>
 #include <optional>
 
-#include "net/http1/server.h"
+#include "net/http/server.h"
 #include "tests/unit/net/net_fixture.h"
 
 namespace mesh::agent::http_run_test {
@@ -78,7 +78,7 @@ struct Fixture {
 
   net::Loop loop{"test"};
   Handler handler;
-  net::Http1Server server{loop, handler};
+  net::HttpOriginServer server{loop, handler};
   net::Http1Client client{loop};
   CheckTls tls;
 };
@@ -123,7 +123,7 @@ TEST_CASE("http check: method, headers, host and body are sent as defined") {
   EXPECT_EQ(f.handler.last.headers.get("Host"), "web.example");
   EXPECT_EQ(f.handler.last.headers.count("X-Many"), 2u);
   EXPECT_EQ(f.handler.last.headers.get("User-Agent"), "meshd health check");
-  EXPECT_EQ(f.client.idle_connections(), 0u);
+  EXPECT_EQ(f.client.pooled_connections(), 0u);
 }
 
 TEST_CASE("http check: ten redirects are followed, not eleven") {

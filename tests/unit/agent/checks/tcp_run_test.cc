@@ -4,7 +4,7 @@
 
 #include <optional>
 
-#include "net/http1/client.h"
+#include "net/http/client.h"
 #include "tests/unit/net/net_fixture.h"
 
 namespace mesh::agent::tcp_run_test {

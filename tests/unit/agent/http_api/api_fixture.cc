@@ -46,7 +46,7 @@ ApiFixture::ApiFixture() : local(node_of(kHostA, "host-a", "10.0.0.1")) {
                                 loop.post([this, done = std::move(done)]() mutable { done(reload_ends); });
                               }},
                  .static_files = kFiles});
-  server_ = std::make_unique<net::Http1Server>(loop, *api_);
+  server_ = std::make_unique<net::HttpOriginServer>(loop, *api_);
   REQUIRE(server_->listen(net::Endpoint(net::IpAddress::loopback(), 0)).ok());
   REQUIRE(server_->listen(net::Endpoint(net::UnixPath{folder_.file("agent.sock")})).ok());
   client_ = std::make_unique<net::Http1Client>(loop);

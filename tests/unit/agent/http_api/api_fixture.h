@@ -12,8 +12,8 @@
 #include "base/os/file.h"
 #include "model/catalog/catalog.h"
 #include "model/catalog/tables.h"
-#include "net/http1/client.h"
-#include "net/http1/server.h"
+#include "net/http/client.h"
+#include "net/http/server.h"
 #include "net/loop/loop.h"
 #include "net/rpc/rpc.h"
 #include "net/rpc/rpc_local.h"
@@ -125,7 +125,7 @@ class ApiFixture final : public AgentControl {
   std::unique_ptr<net::RpcChannel> channel_;
   std::unique_ptr<ServerClient> servers_;
   std::unique_ptr<HttpApi> api_;
-  std::unique_ptr<net::Http1Server> server_;
+  std::unique_ptr<net::HttpOriginServer> server_;
   std::unique_ptr<net::Http1Client> client_;
 };
 

@@ -2,7 +2,7 @@
 #include "agent/reports/trace_exporter.h"
 
 #include "base/telemetry/log.h"
-#include "net/http1/server.h"
+#include "net/http/server.h"
 #include "tests/unit/net/net_fixture.h"
 
 namespace mesh::agent::trace_exporter_test {
@@ -47,7 +47,7 @@ struct Fixture {
   net::Loop loop{"test"};
   MetricRegistry metrics;
   Collector collector;
-  net::Http1Server server{loop, collector};
+  net::HttpOriginServer server{loop, collector};
   TraceExporter exporter{loop, metrics, "host-a", Rng(1)};
 };
 

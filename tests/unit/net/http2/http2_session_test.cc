@@ -486,15 +486,15 @@ TEST_CASE("http2: what waits for a client counts for its party; when that has to
   };
   const StreamRecord& large = answer(1, 265'535);  // the connection's window takes 65,535
   const StreamRecord& small = answer(3, 1000);
-  EXPECT_EQ(budget->bytes.load(), 201'000u);
+  EXPECT_EQ(budget->used.load(), 201'000u);
   EXPECT_FALSE(large.reset.has_value());
   peer.stream->blocked = true;
   answer(5, 200'000);
   EXPECT(large.reset.has_value());
   EXPECT_FALSE(small.reset.has_value());
-  EXPECT_EQ(budget->bytes.load(), 1000u);
+  EXPECT_EQ(budget->used.load(), 1000u);
   peer.server.session.reset();
-  EXPECT_EQ(budget->bytes.load(), 0u);
+  EXPECT_EQ(budget->used.load(), 0u);
 }
 
 TEST_CASE("http2: a client that does not get as far as its settings is let go") {

@@ -88,7 +88,7 @@ TEST_CASE("a party is full when it holds as many bytes as are free") {
   EXPECT(other.full());
   one.sent(50);
   EXPECT_FALSE(other.full());
-  EXPECT_EQ(budget->bytes, 25u);
+  EXPECT_EQ(budget->used, 25u);
 }
 
 }  // namespace mesh::net::stream_share_test

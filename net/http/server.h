@@ -1,8 +1,8 @@
-// HTTP/1.1 server (RFC 9110, RFC 9112) over TCP and unix sockets. Everything belongs to one loop.
+// HTTP/1.1 and HTTP/2 server on the sessions of stream.h, over TCP, TLS and unix sockets. Everything belongs to one loop.
 //
 // Glossary: exchange = one request and its response; parked = an exchange whose answer comes later (a blocking query).
-// A connection serves its requests one after the other; pipelined ones wait in a bounded buffer, so answers are in
-// order. To add a check on incoming messages, start in parser.h; limits are in Http1Limits below.
+// An HTTP/1 connection serves its requests one after the other; pipelined ones wait in a bounded buffer, so answers are in
+// order. To add a check on incoming messages, start in parser.h; limits are in HttpServerLimits below.
 //
 // What is refused with 400 and the connection closed: see parser.h. Further: 414 (target too long), 431
 // (headers too long or too many), 413 (body too large), 408 (head or body too slow), 417 (unknown Expect), 501
@@ -21,12 +21,13 @@
 #include <string>
 #include <vector>
 
+#include "base/fair_quota.h"
 #include "base/function.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "net/address.h"
 #include "net/http/gzip.h"
-#include "net/http1/message.h"
+#include "net/http/stream.h"
 #include "net/http1/writer.h"
 #include "net/socket/tcp.h"
 #include "net/loop/timer.h"
@@ -34,22 +35,22 @@
 namespace mesh::net {
 
 class Loop;
-class Http1Connection;
+class HttpServerConnection;
 class HttpClients;
 class HandshakePool;
 class TlsHandshake;
 struct TlsServerOptions;
 
-struct Http1Limits {
+struct HttpServerLimits {
   std::size_t target_bytes_max = 16 * 1024;
   std::size_t headers_bytes_max = 32 * 1024;  // names and values together
   std::size_t headers_count_max = 128;
   std::size_t body_bytes_max = 1024 * 1024;   // collected bodies, unless the handler says otherwise
-  std::size_t pipelined_bytes_max = 64 * 1024;
   std::size_t connections_max = 1024;         // more wait in the kernel's queue
   std::size_t connections_per_client_max = 0; // and at most as many as are still free; 0: not counted by client
   std::size_t held_bytes_max = 128 * 1024 * 1024;  // of unanswered requests and unread answers, shared as clients.h says
-  std::size_t read_bytes_min = 256 * 1024;    // of an answer, in each 30 s (kWriteStallMax), else the client is cut off
+  std::size_t read_bytes_min = 256 * 1024;    // of an answer, in each read_time_max, else the client is cut off
+  Duration read_time_max = kWriteStallMax;
   std::size_t gzip_bytes_min = SIZE_MAX;      // a whole answer from this size on is compressed, for a client that accepts it
   Duration head_time_max = seconds(10);       // from the first byte of a request to the end of its headers
   Duration body_time_max = seconds(60);       // from there to the end of its body, and a second more for each
@@ -69,10 +70,10 @@ class HttpBodySink {
 // The server's end of one exchange, owned by whoever will answer. Loop thread only. It may outlive the connection and
 // the server; calls then do nothing. Destroyed before it was complete: 500 if nothing was
 // sent yet, else the connection is cut so that the peer notices.
-class HttpExchange {
+class HttpExchange final : HttpStreamObserver {
  public:
-  explicit HttpExchange(Http1Connection* connection);
-  ~HttpExchange();
+  explicit HttpExchange(HttpServerConnection* connection);
+  ~HttpExchange() override;
   HttpExchange(const HttpExchange&) = delete;
   HttpExchange& operator=(const HttpExchange&) = delete;
 
@@ -83,13 +84,13 @@ class HttpExchange {
   // so. REQUIRES not yet answered.
   bool refuse_if_full(std::size_t body_bytes);
 
-  // Or in pieces: start, any number of writes, end. Chunked (to HTTP/1.0: until close), or by length if known.
+  // Or in pieces: start, any number of writes, end. Chunked (to HTTP/1.0: until close).
   // response.body goes first. REQUIRES not yet answered; write and end only between start and end.
-  void start(HttpResponse response, std::optional<std::uint64_t> length = std::nullopt);
+  void start(HttpResponse response);
   // False: the connection's output is above its high mark; wait for on_writable (the piece is still sent).
   bool write(ByteView piece);
   void end();
-  void set_on_writable(UniqueFunction<void()> fn);
+  void set_on_writable(UniqueFunction<void()> fn) { on_writable_ = std::make_shared<UniqueFunction<void()>>(std::move(fn)); }
 
   // fn is called at most once if the peer closes or breaks the connection (or it is forced by stop) before the answer
   // is complete. A parked request is dropped there; fn may destroy the exchange. A peer that only half-closed would
@@ -100,7 +101,7 @@ class HttpExchange {
   void set_on_answer(UniqueFunction<void(const HttpResponse&)> fn) { on_answer_ = std::move(fn); }
 
   // The request body goes to the sink as it arrives (only if the handler chose Stream). The sink must outlive the
-  // exchange. Pausing stops reading from the connection.
+  // exchange. While paused, the client may send one more window.
   void set_body_sink(HttpBodySink* sink);
   void pause_body();
   void resume_body();
@@ -108,13 +109,39 @@ class HttpExchange {
   [[nodiscard]] bool connected() const { return connection_ != nullptr; }
 
  private:
-  friend class Http1Connection;
-  Http1Connection* connection_;  // null once the connection is gone or the answer is complete
-  UniqueFunction<void()> on_writable_;
+  friend class HttpServerConnection;
+  struct Incoming;
+
+  void attach(std::unique_ptr<HttpStream> stream, const HttpRequest& head);
+  void receive(std::unique_ptr<HttpExchange> self, HttpRequest head, bool ends);
+  void on_data(ByteView data) override;
+  void on_end(HttpHeaders trailers) override;
+  void on_writable() override;
+  void on_reset(HttpReset) override { disconnect(); }
+  [[nodiscard]] bool has_work() const;
+  void advance_in_turn();
+  void advance();
+  [[nodiscard]] MonoTime body_deadline() const;
+  void send_response(HttpResponse response);
+  void send_headers(HttpResponse response, bool ends);
+  void fail(int status, std::string_view message);
+  void reject(int status, std::string_view message);
+  void disconnect();
+  void finish();
+  void detach();
+  void charge(std::size_t bytes);
+
+  HttpServerConnection* connection_;  // null once the connection is gone or the answer is complete
+  std::unique_ptr<HttpStream> stream_;
+  std::unique_ptr<Incoming> incoming_;
+  std::shared_ptr<UniqueFunction<void()>> on_writable_;
   UniqueFunction<void()> on_closed_;
   UniqueFunction<void(const HttpResponse&)> on_answer_;
-  HttpBodySink* sink_ = nullptr;
-  std::shared_ptr<void> kept_;  // once the connection is gone: the owner has the request still, so it counts for its client
+  std::shared_ptr<FairShare> quota_;  // the client's bytes
+  std::size_t charged_bytes_ = 0;
+  bool omit_body_ = false;
+  bool accepts_gzip_ = false;
+  bool started_ = false;
 };
 
 // Who sent a request.
@@ -134,19 +161,19 @@ class HttpHandler {
   };
 
   virtual ~HttpHandler() = default;
-  // Asked when the headers are complete and a body follows.
+  // Asked when the headers are complete.
   virtual BodyPlan body_plan(const HttpRequest&) { return {}; }
   // With the body collected in request.body, or (Stream) before any of it. May answer at once or keep the exchange.
   virtual void handle(HttpRequest request, const HttpPeer& peer, std::unique_ptr<HttpExchange> exchange) = 0;
 };
 
-class Http1Server {
+class HttpOriginServer {
  public:
   // The handler must outlive the server.
-  Http1Server(Loop& loop, HttpHandler& handler, const Http1Limits& limits = {});
-  ~Http1Server();  // forces; REQUIRES not called by its own handler
-  Http1Server(const Http1Server&) = delete;
-  Http1Server& operator=(const Http1Server&) = delete;
+  HttpOriginServer(Loop& loop, HttpHandler& handler, const HttpServerLimits& limits = {});
+  ~HttpOriginServer();  // forces; REQUIRES not called by its own handler
+  HttpOriginServer(const HttpOriginServer&) = delete;
+  HttpOriginServer& operator=(const HttpOriginServer&) = delete;
 
   // May be called for several endpoints. Errors as StreamListener::listen.
   Status listen(const Endpoint& where, const ListenOptions& options = {});
@@ -164,31 +191,31 @@ class Http1Server {
 
   [[nodiscard]] std::size_t connections() const { return connections_.size(); }
   [[nodiscard]] std::uint64_t refused_total() const { return refused_; }  // malformed or over a limit
-  [[nodiscard]] std::size_t held_bytes() const;                           // see Http1Limits
+  [[nodiscard]] std::size_t held_bytes() const;                           // see HttpServerLimits
   // Of clients that held too much: connections, requests.
   [[nodiscard]] std::uint64_t refused_connections_total() const { return refused_connections_; }
   [[nodiscard]] std::uint64_t refused_for_bytes_total() const { return refused_for_bytes_; }
 
  private:
-  friend class Http1Connection;
+  friend class HttpExchange;
+  friend class HttpServerConnection;
   void secure(std::unique_ptr<Stream> stream, HandshakePool& pool, TlsServerOptions options);
-  void removed(Http1Connection& connection);
+  void removed(HttpServerConnection& connection);
+  void close_all();
   void adjust_listeners();
   void maybe_stopped();
-  [[nodiscard]] std::string_view date();
 
   Loop& loop_;
   HttpHandler& handler_;
-  Http1Limits limits_;
+  HttpServerLimits limits_;
   std::vector<std::unique_ptr<StreamListener>> listeners_;
   std::unique_ptr<HttpClients> clients_;
-  std::list<std::unique_ptr<Http1Connection>> connections_;
+  std::list<std::shared_ptr<HttpServerConnection>> connections_;
   std::list<std::unique_ptr<TlsHandshake>> handshakes_;
   Gzip gzip_;
   std::unique_ptr<Timer> force_;
   UniqueFunction<void()> on_stopped_;
-  std::shared_ptr<Http1Server*> self_;  // null inside once the server is gone
-  HttpDate date_;
+  std::shared_ptr<HttpOriginServer*> self_;  // null inside once the server is gone
   bool stopping_ = false;
   bool paused_ = false;
   std::uint64_t refused_ = 0;

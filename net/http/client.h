@@ -3,15 +3,15 @@
 #pragma once
 
 #include <cstddef>
-#include <list>
+#include <map>
 #include <memory>
+#include <optional>
 
 #include "base/function.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "net/address.h"
-#include "net/socket/byte_stream.h"
-#include "net/http1/message.h"
+#include "net/http/pool.h"
 
 namespace mesh::net {
 
@@ -21,7 +21,6 @@ struct HttpCallOptions {
   Endpoint to{};
   std::string host{};                              // the Host header; empty: made from `to`
   MonoTime deadline = kNever;                      // over everything; REQUIRES a real time
-  std::size_t headers_bytes_max = 64 * 1024;
   std::size_t body_bytes_max = 16 * 1024 * 1024;   // larger answers: Overloaded
   bool keep_alive = true;                          // false: one connection for this call
   // If set, the body goes here piece by piece (body_bytes_max then bounds nothing, response.body stays empty).
@@ -32,28 +31,45 @@ struct HttpCallOptions {
 class Http1Client;
 
 // One request. Destroying it cancels and closes its connection.
-class Http1Call {
+class Http1Call final : HttpStreamObserver, HttpClientObserver {
  public:
   using OnDone = UniqueFunction<void(Result<HttpResponse>)>;
-  ~Http1Call();
+  Http1Call(Http1Client& client, HttpRequest request, HttpCallOptions options, OnDone on_done);
+  ~Http1Call() override = default;
   Http1Call(const Http1Call&) = delete;
   Http1Call& operator=(const Http1Call&) = delete;
 
  private:
-  friend class Http1Client;
-  struct Operation;
-  explicit Http1Call(std::shared_ptr<Operation> operation);
-  std::shared_ptr<Operation> operation_;
+  void send_request();
+  void on_connection() override;
+  void on_answer(HttpResponse head, bool) override { response_ = std::move(head); }
+  void on_data(ByteView data) override;
+  void on_end(HttpHeaders) override { finish(std::move(response_)); }
+  void on_reset(HttpReset reset) override;
+  void on_closed(const Status&) override {}
+  void finish(Result<HttpResponse> result);
+  void report();
+
+  Http1Client& client_;
+  HttpRequest request_;
+  Bytes body_;
+  std::shared_ptr<HttpCallOptions> options_;  // shared, because on_body may destroy the call
+  OnDone on_done_;
+  HttpResponse response_;
+  std::optional<Result<HttpResponse>> result_;
+  Timer timer_;
+  std::unique_ptr<HttpClientSession> session_;  // on options_->connected
+  std::unique_ptr<HttpClientPool> own_pool_;    // without keep_alive, and for a retry
+  std::unique_ptr<HttpStream> stream_;
 };
 
 class Http1Client {
  public:
   static constexpr std::size_t kIdlePerEndpointMax = 4;
-  static constexpr std::size_t kIdleMax = 64;
   static constexpr Duration kIdleTimeMax = seconds(30);
 
-  explicit Http1Client(Loop& loop);
-  ~Http1Client();  // REQUIRES its calls are destroyed first
+  // REQUIRES its calls are destroyed first.
+  explicit Http1Client(Loop& loop) : loop_(loop) {}
   Http1Client(const Http1Client&) = delete;
   Http1Client& operator=(const Http1Client&) = delete;
 
@@ -62,13 +78,14 @@ class Http1Client {
   // for idempotent methods. Headers given as framing (Content-Length, Transfer-Encoding, Connection) are ours.
   [[nodiscard]] std::unique_ptr<Http1Call> send(HttpRequest request, HttpCallOptions options, Http1Call::OnDone on_done);
 
-  [[nodiscard]] std::size_t idle_connections() const;
+  [[nodiscard]] std::size_t pooled_connections() const;
 
  private:
   friend class Http1Call;
-  struct Pool;
+  HttpClientPool& pool_for(const Endpoint& to);
+
   Loop& loop_;
-  std::unique_ptr<Pool> pool_;
+  std::map<std::string, std::unique_ptr<HttpClientPool>> pools_;  // by endpoint
 };
 
 }  // namespace mesh::net

@@ -22,7 +22,7 @@
 
 #include "base/function.h"
 #include "base/time.h"
-#include "net/http1/server.h"
+#include "net/http/server.h"
 #include "net/host/socket_owner.h"
 #include "net/loop/timer.h"
 
@@ -32,38 +32,28 @@ inline constexpr Duration kClientTurnTime = microseconds(400);
 
 class HttpClients {
  public:
-  struct Share {
-    std::size_t connections = 0;
-    std::size_t bytes = 0;
-    // Not in total():
-    std::size_t ending = 0;  // connections whose end has come, and queues
+  struct Client {
+    std::string name;  // "uid 33", "uid 33 by socket", "10.0.0.7", "fd00:1::/64"
+    FairShare slots;   // one per connection, plus one per HTTP/2 stream after its first
+    FairShare bytes;
     std::uint64_t turn = 0;
     Duration spent{};  // in that turn
   };
-  using Client = std::pair<const std::string, Share>;  // its name: "uid 33", "uid 33 by socket", "10.0.0.7", "fd00:1::/64"
 
-  HttpClients(Loop& loop, const Http1Limits& limits) : loop_(loop), limits_(limits) {}
+  HttpClients(Loop& loop, const HttpServerLimits& limits) : loop_(loop), limits_(limits) {}
 
-  // One connection more, until leave(). The reference holds as long.
-  Client& enter(const HttpPeer& peer);
-  void leave(Client& client);
-  // What one of its connections holds has changed.
-  void hold(Client& client, std::size_t before, std::size_t now);
-  // So many bytes count for it as long as the result lives, also after leave(). The result may outlive this object.
-  [[nodiscard]] std::shared_ptr<void> keep(Client& client, std::size_t bytes);
+  // The result may outlive this object.
+  [[nodiscard]] std::shared_ptr<Client> find(const HttpPeer& peer);
 
   void spend(Client& client, Duration time);
   [[nodiscard]] bool has_time(const Client& client) const;
-  // go_on is called once, in a later turn and in this client's order, also after leave(); false: there was nothing left to do. cost: of what it
+  // go_on is called once, in a later turn and in this client's order; false: there was nothing left to do. cost: of what it
   // sets off, beside the time that it takes itself.
   void await_turn(const Client& client, Duration cost, UniqueFunction<bool()> go_on);
 
   // How many connections it has beyond what it may.
   [[nodiscard]] std::size_t excess(const Client& client) const;
-  [[nodiscard]] bool has_room(const Client& client, std::size_t bytes) const {
-    return total_.bytes + client.second.bytes + bytes <= limits_.held_bytes_max;
-  }
-  [[nodiscard]] const Share& total() const { return total_; }
+  [[nodiscard]] std::size_t held_bytes() const { return bytes_->used; }
 
  private:
   struct Queued {
@@ -72,16 +62,16 @@ class HttpClients {
   };
 
   [[nodiscard]] std::string name_of(const HttpPeer& peer);
-  void forget_if_idle(const Client& client);
   void resume_some();
 
   Loop& loop_;
-  const Http1Limits& limits_;
-  std::map<std::string, Share> clients_;
-  Share total_;
+  const HttpServerLimits& limits_;
+  ClientTable<Client> clients_;
+  // One extra, because a slot is charged before it is checked.
+  std::shared_ptr<FairBudget> slots_ = std::make_shared<FairBudget>(limits_.connections_max + 1);
+  std::shared_ptr<FairBudget> bytes_ = std::make_shared<FairBudget>(limits_.held_bytes_max);
   std::optional<SocketOwner> owner_;  // opened when first needed
-  std::map<std::string, std::queue<Queued>> queued_;  // by client; none is empty. A connection has two places at most
-  std::shared_ptr<char> alive_ = std::make_shared<char>();
+  std::map<std::string, std::queue<Queued>> queued_;  // by client; none is empty. A connection has one place at most
   Timer next_turn_{loop_, [this] { resume_some(); }};
 };
 

@@ -1,6 +1,6 @@
-#include "net/http1/client.h"
+#include "net/http/client.h"
 
-#include "net/http1/server.h"
+#include "net/http/server.h"
 #include "tests/unit/net/net_fixture.h"
 
 namespace mesh::net::http1_client_test {
@@ -72,7 +72,7 @@ struct ClientFixture {
 
   Loop loop{"test"};
   EchoHandler handler;
-  Http1Server server{loop, handler};
+  HttpOriginServer server{loop, handler};
   Http1Client client{loop};
 };
 
@@ -91,7 +91,7 @@ TEST_CASE("http client: sends, receives and keeps the connection") {
   EXPECT_EQ(answer->body, "body\n");
   EXPECT_EQ(*f.handler.last.headers.get("x-test"), "1");
   EXPECT_EQ(*f.handler.last.headers.get("host"), f.server.endpoints().front().to_string());
-  EXPECT_EQ(f.client.idle_connections(), 1u);
+  EXPECT_EQ(f.client.pooled_connections(), 1u);
   EXPECT_EQ(f.get("/missing")->status, 404);
   EXPECT_EQ(f.get("/chunks")->body, "piecepiecepiece");
   EXPECT_EQ(f.server.connections(), 1u);
@@ -141,7 +141,7 @@ TEST_CASE("http client: the end of the connection may delimit a body, interim an
 TEST_CASE("http client: a kept connection that the server has closed is replaced") {
   ClientFixture f;
   REQUIRE(f.get("/x").ok());
-  EXPECT_EQ(f.client.idle_connections(), 1u);
+  EXPECT_EQ(f.client.pooled_connections(), 1u);
   const Endpoint where = f.server.endpoints().front();
   // The server's end goes away; the client has not turned its loop since.
   std::optional<Result<HttpResponse>> result;
@@ -160,7 +160,7 @@ TEST_CASE("http client: bytes after an answer make a connection unfit for anothe
   ClientFixture f;
   FixedPeer extra(f.loop, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nokHTTP/1.1 200 OK\r\n", false);
   EXPECT_EQ(f.get("/", {.to = extra.listener->local()})->body, "ok");
-  EXPECT_EQ(f.client.idle_connections(), 0u);
+  EXPECT_EQ(f.client.pooled_connections(), 0u);
 }
 
 TEST_CASE("http client: a destroyed call is silent and closes its connection") {

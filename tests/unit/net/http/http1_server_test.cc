@@ -1,10 +1,10 @@
-#include "net/http1/server.h"
+#include "net/http/server.h"
 
 #include <functional>
 
 #include "base/os/file.h"
-#include "net/http1/clients.h"
-#include "tests/unit/net/net_fixture.h"
+#include "net/http/clients.h"
+#include "tests/unit/net/http/http_fixture.h"
 
 namespace mesh::net::http1_server_test {
 
@@ -97,7 +97,7 @@ struct RawClient {
 };
 
 struct ServerFixture {
-  explicit ServerFixture(const Http1Limits& with = {}) : limits(with), server(loop, handler, limits) {
+  explicit ServerFixture(const HttpServerLimits& with = {}) : limits(with), server(loop, handler, limits) {
     REQUIRE(server.listen(any_loopback_port()).ok());
   }
   RawClient connect() { return {loop, server.endpoints().front()}; }
@@ -110,8 +110,8 @@ struct ServerFixture {
 
   Loop loop{"test"};
   TestHandler handler;
-  Http1Limits limits;
-  Http1Server server;
+  HttpServerLimits limits;
+  HttpOriginServer server;
 };
 
 const std::string kGet = "GET /hello HTTP/1.1\r\nHost: a\r\n\r\n";
@@ -274,7 +274,7 @@ TEST_CASE("http server: malformed requests get their status and the connection c
 }
 
 TEST_CASE("http server: slow heads, slow bodies and idle connections are ended") {
-  ServerFixture f(Http1Limits{.head_time_max = milliseconds(20),
+  ServerFixture f(HttpServerLimits{.head_time_max = milliseconds(20),
                               .body_time_max = milliseconds(20),
                               .idle_time_max = milliseconds(20),
                               .linger_time_max = milliseconds(20)});
@@ -292,7 +292,7 @@ TEST_CASE("http server: slow heads, slow bodies and idle connections are ended")
 }
 
 TEST_CASE("http server: connections over the limit wait for a place") {
-  ServerFixture f(Http1Limits{.connections_max = 2});
+  ServerFixture f(HttpServerLimits{.connections_max = 2});
   std::vector<std::unique_ptr<RawClient>> clients;
   for (int n = 0; n < 3; ++n) clients.push_back(std::make_unique<RawClient>(f.loop, f.server.endpoints().front()));
   for (auto& client : clients) client->send(kGet);
@@ -306,7 +306,7 @@ TEST_CASE("http server: connections over the limit wait for a place") {
 }
 
 TEST_CASE("http server: a client may hold as many connections as are free for others, then it is told so") {
-  ServerFixture f(Http1Limits{.connections_max = 6, .connections_per_client_max = 6, .linger_time_max = milliseconds(20)});
+  ServerFixture f(HttpServerLimits{.connections_max = 6, .connections_per_client_max = 6, .linger_time_max = milliseconds(20)});
   std::vector<std::unique_ptr<RawClient>> clients;
   for (int n = 0; n < 3; ++n) clients.push_back(std::make_unique<RawClient>(f.loop, f.server.endpoints().front()));
   for (auto& client : clients) client->send(kGet);
@@ -322,7 +322,7 @@ TEST_CASE("http server: a client may hold as many connections as are free for ot
 }
 
 TEST_CASE("http clients: a user is one client wherever it comes from, a network of IPv6 likewise, and all share what there is") {
-  const Http1Limits limits{.connections_max = 12, .connections_per_client_max = 5};
+  const HttpServerLimits limits{.connections_max = 12, .connections_per_client_max = 5};
   Loop loop("test");
   HttpClients clients(loop, limits);
   const auto peer = [](std::string_view from, std::optional<uid_t> uid = std::nullopt) {
@@ -330,7 +330,11 @@ TEST_CASE("http clients: a user is one client wherever it comes from, a network 
     if (uid) made.credentials = PeerCredentials{.pid = 1, .uid = *uid};
     return made;
   };
-  const auto enter = [&](const HttpPeer& who) { return clients.excess(clients.enter(who)); };
+  std::vector<std::shared_ptr<HttpClients::Client>> connected;
+  const auto enter = [&](const HttpPeer& who) {
+    connected.emplace_back(clients.find(who))->slots.update(0, 1);
+    return clients.excess(*connected.back());
+  };
   for (int n = 0; n < 5; ++n) EXPECT_EQ(enter(peer("unix:/a", 33)), 0u);
   EXPECT_EQ(enter(peer("unix:/a", 33)), 1u);             // over its own limit
   EXPECT_EQ(enter(peer("[fd00::1]:1")), 0u);
@@ -339,22 +343,21 @@ TEST_CASE("http clients: a user is one client wherever it comes from, a network 
   EXPECT_EQ(enter(peer("[fd00::4]:1")), 1u);
   EXPECT_EQ(enter(peer("10.0.0.7:1")), 0u);
   EXPECT_EQ(enter(peer("10.0.0.8:1")), 0u);              // the last place is for who has none
-  HttpClients::Client& user = clients.enter(peer("unix:/b", 33));
-  EXPECT_EQ(user.first, "uid 33 by socket");
-  EXPECT_EQ(user.second.connections, 7u);
-  user.second.ending = 7;
-  EXPECT_EQ(clients.excess(user), 0u);                   // connections that have ended do not count
-  clients.leave(user);
-  EXPECT_EQ(clients.total().connections, 12u);
+  const auto user = clients.find(peer("unix:/b", 33));
+  EXPECT_EQ(user->name, "uid 33 by socket");
+  EXPECT_EQ(user->slots.held(), 6u);
+  user->slots.update(6, 0);
+  EXPECT_EQ(clients.excess(*user), 0u);                  // connections that have ended do not count
 }
 
 TEST_CASE("http clients: each has a queue of its own, in order") {
-  const Http1Limits limits;
+  const HttpServerLimits limits;
   Loop loop("test");
   HttpClients clients(loop, limits);
-  const auto enter = [&](std::string_view from) -> auto& { return clients.enter({.local = {}, .remote = Endpoint::parse(from).value(), .credentials = {}}); };
-  HttpClients::Client& greedy = enter("10.0.0.7:1");
-  HttpClients::Client& modest = enter("10.0.0.8:1");
+  const auto enter = [&](std::string_view from) { return clients.find({.local = {}, .remote = Endpoint::parse(from).value(), .credentials = {}}); };
+  const auto first = enter("10.0.0.7:1"), second = enter("10.0.0.8:1");
+  HttpClients::Client& greedy = *first;
+  HttpClients::Client& modest = *second;
   clients.spend(greedy, kClientTurnTime);
   EXPECT_FALSE(clients.has_time(greedy));
   EXPECT(clients.has_time(modest));
@@ -400,7 +403,7 @@ TEST_CASE("http server: pipelined requests are all answered however many there a
 }
 
 TEST_CASE("http server: long heads count as held, while they come and while they wait") {
-  ServerFixture f(Http1Limits{.held_bytes_max = 256 * 1024});
+  ServerFixture f(HttpServerLimits{.held_bytes_max = 256 * 1024});
   const std::string beginning = fmt::format("GET /park HTTP/1.1\r\nHost: a\r\nX: {}", std::string(20'000, 'x'));
   RawClient first = f.connect();
   first.send(beginning);
@@ -414,7 +417,7 @@ TEST_CASE("http server: long heads count as held, while they come and while they
 }
 
 TEST_CASE("http server: unread answers of a client are bounded, and it is told so") {
-  ServerFixture f(Http1Limits{.held_bytes_max = 80 << 20});
+  ServerFixture f(HttpServerLimits{.held_bytes_max = 80 << 20});
   const std::string large = "GET /large HTTP/1.1\r\nHost: a\r\n\r\n";  // 32 MiB
   RawClient idle = f.connect();
   idle.stream->pause_reading();
@@ -423,7 +426,7 @@ TEST_CASE("http server: unread answers of a client are bounded, and it is told s
   EXPECT_LE(f.server.held_bytes(), 32u << 20);
   RawClient other = f.connect();
   other.send(large);
-  const std::string& refused = other.until("too much at a time");
+  const std::string& refused = other.until("buffer quota exceeded");
   EXPECT(refused.starts_with("HTTP/1.1 429 "));
   other.send(kGet);
   other.until("GET /hello \n");  // what is small goes on
@@ -435,7 +438,7 @@ TEST_CASE("http server: unread answers of a client are bounded, and it is told s
 }
 
 TEST_CASE("http server: request bodies count for their client until they are answered") {
-  ServerFixture f(Http1Limits{.held_bytes_max = 200'000});
+  ServerFixture f(HttpServerLimits{.held_bytes_max = 200'000});
   const auto put = [](std::string_view path) { return fmt::format("PUT {} HTTP/1.1\r\nHost: a\r\nContent-Length: 80000\r\n\r\n", path); };
   RawClient parked = f.connect();
   parked.send(put("/park") + std::string(80'000, 'b'));
@@ -448,7 +451,7 @@ TEST_CASE("http server: request bodies count for their client until they are ans
 }
 
 TEST_CASE("http server: a request counts for a client that has gone, as long as the handler has it") {
-  ServerFixture f(Http1Limits{.held_bytes_max = 200'000});
+  ServerFixture f(HttpServerLimits{.held_bytes_max = 200'000});
   const std::string put = "PUT /park HTTP/1.1\r\nHost: a\r\nContent-Length: 80000\r\n\r\n" + std::string(80'000, 'b');
   const auto send_and_reset = [&] {
     RawClient client = f.connect();
@@ -467,7 +470,7 @@ TEST_CASE("http server: a request counts for a client that has gone, as long as 
 }
 
 TEST_CASE("http server: who asks on without reading is cut off when it holds too much") {
-  ServerFixture f(Http1Limits{.held_bytes_max = 40 << 20});
+  ServerFixture f(HttpServerLimits{.held_bytes_max = 40 << 20});
   RawClient client = f.connect();
   client.stream->pause_reading();
   client.send("GET /large HTTP/1.1\r\nHost: a\r\n\r\n");
@@ -527,7 +530,7 @@ TEST_CASE("http server: works over a unix socket and knows the caller") {
   auto dir = TempDir::make("net-test");
   REQUIRE(dir.ok());
   TestHandler handler;
-  Http1Server server(loop, handler);
+  HttpOriginServer server(loop, handler);
   REQUIRE(server.listen(UnixPath{dir->file("agent.sock")}).ok());
   RawClient client(loop, server.endpoints().front());
   client.send(kGet);
@@ -568,7 +571,7 @@ TEST_CASE("http server: stop refuses, lets the running finish and then forces") 
 TEST_CASE("http server: destroyed with open connections it tells their exchanges") {
   Loop loop("test");
   TestHandler handler;
-  auto server = std::make_unique<Http1Server>(loop, handler);
+  auto server = std::make_unique<HttpOriginServer>(loop, handler);
   REQUIRE(server->listen(any_loopback_port()).ok());
   RawClient client(loop, server->endpoints().front());
   client.send("GET /park HTTP/1.1\r\nHost: a\r\n\r\n");
@@ -576,6 +579,143 @@ TEST_CASE("http server: destroyed with open connections it tells their exchanges
   server.reset();
   EXPECT_EQ(handler.closed, 1);
   client.until_closed();
+}
+
+struct Http2Client final : HttpClientObserver {
+  explicit Http2Client(ServerFixture& f) : loop(f.loop), session(ask_by_http2(std::move(f.connect().stream), {}, *this)) {}
+  void on_closed(const Status&) override { closed = true; }
+  HttpRecord& start(const std::string& method, const std::string& target, std::vector<HttpHeaders::Field> headers = {}) {
+    HttpRecord& call = calls.emplace_back();
+    call.stream = session->request(http_request(method, target, std::move(headers)), method != "PUT", call);
+    return call;
+  }
+  HttpRecord& put(const std::string& target, std::size_t bytes) {
+    HttpRecord& call = start("PUT", target);
+    call.stream->send(Bytes(bytes, 'b'));
+    call.stream->end({});
+    return call;
+  }
+  int status(const HttpRecord& call) {
+    REQUIRE(wait_for(loop, [&] { return call.over(); }));
+    return call.answer.status;
+  }
+
+  Loop& loop;
+  std::unique_ptr<HttpClientSession> session;
+  std::list<HttpRecord> calls;
+  bool closed = false;
+};
+
+TEST_CASE("http server: HTTP/2 requests complete while another one blocks") {
+  ServerFixture f;
+  Http2Client client(f);
+  const HttpRecord& blocked = client.start("GET", "/park");
+  for (const auto& [method, path, body] : {std::array{"GET", "/chunks", "onetwo"}, {"GET", "/a", "GET /a \n"}, {"HEAD", "/a", ""}, {"HEAD", "/chunks", ""}}) {
+    const HttpRecord& call = client.start(method, path);
+    EXPECT_EQ(client.status(call), 200);
+    EXPECT(call.ended);
+    EXPECT(call.answer.headers.get("date").has_value());
+    EXPECT_EQ(call.body, body);
+  }
+  EXPECT_EQ(client.status(client.start("GET", "/drop")), 500);
+  EXPECT_EQ(client.status(client.put("/small", 11)), 413);
+  EXPECT_EQ(client.status(client.start("GET", "/" + std::string(20'000, 'x'))), 414);
+  EXPECT_EQ(client.status(client.start("GET", "/", {{"x", std::string(40'000, 'x')}})), 431);
+  EXPECT_FALSE(blocked.over());
+}
+
+TEST_CASE("http server: HTTP/2 streams share the connection quota with HTTP/1") {
+  ServerFixture f(HttpServerLimits{.connections_per_client_max = 3});
+  Http2Client client(f);
+  for (int n = 0; n < 3; ++n) client.start("GET", "/park");
+  REQUIRE(wait_for(f.loop, [&] { return f.handler.parked.size() == 3; }));
+  EXPECT_EQ(client.status(client.start("GET", "/a")), 429);
+  EXPECT(f.closed_with(kGet).starts_with("HTTP/1.1 429 "));
+  client.calls.pop_front();
+  REQUIRE(wait_for(f.loop, [&] { return f.handler.closed == 1 && f.server.connections() == 1; }));
+  EXPECT_EQ(client.status(client.start("GET", "/a")), 200);
+}
+
+TEST_CASE("http server: HTTP/2 bodies and headers count against the buffer quota") {
+  ServerFixture f(HttpServerLimits{.held_bytes_max = 200'000});
+  Http2Client client(f);
+  client.put("/park", 80'000);
+  REQUIRE(wait_for(f.loop, [&] { return f.handler.parked.size() == 1; }));
+  EXPECT_EQ(f.server.held_bytes(), 80'000u);
+  EXPECT_EQ(client.status(client.put("/park", 80'000)), 429);
+  EXPECT_EQ(client.status(client.start("GET", "/park", {{"x", std::string(12'000, 'x')}})), 429);
+  client.calls.clear();
+  REQUIRE(wait_for(f.loop, [&] { return f.server.held_bytes() == 0; }));
+}
+
+TEST_CASE("http server: a response held back by HTTP/2 flow control counts against both quotas") {
+  ServerFixture f(HttpServerLimits{.connections_per_client_max = 2, .held_bytes_max = 80 << 20});
+  Http2Client client(f);
+  client.start("GET", "/large").consuming = false;
+  EXPECT_EQ(client.status(client.start("GET", "/large")), 429);
+  EXPECT_EQ(f.server.refused_for_bytes_total(), 1u);
+  client.start("GET", "/park");
+  EXPECT_EQ(client.status(client.start("GET", "/a")), 429);
+  EXPECT_EQ(f.server.refused_connections_total(), 1u);
+  client.calls.clear();
+  REQUIRE(wait_for(f.loop, [&] { return f.server.held_bytes() == 0; }));
+}
+
+TEST_CASE("http server: slow HTTP/2 bodies, readers and headers time out") {
+  using namespace std::string_view_literals;
+  ServerFixture bodies(HttpServerLimits{.body_time_max = milliseconds(20)});
+  Http2Client sender(bodies);
+  for (int n = 0; n < 2; ++n) sender.start("PUT", "/a");
+  for (const HttpRecord& call : sender.calls) EXPECT_EQ(sender.status(call), 408);
+
+  ServerFixture readers(HttpServerLimits{.read_time_max = milliseconds(20)});
+  Http2Client reader(readers);
+  reader.start("GET", "/large").consuming = false;
+  REQUIRE(wait_for(readers.loop, [&] { return reader.closed; }));
+  EXPECT_EQ(readers.server.held_bytes(), 0u);
+
+  ServerFixture headers(HttpServerLimits{.head_time_max = milliseconds(20)});
+  RawClient raw = headers.connect();
+  raw.send("PR");
+  settle(headers.loop);
+  raw.send("I * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0\0\0\1\1\0\0\0\0\1\x82"sv);  // no END_HEADERS
+  EXPECT_FALSE(raw.until_closed().starts_with("HTTP/1.1"));
+}
+
+TEST_CASE("http server: a paused HTTP/2 upload holds one window and blocks no other stream") {
+  ServerFixture f;
+  Http2Client client(f);
+  HttpRecord& upload = client.start("PUT", "/stream");
+  REQUIRE(wait_for(f.loop, [&] { return f.handler.streaming != nullptr; }));
+  f.handler.streaming->pause_body();
+  upload.stream->send(Bytes(4 << 20, 's'));
+  upload.stream->end({});
+  REQUIRE(wait_for(f.loop, [&] { return f.server.held_bytes() == Http2Options{}.stream_window_bytes; }));
+  EXPECT_EQ(client.status(client.start("GET", "/a")), 200);
+  EXPECT(f.handler.streamed.empty());
+  f.handler.streaming->resume_body();
+  EXPECT_EQ(client.status(upload), 200);
+  EXPECT_EQ(f.handler.streamed.size(), 4u << 20);
+}
+
+TEST_CASE("http server: stop sends GOAWAY and lets HTTP/2 requests finish") {
+  ServerFixture f;
+  Http2Client client(f);
+  const HttpRecord& call = client.start("GET", "/park");
+  REQUIRE(wait_for(f.loop, [&] { return f.handler.parked.size() == 1; }));
+  bool stopped = false;
+  f.server.stop(f.loop.now() + hours(1), [&] { stopped = true; });
+  REQUIRE(wait_for(f.loop, [&] { return !client.session->free(); }));
+  f.handler.parked.front()->reply(text_response(200, "done"));
+  EXPECT_EQ(client.status(call), 200);
+  REQUIRE(wait_for(f.loop, [&] { return stopped; }));
+}
+
+TEST_CASE("http server: an upgrade offer is ignored and the target arrives unchanged") {
+  ServerFixture f;
+  RawClient client = f.connect();
+  client.send("GET /a#b HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n" + kGet);
+  EXPECT(contains(client.until("GET /hello"), "GET /a#b \n"));
 }
 
 }  // namespace mesh::net::http1_server_test
