@@ -73,15 +73,16 @@ Error refusal(const net::HttpResponse& answer, std::string_view path) {
 // Connection errors say where the agent was looked for and what to try.
 Error unreachable(Error cause, const net::Endpoint& agent) {
   const Code code = cause.code;
-  return error(code, "no answer from the agent at {}: {}; is meshd running? 'meshctl doctor' says more, --address names another agent",
+  return error(code, "no response from the agent at {}: {}; is meshd running? Run 'meshctl doctor' for details, or select another agent with --address",
                agent.to_string(), cause.message);
 }
 
 // Where nobody listens the kernel says so at once: what is slow is most often what the agent waits for.
 Error slow(const net::Endpoint& agent, Duration timeout) {
   return error(Code::Timeout,
-               "no answer within {} by way of the agent at {}: it may wait for the servers; a longer --timeout has it say so, and 'meshctl doctor' "
-               "says whether this host reaches them (an agent that hangs or is not there gives no answer either: 'systemctl status meshd')",
+               "no response within {} from the agent at {}: it may be waiting for the servers. "
+               "Use a longer --timeout to see its error, 'meshctl doctor' to test the servers, "
+               "or 'systemctl status meshd' to check the agent",
                format_duration(timeout), agent.to_string());
 }
 
@@ -160,7 +161,7 @@ Result<net::HttpResponse> Client::send(net::HttpMethod method, std::string_view 
 }
 
 Result<pid_t> Client::agent_process() const {
-  if (!agent_.is_unix()) return error(Code::Precondition, "{} does not tell which process the agent is: use --address unix:/PATH", agent_.to_string());
+  if (!agent_.is_unix()) return error(Code::Precondition, "cannot identify the agent's process through {}; use --address unix:/PATH", agent_.to_string());
   const UniqueFd fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   const net::SocketName name = net::to_socket_name(agent_);
   ucred who{};
@@ -189,7 +190,7 @@ void Client::pause(Duration duration) {
 
 Result<JsonValue> Client::get_json(std::string_view path) {
   MESH_TRY(answer, call(net::HttpMethod::Get, path));
-  return parse_json(answer.body, kAnswerJson).context("while reading the answer to {}", path);
+  return parse_json(answer.body, kAnswerJson).context("while reading the response to {}", path);
 }
 
 std::string url_escape(std::string_view text, std::string_view keep) {

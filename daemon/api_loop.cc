@@ -143,16 +143,16 @@ void ApiLoop::commit_reload(PreparedReload prepared) {
 
 // Read by this very server, when it answers /metrics.
 void ApiLoop::show_http_metrics() {
-  metrics_.gauge_function({"meshd_http_connections", "Open connections of clients of the HTTP API"},
+  metrics_.gauge_function({"meshd_http_connections", "Open client connections to the HTTP API"},
                           [this] { return static_cast<double>(http_->connections()); });
-  metrics_.gauge_function({"meshd_http_held_bytes", "Bytes of requests to the HTTP API not answered yet, and of answers not read yet"},
+  metrics_.gauge_function({"meshd_http_held_bytes", "Bytes held for pending HTTP API requests and unread responses"},
                           [this] { return static_cast<double>(http_->held_bytes()); });
   const auto count = [this](std::string name, std::string help, std::uint64_t (net::HttpOriginServer::*total)() const) {
     metrics_.counter_function({std::move(name), std::move(help)}, [this, total] { return static_cast<double>((*http_.*total)()); });
   };
-  count("meshd_http_malformed_total", "HTTP requests refused before any route: malformed, too large, too slow", &net::HttpOriginServer::refused_total);
-  count("meshd_http_connections_refused_total", "HTTP connections refused, since their client has too many", &net::HttpOriginServer::refused_connections_total);
-  count("meshd_http_overloaded_total", "HTTP requests refused, since their client holds too many bytes", &net::HttpOriginServer::refused_for_bytes_total);
+  count("meshd_http_malformed_total", "HTTP requests rejected before routing because they were malformed, too large or too slow", &net::HttpOriginServer::refused_total);
+  count("meshd_http_connections_refused_total", "HTTP connections and HTTP/2 streams rejected because their client had too many open", &net::HttpOriginServer::refused_connections_total);
+  count("meshd_http_overloaded_total", "HTTP requests rejected because their client exceeded its buffer quota", &net::HttpOriginServer::refused_for_bytes_total);
 }
 
 // By default everyone on this host may connect; the kernel says who it is, and access.h what that allows.
@@ -214,9 +214,9 @@ void ApiLoop::follow_resolv_conf() {
   if (recursors == forwarder_.recursors) return;
   forwarder_.recursors = std::move(recursors);
   const Status status = dns_->configure(dns_settings_, forwarder_);
-  if (!status.ok()) LOG_WARN("other names are not asked for", {"why", status.error()});
-  else if (forwarder_.recursors.empty()) LOG_INFO("other names are not asked for any more");
-  else LOG_INFO("other names are asked for at the other servers of /etc/resolv.conf", {"servers", forwarder_.recursors.size()});
+  if (!status.ok()) LOG_WARN("cannot forward DNS queries to the servers in /etc/resolv.conf", {"why", status.error()});
+  else if (forwarder_.recursors.empty()) LOG_INFO("stopped forwarding DNS queries");
+  else LOG_INFO("forwarding DNS queries to the other servers in /etc/resolv.conf", {"servers", forwarder_.recursors.size()});
 }
 
 void ApiLoop::publish(agent::AgentViewPtr view) {

@@ -20,7 +20,7 @@ std::string HttpClients::name_of(const HttpPeer& peer) {
     if (opened.ok()) owner_ = std::move(opened).value();
   }
   const auto facts = owner_ ? owner_->client_of({peer.remote.address(), peer.local.address()}) : Result<SocketFacts>(SocketFacts{});
-  return facts.ok() && facts->uid ? fmt::format("uid {}", *facts->uid) : "unknown programs of this host";
+  return facts.ok() && facts->uid ? fmt::format("uid {}", *facts->uid) : "unknown local processes";
 }
 
 std::shared_ptr<HttpClients::Client> HttpClients::find(const HttpPeer& peer) {

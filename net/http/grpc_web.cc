@@ -115,7 +115,7 @@ class GrpcWebStream final : public HttpStream, HttpStreamObserver {
   }
   void refuse(std::string_view why) {
     HttpStreamObserver* const to = std::exchange(observer_, nullptr);
-    const Error error(Code::Corrupt, fmt::format("a body of {} that is no base64: {}", kText, why));
+    const Error error(Code::Corrupt, fmt::format("the {} body is not valid base64: {}", kText, why));
     if (!std::exchange(answered_, true)) answer_whole(*client_, text_response(400, error.message));
     if (to != nullptr) to->on_reset({error});
   }

@@ -196,12 +196,12 @@ Result<HttpRequest> request_from(Http2Headers headers) {
   }
   request.method = method_of(request.method_text);
   if (!request.upgrade.empty() && !valid_header_name(request.upgrade)) return error(Code::Invalid, "malformed protocol");
-  if (request.method == HttpMethod::Connect) return error(Code::Unsupported, "CONNECT is not served here");
+  if (request.method == HttpMethod::Connect) return error(Code::Unsupported, "CONNECT is not supported");
   if (!valid_header_name(request.method_text)) return error(Code::Invalid, "malformed method");
   if (std::any_of(request.method_text.begin(), request.method_text.end(), [](char c) { return c >= 'a' && c <= 'z'; }))
-    return error(Code::Unsupported, "methods are written in upper case");
+    return error(Code::Unsupported, "the method must be uppercase");
   if (!valid_own_target(request)) return error(Code::Invalid, "malformed path");
-  if (!use_authority(request.headers, std::move(authority), default_port)) return error(Code::Invalid, "malformed authority, or another one in Host");
+  if (!use_authority(request.headers, std::move(authority), default_port)) return error(Code::Invalid, ":authority is malformed or differs from Host");
   drop_connection_headers(request.headers);
   join_cookies(request.headers);
   return request;

@@ -98,7 +98,7 @@ void ClientCore::end(const HttpHeaders& trailers) {
     return stream->shutdown_write();
   }
   if (!chunked && left != 0) {
-    loop.defer([this, keep = shared_from_this()] { broken(error(Code::Corrupt, "the request is shorter than it said")); });
+    loop.defer([this, keep = shared_from_this()] { broken(error(Code::Corrupt, "the request body is shorter than its Content-Length")); });
     return;
   }
   request_ended = true;
@@ -111,14 +111,14 @@ void ClientCore::end(const HttpHeaders& trailers) {
 
 void ClientCore::on_data(ByteView data) {
   const auto keep = shared_from_this();
-  if (!busy) return finish(error(Code::Corrupt, "the server sends what nobody asked for"));
+  if (!busy) return finish(error(Code::Corrupt, "the server sent data without a request"));
   if (upgraded) return deliver_upgraded(data, options.window_bytes);
   answered = true;
   const std::uint64_t before = complete;
   while (busy && !answer_ended && complete == before && step(data)) {
   }
   // It belongs to no request, and must not be taken for the answer to the next one.
-  if (stream != nullptr && !data.empty()) broken(error(Code::Corrupt, "the server sends more than its answer"));
+  if (stream != nullptr && !data.empty()) broken(error(Code::Corrupt, "the server sent extra data after its response"));
 }
 
 // False: the input is used up.
@@ -140,14 +140,14 @@ bool ClientCore::step(ByteView& input) {
       if (head_seen) answer_complete();
       else parser.start_next();  // an informational answer, RFC 9110 section 15.2
       return true;
-    case Http1Parser::Step::Failed: broken(error(Code::Corrupt, "the answer is not HTTP/1.1: {}", parser.failure().reason)); return false;
+    case Http1Parser::Step::Failed: broken(error(Code::Corrupt, "the response is not valid HTTP/1.1: {}", parser.failure().reason)); return false;
   }
   return false;
 }
 
 void ClientCore::head_arrived() {
   HttpResponse head = parser.take_head();
-  if (head.status == 101 && !upgrading) return broken(error(Code::Corrupt, "the server changes to another protocol that nobody asked for"));
+  if (head.status == 101 && !upgrading) return broken(error(Code::Corrupt, "the server switched protocols without an upgrade request"));
   const std::string upgrade(head.headers.get("upgrade").value_or(""));
   dropped = drop_connection_headers(head.headers);
   if (head.status < 200 || head.status == 204) head.headers.remove("content-length");  // RFC 9110 section 8.6
@@ -221,7 +221,7 @@ std::optional<HttpConnection> ClientCore::take_upgraded() {
 void ClientCore::abandoned() {
   if (upgraded && answer_ended) return finish({});
   if (request_ended && answer_ended) return;  // from on_end: the connection is about to be free
-  if (stream != nullptr) finish(error(Code::Cancelled, "the request was given up"));
+  if (stream != nullptr) finish(error(Code::Cancelled, "the request was cancelled"));
 }
 
 void ClientCore::on_end() {
@@ -239,7 +239,7 @@ void ClientCore::on_end() {
     answer_complete();
     return finish({});
   }
-  broken(error(Code::Unavailable, "{} closed the connection before its answer was complete", stream->remote().to_string()));
+  broken(error(Code::Unavailable, "{} closed the connection before its response was complete", stream->remote().to_string()));
 }
 
 void ClientCore::on_writable() {
@@ -285,7 +285,7 @@ class Session final : public HttpClientSession {
   explicit Session(std::shared_ptr<ClientCore> core) : core_(std::move(core)) {}
   ~Session() override {
     core_->observer = nullptr;
-    core_->finish(core_->busy ? Status(error(Code::Cancelled, "the connection was given up")) : Status());
+    core_->finish(core_->busy ? Status(error(Code::Cancelled, "the connection was aborted")) : Status());
   }
   std::unique_ptr<HttpStream> request(HttpRequest head, bool ends, HttpStreamObserver& observer) override {
     return core_->request(head, ends, observer);

@@ -255,7 +255,7 @@ bool ServerCore::send_owned(Bytes&& data) {
 void ServerCore::end(const HttpHeaders& trailers) {
   if (state >= State::Lingering) return;
   CHECK(answer_begun && !answer_ended, "an answer that ends without a beginning, or twice");
-  if (framing == Framing::Length && left != 0) return finish(error(Code::Corrupt, "an answer is shorter than it said"));
+  if (framing == Framing::Length && left != 0) return finish(error(Code::Corrupt, "the response body is shorter than its Content-Length"));
   if (framing == Framing::Chunked) held_head += write_last_chunk(trailers);
   flush_head();
   answer_complete();
@@ -323,7 +323,7 @@ HttpConnection ServerCore::take_connection() {
 void ServerCore::abandoned() {
   if (state >= State::Lingering) return;
   if (answer_ended) return state == State::Upgraded ? linger() : wake();
-  finish(error(Code::Cancelled, "the request was given up"));
+  finish(error(Code::Cancelled, "the request was cancelled"));
 }
 
 // By us; who was asked already is told that the request broke.
@@ -332,7 +332,7 @@ void ServerCore::refuse(int status, std::string_view why) {
   const auto keep = shared_from_this();
   if (observer != nullptr) observer->on_rejected();
   if (handle != nullptr) {
-    const Error broken = error(Code::Corrupt, "the client breaks HTTP/1.1: {}", why);
+    const Error broken = error(Code::Corrupt, "invalid HTTP/1.1 request: {}", why);
     break_stream(broken);
     if (answer_begun) return finish(broken);
   }
@@ -364,9 +364,9 @@ void ServerCore::timed_out() {
     if (stream->queued_bytes() != 0) return timer.start_after(options.linger_time_max);
     return finish({});
   }
-  if (loop.now() >= drain_deadline) return finish(error(Code::Unavailable, "the time to end is over"));
+  if (loop.now() >= drain_deadline) return finish(error(Code::Unavailable, "the drain timeout expired"));
   if (state == State::Waiting) return linger();
-  if (state == State::Head) return parser.untouched() ? linger() : refuse(408, "the request head took too long");
+  if (state == State::Head) return parser.untouched() ? linger() : refuse(408, "timed out reading the request headers");
   if (std::exchange(written_before, written) != written || stream->queued_bytes() != 0) return timer.start_after(kHalfClosedTimeMax);
   const Error gone = error(Code::Cancelled, "the client has closed the connection");
   break_stream(gone);
@@ -394,7 +394,7 @@ void ServerCore::on_end() {
 // All that the client has sent is taken.
 void ServerCore::ended_early() {
   if (state == State::Waiting) return linger();
-  const Error cut = error(Code::Cancelled, "the client ended within its request");
+  const Error cut = error(Code::Cancelled, "the client closed the connection before its request was complete");
   break_stream(cut);
   finish(cut);
 }
@@ -457,7 +457,7 @@ class Http1ServerSession final : public HttpServerSession {
   ~Http1ServerSession() override {
     core_->observer = nullptr;
     const bool busy = core_->state != ServerCore::State::Waiting && core_->state < ServerCore::State::Lingering;
-    core_->finish(busy ? Status(error(Code::Cancelled, "the connection was given up")) : Status());
+    core_->finish(busy ? Status(error(Code::Cancelled, "the connection was aborted")) : Status());
   }
   void shut_down(MonoTime deadline) override { core_->shut_down(deadline); }
   void hold(MonoTime) override {

@@ -98,7 +98,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
     if (kind != Headers::Trailers) {
       const bool ends = headers.ends;
       HttpResponse answer = answer_from(std::move(headers));
-      if (answer.status < 100) return break_off(error(Code::Corrupt, "there is no status {}", answer.status));
+      if (answer.status < 100) return break_off(error(Code::Corrupt, "invalid status code {}", answer.status));
       if (upgrade_) connect_answered(answer);
       if (observer_ != nullptr) observer_->on_answer(std::move(answer), ends);
       return;
@@ -118,13 +118,13 @@ class Stream final : public HttpStream, public Http2StreamObserver {
   void on_data(ByteView data) override {
     count_bytes(data);
     if (upgrade_ && upgrade_->refused) stream_->consume(data.size());
-    else if (too_early()) break_off(error(Code::Corrupt, "the client speaks another protocol before that is accepted"));
+    else if (too_early()) break_off(error(Code::Corrupt, "the client sent data before the upgrade was accepted"));
     else if (observer_ != nullptr) observer_->on_data(data);
     else stream_->consume(data.size());
   }
   void on_end() override {
     if (upgrade_ && upgrade_->refused) return;
-    if (too_early()) break_off(error(Code::Cancelled, "the client ended before another protocol was accepted"));
+    if (too_early()) break_off(error(Code::Cancelled, "the client closed the stream before the upgrade was accepted"));
     else if (observer_ != nullptr) observer_->on_end(std::move(trailers_));
   }
   void on_writable() override {

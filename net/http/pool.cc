@@ -185,7 +185,7 @@ void HttpClientPool::Core::waited_too_long() {
   while (!waiting.empty() && waiting.front()->until <= loop.now()) {
     const auto one = std::move(waiting.front());
     waiting.pop_front();
-    give_up(*one, error(Code::Overloaded, "none of {} connections has become free within {} ms", sessions.size(), to_millis(options.wait_time_max)));
+    give_up(*one, error(Code::Overloaded, "all {} connections stayed busy for {} ms", sessions.size(), to_millis(options.wait_time_max)));
   }
   if (!waiting.empty()) wait_timer.start_at(waiting.front()->until);
 }
@@ -224,7 +224,7 @@ void HttpClientPool::Core::closed(Kept& one) {
   spill_at = loop.now() + kSpillPause;
   loop.destroy_later(std::move(*one.place));
   sessions.erase(one.place);
-  if (unheard) return fail_waiting(error(Code::Unavailable, "the server closed the connection before it said what it can do"));
+  if (unheard) return fail_waiting(error(Code::Unavailable, "the server closed the connection before sending its HTTP/2 settings"));
   connect_more();
 }
 

@@ -152,7 +152,7 @@ Http1Parser::Advance Http1Parser::finish() {
     phase_ = Phase::Done;
     return {Step::End, 0};
   }
-  if (phase_ != Phase::Failed) refuse(400, "the connection ended inside a message");
+  if (phase_ != Phase::Failed) refuse(400, "the connection closed before the message was complete");
   return failed(0);
 }
 
@@ -217,14 +217,14 @@ bool Http1Parser::scan_byte(char c) {
   ++head_bytes_;
   if (after_cr_) {
     after_cr_ = false;
-    return c == '\n' ? end_line() : refuse(400, "a bare CR in the head");
+    return c == '\n' ? end_line() : refuse(400, "a bare CR in the headers");
   }
   if (c == '\r') {
     after_cr_ = true;
     return true;
   }
-  if (c == '\n') return refuse(400, "a bare LF in the head");
-  if (is_control(c)) return refuse(400, "a control byte in the head");
+  if (c == '\n') return refuse(400, "a bare LF in the headers");
+  if (is_control(c)) return refuse(400, "a control character in the headers");
   if (lines_ == 0) {
     first_line_.push_back(c);
     if (++line_bytes_ > limits_.first_line_bytes_max) return refuse(414, "the request line is too long");
@@ -265,7 +265,7 @@ bool Http1Parser::accept_framing(int version_minor, Framing other) {
     if (lengths != 0) return refuse(400, "Content-Length together with Transfer-Encoding");
     if (version_minor == 0) return refuse(400, "Transfer-Encoding in HTTP/1.0");
     if (coding.empty() || headers_.count("transfer-encoding") > 1) return refuse(400, "ambiguous Transfer-Encoding");
-    if (!equals_ignore_case(coding, "chunked")) return refuse(501, "the only transfer coding is chunked");
+    if (!equals_ignore_case(coding, "chunked")) return refuse(501, "only the chunked transfer coding is supported");
     framing_ = Framing::Chunked;
     return true;
   }
@@ -361,14 +361,14 @@ bool Http1RequestParser::accept_request_line() {
   if (first == line.npos || last == first || line.find(' ', first + 1) != last)
     return refuse(400, "malformed request line");
   const std::string_view version = line.substr(last + 1);
-  if (version != "HTTP/1.1" && version != "HTTP/1.0") return refuse(505, "only HTTP/1.1 and HTTP/1.0 are spoken here");
+  if (version != "HTTP/1.1" && version != "HTTP/1.0") return refuse(505, "unsupported HTTP version in the request line; expected HTTP/1.1 or HTTP/1.0");
   request_.version_minor = version.back() - '0';
   request_.method_text = line.substr(0, first);
   request_.target = line.substr(first + 1, last - first - 1);
   if (request_.target.empty()) return refuse(400, "empty request target");
   request_.method = method_of(request_.method_text);
   if ((request_.method == HttpMethod::Other && methods_ == Methods::Own) || request_.method == HttpMethod::Connect)
-    return refuse(501, "the method is not known here");
+    return refuse(501, "the request method is not supported");
   return true;
 }
 

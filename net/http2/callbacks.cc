@@ -41,7 +41,7 @@ int on_begin_frame(nghttp2_session* session, const nghttp2_frame_hd* head, void*
     return 0;
   }
   if (core.afford_frame() || core.failure) return 0;
-  core.failure = error(Code::Overloaded, "{} sends too many frames that carry nothing", core.stream->remote().to_string());
+  core.failure = error(Code::Overloaded, "{} sent too many control or empty frames", core.stream->remote().to_string());
   return nghttp2_session_terminate_session(session, NGHTTP2_ENHANCE_YOUR_CALM);
 }
 
@@ -65,7 +65,7 @@ int on_header(nghttp2_session* session, const nghttp2_frame*, const std::uint8_t
   if (state == nullptr) return 0;
   state->incoming_bytes += name_size + value_size + kHeaderCostBytes;
   if (state->incoming_bytes > core.options.headers_bytes_max) {
-    state->failure = error(Code::Overloaded, "the headers are over the limit of {} bytes", core.options.headers_bytes_max);
+    state->failure = error(Code::Overloaded, "the headers exceed the limit of {} bytes", core.options.headers_bytes_max);
     state->resetting = true;
     nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, state->id, NGHTTP2_ENHANCE_YOUR_CALM);
     return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
@@ -211,7 +211,7 @@ int send_data(nghttp2_session*, nghttp2_frame* frame, const std::uint8_t* head, 
 int on_frame_send(nghttp2_session* session, const nghttp2_frame* frame, void* user) {
   Http2Core& core = core_of(user);
   if (frame->hd.type == NGHTTP2_GOAWAY && frame->goaway.error_code != NGHTTP2_NO_ERROR && !core.failure) {
-    core.failure = error(Code::Corrupt, "{} broke the HTTP/2 protocol: {}", core.stream->remote().to_string(),
+    core.failure = error(Code::Corrupt, "{} violated the HTTP/2 protocol: {}", core.stream->remote().to_string(),
                          printable(view(frame->goaway.opaque_data, frame->goaway.opaque_data_len)));
     return 0;
   }

@@ -84,7 +84,7 @@ void Http2Core::on_data(ByteView data) {
   const bool piles_up = nghttp2_session_get_outbound_queue_size(nghttp2) > kUnsentFramesMax + kFramesPerStream * states.size();
   if (taken >= 0 && !piles_up) return schedule_flush();
   if (piles_up || taken == NGHTTP2_ERR_FLOODED || taken == NGHTTP2_ERR_TOO_MANY_SETTINGS)
-    return finish(error(Code::Overloaded, "{} floods the connection", stream->remote().to_string()));
+    return finish(error(Code::Overloaded, "{} is flooding the connection", stream->remote().to_string()));
   finish(error(Code::Corrupt, "{} does not speak HTTP/2: {}", stream->remote().to_string(),
                nghttp2_strerror(static_cast<int>(taken))));
 }
@@ -103,7 +103,7 @@ void Http2Core::on_failed(const Error& why) { finish(linger_deadline != kNever ?
 Status Http2Core::end_of_drain() const {
   if (failure) return *failure;
   if (peer_reason.empty()) return {};
-  return error(Code::Unavailable, "{} ended the connection: {}", stream->remote().to_string(), peer_reason);
+  return error(Code::Unavailable, "{} closed the connection: {}", stream->remote().to_string(), peer_reason);
 }
 
 void Http2Core::finish(Status why) {
@@ -111,7 +111,7 @@ void Http2Core::finish(Status why) {
   const auto keep = shared_from_this();
   timer.stop();
   charge_share(0);
-  const Error reason = why.ok() ? error(Code::Unavailable, "the connection has ended") : why.error();
+  const Error reason = why.ok() ? error(Code::Unavailable, "the connection is closed") : why.error();
   for (auto& [id, state] : std::exchange(states, {})) {
     state->core = nullptr;
     state->queue.clear();
@@ -270,7 +270,7 @@ void Http2Core::charge_share(std::size_t bytes) {
 
 // Their sources cannot be stopped as those of connections are: each has been promised a window.
 void Http2Core::shed_waiting() {
-  const Error why = error(Code::Overloaded, "{} does not read, and too much waits for this caller already", stream->remote().to_string());
+  const Error why = error(Code::Overloaded, "{} is not reading, and the caller's buffer quota is full", stream->remote().to_string());
   std::vector<Http2StatePtr> shed;
   for (const auto& [id, state] : states) {
     if (state->queue.bytes() <= kWaitingBytesWhenFull) continue;
@@ -319,10 +319,10 @@ void Http2Core::on_timer() {
   const MonoTime now = loop.now();
   if (now >= linger_deadline && now < drain_deadline && still_delivers(now)) linger_deadline = now + kLingerMax;
   if (now >= linger_deadline) return finish(end_of_drain());
-  if (now >= settings_deadline()) return finish(error(Code::Timeout, "{} has begun with HTTP/2 and does not go on", stream->remote().to_string()));
+  if (now >= settings_deadline()) return finish(error(Code::Timeout, "timed out waiting for HTTP/2 settings from {}", stream->remote().to_string()));
   if (now >= headers_deadline()) return finish(error(Code::Timeout, "timed out reading headers from {}", stream->remote().to_string()));
   if (now >= notice_deadline) drain_further();
-  if (now >= drain_deadline) return finish(error(Code::Unavailable, "the connection was being closed and its time is over"));
+  if (now >= drain_deadline) return finish(error(Code::Unavailable, "the connection's drain timeout expired"));
   check_silence(now);
   if (over) return;
   const bool idle = options.idle_time_max != Duration::zero() && states.empty() && !draining && linger_deadline == kNever;
@@ -436,7 +436,7 @@ bool Http2Stream::queue(Piece piece, std::size_t bytes) {
   core->queued_bytes += bytes;
   state_->queue.push(std::move(piece));
   if (core->queued_bytes > core->options.queue_bytes_max) {
-    state_->failure = error(Code::Overloaded, "{} bytes wait for one HTTP/2 connection, the limit is {}",
+    state_->failure = error(Code::Overloaded, "{} bytes are queued on one HTTP/2 connection; the limit is {}",
                             core->queued_bytes, core->options.queue_bytes_max);
     core->submit_reset(*state_, Http2Error::EnhanceYourCalm);
     return true;
@@ -491,7 +491,7 @@ std::unique_ptr<Http2Stream> Http2Session::request(Http2HeaderList head, Http2St
     core_->loop.defer([weak = std::weak_ptr(state)] {
       const auto alive = weak.lock();
       if (alive == nullptr || alive->observer == nullptr) return;
-      std::exchange(alive->observer, nullptr)->on_reset(Http2Error::RefusedStream, error(Code::Unavailable, "the connection takes no more requests"));
+      std::exchange(alive->observer, nullptr)->on_reset(Http2Error::RefusedStream, error(Code::Unavailable, "the connection accepts no more requests"));
     });
     core_->shut_down(kNever);
     return std::make_unique<Http2Stream>(std::move(state));

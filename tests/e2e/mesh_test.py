@@ -162,7 +162,7 @@ class TwoHosts:
         expect("'meshctl dns enable'" in bad["dns", "error"]["Fix"], out)
         expect(bad["services", "warning"]["Where"] == "ghost", out)
         status, out, _ = self.b.host.run([self.b.programs.meshctl, "doctor", "--address", "unix:/nowhere/agent.sock"], check=False)
-        expect(status == 5 and "no answer" in out and "fix:" in out, f"without an agent {status}: {out}")
+        expect(status == 5 and "no response" in out and "fix:" in out, f"without an agent {status}: {out}")
         return f"{healthy}; a resolver that goes elsewhere and a service nobody runs are found, with the command to run; 5 without an agent"
 
     def one_line(self, host, words, status, *parts, user=None):

@@ -345,7 +345,7 @@ TEST_CASE("a text body of gRPC-Web that is no base64 is refused, and nobody take
     WebClient client(2);
     const auto one = client.call("application/grpc-web-text", body);
     EXPECT_EQ(one->answer.status, 400);
-    EXPECT(one->body.find("no base64") != std::string::npos);
+    EXPECT(one->body.find("not valid base64") != std::string::npos);
     EXPECT(client.server.requests[0]->reset.has_value());
     EXPECT_FALSE(client.server.requests[0]->ended);
   }

@@ -63,15 +63,15 @@ const std::vector<Row> kMessages = {
     {"8.3.1 a path with bytes that HTTP/1.1 has not", whole(asked("GET", "/\xc3\xa4")), "says malformed path"},
     {"8.3.1 a path with a fragment", whole(asked("GET", "/a#b")), "says malformed path"},
     {"8.3.1 a method with a space", whole(asked("GET /b", "/")), "reset 1"},
-    {"8.3.1 a method in lower case", whole(asked("get", "/")), "says methods are written in upper case"},
+    {"8.3.1 a method in lower case", whole(asked("get", "/")), "says the method must be uppercase"},
     {"8.3.1 * is for OPTIONS", whole(asked("OPTIONS", "*")), "OPTIONS * HTTP/1.1\r\nHost: x\r\n\r\n"},
     {"8.3.1 and for nothing else", whole(asked("GET", "*")), "reset 1"},
-    {"8.3.1 a Host that is not :authority", whole(get() + literal("host", "y")), "says malformed authority"},
+    {"8.3.1 a Host that is not :authority", whole(get() + literal("host", "y")), "says :authority is malformed"},
     {"8.3.1 one that is, but for its port", whole(get() + literal("host", "X:80")), kGetOn + "\r\n"},
     {"8.3.1 Host alone", whole(literal(":method", "GET") + literal(":scheme", "http") + literal(":path", "/") + literal("host", "y")), "GET / HTTP/1.1\r\nHost: y\r\n\r\n"},
     {"8.3.1 neither", whole(literal(":method", "GET") + literal(":scheme", "http") + literal(":path", "/")), "reset 1"},
-    {"8.3.1 a user in :authority", whole(literal(":method", "GET") + literal(":scheme", "http") + literal(":path", "/") + literal(":authority", "user@x")), "says malformed authority"},
-    {"8.5 CONNECT is not served", whole(literal(":method", "CONNECT") + literal(":authority", "x:443")), "says CONNECT is not served"},
+    {"8.3.1 a user in :authority", whole(literal(":method", "GET") + literal(":scheme", "http") + literal(":path", "/") + literal(":authority", "user@x")), "says :authority is malformed"},
+    {"8.5 CONNECT is not served", whole(literal(":method", "CONNECT") + literal(":authority", "x:443")), "says CONNECT is not supported"},
 };
 
 // The text of our answer.
