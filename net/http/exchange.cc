@@ -7,6 +7,7 @@ namespace mesh::net {
 namespace {
 
 constexpr std::size_t kSmallAnswerBytes = 64 * 1024;  // unsent output that a connection may always have
+constexpr std::size_t kBodyReserveBytes = 64 * 1024;  // doubling from here fits a 1 MiB body exactly
 constexpr std::size_t kGzipBytesMax = 1024 * 1024;    // compressing more would stall the loop
 
 bool status_allows_body(int status) { return status >= 200 && status != 204 && status != 304; }
@@ -62,8 +63,8 @@ void HttpExchange::receive(std::unique_ptr<HttpExchange> self, HttpRequest head,
   if (ends && !streamed && connection_->may_dispatch())
     return connection_->dispatch(std::move(head), std::move(self));
   const std::uint64_t bytes_max = plan.bytes_max != 0 ? plan.bytes_max : limits.body_bytes_max;
-  if (content_length_of(head.headers).value_or(0) > bytes_max)
-    return reject(413, "the request body is too large");
+  const std::uint64_t length = content_length_of(head.headers).value_or(0);
+  if (length > bytes_max) return reject(413, "the request body is too large");
   if (const auto expect = head.headers.get("expect"); expect && !ends && head.version_minor != 0) {
     if (!equals_ignore_case(*expect, "100-continue")) return reject(417, "Expect must be 100-continue");
     stream_->answer({100, {}, {}}, false);
@@ -71,6 +72,7 @@ void HttpExchange::receive(std::unique_ptr<HttpExchange> self, HttpRequest head,
   const MonoTime deadline = server.loop_.now() + limits.body_time_max;
   incoming_ = std::make_unique<Incoming>(
       Incoming{std::move(self), std::move(head), {}, nullptr, bytes_max, deadline, streamed, ends});
+  incoming_->body.reserve(static_cast<std::size_t>(std::min<std::uint64_t>(length, kBodyReserveBytes)));
   if (!ends) connection_->check_timeouts_at(deadline);
   advance_in_turn();
 }

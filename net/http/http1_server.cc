@@ -98,7 +98,8 @@ ServerCore::ServerCore(std::unique_ptr<ByteStream> over, const Http1ServerOption
     : Http1Core(std::move(over)),
       options(with),
       observer(&to),
-      parser({with.first_line_bytes_max, with.headers_bytes_max, with.headers_count_max}, Http1RequestParser::Methods::All),
+      parser({with.first_line_bytes_max, with.headers_bytes_max, with.headers_count_max},
+             with.origin_server ? Http1RequestParser::Methods::Own : Http1RequestParser::Methods::All),
       timer(loop, [this] { timed_out(); }) {}
 
 void ServerCore::start(Bytes early) {

@@ -35,8 +35,13 @@ Status HttpOriginServer::listen(const Endpoint& where, const ListenOptions& opti
   return {};
 }
 
-Status HttpOriginServer::listen(const Endpoint& where, HandshakePool& pool, std::function<TlsServerOptions()> tls) {
-  MESH_TRY(listener, StreamListener::listen(loop_, where, {}, [this, &pool, tls = std::move(tls)](std::unique_ptr<Stream> stream) { secure(std::move(stream), pool, tls()); }));
+Status HttpOriginServer::listen(const Endpoint& where, HandshakePool& pool,
+                                std::function<TlsServerOptions()> tls) {
+  MESH_TRY(listener,
+           StreamListener::listen(loop_, where, {},
+                                  [this, &pool, tls = std::move(tls)](std::unique_ptr<Stream> stream) {
+                                    secure(std::move(stream), pool, tls());
+                                  }));
   listeners_.push_back(std::move(listener));
   return {};
 }
@@ -45,13 +50,15 @@ Status HttpOriginServer::listen(const Endpoint& where, HandshakePool& pool, std:
 void HttpOriginServer::secure(std::unique_ptr<Stream> stream, HandshakePool& pool, TlsServerOptions options) {
   if (handshakes_.size() > limits_.connections_max / 2) handshakes_.pop_front(), ++refused_;
   const auto place = handshakes_.emplace(handshakes_.end());
-  *place = std::make_unique<TlsHandshake>(pool, std::move(stream), std::move(options), [this, place](Result<std::unique_ptr<TlsStream>> secured) {
-    loop_.destroy_later(std::move(*place));
-    handshakes_.erase(place);
-    if (secured.ok()) return accepted(std::move(*secured), std::nullopt);
-    ++refused_;
-    adjust_listeners();
-  });
+  *place = std::make_unique<TlsHandshake>(pool, std::move(stream), std::move(options),
+                                          [this, place](Result<std::unique_ptr<TlsStream>> secured) {
+                                            loop_.destroy_later(std::move(*place));
+                                            handshakes_.erase(place);
+                                            if (secured.ok())
+                                              return accepted(std::move(*secured), std::nullopt);
+                                            ++refused_;
+                                            adjust_listeners();
+                                          });
   adjust_listeners();
 }
 
@@ -61,8 +68,10 @@ std::vector<Endpoint> HttpOriginServer::endpoints() const {
   return endpoints;
 }
 
-void HttpOriginServer::accepted(std::unique_ptr<ByteStream> stream, std::optional<PeerCredentials> credentials) {
-  connections_.push_front(std::make_shared<HttpServerConnection>(*this, std::move(stream), std::move(credentials)));
+void HttpOriginServer::accepted(std::unique_ptr<ByteStream> stream,
+                                std::optional<PeerCredentials> credentials) {
+  connections_.push_front(
+      std::make_shared<HttpServerConnection>(*this, std::move(stream), std::move(credentials)));
   connections_.front()->position = connections_.begin();
   connections_.front()->start();
   adjust_listeners();

@@ -68,10 +68,8 @@ HttpServerConnection::HttpServerConnection(HttpOriginServer& server, std::unique
                                            std::optional<PeerCredentials> credentials)
     : server_(server),
       socket_(std::move(socket)),
-      peer_{socket_->local(), socket_->remote(), std::move(credentials)},
-      client_(server.clients_->find(peer_)) {
-  peer_.client = peer_.credentials ? fmt::format("uid {}", peer_.credentials->uid) : client_->name;
-}
+      credentials_(std::move(credentials)),
+      client_(server.clients_->find({socket_->local(), socket_->remote(), credentials_})) {}
 
 // Starts as HTTP/1 instead of using serve_http(), which costs a second timer per connection and parses the
 // first read later, where it cannot be metered.
@@ -191,7 +189,9 @@ void HttpServerConnection::on_request(std::unique_ptr<HttpStream> stream, HttpRe
 
 void HttpServerConnection::dispatch(HttpRequest request, std::unique_ptr<HttpExchange> exchange) {
   busy_since_ = server_.loop_.now();
-  server_.handler_.handle(std::move(request), peer_, std::move(exchange));
+  const HttpPeer peer{socket_->local(), socket_->remote(), credentials_,
+                      credentials_ ? fmt::format("uid {}", credentials_->uid) : client_->name};
+  server_.handler_.handle(std::move(request), peer, std::move(exchange));
   charge_time();
 }
 
@@ -214,7 +214,7 @@ void HttpServerConnection::await_turn(Duration cost) {
 void HttpServerConnection::take_turn() {
   awaits_turn_ = false;
   dispatch_credit_ = true;
-  while (true) {  // a handler may remove any exchange, so search again each time
+  while (socket_ != nullptr) {  // a handler may remove any exchange, so search again each time
     const auto next =
         std::find_if(exchanges_.begin(), exchanges_.end(), std::mem_fn(&HttpExchange::has_work));
     if (next == exchanges_.end()) break;

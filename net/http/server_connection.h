@@ -75,7 +75,7 @@ class HttpServerConnection final : public std::enable_shared_from_this<HttpServe
 
   HttpOriginServer& server_;
   std::unique_ptr<ByteStream> socket_;  // null once the session has closed it
-  HttpPeer peer_;
+  std::optional<PeerCredentials> credentials_;
   std::shared_ptr<HttpClients::Client> client_;
   std::unique_ptr<HttpServerSession> session_;  // null after close()
   StreamObserver* reader_ = nullptr;            // the session's

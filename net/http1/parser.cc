@@ -21,7 +21,6 @@ constexpr std::size_t kEmptyLinesMax = 1;  // before a message; RFC 9112 section
 constexpr std::uint64_t kChunkFramingBytes = 16 * 1024;
 constexpr std::uint64_t kChunkFramingPerByte = 16;
 constexpr std::uint64_t kLengthMax = std::numeric_limits<std::int64_t>::max();  // what HTTP/2 and most programs can count
-constexpr std::size_t kFirstLineReserveBytes = 128;
 
 constexpr auto is_control = [](char c) {  // as a function it is called for each byte
   const auto byte = static_cast<unsigned char>(c);
@@ -31,7 +30,8 @@ constexpr auto is_control = [](char c) {  // as a function it is called for each
 }  // namespace
 
 struct Http1Parser::Engine {
-  explicit Engine(Kind kind) {
+  static llhttp_settings_t make_settings() {
+    llhttp_settings_t settings;
     llhttp_settings_init(&settings);
     settings.on_header_field = [](llhttp_t* p, const char* at, size_t size) { return of(p).field(at, size); };
     settings.on_header_value = [](llhttp_t* p, const char* at, size_t size) { return of(p).value(at, size); };
@@ -40,6 +40,10 @@ struct Http1Parser::Engine {
     settings.on_chunk_header = [](llhttp_t* p) { return of(p).chunk_header(); };
     settings.on_body = [](llhttp_t* p, const char* at, size_t size) { return of(p).body(at, size); };
     settings.on_message_complete = [](llhttp_t* p) { return of(p).message_complete(); };
+    return settings;
+  }
+  explicit Engine(Kind kind) {
+    static const llhttp_settings_t settings = make_settings();
     llhttp_init(&parser, kind == Kind::Request ? HTTP_REQUEST : HTTP_RESPONSE, &settings);
     parser.data = this;
   }
@@ -88,7 +92,6 @@ struct Http1Parser::Engine {
   }
 
   llhttp_t parser;
-  llhttp_settings_t settings;
   HttpHeaders* headers = nullptr;
   HttpHeaders* trailers = nullptr;
   std::vector<ByteView>* pieces = nullptr;
@@ -105,7 +108,6 @@ Http1Parser::Http1Parser(Kind kind, const Http1HeadLimits& limits)
   engine_->headers = &headers_;
   engine_->trailers = &trailers_;
   engine_->pieces = &pieces_;
-  first_line_.reserve(kFirstLineReserveBytes);
 }
 
 Http1Parser::~Http1Parser() = default;

@@ -14,7 +14,6 @@ import urllib.parse
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
 import harness  # noqa: E402
 from harness import DevDaemon, Failed, Steps, expect, run, wait_until  # noqa: E402, F401
-from http2_client import Http2Connection  # noqa: E402
 from patterns import ANY, brief, fault, fill  # noqa: E402
 
 MESHD = os.path.abspath(os.path.join(sys.argv[1], "daemon", "meshd"))
@@ -42,7 +41,10 @@ class Http(harness.Http):
         return super().connection(timeout)
 
     def connection(self, timeout):
-        return Http2Connection(self.transport(timeout)) if HTTP2 else self.transport(timeout)
+        if not HTTP2:
+            return self.transport(timeout)
+        from http2_client import Http2Connection  # needs python3-h2
+        return Http2Connection(self.transport(timeout))
 
 
 class Agent:

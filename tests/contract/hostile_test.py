@@ -70,7 +70,7 @@ CATALOG = [
         {"Errors": [{"What": Text("belongs to node")}]}, 409),
     story("results have a limit", put("", "catalog/register", {**NAS, "Check": {"CheckID": "fat", "Notes": "x" * 100000}}),
           put("", "txn", [{"Check": {"Verb": "get", "Check": {"Node": "nas", "CheckID": "fat"}}}] * 128, {"Errors": Has({"What": Text("results are over")})}, 409)),
-    get("no large expression works on much text", "health/node/nas?filter=Notes matches `(x*){200}b`", Text("too large"), 400, token=""),
+    get("no large expression works on much text", "health/node/nas?filter=Notes matches `(x*){200}b`", Text("too expensive"), 400, token=""),
     story("a tree is got without what is hidden", put("", "txn", [key("get-tree", "")], {"Results": [{"KV": {"Key": "k/open"}}]}, token="@keys"),
           refused("", "PUT txn", [key("get-tree", "k/"), key("set", "k/open")], "@keys")),
     refused("the defaults of all are no service's", "PUT config", {"Kind": "proxy-defaults", "Name": "global"}, "@services"),

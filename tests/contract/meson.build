@@ -4,6 +4,8 @@ foreach name : ['checks', 'acl', 'audit', 'consul_config', 'discovery', 'dns', '
     'query', 'rights', 'rollout', 'transport', 'ttl', 'txn', 'watch']
   test('contract_' + name, find_program(name + '_test.py'), args: [meson.project_build_root()],
     depends: [meshd, meshd_server, meshctl], suite: 'e2e', timeout: 120)
-  test('contract_' + name + '_http2', find_program(name + '_test.py'), args: [meson.project_build_root(), '--http2'],
+  # Debian's interpreter, which has python3-h2.
+  test('contract_' + name + '_http2', find_program('/usr/bin/python3', 'python3'),
+    args: [files(name + '_test.py'), meson.project_build_root(), '--http2'],
     depends: [meshd, meshd_server, meshctl], suite: name in ['keys', 'transport'] ? 'e2e' : ['e2e', 'full'], timeout: 120)
 endforeach

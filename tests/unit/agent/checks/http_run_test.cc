@@ -178,7 +178,7 @@ TEST_CASE("http check: no answer in time, no connection, no HTTP URL and https a
   Fixture f;
   const CheckResult late = f.run(f.check("/never"), milliseconds(20));
   EXPECT_EQ(late.status, CheckStatus::Critical);
-  EXPECT(has(late.output, "in time"));
+  EXPECT(has(late.output, "timed out"));
   model::CheckDefinition closed;
   closed.http = "http://127.0.0.1:1/";
   EXPECT_EQ(f.run(closed).status, CheckStatus::Critical);
