@@ -155,7 +155,7 @@ TEST_CASE("one check never runs twice at a time, and a run ends with its interva
   }));
   EXPECT_EQ(active_max, 1u);
   EXPECT_EQ(f.reports[0].status, CheckStatus::Critical);
-  EXPECT(f.reports[0].output.find("in time") != std::string::npos);
+  EXPECT(f.reports[0].output.find("timed out") != std::string::npos);
 }
 
 TEST_CASE("runs above the limit wait their turn, and a check that is gone leaves the queue") {
