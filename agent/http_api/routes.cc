@@ -108,8 +108,6 @@ Status Route::read(Reading& reading) const {
 
 std::span<const Route> routes() { return kRoutes; }
 
-std::span<const NotOffered> not_offered() { return kNotOffered; }
-
 const NotOffered* find_not_offered(std::string_view path) {
   std::vector<std::string_view> arguments;
   const auto found = std::find_if(std::begin(kNotOffered), std::end(kNotOffered),

@@ -65,7 +65,6 @@ struct NotOffered {
   std::string_view path;  // as in routes; "/*" at the end: whatever is below
   std::string_view why;   // and what to use instead
 };
-[[nodiscard]] std::span<const NotOffered> not_offered();
 // Null: it is none of these.
 [[nodiscard]] const NotOffered* find_not_offered(std::string_view path);
 
