@@ -101,6 +101,7 @@ void HttpServerConnection::switch_to_http2() {
   if (!released) return;  // already closing
   const HttpServerLimits& limits = server_.limits_;
   Http2Options options;
+  options.streams_max = 1024;  // a blocking query holds one, and some clients never open a second connection
   options.headers_bytes_max =
       limits.target_bytes_max + limits.headers_bytes_max + kFieldOverheadBytes * limits.headers_count_max;
   options.idle_time_max = options.keepalive_interval = options.keepalive_time_max = limits.idle_time_max;
@@ -142,9 +143,15 @@ void HttpServerConnection::deliver(ByteView data) {
   }
   dispatch_credit_ = true;
   busy_since_ = server_.loop_.now();
+  const std::size_t slots_before = charged_slots_;
   reader_->on_data(data);
   charge_time();
   const HttpSessionUsage usage = update_usage();
+  // Streams that the session itself rejects hold slots too, but never reach on_request().
+  if (charged_slots_ > slots_before && server_.clients_->excess(*client_) > kRefusalsKept) {
+    note_excess();
+    return close();
+  }
   if (protocol_ == Protocol::Rejected || client_->bytes.has_room(0)) return;
   if (usage.input_bytes != 0) {
     note_overload();

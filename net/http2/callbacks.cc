@@ -49,6 +49,7 @@ int on_begin_headers(nghttp2_session*, const nghttp2_frame* frame, void* user) {
   Http2Core& core = core_of(user);
   Http2StatePtr state = core.find(frame->hd.stream_id);
   if (state == nullptr && frame->headers.cat == NGHTTP2_HCAT_REQUEST) state = core.add(frame->hd.stream_id);
+  if (core.heading != nullptr) core.heading->incoming = {};  // rejected; its reset may stay unsent for long
   core.heading = state;
   core.heading_since = core.last_received;
   if (state == nullptr) return 0;

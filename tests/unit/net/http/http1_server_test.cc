@@ -636,6 +636,28 @@ TEST_CASE("http server: HTTP/2 streams share the connection quota with HTTP/1") 
   EXPECT_EQ(client.status(client.start("GET", "/a")), 200);
 }
 
+TEST_CASE("http server: malformed HTTP/2 requests cannot hold slots beyond the connection quota") {
+  using namespace std::string_literals;
+  ServerFixture f(HttpServerLimits{.connections_per_client_max = 2, .read_time_max = hours(1)});
+  // With a window of zero, the error responses keep their streams open.
+  std::string frames = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\6\4\0\0\0\0\0\0\4\0\0\0\0"s;
+  for (int id = 1; id < 400; id += 2) {
+    frames += "\0\0\12\1\5\0\0"s + static_cast<char>(id >> 8) + static_cast<char>(id);
+    frames += "\2\3get\x86\x84\1\1a";  // a lowercase method
+  }
+  f.closed_with(frames);
+  EXPECT_EQ(f.server.refused_connections_total(), 1u);
+  f.connect().until_answered(kGet);
+}
+
+TEST_CASE("http server: hundreds of blocking queries leave room on their HTTP/2 connection") {
+  ServerFixture f;
+  Http2Client client(f);
+  for (int n = 0; n < 300; ++n) client.start("GET", "/park");
+  REQUIRE(wait_for(f.loop, [&] { return f.handler.parked.size() == 300; }));
+  EXPECT_EQ(client.status(client.start("GET", "/a")), 200);
+}
+
 TEST_CASE("http server: HTTP/2 bodies and headers count against the buffer quota") {
   ServerFixture f(HttpServerLimits{.held_bytes_max = 200'000});
   Http2Client client(f);
