@@ -154,6 +154,8 @@ build() {
   return 1
 }
 
+released_commit=3111cf2a7fa22c7c59c247f8af7e9e5151782be5
+
 # build_previous REF TARGET...: builds programs of another commit with its own scripts; prints their build folder.
 build_previous() {
   local ref=$1 commit tree=build/previous
