@@ -1,5 +1,5 @@
 // ProgramDial: connects to the program of an instance that is this host's. Most run here, at one address. A service may also be on
-// a machine without an agent (docs/reference/configuration.md, "Services outside the mesh"), which may have several: they are tried as
+// a machine without an agent (docs/reference/service-definitions.md, "External services"), which may have several: they are tried as
 // RFC 8305 has it, one more every kNextAddressAfter until one answers, and the first that does is taken.
 //
 // Where the service says so (`tls`) it is called by TLS, with certificate, name and dates checked.
