@@ -34,7 +34,7 @@ e2e_tests = {
   'adopt': {'needs': needs_bpf + ['[http]', '[programs]']},
   'api_abuse': {'needs': ['root']},
   # Its floods use all processors, while the calls beside them have the product's own timeouts.
-  'attack': {'alone': true, 'priority': -1},
+  'attack': {'alone': true, 'priority': -1, 'full': true},
   'backup': {'priority': 1},
   'ca': {'priority': 1},
   'capture': {},
@@ -54,7 +54,7 @@ e2e_tests = {
   'gateway': {'needs': needs_bpf + ['[http]']},
   'gateway_entries': {},
   'http': {'needs': needs_bpf + ['[http]']},
-  'http_clients': {'needs': needs_bpf + ['[http]', 'npm']},
+  'http_clients': {'needs': needs_bpf + ['[http]', 'npm'], 'full': true},
   'intention_default': {},
   'ipv6': {'needs': needs_bpf + ['[http]']},
   'join': {},
@@ -67,7 +67,7 @@ e2e_tests = {
   'policy': {},
   'pool': {},
   'probe': {'needs': needs_bpf + ['[programs]']},
-  'programs': {'needs': needs_bpf + ['[http]', '[programs]'], 'priority': 1},
+  'programs': {'needs': needs_bpf + ['[http]', '[programs]'], 'priority': 1, 'full': true},
   'quickstart': {'needs': needs_hosts},
   'reap': {'needs': ['root'], 'priority': 1},
   'reload': {},
@@ -84,7 +84,8 @@ e2e_tests = {
 }
 foreach group : ['applications', 'files', 'firewall', 'gateways', 'hosts', 'membership', 'network', 'policy', 'servers',
                  'steering', 'tokens']
-  e2e_tests += {'faults_' + group: {'script': 'faults', 'args': [build_root, group], 'needs': needs_bpf + ['[http]', '[programs]']}}
+  e2e_tests += {'faults_' + group: {'script': 'faults', 'args': [build_root, group], 'needs': needs_bpf + ['[http]', '[programs]'],
+    'full': group not in ['applications', 'files', 'firewall', 'policy']}}
 endforeach
 foreach name, spec : e2e_tests
   script = files('e2e' / spec.get('script', name) + '_test.py')

@@ -15,7 +15,7 @@ tests = [json.loads(line) for line in log.read_text().splitlines()] if log.exist
 for test in tests:
     if test["result"] != "OK":
         output = (test.get("stdout", "") + test.get("stderr", "")).splitlines()
-        shown = [line for line in output if not line.startswith("ok ")][:OUTPUT_LINES]
+        shown = [line for line in output if not line.startswith(("ok ", "<6>"))][:OUTPUT_LINES]
         print(f"{test['result']} {test['name']} (log: {log.with_suffix('.txt')})", *shown, sep="\n    ",
               file=sys.stderr)
 results = [test["result"] for test in tests]

@@ -2,7 +2,9 @@
 """Runs the standard linters on the files added since release 0.1.0. Older files are exempt, even if moved."""
 import argparse
 import collections
+import concurrent.futures
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -118,8 +120,10 @@ def main():
         wanted, commands = LINTERS[name]
         files = [path for path in added if language(options.root / path) == wanted]
         with tempfile.TemporaryDirectory() as scratch:
-            for command in commands(options.root, files, options.build, Path(scratch)) if files else []:
-                failed |= subprocess.run(command, cwd=options.root, check=False).returncode != 0
+            runs = commands(options.root, files, options.build, Path(scratch)) if files else []
+            workers = len(os.sched_getaffinity(0)) if name == "clang-tidy" else 1
+            with concurrent.futures.ThreadPoolExecutor(workers) as pool:
+                failed |= any(list(pool.map(lambda run: subprocess.call(run, cwd=options.root), runs)))
     return int(failed)
 
 
