@@ -13,7 +13,10 @@
 namespace mesh::daemon {
 namespace {
 
-// Whoever asks names the cgroup: nothing is looked up for it.
+// API clients choose the cgroup for whoami, so the agent loop walks the cgroup tree for them at a limited rate.
+constexpr Duration kWhoamiWalkInterval = milliseconds(100);
+
+// Used between those walks.
 class LastLook final : public proxy::CgroupNow {
  public:
   [[nodiscard]] proxy::Below is_below(std::uint64_t, const std::string&) const override { return proxy::Below::Unknown; }
@@ -124,7 +127,10 @@ bool MeshPart::steers_dns() const {
 
 Result<model::ProcessIdentity> MeshPart::identify(const proxy::CallerFacts& facts) const {
   if (published_ == nullptr) return error(Code::Unavailable, "this agent has no catalog yet");
-  return proxy::identify(*published_, facts, LastLook());
+  if (proof_ == nullptr || mono_now() < next_whoami_walk_) return proxy::identify(*published_, facts, LastLook());
+  model::ProcessIdentity identity = proxy::identify(*published_, facts, *proof_);
+  next_whoami_walk_ = mono_now() + kWhoamiWalkInterval;
+  return identity;
 }
 
 void MeshPart::update(const agent::AgentViewPtr& view) {

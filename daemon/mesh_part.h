@@ -125,6 +125,7 @@ class MeshPart {
   std::string datacenter_;
   std::string trust_domain_;
   std::unique_ptr<KernelCallerProof> proof_;
+  mutable MonoTime next_whoami_walk_{};
   std::list<LoopThread> workers_;
   std::unique_ptr<proxy::Proxy> proxy_;
   std::unique_ptr<agent::CanaryReports> canaries_;
