@@ -57,7 +57,7 @@ std::string unknown_line(Invocation& run, const std::string& to) {
 Status show_routes(Invocation& run) {
   MESH_TRY(catalog, catalog_to_try(run));
   MESH_TRY(chain, chain_to(catalog, run.argument(0)));
-  Table table({"HOST", "REQUESTS", "GO"});
+  Table table({"HOST", "REQUESTS", "DESTINATION"});
   JsonList list;
   std::vector<RouteChain::Site> sites = chain->sites();
   if (sites.empty() || !sites.back().host.empty()) sites.push_back({{}, chain});

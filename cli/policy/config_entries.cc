@@ -46,6 +46,7 @@ EntryChange change_of(const model::ConfigEntry* present, model::ConfigEntry want
   const std::string before = present == nullptr ? "{}" : to_json(*present), after = to_json(wanted);
   std::set<std::string> gone = top_fields(before);
   for (const std::string& field : top_fields(after)) gone.erase(field);
+  gone.erase("CanaryStatus");  // maintained by the servers
   return {{kind, differences(before, after), {gone.begin(), gone.end()}}, std::move(wanted)};
 }
 
