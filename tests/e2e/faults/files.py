@@ -70,7 +70,7 @@ def key_readable_by_others(lab):
 def key_deleted(lab):
     backup = Path(lab.b.host.path("data", "node.key")).rename(lab.b.host.path("backup"))
     printed("restore it", lab.doctor(lab.b, "identity", "the next start would fail"))
-    backup.rename(*printed(r"(\S+) is gone", lab.diagnosis))
+    backup.rename(*printed(r"(\S+) is missing", lab.diagnosis))
 
 
 @case("files")
