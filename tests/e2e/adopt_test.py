@@ -153,6 +153,8 @@ class Adopt:
         wait_until("the other host reaches it by name", lambda: self.from_a("http://web.mesh/") == "hello from db")
         wait_until("its check passes", lambda: [check["Status"] for row in self.a.ctl_json("services", "show", "web") for check in row["Checks"]
                                                 if check["ServiceID"]] == ["passing"])
+        unseen_cgroup = "/v1/mesh/whoami?uid=0&cgroup=999999999"
+        wait_until("whoami identifies a new cgroup", lambda: f'"node/{self.b.name}"'.encode() in self.b.http.call("GET", unseen_cgroup)[2])
         return "curl http://web.mesh/ on the other host: hello from db"
 
     def again(self):

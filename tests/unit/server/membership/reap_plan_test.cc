@@ -108,7 +108,6 @@ struct Fleet {
 TEST_CASE("a host that an intention restricts by name is not reaped") {
   Fleet fleet(3, 2);
   model::IntentionUpsertCommand deny;
-  deny.intention.id = host(9).text();
   deny.intention.source = "node/host-4";
   deny.intention.destination = "db";
   deny.intention.action = model::IntentionAction::Deny;
