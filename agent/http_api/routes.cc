@@ -31,15 +31,21 @@ std::string_view topic_of(std::string_view path) {
   return path.starts_with(kVersion) ? path.substr(kVersion.size(), path.find('/', kVersion.size()) - kVersion.size()) : std::string_view();
 }
 
+struct RouteCandidate {
+  const Route* route;
+  std::string_view prefix;  // the path up to its first argument
+};
+
 // Those that a path may fit, in the order of the table.
-std::span<const Route* const> routes_like(std::string_view path) {
+std::span<const RouteCandidate> routes_like(std::string_view path) {
   static const auto by_topic = [] {
-    std::unordered_map<std::string_view, std::vector<const Route*>> all;
-    for (const Route& route : kRoutes) all[topic_of(route.path)].push_back(&route);
+    std::unordered_map<std::string_view, std::vector<RouteCandidate>> all;
+    for (const Route& route : kRoutes)
+      all[topic_of(route.path)].push_back({&route, route.path.substr(0, route.path.find_first_of(":*+"))});
     return all;
   }();
   const auto found = by_topic.find(topic_of(path));
-  return found == by_topic.end() ? std::span<const Route* const>() : found->second;
+  return found == by_topic.end() ? std::span<const RouteCandidate>() : found->second;
 }
 
 // Whether the path fits; its arguments are appended as they are.
@@ -121,10 +127,11 @@ Result<Routed> find_route(net::HttpMethod method, std::string_view path) {
   if (method == net::HttpMethod::Head) method = net::HttpMethod::Get;
   std::vector<std::string_view> arguments;
   std::size_t longest = 0;  // before its first argument, of the routes that fit: the others do not count
-  for (const Route* route : routes_like(path)) {
+  for (const auto& [route, prefix] : routes_like(path)) {
+    if (!path.starts_with(prefix)) continue;
     arguments.clear();
-    if (!fits(route->path, path, arguments)) continue;
-    const std::size_t fixed = std::min(route->path.find_first_of(":*+"), route->path.size());
+    const std::size_t fixed = prefix.size(), last_slash = prefix.rfind('/');
+    if (!fits(route->path.substr(last_slash), path.substr(last_slash), arguments)) continue;
     if (fixed < longest) continue;
     if (std::exchange(longest, fixed) < fixed) routed = {};
     if (route->method != method) {

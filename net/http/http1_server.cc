@@ -394,6 +394,8 @@ void ServerCore::on_end() {
 
 // All that the client has sent is taken.
 void ServerCore::ended_early() {
+  // Nothing is left to send, so closing needs neither a shutdown nor a timer.
+  if (state == State::Waiting && options.origin_server && stream->queued_bytes() == 0) return finish({});
   if (state == State::Waiting) return linger();
   const Error cut = error(Code::Cancelled, "the client closed the connection before its request was complete");
   break_stream(cut);

@@ -44,7 +44,10 @@ bool is_ours(std::string_view name) {
 void append_headers(std::string& out, const HttpHeaders& headers, std::string_view also_ours) {
   for (const auto& [name, value] : headers.fields()) {
     const bool ours = is_ours(name) || equals_ignore_case(name, also_ours);
-    if (!ours && valid_header_name(name) && valid_header_value(value)) append(out, {name, ": ", value, "\r\n"});
+    if (ours || !valid_header_name(name) || !valid_header_value(value)) continue;
+    // Appending single characters is inlined; a short string costs two calls.
+    ((out += name) += ':') += ' ';
+    ((out += value) += '\r') += '\n';
   }
 }
 
