@@ -67,9 +67,11 @@ try:
     s = socket.create_connection((address, int(port)), 5)
     s.settimeout(15)
     data, size = bytes.fromhex(data), int(size)
+    due = time.monotonic()
     for at in range(0, len(data), size):
         s.sendall(data[at:at + size])
-        time.sleep(float(pause))
+        due += float(pause)
+        time.sleep(max(due - time.monotonic(), 0))
     print(s.recv(100).hex())
 except OSError as failure:
     print(failure)
