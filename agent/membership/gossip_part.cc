@@ -193,7 +193,7 @@ void GossipPart::on_member(const gossip::MemberEvent& event) {
   log_event(event);
   if (on_event_) on_event_(event);
   members_timer_.start_at(std::min(members_timer_.deadline(), loop_.now() + kMembersPace));
-  if (peers_timer_.deadline() == kNever && !writing_) peers_timer_.start_after(written_ ? kPeersPace : kPeersFirst);
+  if (peers_timer_.deadline() == kNever) peers_timer_.start_after(written_ ? kPeersPace : kPeersFirst);
 }
 
 void GossipPart::on_left() {
@@ -217,6 +217,8 @@ void GossipPart::publish() {
   std::vector<std::string> servers = servers_seen(others);
   if (servers == servers_seen_) return;
   servers_seen_ = std::move(servers);
+  // After a crash, the saved list may be the only record of a server's new address.
+  peers_timer_.start_at(std::min(peers_timer_.deadline(), loop_.now() + kPeersFirst));
   if (on_servers_) on_servers_(servers_seen_);
 }
 
@@ -242,6 +244,7 @@ agent::PoolFact GossipPart::fact() const {
 }
 
 void GossipPart::save_peers() {
+  if (writing_) return peers_timer_.start_after(kPeersFirst);
   const std::vector<net::Address> peers = peers_to_keep(driver_->members());
   if (peers.empty()) return;  // alone, the last ones are still the best guess
   writing_ = written_ = true;

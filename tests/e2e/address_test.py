@@ -6,6 +6,7 @@
 
 import subprocess
 import sys
+from pathlib import Path
 
 from harness import expect, wait_until
 from lifecycle import LifecycleHost
@@ -75,7 +76,11 @@ class AddressChanges:
         self.server.renumber("10.77.0.61")
         self.followed(self.server, self.agent)
         self.call_from(self.server)
-        return "the agents find it"
+        # Sooner than the periodic save: the next step kills this agent, which knows no other valid address.
+        saved = Path(self.fixed.host.path("data"), "cache", "peers")
+        wait_until("the other agent", lambda: self.fixed.sees(self.server.name, "10.77.0.61"), 40, 0.1)
+        wait_until("the saved address", lambda: saved.exists() and b"10.77.0.61:" in saved.read_bytes(), 15, 0.1)
+        return "the agents find it and remember it"
 
     def fixed_bind_is_reported(self):
         old = self.fixed.host.address
