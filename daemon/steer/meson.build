@@ -14,6 +14,7 @@ foreach name, source : {'program': ['bpf/steer.bpf.c', []], 'capture': ['bpf/cap
   steer_built_in += custom_target(name + '_built_in', input: compiled, output: function + '.cc',
     command: [find_program('embed.py'), '@INPUT@', '@OUTPUT@', function])
 endforeach
+alias_target('generated_sources', steer_built_in)
 
 # What the agent's side needs, too: no libbpf.
 steer_protocol_lib = static_library('steer_protocol', 'protocol.cc',
