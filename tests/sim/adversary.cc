@@ -21,6 +21,7 @@ bool is_about_repair(const raft::Message& message) { return repair_nonce(message
 bool Adversary::intercept(const raft::Message& message) {
   if (focus_ == Focus::None) return false;
   check_lease_promise(message);
+  if (loses_final_ack(message)) return true;
   archive(message);
   const HostId from = host_of(message.from), to = host_of(message.to);
   const bool fragile = is_about_election(message) || is_about_repair(message);
@@ -107,6 +108,18 @@ void Adversary::disturb_repair(const raft::Message& message) {
     return;
   if (append->previous.index + append->entries.size() >= append->repair.through && one_in(3))
     restart(host_of(message.to));
+}
+
+// In half of all repairs, the leader never receives the acknowledgement of the last entry.
+bool Adversary::loses_final_ack(const raft::Message& message) {
+  const std::uint64_t nonce = repair_nonce(message).value_or(0);
+  if ((nonce & 2) == 0) return false;
+  if (const auto* append = std::get_if<raft::AppendRequest>(&message.body))
+    repair_ends_[nonce] = append->repair.through;
+  const auto* response = std::get_if<raft::AppendResponse>(&message.body);
+  const auto end = repair_ends_.find(nonce);
+  if (response == nullptr || response->rejected || end == repair_ends_.end()) return false;
+  return response->index >= end->second;
 }
 
 // Checked here because only focused runs are certain to have no clock jumps.

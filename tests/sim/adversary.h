@@ -24,7 +24,7 @@ class Adversary {
   // No more faults. Messages that are still held back are lost.
   void stop() { focus_ = Focus::None; }
 
-  // True if the adversary holds the message back and sends it later.
+  // True if the adversary drops the message, or holds it back to send it later.
   [[nodiscard]] bool intercept(const raft::Message& message);
   void on_leader(HostId host);
   // The host, whose log is damaged, has stored entries.
@@ -44,6 +44,7 @@ class Adversary {
   void send_later(const raft::Message& message, Duration delay_max);
   void disturb_election(const raft::Message& message);
   void disturb_repair(const raft::Message& message);
+  [[nodiscard]] bool loses_final_ack(const raft::Message& message);
   void check_lease_promise(const raft::Message& message);
   void restart(HostId host, Damage damage = Damage::None);
   void isolate(HostId host);
@@ -59,6 +60,7 @@ class Adversary {
   MonoTime next_replay_{};
   // By sender and receiver, then by message type and whether it refers to a repair.
   std::map<std::pair<HostId, HostId>, std::map<std::pair<std::size_t, bool>, Archive>> archives_;
+  std::map<std::uint64_t, raft::Index> repair_ends_;  // by nonce
   std::map<HostId, MonoTime> promised_until_;  // a leader's lease relies on the host not voting before this
 };
 

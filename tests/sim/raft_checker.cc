@@ -132,6 +132,25 @@ void RaftChecker::follow_repair(const raft::Message& message) {
   else if (*nonce == 0 && repair.known_in == message.term) check_restored(found->first);
 }
 
+void RaftChecker::check_repair_order(const raft::Core& core, const raft::Actions& actions) {
+  if (core.role() != raft::Role::Leader) return;
+  auto& followers = repairs_[core.term()];
+  for (const raft::Message& message : actions.messages) {
+    const auto* heartbeat = std::get_if<raft::Heartbeat>(&message.body);
+    if (heartbeat == nullptr || message.term != core.term()) continue;
+    std::vector<std::uint64_t>& nonces = followers[message.to];
+    const std::uint64_t nonce = heartbeat->repair.nonce;
+    if (!nonces.empty() && nonces.back() == nonce) continue;
+    if (nonce != 0 && std::find(nonces.begin(), nonces.end(), nonce) != nonces.end())
+      violation("the leader returns to an earlier repair of server {}", host_of(message.to));
+    nonces.push_back(nonce);
+  }
+  // A leader forgets the repairs of a server that it removes.
+  std::erase_if(followers, [&](const auto& entry) {
+    return !core.configuration().is_voter(entry.first) && !core.configuration().is_learner(entry.first);
+  });
+}
+
 raft::Index RaftChecker::committed_before(raft::Term term) const {
   raft::Index last = committed();
   while (last > raft::Index(0) && committed_in_[last.value()] >= term) last = last - 1;
@@ -173,6 +192,7 @@ void RaftChecker::after_step(HostId host, const Before& before, const raft::Core
     record_vote(host, message);
     follow_repair(message);
   }
+  check_repair_order(core, actions);
   check_commit(host, before, core);
 }
 

@@ -3,6 +3,7 @@
 //   election safety       at most one leader in a term
 //   elected by a quorum   a majority voted for the leader in its term; nobody votes twice or with a damaged log
 //   complete repair       a log stops counting as damaged only when it holds the committed entries that it may have lost
+//   repairs move forward  a leader never returns to a repair that has ended or been superseded
 //   log matching          entries with one index and term are equal, and so is all before them
 //   leader completeness   a new leader's log holds everything that was committed in the terms before
 //   own-term commit       a leader counts replicas only for an entry of its own term
@@ -98,6 +99,7 @@ class RaftChecker {
   void check_votes(HostId leader, const raft::Core& core) const;
   void record_vote(HostId host, const raft::Message& message);
   void follow_repair(const raft::Message& message);
+  void check_repair_order(const raft::Core& core, const raft::Actions& actions);
   void check_restored(HostId host) const;
   void end_repair(HostId host);
   [[nodiscard]] raft::Index committed_before(raft::Term term) const;
@@ -109,6 +111,7 @@ class RaftChecker {
   std::vector<Shadow> shadows_;
   std::map<std::pair<raft::Term, HostId>, raft::ServerId> votes_;  // the candidate, by term and voter
   std::map<HostId, OpenRepair> under_repair_;
+  std::map<raft::Term, std::map<raft::ServerId, std::vector<std::uint64_t>>> repairs_;  // nonces, by follower
   bool rot_seen_ = false;  // what was acknowledged may be gone: commits are no longer counted on the disks
   std::vector<raft::Index> seen_commit_;
   std::vector<raft::Index> seen_applied_;
