@@ -195,6 +195,12 @@
   READ(Shared, OperatorRead, Get, "/v1/mesh/acl", acl_mode, "",                                                        \
       "Returns the ACL `Mode`, which decides requests that match no rule")                                             \
   ACT(AclWrite, Put, "/v1/mesh/acl", acl_mode_put, "", "Sets the ACL mode to deny, migrating or allow")                \
+  READ(Shared, OperatorRead, Get, "/v1/mesh/migration", migration_status, "",                                        \
+       "Returns the phase and progress of a migration from Consul")                                                  \
+  ACT(AclWrite, Get, "/v1/mesh/migration/rows", migration_rows, "",                                                  \
+      "Returns the catalog in binary form; internal to `meshctl migrate`")                                           \
+  ACT(AclWrite, Put, "/v1/mesh/migration/rows", migration_write, "",                                                 \
+      "Stores a batch of Consul's objects; internal to `meshctl migrate`")                                           \
   ACT(AgentSecrets, Put, "/v1/agent/token/:name", agent_token, "",                                                     \
       "Sets the agent's default, dns or operator `Token` until the agent exits")                                       \
   ACT(Free, Get, "/v1/status/leader", status_leader, "dc",                                                             \

@@ -114,6 +114,8 @@ void SharedReads::advance(ReadId id) {
     return;
   }
   behind_.erase(id);
+  if (is_shared(read))
+    read.options.min_index = model::without_offset(read.options.min_index, index_offset(view_->catalog.cluster()));
   answer(id, read.options.min_index);
 }
 
@@ -158,6 +160,7 @@ void SharedReads::add_headers(const Read& read, std::uint64_t index, net::HttpRe
   ReadHeaders headers{.index = index,
                       .known_leader = view_->connected && !view_->leader.empty(),
                       .last_contact = stale ? age : Duration{0}};
+  if (is_shared(read)) headers.index += index_offset(view_->catalog.cluster());
   if (is_shared(read)) headers.mode = stale ? model::ReadMode::Stale : read.options.mode;
   add_read_headers(response, headers);
   if (!read.options.cached) return;

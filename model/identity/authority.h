@@ -5,6 +5,7 @@
 #include "base/schema/message.h"
 #include "model/acl/acl.h"
 #include "model/cluster/autopilot.h"
+#include "model/cluster/migration.h"
 #include "model/ids.h"
 #include "model/policy/intention.h"
 #include "model/row.h"
@@ -26,10 +27,19 @@ namespace mesh::model {
   F(11, std::optional<AclMode>, acl_mode, "ACLMode", "of the API; absent: as the default action")            \
   F(12, bool, bootstrap_open, "BootstrapOpen", "it has never had a token: anybody may have the first", kOmitEmpty) \
   F(13, std::optional<Autopilot>, autopilot, "Autopilot", "absent: as the leader is configured")             \
+  F(20, std::optional<Migration>, migration, "Migration", "absent: no migration from Consul was started")    \
   MESH_ROW_FIELDS(F)
 struct Cluster {
   MESH_MESSAGE(Cluster, MESH_CLUSTER_FIELDS)
 };
+
+// Both accept null.
+[[nodiscard]] inline MigrationPhase migration_phase(const Cluster* cluster) {
+  return cluster != nullptr && cluster->migration ? cluster->migration->phase : MigrationPhase::None;
+}
+[[nodiscard]] inline std::uint64_t index_offset(const Cluster* cluster) {
+  return migration_phase(cluster) == MigrationPhase::None ? 0 : kMigrationIndexOffset;
+}
 
 #define MESH_CA_ROOT_FIELDS(F)                                                                               \
   F(1, std::string, id, "ID", "SHA-256 of the certificate, hex")                                             \

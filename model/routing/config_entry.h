@@ -311,6 +311,7 @@ struct ProxyConfig {
   F(94, ListOf<GatewayRule>, rules, "Rules", "of an http-route", kOmitEmpty)                                 \
   F(95, ListOf<GatewayBackend>, services, "Services", "of a tcp-route: one", kOmitEmpty)                     \
   F(96, ProxyConfig, config, "Config", "of proxy-defaults", kOmitEmpty)                                      \
+  F(99, bool, imported, "Imported", "copied from Consul by a migration", kHidden) \
   MESH_ROW_FIELDS(F)
 struct ConfigEntry {
   MESH_MESSAGE(ConfigEntry, MESH_CONFIG_ENTRY_FIELDS)

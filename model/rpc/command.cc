@@ -52,6 +52,8 @@ MESH_MESSAGE_TABLE(TxnError, MESH_TXN_ERROR_FIELDS)
 MESH_MESSAGE_TABLE(TxnOutcome, MESH_TXN_OUTCOME_FIELDS)
 MESH_MESSAGE_TABLE(QueryPutCommand, MESH_QUERY_PUT_FIELDS)
 MESH_MESSAGE_TABLE(QueryDeleteCommand, MESH_QUERY_DELETE_FIELDS)
+MESH_MESSAGE_TABLE(MigrationItem, MESH_MIGRATION_ITEM_FIELDS)
+MESH_MESSAGE_TABLE(MigrateCommand, MESH_MIGRATE_FIELDS)
 MESH_MESSAGE_TABLE(Command, MESH_COMMAND_FIELDS)
 MESH_MESSAGE_TABLE(CommandResult, MESH_COMMAND_RESULT_FIELDS)
 
@@ -125,6 +127,8 @@ std::uint32_t level_of(const Command& command) {
       const auto is_defined = [](const Check& one) { return one.definition != CheckDefinition{} || one.owner != Owner::Agent; };  // perhaps by what is new
       return std::any_of(services.begin(), services.end(), is_new) || std::any_of(checks.begin(), checks.end(), is_defined) ? 2 : 1;
     }
+    case CommandKind::Migrate:
+      return kMigrationLevel;
     case CommandKind::Reap:
       return kReapLevel;
     case CommandKind::JoinTokenPut:

@@ -79,7 +79,8 @@ inline constexpr std::size_t kCommandRandomBytes = 32;
   E(70, IntentionDefault, "intention-default") \
   E(71, CertificateRevoke, "certificate-revoke") \
   E(72, AgentLevel, "agent-level") \
-  E(82, Reap, "reap")
+  E(82, Reap, "reap") \
+  E(90, Migrate, "migrate")
 MESH_ENUM(CommandKind, std::uint8_t, MESH_COMMAND_KIND_VALUES)
 
 // A node with any number of its instances and checks, in one step (Consul's catalog/register). An empty node id: the
@@ -479,6 +480,30 @@ struct AutopilotPutCommand {
   MESH_MESSAGE(AutopilotPutCommand, MESH_AUTOPILOT_PUT_FIELDS)
 };
 
+// One object of Consul's.
+#define MESH_MIGRATION_ITEM_FIELDS(F)                              \
+  F(1, bool, remove, "Remove", "delete it instead of storing it")  \
+  F(2, std::optional<AclObject>, acl, "ACL", "")                   \
+  F(3, std::optional<Intention>, intention, "Intention", "")       \
+  F(4, std::optional<ConfigEntry>, entry, "Entry", "")             \
+  F(5, std::optional<PreparedQuery>, query, "Query", "")           \
+  F(6, std::optional<RegisterCommand>, node, "Node", "with all its instances and checks")
+struct MigrationItem {
+  MESH_MESSAGE(MigrationItem, MESH_MIGRATION_ITEM_FIELDS)
+};
+
+// An atomic batch of a migration from Consul. The first batch begins the migration, and a report with the
+// phase Complete ends it. Precondition: it has ended, or the mesh had keys before it began.
+#define MESH_MIGRATE_FIELDS(F)                                                                        \
+  F(1, ListOf<MigrationItem>, items, "Items", "")                                                     \
+  F(2, ListOf<KvEntry>, keys, "Keys", "stored with the indexes that they have")                       \
+  F(3, ListOf<std::string>, removed_keys, "RemovedKeys", "")                                          \
+  F(4, std::optional<std::uint64_t>, keys_hash, "KeysHash", "Conflict unless the table has this hash") \
+  F(5, std::optional<Migration>, report, "Report", "the state machine sets its times")
+struct MigrateCommand {
+  MESH_MESSAGE(MigrateCommand, MESH_MIGRATE_FIELDS)
+};
+
 #define MESH_COMMAND_FIELDS(F)                                                                              \
   F(1, std::uint32_t, level, "Level", "level_of() it; a server that knows only lower ones stops")           \
   F(2, CommandKind, kind, "Kind", "which body is set")                                                      \
@@ -522,7 +547,8 @@ struct AutopilotPutCommand {
   F(70, std::optional<IntentionDefaultCommand>, intention_default, "IntentionDefault", "body")              \
   F(71, std::optional<CertificateRevokeCommand>, certificate_revoke, "CertificateRevoke", "body")           \
   F(72, std::optional<AgentLevelCommand>, agent_level, "AgentLevel", "body") \
-  F(82, std::optional<ReapCommand>, reap, "Reap", "body")
+  F(82, std::optional<ReapCommand>, reap, "Reap", "body") \
+  F(90, std::optional<MigrateCommand>, migrate, "Migrate", "body")
 struct Command {
   MESH_MESSAGE(Command, MESH_COMMAND_FIELDS)
 };
@@ -550,6 +576,7 @@ void set_owner(RegisterCommand& body, Owner owner);
   B(ServerUpdate, server_update)        \
   B(NodeHealth, node_health)            \
   B(Reap, reap)                         \
+  B(Migrate, migrate)                   \
   B(Restore, restore)                   \
   B(Recover, recover)                   \
   B(GossipKeys, gossip_keys)            \

@@ -52,6 +52,7 @@ struct QueryDns {
   F(5, QueryTemplate, pattern, "Template", "")                                                                    \
   F(6, ServiceQuery, selection, "Service", "")                                                                    \
   F(7, QueryDns, dns, "DNS", "")                                                                                  \
+  F(99, bool, imported, "Imported", "copied from Consul by a migration", kHidden) \
   MESH_ROW_FIELDS(F)
 struct PreparedQuery {
   MESH_MESSAGE(PreparedQuery, MESH_PREPARED_QUERY_FIELDS)

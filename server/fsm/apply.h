@@ -67,6 +67,9 @@ void set_down_since(Transaction& tx, const model::NodeId& node_id, std::optional
 // A node goes from the catalog with all that is on it. REQUIRES such a node, or nothing happens.
 void erase_node(Transaction& tx, const model::NodeId& node_id);
 
+// When a host that has moved from Consul registers, its node replaces the copy of the same name.
+void erase_copy_of_member(Transaction& tx, const model::Node& node);
+
 // Brings the mesh name of a service in line with its instances: gives it an address, updates its ports, or
 // releases it. Mesh addresses are the lowest free of kMeshAddressFirst .. kMeshAddressLast; a released one
 // stays with its name for kQuarantine of command time. When none is free the service has no mesh name.

@@ -122,6 +122,7 @@ void erase_node(Transaction& tx, const model::NodeId& node_id) {
 }
 
 Result<Applied> apply(Transaction& tx, const model::RegisterCommand& body) {
+  erase_copy_of_member(tx, body.node);
   MESH_TRY(id, node_id_of(tx, body.node));
   put_node(tx, body, id);
   std::set<std::string> services;

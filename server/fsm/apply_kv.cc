@@ -55,6 +55,15 @@ Applied unlock(Transaction& tx, const model::KvCommand& body, const model::KvEnt
   return Applied{};
 }
 
+// Some clients compare with X-Consul-Index, which differs from ModifyIndex for a key imported from Consul.
+// Such a key has not changed since the cutover, so any index issued since then identifies its version.
+bool cas_matches(const Transaction& tx, std::uint64_t stored, std::uint64_t given) {
+  const model::Cluster* cluster = tx.catalog().cluster();
+  if (stored == given || stored == 0 || stored >= index_offset(cluster)) return stored == given;
+  const std::uint64_t read_at = model::without_offset(given, index_offset(cluster));
+  return read_at >= std::max(cluster->migration->cutover_index, cluster->restored_index) && read_at < tx.index();
+}
+
 }  // namespace
 
 Result<Applied> apply(Transaction& tx, const model::KvCommand& body) {
@@ -66,7 +75,7 @@ Result<Applied> apply(Transaction& tx, const model::KvCommand& body) {
       set(tx, body, existing);
       return Applied{};
     case model::KvOp::Cas:
-      if (index != body.index) return Applied{false, {}};
+      if (!cas_matches(tx, index, body.index)) return Applied{false, {}};
       set(tx, body, existing);
       return Applied{};
     case model::KvOp::Delete:
@@ -76,7 +85,7 @@ Result<Applied> apply(Transaction& tx, const model::KvCommand& body) {
       return erase_tree(tx, body);
     case model::KvOp::DeleteCas:
       if (existing == nullptr) return Applied{};
-      if (index != body.index) return Applied{false, {}};
+      if (!cas_matches(tx, index, body.index)) return Applied{false, {}};
       tx.erase(model::kTableKv, body.key);
       return Applied{};
     case model::KvOp::Lock:

@@ -27,6 +27,13 @@ bool concerns(const model::RowChange& row, const model::KvReadRequest& request) 
   return row.table_id == model::kTableSessions && (request.subject != model::KvSubject::Session || row.key == request.key);
 }
 
+// Whether the client waits with the ModifyIndex that the key had in Consul and still has.
+bool has_imported_version(const State& state, const model::KvReadRequest& request) {
+  if (is_below(request) || request.min_index >= index_offset(state.catalog().cluster())) return false;
+  const KvRow* row = state.kv().find(request.key);
+  return row != nullptr && row->modify_index() == request.min_index;
+}
+
 Result<model::Rights> rights_for(const State& state, const model::KvReadRequest& request) {
   MESH_TRY(rights, rights_of(state, request.token));
   MESH_TRY_STATUS(model::permit(rights, state.catalog(), request));
@@ -97,7 +104,8 @@ KvReads::KvReads(net::Loop& loop, std::function<const State&()> state, Freshness
 KvReads::~KvReads() = default;
 
 void KvReads::read(model::KvReadRequest request, net::RpcReply reply, const std::string& node_id) {
-  const bool blocks = request.min_index != 0 && request.wait > Duration::zero() && index_for(request) <= request.min_index;
+  const bool blocks = request.min_index != 0 && request.wait > Duration::zero() &&
+                      (index_for(request) <= request.min_index || has_imported_version(state_(), request));
   if (const auto rights = blocks ? rights_for(state_(), request) : model::Rights(); !rights.ok()) return reply.finish(rights.error());
   const bool may_rest = is_below(request) && loop_.now() < rest_until_;
   if (!blocks && !may_rest && reply.room()) return finish(request, reply);
@@ -121,9 +129,10 @@ void KvReads::finish(const model::KvReadRequest& request, net::RpcReply& reply) 
 }
 
 std::uint64_t KvReads::index_for(const model::KvReadRequest& request) const {
-  if (is_of_sessions(request)) return state_().sessions().index();
+  const std::uint64_t offset = index_offset(state_().catalog().cluster());
+  if (is_of_sessions(request)) return offset + state_().sessions().index();
   const KvTable& kv = state_().kv();
-  return is_below(request) ? kv.index_below(request.key) : kv.index_of(request.key);
+  return offset + (is_below(request) ? kv.index_below(request.key) : kv.index_of(request.key));
 }
 
 Result<model::KvReadResponse> KvReads::answer(const model::KvReadRequest& request) const {

@@ -343,6 +343,45 @@ Status validate_body(const model::ServerUpdateCommand& body) {
   return check_server_address(body.address);
 }
 
+Status check_migration_item(const model::MigrationItem& item) {
+  if (item.remove) return {};
+  if (item.acl) {
+    MESH_TRY_STATUS(check_id("the ID", item.acl->id));
+    MESH_TRY_STATUS(validate_body(model::AclPutCommand{.object = *item.acl}));
+    for (const model::AclObjectPtr& fixed : model::built_in_acl())
+      if (item.acl->kind == model::AclKind::Policy && fixed->id == item.acl->id)
+        return error(Code::Invalid, "the built-in policy {} cannot be replaced", fixed->id);
+  }
+  if (item.intention) {
+    MESH_TRY_STATUS(check_id("the ID", item.intention->id));
+    MESH_TRY_STATUS(validate_body(model::IntentionUpsertCommand{.intention = *item.intention}));
+  }
+  if (item.query) {
+    MESH_TRY_STATUS(check_id("the ID", item.query->id));
+    MESH_TRY_STATUS(model::check_query(*item.query));
+  }
+  if (item.entry) MESH_TRY_STATUS(validate_body(model::ConfigPutCommand{.entry = *item.entry}));
+  if (!item.node) return {};
+  // A copy has everything on its node, which can be more than one ordinary registration may contain.
+  for (const model::ServiceInstance& service : item.node->services) MESH_TRY_STATUS(check_service(service));
+  for (const model::Check& check : item.node->checks) MESH_TRY_STATUS(check_check(check));
+  return check_node(item.node->node);
+}
+
+Status validate_body(const model::MigrateCommand& body) {
+  if (body.items.size() > model::kMigrationItemsMax || body.keys.size() + body.removed_keys.size() > model::kMigrationKeysMax)
+    return error(Code::Invalid, "a batch can have at most {} objects and {} keys", model::kMigrationItemsMax, model::kMigrationKeysMax);
+  if (body.report && (body.report->phase == model::MigrationPhase::None || encode(*body.report).size() > model::kMigrationReportBytesMax))
+    return error(Code::Invalid, "the migration report has no phase or is too large");
+  for (const model::KvEntry& entry : body.keys) {
+    MESH_TRY_STATUS(validate_body(model::KvCommand{.key = entry.key, .value = entry.value}));
+    if (!entry.session.empty() || entry.modify_index == 0 || entry.modify_index >= model::kMigrationIndexOffset)
+      return error(Code::Invalid, "an imported key needs a valid index and no session");
+  }
+  for (const model::MigrationItem& item : body.items) MESH_TRY_STATUS(check_migration_item(item));
+  return {};
+}
+
 }  // namespace
 
 Status validate(const model::Command& command) {

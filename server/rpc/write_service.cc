@@ -1,6 +1,7 @@
 #include "server/rpc/write_service.h"
 
 #include "base/clock.h"
+#include "model/rpc/txn.h"
 #include "net/crypto/crypto.h"
 #include "server/rpc/policy_change.h"
 #include "server/rpc/validate.h"
@@ -35,6 +36,31 @@ Result<Caller> authorize_write(const State& state, const net::RpcPeer& peer, mod
   return caller;
 }
 
+// Consul is the only authority for keys, locks and its ACL objects until the cutover. A token that was
+// edited here would outlive its revocation in Consul.
+Status check_migration_fence(const State& state, const model::Command& command) {
+  if (migration_phase(state.catalog().cluster()) != model::MigrationPhase::Copying) return {};
+  model::AclObjectPtr target;
+  if (const auto& put = command.acl_put)
+    target = state.catalog().acl_object(put->object.kind, put->object.id);
+  if (const auto& gone = command.acl_delete) target = state.catalog().acl_object(gone->kind, gone->id);
+  if (target != nullptr && target->imported)
+    return error(Code::Precondition, "this {} is a copy; change it in Consul until 'meshctl migrate cutover'",
+                 enum_text(target->kind));
+  const auto writes_key = [](const model::TxnOp& op) { return op.row.kv && model::write_of(op); };
+  const bool in_txn =
+      command.txn && std::any_of(command.txn->ops.begin(), command.txn->ops.end(), writes_key);
+  if (!command.kv && !command.session_create && !in_txn) return {};
+  return error(Code::Precondition,
+               "keys and sessions are read-only during the migration from Consul; write to Consul, or finish "
+               "with 'meshctl migrate cutover'");
+}
+
+void prepare_acl(const State& state, model::AclObject& object) {
+  object.rules = model::rules_of(object, datacenter_of(state)).value();
+  object.imported = false;  // the clone of an imported token belongs to the mesh
+}
+
 }  // namespace
 
 void ServiceParts::propose(model::Command command, RaftHost::OnResult on_result) const {
@@ -63,10 +89,13 @@ Status WriteService::prepare(model::ApplyRequest& message) const {
   MESH_TRY_STATUS(check_level(state, command));
   MESH_TRY_STATUS(
       retries_.check(parts_.loop.now(), message.tried_for, parts_.host.core().last().index.value()));
+  MESH_TRY_STATUS(check_migration_fence(state, command));
   MESH_TRY_STATUS(kv_limit_.check(state.kv(), command));
   MESH_TRY_STATUS(prepare_rule(state, command));
-  if (auto& put = command.acl_put)
-    put->object.rules = model::rules_of(put->object, datacenter_of(state)).value();
+  if (command.acl_put) prepare_acl(state, command.acl_put->object);
+  if (command.migrate)
+    for (model::MigrationItem& item : command.migrate->items)
+      if (item.acl && !item.remove) prepare_acl(state, *item.acl);
   return {};
 }
 

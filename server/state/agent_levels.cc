@@ -17,6 +17,8 @@ std::uint32_t agent_level(const State& state, const model::Member& member) {
 
 std::string rule_beyond(const State& state, std::uint32_t level, WallTime now) {
   const model::Catalog& catalog = state.catalog();
+  if (level < model::kMigrationLevel && index_offset(catalog.cluster()) != 0)
+    return "rules migrated from Consul";
   if (level < kNodeWildcardLevel) {
     for (const model::Intention* rule : catalog.intentions())
       if (rule->all_nodes.value_or(false))

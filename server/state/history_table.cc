@@ -34,6 +34,11 @@ bool is_downtime_update(const model::Member* before, const model::Member* now) {
   return before != nullptr && now != nullptr && before->modify_index == now->modify_index;
 }
 
+bool is_migration_report(const model::Cluster* before, const model::Cluster* now) {
+  return migration_phase(before) == model::MigrationPhase::Copying && migration_phase(now) == model::MigrationPhase::Copying &&
+         before->migration != now->migration;
+}
+
 bool is_output_alone(const model::Catalog& before, const model::Catalog& now, ByteView key) {
   const ByteView node = key.substr(0, key.find('\0')), id = key.substr(node.size() + 1);
   const model::Check *old = before.check(node, id), *next = now.check(node, id);
@@ -98,6 +103,7 @@ void record_history(Transaction& tx, const State& before, const std::string& by)
   for (const model::RowChange& row : tx.changes()) {
     if (!model::history_part(row.table_id) || entries.size() > kHistoryCommandRowsMax) continue;
     if (row.table_id == model::kTableNodes && is_withdrawal(before.catalog().node(row.key), tx.catalog().node(row.key))) continue;
+    if (row.table_id == model::kTableCluster && is_migration_report(before.catalog().cluster(), tx.catalog().cluster())) continue;
     if (row.table_id == model::kTableChecks && is_output_alone(before.catalog(), tx.catalog(), row.key)) continue;
     if (row.table_id == model::kTableMembers && is_downtime_update(before.member(row.key), tx.state().member(row.key))) continue;
     HistoryEntry entry{tx.index(), tx.time(), by, row.table_id, row.key, row_in(before, row.table_id, row.key), row.value,

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "model/cluster/migration.h"
+
 namespace mesh::server {
 
 namespace {
@@ -32,6 +34,7 @@ Status KvTable::change(const model::RowChange& row, std::uint64_t index) {
   bytes_ += (next ? next->bytes() : 0) - (before != nullptr ? before->bytes() : 0);
   note_holder(row.key, before ? before->session() : "", next ? next->session() : "");
   if (next) {
+    if (next->modify_index() < model::kMigrationIndexOffset) imported_ = index;
     tombstones_.erase(row.key);
     rows_.set(std::move(next));
   } else if (before != nullptr) {
@@ -91,8 +94,14 @@ std::vector<Bytes> KvTable::held_by(std::string_view session, std::size_t most) 
   return out;
 }
 
+// An imported row has Consul's index, so only an upper bound of its Raft index is known.
+std::uint64_t KvTable::raft_index_of(const KvRow& row) const {
+  if (row.modify_index() >= model::kMigrationIndexOffset) return row.modify_index() - model::kMigrationIndexOffset;
+  return cutover_ ? std::max({floor_, imported_, *cutover_}) : row.modify_index();
+}
+
 std::uint64_t KvTable::index_of(ByteView key) const {
-  if (const KvRow* row = rows_.find(key)) return std::max(restored_, row->modify_index());
+  if (const KvRow* row = rows_.find(key)) return std::max(restored_, raft_index_of(*row));
   const std::uint64_t* gone = tombstones_.find(key);
   return std::max({floor_, restored_, gone == nullptr ? 0 : *gone});
 }
@@ -100,7 +109,7 @@ std::uint64_t KvTable::index_of(ByteView key) const {
 std::uint64_t KvTable::index_below(ByteView prefix) const {
   std::uint64_t index = std::max(floor_, restored_);
   each(prefix, [&](const KvRow& row) {
-    index = std::max(index, row.modify_index());
+    index = std::max(index, raft_index_of(row));
     return true;
   });
   for (auto it = tombstones_.lower_bound(prefix); it != tombstones_.end(); ++it) {

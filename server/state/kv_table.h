@@ -29,6 +29,8 @@ class KvTable {
   void loaded_at(std::uint64_t index) { floor_ = index == 0 ? 1 : index; }
   // The last restore of a saved state: rows with older indexes may have come by it, so every index is at least this.
   void restored_at(std::uint64_t index) { restored_ = index; }
+  // A migration from Consul has begun; `cutover_index` is 0 until it ends.
+  void migrated(std::uint64_t cutover_index) { cutover_ = cutover_index; }
 
   // Null: there is none. Rows live until this version changes.
   [[nodiscard]] const KvRow* find(ByteView key) const { return rows_.find(key); }
@@ -50,6 +52,7 @@ class KvTable {
   [[nodiscard]] std::uint64_t bytes() const { return bytes_; }  // as KvRow::bytes
 
  private:
+  [[nodiscard]] std::uint64_t raft_index_of(const KvRow& row) const;
   void note_holder(const Bytes& key, ByteView before, ByteView after);
   // visit(row) for each whose key begins with `prefix`, in order, as long as it says true.
   template <class Visitor>
@@ -60,6 +63,8 @@ class KvTable {
   PersistentMap<Bytes, Bytes> held_;                // session, 0x00, key -> key
   std::uint64_t floor_ = 1;
   std::uint64_t restored_ = 0;
+  std::optional<std::uint64_t> cutover_;
+  std::uint64_t imported_ = 0;  // Raft index of the last write of a row without the migration's offset
   std::uint64_t hash_ = 0;
   std::uint64_t bytes_ = 0;
 };

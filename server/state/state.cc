@@ -69,6 +69,8 @@ Status State::change(const model::RowChange& row, std::uint64_t index) {
 Status State::change_catalog(const model::RowChange& row, std::uint64_t index) {
   MESH_TRY_STATUS(catalog_.change(row, index));
   if (row.table_id == model::kTableCluster && catalog_.cluster() != nullptr) kv_.restored_at(catalog_.cluster()->restored_index);
+  if (row.table_id == model::kTableCluster && index_offset(catalog_.cluster()) != 0)
+    kv_.migrated(catalog_.cluster()->migration->cutover_index);
   return {};
 }
 

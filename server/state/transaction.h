@@ -40,10 +40,11 @@ class Transaction {
   // null. A row that is equal to the existing one is not written. True if it was written.
   template <Message T>
   bool upsert(model::TableId table, Bytes key, T row, const T* existing) {
-    row.create_index = existing == nullptr ? index() : existing->create_index;
-    row.modify_index = existing == nullptr ? index() : existing->modify_index;
+    const std::uint64_t now = index() + (table == model::kTableKv ? index_offset(catalog().cluster()) : 0);
+    row.create_index = existing == nullptr ? now : existing->create_index;
+    row.modify_index = existing == nullptr ? now : existing->modify_index;
     if (existing != nullptr && row == *existing) return false;
-    row.modify_index = index();
+    row.modify_index = now;
     put(table, std::move(key), encode(row));
     return true;
   }

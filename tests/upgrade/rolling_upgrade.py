@@ -135,6 +135,9 @@ class RollingUpgrade(Servers):
         self.switch(self.backends[0], self.new)
         names = [self.backends[1].name, self.agent.name]
         eventually("two outdated hosts", lambda: self.outdated() == names)
+        begin_migration = bytes([0x2a, 2, 8, 1])  # a batch with only a report; meshctl would stop at the keys
+        error = self.server.http.call("PUT", "/v1/mesh/migration/rows", begin_migration)[2].decode()
+        expect("migration from Consul: " + ", ".join(names) in error, error)
         return f"still on the release: {', '.join(names)}"
 
     def other_agents(self):

@@ -157,7 +157,7 @@ void write_acl_object(std::unique_ptr<Call> call, model::AclPutCommand command) 
   const AclKind kind = command.object.kind;
   std::string secret = kind != AclKind::Token || extras->secret == kHiddenSecret || extras->secret == model::kAnonymousSecret ? "" : extras->secret;
   if (kind == AclKind::Token && !command.replace && secret.empty()) secret = net::random_uuid();
-  if (!secret.empty() && !Uuid::parse(secret).ok()) return call->fail(error(Code::Invalid, "SecretID: is not a UUID"));
+  if (!command.replace && !secret.empty() && !Uuid::parse(secret).ok()) return call->fail(error(Code::Invalid, "SecretID: is not a UUID"));
   command.object.secret_hash = secret.empty() ? Bytes() : net::sha256(secret);
   command.life = command.replace ? Duration{} : extras->life;
   apply_and_show(std::move(call), model::make_command(std::move(command)), show_written_acl(kind, std::move(secret)));
@@ -281,7 +281,7 @@ void handlers::acl_token_self(std::unique_ptr<Call> call) {
   if (own == nullptr || stands_in) return call->fail(model::acl_not_found());
   const bool is_agents = call->caller().token == call->parts().access.tokens.for_anybody;  // which the caller need not know
   net::HttpResponse response = call->json([&](JsonWriter& out) { write_acl(out, call->view().catalog, *own, is_agents ? kHiddenSecret : std::string_view(call->caller().token)); });
-  add_read_headers(response, {.index = call->view().catalog.acl_index(), .known_leader = !call->view().leader.empty()});
+  add_read_headers(response, {.index = index_offset(call->view().catalog.cluster()) + call->view().catalog.acl_index(), .known_leader = !call->view().leader.empty()});
   call->reply(std::move(response));
 }
 

@@ -86,7 +86,7 @@ void Leaves::ask(const std::string& service, Entry& entry) {
 void Leaves::take(Entry& entry, Result<IssuedLeaf> leaf) {
   entry.asking = false;
   entry.renew_at = loop_.now() + (leaf.ok() ? (leaf->not_after - leaf->not_before) * 2 / 3 : kLeafRetry);
-  if (leaf.ok()) leaf->create_index = leaf->modify_index = std::max(view_->catalog.index(), entry.leaf.ok() ? entry.leaf->modify_index + 1 : 1);
+  if (leaf.ok()) leaf->create_index = leaf->modify_index = std::max(index_offset(view_->catalog.cluster()) + view_->catalog.index(), entry.leaf.ok() ? entry.leaf->modify_index + 1 : 1);
   if (leaf.ok() || !entry.leaf.ok() || entry.leaf->not_after < view_->made_at) entry.leaf = std::move(leaf);
 }
 
