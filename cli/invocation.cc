@@ -20,7 +20,13 @@ Result<std::string> token_of(const Invocation& run) {
   const std::string path = run.flag("secret-file", from_environment == nullptr ? "" : from_environment);
   MESH_TRY_STATUS(reject_empty_flag(run, "secret-file"));
   if (path.empty()) return std::string();
-  MESH_TRY(bytes, read_input_file(path, kTokenBytesMax).context("in --secret-file"));
+  return read_token_file(path, "--secret-file");
+}
+
+}  // namespace
+
+Result<std::string> read_token_file(const std::string& path, std::string_view flag) {
+  MESH_TRY(bytes, read_input_file(path, kTokenBytesMax).context("in {}", flag));
   const std::string text = decode_secret_text(bytes);
   std::string token = text.substr(0, text.find_first_of(" \t\r\n"));
   if (token.empty()) return error(Code::Invalid, "the token file {} is empty; write the token's SecretID to it", path);
@@ -28,8 +34,6 @@ Result<std::string> token_of(const Invocation& run) {
     return error(Code::Invalid, "the token file {} does not start with a token; save only the SecretID, as UTF-8", path);
   return token;
 }
-
-}  // namespace
 
 std::string Invocation::flag(std::string_view name, std::string_view otherwise) const {
   const auto found = parsed_.flags.find(name);

@@ -62,6 +62,9 @@ class Invocation {
 // input has ended.
 [[nodiscard]] Status confirm(const Invocation& run, std::string_view question);
 
+// The ACL token in a file. `flag` names the file's option in errors.
+[[nodiscard]] Result<std::string> read_token_file(const std::string& path, std::string_view flag);
+
 // On one line.
 [[nodiscard]] std::string json_text(const JsonValue& value);
 

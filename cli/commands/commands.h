@@ -18,6 +18,7 @@ namespace mesh::cli {
 [[nodiscard]] std::vector<Command> cluster_commands();
 [[nodiscard]] std::vector<Command> snapshot_commands();
 [[nodiscard]] std::vector<Command> backup_commands();
+[[nodiscard]] std::vector<Command> migrate_commands();
 [[nodiscard]] std::vector<Command> token_commands();
 [[nodiscard]] std::vector<Command> join_token_commands();  // token list, token revoke
 [[nodiscard]] Command wait_command();

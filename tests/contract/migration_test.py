@@ -1,62 +1,167 @@
 #!/usr/bin/env python3
-"""Runs the shell blocks of docs/from-consul.md as printed: they lose no restriction and close the mesh."""
+"""`meshctl migrate` from snapshot files. tests/clients/consul_migration.py covers a running Consul."""
 
-import json
-import os
 import pathlib
 import re
 
-from cases import MESHCTL, Case, Suite, delete, expect, get, on, put, run, write
+from cases import Suite, b64, blocks, ctl, delete, does, get, on, post, put, story
+from consul_snapshot import (INTENTION, METHOD, NODE, POLICY, QUERY, RULE, SESSION, TOKEN, entry, go_time,
+                             key, snapshot)
 from loopback_site import Host
+from patterns import All, Has, Keep, Text
 
-GUIDE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "from-consul.md"
-EXPORT, IMPORT, IMPORT_LEGACY, CLOSE = re.findall(r"```sh\n(.*?)```", GUIDE.read_text(), re.S)
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+SAVED_BY_CONSUL = ROOT / "tests/fuzz/corpus/consul_snapshot/consul-1.7.3"
+CLOSE = re.search(r"## Close the mesh.*?```sh\n(.*?)```", (ROOT / "docs/from-consul.md").read_text(), re.S)[1]
+
+
+def uuid(number):
+    return f"00000000-0000-0000-0000-{number:012}"
+
+
+def token(number, secret, policy=100, **more):
+    return TOKEN, {"AccessorID": uuid(number), "SecretID": secret, "Policies": [{"ID": uuid(policy)}], **more}
+
+
+def sources(name, *rules, **more):
+    return entry({"Kind": "service-intentions", "Name": name, "Sources": list(rules), "Hash": 7, **more})
+
+
+def allow(name, **more):
+    return {"Name": name, "Action": "allow", **more}
+
 
 JWT = {"Providers": [{"Name": "sso", "VerifyClaims": [{"Path": ["team"], "Value": "a\\b c"}]}]}
-ENTRIES = [
-    {"Kind": "service-defaults", "Name": "api", "Protocol": "http"},
-    {"Kind": "jwt-provider", "Name": "sso", "JSONWebKeySet": {"Local": {"Filename": "/nonexistent/jwks"}}},
-    {"Kind": "service-intentions", "Name": "api", "JWT": JWT,
-     "Sources": [{"Name": "web", "Action": "allow"}, {"Name": "*", "Action": "deny"}]},
-    {"Kind": "service-intentions", "Name": "db", "Sources": [{"Name": "api", "Action": "allow"}]},
+DATA = [
+    *[key(f"app/{name}", "old", 8_000_000) for name in "abc"],
+    (POLICY, {"ID": uuid(100), "Name": "app", "Rules": 'key_prefix "app/" { policy = "write" }'}),
+    token(101, "master", policy=1), token(102, "app", ExpirationTime=go_time(4102444800)),
+    token(103, "expired", ExpirationTime=go_time(1000)),
+    (METHOD, {"Name": "nomad", "Type": "jwt", "Config": {"JWKSURL": "http://127.0.0.1:1/jwks"}}),
+    (RULE, {"ID": uuid(104), "AuthMethod": "nomad", "BindType": "service", "BindName": "web"}),
+    entry({"Kind": "service-defaults", "Name": "api", "Protocol": "http"}),
+    entry({"Kind": "jwt-provider", "Name": "sso", "JSONWebKeySet": {"Local": {"Filename": "/nonexistent"}}}),
+    sources("api", allow("web"), {"Name": "*", "Action": "deny"}, JWT=JWT),
+    (INTENTION, {"ID": uuid(105), "SourceName": "api", "DestinationName": "db", "Action": "allow"}),
+    (INTENTION, {"SourceName": "old", "DestinationName": "api", "Action": "allow", "JWT": JWT}),
+    (QUERY, {"ID": uuid(106), "Service": {"Service": "db"}}),
+    (NODE, {"Node": "mainframe", "ID": uuid(107), "Address": "127.0.0.9", "Service": {"Service": "db"}}),
+    (NODE, {"Node": "moved", "Address": "127.0.0.8", "Service": {
+        "Service": "envoy", "Kind": "connect-proxy",
+        "Proxy": {"DestinationServiceName": "web", "Upstreams": [{"DestinationName": "api"}]}}}),
+    (SESSION, {"ID": uuid(108)}), (99, ["a future record"]),
 ]
-PEER_ENTRY = {"Kind": "service-intentions", "Name": "db", "Hash": 7, "Sources": [
-    {"Name": "*", "Action": "allow"}, {"Name": "shop", "Peer": "partner", "Action": "allow"}]}
-PEER_RULES = [{"SourceName": "*", "DestinationName": "db", "Action": "allow"},
-              {"SourceName": "shop", "SourcePeer": "partner", "DestinationName": "db", "Action": "allow"}]
-KEEPS_JWT = get("the JWT requirement survives", "connect/intentions/exact?source=web&destination=api",
-                {"JWT": JWT})
+DELETED_LATER = [key("app/gone", "x", 5), token(110, "revoked"), sources("db", allow("batch"))]
+UNSUPPORTED = {
+    "partner": sources("db", allow("shop", Peer="partner")),
+    "other": (INTENTION, {"SourceName": "shop", "SourcePeer": "other", "DestinationName": "db",
+                          "Action": "allow"}),
+    "512 KiB": key("large", "x" * (512 * 1024 + 1), 5),
+    "legacy": token(111, "legacy", Rules='key "app/" { policy = "deny" }'),
+    "ExpirationTime": token(112, "odd", ExpirationTime="unreadable"),
+}
+BLOCKERS = {
+    "Namespace": sources("db", allow("*"), {"Name": "shop", "Namespace": "team", "Action": "deny"}),
+    "OnlyOnSundays": sources("db", allow("shop", OnlyOnSundays=1)),
+    "differ only in case": sources("db", allow("shop"), {"Name": "Shop", "Action": "deny"}),
+    "would mean a host": sources("db", allow("node/new")),
+    "also written in the mesh": sources("vault", allow("web")),
+    "query of this name": (QUERY, {"ID": uuid(114), "Name": "own", "Service": {"Service": "db"}}),
+    "not a known resource": (POLICY, {"ID": uuid(113), "Name": "new", "Rules": 'future = "deny"'}),
+}
+CORRUPT = {
+    "not a Consul snapshot": b"", "truncated": snapshot(DATA)[:-5],
+    "checksum": snapshot(DATA, unsigned_tail=b"\x63\0"),
+    "a value is truncated": snapshot(DATA, tail=b"\2\xdd\xff\xff\xff\xff"),
+    "nested too deeply": snapshot(DATA, tail=b"\2" + b"\x91" * 100_000),
+    "namespace": snapshot([(2, {"Key": "a", "Namespace": "team", "ModifyIndex": 1})]),
+}
 
 
-def shell(name, script, api, folder=".", rejects=None):
-    def execute(agent):
-        environment = {"PATH": os.path.dirname(MESHCTL) + ":" + os.environ["PATH"],
-                       "MESHD_HTTP_ADDR": agent.http.address, "CONSUL_HTTP_ADDR": api.http.address,
-                       "CONSUL_HTTP_TOKEN": agent.kept["root"]}
-        command = ["env", "-C", os.path.join(agent.kept["folder"], folder), "sh", "-ec", script]
-        status, out, err = run(command, 60, False, {**os.environ, **environment})
-        expect(status != 0 and rejects in out + err if rejects else status == 0, f"{status}: {out}{err}")
-    return Case(name, execute)
+def migrate(name, words, content, want=str, status=0):
+    path = pathlib.Path(suite.path("consul.snap"))
+    return story(name, does("save", path.write_bytes, content),
+                 ctl("", f"migrate {words} {path}", want, status))
 
 
 def connects(source, allowed):
     return get("", f"connect/intentions/check?source={source}&destination=db", {"Allowed": allowed})
 
 
+def above_consul(index):
+    return int(index) > 9_000_000
+
+
+def restart(_):
+    new.stop()
+    new.start("server")
+
+
 with Suite() as suite:
-    old, new = suite.dev(), Host(suite, "new", 1).be_first("allow")
-    write(suite.path("peered", "entries.json"), json.dumps([PEER_ENTRY]))
-    write(suite.path("peered", "intentions.json"), json.dumps(PEER_RULES))
-    suite.run(old, [*[put("", "config", entry) for entry in ENTRIES], shell("export", EXPORT, old)])
+    new = Host(suite, "new", 1).be_first("allow")
+    FENCED = {"want": Text("migrate cutover"), "status": 500}
     suite.run(new.socket, [
-        shell("a peered entry is rejected", IMPORT, new.tcp, "peered", "Peer"),
-        shell("a peered intention is rejected", IMPORT_LEGACY, new.tcp, "peered", "SourcePeer"),
-        get("neither wrote its wildcard", "connect/intentions", []),
-        shell("import", IMPORT, new.tcp), KEEPS_JWT,
-        delete("", "config/service-intentions/api"),
-        shell("import from before Consul 1.9", IMPORT_LEGACY, new.tcp), KEEPS_JWT,
+        migrate("an open mesh would widen access", "plan", snapshot(DATA), status=1),
+        migrate("so would deny * alone", "import", snapshot([sources("db", {"Name": "*", "Action": "deny"})]),
+                Text(r"node/\*"), 1),
         connects("node/new", True),
-        shell("close the mesh", CLOSE, new.tcp), shell("closing is repeatable", CLOSE, new.tcp),
-        connects("api", True), connects("web", False), connects("node/new", False),
+        *[ctl(line, line.removeprefix("meshctl ")) for line in 2 * CLOSE.splitlines()],
         on(new.tcp, put("anonymous writes are denied", "kv/test", status=403)),
+        put("", "kv/own", "x"), migrate("own keys block", "import", snapshot(DATA), Text("has keys"), 1),
+        delete("", "kv/own"), ctl("a rule of the mesh", "intentions deny web vault"),
+        post("", "query", {"Name": "own", "Service": {"Service": "web"}}),
+        *[migrate(f"corrupt: {why}", "import", file, Text(why), 2) for why, file in CORRUPT.items()],
+        *[migrate(f"blocker: {why}", "import --skip-unsupported", snapshot([*DATA, record]), Text(why), 1)
+          for why, record in BLOCKERS.items()],
+        *[migrate(f"unsupported: {why}", "import", snapshot([*DATA, record]), Text(why), 1)
+          for why, record in UNSUPPORTED.items()],
+        migrate("plan", "plan", snapshot(DATA), Text("together: api, web", "session records: 1", "Ready")),
+        ctl("a file saved by Consul", f"migrate plan --json {SAVED_BY_CONSUL}",
+            {"Counts": {"key": 1, "token": 2, "policy": 1, "intention": 1, "entry": 2, "node": 1}}),
+        story("nothing was written", get("", "mesh/migration", {"Phase": "none"}),
+              get("", "connect/intentions", [dict]), get("", "kv/?keys", status=404)),
+        get("the rows need acl:write", "mesh/migration/rows", status=403, token="anonymous"),
+        put("", "mesh/migration/rows", "junk", status=400),
+
+        migrate("import", "import --skip-unsupported",
+                snapshot([*DATA, *DELETED_LATER, *UNSUPPORTED.values()])),
+        get("", "mesh/migration", {"Phase": "copying", "Counts": {"key": 4}}),
+        *[get("the JWT requirement survives", f"connect/intentions/exact?source={source}&destination=api",
+              {"JWT": JWT}) for source in ("web", "old")],
+        connects("api", True), connects("batch", True), connects("shop", False), connects("node/new", False),
+        get("", f"connect/intentions/{uuid(105)}"), get("", f"acl/binding-rule/{uuid(104)}", token="master"),
+        get("", "acl/token/self", {"AccessorID": uuid(102), "ExpirationTime": Text("^2100")}, token="app"),
+        *[get(f"{name} token", "kv/app/a", status=403, token=name) for name in ("expired", "legacy", "odd")],
+        put("", "kv/app/a", "x", **FENCED), delete("", "kv/?recurse", **FENCED),
+        put("", f"acl/token/{uuid(102)}", {}, **FENCED), delete("", f"acl/policy/{uuid(100)}", **FENCED),
+        put("", "session/create", {}, **FENCED),
+        put("", "txn", [{"KV": {"Verb": "set", "Key": "x"}}], **FENCED),
+        *[get("", f"{path}index=9000000", headers={"x-consul-index": above_consul})
+          for path in ("kv/app/a?", "kv/?keys&", "catalog/services?", "session/list?")],
+        migrate("verify finds differences", "verify", snapshot(DATA), status=1),
+        blocks("a second import deletes", "kv/app/?keys", [migrate("", "import", snapshot(DATA))], [str] * 3),
+        get("revoked token", "kv/app/a", status=403, token="revoked"), connects("batch", False),
+        get("the mesh's own objects stay", "connect/intentions", Has({"DestinationName": "vault"}),
+            token="@root"),
+        migrate("an older snapshot", "import", snapshot([], index=5), Text("older"), 1),
+        restart, put("the fence survives a restart", "kv/app/a", "x", **FENCED),
+        migrate("verify", "verify", snapshot(DATA), Text("No differences")),
+        does("a host replaces its copy", Host(suite, "moved", 2).join, new),
+
+        ctl("cutover", "migrate cutover --offline --yes", Text("complete")),
+        migrate("no import after the cutover", "import", snapshot(DATA), Text("complete"), 1),
+        get("", f"query/{uuid(106)}/execute", {"Nodes": [{"Node": {"ID": uuid(107), "Meta": {}}}]}),
+        blocks("Consul's index still works for cas", "kv/app/a",
+               [put("", "kv/app/a?cas=8000000", "new", True, token="app")],
+               [{"Value": b64("new"), "CreateIndex": 8_000_000,
+                 "ModifyIndex": All(above_consul, Keep("a"))}]),
+        put("", "kv/app/a?cas=8000000", "x", False), put("", "kv/app/a?cas=@a", "x", True),
+        get("", "kv/app/b", headers={"x-consul-index": Keep("b")}),
+        put("so does X-Consul-Index", "kv/app/b?cas=@b", "x", True),
+        put("once", "kv/app/b?cas=@b", "y", False),
+        *[put("", f"kv/app/c?cas={index}", "x", False) for index in (0, 7, 2**40 + 1, 2**50)],
+        blocks("catalog watches block", "catalog/service/late",
+               [put("", "agent/service/register", {"Name": "late"})], [dict]),
+        put("a secret that is not a UUID can be written back", f"acl/token/{uuid(102)}", {"SecretID": "app"}),
+        put("", "session/create", {}),
     ])

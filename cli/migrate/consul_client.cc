@@ -1,0 +1,138 @@
+#include "cli/migrate/consul_client.h"
+
+#include <charconv>
+#include <cstdlib>
+
+#include "base/os/file.h"
+#include "base/text/utf8.h"
+#include "cli/invocation.h"
+#include "cli/output.h"
+#include "net/loop/loop.h"
+#include "net/tls/system_roots.h"
+
+namespace mesh::cli {
+namespace {
+
+std::string consul_variable(const char* name) {
+  const char* value = std::getenv(name);
+  return value == nullptr ? "" : value;
+}
+
+Result<Bytes> consul_pem(const char* variable) {
+  return read_input_file(consul_variable(variable), ByteCount(1 << 20)).context("in {}", variable);
+}
+
+}  // namespace
+
+Status ConsulClient::configure(std::string address, std::string token_file) {
+  address_ = address.empty() ? consul_variable("CONSUL_HTTP_ADDR") : std::move(address);
+  if (address_.empty())
+    return error(Code::Invalid, "specify Consul's address with --consul or CONSUL_HTTP_ADDR");
+  if (token_file.empty()) token_file = consul_variable("CONSUL_HTTP_TOKEN_FILE");
+  MESH_TRY(token, token_file.empty() ? consul_variable("CONSUL_HTTP_TOKEN")
+                                     : read_token_file(token_file, "--consul-token-file"));
+  if (token != printable(token))
+    return error(Code::Invalid, "CONSUL_HTTP_TOKEN contains a control character");
+  token_ = std::move(token);
+  if (constexpr std::string_view kUnix = "unix://"; address_.starts_with(kUnix)) {
+    MESH_TRY(socket, net::Endpoint::parse("unix:" + address_.substr(kUnix.size())));
+    direct_ = socket;
+    url_.host = "localhost";
+    return {};
+  }
+  const std::string ssl = consul_variable("CONSUL_HTTP_SSL");
+  const bool plain = ssl.empty() || ssl == "0" || net::equals_ignore_case(ssl, "false");
+  if (address_.find("://") == std::string::npos) address_.insert(0, plain ? "http://" : "https://");
+  MESH_TRY(url,
+           net::HttpUrl::parse(address_, net::HttpUrl::Schemes::HttpAndHttps).context("in Consul's address"));
+  url_ = std::move(url);
+  if (!url_.target.ends_with('/')) url_.target += '/';
+  if (url_.tls) return configure_tls();
+  if (const auto endpoint = net::Endpoint::parse(url_.host_header()); endpoint.ok()) direct_ = *endpoint;
+  return {};
+}
+
+Status ConsulClient::configure_tls() {
+  MESH_TRY(roots,
+           consul_variable("CONSUL_CACERT").empty() ? net::read_system_roots() : consul_pem("CONSUL_CACERT"));
+  MESH_TRY(trust, net::TrustBundle::from_pem({roots}, net::TlsWorld::Outside));
+  tls_.trust = std::move(trust);
+  tls_.server_name = consul_variable("CONSUL_TLS_SERVER_NAME");
+  if (tls_.server_name.empty()) tls_.server_name = url_.host;
+  if (tls_.server_name.size() > net::kServerNameBytesMax)
+    return error(Code::Invalid, "Consul's TLS server name is too long");
+  pool_.reset(new net::HandshakePool({.threads = 1, .thread_name = "consul-tls"}));
+  if (consul_variable("CONSUL_CLIENT_CERT").empty()) return {};
+  MESH_TRY(certificate, consul_pem("CONSUL_CLIENT_CERT"));
+  MESH_TRY(key, consul_pem("CONSUL_CLIENT_KEY"));
+  MESH_TRY(identity, net::TlsIdentity::from_pem(certificate, key, net::TlsWorld::Outside));
+  tls_.identity = std::move(identity);
+  return {};
+}
+
+Result<std::unique_ptr<net::ByteStream>> ConsulClient::connect() {
+  std::optional<Result<std::unique_ptr<net::ByteStream>>> stream;
+  net::DialTarget target{{url_.host, url_.port},
+                         loop_.now() + timeout_,
+                         pool_.get(),
+                         {.identity = tls_.identity, .trust = tls_.trust, .server_name = tls_.server_name}};
+  net::Dial dial(loop_, std::move(target), [&stream](auto result) { stream = std::move(result); });
+  loop_.run_until([&stream] { return stream.has_value(); }, timeout_);
+  if (!stream) return error(Code::Timeout, "the connection timed out");
+  return std::move(*stream);
+}
+
+Result<net::HttpResponse> ConsulClient::send(net::HttpMethod method, std::string_view path, Bytes body) {
+  net::HttpRequest request{.method = method,
+                           .method_text = std::string(net::method_name(method)),
+                           .target = fmt::format("{}v1/{}", url_.target, path),
+                           .body = std::move(body)};
+  if (!token_.empty()) request.headers.add("X-Consul-Token", token_);
+  net::HttpCallOptions options{.to = direct_.value_or(net::Endpoint()),
+                               .host = url_.host_header(),
+                               .deadline = loop_.now() + timeout_,
+                               .body_bytes_max = kConsulResponseBytesMax,
+                               .keep_alive = direct_.has_value()};
+  if (!direct_) {
+    MESH_TRY(stream, connect());
+    options.connected = std::move(stream);
+  }
+  std::optional<Result<net::HttpResponse>> result;
+  const auto call =
+      http_.send(std::move(request), std::move(options), [&result](auto done) { result = std::move(done); });
+  loop_.run_until([&result] { return result.has_value(); }, timeout_);
+  if (!result) return error(Code::Timeout, "no response; try a longer --timeout");
+  MESH_TRY(response, std::move(*result));
+  // Only Consul's own 404 has an index. One from a proxy in between must not read as "no keys".
+  if (response.status == 200 || (response.status == 404 && response.headers.get("X-Consul-Index")))
+    return response;
+  constexpr std::size_t kShownBytes = 200;
+  const bool denied = response.status == 401 || response.status == 403;
+  return error(denied                   ? Code::Denied
+               : response.status == 404 ? Code::NotFound
+                                        : Code::Unavailable,
+               "status {} for /v1/{}: {}", response.status, path.substr(0, path.find('?')),
+               printable(cut_text(response.body, kShownBytes)));
+}
+
+Result<ConsulResponse> ConsulClient::get(std::string_view path) {
+  const std::string target = fmt::format("{}{}consistent", path, path.find('?') == path.npos ? '?' : '&');
+  MESH_TRY(response, send(net::HttpMethod::Get, target, {}).context("Consul at {}", address_));
+  if (response.headers.get("X-Consul-Results-Filtered-By-ACLs") == "true")
+    return error(Code::Denied, "Consul hid part of /v1/{}; use a management token", path);
+  ConsulResponse out;
+  const std::string_view index = response.headers.get("X-Consul-Index").value_or("0");
+  std::from_chars(index.data(), index.data() + index.size(), out.index);
+  if (response.status == 404) return out;
+  MESH_TRY(body, parse_json(response.body, {.size_max = kConsulResponseBytesMax})
+                     .context("Consul's response to /v1/{}", path));
+  out.body = std::move(body);
+  return out;
+}
+
+Status ConsulClient::put(std::string_view path, Bytes body) {
+  MESH_TRY_STATUS(send(net::HttpMethod::Put, path, std::move(body)).context("Consul at {}", address_));
+  return {};
+}
+
+}  // namespace mesh::cli

@@ -1,0 +1,51 @@
+// A blocking client of Consul's HTTP API, configured by the environment variables of the `consul` command.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "base/text/json.h"
+#include "net/http/client.h"
+#include "net/tls/dial.h"
+#include "net/tls/handshake_pool.h"
+#include "net/url.h"
+
+namespace mesh::cli {
+
+inline constexpr std::size_t kConsulResponseBytesMax = std::size_t{1} << 30;
+
+struct ConsulResponse {
+  JsonValue body;  // null if the status was 404
+  std::uint64_t index = 0;
+};
+
+class ConsulClient {
+ public:
+  ConsulClient(net::Loop& loop, Duration timeout) : loop_(loop), timeout_(timeout), http_(loop) {}
+
+  // Empty arguments default to the environment.
+  [[nodiscard]] Status configure(std::string address, std::string token_file);
+
+  // `path` is relative to /v1/. Reads are consistent, and a response that ACLs have filtered is an error.
+  [[nodiscard]] Result<ConsulResponse> get(std::string_view path);
+  [[nodiscard]] Status put(std::string_view path, Bytes body);
+  [[nodiscard]] const std::string& name() const { return address_; }
+
+ private:
+  Status configure_tls();
+  Result<std::unique_ptr<net::ByteStream>> connect();
+  Result<net::HttpResponse> send(net::HttpMethod method, std::string_view path, Bytes body);
+
+  net::Loop& loop_;
+  Duration timeout_;
+  std::string address_;
+  std::string token_;
+  net::HttpUrl url_;
+  std::optional<net::Endpoint> direct_;  // set if no DNS lookup or TLS is needed
+  net::TlsClientOptions tls_;
+  std::unique_ptr<net::HandshakePool> pool_;
+  net::Http1Client http_;
+};
+
+}  // namespace mesh::cli

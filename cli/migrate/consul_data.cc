@@ -1,0 +1,45 @@
+#include "cli/migrate/consul_data.h"
+
+#include <algorithm>
+
+namespace mesh::cli {
+
+const JsonValue& json_at(const JsonValue& object, std::string_view name) {
+  static const JsonValue missing;
+  const JsonValue* found = object.find(name);
+  return found == nullptr ? missing : *found;
+}
+
+std::string string_at(const JsonValue& object, std::string_view name) {
+  return std::string(json_at(object, name).string().value_or(""));
+}
+
+std::uint64_t number_at(const JsonValue& object, std::string_view name) {
+  return json_at(object, name).unsigned_integer().value_or(0);
+}
+
+JsonValue json_without(const JsonValue& object, std::initializer_list<std::string_view> names) {
+  JsonMembers members;
+  for (const auto& member : object.members())
+    if (std::find(names.begin(), names.end(), member.first) == names.end()) members.push_back(member);
+  return JsonValue(std::move(members));
+}
+
+JsonValue json_with(const JsonValue& object, std::string_view name, JsonValue value) {
+  JsonMembers members = json_without(object, {name}).members();
+  members.emplace_back(name, std::move(value));
+  return JsonValue(std::move(members));
+}
+
+void add_consul_key(KeyMap& keys, const JsonValue& entry, Bytes value) {
+  const std::string key = string_at(entry, "Key");
+  keys[key] = {.key = key,
+               .value = std::move(value),
+               .flags = number_at(entry, "Flags"),
+               .lock_index = number_at(entry, "LockIndex"),
+               .session = string_at(entry, "Session"),
+               .create_index = number_at(entry, "CreateIndex"),
+               .modify_index = number_at(entry, "ModifyIndex")};
+}
+
+}  // namespace mesh::cli

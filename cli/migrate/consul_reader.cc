@@ -1,0 +1,165 @@
+#include "cli/migrate/consul_reader.h"
+
+#include <algorithm>
+
+#include "base/text/base64.h"
+#include "cli/client.h"
+#include "model/policy/service_intentions.h"
+
+namespace mesh::cli {
+
+Status ConsulReader::read_settings() {
+  MESH_TRY(self, consul_.get("agent/self"));
+  const JsonValue& config = json_at(self.body, "DebugConfig");
+  const JsonValue& resolver =
+      config.find("ACLResolverSettings") != nullptr ? json_at(config, "ACLResolverSettings") : config;
+  if (config.find("RaftProtocol") == nullptr || config.find("ACLsEnabled") == nullptr)
+    return error(Code::Invalid, "{} is not an agent of Consul 1.5 or later; check --consul", consul_.name());
+  ConsulPolicy policy;
+  policy.acls_enabled = json_at(config, "ACLsEnabled").boolean() != false;
+  // A client's ACL settings can differ from those that the servers enforce.
+  if (json_at(json_at(self.body, "Config"), "Server").boolean() != true)
+    return error(Code::Invalid, "{} is a Consul client; specify the address of a Consul server",
+                 consul_.name());
+  policy.api_denies = policy.acls_enabled && string_at(resolver, "ACLDefaultPolicy") != "allow";
+  const std::string traffic = string_at(config, "DefaultIntentionPolicy");
+  policy.traffic_denies = traffic.empty() ? policy.api_denies : traffic != "allow";
+  policy.key_list_policy = policy.acls_enabled && json_at(config, "ACLEnableKeyListPolicy").boolean() == true;
+  data_.policy = policy;
+  data_.source = consul_.name();
+  data_.datacenter = string_at(json_at(self.body, "Config"), "Datacenter");
+  if (version_ != string_at(config, "Version")) unknown_kinds_.clear();
+  version_ = string_at(config, "Version");
+  return policy.acls_enabled ? check_token() : Status();
+}
+
+// Consul silently omits what a token cannot read, and a second policy could deny something.
+Status ConsulReader::check_token() {
+  MESH_TRY(token, consul_.get("acl/token/self"));
+  const JsonList& policies = json_at(token.body, "Policies").items();
+  if (policies.size() == 1 && string_at(policies[0], "ID") == model::kManagementPolicyId &&
+      json_at(token.body, "Roles").items().empty())
+    return {};
+  return error(
+      Code::Denied,
+      "the Consul token must have the policy global-management and no other; see --consul-token-file");
+}
+
+Status ConsulReader::read_keys() {
+  MESH_TRY(top, consul_.get("kv/?keys&separator=/"));
+  if (data_.keys != nullptr && top.index == data_.key_index) return {};
+  MESH_TRY(all, consul_.get("kv/?recurse"));
+  KeyMap keys;
+  for (const JsonValue& entry : all.body.items()) {
+    MESH_TRY(value, base64_decode(string_at(entry, "Value")));
+    add_consul_key(keys, entry, std::move(value));
+  }
+  data_.keys = std::make_shared<const KeyMap>(std::move(keys));
+  data_.key_index = all.index;
+  return {};
+}
+
+// Lists omit secrets, rules and configuration, so each object is read separately.
+Status ConsulReader::read_acl(model::AclKind kind, std::string_view list_path, std::string_view id_field) {
+  MESH_TRY(list, consul_.get(list_path));
+  std::map<std::string, const JsonValue*> known;
+  for (const JsonValue& object : data_.acl[kind]) known[string_at(object, id_field)] = &object;
+  JsonList objects;
+  for (const JsonValue& stub : list.body.items()) {
+    const std::string id = string_at(stub, id_field);
+    if (const JsonValue* cached = known[id];
+        cached != nullptr && number_at(*cached, "ModifyIndex") == number_at(stub, "ModifyIndex")) {
+      objects.push_back(*cached);
+      continue;
+    }
+    auto full = consul_.get(fmt::format("acl/{}/{}", enum_text(kind), url_escape(id)));
+    const bool deleted =
+        full.ok() ? full->body.is_null() : full.error().message.find("ACL not found") != std::string::npos;
+    if (deleted) continue;
+    if (!full.ok()) return full.error();
+    objects.push_back(std::move(full->body));
+  }
+  data_.acl[kind] = std::move(objects);
+  return {};
+}
+
+Status ConsulReader::read_rules() {
+  constexpr std::string_view kKinds[] = {"proxy-defaults",
+                                         "service-defaults",
+                                         "service-resolver",
+                                         "service-splitter",
+                                         "service-router",
+                                         "service-intentions",
+                                         "jwt-provider",
+                                         "ingress-gateway",
+                                         "terminating-gateway",
+                                         "api-gateway",
+                                         "http-route",
+                                         "tcp-route",
+                                         "mesh",
+                                         "inline-certificate",
+                                         "file-system-certificate",
+                                         "exported-services"};
+  data_.entries.clear();
+  bool has_intentions = false;
+  for (const std::string_view kind : kKinds) {
+    if (unknown_kinds_.contains(kind)) continue;
+    const auto list = consul_.get(fmt::format("config/{}", kind));
+    if (!list.ok()) {
+      if (list.error().message.find("invalid config entry kind") == std::string::npos) return list.error();
+      unknown_kinds_.insert(kind);
+      continue;
+    }
+    const JsonList& entries = list->body.items();
+    data_.entries.insert(data_.entries.end(), entries.begin(), entries.end());
+    has_intentions = has_intentions || (kind == model::kServiceIntentions && !entries.empty());
+  }
+  MESH_TRY(intentions, has_intentions ? ConsulResponse() : consul_.get("connect/intentions"));
+  data_.intentions = intentions.body.items();
+  MESH_TRY(queries, consul_.get("query"));
+  data_.queries = queries.body.items();
+  return {};
+}
+
+Status ConsulReader::read_nodes() {
+  MESH_TRY(nodes, consul_.get("catalog/nodes"));
+  MESH_TRY(services, consul_.get("catalog/services"));
+  if (const std::pair indexes(nodes.index, services.index); indexes != catalog_indexes_) {
+    std::map<std::string, ConsulNode> fresh;
+    for (const JsonValue& listed : nodes.body.items()) {
+      MESH_TRY(full, consul_.get("catalog/node/" + url_escape(string_at(listed, "Node"))));
+      if (full.body.is_null()) continue;
+      ConsulNode& node = fresh[string_at(listed, "Node")];
+      node.node = json_at(full.body, "Node");
+      for (const auto& [id, service] : json_at(full.body, "Services").members())
+        node.services.push_back(service);
+    }
+    data_.nodes = std::move(fresh);
+    catalog_indexes_ = indexes;
+  }
+  // Checks come last, so that a new instance is never copied without its checks.
+  MESH_TRY(checks, consul_.get("health/state/any"));
+  for (auto& [name, node] : data_.nodes) node.checks.clear();
+  for (const JsonValue& check : checks.body.items())
+    if (const auto node = data_.nodes.find(string_at(check, "Node")); node != data_.nodes.end())
+      node->second.checks.push_back(check);
+  return {};
+}
+
+Status ConsulReader::read_all() {
+  using model::AclKind;
+  MESH_TRY_STATUS(read_settings());
+  if (data_.policy->acls_enabled) {
+    // An object is read before those that it links to, so a new deny policy cannot be missed.
+    MESH_TRY_STATUS(read_acl(AclKind::Token, "acl/tokens", "AccessorID"));
+    MESH_TRY_STATUS(read_acl(AclKind::BindingRule, "acl/binding-rules", "ID"));
+    MESH_TRY_STATUS(read_acl(AclKind::AuthMethod, "acl/auth-methods", "Name"));
+    MESH_TRY_STATUS(read_acl(AclKind::Role, "acl/roles", "ID"));
+    MESH_TRY_STATUS(read_acl(AclKind::Policy, "acl/policies", "ID"));
+  }
+  MESH_TRY_STATUS(read_rules());
+  MESH_TRY_STATUS(read_keys());
+  return read_nodes();
+}
+
+}  // namespace mesh::cli

@@ -1,0 +1,35 @@
+// Reads a running Consul. Repeated reads fetch keys, instances and ACL objects only if their index has
+// changed.
+#pragma once
+
+#include <set>
+
+#include "cli/migrate/consul_client.h"
+#include "cli/migrate/consul_data.h"
+
+namespace mesh::cli {
+
+class ConsulReader {
+ public:
+  explicit ConsulReader(ConsulClient& consul) : consul_(consul) {}
+
+  // These update data(), which must not be used after an error.
+  [[nodiscard]] Status read_all();
+  [[nodiscard]] Status read_settings();
+  [[nodiscard]] Status read_nodes();
+  [[nodiscard]] const ConsulData& data() const { return data_; }
+
+ private:
+  Status check_token();
+  Status read_keys();
+  Status read_acl(model::AclKind kind, std::string_view list_path, std::string_view id_field);
+  Status read_rules();
+
+  ConsulClient& consul_;
+  ConsulData data_;
+  std::pair<std::uint64_t, std::uint64_t> catalog_indexes_;  // of nodes and services
+  std::string version_;
+  std::set<std::string_view> unknown_kinds_;  // entry kinds that this version lacks
+};
+
+}  // namespace mesh::cli

@@ -1,0 +1,276 @@
+#include "cli/migrate/convert.h"
+
+#include <fmt/ranges.h>
+
+#include <algorithm>
+
+#include "base/schema/message_json.h"
+#include "base/text/time_text.h"
+#include "base/text/utf8.h"
+#include "base/uuid.h"
+#include "cli/output.h"
+#include "model/acl/login.h"
+#include "model/names.h"
+#include "model/policy/authorize.h"
+#include "model/policy/intention_check.h"
+#include "model/policy/service_intentions.h"
+#include "net/crypto/crypto.h"
+
+namespace mesh::cli {
+
+MESH_ENUM_TABLE(MigrationSeverity, MESH_MIGRATION_SEVERITY_VALUES)
+MESH_MESSAGE_TABLE(MigrationFinding, MESH_MIGRATION_FINDING_FIELDS)
+
+namespace {
+
+using model::AclKind;
+
+// An unknown field that has a value might be a restriction, so it is an error.
+template <Message M>
+Result<M> read_strictly(const JsonValue& json) {
+  return from_json<M>(json_without(json, {"Hash", "CreateIndex", "ModifyIndex"}),
+                      {.refuse_unknown = true, .allow_idle = true});
+}
+
+// A stable ID for an object that has none in Consul.
+std::string derived_id(std::string_view name) {
+  const Bytes hash = net::sha256(model::fold_name(name));
+  Uuid::Raw raw{};
+  std::copy_n(hash.begin(), raw.size(), raw.begin());
+  return Uuid::from_random(raw).to_string();
+}
+
+bool is_built_in_policy(std::string_view id) {
+  const auto all = model::built_in_acl();
+  return std::any_of(all.begin(), all.end(),
+                     [id](const auto& one) { return one->kind == AclKind::Policy && one->id == id; });
+}
+
+// Reads a token, policy or role without the fields that only tokens have.
+Result<model::AclObject> convert_permissions(const JsonValue& json) {
+  JsonList templated;
+  for (const JsonValue& one : json_at(json, "TemplatedPolicies").items())
+    templated.push_back(json_without(one, {"TemplateID"}));
+  return read_strictly<model::AclObject>(
+      json_with(json, "TemplatedPolicies", JsonValue(std::move(templated))));
+}
+
+Result<model::AclObject> convert_token(const JsonValue& json) {
+  if (!string_at(json, "Rules").empty())
+    return error(
+        Code::Invalid,
+        "a legacy token with embedded rules; upgrade it with 'consul acl token update -upgrade-legacy'");
+  const std::string secret = string_at(json, "SecretID");
+  if (secret.empty() || secret == "<hidden>")
+    return error(Code::Invalid, "Consul did not disclose the secret");
+  MESH_TRY(token, convert_permissions(json_without(json, {"SecretID", "Type", "Legacy", "ExpirationTTL"})));
+  if (token.id != model::kAnonymousAccessor) token.secret_hash = net::sha256(secret);
+  token.created_at = parse_time(string_at(json, "CreateTime")).value_or(WallTime());
+  return token;
+}
+
+Result<model::AclObject> convert_login(AclKind kind, const JsonValue& json) {
+  model::AclObject object{.description = string_at(json, "Description")};
+  if (kind == AclKind::BindingRule) {
+    MESH_TRY(binding,
+             read_strictly<model::BindingRule>(json_without(json, {"ID", "Description", "AuthMethod"})));
+    object.id = string_at(json, "ID");
+    object.auth_method = string_at(json, "AuthMethod");
+    object.binding = std::move(binding);
+    return object;
+  }
+  if (string_at(json, "Type") != "jwt")
+    return error(Code::Invalid, "only auth methods of type jwt are supported");
+  const JsonValue config = json_without(json_at(json, "Config"), {"ExpirationLeeway", "NotBeforeLeeway"});
+  MESH_TRY(method, read_strictly<model::AuthMethod>(json_with(
+                       json_without(json, {"Name", "Description", "TokenNameFormat"}), "Config", config)));
+  object.name = string_at(json, "Name");
+  object.id = derived_id(object.name);
+  object.method = std::move(method);
+  return object;
+}
+
+const model::AclObject* converted_method(const Converted& out, const std::string& name) {
+  const auto found = out.items.find("auth-method " + derived_id(name));
+  return found == out.items.end() ? nullptr : &*found->second.acl;
+}
+
+Result<model::AclObject> convert_acl(AclKind kind, const JsonValue& json, const Converted& out) {
+  constexpr std::size_t kDescriptionBytes = 256;
+  MESH_TRY(object, kind == AclKind::Token ? convert_token(json)
+                   : kind > AclKind::Role ? convert_login(kind, json)
+                                          : convert_permissions(json));
+  object.kind = kind;
+  object.id = model::fold_name(object.id);
+  if (object.id.empty()) return error(Code::Invalid, "it has no ID");
+  object.description = printable(cut_text(object.description, kDescriptionBytes));
+  // Snapshots retain links to deleted objects, which the API omits.
+  std::erase_if(object.policies, [&](const auto& link) {
+    return !is_built_in_policy(link.id) && !out.items.contains("policy " + link.id);
+  });
+  std::erase_if(object.roles, [&](const auto& link) { return !out.items.contains("role " + link.id); });
+  for (auto* links : {&object.policies, &object.roles})
+    for (model::AclLink& link : *links) link.name.clear();
+  const model::AclObject* method = converted_method(out, object.auth_method);
+  if (method == nullptr) object.auth_method.clear();
+  if (method != nullptr && object.binding)
+    MESH_TRY_STATUS(model::check_selector(method->method->config, object.binding->selector));
+  MESH_TRY_STATUS(model::rules_of(object, {}));
+  return object;
+}
+
+void add_acl(const ConsulData& data, AclKind kind, const JsonValue& json, WallTime now, Converted& out) {
+  const std::string id = string_at(json, kind == AclKind::Token ? "AccessorID" : "ID");
+  if (kind == AclKind::Policy && is_built_in_policy(id)) return;
+  if (kind == AclKind::BindingRule && converted_method(out, string_at(json, "AuthMethod")) == nullptr) return;
+  const bool anonymous = kind == AclKind::Token && id == model::kAnonymousAccessor;
+  auto object = convert_acl(kind, json, out);
+  if (!object.ok()) {
+    const bool only_grants = kind == AclKind::AuthMethod || (kind == AclKind::Token && !anonymous);
+    const std::string name = string_at(json, "Name");
+    return out.report(only_grants ? MigrationSeverity::Unsupported : MigrationSeverity::Blocker,
+                      fmt::format("{} {}", enum_text(kind), name.empty() ? id : name),
+                      object.error().message);
+  }
+  // In an open Consul the anonymous token needs no policy, and copying it would disable DNS in a closed mesh.
+  const bool unrestricted = anonymous && data.policy && !data.policy->api_denies &&
+                            object->policies.empty() && object->roles.empty();
+  if (!unrestricted && !object->has_expired(now)) out.add({.acl = std::move(*object)});
+}
+
+void add_intention(const std::string& source, const std::string& destination, Result<model::Intention> rule,
+                   Converted& out) {
+  const std::string name = fmt::format("intention {} -> {}", source, destination);
+  Status valid = rule.ok() ? model::check_rule(*rule) : rule.error();
+  if (valid.ok() && model::is_node_source(source))
+    valid = error(Code::Invalid, "in the mesh this source would mean a host");
+  if (valid.ok()) valid = model::prepare_write(*rule, nullptr);
+  if (!valid.ok()) return out.report(MigrationSeverity::Blocker, name, valid.error().message);
+  if (rule->id.empty()) rule->id = derived_id(name);
+  out.add({.intention = std::move(*rule)});
+}
+
+// Such a rule is omitted completely. Without the peer it would apply to the local service of the same name.
+bool report_peer(const std::string& peer, const std::string& source, const std::string& destination,
+                 Converted& out) {
+  if (peer.empty()) return false;
+  out.report(MigrationSeverity::Unsupported, fmt::format("intention {} -> {}", source, destination),
+             "its source is in the cluster peer " + peer);
+  return true;
+}
+
+void add_legacy_intention(JsonValue json, Converted& out) {
+  const std::string source = string_at(json, "SourceName"), destination = string_at(json, "DestinationName");
+  if (report_peer(string_at(json, "SourcePeer"), source, destination, out)) return;
+  for (const char* name : {"SourceNS", "DestinationNS", "SourcePartition", "DestinationPartition"})
+    if (string_at(json, name) == "default" || string_at(json, name) == "*") json = json_without(json, {name});
+  if (string_at(json, "SourceType") == "consul") json = json_without(json, {"SourceType"});
+  add_intention(source, destination,
+                read_strictly<model::Intention>(json_without(json, {"DefaultAddr", "DefaultPort"})), out);
+}
+
+Result<model::Intention> convert_source(const JsonValue& entry_json, const JsonValue& json) {
+  MESH_TRY(entry, read_strictly<model::ServiceIntentions>(entry_json));
+  MESH_TRY(source, read_strictly<model::IntentionSource>(json));
+  MESH_TRY(rule, model::intention_of(entry, source));
+  rule.id = string_at(json, "LegacyID");
+  for (const auto& [key, value] : json_at(json, "LegacyMeta").members())
+    rule.meta[key] = value.string().value_or("");
+  return rule;
+}
+
+void add_service_intentions(const JsonValue& json, Converted& out) {
+  const JsonValue entry = json_without(json, {"Sources"});
+  const std::string destination = string_at(json, "Name");
+  for (const JsonValue& source : json_at(json, "Sources").items())
+    if (!report_peer(string_at(source, "Peer"), string_at(source, "Name"), destination, out))
+      add_intention(string_at(source, "Name"), destination, convert_source(entry, source), out);
+}
+
+void add_config_entry(const JsonValue& json, Converted& out) {
+  const std::string kind = string_at(json, "Kind");
+  if (kind == model::kServiceIntentions) return add_service_intentions(json, out);
+  if (kind == "bound-api-gateway") return;  // Consul derives it from the other entries
+  const std::string name = fmt::format("entry {}/{}", kind, string_at(json, "Name"));
+  if (kind == "inline-certificate")
+    return out.report(MigrationSeverity::Unsupported, name,
+                      "private keys are not copied; write it with 'meshctl apply'");
+  if (!model::config_kind(kind).ok())
+    return out.report(MigrationSeverity::Unsupported, name, "the mesh has no entries of this kind");
+  auto entry = read_strictly<model::ConfigEntry>(json_without(json, {"Status"}));
+  if (entry.ok() && kind == "mesh") entry->name = kind;  // Consul omits its fixed name
+  const std::string problem = entry.ok()
+                                  ? fmt::format("{}", fmt::join(model::config_entry_faults(*entry), "; "))
+                                  : entry.error().message;
+  problem.empty() ? out.add({.entry = std::move(*entry)})
+                  : out.report(MigrationSeverity::Blocker, name, problem);
+}
+
+void add_prepared_query(const JsonValue& json, Converted& out) {
+  const std::string name = "query " + string_at(json, string_at(json, "Name").empty() ? "ID" : "Name");
+  if (!string_at(json, "Session").empty())
+    return out.report(MigrationSeverity::Note, name, "not copied, because it ends with its session");
+  auto query = read_strictly<model::PreparedQuery>(json_without(json, {"Token"}));
+  const Status valid = query.ok() ? model::check_query(*query) : query.error();
+  if (!valid.ok()) return out.report(MigrationSeverity::Unsupported, name, valid.error().message);
+  if (const std::string token = string_at(json, "Token"); !token.empty())
+    query->token_hash = net::sha256(token);
+  if (query->selection.failover != model::QueryFailover{})
+    out.report(MigrationSeverity::Note, name, "failover to other datacenters has no effect");
+  out.add({.query = std::move(*query)});
+}
+
+}  // namespace
+
+std::string item_name(const model::MigrationItem& item) {
+  if (item.acl) return fmt::format("{} {}", enum_text(item.acl->kind), item.acl->id);
+  if (item.intention)
+    return model::fold_name(
+        fmt::format("intention {} -> {}", item.intention->source, item.intention->destination));
+  if (item.entry) return "entry " + model::fold_name(model::config_name(item.entry->kind, item.entry->name));
+  return item.query ? "query " + item.query->id : "node " + model::fold_name(item.node->node.name);
+}
+
+void Converted::add(model::MigrationItem item) {
+  const std::string name = item_name(item);
+  if (const Bytes encoded = encode(item);
+      encoded.size() > kMigrationBatchBytes || !decode<model::MigrationItem>(encoded).ok())
+    return report(item.node ? MigrationSeverity::Unsupported : MigrationSeverity::Blocker, name,
+                  "it is too large or contains invalid text");
+  if (!items.emplace(name, std::move(item)).second)
+    report(MigrationSeverity::Blocker, name,
+           "Consul has two that differ only in case or namespace; delete one");
+}
+
+void Converted::report(MigrationSeverity severity, std::string object, std::string message) {
+  findings.push_back({severity, std::move(object), std::move(message)});
+}
+
+const MigrationFinding* Converted::first(MigrationSeverity severity) const {
+  const auto found = std::find_if(findings.begin(), findings.end(),
+                                  [severity](const auto& one) { return one.severity == severity; });
+  return found == findings.end() ? nullptr : &*found;
+}
+
+void convert_rules(const ConsulData& data, WallTime now, Converted& out) {
+  for (const AclKind kind :
+       {AclKind::Policy, AclKind::Role, AclKind::AuthMethod, AclKind::BindingRule, AclKind::Token})
+    if (const auto list = data.acl.find(kind); list != data.acl.end())
+      for (const JsonValue& json : list->second) add_acl(data, kind, json, now, out);
+  for (const JsonValue& json : data.intentions) add_legacy_intention(json, out);
+  for (const JsonValue& json : data.entries) add_config_entry(json, out);
+  for (const JsonValue& json : data.queries) add_prepared_query(json, out);
+}
+
+std::string key_problem(const model::KvEntry& entry) {
+  if (entry.key.empty() || !is_utf8(entry.key)) return "the name is empty or not UTF-8";
+  if (const std::string fault = model::text_fault(entry.key, model::kKvKeyMax); !fault.empty())
+    return "the name " + fault;
+  if (entry.value.size() > model::kKvValueMax)
+    return fmt::format("the value exceeds {} KiB", model::kKvValueMax >> 10);
+  return entry.modify_index == 0 || entry.modify_index >= model::kMigrationIndexOffset
+             ? "its index is out of range"
+             : "";
+}
+
+}  // namespace mesh::cli

@@ -1,0 +1,274 @@
+#include "cli/migrate/migration_plan.h"
+
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <set>
+
+#include "base/text/utf8.h"
+#include "cli/migrate/mirror.h"
+#include "model/names.h"
+#include "model/routing/route_chain.h"
+
+namespace mesh::cli {
+namespace {
+
+using model::MigrationItem;
+
+// The mesh's objects, without the fields that servers assign.
+struct PresentItems {
+  MigrationItems items;
+  std::set<std::string> imported;
+
+  template <class Row>
+  void add(std::optional<Row> MigrationItem::*member, Row row) {
+    const bool copy = std::exchange(row.imported, false);
+    row.create_index = row.modify_index = 0;
+    MigrationItem item;
+    item.*member = std::move(row);
+    add(std::move(item), copy);
+  }
+
+  void add(MigrationItem item, bool copy) {
+    const std::string name = item_name(item);
+    if (copy) imported.insert(name);
+    items[name] = std::move(item);
+  }
+};
+
+PresentItems present_items(const model::Catalog& mesh) {
+  PresentItems out;
+  mesh.acl_rows().each({}, [&out](const Bytes&, model::AclObject object) {
+    object.rules.clear();
+    out.add(&MigrationItem::acl, std::move(object));
+  });
+  mesh.queries().each(
+      {}, [&out](const Bytes&, const model::PreparedQuery& query) { out.add(&MigrationItem::query, query); });
+  for (const model::Intention* stored : mesh.intentions()) {
+    model::Intention rule = *stored;
+    rule.precedence = 0;
+    rule.created_at = rule.updated_at = {};
+    rule.updated_by.clear();
+    out.add(&MigrationItem::intention, std::move(rule));
+  }
+  for (const model::ConfigEntry* stored : mesh.config_entries()) {
+    model::ConfigEntry entry = *stored;
+    entry.updated_by.clear();
+    out.add(&MigrationItem::entry, std::move(entry));
+  }
+  for (const model::Node* node : mesh.nodes())
+    if (!migration_origin(*node).empty()) out.add({.node = registration_of(mesh, *node)}, true);
+  return out;
+}
+
+bool same_item(MigrationItem wanted, const MigrationItem& present) {
+  if (wanted.node) wanted.node->node.id = {};
+  if (wanted.intention) wanted.intention->id = present.intention->id;
+  return wanted == present;
+}
+
+// Entries are written after those that they can refer to.
+int entry_order(const model::ConfigEntry& entry) {
+  if (entry.kind == model::ConfigKind::ProxyDefaults) return 0;
+  return 2 * static_cast<int>(entry.kind) + (entry.subsets.empty() ? 1 : 0);
+}
+
+std::pair<int, int> write_order(const MigrationItem& item) {
+  if (item.node) return {item.remove ? 1 : 0, 0};
+  if (item.acl && item.acl->kind == model::AclKind::Token) return {item.remove ? 2 : 4, 0};
+  if (item.acl) return {item.remove ? 5 : 3, static_cast<int>(item.acl->kind)};
+  if (item.entry)
+    return item.remove ? std::pair(9, -entry_order(*item.entry)) : std::pair(6, entry_order(*item.entry));
+  if (item.query) return {item.remove ? 10 : 11, 0};
+  const int precedence =
+      static_cast<int>(model::intention_precedence(item.intention->source, item.intention->destination));
+  return item.remove ? std::pair(8, precedence) : std::pair(7, -precedence);
+}
+
+void check_default_policies(const ConsulData& data, const model::Catalog& mesh, Converted& out) {
+  const bool has_acls = data.acl.contains(model::AclKind::Token);
+  const ConsulPolicy policy = data.policy.value_or(ConsulPolicy{has_acls, has_acls, has_acls, false});
+  const std::string denies = data.policy ? "Consul denies by default" : "Consul may have denied by default";
+  const bool open_api = mesh.acl_mode() != model::AclMode::Deny;
+  const bool open_traffic = mesh.default_action() != model::IntentionAction::Deny;
+  if (open_api && policy.api_denies)
+    out.report(MigrationSeverity::Blocker, "ACL mode", denies + "; run 'meshctl acl mode deny'");
+  if (open_traffic && policy.traffic_denies)
+    out.report(MigrationSeverity::Blocker, "default intention",
+               denies + "; run 'meshctl intentions default deny'");
+  if (!open_api && !policy.api_denies)
+    out.report(MigrationSeverity::Note, "ACL mode",
+               "Consul allows requests without a token, but the mesh denies most");
+  if (!open_traffic && !policy.traffic_denies)
+    out.report(MigrationSeverity::Note, "default intention",
+               "Consul allows traffic without an intention, but the mesh denies it");
+  if (policy.key_list_policy)
+    out.report(MigrationSeverity::Blocker, "acl.enable_key_list_policy",
+               "in the mesh, a token can list the keys that it can read; turn the setting off in Consul to "
+               "accept that");
+  for (const auto& [name, item] : out.items) {
+    const auto& rule = item.intention;
+    if (!open_traffic || policy.traffic_denies || !rule || rule->source != model::kAnyService) continue;
+    if (rule->action == model::IntentionAction::Allow && rule->permissions.empty() && !rule->jwt) continue;
+    if (mesh.intention_between(model::kAnyNode, rule->destination) == nullptr)
+      out.report(MigrationSeverity::Blocker, name,
+                 "* does not cover processes without a service; deny the source node/* too, or run 'meshctl "
+                 "intentions default deny'");
+  }
+}
+
+void check_acl_collision(const std::string& name, const model::AclObject& object, const model::Catalog& mesh,
+                         Converted& out) {
+  const model::AclObjectPtr named = object.name.empty() ? nullptr : mesh.acl_named(object.kind, object.name);
+  const model::AclObject* other =
+      object.secret_hash.empty() ? named.get() : mesh.token_with(object.secret_hash);
+  if (other != nullptr && other->id != object.id && !other->imported)
+    out.report(MigrationSeverity::Blocker, name,
+               fmt::format("{} in the mesh has the same name or secret; delete it", other->id));
+}
+
+void check_query_collision(const model::PreparedQuery& query, const model::Catalog& mesh, Converted& out) {
+  mesh.queries().each({}, [&](const Bytes&, const model::PreparedQuery& other) {
+    if (!other.imported && other.id != query.id && !query.name.empty() &&
+        model::same_name(other.name, query.name))
+      out.report(MigrationSeverity::Blocker, "query " + query.name,
+                 "the mesh has a query of this name; delete it");
+  });
+}
+
+// Applies the changes to a copy of the catalog, to find what the servers would reject halfway.
+Status check_result(model::Catalog mesh, const std::vector<MigrationItem>& changes) {
+  bool entries_change = false;
+  for (MigrationItem item : changes) {
+    const auto change = [&](model::TableId table, Bytes key, const auto& row) {
+      return mesh.change({table, std::move(key), item.remove ? std::nullopt : std::optional(encode(row))},
+                         mesh.index());
+    };
+    if (item.acl && !item.remove)
+      item.acl->rules = model::rules_of(*item.acl, mesh.cluster()->datacenter).value();
+    if (item.acl)
+      MESH_TRY_STATUS(change(model::kTableAcl, model::acl_key(item.acl->kind, item.acl->id), *item.acl));
+    if (item.query) MESH_TRY_STATUS(change(model::kTableQueries, item.query->id, *item.query));
+    if (item.entry)
+      MESH_TRY_STATUS(
+          change(model::kTableConfig, model::config_key(item.entry->kind, item.entry->name), *item.entry));
+    entries_change = entries_change || item.entry;
+  }
+  if (mesh.acl_rows().size() > model::kAclObjectsMax || mesh.acl_bytes() > model::kAclBytesMax)
+    return error(Code::Invalid, "ACL objects are limited to {} and {} MiB", model::kAclObjectsMax,
+                 model::kAclBytesMax >> 20);
+  if (mesh.queries().size() > model::kQueriesMax)
+    return error(Code::Invalid, "prepared queries are limited to {}", model::kQueriesMax);
+  if (mesh.config_entries().size() > model::kConfigEntriesMax)
+    return error(Code::Invalid, "configuration entries are limited to {}", model::kConfigEntriesMax);
+  return entries_change ? model::check_chains(mesh) : Status();
+}
+
+// Envoy cannot connect to the mesh, so services that are linked by upstreams or intentions move together.
+void report_connect_groups(const ConsulData& data, Converted& out) {
+  std::map<std::string, std::set<std::string>> links;
+  const auto link = [&links](const std::string& a, const std::string& b) {
+    links[a].insert(b);
+    links[b].insert(a);
+  };
+  for (const auto& [name, node] : data.nodes) {
+    for (const JsonValue& service : node.services) {
+      const std::string kind = string_at(service, "Kind");
+      if (kind.empty() && json_at(json_at(service, "Connect"), "Native").boolean() != true) continue;
+      const JsonValue& proxy = json_at(service, "Proxy");
+      const std::string own = kind == "connect-proxy" ? string_at(proxy, "DestinationServiceName")
+                                                      : string_at(service, "Service");
+      link(own, own);
+      for (const JsonValue& upstream : json_at(proxy, "Upstreams").items())
+        link(own, string_at(upstream, "DestinationName"));
+    }
+  }
+  for (const auto& [name, item] : out.items)
+    if (const auto& rule = item.intention; rule && !denies_everything(*rule) &&
+                                           links.contains(rule->source) && links.contains(rule->destination))
+      link(rule->source, rule->destination);
+  while (!links.empty()) {
+    std::set<std::string> group;
+    for (std::vector<std::string> pending{links.begin()->first}; !pending.empty();) {
+      const auto next = links.extract(pending.back());
+      pending.pop_back();
+      if (next.empty()) continue;
+      group.insert(next.key());
+      pending.insert(pending.end(), next.mapped().begin(), next.mapped().end());
+    }
+    out.report(MigrationSeverity::Note, "Connect group",
+               fmt::format("move these services together: {}", fmt::join(group, ", ")));
+  }
+}
+
+}  // namespace
+
+std::uint64_t key_row_hash(const model::KvEntry& entry) {
+  return model::row_hash(model::kTableKv, entry.key, encode(entry));
+}
+
+KeyPlan plan_keys(const KeyMap& consul, const KeyHashes& mesh) {
+  constexpr std::size_t kShownBytes = 80;
+  KeyPlan plan;
+  for (const auto& [key, original] : consul) {
+    const auto present = mesh.find(key);
+    if (std::string problem = key_problem(original); !problem.empty()) {
+      plan.findings.push_back({MigrationSeverity::Unsupported,
+                               fmt::format("key {}", cut_text(key, kShownBytes)), std::move(problem)});
+      if (present != mesh.end()) plan.removals.push_back(key);
+      continue;
+    }
+    model::KvEntry entry = original;
+    if (!std::exchange(entry.session, {}).empty())
+      plan.findings.push_back({MigrationSeverity::Note, "key " + key,
+                               "the lock is not copied; stop its holder before the cutover"});
+    const std::uint64_t hash = key_row_hash(entry);
+    plan.hash += hash;
+    ++plan.count;
+    if (present == mesh.end() || present->second != hash) plan.writes.push_back(std::move(entry));
+  }
+  for (const auto& [key, hash] : mesh)
+    if (!consul.contains(key)) plan.removals.push_back(key);
+  // Readers see changes in the order in which Consul applied them.
+  std::stable_sort(plan.writes.begin(), plan.writes.end(),
+                   [](const auto& a, const auto& b) { return a.modify_index < b.modify_index; });
+  return plan;
+}
+
+MigrationPlan plan_migration(const ConsulData& data, const model::Catalog& mesh, WallTime now) {
+  MigrationPlan plan;
+  Converted& wanted = plan.wanted;
+  convert_rules(data, now, wanted);
+  convert_nodes(data, mesh, wanted);
+  check_default_policies(data, mesh, wanted);
+  PresentItems present = present_items(mesh);
+  const std::string anonymous = fmt::format("token {}", model::kAnonymousAccessor);
+  for (const auto& [name, item] : wanted.items) {
+    const auto old = present.items.find(name);
+    const bool exists = old != present.items.end(), copy = present.imported.contains(name);
+    const bool same = exists && same_item(item, old->second);
+    if (same && copy) continue;
+    if (exists && !same && !copy && name != anonymous)
+      wanted.report(MigrationSeverity::Blocker, name,
+                    "it was also written in the mesh; delete it there, or make both the same");
+    if (item.acl) check_acl_collision(name, *item.acl, mesh, wanted);
+    if (item.query) check_query_collision(*item.query, mesh, wanted);
+    plan.changes.push_back(item);
+  }
+  for (const std::string& name : present.imported) {
+    MigrationItem& item = present.items[name];
+    const bool not_in_snapshots = item.node && migration_origin(item.node->node) != model::kFromConsulCatalog;
+    if (wanted.items.contains(name) || name == anonymous || (!data.policy && not_in_snapshots)) continue;
+    plan.changes.emplace_back(std::move(item)).remove = true;
+  }
+  std::stable_sort(plan.changes.begin(), plan.changes.end(),
+                   [](const auto& a, const auto& b) { return write_order(a) < write_order(b); });
+  if (const Status fits = check_result(mesh, plan.changes); !fits.ok())
+    wanted.report(MigrationSeverity::Blocker, "configuration", fits.error().message);
+  report_connect_groups(data, wanted);
+  for (const auto& [kind, count] : data.skipped)
+    wanted.report(MigrationSeverity::Note, kind + " records", fmt::format("{} skipped", count));
+  return plan;
+}
+
+}  // namespace mesh::cli

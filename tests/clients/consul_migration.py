@@ -1,0 +1,405 @@
+"""Migrates a real Consul with ACLs, 10,000 keys and five hosts, following docs/from-consul.md.
+
+Each host is a loopback address, on which Consul and meshd use the same default ports.
+"""
+
+import base64
+import concurrent.futures
+import http.server
+import json
+import os
+import pathlib
+import random
+import signal
+import socket
+import struct
+import threading
+import time
+
+from family import fetched
+from harness import Daemon, Failed, Http, expect, run, wait_until
+
+MASTER = "management-token-that-is-not-a-uuid"
+KEYS = 10_000
+APP_RULES = 'key_prefix "app/" { policy = "write" } session_prefix "" { policy = "write" }'
+DNS_RULES = " ".join(f'{kind}_prefix "" {{ policy = "read" }}' for kind in ("node", "service", "query"))
+
+
+def eventually(what, probe):
+    def attempt():
+        try:
+            return probe()
+        except (OSError, Failed):
+            return False
+    return wait_until(what, attempt, 120, pause=0.2)
+
+
+class SlowHealth(http.server.BaseHTTPRequestHandler):
+    """The delay keeps a moved instance critical for a while, which the hold has to cover."""
+
+    def do_GET(self):
+        time.sleep(1)
+        self.send_response(200)
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+class Machine:
+    def __init__(self, folder, name, number):
+        self.name, self.address, self.folder = name, f"127.0.1.{number}", pathlib.Path(folder, name)
+        for part in ("consul.d", "conf.d", "run"):
+            (self.folder / part).mkdir(parents=True)
+        self.place = ["--config", f"{self.folder}/meshd.yaml", "--conf-dir", f"{self.folder}/conf.d"]
+        self.socket = f"unix:{self.folder}/run/agent.sock"
+        (self.folder / "meshd.yaml").write_text(json.dumps(
+            {"data_dir": f"{self.folder}/data", "run_dir": f"{self.folder}/run"}))
+
+    def configure(self, **settings):
+        (self.folder / "consul.d" / "agent.json").write_text(json.dumps({
+            "node_name": self.name, "bind_addr": self.address, "client_addr": self.address,
+            "disable_update_check": True, "primary_datacenter": "dc1",
+            "acl": {"enabled": True, "default_policy": "deny", "tokens": {"agent": MASTER}}, **settings}))
+
+    def call(self, method, path, body=None, token=MASTER):
+        return Http(f"{self.address}:8500").call(method, "/v1/" + path, body, {"X-Consul-Token": token}, 120)
+
+    def api(self, method, path, body=None, token=MASTER):
+        status, _, response = self.call(method, path, body, token)
+        expect(status == 200, f"{method} {path} on {self.name}: {status} {response[:200]}")
+        return json.loads(response or "null")
+
+    def resolves(self, name, address):
+        labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
+        with socket.socket(type=socket.SOCK_DGRAM) as client:
+            client.settimeout(30)
+            client.connect((self.address, 8600))
+            client.send(struct.pack(">6H", 1, 0, 1, 0, 0, 0) + labels + b"\0\0\1\0\1")
+            return b"\0\4" + socket.inet_aton(address) in client.recv(4096)
+
+
+class ConsulMigration:
+    chained = True
+
+    def __init__(self, build, folder):
+        self.build, self.folder, self.running = build, folder, []
+        self.old, self.new = Machine(folder, "consul-server", 1), Machine(folder, "mesh-server", 2)
+        self.hosts = [Machine(folder, f"host-{n}", 10 + n) for n in range(1, 6)]
+        self.environment = {"PATH": os.environ["PATH"], "MESHD_HTTP_ADDR": self.new.socket,
+                            "CONSUL_HTTP_ADDR": f"{self.old.address}:8500", "CONSUL_HTTP_TOKEN": MASTER}
+        self.pool, self.stopping = concurrent.futures.ThreadPoolExecutor(4), threading.Event()
+
+    def steps(self):
+        return [self.fill_consul, self.create_mesh, self.plan, self.without_acls, self.mutual_tls,
+                self.corrupt_snapshot, self.import_data, self.kill_sync, self.revocations, self.blocked_rule,
+                self.move_hosts, self.mirrored_health, self.old_watches, self.move_back, self.verify,
+                self.cutover, self.old_tokens]
+
+    def start(self, name, command):
+        self.running.append(Daemon(command, f"{self.folder}/{name}.log", self.environment))
+        return self.running[-1]
+
+    def stop(self, daemon, how):
+        self.running.remove(daemon)
+        return daemon.stop(how, 60)
+
+    def ctl(self, *words, status=0, **environment):
+        code, out, err = run([f"{self.build}/cli/meshctl", *words], 300, False,
+                             self.environment | environment)
+        expect(code == status, f"meshctl {' '.join(words)}: exit status {code}: {out}{err}")
+        return out + err if status else out
+
+    def start_consul(self, host, server=None):
+        host.agent = self.start(f"{host.name}-consul", [
+            "sh", "-c", 'exec "$@" >&2', "-", fetched("conda", "bin", "consul"), "agent", "-log-level=warn",
+            f"-config-dir={host.folder}/consul.d", f"-data-dir={host.folder}/consul",
+            f"-retry-join={(server or self.old).address}"])
+
+    def start_meshd(self, host, role, *setup):
+        (host.folder / "conf.d/consul.yaml").write_text(self.ctl("config", "import",
+                                                                 f"{host.folder}/consul.d"))
+        self.ctl(*setup, "--no-start", *host.place)
+        host.agent = self.start(host.name, [f"{self.build}/daemon/meshd", role, *host.place])
+        eventually(f"{host.name} is in the mesh", lambda: any(
+            node["Node"] == host.name and "Version" in node
+            for node in Http(host.socket).json("/v1/catalog/nodes")))
+
+    def join(self, host):
+        (host.folder / "token").write_text(self.ctl("token", "join"))
+        self.start_meshd(host, "agent", "join", "--token-file", f"{host.folder}/token")
+
+    def start_sync(self):
+        self.sync = self.start("sync", [f"{self.build}/cli/meshctl", "migrate", "sync"])
+
+    def begin(self):
+        health = http.server.ThreadingHTTPServer(("127.0.0.1", 8080), SlowHealth)
+        health.handle_error = lambda *_: None  # a stopping agent abandons its check
+        threading.Thread(target=health.serve_forever, daemon=True).start()
+        self.certificate, self.key = f"{self.folder}/tls.pem", f"{self.folder}/tls.key"
+        run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=consul.test",
+             "-addext",
+             "subjectAltName=DNS:consul.test", "-out", self.certificate, "-keyout", self.key], 60)
+        self.old.configure(
+            server=True, bootstrap=True, connect={"enabled": True}, ports={"https": 8501}, key_file=self.key,
+            cert_file=self.certificate, ca_file=self.certificate, verify_incoming_https=True,
+            acl={"enabled": True, "default_policy": "deny", "tokens": {"master": MASTER, "agent": MASTER}})
+        self.start_consul(self.old)
+        eventually("Consul's ACLs",
+                   lambda: self.old.api("PUT", "acl/policy", {"Name": "dns", "Rules": DNS_RULES}))
+        self.old.api("PUT", "acl/token/00000000-0000-0000-0000-000000000002", {"Policies": [{"Name": "dns"}]})
+        for host in self.hosts:
+            check = {"http": "http://127.0.0.1:8080/", "interval": "6s"}
+            host.configure(services=[{"name": f"only-{host.name}", "port": 8080, "token": MASTER,
+                                      "check": check},
+                                     {"name": "web", "port": 8081, "token": MASTER, "tags": [host.name]}])
+            self.start_consul(host)
+        eventually("all services", lambda: not self.misses(self.old))
+        return "Consul " + self.old.api("GET", "agent/self")["Config"]["Version"]
+
+    def misses(self, server):
+        return [f"{name} at {server.name}" for host in self.hosts
+                for name in (f"only-{host.name}", f"{host.name}.web")
+                if not server.resolves(f"{name}.service.consul", host.address)]
+
+    def write_keys(self, numbers, verb="set"):
+        operations = [{"KV": {"Verb": verb, "Key": f"app/{n}", "Flags": n,
+                              "Value": base64.b64encode(random.randbytes(n % 50)).decode()}} for n in numbers]
+        for start in range(0, len(operations), 64):
+            self.old.api("PUT", "txn", operations[start:start + 64])
+
+    def fill_consul(self):
+        api = self.old.api
+        self.write_keys(range(KEYS))
+        api("PUT", f"kv/app/large%20%C3%A9?flags={2**64 - 1}", random.randbytes(512 * 1024))
+        api("PUT", "acl/policy", {"Name": "app", "Rules": APP_RULES})
+        api("PUT", "acl/role", {"Name": "app", "Policies": [{"Name": "app"}]})
+        self.token, self.revoked = (api("PUT", "acl/token", {
+            "Roles": [{"Name": "app"}], "ServiceIdentities": [{"ServiceName": "web"}],
+            "ExpirationTTL": "12h"})
+            for _ in range(2))
+        self.rules = [api("POST", "connect/intentions", {
+            "SourceName": source, "DestinationName": "db", "Action": action, "SourceType": "consul"})["ID"]
+            for source, action in (("*", "allow"), ("web", "deny"), ("batch", "deny"))]
+        for entry in ({"Kind": "proxy-defaults", "Name": "global", "Config": {"protocol": "http"}},
+                      {"Kind": "service-defaults", "Name": "db", "Protocol": "tcp"},
+                      {"Kind": "service-resolver", "Name": "web", "ConnectTimeout": "3s",
+                       "Subsets": {"v1": {"Filter": "Service.Meta.version == 1"}}},
+                      {"Kind": "service-splitter", "Name": "web",
+                       "Splits": [{"Weight": 33.3, "ServiceSubset": "v1"}, {"Weight": 66.7}]},
+                      {"Kind": "service-router", "Name": "web", "Routes": [
+                          {"Match": {"HTTP": {"PathPrefix": "/a"}},
+                           "Destination": {"RequestTimeout": "2s"}}]}):
+            api("PUT", "config", entry)
+        self.query = api("POST", "query",
+                         {"Name": "find-db", "Token": MASTER, "Service": {"Service": "db"}})["ID"]
+        api("PUT", "catalog/register", {
+            "Node": "mainframe", "Address": "127.0.1.99", "Service": {"Service": "db", "Port": 5432},
+            "Check": {"Name": "up", "Status": "passing",
+                      "Definition": {"TCP": "127.0.0.1:8080", "Interval": "30s"}}})
+        self.session = api("PUT", "session/create", {})["ID"]
+        api("PUT", f"kv/app/leader?acquire={self.session}", b"a")
+
+    def create_mesh(self):
+        self.new.configure()
+        self.start_meshd(self.new, "server", "cluster", "init")
+
+    def expect_untouched(self):
+        expect("No migration" in self.ctl("migrate", "status"), "the migration began")
+        expect(Http(self.new.socket).call("GET", "/v1/kv/?keys")[0] == 404, "keys were written")
+
+    def plan(self):
+        plan = json.loads(self.ctl("migrate", "plan", "--json"))
+        expect(plan["Counts"]["key"] == KEYS + 2 and len(plan["HostsToMove"]) == 5, plan)
+        self.old.api("PUT", "acl/policy",
+                     {"Name": "part", "Rules": 'acl="write" agent_prefix "" {policy="read"}'})
+        partial = self.old.api("PUT", "acl/token", {"Policies": [{"Name": "part"}]})["SecretID"]
+        error = self.ctl("migrate", "import", status=4, CONSUL_HTTP_TOKEN=partial)
+        expect("global-management" in error, error)
+        self.ctl("migrate", "import", "--consul", f"{self.new.address}:8500", status=2, CONSUL_HTTP_TOKEN="")
+        self.expect_untouched()
+        return plan["Counts"]
+
+    def without_acls(self):
+        other = Machine(self.folder, "open-server", 3)
+        address = f"unix://{other.folder}/http.sock"
+        other.configure(server=True, bootstrap=True, acl={}, addresses={"http": address})
+        self.start_consul(other, other)
+        plan = eventually("a plan", lambda: self.ctl("migrate", "plan", "--consul", address))
+        expect("Consul allows requests without a token" in plan, plan)
+        self.stop(other.agent, signal.SIGTERM)
+
+    def mutual_tls(self):
+        words = ("migrate", "plan", "--consul", f"https://{self.old.address}:8501")
+        files = {"CONSUL_CACERT": self.certificate, "CONSUL_CLIENT_CERT": self.certificate,
+                 "CONSUL_CLIENT_KEY": self.key}
+        self.ctl(*words, CONSUL_TLS_SERVER_NAME="consul.test", **files)
+        return self.ctl(*words, status=4, CONSUL_TLS_SERVER_NAME="other.test", **files).strip()
+
+    def corrupt_snapshot(self):
+        self.snapshot = pathlib.Path(self.folder, "backup.snap")
+        good = self.old.call("GET", "snapshot")[2]
+        for bad in (good[:-9], good[:9000] + bytes([good[9000] ^ 1]) + good[9001:]):
+            self.snapshot.write_bytes(bad)
+            self.ctl("migrate", "import", str(self.snapshot), status=2)
+        self.snapshot.write_bytes(good)
+        self.expect_untouched()
+
+    def import_data(self):
+        self.ctl("migrate", "import", str(self.snapshot))
+        differences = json.loads(self.ctl("migrate", "verify", "--json", status=1))["Differences"]
+        expect(len(differences) == 6, f"the snapshot should lack only the six agents: {differences}")
+        self.ctl("migrate", "import")
+        expect("Imported 0 changes" in self.ctl("migrate", "import"), "a repeated import wrote something")
+        expect(b"migrate cutover" in self.new.call("PUT", "kv/app/1", b"x")[2], "a write passed the fence")
+        self.resolver = self.pool.submit(self.resolve_continuously)
+
+    def resolve_continuously(self):
+        lookups, missed = 0, []
+        while not self.stopping.wait(0.05):
+            missed += self.misses(self.old) + self.misses(self.new)
+            lookups += 4 * len(self.hosts)
+        return lookups, missed
+
+    def same_keys(self):
+        old, new = ([{**key, "Session": ""} for key in server.api("GET", "kv/?recurse")]
+                    for server in (self.old, self.new))
+        return old == new
+
+    def kill_sync(self):
+        for attempt in range(8):
+            self.write_keys(random.sample(range(100, KEYS), 2500))
+            self.write_keys(random.sample(range(100, KEYS), 50), "delete")
+            self.start_sync()
+            start = len(self.sync.log_text())
+            if attempt % 2:
+                wait_until("the first batch", lambda: "Copied" in self.sync.log_text()[start:], 120)
+            else:
+                time.sleep(random.uniform(0, 2))
+            self.stop(self.sync, signal.SIGKILL)
+        self.start_sync()
+        eventually("equal keys, values, flags and indexes", self.same_keys)
+        return "killed 4 times between batches and 4 times at random"
+
+    def revocations(self):
+        own = self.new.api("PUT", f"acl/token/{self.token['AccessorID']}/clone", {})["SecretID"]
+        self.new.api("GET", "kv/app/1", token=self.revoked["SecretID"])
+        self.old.api("DELETE", "acl/token/" + self.revoked["AccessorID"])
+        self.old.api("DELETE", "connect/intentions/" + self.rules.pop())
+        eventually("revocation",
+                   lambda: self.new.call("GET", "kv/app/1", token=self.revoked["SecretID"])[0] == 403)
+        eventually("deletion", lambda: self.rule_ids() == set(self.rules))
+        self.new.api("GET", "kv/app/1", token=own)
+
+    def rule_ids(self):
+        return {rule["ID"] for rule in self.new.api("GET", "connect/intentions")}
+
+    def blocked_rule(self):
+        added = [self.old.api("POST", "connect/intentions", {
+            "SourceName": source, "DestinationName": "vault", "Action": action, "SourceType": "consul"})["ID"]
+            for source, action in (("node/x", "deny"), ("*", "allow"))]
+        for value in (b"1", b"2"):
+            self.old.api("PUT", "kv/app/1", value)
+            eventually("keys are still copied", lambda: self.new.call("GET", "kv/app/1?raw")[2] == value)
+        expect(self.rule_ids() == set(self.rules), "a wildcard was copied without its exception")
+        problem = eventually("a report", lambda: self.new.api("GET", "mesh/migration")["Problem"])
+        for rule in reversed(added):
+            self.old.api("DELETE", "connect/intentions/" + rule)
+        eventually("recovery", lambda: not self.new.api("GET", "mesh/migration")["Problem"])
+        return problem
+
+    def await_end_of_hold(self, host):
+        for server in (self.old, self.new):
+            eventually("the hold ends", lambda: server.api("GET", f"catalog/node/{host.name}-moving") is None)
+
+    def move_hosts(self):
+        self.ctl("migrate", "hold", self.hosts[0].name, "--for", "15s")
+        self.await_end_of_hold(self.hosts[0])
+        expect("app/leader" in self.ctl("migrate", "cutover", status=1), "the lock is not reported")
+        self.old.api("PUT", "session/destroy/" + self.session)
+        for number, host in enumerate(self.hosts):
+            expect(host.name in self.ctl("migrate", "cutover", status=1), "the host is not reported")
+            self.ctl("migrate", "hold", host.name)
+            if number == 2:
+                self.stop(self.sync, signal.SIGKILL)
+            self.stop(host.agent, signal.SIGKILL if number == 1 else signal.SIGINT)
+            self.join(host)
+            if number == 2:
+                self.start_sync()
+            self.await_end_of_hold(host)
+            expect(not self.misses(host), self.misses(host))
+        for server in (self.old, self.new):
+            eventually("no duplicates", lambda: len(server.api("GET", "health/service/web?passing")) == 5)
+
+    def mirrored_health(self):
+        for origin, copy in ((self.old, self.new), (self.hosts[0], self.old)):
+            def statuses():
+                return [check["Status"] for check in copy.api("GET", "health/checks/job")]
+            origin.api("PUT", "agent/service/register", {"Name": "job", "Check": {"TTL": "1h"}})
+            eventually("a critical copy", lambda: statuses() == ["critical"])
+            origin.api("PUT", "agent/check/pass/service:job")
+            eventually("a passing copy", lambda: statuses() == ["passing"])
+            origin.api("PUT", "agent/service/deregister/job")
+            eventually("no copy", lambda: copy.api("GET", "catalog/service/job") == [])
+
+    def old_watches(self):
+        host, secret = self.hosts[0], self.token["SecretID"]
+        for path in ("health/service/web?passing", "catalog/services?stale", "kv/app/2?recurse"):
+            before = int(self.old.call("GET", path)[1]["x-consul-index"])
+            after = int(host.call("GET", f"{path}&index={before}&wait=10m",
+                                  token=secret)[1]["x-consul-index"])
+            expect(after > before, f"the index of {path} fell from {before} to {after}")
+        index = self.old.call("GET", "kv/app/2")[1]["x-consul-index"]
+        watches = [self.pool.submit(host.api, "GET", path, token=secret)
+                   for path in (f"kv/app/2?index={index}", f"kv/app/2?recurse&index={after}")]
+        expect(not concurrent.futures.wait(watches, 1).done, "a watch returned without a change")
+        self.old.api("PUT", "kv/app/2", b"new")
+        expect(all(watch.result()[0]["Value"] == "bmV3" for watch in watches), "a watch missed the change")
+
+    def move_back(self):
+        host = Machine(self.folder, "undecided", 20)
+        host.configure(services=[{"name": "spare", "port": 8082, "token": MASTER}])
+
+        def nodes():
+            return [one["Node"] for server in (self.old, self.new)
+                    for one in server.api("GET", "catalog/service/spare")]
+        self.join(host)
+        eventually("the host is in the mesh", lambda: nodes() == ["undecided-meshd", "undecided"])
+        self.stop(host.agent, signal.SIGTERM)
+        self.ctl("cluster", "remove", host.name)
+        self.start_consul(host)
+        eventually("the host is in Consul", lambda: nodes() == ["undecided", "undecided"])
+        self.stop(host.agent, signal.SIGINT)
+        eventually("the host is gone", lambda: not nodes())
+
+    def verify(self):
+        return self.ctl("migrate", "verify").splitlines()[-1]
+
+    def cutover(self):
+        attempt = self.pool.submit(self.ctl, "migrate", "cutover", "--quiet-period", "2s", status=1)
+        while not concurrent.futures.wait([attempt], 0.3).done:
+            self.old.api("PUT", "kv/app/busy", random.randbytes(8))
+        expect("app/busy" in attempt.result(), attempt.result())
+        self.ctl("migrate", "cutover")
+        expect(self.sync.process.wait(60) == 0, "sync did not exit cleanly")
+        expect(self.same_keys(), "the keys differ")
+        self.stopping.set()
+        lookups, missed = self.resolver.result()
+        expect(lookups and not missed, f"{len(missed)} of {lookups} lookups missed: {missed[:5]}")
+        return f"{lookups} DNS lookups in both systems, none missed"
+
+    def old_tokens(self):
+        host, secret = self.hosts[4], self.token["SecretID"]
+        path = f"kv/app/3?cas={self.old.api('GET', 'kv/app/3')[0]['ModifyIndex']}"
+        self.stop(self.old.agent, signal.SIGTERM)
+        expect([host.api("PUT", path, b"x", secret) for _ in range(2)] == [True, False], "compare-and-set")
+        expect(host.call("PUT", "kv/other", b"x", secret)[0] == 403, "the token gained access")
+        session = host.api("PUT", "session/create", {}, secret)["ID"]
+        expect(host.api("PUT", f"kv/app/leader?acquire={session}", b"b", secret), "the lock is not free")
+        expect(host.api("GET", "kv/app/leader")[0]["LockIndex"] == 2, "the lock index did not continue")
+        expect(host.resolves(f"{self.query}.query.consul", "127.0.1.99"), "the query lost its ID")
+
+    def end(self):
+        self.stopping.set()
+        for daemon in self.running[::-1]:
+            self.stop(daemon, signal.SIGTERM)
