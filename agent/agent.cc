@@ -98,7 +98,8 @@ void Agent::register_service(const AgentControl::ServiceRegistration& registrati
     if (Status allowed = check_script(check, Source::Api, options_.scripts); !allowed.ok()) return done(std::move(allowed));
   registered(local_.add_service(registration.definition, {.source = Source::Api,
                                                           .replace_existing_checks = registration.replace_existing_checks,
-                                                          .now = servers_now()}),
+                                                          .now = servers_now(),
+                                                          .ignored_fields = registration.ignored_fields}),
              std::move(done));
 }
 

@@ -26,6 +26,7 @@ class AgentControl {
   struct ServiceRegistration {
     model::ServiceDefinition definition;
     bool replace_existing_checks = false;
+    std::string ignored_fields{};  // unknown fields of the request, for the doctor
   };
   struct CheckReport {
     std::string check_id;

@@ -8,7 +8,9 @@
 #include <cerrno>
 
 #include "base/os/file.h"
+#include "cli/interfaces.h"
 #include "model/config/consul_upgrade.h"
+#include "model/config/host_markers.h"
 
 namespace mesh::cli {
 namespace {
@@ -44,6 +46,33 @@ Status read_config_texts(const std::vector<std::string>& paths, std::vector<mode
   return {};
 }
 
+bool has_joined(const std::string& data_dir) { return access((data_dir + "/node.json").c_str(), F_OK) == 0; }
+
+// Adds the files of conf.d, and returns those that are skipped. The *.yaml files decide about the others.
+Result<std::vector<std::string>> add_drop_ins(const model::ConfigSources& sources,
+                                              model::ConfigTexts& texts) {
+  const auto first = static_cast<std::ptrdiff_t>(texts.yaml.size());
+  MESH_TRY(yaml, config_files_in(sources.directory, {".yaml"}));
+  MESH_TRY_STATUS(read_config_texts(yaml, texts.yaml));
+  MESH_TRY(others, config_files_in(sources.directory, {".yml", ".json", ".hcl"}));
+  std::erase_if(others, [&](const std::string& path) {
+    const auto is_it = [&path](const model::ConfigText& one) { return one.path == path; };
+    return path == sources.file || std::ranges::any_of(texts.consul, is_it);
+  });
+  if (others.empty()) return others;
+  const auto [data_dir, all_formats] = model::file_selection(sources, texts);
+  const bool new_host = (sources.joining && !has_joined(data_dir)) ||
+                        access(model::all_formats_path(data_dir).c_str(), F_OK) == 0;
+  if (!all_formats.value_or(new_host)) return others;
+  MESH_TRY_STATUS(read_config_texts(others, texts.yaml));
+  std::ranges::sort(texts.yaml.begin() + first, texts.yaml.end(), {}, &model::ConfigText::path);
+  if (!all_formats && model::file_selection(sources, texts).data_dir != data_dir)
+    return error(Code::Invalid,
+                 "{}: set data_dir in a *.yaml file, or set 'conf_dir_all_formats: true' in meshd.yaml",
+                 sources.directory);
+  return std::vector<std::string>();
+}
+
 }  // namespace
 
 Result<model::Config> load_config(const model::ConfigSources& sources) {
@@ -53,18 +82,21 @@ Result<model::Config> load_config(const model::ConfigSources& sources) {
                                        : read_file(sources.file, kConfigBytesMax));
     texts.yaml.push_back({sources.file, std::move(text)});
   }
-  MESH_TRY(drop_ins, config_files_in(sources.directory, {".yaml"}));
-  MESH_TRY_STATUS(read_config_texts(drop_ins, texts.yaml));
   for (const std::string& path : sources.consul) {
     MESH_TRY(files, consul_files(path));
     MESH_TRY_STATUS(read_config_texts(files, texts.consul));
   }
-  MESH_TRY(config, model::parse_config(sources, texts));
-  const std::string consent = consul_rules_path(config.data_dir);
-  const auto exists = [](const std::string& path) { return access(path.c_str(), F_OK) == 0; };
-  if (texts.consul.empty() || !exists(config.data_dir + "/node.json") || exists(consent)) return config;
-  return model::parse_config_without_widening(sources, std::move(texts),
-                                              fmt::format("to follow them, create {} and restart", consent));
+  MESH_TRY(skipped, add_drop_ins(sources, texts));
+  const std::string data_dir = texts.consul.empty() ? "" : model::file_selection(sources, texts).data_dir;
+  const std::string consent = model::consul_rules_path(data_dir);
+  const bool upgraded = !texts.consul.empty() && has_joined(data_dir) && access(consent.c_str(), F_OK) != 0;
+  texts.list_interfaces = interface_addresses;
+  MESH_TRY(config, upgraded
+                       ? model::parse_config_without_widening(
+                             sources, texts, fmt::format("to follow them, create {} and restart", consent))
+                       : model::parse_config(sources, texts));
+  config.skipped_files = std::move(skipped);
+  return config;
 }
 
 Result<std::vector<std::string>> consul_files(const std::string& path) {

@@ -13,12 +13,6 @@ namespace mesh::cli {
 
 inline constexpr std::size_t kConfigFilesMax = 1024;
 
-// Without this file, a host that joined with release 0.1.0 keeps the access limits that it had then
-// (model/config/consul_upgrade.h). Joining creates the file.
-[[nodiscard]] inline std::string consul_rules_path(const std::string& data_dir) {
-  return data_dir + "/consul-rules";
-}
-
 // Errors: NotFound if the main file is missing; Invalid, with one line per validation error; Io.
 [[nodiscard]] Result<model::Config> load_config(const model::ConfigSources& sources);
 

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdio>
 
 #include "base/ascii.h"
 #include "base/check.h"
@@ -67,6 +68,10 @@ std::string Table::text() const {
   append_row(out, heads_, widths);
   for (const auto& row : rows_) append_row(out, row, widths);
   return out;
+}
+
+void print_warnings(const std::vector<std::string>& warnings) {
+  for (const std::string& warning : warnings) (void)std::fputs(("warning: " + printable(warning) + "\n").c_str(), stderr);
 }
 
 }  // namespace mesh::cli

@@ -29,4 +29,7 @@ class Table {
 // A text in YAML: as a plain word if that is taken for text, else in quotes.
 [[nodiscard]] std::string yaml_text(std::string_view text);
 
+// Writes to standard error, so that --json output stays JSON.
+void print_warnings(const std::vector<std::string>& warnings);
+
 }  // namespace mesh::cli

@@ -101,9 +101,12 @@ Status ApiLoop::open_http(const model::Config& config) {
   show_http_metrics();
   MESH_TRY_STATUS(open_http_socket(config));
   if (config.ports.http == model::kPortOff) return {};
-  MESH_TRY(ip, net::IpAddress::parse(config.http_address()).context("client"));
-  return http_->listen(net::Endpoint(ip, static_cast<std::uint16_t>(config.ports.http)))
-      .context("while opening the HTTP API (ports.http, --http-port)");
+  for (const std::string& address : config.http_addresses()) {
+    MESH_TRY(ip, net::IpAddress::parse(address).context("client"));
+    MESH_TRY_STATUS(http_->listen(net::Endpoint(ip, static_cast<std::uint16_t>(config.ports.http)))
+                        .context("while opening the HTTP API (ports.http, --http-port)"));
+  }
+  return {};
 }
 
 Status ApiLoop::open_https(const model::Config& config) {
@@ -111,8 +114,11 @@ Status ApiLoop::open_https(const model::Config& config) {
   handshakes_ = std::make_unique<net::HandshakePool>(net::HandshakePoolOptions{.threads = 1, .thread_name = "api-tls"});
   MESH_TRY(files, HttpsFiles::read(config.https));
   https_files_ = std::make_unique<HttpsFiles>(loop(), std::move(files));
-  MESH_TRY(ip, net::IpAddress::parse(config.https_address()).context("client"));
-  return http_->listen(net::Endpoint(ip, static_cast<std::uint16_t>(config.ports.https)), *handshakes_, [this] { return https_files_->tls(); });
+  for (const std::string& address : config.https_addresses()) {
+    MESH_TRY(ip, net::IpAddress::parse(address).context("client"));
+    MESH_TRY_STATUS(http_->listen(net::Endpoint(ip, static_cast<std::uint16_t>(config.ports.https)), *handshakes_, [this] { return https_files_->tls(); }));
+  }
+  return {};
 }
 
 Result<ApiLoop::PreparedReload> ApiLoop::prepare_reload(const model::Config& running, const model::Config& next) const {
@@ -171,9 +177,11 @@ Status ApiLoop::open_dns(const model::Config& config, std::uint64_t seed) {
   dns_settings_ = std::move(settings);
   dns_ = std::make_unique<dns::Server>(loop(), dns_settings_, dns::ServerOptions{.seed = seed, .metrics = &metrics_});
   if (config.ports.dns == model::kPortOff) return {};
-  MESH_TRY(ip, net::IpAddress::parse(config.dns_address()).context("client"));
-  MESH_TRY_STATUS(dns_->listen({ip, static_cast<std::uint16_t>(config.ports.dns)})
-                      .context("while opening DNS (ports.dns, --dns-port)"));
+  for (const std::string& address : config.dns_addresses()) {
+    MESH_TRY(ip, net::IpAddress::parse(address).context("client"));
+    MESH_TRY_STATUS(dns_->listen({ip, static_cast<std::uint16_t>(config.ports.dns)})
+                        .context("while opening DNS (ports.dns, --dns-port)"));
+  }
   dns_addresses_ = dns_->addresses();
   MESH_TRY(prepared, prepare_dns(config));
   commit_dns(std::move(prepared));

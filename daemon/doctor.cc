@@ -18,7 +18,8 @@ void add_port(const DoctorSources& from, agent::DoctorFacts& to, std::string key
 
 void add_ports(const DoctorSources& from, agent::DoctorFacts& to) {
   for (const net::Endpoint& endpoint : from.http) {
-    const bool tls = from.config.ports.https != model::kPortOff && &endpoint == &from.http.back();
+    const bool tls = from.config.ports.https != model::kPortOff && !endpoint.is_unix() &&
+                     endpoint.address().port == from.http.back().address().port;
     if (!endpoint.is_unix()) to.ports.push_back({.key = tls ? "ports.https" : "ports.http", .protocol = PortProtocol::Tcp, .where = endpoint.address()});
   }
   for (const net::Address& address : from.dns)
@@ -42,9 +43,10 @@ std::optional<net::IpAddress> dialled(const model::Config& config, const model::
 
 void add_services(const DoctorSources& from, agent::DoctorFacts& to) {
   for (const auto& [id, service] : from.view.local.services()) {
-    const auto ip = dialled(from.config, service.instance);
+    const model::ServiceInstance target = service.dialled();
+    const auto ip = dialled(from.config, target);
     if (!ip) continue;
-    for (const model::ServicePort& port : service.instance.ports)
+    for (const model::ServicePort& port : target.ports)
       if (port.port != 0) to.services.push_back({.id = id, .where = {*ip, port.port}});
     if (service.instance.ports.empty() && service.instance.port != 0)
       to.services.push_back({.id = id, .where = {*ip, service.instance.port}});

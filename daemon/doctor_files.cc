@@ -57,16 +57,18 @@ Status check_listeners(const FileCheck& check, const model::Config& next) {
                                            Listener{"gossip", &Config::Ports::gossip, &Config::bind},
                                            Listener{"mesh", &Config::Ports::mesh, &Config::bind},
                                            Listener{"rpc", &Config::Ports::rpc, &Config::bind}}) {
-    const std::string& text = (next.*address).empty() ? running.*address : next.*address;
-    const auto ip = net::IpAddress::parse(text);
-    if (!ip.ok() || next.ports.*port <= 0 || (key == "rpc" && !check.server)) continue;
-    if (text != running.*address && !ip->is_any() && !ip->is_loopback() && !net::is_assigned(*ip))
-      return error(Code::Invalid, "{}: {} is not an address of this host",
-                   address == &Config::bind ? "bind" : "client", text);
-    if (next.ports.*port == running.ports.*port) continue;
-    if (const auto owner =
-            net::port_owner(net::PortProtocol::Tcp, {*ip, static_cast<std::uint16_t>(next.ports.*port)}))
-      return error(Code::Conflict, "ports.{}: port {} is in use by {}", key, next.ports.*port, *owner);
+    const std::string& list = (next.*address).empty() ? running.*address : next.*address;
+    for (const std::string& text : model::split_addresses(list)) {
+      const auto ip = net::IpAddress::parse(text);
+      if (!ip.ok() || next.ports.*port <= 0 || (key == "rpc" && !check.server)) continue;
+      if (list != running.*address && !ip->is_any() && !ip->is_loopback() && !net::is_assigned(*ip))
+        return error(Code::Invalid, "{}: {} is not an address of this host",
+                     address == &Config::bind ? "bind" : "client", text);
+      if (next.ports.*port == running.ports.*port) continue;
+      if (const auto owner =
+              net::port_owner(net::PortProtocol::Tcp, {*ip, static_cast<std::uint16_t>(next.ports.*port)}))
+        return error(Code::Conflict, "ports.{}: port {} is in use by {}", key, next.ports.*port, *owner);
+    }
   }
   return {};
 }
@@ -97,6 +99,9 @@ model::Finding config_finding(const FileCheck& check) {
   if (next->services != check.running.services || next->checks != check.running.checks)
     return doctor::warning(config_place(), "services or checks have changed since the last reload",
                            "run 'meshctl reload'");
+  if (!next->skipped_files.empty())
+    return doctor::warning(config_place(), fmt::format("skipped: {}", fmt::join(next->skipped_files, ", ")),
+                           "set 'conf_dir_all_formats: true' in meshd.yaml, or move the files away");
   return doctor::ok(config_place(), "valid");
 }
 

@@ -41,6 +41,7 @@ doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) 
   doctor::Findings out = agent::findings_of(input.facts);
   if (input.files) doctor::append(out, check_files(*input.files));
   doctor::append(out, doctor::health_findings(input.view->local));
+  doctor::append(out, doctor::registration_findings(input.view->local));
   if (input.snapshot != nullptr)
     doctor::append(out, doctor::gateway_findings(input.view->local, *input.snapshot));
   doctor::test_reachability(input.network);

@@ -52,6 +52,7 @@ net_lib = static_library('net',
   'socket/packet_socket.cc', 'loop/timer.cc', 'socket/udp.cc', 'url.cc',
   kwargs: net_kwargs)
 net_http_lib = static_library('net_http',
+  'http/header_case.cc',
   'http/grpc_web.cc', 'http/headers.cc', 'http/http_any.cc', 'http/http1_client.cc', 'http/http1_server.cc', 'http/http1_stream.cc', 'http/http2.cc', 'http/pool.cc', 'http/websocket.cc',
   kwargs: net_kwargs)
 net_http_adapters_lib = static_library('net_http_adapters',

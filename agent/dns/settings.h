@@ -18,7 +18,7 @@ namespace mesh::dns {
 // Largest UDP answer for a client that announces a larger buffer. Over a network 1232 bytes avoid fragments
 // (RFC 9715); loopback carries packets of 64 KiB, and programs there (HAProxy asks for 8192) get what they ask for.
 inline constexpr std::size_t kUdpPayloadMax = 1232;
-inline constexpr std::size_t kUdpPayloadLoopbackMax = 8192;
+inline constexpr std::size_t kUdpPayloadLoopbackMax = 65'507;
 
 // Who may ask for names outside of the domains. Whoever answers them to all the world is used against others by forged questions.
 enum class Recursion : std::uint8_t { Nobody, ThisHost, Everybody };

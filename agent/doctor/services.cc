@@ -78,6 +78,16 @@ Findings health_findings(const LocalState& local) {
   return out;
 }
 
+Findings registration_findings(const LocalState& local) {
+  Findings out;
+  for (const auto& [id, service] : local.services())
+    if (!service.ignored_fields.empty())
+      out.push_back(warning({"services", id},
+                            "registered with fields that have no effect: " + service.ignored_fields,
+                            "correct or remove them and register the service again"));
+  return out;
+}
+
 Findings gateway_findings(const LocalState& local, const proxy::ProxySnapshot& snapshot) {
   Findings out;
   std::set<std::string> with_entry;

@@ -12,6 +12,9 @@ inline constexpr std::size_t kGatewayBackendsMax = 256;  // checked per listener
 // Critical checks and maintenance mode. Check output is omitted, because reading it needs other permissions.
 [[nodiscard]] Findings health_findings(const LocalState& local);
 
+// Services whose API registration had unknown fields, such as a misnamed check.
+[[nodiscard]] Findings registration_findings(const LocalState& local);
+
 // Whether each ingress listener has its certificates and may reach a healthy backend.
 [[nodiscard]] Findings gateway_findings(const LocalState& local, const proxy::ProxySnapshot& snapshot);
 

@@ -38,6 +38,16 @@ Status check_nested_fields(const FieldRow& row, const JsonValue& value) {
 
 }  // namespace
 
+std::string field_list(const std::vector<std::string>& paths) {
+  std::string list;
+  for (const std::string& path : paths) {
+    if (list.size() > 4 * kFieldNameShownMax) return list + ", ...";
+    if (!list.empty()) list += ", ";
+    for (const char c : cut_text(path, kFieldNameShownMax)) list += c > ' ' && c <= '~' ? c : '?';
+  }
+  return list;
+}
+
 Status check_ignored_fields(const JsonValue& object, std::span<const MessageTable* const> tables) {
   for (const auto& [name, value] : object.members()) {
     const FieldRow* row = nullptr;

@@ -15,6 +15,18 @@ namespace mesh::agent {
 [[nodiscard]] Status check_ignored_fields(const JsonValue& object,
                                           std::span<const MessageTable* const> tables);
 
+// Joins field paths into bounded, printable ASCII for a log line or header.
+[[nodiscard]] std::string field_list(const std::vector<std::string>& paths);
+
+// The field_list() of the non-empty fields that M lacks.
+template <Message M>
+[[nodiscard]] std::string unknown_fields(const JsonValue& json) {
+  std::vector<std::string> paths;
+  const auto any = [](const MessageTable&, std::string_view, std::string_view) { return true; };
+  (void)from_json<M>(json, {.allow_idle = true, .may_ignore = any, .ignored = &paths});
+  return field_list(paths);
+}
+
 // from_json() for input from API clients.
 template <Message M>
 [[nodiscard]] Result<M> from_request_json(const JsonValue& json, const FromJsonOptions& options = {}) {

@@ -14,6 +14,7 @@
 #include "base/schema/message_json.h"
 #include "base/uuid.h"
 #include "model/cluster/gossip_keys.h"
+#include "model/config/host_markers.h"
 #include "model/names.h"
 
 namespace mesh::agent {
@@ -245,7 +246,8 @@ Status NodeFiles::write_roots(const std::vector<model::CaRoot>& roots, const Roo
 
 Status NodeFiles::remove_all() const {
   const std::array paths{certificate_path(), service_folder(), data_dir_ + "/cache", data_dir_ + "/services",
-                         roots_path(), gossip_key_path(), key_path(), binding_path(), data_dir_ + "/consul-rules", record_path()};
+                         roots_path(), gossip_key_path(), key_path(), binding_path(), model::consul_rules_path(data_dir_),
+                         model::all_formats_path(data_dir_), record_path()};
   for (const std::string& path : paths) {
     MESH_TRY_STATUS(remove_tree(path));
     MESH_TRY_STATUS(remove_tree(path + ".tmp"));

@@ -31,7 +31,8 @@ void OutsideNames::update(const LocalState& local) {
   if (std::exchange(revision_, local.revision()) == local.revision()) return;
   std::set<std::string> wanted;
   for (const auto& [id, service] : local.services())
-    if (!service.instance.ports.empty() && !dial_ip(service.instance.address)) wanted.insert(service.instance.address);
+    for (const std::string& address : {service.instance.address, service.sidecar_target.value_or(model::ServiceAddress{}).address})
+      if (!service.instance.ports.empty() && !dial_ip(address)) wanted.insert(address);
   std::erase_if(names_, [&](const auto& known) { return !wanted.contains(known.first); });
   for (const std::string& host : wanted) {
     auto& name = names_[host];

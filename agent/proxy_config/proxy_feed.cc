@@ -174,7 +174,8 @@ const TlsFileContent* content_of(const std::optional<TlsFileNames>& names, const
   return known == input.files->end() ? nullptr : &known->second;
 }
 
-LocalInstance instance_of(const model::ServiceInstance& row, const ProxyFeedInput& input) {
+LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& input) {
+  const model::ServiceInstance row = service.dialled();
   LocalInstance instance{.id = row.id, .service = model::fold_name(row.name), .dial = {}, .main_port = {}, .timeouts = row.timeouts, .proxy_protocol = row.proxy_protocol};
   if (!row.ports.empty()) instance.main_port = row.ports.front().name;
   if (row.tls != model::ServiceTls{}) {
@@ -186,6 +187,9 @@ LocalInstance instance_of(const model::ServiceInstance& row, const ProxyFeedInpu
   instance.has_authorizer = defaults != nullptr && ext_authz_of(*defaults) != nullptr;
   instance.is_told_caller = row.http.client_cert_header;
   std::vector<net::IpAddress> ips = addresses_of(row.address, input.names.get());
+  // Without local_service_address, an application that listens only on its registered address works too.
+  if (row.address.empty() && !service.instance.address.empty())
+    std::ranges::copy(addresses_of(service.instance.address, input.names.get()), std::back_inserter(ips));
   if (ips.empty()) return instance;
   const model::Protocol by_default = model::default_protocol(input.catalog, row.name);
   for (const model::ServicePort& port : row.ports) {
@@ -470,7 +474,7 @@ void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& ne
   proxy::LocalInstances instances;
   std::vector<ServiceBind> binds;
   for (const auto& [id, service] : input.local.services()) {
-    instances.emplace(id, instance_of(service.instance, input));
+    instances.emplace(id, instance_of(service, input));
     for (const model::Upstream& upstream : service.instance.upstreams)
       if (auto bind = bind_of(service.instance, upstream, input)) binds.push_back(std::move(*bind));
     for (const model::Ingress& one : service.instance.ingress) {

@@ -52,6 +52,14 @@ void LocalState::set_node_meta(MapOf<std::string> meta) {
   ++revision_;
 }
 
+model::ServiceInstance LocalService::dialled() const {
+  model::ServiceInstance target = instance;
+  if (!sidecar_target) return target;
+  target.address = sidecar_target->address;
+  if (sidecar_target->port != 0 && !target.ports.empty()) target.port = target.ports.front().port = sidecar_target->port;
+  return target;
+}
+
 Status LocalState::add_service(const model::ServiceDefinition& definition, const AddServiceOptions& options) {
   const auto faults = model::service_definition_faults(definition);
   if (!faults.empty()) return error(Code::Invalid, "{}", fmt::join(faults, "; "));
@@ -67,7 +75,17 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
     return error(Code::Overloaded, "this node has {} checks; {} more would exceed the limit of {}", checks_.size(),
                  checks.size(), kLocalChecksMax);
   LocalState next = *this;  // so that a check that is refused leaves nothing behind
+  const std::string id = instance.id;
   MESH_TRY_STATUS(next.put_service(std::move(instance), checks, options));
+  LocalService added = *next.services_.find(id);
+  added.ignored_fields = options.ignored_fields;
+  added.sidecar_target = options.sidecar_target;
+  if (const auto& sidecar = definition.connect.sidecar)
+    added.sidecar_target = model::ServiceAddress{.address = sidecar->proxy.address, .port = sidecar->proxy.port};
+  // Reloading an unchanged definition is not a new registration, which would reset overridden tags.
+  if (const LocalService* old = services_.find(id); old != nullptr && options.source == Source::File && old->instance == added.instance)
+    added.revision = old->revision;
+  next.services_.set(id, std::move(added));
   *this = std::move(next);
   return {};
 }

@@ -37,6 +37,12 @@ struct LocalService {
   Source source = Source::Api;
   WallTime registered_at{};
   std::uint64_t revision = 0;  // of the state that its registration made; 0: it has been there from the start
+  // The local_service_address and local_service_port of its sidecar_service; either may be empty.
+  std::optional<model::ServiceAddress> sidecar_target{};
+  std::string ignored_fields{};  // unknown fields of its registration
+
+  // The instance with the address and main port at which this agent connects to the application.
+  [[nodiscard]] model::ServiceInstance dialled() const;
 };
 
 struct LocalCheck {
@@ -54,6 +60,8 @@ struct AddServiceOptions {
   bool replace_existing_checks = false;  // checks of the instance that the definition does not name are removed
   WallTime now{};                        // by the servers' clock
   bool restored = false;                 // it is of an earlier run, as `now` is
+  std::string ignored_fields{};
+  std::optional<model::ServiceAddress> sidecar_target{};  // of a restored service
 };
 
 class LocalState {

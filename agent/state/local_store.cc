@@ -47,7 +47,7 @@ class Restorer {
 
   std::vector<std::string> run() {
     for (const LocalRecord& record : stored_.records)
-      if (record.service) add_service(*record.service, record.registered_at);
+      if (record.service) add_service(*record.service, record);
     for (const LocalRecord& record : stored_.records) {
       if (record.check && record.from_api) add_check(*record.check);
       if (record.check && is_young(*record.check, age_)) set_status(record);
@@ -56,9 +56,10 @@ class Restorer {
   }
 
  private:
-  void add_service(const model::ServiceInstance& instance, WallTime registered_at) {
+  void add_service(const model::ServiceInstance& instance, const LocalRecord& record) {
     if (local_.services().contains(instance.id)) return;
-    note("service", instance.id, local_.add_service(definition_of(instance), {.source = Source::Api, .now = registered_at, .restored = true}));
+    note("service", instance.id, local_.add_service(definition_of(instance), {.source = Source::Api, .now = record.registered_at, .restored = true,
+                                                                              .ignored_fields = record.ignored_fields, .sidecar_target = record.sidecar_target}));
   }
 
   void add_check(const model::CheckDefinition& check) {
@@ -109,6 +110,8 @@ Bytes encode_local_store(const LocalState& local, WallTime saved_at) {
     LocalRecord record;
     record.service = service.instance;
     record.registered_at = service.registered_at;
+    record.sidecar_target = service.sidecar_target;
+    record.ignored_fields = service.ignored_fields;
     writer.add(encode(record));
   }
   for (const auto& [id, check] : local.checks()) {

@@ -29,6 +29,7 @@ class JsonView {
   [[nodiscard]] JsonView item(std::size_t i) const { return JsonView(value_->items()[i]); }
   [[nodiscard]] std::string_view name(std::size_t i) const { return value_->members()[i].first; }
   [[nodiscard]] JsonView value(std::size_t i) const { return JsonView(value_->members()[i].second); }
+  [[nodiscard]] JsonView typed() const { return *this; }
   [[nodiscard]] auto boolean() const { return value_->boolean(); }
   [[nodiscard]] auto integer() const { return value_->integer(); }
   [[nodiscard]] auto unsigned_integer() const { return value_->unsigned_integer(); }
@@ -96,7 +97,10 @@ void write_json_members(JsonWriter& out, const MessageTable& table, const void* 
 Status read_json_message(const JsonValue& json, const MessageTable& table, void* message,
                          const FromJsonOptions& options) {
   std::vector<TreeFault<JsonView::Mark>> faults;
-  TreeReader<JsonView>({.strict = options.refuse_unknown, .allow_idle = options.allow_idle}, faults).message(table, message, JsonView(json));
+  TreeReader<JsonView> reader({.strict = options.refuse_unknown, .allow_idle = options.allow_idle, .may_ignore = options.may_ignore}, faults);
+  reader.message(table, message, JsonView(json));
+  if (options.ignored != nullptr)
+    for (const auto& field : reader.ignored()) options.ignored->push_back(field.path);
   if (faults.empty()) return {};
   std::string text;
   for (std::size_t i = 0; i < faults.size() && i < kFaultsShown; ++i) {

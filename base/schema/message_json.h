@@ -14,6 +14,9 @@ namespace mesh {
 struct FromJsonOptions {
   bool refuse_unknown = false;  // an unknown name is an error with its near miss, else ignored
   bool allow_idle = false;      // but for what says nothing, see message_tree.h
+  // Unknown fields that this function accepts are skipped, and their paths are added to `ignored`.
+  bool (*may_ignore)(const MessageTable& table, std::string_view name, std::string_view text) = nullptr;
+  std::vector<std::string>* ignored = nullptr;
 };
 
 void write_json_message(JsonWriter& out, const MessageTable& table, const void* message);

@@ -6,6 +6,7 @@
 //   size() item(i)                of a list
 //   size() name(i) value(i)       of a map
 //   boolean() integer() unsigned_integer() real() text()    std::optional
+//   typed()                       the view for a boolean or numeric field, which may accept more spellings
 //   kNumbersAreNanoseconds        whether a bare number may stand for a duration
 #pragma once
 
@@ -38,6 +39,7 @@ struct TreeOptions {
   // Consul's programs send every field that they know, most of them empty: such a one is as if it were not there, known or not. So are
   // the one namespace and the one partition that there are.
   bool allow_idle = false;
+  bool (*may_ignore)(const MessageTable& table, std::string_view name, std::string_view text) = nullptr;
 };
 
 // Parts that do not depend on the syntax. `row_named`: null if unknown or hidden; alternatives of a JSON name are
@@ -70,6 +72,9 @@ class TreeReader {
     --depth_;
   }
 
+  // The unknown fields that may_ignore accepted.
+  [[nodiscard]] const std::vector<Fault>& ignored() const { return ignored_; }
+
  private:
   // Lengthens the path for a scope.
   class Step {
@@ -96,7 +101,9 @@ class TreeReader {
       const Step step(path_, name);
       if (options_.allow_idle && is_idle(name, view.value(i), row)) continue;
       if (row == nullptr) {
-        if (options_.strict) {
+        if (options_.may_ignore != nullptr && options_.may_ignore(table, name, view.value(i).text().value_or(""))) {
+          if (ignored_.size() < kTreeFaultsMax) ignored_.push_back({view.name_mark(i), path_, {}, {}});
+        } else if (options_.strict) {
           fault(view.name_mark(i), "unknown name", unknown_name_hint(table, name, options_.snake_case));
         }
         continue;
@@ -170,9 +177,9 @@ class TreeReader {
   void value(const FieldRow& row, void* element, View view) {
     switch (row.kind) {
       case FieldKind::Message: return message(row.element->message(), element, view);
-      case FieldKind::Bool: return number(row, element, view, view.boolean());
-      case FieldKind::Int: return number(row, element, view, view.integer());
-      case FieldKind::Uint: return number(row, element, view, view.unsigned_integer());
+      case FieldKind::Bool: return number(row, element, view, view.typed().boolean());
+      case FieldKind::Int: return number(row, element, view, view.typed().integer());
+      case FieldKind::Uint: return number(row, element, view, view.typed().unsigned_integer());
       case FieldKind::Double: return real(row, element, view);
       case FieldKind::Interval:
         if (View::kNumbersAreNanoseconds && view.integer()) return number(row, element, view, view.integer());
@@ -191,7 +198,7 @@ class TreeReader {
   }
 
   void real(const FieldRow& row, void* element, View view) {
-    const std::optional<double> value = view.real();
+    const std::optional<double> value = view.typed().real();
     if (!value) return fault(view.mark(), view.describe() + " is not " + expected(row));
     *static_cast<double*>(element) = *value;
   }
@@ -202,6 +209,7 @@ class TreeReader {
 
   TreeOptions options_;
   std::vector<Fault>& faults_;
+  std::vector<Fault> ignored_;
   std::string path_;
   int depth_ = 0;
 };

@@ -22,6 +22,15 @@ class YamlView {
   [[nodiscard]] YamlView item(std::size_t i) const { return YamlView(node_->items[i]); }
   [[nodiscard]] std::string_view name(std::size_t i) const { return node_->entries[i].name; }
   [[nodiscard]] YamlView value(std::size_t i) const { return YamlView(node_->entries[i].value); }
+  // The field's type says what is meant, so quotes do not matter and YAML 1.1's booleans are unambiguous.
+  [[nodiscard]] YamlNode typed() const {
+    YamlNode plain;
+    plain.kind = node_->kind;
+    plain.scalar = node_->scalar;
+    if (same_spelling(plain.scalar, "yes") || same_spelling(plain.scalar, "on")) plain.scalar = "true";
+    if (same_spelling(plain.scalar, "no") || same_spelling(plain.scalar, "off")) plain.scalar = "false";
+    return plain;
+  }
   [[nodiscard]] auto boolean() const { return node_->boolean(); }
   [[nodiscard]] auto integer() const { return node_->integer(); }
   [[nodiscard]] auto unsigned_integer() const { return node_->unsigned_integer(); }
@@ -35,12 +44,50 @@ class YamlView {
   const YamlNode* node_;
 };
 
+void join_blocks(YamlNode& node) {
+  const auto is_block = [](const YamlNode& item) { return item.kind == YamlNode::Kind::Map; };
+  if (node.items.empty() || !std::ranges::all_of(node.items, is_block)) return;
+  node.kind = YamlNode::Kind::Map;
+  for (YamlNode& block : std::exchange(node.items, {})) std::ranges::move(block.entries, std::back_inserter(node.entries));
+}
+
+// HCL does not distinguish a block from a list of blocks, so the shape of each field decides.
+void shape_blocks(YamlNode& node, const MessageTable& table) {
+  join_blocks(node);
+  for (YamlNode::Entry& entry : node.entries) {
+    const FieldRow* row = row_named(table, entry.name);
+    if (row == nullptr) continue;
+    YamlNode& value = entry.value;
+    if (row->shape == FieldShape::Map) join_blocks(value);
+    if (row->kind != FieldKind::Message) continue;
+    const MessageTable& inner = row->element->message();
+    if (row->shape == FieldShape::List && value.kind == YamlNode::Kind::Map) {
+      YamlNode block = std::exchange(value, {});
+      value.kind = YamlNode::Kind::List;
+      value.items.push_back(std::move(block));
+    }
+    if (row->shape == FieldShape::List) {
+      for (YamlNode& item : value.items) shape_blocks(item, inner);
+    } else if (row->shape == FieldShape::Map) {
+      for (YamlNode::Entry& pair : value.entries) shape_blocks(pair.value, inner);
+    } else {
+      shape_blocks(value, inner);
+    }
+  }
+}
+
 }  // namespace
 
 void read_yaml_message(const YamlNode& node, std::string_view file, const MessageTable& table, void* message,
                        std::vector<YamlFinding>& findings, const FromYamlOptions& options) {
   std::vector<TreeFault<YamlMark>> faults;
-  TreeReader<YamlView>({.strict = true, .snake_case = true, .allow_idle = options.allow_idle}, faults).message(table, message, YamlView(node));
+  YamlNode shaped = node.from_hcl ? node : YamlNode();
+  shape_blocks(shaped, table);
+  TreeReader<YamlView> reader({.strict = true, .snake_case = true, .allow_idle = options.allow_idle, .may_ignore = options.may_ignore}, faults);
+  reader.message(table, message, YamlView(node.from_hcl ? shaped : node));
+  if (options.ignored != nullptr)
+    for (const auto& field : reader.ignored())
+      options.ignored->push_back(YamlFinding{std::string(file), field.mark, field.path + " has no effect", {}}.to_string());
   for (TreeFault<YamlMark>& fault : faults) {
     std::string text = fault.path.empty() ? std::move(fault.message) : fault.path + ": " + fault.message;
     findings.push_back({std::string(file), fault.mark, std::move(text), std::move(fault.hint)});

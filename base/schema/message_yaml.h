@@ -12,6 +12,9 @@ namespace mesh {
 
 struct FromYamlOptions {
   bool allow_idle = false;  // what says nothing may have an unknown name, see message_tree.h
+  // Unknown fields that this function accepts are skipped, and warnings are added to `ignored`.
+  bool (*may_ignore)(const MessageTable& table, std::string_view name, std::string_view text) = nullptr;
+  std::vector<std::string>* ignored = nullptr;
 };
 
 void read_yaml_message(const YamlNode& node, std::string_view file, const MessageTable& table, void* message,

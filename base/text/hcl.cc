@@ -14,6 +14,7 @@ bool is_hcl_word(char c) { return is_letter(c) || is_digit(c) || c == '_' || c =
 YamlNode hcl_node(YamlNode::Kind kind, YamlMark mark) {
   YamlNode node;
   node.kind = kind;
+  node.from_hcl = true;
   node.mark = mark;
   return node;
 }

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <map>
 #include <sstream>
 #include <string>
 #include <unordered_set>
@@ -33,6 +34,8 @@ std::optional<Number> whole(std::string_view text) {
 // Whether the quoted scalar at the front of `text` has its closing quote; true for all else. yaml-cpp 0.7 takes a text
 // that ends in a line break for the end of a scalar, so a forgotten quote would swallow the rest of a file.
 bool is_closed(std::string_view text) {
+  while (text.starts_with('&') || text.starts_with('!'))  // an anchor or a tag
+    text.remove_prefix(std::min(text.find_first_not_of(" \t\r\n", text.find_first_of(" \t\r\n")), text.size()));
   if (!text.starts_with('"') && !text.starts_with('\'')) return true;
   const char quote = text.front();
   for (std::size_t i = 1; i < text.size(); ++i) {
@@ -54,34 +57,36 @@ class YamlTreeBuilder final : public YAML::EventHandler {
               const YamlLimits& limits)
       : text_(text), file_(file), findings_(findings), depth_max_(static_cast<std::size_t>(limits.depth_max)) {}
 
-  void OnDocumentStart(const YAML::Mark&) override {}
+  void OnDocumentStart(const YAML::Mark&) override { anchors_.clear(); }
   void OnDocumentEnd() override {}
 
   void OnNull(const YAML::Mark& mark, YAML::anchor_t anchor) override {
-    refuse_anchor(mark, anchor);
     YamlNode node;
     node.mark = mark_of(mark);
+    remember(anchor, node);
     put(std::move(node));
   }
 
-  void OnAlias(const YAML::Mark& mark, YAML::anchor_t) override {
-    finding(mark_of(mark), "aliases are not supported", "write the value out");
+  void OnAlias(const YAML::Mark& mark, YAML::anchor_t anchor) override {
+    const auto found = anchors_.find(anchor);
+    if (found != anchors_.end() && may_copy(found->second, open_.size(), mark_of(mark))) return put(found->second);
+    if (!expansion_failed_) finding(mark_of(mark), "an alias cannot refer to a value that contains it");
     OnNull(mark, YAML::NullAnchor);
   }
 
   void OnScalar(const YAML::Mark& mark, const std::string& tag, YAML::anchor_t anchor,
                 const std::string& value) override {
-    refuse_anchor(mark, anchor);
     refuse_tag(mark, tag);
     if (!is_utf8(value)) finding(mark_of(mark), "text is not UTF-8");
-    if (tag == "!" && !is_closed(text_.substr(std::min(static_cast<std::size_t>(mark.pos), text_.size())))) {
+    if (tag != "?" && !is_closed(text_.substr(std::min(static_cast<std::size_t>(mark.pos), text_.size())))) {
       finding(mark_of(mark), "the quote is never closed");
     }
     YamlNode node;
     node.kind = YamlNode::Kind::Scalar;
-    node.quoted = tag == "!";
+    node.quoted = tag == "!" || tag == "tag:yaml.org,2002:str";
     node.mark = mark_of(mark);
     node.scalar = value;
+    remember(anchor, node);
     put(std::move(node));
   }
 
@@ -108,14 +113,48 @@ class YamlTreeBuilder final : public YAML::EventHandler {
     std::string name;
     YamlMark name_mark;
     std::unordered_set<std::string> names;
+    YAML::anchor_t anchor = YAML::NullAnchor;
+    std::size_t anchors_before_value = 0;
+    bool is_merge_key = false;
+    std::vector<YamlNode> merged;
   };
 
-  void refuse_anchor(const YAML::Mark& mark, YAML::anchor_t anchor) {
-    if (anchor != YAML::NullAnchor) finding(mark_of(mark), "anchors are not supported", "remove the &name");
+  void remember(YAML::anchor_t anchor, const YamlNode& node) {
+    if (anchor != YAML::NullAnchor && may_copy(node, 0, node.mark)) anchors_[anchor] = node;
+  }
+
+  bool may_copy(const YamlNode& node, std::size_t depth, YamlMark mark) {
+    if (expansion_failed_) return false;
+    expansion_failed_ = !count_copy(node, depth);
+    if (expansion_failed_)
+      finding(mark, fmt::format("aliases expand to more than {} MiB or {} levels", kYamlExpansionBytesMax >> 20, depth_max_));
+    return !expansion_failed_;
+  }
+
+  bool count_copy(const YamlNode& node, std::size_t depth) {
+    copied_bytes_ += sizeof(YamlNode::Entry) + node.scalar.size();
+    for (const YamlNode::Entry& entry : node.entries) {
+      copied_bytes_ += entry.name.size();
+      if (!count_copy(entry.value, depth + 1)) return false;
+    }
+    for (const YamlNode& item : node.items)
+      if (!count_copy(item, depth + 1)) return false;
+    return copied_bytes_ <= kYamlExpansionBytesMax && depth <= depth_max_;
+  }
+
+  // A map's own keys win over merged ones, and earlier maps over later ones.
+  void merge_into(Open& map, YamlNode& source) {
+    for (YamlNode& item : source.items) merge_into(map, item);
+    if (source.kind != YamlNode::Kind::Map && source.kind != YamlNode::Kind::List && !expansion_failed_)
+      finding(source.mark, "<< needs a map or a list of maps, not " + source.describe());
+    for (YamlNode::Entry& entry : source.entries)
+      if (map.names.insert(entry.name).second) map.node.entries.push_back(std::move(entry));
   }
 
   // yaml-cpp gives "?" to plain and "!" to quoted scalars without a tag of their own.
   void refuse_tag(const YAML::Mark& mark, const std::string& tag) {
+    for (const std::string_view type : {":str", ":int", ":float", ":bool", ":map", ":seq"})
+      if (tag.starts_with("tag:yaml.org,2002") && tag.ends_with(type)) return;
     if (!tag.empty() && tag != "?" && tag != "!") finding(mark_of(mark), "tags are not supported: " + tag);
   }
 
@@ -124,9 +163,9 @@ class YamlTreeBuilder final : public YAML::EventHandler {
       if (too_deep_++ == 0) finding(mark_of(mark), fmt::format("nested more than {} levels deep", depth_max_));
       return;
     }
-    refuse_anchor(mark, anchor);
     refuse_tag(mark, tag);
     Open& opened = open_.emplace_back();
+    opened.anchor = anchor;
     opened.node.kind = kind;
     opened.node.mark = mark_of(mark);
   }
@@ -136,7 +175,9 @@ class YamlTreeBuilder final : public YAML::EventHandler {
       --too_deep_;
       return;
     }
+    for (YamlNode& source : open_.back().merged) merge_into(open_.back(), source);
     YamlNode node = std::move(open_.back().node);
+    remember(open_.back().anchor, node);
     open_.pop_back();
     put(std::move(node));
   }
@@ -157,11 +198,16 @@ class YamlTreeBuilder final : public YAML::EventHandler {
       if (node.kind != YamlNode::Kind::Scalar) finding(node.mark, "a name is expected, not " + node.describe());
       parent.has_name = true;
       parent.name = node.scalar;
+      parent.is_merge_key = node.scalar == "<<" && !node.quoted;
+      parent.anchors_before_value = anchors_.size();
       parent.name_mark = node.mark;
     }
   }
 
   void put_entry(Open& parent, YamlNode value) {
+    if (parent.is_merge_key) return parent.merged.push_back(std::move(value));
+    // As in Docker Compose, a top-level x-NAME key exists only to hold anchors.
+    if (open_.size() == 1 && parent.name.starts_with("x-") && anchors_.size() > parent.anchors_before_value) return;
     if (!parent.names.insert(parent.name).second) {
       finding(parent.name_mark, fmt::format("{} is given twice", parent.name), "keep one of them");
       return;
@@ -176,6 +222,9 @@ class YamlTreeBuilder final : public YAML::EventHandler {
   std::size_t depth_max_;
   std::size_t too_deep_ = 0;  // open lists and maps beyond the limit
   std::vector<Open> open_;
+  std::map<YAML::anchor_t, YamlNode> anchors_;
+  std::size_t copied_bytes_ = 0;
+  bool expansion_failed_ = false;
   YamlNode root_;
 };
 

@@ -1,5 +1,5 @@
-// YAML text as a tree in which every node knows where it stands (yaml-cpp stays behind yaml.cc). Anchors, aliases,
-// merge keys and custom tags are refused, so a small file cannot grow large. Any thread.
+// YAML text as a tree in which every node knows where it stands (yaml-cpp stays behind yaml.cc). Aliases and merge keys
+// are expanded within a limit, so a small file cannot grow large. Custom tags are rejected. Any thread.
 #pragma once
 
 #include <cstddef>
@@ -39,6 +39,7 @@ class YamlNode {
 
   Kind kind = Kind::Null;
   bool quoted = false;  // scalar in quotes or a block: always text
+  bool from_hcl = false;  // a block may stand for a list of one, and repeated blocks for a single one
   YamlMark mark;
   std::string scalar;
   std::vector<YamlNode> items;  // List
@@ -59,6 +60,8 @@ struct YamlNode::Entry {
   YamlMark mark;
   YamlNode value;
 };
+
+inline constexpr std::size_t kYamlExpansionBytesMax = std::size_t{16} << 20;  // copied for anchors and aliases
 
 struct YamlLimits {
   std::size_t size_max = std::size_t{4} << 20;  // bytes of text

@@ -3,6 +3,7 @@
 
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
+#include "base/text/encoding.h"
 #include "base/text/time_text.h"
 #include "base/uuid.h"
 #include "cli/commands/commands.h"
@@ -124,7 +125,7 @@ Status show_acl_token(Invocation& run) {
 Status set_acl_policy(Invocation& run) {
   MESH_TRY(text, read_input_file(run.argument(1), ByteCount{model::kAclTextBytesMax}));
   MESH_TRY(policy, named_or_new(run, AclKind::Policy, run.argument(0)));
-  policy.text = std::move(text);
+  policy.text = decode_text(text);
   policy.description = run.flag("description", policy.description);
   MESH_TRY(written, write_acl(run, AclKind::Policy, policy));
   run.show(written, fmt::format("saved policy {}\n", policy.name));

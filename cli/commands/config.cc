@@ -92,7 +92,7 @@ Status import_config(Invocation& run) {
   model::ConsulSettings config;
   std::vector<YamlFinding> none;  // parse_config reports them
   for (const std::string& file : files) {
-    MESH_TRY(text, read_file(file, ByteCount{YamlLimits{}.size_max}));
+    MESH_TRY(text, read_input_file(file, ByteCount{YamlLimits{}.size_max}));
     config.add(text, file, none);
     texts.consul.push_back({file, std::move(text)});
   }

@@ -2,6 +2,7 @@
 
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
+#include "cli/output.h"
 #include "cli/policy/config_entries.h"
 #include "cli/invocation.h"
 
@@ -11,7 +12,9 @@ constexpr ByteCount kPolicyFileBytesMax{4 * 1024 * 1024};
 
 Result<PolicyFile> policy_file_at(const std::string& path) {
   MESH_TRY(text, read_input_file(path == "-" ? "/dev/stdin" : path, kPolicyFileBytesMax));
-  return read_policy_file(text, path);
+  MESH_TRY(file, read_policy_file(text, path));
+  print_warnings(file.warnings);
+  return file;
 }
 
 Result<JsonList> entries_of(Client& client, const std::vector<std::string>& kinds) {

@@ -75,15 +75,22 @@ Status show_service(Invocation& run) {
 Status register_file(Invocation& run) {
   const std::string& path = run.argument(0);
   MESH_TRY(text, read_input_file(path, kDefinitionBytesMax));
-  MESH_TRY(services, model::read_service_file(text, path));
+  MESH_TRY(file, model::read_service_file(text, path));
+  print_warnings(file.warnings);
   MESH_TRY(client, run.client());
   JsonList done;
-  for (const model::ServiceDefinition& service : services) {
+  for (const model::ServiceDefinition& service : file.services) {
     const std::string& name = service.name;
     MESH_TRY(answer, client->call(net::HttpMethod::Put, "/v1/agent/service/register", to_json(service))
                          .context("while registering '{}'", name));
     done.push_back(JsonValue(name));
     if (!run.json()) run.print(fmt::format("registered {}\n", name));
+  }
+  for (const model::CheckDefinition& check : file.checks) {
+    const std::string& id = check.check_id.empty() ? check.name : check.check_id;
+    MESH_TRY_STATUS(client->call(net::HttpMethod::Put, "/v1/agent/check/register", to_json(check))
+                        .context("while registering check '{}'", id));
+    if (!run.json()) run.print(fmt::format("registered check {}\n", id));
   }
   if (run.json()) run.print_json(JsonValue(std::move(done)));
   return {};
@@ -113,10 +120,10 @@ std::vector<Command> services_commands() {
        .examples = {{"meshctl services show web", "print one line per instance of web"}},
        .run = show_service},
       {.path = "services register",
-       .summary = "Register services from a YAML file with the local agent",
+       .summary = "Register services and checks from a file with the local agent",
        .details = "The file has a 'services:' list, as in conf.d. Registering a service again\n"
                   "replaces it. See docs/services.md.",
-       .arguments = {{.name = "FILE", .help = "YAML file with 'services:'"}},
+       .arguments = {{.name = "FILE", .help = "YAML, JSON or HCL file, in meshd's or Consul's format"}},
        .examples = {{"meshctl services register web.yaml", "register the services defined in web.yaml"}},
        .run = register_file},
       {.path = "services deregister",

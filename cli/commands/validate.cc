@@ -28,7 +28,7 @@ std::vector<Command> validate_commands() {
   return {{.path = "validate",
            .summary = "Validate a configuration file and report all errors",
            .arguments = {{.name = "FILE", .help = "meshd.yaml or a conf.d file"}},
-           .flags = {{.name = "conf-dir", .value = "DIR", .help = "also load the *.yaml files in this directory"}},
+           .flags = {{.name = "conf-dir", .value = "DIR", .help = "also load this directory as conf.d"}},
            .examples = {{"meshctl validate /etc/meshd/meshd.yaml", "print each error with its location and a suggested fix"}},
            .run = validate}};
 }

@@ -10,8 +10,10 @@
 #include <memory>
 
 #include "base/os/file.h"
+#include "base/text/document.h"
 #include "cli/output.h"
 #include "cli/program.h"
+#include "model/config/consul_settings.h"
 
 namespace mesh::cli {
 namespace {
@@ -46,8 +48,9 @@ JsonValue yaml_as_strings(const YamlNode& node) {
 std::pair<std::string, JsonValue> config_tree(const std::string& path) {
   const auto text = read_file(path, ByteCount{YamlLimits().size_max});
   if (!text.ok()) return {"Status", JsonValue(text.error().message)};
+  if (model::is_consul_file(*text, path)) return {"Status", JsonValue(std::string("omitted: a Consul file"))};
   std::vector<YamlFinding> errors;
-  const YamlNode root = parse_yaml(*text, path, errors);
+  const YamlNode root = parse_document(*text, path, errors);
   if (!errors.empty())
     return {"Status", JsonValue(fmt::format("omitted: invalid YAML in line {}", errors.front().mark.line))};
   return {"Content", yaml_as_strings(root)};
@@ -68,7 +71,9 @@ Result<std::string> tool_output(const std::string& name, const std::vector<std::
 JsonValue read_config_trees(const model::ConfigSources& sources) {
   std::vector<std::string> paths;
   if (auto entries = sorted_entries(sources.directory); entries.ok()) paths = std::move(*entries);
-  std::erase_if(paths, [](const std::string& path) { return !path.ends_with(".yaml"); });
+  // JSON and HCL files may be Consul's, whose secret keys the redaction does not know.
+  std::erase_if(paths,
+                [](const std::string& path) { return !path.ends_with(".yaml") && !path.ends_with(".yml"); });
   if (!sources.file.empty()) paths.insert(paths.begin(), sources.file);
   JsonList files;
   for (const std::string& path : paths)

@@ -4,7 +4,9 @@
 #include <set>
 
 #include "base/schema/message_yaml.h"
+#include "base/text/document.h"
 #include "cli/policy/short_form.h"
+#include "model/config/unsupported_fields.h"
 #include "model/names.h"
 #include "model/policy/service_intentions.h"
 
@@ -16,7 +18,8 @@ class PolicyReader {
   explicit PolicyReader(std::string_view file) : file_(file) {}
 
   Result<PolicyFile> read(std::string_view text) {
-    for (const YamlNode& node : parse_yaml_documents(text, file_, findings_)) document(node);
+    for (const YamlNode& node : parse_documents(text, file_, findings_)) document(node);
+    explain_lookalikes(text, file_, findings_);
     if (!findings_.empty()) return findings_error(findings_);
     if (given_.empty()) return error(Code::Invalid, "{}: the file contains no config entries or intentions", file_);
     return std::move(out_);
@@ -25,6 +28,7 @@ class PolicyReader {
  private:
   void document(const YamlNode& node) {
     const YamlNode* const services = node.entries.size() == 1 ? node.find("services") : nullptr;
+    if (services != nullptr && services->from_hcl && services->kind == YamlNode::Kind::Map) return short_form(*services);
     if (services != nullptr && services->kind != YamlNode::Kind::List) return add(services->mark, "services must be a list");
     if (services != nullptr) std::ranges::for_each(services->items, [this](const YamlNode& item) { short_form(item); });
     else if (node.kind == YamlNode::Kind::List) std::ranges::for_each(node.items, [this](const YamlNode& item) { entry(item); });
@@ -34,13 +38,12 @@ class PolicyReader {
   void entry(const YamlNode& node) {
     const auto kind = std::find_if(node.entries.begin(), node.entries.end(), [](const YamlNode::Entry& one) { return model::same_name(one.name, "kind"); });
     if (kind == node.entries.end()) return add(node.mark, "an entry needs a kind, such as `kind: service-router`; a short-form "
-                                                          "document contains only `services:`; HCL is not supported, but JSON "
-                                                          "from `consul config read` is");
+                                                          "document contains only `services:`");
     if (kind->value.scalar == model::kServiceIntentions) {
       if (const auto made = message<model::ServiceIntentions>(node)) take(node.mark, *made);
     } else if (const auto known = model::config_kind(kind->value.scalar); !known.ok()) {
       add(kind->value.mark, known.error().message);
-    } else if (auto made = message<model::ConfigEntry>(node)) {
+    } else if (auto made = message<model::ConfigEntry>(node, {.allow_idle = true, .may_ignore = model::is_inert_entry_field, .ignored = &out_.warnings})) {
       take(node.mark, std::move(*made), out_.entries);
     }
   }

@@ -17,11 +17,12 @@ struct PolicyFile {
   std::vector<model::ConfigEntry> parts;  // of the short form, which cannot say all that these entries may have: the rest stays
   std::vector<model::Intention> intentions;
   std::set<std::string> plain_allows;  // of these, those of the short form: pair_name(), folded
+  std::vector<std::string> warnings{};  // fields that have no effect
 };
 
 [[nodiscard]] inline std::string pair_name(const model::Intention& one) { return one.source + " -> " + one.destination; }
 
-// Of a YAML or JSON text: one or several documents, each an entry, a list of entries or `services:`, with names in snake_case or as Consul has them.
+// Of a YAML, JSON or HCL text: one or several documents, each an entry, a list of entries or `services:`, with names in snake_case or as Consul has them.
 // Error Invalid: all that is wrong with them by themselves, a line each with its place.
 [[nodiscard]] Result<PolicyFile> read_policy_file(std::string_view text, std::string_view file);
 

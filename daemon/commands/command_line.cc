@@ -184,6 +184,7 @@ std::string flag_of(const cli::Parsed& parsed, std::string_view name, std::strin
 Result<model::Config> config_of(const cli::Parsed& parsed, char** environment) {
   model::ConfigSources sources;
   sources.environment = variables(environment);
+  sources.joining = parsed.command->path == "init" || parsed.command->path == "join" || parsed.command->path == "restore";
   if (const auto given = parsed.flags.find("consul-config"); given != parsed.flags.end()) sources.consul = given->second;
   if (parsed.command->path != "dev") {
     const std::string file = flag_of(parsed, "config");
@@ -199,8 +200,10 @@ Result<model::Config> config_of(const cli::Parsed& parsed, char** environment) {
   if (parsed.flags.contains("services")) {
     const std::string file = flag_of(parsed, "services");
     MESH_TRY(text, read_input_file(file, kServicesFileBytesMax));
-    MESH_TRY(services, model::read_service_file(text, file));
-    config.services.insert(config.services.end(), services.begin(), services.end());
+    MESH_TRY(read, model::read_service_file(text, file));
+    config.services.insert(config.services.end(), read.services.begin(), read.services.end());
+    config.checks.insert(config.checks.end(), read.checks.begin(), read.checks.end());
+    config.without_effect.insert(config.without_effect.end(), read.warnings.begin(), read.warnings.end());
   }
   return config;
 }

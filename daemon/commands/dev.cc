@@ -135,7 +135,10 @@ class Dev {
 
 // dev lets every caller write, so only this host may call.
 Status check_loopback(const model::Config& config) {
-  for (const std::string& address : {config.http_address(), config.https_address(), config.dns_address()}) {
+  std::vector<std::string> addresses;
+  for (const auto& list : {config.http_addresses(), config.https_addresses(), config.dns_addresses()})
+    addresses.insert(addresses.end(), list.begin(), list.end());
+  for (const std::string& address : addresses) {
     MESH_TRY(ip, net::IpAddress::parse(address).context("client"));
     if (ip.is_loopback()) continue;
     return error(Code::Invalid,

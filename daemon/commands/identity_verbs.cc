@@ -4,12 +4,12 @@
 #include <cstdio>
 
 #include "base/os/file.h"
-#include "cli/config_files.h"
 #include "cli/fence.h"
 #include "cli/invocation.h"
 #include "daemon/clone_guard.h"
 #include "daemon/commands/membership.h"
 #include "daemon/host_config.h"
+#include "model/config/host_markers.h"
 
 namespace mesh::daemon {
 namespace {
@@ -53,7 +53,8 @@ Status run_claim(model::Config config) {
 }
 
 Status bind_identity(const model::Config& config, const std::string& node_id) {
-  MESH_TRY_STATUS(write_file_atomic(cli::consul_rules_path(config.data_dir), ""));
+  MESH_TRY_STATUS(write_file_atomic(model::consul_rules_path(config.data_dir), ""));
+  MESH_TRY_STATUS(write_file_atomic(model::all_formats_path(config.data_dir), ""));
   return agent::write_binding(agent::NodeFiles(config.data_dir),
                               agent::bind_to(agent::this_machine(config.advertise), node_id));
 }

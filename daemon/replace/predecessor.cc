@@ -65,9 +65,12 @@ Status Predecessor::check(const model::Config& config) const {
                  info_.data_dir, info_.run_dir);
   MESH_TRY(identity, agent::NodeFiles(config.data_dir).read());
   if (config.ports.https != model::kPortOff) MESH_TRY_STATUS(HttpsFiles::read(config.https));
-  MESH_TRY_STATUS(check_port(config.http_address(), config.ports.http).context("ports.http"));
-  MESH_TRY_STATUS(check_port(config.https_address(), config.ports.https).context("ports.https"));
-  MESH_TRY_STATUS(check_port(config.dns_address(), config.ports.dns).context("ports.dns"));
+  for (const std::string& address : config.http_addresses())
+    MESH_TRY_STATUS(check_port(address, config.ports.http).context("ports.http"));
+  for (const std::string& address : config.https_addresses())
+    MESH_TRY_STATUS(check_port(address, config.ports.https).context("ports.https"));
+  for (const std::string& address : config.dns_addresses())
+    MESH_TRY_STATUS(check_port(address, config.ports.dns).context("ports.dns"));
   MESH_TRY_STATUS(check_port(config.bind, config.ports.gossip).context("ports.gossip"));
   MESH_TRY_STATUS(check_port(config.bind, config.ports.mesh).context("ports.mesh"));
   if (identity.record.kind != model::JoinKind::Server) return {};

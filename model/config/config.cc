@@ -9,7 +9,9 @@
 #include "base/schema/message_tree.h"
 #include "base/schema/message_yaml.h"
 #include "base/near_miss.h"
+#include "base/text/document.h"
 #include "base/text/time_text.h"
+#include "model/config/config_addresses.h"
 #include "model/config/consul_config.h"
 #include "model/faults.h"
 #include "model/config/join_source.h"
@@ -46,7 +48,7 @@ constexpr Setting kSettings[] = {
     {"run-dir", "run_dir", "DIR", "Directory for unix sockets"},
     {"bind", "bind", "IP", "Listen address for gossip, RPC and mesh traffic"},
     {"advertise", "advertise", "IP", "Address that other hosts connect to"},
-    {"client", "client", "IP", "Listen address for the HTTP API and DNS"},
+    {"client", "client", "IP", "Space-separated listen addresses for the HTTP API and DNS"},
     {"http-port", "ports.http", "PORT", "HTTP API port (0: any free port, -1: off)"},
     {"https-port", "ports.https", "PORT", "HTTPS API port; requires https.certificate and https.key"},
     {"dns-port", "ports.dns", "PORT", "DNS port (0: any free port, -1: off)"},
@@ -170,8 +172,8 @@ class Checker {
   }
 
   void address(std::string_view key, const std::optional<std::string>& value) {
-    if (!value || is_address(*value)) return;
-    find(node_of(source_.root, key), fmt::format("{}: \"{}\" is not an IP address", key, *value), "write it as 10.0.0.1 or fd00::1");
+    if (std::string why = value ? address_setting_error(key, *value) : ""; !why.empty())
+      find(node_of(source_.root, key), std::move(why), "write it as 10.0.0.1 or fd00::1");
   }
 
   void api_access(const ConfigFile& file) {
@@ -304,6 +306,7 @@ class Checker {
     const YamlNode* list = at("dns", "recursors");
     for (std::size_t i = 0; i < dns.recursors.size(); ++i) {
       const std::string& text = dns.recursors[i];
+      if (is_address_template(text) && expand_address_template(text, {}).ok()) continue;
       const auto colon = text.rfind(':');
       const bool with_port = colon != std::string::npos && text.find(':') == colon;
       if (is_address(with_port ? text.substr(0, colon) : text) || text.starts_with('[')) continue;
@@ -347,6 +350,7 @@ class Checker {
 };
 
 Source make_source(std::string name, YamlNode root, std::vector<YamlFinding>& findings) {
+  join_address_lists(root);
   Source source{std::move(name), std::move(root), {}};
   const std::size_t before = findings.size();
   source.file = from_yaml<ConfigFile>(source.root, source.name, findings);
@@ -357,9 +361,25 @@ Source make_source(std::string name, YamlNode root, std::vector<YamlFinding>& fi
   return source;
 }
 
-void add_consul_sources(const ConfigTexts& texts, std::vector<Source>& sources, std::vector<YamlFinding>& findings) {
+// Nothing if the file is one of Consul's. A file that is valid for both is meshd's.
+std::optional<Source> native_source(const ConfigText& file, std::vector<YamlFinding>& findings) {
+  std::vector<YamlFinding> errors;
+  Source source = make_source(file.path, parse_document(file.text, file.path, errors), errors);
+  if (!errors.empty() && is_consul_file(file.text, file.path)) return std::nullopt;
+  explain_lookalikes(file.text, file.path, errors);
+  findings.insert(findings.end(), errors.begin(), errors.end());
+  return source;
+}
+
+void add_file_sources(const ConfigTexts& texts, std::vector<Source>& sources, std::vector<YamlFinding>& findings) {
   ConsulSettings consul;
+  for (const ConfigText& file : texts.yaml) {
+    if (auto source = native_source(file, findings)) sources.push_back(std::move(*source));
+    else consul.add(file.text, file.path, findings);
+  }
   for (const auto& [path, text] : texts.consul) consul.add(text, path, findings);
+  consul.legacy_addresses = texts.legacy_addresses;
+  consul.has_https_certificate = std::ranges::any_of(sources, [](const Source& one) { return !one.file.https.certificate.empty(); });
   for (TranslatedFile& file : translate_consul_config(consul, findings)) {
     sources.push_back(make_source(file.path, std::move(file.root), findings));
     sources.back().without_effect = std::move(file.warnings);
@@ -386,8 +406,7 @@ void find_unknown_variable(const std::string& name, std::vector<YamlFinding>& fi
 
 std::vector<Source> all_sources(const ConfigSources& sources, const ConfigTexts& texts, std::vector<YamlFinding>& findings) {
   std::vector<Source> out;
-  for (const auto& [path, text] : texts.yaml) out.push_back(make_source(path, parse_yaml(text, path, findings), findings));
-  add_consul_sources(texts, out, findings);
+  add_file_sources(texts, out, findings);
   for (const auto& [name, value] : sources.environment) {
     if (!name.starts_with("MESHD_") || is_foreign(name)) continue;
     if (const Setting* setting = setting_of_environment(name))
@@ -426,7 +445,9 @@ Result<ConfigFile> merge(const std::vector<Source>& sources) {
 
 // A flag or variable that confines the agent to loopback also overrides wider `addresses` from files.
 void confine_addresses(const ConfigSources& sources, Config& config) {
-  const auto is_loopback = [](const std::string& ip) { return ip.starts_with("127.") || ip == "::1"; };
+  const auto is_loopback = [](const std::string& list) {
+    return std::ranges::all_of(split_addresses(list), [](const std::string& ip) { return ip.starts_with("127.") || ip == "::1"; });
+  };
   const auto sets_client = [](const auto& one) { return one.first == "client" || one.first == "MESHD_CLIENT"; };
   const bool overridden = std::any_of(sources.flags.begin(), sources.flags.end(), sets_client) ||
                           std::any_of(sources.environment.begin(), sources.environment.end(), sets_client);
@@ -525,12 +546,23 @@ Config effective_config(const ConfigFile& file) {
 
 std::span<const Setting> settings() { return kSettings; }
 
+FileSelection file_selection(const ConfigSources& sources, const ConfigTexts& texts) {
+  std::vector<YamlFinding> findings;
+  FileSelection selection{Config().data_dir, std::nullopt};
+  for (const Source& source : all_sources(sources, texts, findings)) {
+    take(selection.data_dir, source.file.data_dir);
+    if (source.file.conf_dir_all_formats) selection.all_formats = source.file.conf_dir_all_formats;
+  }
+  return selection;
+}
+
 Result<Config> parse_config(const ConfigSources& sources, const ConfigTexts& texts) {
   std::vector<YamlFinding> findings;
   const std::vector<Source> all = all_sources(sources, texts, findings);
   find_repeated_services(all, findings);
   if (!findings.empty()) return findings_error(findings);
   MESH_TRY(merged, merge(all));
+  MESH_TRY_STATUS(resolve_addresses(merged, texts.list_interfaces));
   Config config = effective_config(merged);
   config.written = std::make_shared<const ConfigFile>(std::move(merged));
   for (const Source& source : all) config.without_effect.insert(config.without_effect.end(), source.without_effect.begin(), source.without_effect.end());
@@ -545,25 +577,36 @@ Result<Config> parse_config(const ConfigSources& sources, const ConfigTexts& tex
 
 std::vector<std::string> config_warnings(const Config& config) {
   std::vector<std::string> warnings = config.without_effect;
+  for (const std::string& path : config.skipped_files)
+    warnings.push_back(path + " is skipped: set 'conf_dir_all_formats: true' in meshd.yaml to load it (the default once a new host has joined)");
   for (const std::string& entry : config.join)
-    if (const auto source = parse_join_source(entry); !source.ok()) warnings.push_back("join entry ignored: " + source.error().message);
+    if (const auto source = parse_join_source(entry); !source.ok() && !(is_address_template(entry) && expand_address_template(entry, {}).ok()))
+      warnings.push_back("join entry ignored: " + source.error().message);
   if (config.join.size() > kJoinSourcesMax) warnings.push_back(fmt::format("join: only the first {} entries are used", kJoinSourcesMax));
   for (const ServiceDefinition& service : config.services)
     if (!connect_warning(service).empty()) warnings.push_back(fmt::format("service \"{}\": {}", service.name, connect_warning(service)));
   for (const ServiceDefinition& service : config.services)
     if (!is_mesh_name(service.name))
       warnings.push_back(fmt::format("service \"{}\" will be in the catalog only, without a name in .{} or"
-                                     " a certificate: use at most 63 letters, digits and hyphens", service.name, config.domain));
+                                     " a certificate: {}", service.name, config.domain,
+                                     is_reserved_name(service.name) ? "DNS reserves this name" : "use at most 63 letters, digits and hyphens"));
   return warnings;
 }
 
-Result<std::vector<ServiceDefinition>> read_service_file(std::string_view text, std::string_view file) {
+Result<ServiceFile> read_service_file(std::string_view text, std::string_view file) {
   std::vector<YamlFinding> findings;
-  const Source source = make_source(std::string(file), parse_yaml(text, file, findings), findings);
-  if (findings.empty() && source.file.services.empty())
+  std::vector<Source> sources;
+  add_file_sources({.yaml = {{std::string(file), std::string(text)}}, .consul = {}}, sources, findings);
+  const Source& source = sources.front();
+  if (findings.empty() && source.file.services.empty() && source.file.checks.empty())
     findings.push_back({std::string(file), {}, "there are no services", "begin with 'services:' and a list"});
   if (!findings.empty()) return findings_error(findings);
-  return source.file.services;
+  ServiceFile out{source.file.services, source.file.checks, source.without_effect};
+  for (const YamlNode::Entry& entry : source.root.entries) {
+    if (same_spelling(entry.name, "services") || same_spelling(entry.name, "checks") || entry.mark.line == 0) continue;
+    out.warnings.push_back(YamlFinding{source.name, entry.mark, entry.name + " has no effect", "agent settings belong in meshd.yaml or conf.d"}.to_string());
+  }
+  return out;
 }
 
 }  // namespace mesh::model

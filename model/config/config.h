@@ -22,6 +22,7 @@
 #include "base/text/yaml.h"
 #include "model/cluster/autopilot.h"
 #include "model/cluster/reap.h"
+#include "model/config/address_template.h"
 #include "model/service/service.h"
 
 namespace mesh::model {
@@ -200,7 +201,8 @@ struct AgentTokens {
   F(65, UpstreamSocket, unix_sockets, "UnixSockets", "permissions of agent.sock and http_socket")          \
   F(66, ConfigHttp, http_config, "HTTPConfig", "API restrictions that apply in addition to ACLs")          \
   F(82, ConfigReap, reap, "Reap", "removal of vanished hosts") \
-  F(88, ConfigRestart, restart, "Restart", "graceful replacement")
+  F(88, ConfigRestart, restart, "Restart", "graceful replacement") \
+  F(120, std::optional<bool>, conf_dir_all_formats, "ConfDirAllFormats", "also load *.yml, *.json and *.hcl", kReloadable)
 struct ConfigFile {
   MESH_MESSAGE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
 };
@@ -239,11 +241,14 @@ struct Config {
   std::string run_dir = "/run/meshd";
   std::string bind;       // empty: the address of the default route
   std::string advertise;  // empty: bind
-  std::string client = "127.0.0.1";
+  std::string client = "127.0.0.1";  // this and `addresses` hold one or more addresses, separated by spaces
   ConfigAddresses addresses{};
-  [[nodiscard]] std::string http_address() const { return addresses.http.value_or(client); }
-  [[nodiscard]] std::string https_address() const { return addresses.https.value_or(client); }
-  [[nodiscard]] std::string dns_address() const { return addresses.dns.value_or(client); }
+  [[nodiscard]] std::vector<std::string> http_addresses() const { return split_addresses(addresses.http.value_or(client)); }
+  [[nodiscard]] std::vector<std::string> https_addresses() const { return split_addresses(addresses.https.value_or(client)); }
+  [[nodiscard]] std::vector<std::string> dns_addresses() const { return split_addresses(addresses.dns.value_or(client)); }
+  [[nodiscard]] std::string http_address() const { return http_addresses().front(); }
+  [[nodiscard]] std::string https_address() const { return https_addresses().front(); }
+  [[nodiscard]] std::string dns_address() const { return dns_addresses().front(); }
   UpstreamSocket unix_sockets{};
   ConfigHttp http_config{};
   Ports ports;
@@ -260,6 +265,7 @@ struct Config {
   std::string http_socket{};  // empty: none
   AgentTokens tokens{};
   std::vector<std::string> without_effect{};  // keys of Consul's files, a sentence each
+  std::vector<std::string> skipped_files{};   // in conf.d, because conf_dir_all_formats is off
   std::int32_t http_max_conns_per_client = 0;  // 0: as many as are still free
   std::uint32_t kv_mib = 512;
   std::uint32_t proxy_threads = 0;  // 0: one for each core, kProxyThreadsUsual at most
@@ -308,7 +314,10 @@ struct ConfigSources {
   std::vector<std::pair<std::string, std::string>> flags;        // name without dashes, value
   std::vector<std::string> consul{};                           // files and folders of Consul's (consul_config.h), behind these
   bool may_be_pipe = false;                                    // the file: a person names it and waits for the answer
+  bool joining = false;                                        // read as the host will once it has joined
 };
+
+using ListInterfaces = Result<std::vector<InterfaceAddress>> (*)();
 
 struct ConfigText {
   std::string path;
@@ -316,12 +325,21 @@ struct ConfigText {
 };
 // The contents of the files that a ConfigSources names, in order. cli/config_files.h reads them.
 struct ConfigTexts {
-  std::vector<ConfigText> yaml;
+  std::vector<ConfigText> yaml;  // or JSON or HCL; a file with Consul's keys is read as one of `consul`
   std::vector<ConfigText> consul;
+  ListInterfaces list_interfaces = nullptr;  // null: address templates are parsed but not evaluated
+  bool legacy_addresses = false;             // see ConsulSettings
 };
 
 // Errors: Invalid, with one line per validation error.
 [[nodiscard]] Result<Config> parse_config(const ConfigSources& sources, const ConfigTexts& texts);
+
+// The settings that decide which files are read, and how. Errors are left for parse_config() to report.
+struct FileSelection {
+  std::string data_dir;
+  std::optional<bool> all_formats;
+};
+[[nodiscard]] FileSelection file_selection(const ConfigSources& sources, const ConfigTexts& texts);
 
 // Fills in the defaults.
 [[nodiscard]] Config effective_config(const ConfigFile& file);
@@ -329,7 +347,12 @@ struct ConfigTexts {
 // What is valid and may not be meant, a sentence each.
 [[nodiscard]] std::vector<std::string> config_warnings(const Config& config);
 
-// The `services:` of one file of conf.d, checked as there. Invalid with all findings.
-[[nodiscard]] Result<std::vector<ServiceDefinition>> read_service_file(std::string_view text, std::string_view file);
+struct ServiceFile {
+  std::vector<ServiceDefinition> services;
+  std::vector<CheckDefinition> checks;
+  std::vector<std::string> warnings;  // keys that have no effect
+};
+// The services and checks of one file of conf.d, checked as there. Invalid with all findings.
+[[nodiscard]] Result<ServiceFile> read_service_file(std::string_view text, std::string_view file);
 
 }  // namespace mesh::model

@@ -4,8 +4,14 @@
 #include <set>
 
 #include "base/near_miss.h"
+#include "base/text/hcl.h"
+#include "base/text/time_text.h"
+#include "model/config/address_template.h"
+#include "model/config/consul_services.h"
 #include "model/config/consul_writer.h"
+#include "model/config/join_source.h"
 #include "model/names.h"
+#include "model/service/service.h"
 
 namespace mesh::model {
 namespace {
@@ -42,7 +48,6 @@ constexpr KeyPair kCollectionKeys[] = {
     {"http_config.allow_write_http_from", "http_config.allow_write_http_from"},
     {"http_config.block_endpoints", "http_config.block_endpoints"},
     {"node_meta", "meta"},
-    {"recursors", "dns.recursors"},
     {"service", "services"},
     {"services", "services"}};
 
@@ -71,7 +76,8 @@ constexpr std::string_view kRestrictingKeys[] = {"addresses",
                                                  "verify_incoming_https"};
 constexpr int kMisspellingEditsMax = 2;
 
-constexpr std::string_view kByToken = "a host joins once, with a token that lists the servers: meshctl join";
+constexpr std::string_view kOneDatacenter = "a mesh has one datacenter";
+constexpr std::string_view kUntilConsent = "this host reads it as meshd 0.1.0 did: see docs/reference/consul-configuration.md";
 constexpr std::string_view kByInit =
     "create the first server with 'meshctl cluster init' and add more with 'meshctl token join --server'";
 constexpr std::string_view kAlwaysSecure =
@@ -98,9 +104,10 @@ constexpr KeyPair kKeysWithoutEffect[] = {
     {"encrypt", kAlwaysSecure},
     {"performance", "a leader is replaced within a second"},
     {"ports.grpc", "there is no xDS server"},
-    {"retry_", kByToken},
+    {"retry_join_wan", kOneDatacenter},
+    {"retry_", "the agent repeats discovery whenever no known server responds"},
     {"server", kByInit},
-    {"start_join", kByToken},
+    {"start_join_wan", kOneDatacenter},
     {"telemetry", "/metrics is always enabled"},
     {"tls.", kAlwaysSecure},
     {"ui", "there is no web interface; 'meshctl top' shows the traffic"},
@@ -113,6 +120,9 @@ std::string_view value_without_effect(std::string_view key, std::string_view val
     return "it is not a DNS label; the host name up to its first dot is used, or --node";
   if (key == "datacenter" && !is_dns_label(value))
     return "it is not a DNS label; the mesh's datacenter is used";
+  if (key == "locality.zone" && !is_dns_label(value)) return "it is not a DNS label";
+  if (const auto time = parse_duration(value); key == "dns_config.recursor_timeout" && time && (*time < milliseconds(10) || *time > minutes(1)))
+    return "it must be from 10ms to 1m; the default is used";
   return key == "limits.http_max_conns_per_client" && value.starts_with('-')
              ? "a client may hold as many connections as it leaves free"
              : "";
@@ -144,6 +154,7 @@ class ConsulTranslator {
     unenforceable();
     for (const ConsulSetting& setting : settings_.all)
       if (!taken_.contains(setting.key)) remaining(setting);
+    apply_consul_service_rules(files_);
     return std::move(files_);
   }
 
@@ -161,13 +172,41 @@ class ConsulTranslator {
   }
 
   void cluster_addresses() {
-    for (const auto& [theirs, ours] :
-         {KeyPair{"bind_addr", "bind"}, KeyPair{"advertise_addr", "advertise"}}) {
-      const ConsulSetting* setting = take(theirs);
-      const std::string ip = addresses_in(setting, "the address of the default route").ip;
-      const bool is_default = ours == "bind" && (ip == "0.0.0.0" || ip == "::");
-      if (!ip.empty() && !is_default) put(*setting, ours, ip);
+    constexpr std::string_view kDefault = "the address of the default route";
+    const ConsulSetting* bind = take("bind_addr");
+    const ConsulSetting* advertise = take("advertise_addr");
+    const std::string bound = addresses_in(bind, kDefault).ip;
+    const std::string advertised = addresses_in(advertise, kDefault).ip;
+    if (!advertised.empty()) put(*advertise, "advertise", advertised);
+    // Consul listens on all addresses by default, and meshd on one. A template always yields a local address.
+    if (!bound.empty() && bound != "0.0.0.0" && bound != "::")
+      put(*bind, "bind", bound);
+    else if (is_address_template(advertised))
+      put(*advertise, "bind", advertised);
+    else if (!advertised.empty())
+      writer(*advertise).warn(advertise->mark, fmt::format("without a specific bind_addr, meshd listens only on {}", kDefault),
+                              "set bind if advertise_addr belongs to another interface");
+  }
+
+  void join_entries(const ConsulSetting& setting) {
+    if (settings_.legacy_addresses) return ignore(setting, kUntilConsent);
+    copy(&setting, "join");
+  }
+
+  void recursors(const ConsulSetting& setting) {
+    for (const YamlNode* entry : blocks_of(setting.value)) {
+      const auto host = parse_join_host(entry->scalar);
+      if (host.ok() && !is_network(host->value))
+        writer(setting).warn(entry->mark, fmt::format("recursor {} has no effect", entry->scalar), "use its IP address");
+      else
+        writer(setting).put("dns.recursors", *entry);
     }
+  }
+
+  // With auto_encrypt or auto_config, Consul serves HTTPS with a certificate from its servers.
+  bool lacks_https_certificate() {
+    const ConsulSetting* certificate = take_https("cert_file");
+    return !settings_.has_https_certificate && (certificate == nullptr || certificate->value.scalar.empty());
   }
 
   void client_listeners() {
@@ -192,6 +231,11 @@ class ConsulTranslator {
     const ConsulSetting* own = take("addresses." + name);
     if (port != nullptr && (port->value.scalar == "0" || port->value.scalar.starts_with('-'))) {
       put(*port, "ports." + name, "-1");
+      return {.disabled_by = port};
+    }
+    if (name == "https" && port != nullptr && lacks_https_certificate()) {
+      ignore(*port, "HTTPS stays off without cert_file and key_file; the mesh CA does not issue API certificates");
+      if (own != nullptr) ignore(*own, "HTTPS is off");
       return {.disabled_by = port};
     }
     if (own != nullptr && own->value.scalar.empty()) own = nullptr;
@@ -273,10 +317,12 @@ class ConsulTranslator {
   void logging() {
     if (const ConsulSetting* setting = take("log_level")) {
       const std::string level = fold_name(setting->value.scalar);
-      put(*setting, "log.level", level == "trace" ? "debug" : level == "err" ? "error" : level);
+      constexpr KeyPair kLevels[] = {{"", "info"}, {"trace", "debug"}, {"warning", "warn"}, {"err", "error"}};
+      const auto* alias = std::ranges::find(kLevels, std::string_view(level), &KeyPair::first);
+      put(*setting, "log.level", alias == std::end(kLevels) ? std::string_view(level) : alias->second);
     }
     if (const ConsulSetting* json = take("log_json"))
-      put(*json, "log.format", same_name(json->value.scalar, "true") ? "json" : "text");
+      put(*json, "log.format", same_name(json->value.scalar, "true") || json->value.scalar == "1" ? "json" : "text");
   }
 
   void dns() {
@@ -303,6 +349,8 @@ class ConsulTranslator {
   }
 
   void remaining(const ConsulSetting& setting) {
+    if (setting.key == "retry_join" || setting.key == "start_join") return join_entries(setting);
+    if (setting.key == "recursors") return recursors(setting);
     for (const auto& [theirs, ours] : kCollectionKeys)
       if (setting.key == theirs) return copy(&setting, ours);
     for (const std::string_view key : kRestrictingKeys)
@@ -333,6 +381,7 @@ class ConsulTranslator {
   bool is_true(const ConsulSetting* setting) {
     if (setting == nullptr) return false;
     const std::string text = fold_name(setting->value.scalar);
+    if (text == "0" || text == "1") return text == "1";
     if (text != "true" && text != "false")
       writer(*setting).reject(
           setting->value.mark,
@@ -345,21 +394,21 @@ class ConsulTranslator {
     constexpr std::string_view kUnix = "unix://";
     ListenAddresses out;
     if (setting == nullptr) return out;
-    out.templated = setting->value.scalar.find("{{") != std::string::npos;
-    if (out.templated)
-      ignore(*setting, fmt::format("templates are not evaluated, so meshd uses {}; write the address instead",
-                                   fallback));
-    for (std::string_view rest = setting->value.scalar; !out.templated && !rest.empty();) {
-      std::string_view word = rest.substr(0, rest.find_first_of(" \t\r\n"));
-      rest.remove_prefix(std::min(rest.size(), word.size() + 1));
-      if (word.starts_with('[') && word.ends_with(']')) word = word.substr(1, word.size() - 2);
+    out.templated = settings_.legacy_addresses && is_address_template(setting->value.scalar);
+    if (out.templated) {
+      ignore(*setting, fmt::format("meshd uses {} in place of the template; {}", fallback, kUntilConsent));
+      return out;
+    }
+    for (const std::string& word : split_addresses(setting->value.scalar)) {
       const bool is_socket = word.starts_with(kUnix);
       std::string& slot = is_socket ? out.socket : out.ip;
       if (slot.empty())
         slot = word.substr(is_socket ? kUnix.size() : 0);
-      else if (!word.empty())
+      else if (!is_socket && !settings_.legacy_addresses)
+        slot += " " + word;
+      else
         writer(*setting).warn(setting->value.mark, fmt::format("{} {} has no effect", setting->written, word),
-                              "only the first address is used");
+                              is_socket ? "only the first socket is used" : kUntilConsent);
     }
     return out;
   }

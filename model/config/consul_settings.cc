@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/text/document.h"
 #include "base/text/hcl.h"
 #include "model/names.h"
 
@@ -26,6 +27,19 @@ constexpr std::pair<std::string_view, std::string_view> kDeprecatedConsulKeys[] 
     {"tls_min_version", "tls.defaults.tls_min_version"},
     {"verify_incoming", "tls.defaults.verify_incoming"},
     {"verify_incoming_https", "tls.https.verify_incoming"}};
+
+// Prefixes of top-level keys that meshd's own files never have.
+constexpr std::string_view kConsulOnlyPrefixes[] = {
+    "acl",         "advertise_addr", "auto_",     "bind_addr", "bootstrap",   "ca_",      "cert_file",
+    "client_addr", "config_entries", "connect",   "disable_",  "dns_config",  "enable_",  "encrypt",
+    "key_file",    "leave_on",       "log_",      "node_",     "performance", "primary_", "recursors",
+    "retry_",      "start_join",     "telemetry", "ui_",       "verify_",     "watches"};
+// Top-level keys that Consul's files never have.
+constexpr std::string_view kMeshdOnlyKeys[] = {"advertise", "bind",    "client",        "dns",
+                                               "https",     "join",    "log",           "meta",
+                                               "node",      "run_dir", "script_checks", "tokens"};
+
+bool has_yaml_name(std::string_view file) { return file.ends_with(".yaml") || file.ends_with(".yml"); }
 
 std::string current_consul_key(std::string_view written) {
   std::string key = fold_name(written);
@@ -66,7 +80,11 @@ void flatten_consul_block(const YamlNode& block, const std::string& prefix, Cons
 void ConsulSettings::add(std::string_view text, std::string_view file, std::vector<YamlFinding>& findings) {
   files.emplace_back(file);
   const auto first = static_cast<std::ptrdiff_t>(all.size());
-  flatten_consul_block(parse_hcl(text, file, findings), {}, *this, findings);
+  const YamlNode root =
+      has_yaml_name(file) ? parse_document(text, file, findings) : parse_hcl_document(text, file, findings);
+  if (root.kind != YamlNode::Kind::Map && root.kind != YamlNode::Kind::Null)
+    findings.push_back({files.back(), root.mark, root.describe() + " where settings are expected", {}});
+  flatten_consul_block(root, {}, *this, findings);
   const auto is_deprecated = [](const ConsulSetting& one) { return !same_name(one.key, one.written); };
   std::stable_partition(all.begin() + first, all.end(), is_deprecated);
 }
@@ -75,6 +93,24 @@ const ConsulSetting* ConsulSettings::find(std::string_view key) const {
   const auto last =
       std::find_if(all.rbegin(), all.rend(), [key](const ConsulSetting& one) { return one.key == key; });
   return last == all.rend() ? nullptr : &*last;
+}
+
+bool is_consul_file(std::string_view text, std::string_view file) {
+  if (has_yaml_name(file)) return false;
+  std::vector<YamlFinding> findings;
+  const YamlNode root = parse_hcl_document(text, file, findings);
+  bool has_consul_key = false;
+  bool only_definitions = !root.entries.empty();
+  for (const YamlNode::Entry& entry : root.entries) {
+    const std::string key = fold_name(entry.name);
+    if (std::ranges::count(kMeshdOnlyKeys, key) != 0) return false;
+    only_definitions = only_definitions && (key == "services" || key == "checks");
+    has_consul_key = has_consul_key || key == "service" || key == "check" ||
+                     (key == "server" && entry.value.boolean()) ||
+                     std::ranges::any_of(kConsulOnlyPrefixes,
+                                         [&key](std::string_view prefix) { return key.starts_with(prefix); });
+  }
+  return has_consul_key || only_definitions;
 }
 
 }  // namespace mesh::model

@@ -32,6 +32,12 @@ struct ConsulSettings {
 
   std::vector<std::string> files;
   std::vector<ConsulSetting> all;  // lowest precedence first
+  // As release 0.1.0 did, ignore templates, all but the first address of a list, and retry_join.
+  bool legacy_addresses = false;
+  bool has_https_certificate = false;  // from meshd's own files
 };
+
+// Whether the text is HCL or JSON with a key that only Consul has, or with nothing but services and checks.
+[[nodiscard]] bool is_consul_file(std::string_view text, std::string_view file);
 
 }  // namespace mesh::model

@@ -123,8 +123,10 @@ ConsulValues values_to_keep(const Config& before, const Config& now) {
 
 Result<Config> parse_config_without_widening(const ConfigSources& sources, ConfigTexts texts,
                                              std::string_view remedy) {
+  texts.legacy_addresses = true;
   MESH_TRY(now, parse_config(sources, texts));
-  const auto before = parse_config(sources, {texts.yaml, {as_consul_file(released_values(texts.consul))}});
+  const auto before = parse_config(
+      sources, {texts.yaml, {as_consul_file(released_values(texts.consul))}, texts.list_interfaces, true});
   if (!before.ok()) return now;  // 0.1.0 never ran with these files
   const ConsulValues kept = values_to_keep(*before, now);
   if (kept.empty()) return now;

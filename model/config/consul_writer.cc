@@ -28,6 +28,10 @@ YamlNode& entry_of_map(YamlNode& map, const YamlNode::Entry& pair) {
   return map.entries.back().value;
 }
 
+bool is_unset_value(const YamlNode& value) {
+  return value.kind != YamlNode::Kind::Map && value.scalar.empty() && value.items.empty();
+}
+
 }  // namespace
 
 void ConsulWriter::put(std::string_view path, const YamlNode& value) {
@@ -63,12 +67,14 @@ void ConsulWriter::element(YamlNode& place, const FieldRow& row, const YamlNode&
     place = value;
     place.quoted = row.kind != FieldKind::Bool && row.kind != FieldKind::Int &&
                    row.kind != FieldKind::Uint;  // Consul takes "8080", too
+    if (row.kind == FieldKind::Bool && (value.scalar == "0" || value.scalar == "1"))
+      place.scalar = value.scalar == "1" ? "true" : "false";
     return;
   }
   place.kind = YamlNode::Kind::Map;
   place.mark = value.mark;
   for (const YamlNode::Entry& entry : value.entries) {
-    const bool several = entry.name == "check" && entry.value.items.size() > 1;
+    const bool several = same_spelling(entry.name, "check") && entry.value.items.size() > 1;
     const std::string_view name = several ? "checks" : std::string_view(entry.name);
     const FieldRow* inner = row_named(row.element->message(), name);
     const std::string inner_path = path + "." + entry.name;
@@ -76,7 +82,7 @@ void ConsulWriter::element(YamlNode& place, const FieldRow& row, const YamlNode&
       unknown_field(row.element->message(), entry, inner_path);
     else if (inner->name == "token")
       warn(entry.mark, inner_path + " has no effect", "the agent authenticates with its certificate");
-    else if (entry.value.kind != YamlNode::Kind::Null)
+    else if (!is_unset_value(entry.value))
       field(entry_in(place, name, entry.mark), *inner, entry.value, inner_path);
   }
 }

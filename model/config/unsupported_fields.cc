@@ -50,6 +50,28 @@ constexpr std::string_view kHarmlessFields[] = {"AgentACLDefaultPolicy",
                                                 "TokenNameFormat",
                                                 "VerboseOIDCLogging"};
 
+constexpr std::string_view kInertEntryFields[] = {"AccessLogs",
+                                                  "BalanceInboundConnections",
+                                                  "BalanceOutboundConnections",
+                                                  "ConnectTimeoutMs",
+                                                  "DialedDirectly",
+                                                  "Expose",
+                                                  "HandshakeTimeoutMs",
+                                                  "Hash",
+                                                  "LeastRequestConfig",
+                                                  "LocalConnectTimeoutMs",
+                                                  "LocalIdleTimeoutMs",
+                                                  "LocalRequestTimeoutMs",
+                                                  "MeshGateway",
+                                                  "OutboundListenerPort",
+                                                  "RingHashConfig",
+                                                  "TransparentProxy"};
+
+// These replace a listener or cluster, and can contain any filter or destination.
+constexpr std::string_view kEnvoyOverrides[] = {"envoy_bootstrap_json_tpl", "envoy_cluster_json",
+                                                "envoy_listener_json", "envoy_local_cluster_json",
+                                                "envoy_public_listener_json"};
+
 bool lists_field(std::span<const std::string_view> names, std::string_view name) {
   return std::any_of(names.begin(), names.end(),
                      [name](std::string_view one) { return same_spelling(one, name); });
@@ -81,6 +103,15 @@ std::string unsafe_to_ignore(const MessageTable& table, const UnknownField& fiel
     return {};
   const std::string hint = unknown_name_hint(table, field.name, false);
   return "unknown field in a security setting; " + (hint.empty() ? "correct or remove it" : hint);
+}
+
+bool is_inert_entry_field(const MessageTable& table, std::string_view name, std::string_view text) {
+  if (table.name == "ProxyConfig" && name.starts_with("envoy_")) return !lists_field(kEnvoyOverrides, name);
+  if (table.name == "ProxyConfig" && name == "bind_address") return text == "0.0.0.0";
+  if (table.name == "UpstreamSettings" && same_spelling(name, "Protocol")) return true;
+  if (same_spelling(name, "Mode")) return text == "direct" || text == "transparent";
+  if (same_spelling(name, "MutualTLSMode")) return text == "strict";
+  return lists_field(kInertEntryFields, name);
 }
 
 }  // namespace mesh::model

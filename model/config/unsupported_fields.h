@@ -17,4 +17,9 @@ struct UnknownField {
 // Why a non-empty field that `table` lacks must be rejected, with the remedy. Empty: it can be ignored.
 [[nodiscard]] std::string unsafe_to_ignore(const MessageTable& table, const UnknownField& field);
 
+// Whether an unknown field of a configuration entry only tunes Envoy or Consul's gateways, and so neither
+// routes nor protects anything here. For the may_ignore option of from_json() and from_yaml().
+[[nodiscard]] bool is_inert_entry_field(const MessageTable& table, std::string_view name,
+                                        std::string_view text);
+
 }  // namespace mesh::model

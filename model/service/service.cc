@@ -310,7 +310,6 @@ std::vector<std::string> service_definition_faults(const ServiceDefinition& defi
   std::string id = definition.id;
   std::replace(id.begin(), id.end(), '/', '-');  // which an id may have: Patroni's is SCOPE/NAME
   if (!id.empty()) faults.name("id", id);
-  if (is_reserved_name(definition.name)) faults.add("name {} is reserved by DNS", definition.name);
   if (const auto fault = text_fault(definition.address, kServiceAddressMax); !fault.empty()) faults.add("address {}", fault);
   faults.at_most("tags", definition.tags.size(), kServiceTagsMax);
   for (std::size_t i = 0; i < definition.tags.size() && i < kServiceTagsMax; ++i) {

@@ -1,4 +1,5 @@
 // Both sessions of stream.h by HTTP/2: heads become pseudo-headers and back, everything else is net/http2's.
+#include "net/http/header_case.h"
 #include "net/http/headers.h"
 #include "net/http/stream.h"
 #include "net/http/websocket.h"
@@ -33,19 +34,20 @@ using BulkMark = std::shared_ptr<const char>;
 class Stream final : public HttpStream, public Http2StreamObserver {
  public:
   // Server.
-  Stream(std::unique_ptr<Http2Stream> stream, bool upgrade) : stream_(std::move(stream)) {
+  Stream(std::unique_ptr<Http2Stream> stream, bool upgrade, bool header_case) : header_case_(header_case), stream_(std::move(stream)) {
     if (upgrade) upgrade_ = std::make_unique<Upgrade>();
     stream_->set_observer(this);
   }
   // Client.
-  Stream(Http2Session& session, HttpRequest& head, bool ends, HttpStreamObserver& observer, const BulkMark& bulk)
-      : observer_(&observer), session_mark_(bulk), may_repeat_(is_idempotent(head.method)), upgrade_(upgrade_in(session, head)),
+  Stream(Http2Session& session, HttpRequest& head, bool ends, HttpStreamObserver& observer, const BulkMark& bulk, bool header_case)
+      : observer_(&observer), session_mark_(bulk), may_repeat_(is_idempotent(head.method)), header_case_(header_case), upgrade_(upgrade_in(session, head)),
         stream_(session.request(http2_request_head(head), *this, ends && upgrade_ == nullptr)) {}
 
   void set_observer(HttpStreamObserver* observer) override { observer_ = observer; }
 
   void answer(HttpResponse head, bool ends) override {
     if (upgrade_) answer_connect(head);
+    if (header_case_) record_header_case(head.headers, kResponseCaseHeader);
     const std::string status = std::to_string(head.status);
     const auto fields = http2_answer_head(head, status);
     if (head.status < 200) stream_->inform(fields);
@@ -99,6 +101,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
       const bool ends = headers.ends;
       HttpResponse answer = answer_from(std::move(headers));
       if (answer.status < 100) return break_off(error(Code::Corrupt, "invalid status code {}", answer.status));
+      if (header_case_) restore_header_case(answer.headers, kResponseCaseHeader);
       if (upgrade_) connect_answered(answer);
       if (observer_ != nullptr) observer_->on_answer(std::move(answer), ends);
       return;
@@ -140,6 +143,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
   std::uint64_t bytes_ = 0;  // of both bodies
   HttpHeaders trailers_;
   bool may_repeat_ = false;  // no answer has begun, and asking twice does no harm
+  bool header_case_;
   std::unique_ptr<Upgrade> upgrade_;  // null: none
   std::unique_ptr<Http2Stream> stream_;
 };
@@ -147,7 +151,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
 class ServerSession final : public HttpServerSession, Http2SessionObserver {
  public:
   ServerSession(std::unique_ptr<ByteStream> stream, const Http2Options& options, HttpServerObserver& observer, Bytes early)
-      : observer_(observer), session_(std::move(stream), Http2Session::Role::Server, options, *this, std::move(early)) {}
+      : observer_(observer), header_case_(options.header_case), session_(std::move(stream), Http2Session::Role::Server, options, *this, std::move(early)) {}
   void shut_down(MonoTime deadline) override { session_.shut_down(deadline); }
   void hold(MonoTime deadline) override { session_.shut_down(deadline); }
   [[nodiscard]] HttpSessionUsage usage() const override { return {session_.streams(), session_.incomplete_header_bytes(), 0, session_.queued_bytes()}; }
@@ -158,7 +162,8 @@ class ServerSession final : public HttpServerSession, Http2SessionObserver {
     const bool bodiless = head.get(":method") == "HEAD";
     auto request = request_from(std::move(head));
     const bool upgrade = request.ok() && !request->upgrade.empty();
-    auto made = std::make_unique<Stream>(std::move(stream), upgrade);
+    const bool header_case = header_case_ && request.ok() && restore_header_case(request->headers, kRequestCaseHeader);
+    auto made = std::make_unique<Stream>(std::move(stream), upgrade, header_case);
     if (upgrade) add_websocket_key(*request);
     if (request.ok()) return observer_.on_request(std::move(made), std::move(*request), ended || upgrade);
     answer_whole(*made, text_response(request.error().code == Code::Unsupported ? 501 : 400, request.error().message), bodiless);
@@ -167,15 +172,17 @@ class ServerSession final : public HttpServerSession, Http2SessionObserver {
   void on_closed(const Status& why) override { observer_.on_closed(why); }
 
   HttpServerObserver& observer_;
+  const bool header_case_;
   Http2Session session_;
 };
 
 class ClientSession final : public HttpClientSession, Http2SessionObserver {
  public:
   ClientSession(std::unique_ptr<ByteStream> stream, const Http2Options& options, HttpClientObserver& observer)
-      : observer_(observer), session_(std::move(stream), Http2Session::Role::Client, options, *this) {}
+      : observer_(observer), header_case_(options.header_case), session_(std::move(stream), Http2Session::Role::Client, options, *this) {}
   std::unique_ptr<HttpStream> request(HttpRequest head, bool ends, HttpStreamObserver& observer) override {
-    return std::make_unique<Stream>(session_, head, ends, observer, bulk_);
+    if (header_case_) record_header_case(head.headers, kRequestCaseHeader);
+    return std::make_unique<Stream>(session_, head, ends, observer, bulk_, header_case_);
   }
   [[nodiscard]] bool free() const override { return session_.accepting() && session_.streams() < session_.streams_allowed(); }
   [[nodiscard]] bool knows_upgrades() const override { return session_.has_settings(); }
@@ -189,6 +196,7 @@ class ClientSession final : public HttpClientSession, Http2SessionObserver {
   void on_closed(const Status& why) override { observer_.on_closed(why); }
 
   HttpClientObserver& observer_;
+  const bool header_case_;
   const BulkMark bulk_ = std::make_shared<const char>();
   Http2Session session_;
 };

@@ -153,6 +153,7 @@ struct Http2Options {
   std::uint32_t resets_burst = 1024;                       // streams that the peer resets; then the session ends
   std::uint32_t resets_per_second = 100;
   bool extended_connect = false;                           // server: clients may ask for other protocols (RFC 8441)
+  bool header_case = false;                                // the peer is an agent: see net/http/header_case.h
   Duration keepalive_interval = seconds(2);                // nothing received for so long: a ping
   Duration keepalive_time_max = seconds(3);                // and nothing after it: the peer is dead
   Duration request_silence_max = Duration::zero();         // client: nothing for so long after a request: a ping, and after as long again the peer is dead. Zero: as above

@@ -10,7 +10,7 @@ from patterns import All, Has, Names, Not, Text
 FOLDER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "data", "consul.d")
 NO_SECRETS = Not(Text("5ec2e700|qDOPBEr"))
 WITHOUT_EFFECT = Text(*[rf"{place}\b.*{key}" for place, key in (
-    ("00-agent.hcl:3", "data_dir"), ("00-agent.hcl:7", "encrypt"), ("00-agent.hcl:9", "bind_addr"), ("00-agent.hcl:11", "retry_join.*meshctl join"),
+    ("00-agent.hcl:3", "data_dir"), ("00-agent.hcl:7", "encrypt"),
     ("00-agent.hcl:30", "default_policy.*meshctl acl mode"), ("00-agent.hcl:37", "ui_config"), ("00-agent.hcl:55", "watches"), ("10-web.hcl:6", "token"))])
 
 AGENT = [
@@ -61,7 +61,7 @@ with Suite() as suite:
     imported = run([MESHCTL, "config", "import", FOLDER])[1]
     host = Host(suite, "shop-01", 1)
     write(suite.path("shop-01", "conf.d", "consul.yaml"), imported)
-    write(suite.path("shop-01", "conf.d", "own.yaml"), f"client: {host.address}\n")
+    write(suite.path("shop-01", "conf.d", "own.yaml"), f"client: {host.address}\nbind: {host.address}\n")
     os.mkdir(suite.path("consul.d"))
     host.be_first("allow", "--consul-config", suite.path("consul.d"))
     suite.run(host.socket, [Case("the import names what has no effect, and no secret", lambda agent: agent.require(All(WITHOUT_EFFECT, NO_SECRETS), imported)),

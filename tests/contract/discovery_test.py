@@ -255,7 +255,7 @@ CONNECT = [
     story("proxy-defaults are for all services", put("", "config", {"Kind": "proxy-defaults", "Name": "global", "Config": {"protocol": "grpc"}, "MeshGateway": {}}),
           get("", "config/proxy-defaults/global", {"Config": {"protocol": "grpc"}}), get("", "discovery-chain/any", {"Chain": {"Protocol": "grpc"}}),
           get("", "discovery-chain/web", {"Chain": {"Protocol": "http"}}), delete("", "config/proxy-defaults/global")),
-    put("what is for Envoy is refused by name", "config", {"Kind": "proxy-defaults", "Name": "global", "Config": {"envoy_statsd_url": "udp://a"}}, Text("envoy_statsd_url"), 400),
+    put("what is for Envoy is refused by name", "config", {"Kind": "proxy-defaults", "Name": "global", "Config": {"envoy_listener_json": "{}"}}, Text("envoy_listener_json"), 400),
     story("of a kind that is not here there is no entry", get("", "config/mesh", []), get("", "config/mesh/mesh", status=404), put("", "config", {"Kind": "mesh"}, Text("TLS"), 400)),
     put("an ingress-gateway is registered", REGISTER, {"Kind": "ingress-gateway", "Name": "edge", "Port": 8443}),
     put("its entry is written", "config", {"Kind": "ingress-gateway", "Name": "edge",

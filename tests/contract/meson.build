@@ -1,5 +1,6 @@
 # Real daemons on loopback; no root. The longest first: it waits, mostly.
 foreach name : ['checks', 'acl', 'audit', 'consul_config', 'discovery', 'dns', 'external', 'history', 'hostile', 'keys', 'leaf', 'login', 'owners',
+    'inputs',
     'consul_merge', 'fail_closed', 'migration',
     'query', 'rights', 'rollout', 'transport', 'ttl', 'txn', 'watch']
   test('contract_' + name, find_program(name + '_test.py'), args: [meson.project_build_root()],

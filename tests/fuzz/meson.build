@@ -6,6 +6,7 @@ fuzz_targets = {
   'check_target': [agent],
   'client_hello': [net],
   'command': [server],
+  'config': [model],
   'consul_snapshot': [cli],
   'dns_query': [agent_dns],
   'filter': [base],

@@ -1,7 +1,9 @@
 // Handlers that change what is on this agent. The agent loop does it and answers when the catalog has it.
+#include "agent/http_api/ignored_fields.h"
 #include "agent/http_api/v1/bodies.h"
 #include "agent/http_api/call.h"
 #include "agent/http_api/routes.h"
+#include "base/telemetry/log.h"
 
 namespace mesh::agent {
 namespace {
@@ -71,6 +73,9 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
   const std::string_view warning = model::connect_warning(*definition);
   AgentControl::ServiceRegistration registration{
       .definition = std::move(*definition), .replace_existing_checks = call->target().flag("replace-existing-checks")};
+  registration.ignored_fields = unknown_fields<model::ServiceDefinition>(call->json_body().value());
+  if (!registration.ignored_fields.empty())
+    LOG_WARN("ignored unknown fields of a service", {"service", registration.definition.name}, {"fields", registration.ignored_fields});
   AgentControl& control = call->parts().control;
   control.register_service(std::move(registration), [call = std::move(call), warning](const Status& registered) {
     if (!registered.ok()) return call->fail(registered.error());
@@ -91,6 +96,8 @@ void handlers::agent_check_register(std::unique_ptr<Call> call) {
   auto definition = call->body_as<model::CheckDefinition>();
   if (!definition.ok()) return call->fail(definition.error());
   if (!may_change(*call, definition->service_id) || !may_add_check(*call, *definition)) return;
+  if (const std::string fields = unknown_fields<model::CheckDefinition>(call->json_body().value()); !fields.empty())
+    LOG_WARN("ignored unknown fields of a check", {"check", definition->name}, {"fields", fields});
   AgentControl& control = call->parts().control;
   control.register_check(std::move(*definition), answer_with_ok(std::move(call)));
 }

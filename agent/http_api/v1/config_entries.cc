@@ -1,11 +1,14 @@
 // Handlers of configuration entries: where requests to a service go. Reads from the view, writes by the servers.
 #include "agent/http_api/call.h"
+#include "agent/http_api/ignored_fields.h"
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/v1/service_intentions.h"
 #include "agent/http_api/v1/shapes.h"
 #include "base/schema/message_json.h"
+#include "base/telemetry/log.h"
 #include "model/acl/attribution.h"
+#include "model/config/unsupported_fields.h"
 #include "model/routing/config_entry.h"
 #include "model/acl/permit.h"
 #include "model/policy/service_intentions.h"
@@ -25,7 +28,9 @@ Result<model::ConfigPutCommand> put_command(const Call& call, const std::string&
   MESH_TRY(cas, call.target().number("cas"));
   MESH_TRY_STATUS(model::config_kind(kind));
   MESH_TRY(json, call.json_body());
-  MESH_TRY(entry, from_json<model::ConfigEntry>(json, {.refuse_unknown = true, .allow_idle = true}));
+  std::vector<std::string> ignored;
+  MESH_TRY(entry, from_json<model::ConfigEntry>(json, {.refuse_unknown = true, .allow_idle = true, .may_ignore = model::is_inert_entry_field, .ignored = &ignored}));
+  if (!ignored.empty()) LOG_WARN("fields of a config entry have no effect", {"kind", kind}, {"name", entry.name}, {"fields", field_list(ignored)});
   model::ConfigPutCommand command;
   command.entry = std::move(entry);
   command.cas = cas.has_value();

@@ -37,6 +37,7 @@ HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, std::unique_ptr<net
   options.http2.idle_time_max = options.http1.idle_time_max;
   if (from_.direction == Direction::Outbound) options.http2.keepalive_interval = kNoPings;
   else options.http2.headers_bytes_max = kAgentHeadersBytesMax;
+  options.http2.header_case = from_.direction == Direction::Inbound;
   session_ = net::serve_http(std::move(client), options, *this, std::move(early));
 }
 

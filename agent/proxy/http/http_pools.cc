@@ -90,6 +90,8 @@ net::HttpClientPool& HttpPools::agent(const AgentCall& call) {
   if (found) return *found;
   net::HttpPoolOptions options;
   options.version = call.version;
+  options.http2.header_case = true;
+  options.http2.headers_bytes_max = kAgentHeadersBytesMax;
   options.http2.request_silence_max = seconds(1);
   options.http2.idle_time_max = kAgentIdleTimeMax;
   found = std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, call](net::HttpClientPool::OnConnected done) {

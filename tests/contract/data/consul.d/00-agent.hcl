@@ -6,11 +6,11 @@ log_level  = "INFO"
 server     = false
 encrypt    = "qDOPBEr+/oUVeOFQOnVypxwDaHzLrD+lvjo5vCEBbZ0="
 
-bind_addr   = "{{ GetPrivateInterfaces | attr \"address\" }}"
+bind_addr   = "{{ GetAllInterfaces | include \"network\" \"127.0.0.0/8\" | attr \"address\" }}"
 client_addr = "127.0.0.1"
 retry_join  = [
-  "10.0.0.11",
-  "provider=aws tag_key=consul tag_value=server", // a trailing comma
+  "127.0.0.1:21399",
+  "exec=true", // a trailing comma
 ]
 
 node_meta {

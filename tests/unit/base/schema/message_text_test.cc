@@ -167,14 +167,14 @@ TEST_CASE("YAML gives the same message as JSON") {
 
 TEST_CASE("all faults of a YAML text are collected with their places and hints") {
   EXPECT_EQ(yaml_faults("name: [a]\nchek_interval: 5s\ncheck_interval: 5\nparts:\n  - service_port: 99999\n    prot: x\n"
-                        "  - \nenabled: \"true\"\nName: b\n"),
+                        "  - \nenabled: \"sure\"\nName: b\n"),
             "f.yaml:1:7: name: a list is not text\n"
             "f.yaml:2:1: chek_interval: unknown name (did you mean check_interval?)\n"
             "f.yaml:3:17: check_interval: \"5\" is not a duration such as 10s or 1m30s\n"
             "f.yaml:5:19: parts[0].service_port: \"99999\" is not an integer from 0 to 65535\n"
             "f.yaml:6:5: parts[0].prot: unknown name\n"
             "f.yaml:8:1: parts[1]: no value where an object is expected\n"
-            "f.yaml:8:10: enabled: text \"true\" is not true or false\n"
+            "f.yaml:8:10: enabled: text \"sure\" is not true or false\n"
             "f.yaml:9:1: Name: given twice, in two spellings");
 }
 

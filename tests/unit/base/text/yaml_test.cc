@@ -48,11 +48,9 @@ TEST_CASE("names given twice are refused, each with its place") {
             "f.yaml:2:11: c is given twice (keep one of them)\nf.yaml:3:1: a is given twice (keep one of them)");
 }
 
-TEST_CASE("anchors, aliases, tags and further documents are refused") {
-  EXPECT_EQ(faults_of("a: &x 1\nb: *x\n"),
-            "f.yaml:1:4: anchors are not supported (remove the &name)\n"
-            "f.yaml:2:4: aliases are not supported (write the value out)");
-  EXPECT_EQ(faults_of("a: !!str 1\n"), "f.yaml:1:4: tags are not supported: tag:yaml.org,2002:str");
+TEST_CASE("recursive aliases, custom tags and further documents are refused") {
+  EXPECT_EQ(faults_of("a: &x [*x]\n"), "f.yaml:1:8: an alias cannot refer to a value that contains it");
+  EXPECT_EQ(faults_of("a: !secret 1\n"), "f.yaml:1:4: tags are not supported: !secret");
   EXPECT_EQ(faults_of("a: 1\n---\nb: 2\n"), "f.yaml: more than one document (remove what follows ---)");
 }
 

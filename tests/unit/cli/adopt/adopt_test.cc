@@ -53,8 +53,8 @@ model::ServiceDefinition definition_of(const Proposal& proposal) {
   const auto services = model::read_service_file(proposal.yaml, "shop.yaml");
   EXPECT_EQ(error_text(services), "(success)");
   REQUIRE(services.ok());
-  REQUIRE_EQ(services->size(), 1u);
-  return services->front();
+  REQUIRE_EQ(services->services.size(), 1u);
+  return services->services.front();
 }
 
 TEST_CASE("sockets of a unit are its ports, its calls and its callers; those of others are not") {

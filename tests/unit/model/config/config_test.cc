@@ -193,7 +193,7 @@ TEST_CASE("a main file that is missing is an error, a missing conf.d is none") {
 }
 
 TEST_CASE("a service file needs services") {
-  EXPECT_EQ(read_service_file("services: [{name: web, port: 80}]", "web.yaml").value().size(), 1);
+  EXPECT_EQ(read_service_file("services: [{name: web, port: 80}]", "web.yaml").value().services.size(), 1);
   EXPECT_EQ(outcome_of(read_service_file("node: a", "web.yaml")), Code::Invalid);
   EXPECT(has(read_service_file("services: [{port: 80}]", "web.yaml").error().message, "web.yaml:1:"));
 }

@@ -4,6 +4,7 @@
 #include "cli/config_files.h"
 #include "model/config/config.h"
 #include "model/config/config_reload.h"
+#include "model/config/host_markers.h"
 #include "tests/test.h"
 
 namespace mesh::model::consul_config_test {
@@ -52,7 +53,7 @@ TEST_CASE("Consul's agent configuration gives ours, and what has no effect is to
   EXPECT_EQ(config->node, "host-a");
   EXPECT_EQ(config->data_dir, Config().data_dir);
   EXPECT_EQ(config->bind, "");
-  EXPECT_EQ(config->client, "127.0.0.2");
+  EXPECT_EQ(config->client, "127.0.0.2 10.0.0.1");
   EXPECT_EQ(config->http_socket, "/run/consul.sock");
   EXPECT((config->ports.http == kPortOff && config->ports.https == 18501 && config->ports.gossip == 18301));
   EXPECT((config->https.certificate == "/a.pem" && config->https.key == "/b.key"));
@@ -62,8 +63,8 @@ TEST_CASE("Consul's agent configuration gives ours, and what has no effect is to
   EXPECT(config->dns.alt_domains == std::vector<std::string>{"consul"});
   EXPECT_EQ(config->tokens.for_anybody, "d");
   EXPECT(config->script_checks == ScriptChecks::All);
-  for (const char* told : {"consul.hcl:3:5: data_dir has no effect", "client_addr 10.0.0.1 has", "encrypt has", "acl.tokens.agent has", "future has"}) EXPECT(tells(*config, told));
-  EXPECT_EQ(config->without_effect.size(), 6);
+  for (const char* told : {"consul.hcl:3:5: data_dir has no effect", "encrypt has", "acl.tokens.agent has", "future has"}) EXPECT(tells(*config, told));
+  EXPECT_EQ(config->without_effect.size(), 5);
   EXPECT_FALSE(tells(*config, "secret"));
 }
 
@@ -97,7 +98,7 @@ TEST_CASE("a later Consul file replaces single values, also with empty ones") {
   EXPECT_EQ(merged(R"(acl { tokens { default = "a" } })", R"(acl_token = "")").tokens.for_anybody, "");
   EXPECT_EQ(merged("", R"(acl { tokens { default = "new" } } acl_token = "old")").tokens.for_anybody, "new");
   EXPECT_EQ(merged(R"(bind_addr = "10.0.0.1")", R"(bind_addr = "0.0.0.0")").bind, "");
-  EXPECT_EQ(merged(R"(client_addr = "0.0.0.0")", R"(client_addr = "{{ GetPrivateIP }}")").client, "127.0.0.1");
+  EXPECT_EQ(merged(R"(client_addr = "0.0.0.0")", R"(client_addr = "{{ GetAllInterfaces | include `network` `127.0.0.0/8` | attr `address` }}")").client, "127.0.0.1");
   EXPECT_EQ(merged(R"(addresses { http = "unix:///a" })", R"(addresses { http = "::1" })").http_socket, "");
   EXPECT_EQ(merged(R"(domain = "old")", R"(domain = "consul.")").dns.alt_domains.size(), 1);
   const std::string scripts = "enable_script_checks = true, enable_local_script_checks = true";
@@ -109,7 +110,7 @@ TEST_CASE("a listener that Consul restricts never falls back to client_addr") {
   const std::string everywhere = R"(client_addr = "0.0.0.0")";
   EXPECT_EQ(merged(R"(addresses { dns = "127.0.0.2" })", everywhere).dns_address(), "127.0.0.2");
   EXPECT_EQ(merged(R"(addresses { https = "127.0.0.2" })", everywhere).https_address(), "127.0.0.2");
-  EXPECT_EQ(merged(R"(addresses { http = "{{ GetPrivateIP }}" })", everywhere).http_address(), "127.0.0.1");
+  EXPECT_EQ(merged(R"(addresses { http = "{{ GetAllInterfaces | include `network` `127.0.0.0/8` | attr `address` }}" })", everywhere).http_address(), "127.0.0.1");
   EXPECT_EQ(merged(R"(addresses { https = "unix:///a" } ports { https = 1 })", everywhere).ports.https, kPortOff);
   EXPECT_EQ(merged("ports { dns = 0 }", everywhere).ports.dns, kPortOff);
   EXPECT_EQ(merged(everywhere, R"(client_addr = "")").ports.http, kPortOff);
@@ -122,7 +123,7 @@ Config upgraded(const std::string& first, const std::string& second, bool consen
   REQUIRE(write_file_atomic(consul.file("a.hcl"), first).ok());
   REQUIRE(write_file_atomic(consul.file("b.hcl"), second).ok());
   REQUIRE(write_file_atomic(data.file("node.json"), "{}").ok());
-  if (consents) REQUIRE(write_file_atomic(cli::consul_rules_path(data.path()), "").ok());
+  if (consents) REQUIRE(write_file_atomic(consul_rules_path(data.path()), "").ok());
   ConfigSources sources;
   sources.consul = {consul.path()};
   sources.flags = {{"data-dir", data.path()}};
@@ -147,6 +148,9 @@ TEST_CASE("Consul's merge rules open nothing on an upgraded host until its opera
   const std::string https = R"(ports { https = 1 } cert_file = "/c", key_file = "/k", ca_file = "/ca", verify_incoming = true)";
   EXPECT(upgraded(https, "verify_incoming = false").https.verify_clients);
   EXPECT_FALSE(upgraded(https, "verify_incoming = false", true).https.verify_clients);
+  EXPECT_EQ(upgraded(R"(client_addr = "127.0.0.2 10.0.0.1")", "").client, "127.0.0.2");
+  EXPECT_EQ(upgraded(R"(client_addr = "{{ GetPrivateIP }}")", R"(bind_addr = "{{ range }}")").client, "127.0.0.1");
+  EXPECT(upgraded(R"(retry_join = ["exec=true"])", "").join.empty());
   // What 0.1.0 allowed stays allowed, and what the rules restrict is restricted.
   EXPECT_FALSE(upgraded("verify_incoming_https = false, " + https, "").https.verify_clients);
   EXPECT(upgraded(everywhere, "").without_effect.empty());

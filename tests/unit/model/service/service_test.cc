@@ -128,7 +128,7 @@ TEST_CASE("what cannot be registered is told in words") {
   EXPECT_EQ(first_fault("{}"), "name is empty");
   EXPECT_EQ(first_fault(R"({"Name":"a","Check":{"CheckID":"SerfHealth","TTL":"1s"}})"), "check: check_id is reserved for a built-in check");
   EXPECT_EQ(first_fault(R"({"Name":"a/b"})"), "name contains a slash");
-  EXPECT_EQ(first_fault(R"({"Name":"Query"})"), "name Query is reserved by DNS");
+  EXPECT(service_definition_faults(definition(R"({"Name":"Query"})")).empty());  // in the catalog only
   EXPECT_EQ(first_fault(R"({"Name":"a","Port":1,"Ports":[{"Port":2}]})"),
             "port 1 and ports[0].port 2 differ; give only one of port and ports");
   EXPECT_EQ(first_fault(R"({"Name":"a","Ports":[{"Port":1},{"Name":"MAIN","Port":2}]})"), "ports[1].name MAIN is used twice");

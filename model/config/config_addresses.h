@@ -1,0 +1,23 @@
+// The settings that take address lists and templates. Internal to config.cc. Pure; any thread.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "model/config/config.h"
+
+namespace mesh::model {
+
+inline constexpr std::size_t kListenAddressesMax = 32;  // in one setting
+
+// Rewrites lists under client and addresses as the space-separated text that flags and Consul use.
+void join_address_lists(YamlNode& root);
+
+// Why `value` is invalid for bind, advertise, client or addresses.*; empty if it is valid. Templates are only
+// parsed.
+[[nodiscard]] std::string address_setting_error(std::string_view key, std::string_view value);
+
+// Evaluates the templates. Errors: Unavailable if one selects nothing, as it may early in a boot; Invalid.
+[[nodiscard]] Status resolve_addresses(ConfigFile& file, ListInterfaces list_interfaces);
+
+}  // namespace mesh::model

@@ -1,0 +1,19 @@
+// Empty files that joining creates in the data directory. Each enables a way of reading the configuration
+// that an upgrade from release 0.1.0 must not enable by itself. Pure; any thread.
+#pragma once
+
+#include <string>
+
+namespace mesh::model {
+
+// Consul's files follow Consul's rules in full (consul_upgrade.h).
+[[nodiscard]] inline std::string consul_rules_path(const std::string& data_dir) {
+  return data_dir + "/consul-rules";
+}
+
+// conf_dir_all_formats defaults to true.
+[[nodiscard]] inline std::string all_formats_path(const std::string& data_dir) {
+  return data_dir + "/all-formats";
+}
+
+}  // namespace mesh::model
