@@ -17,6 +17,10 @@ std::vector<ServiceProcess> processes_of(const LocalState& local) {
     ServiceProcess one{id, model::fold_name(service.instance.name), service.instance.process, {}};
     if (const auto ip = dial_ip(service.instance.address))
       for (const model::ServicePort& port : service.instance.ports) one.listens.push_back({*ip, port.port});
+    if (service.sidecar_target) {  // counts only while nothing listens on the registered address
+      const model::ServiceInstance target = service.dialled();
+      if (const auto ip = dial_ip(target.address); ip && target.port != 0) one.listens.push_back({*ip, target.port});
+    }
     for (const model::Upstream& upstream : service.instance.upstreams)
       if (upstream.socket != model::UpstreamSocket{}) one.sockets.push_back(upstream.socket);
     all.push_back(std::move(one));

@@ -27,6 +27,7 @@ class YamlView {
     YamlNode plain;
     plain.kind = node_->kind;
     plain.scalar = node_->scalar;
+    if (plain.scalar.size() > 2 && plain.scalar.ends_with(".0") && plain.real()) plain.scalar.resize(plain.scalar.size() - 2);
     if (same_spelling(plain.scalar, "yes") || same_spelling(plain.scalar, "on")) plain.scalar = "true";
     if (same_spelling(plain.scalar, "no") || same_spelling(plain.scalar, "off")) plain.scalar = "false";
     return plain;

@@ -12,10 +12,15 @@ namespace mesh {
 namespace {
 
 constexpr std::pair<std::string_view, std::string_view> kLookalikes[] = {
-    {"\u00a0", "a no-break space; use a plain space"},   {"\u202f", "a no-break space; use a plain space"},
-    {"\u3000", "a full-width space; use a plain space"}, {"\u200b", "a zero-width space; remove it"},
-    {"\ufeff", "a byte order mark; remove it"},          {"\u201c", "typographic quotes; use plain quotes"},
-    {"\u2018", "typographic quotes; use plain quotes"},  {"\u2013", "an en dash; use a hyphen"},
+    {"\u00a0", "a no-break space; use a plain space"},
+    {"\u202f", "a no-break space; use a plain space"},
+    {"\u3000", "a full-width space; use a plain space"},
+    {"\u200b", "a zero-width space; remove it"},
+    {"\ufeff", "a byte order mark; remove it"},
+    {"\u201c", "typographic quotes; use plain quotes"},
+    {"\u2018", "typographic quotes; use plain quotes"},
+    {"```", "a Markdown code fence; remove it"},
+    {"\u2013", "an en dash; use a hyphen"},
     {"\uff1a", "a full-width colon; use a plain colon"}};
 
 std::string_view next_text_line(std::string_view& text) {

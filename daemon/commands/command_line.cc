@@ -192,6 +192,8 @@ Result<model::Config> config_of(const cli::Parsed& parsed, char** environment) {
     struct stat info {};  // a dangling link or an unreadable folder is an error, not a missing file
     if (!file.empty() || lstat(kConfigFile, &info) == 0 || errno != ENOENT) sources.file = file.empty() ? kConfigFile : file;
   }
+  // dev always uses loopback, so templates for these two need not match an interface.
+  if (parsed.command->path == "dev") sources.flags = {{"bind", "127.0.0.1"}, {"advertise", "127.0.0.1"}};
   for (const model::Setting& setting : model::settings()) {
     const auto given = parsed.flags.find(setting.flag);
     if (given != parsed.flags.end()) sources.flags.emplace_back(setting.flag, given->second.back());

@@ -37,7 +37,7 @@ TEST_CASE("every syntax and encoding gives the same configuration") {
         "dns: {only_passing: On}\nservices: [{name: db, <<: [*base, *more]}]",
         "# HCL\r\ndns { only_passing = true }\r\nservices { name = \"db\", port = 9001, tags = [\"no\"] }",
         "{ // comment\n\t\"dns\": {\"only_passing\": \"true\"},\n"
-        R"("services": [{"name": "db", "port": 9001, "tags": ["no"]}]})"}) {
+        R"("services": [{"name": "db", "port": 9001.0, "tags": ["no"]}]})"}) {
     std::string little = "\xff\xfe";
     std::string big;
     for (const char c : text) {
