@@ -61,6 +61,7 @@ agent_lib = static_library('agent',
   'reports/trace_exporter.cc',
   'membership/user_events.cc',
   'reports/flow_history.cc',
+  'reports/traffic_reports.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h', dependencies: [base, gossip, model, net, agent_proxy, resolv])
 agent = declare_dependency(link_with: agent_lib, include_directories: root, dependencies: [base, gossip, model, net, agent_proxy, resolv])
 # A separate unit, because the simulator and meshd-steer link the agent without these.

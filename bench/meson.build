@@ -13,5 +13,7 @@ executable('load', 'load.cc',
   include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [base])
 executable('sim_10k', 'sim_10k.cc', '../tests/sim/mesh/virtual_loop.cc',
   include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [sim_mesh])
+executable('traffic_bench', 'traffic_bench.cc',
+  include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [agent])
 executable('state_memory', 'state_memory.cc',
   include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [server])

@@ -43,15 +43,6 @@ std::string printable(std::string_view text) {
   return out;
 }
 
-std::string yaml_text(std::string_view text) {
-  const auto is_plain = [](char c) { return is_letter(c) || is_digit(c) || std::string_view("._-@").find(c) != std::string_view::npos; };
-  const bool is_word = text == "true" || text == "false" || text == "null";
-  if (!text.empty() && is_letter(text.front()) && !is_word && std::all_of(text.begin(), text.end(), is_plain)) return std::string(text);
-  std::string quoted;
-  JsonWriter(quoted).string(text);
-  return quoted;
-}
-
 void Table::add(std::vector<std::string> cells) {
   CHECK(cells.size() == heads_.size(), "{} cells for {} columns", cells.size(), heads_.size());
   for (std::string& cell : cells) cell = printable(cell);

@@ -6,6 +6,8 @@
 #include <utility>
 #include <vector>
 
+#include "base/text/yaml_writer.h"
+
 namespace mesh::cli {
 
 // Columns padded to their widest cell, two spaces apart, no trailing blanks. Control characters in cells are shown as
@@ -25,9 +27,6 @@ class Table {
 };
 
 [[nodiscard]] std::string printable(std::string_view text);
-
-// A text in YAML: as a plain word if that is taken for text, else in quotes.
-[[nodiscard]] std::string yaml_text(std::string_view text);
 
 // Writes to standard error, so that --json output stays JSON.
 void print_warnings(const std::vector<std::string>& warnings);

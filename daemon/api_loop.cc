@@ -83,9 +83,11 @@ Status ApiLoop::open(const model::Config& config, std::unique_ptr<net::RpcChanne
   api_ = std::make_unique<agent::HttpApi>(
       loop(), *control_, *servers_, rng.fork(),
       agent::ApiOptions{.metrics = &metrics_,
-                        .access = {.trusted_group = trusted_group(), .domain = config.domain, .tokens = config.tokens, .restrictions = config.http_config},
+                        .access = {.trusted_group = trusted_group(), .domain = config.domain, .tokens = config.tokens, .restrictions = config.http_config,
+                                   .ui = config.ui, .ui_url = model::ui_url(config)},
                         .host = std::move(host),
                         .audit = {.on = audits, .sink = audit_.get()}});
+  api_->accept_relayed();
   MESH_TRY_STATUS(open_http(config));
   MESH_TRY_STATUS(open_https(config).context("while opening HTTPS (ports.https, https)"));
   return open_dns(config, rng.next());
@@ -95,6 +97,7 @@ Status ApiLoop::open_http(const model::Config& config) {
   net::HttpServerLimits limits;
   limits.connections_max = kHttpConnectionsMax;
   limits.gzip_bytes_min = kGzipBytesMin;
+  limits.nosniff = true;
   const auto per_client = static_cast<std::size_t>(config.http_max_conns_per_client);
   limits.connections_per_client_max = per_client == 0 ? kHttpConnectionsMax : per_client;
   http_ = std::make_unique<net::HttpOriginServer>(loop(), *api_, limits);

@@ -88,6 +88,7 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
                                                 metrics_.gauge({"meshd_proxy_idle_memory_bytes", "Resident memory when this host last had no connection to carry; 0: it always had one"}));
   flows_ = std::make_unique<agent::FlowHistory>(agent::FlowHistory::Parts{
       loop_, servers, disk, metrics_, options.config.data_dir, [this](const agent::FlowHistory::OnTaken& take) { proxy_->take_flows(loop_.ref(), take); }});
+  traffic_ = std::make_unique<agent::TrafficReports>(loop_, servers, metrics_);
   rates_ = std::make_unique<agent::RateReports>(loop_, servers, proxy_->cluster_rates(), metrics_);
   const bool server = options.node.record.kind == model::JoinKind::Server;
   keeper_ = std::make_unique<agent::CertificateKeeper>(
@@ -243,6 +244,7 @@ void MeshPart::stop() {
   registered_.reset();
   burst_memory_.reset();
   flows_.reset();
+  traffic_.reset();
   canaries_.reset();
   rates_.reset();
   steer_.reset();

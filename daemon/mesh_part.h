@@ -24,6 +24,7 @@
 #include "agent/proxy_config/tls_files.h"
 #include "agent/proxy_config/token_keys.h"
 #include "agent/reports/trace_exporter.h"
+#include "agent/reports/traffic_reports.h"
 #include "agent/view.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
@@ -130,6 +131,7 @@ class MeshPart {
   std::unique_ptr<proxy::Proxy> proxy_;
   std::unique_ptr<agent::CanaryReports> canaries_;
   std::unique_ptr<agent::FlowHistory> flows_;
+  std::unique_ptr<agent::TrafficReports> traffic_;
   std::unique_ptr<agent::RateReports> rates_;
   std::unique_ptr<BurstMemory> burst_memory_;
   std::unique_ptr<agent::CallerWatch> callers_;

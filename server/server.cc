@@ -8,6 +8,7 @@
 #include "net/loop/loop.h"
 #include "net/rpc/rpc_tls.h"
 #include "server/bootstrap/create_cluster.h"
+#include "server/rpc/relay_service.h"
 #include "server/state/levels.h"
 #include "server/state/members.h"
 #include "server/rpc/peer.h"
@@ -21,6 +22,7 @@
 #include "server/rpc/write_service.h"
 #include "server/traffic/canary_duty.h"
 #include "server/traffic/flow_service.h"
+#include "server/traffic/overview_service.h"
 #include "server/traffic/rate_duty.h"
 #include "server/traffic/rollout_service.h"
 #include "storage/rocks_tables.h"
@@ -135,6 +137,8 @@ void Server::make_services(const ServerOptions& options) {
   add_service<SessionService>();
   add_service<CanaryDuty>();
   add_service<FlowService>();
+  add_service<OverviewService>();
+  add_service<RelayService>();
   add_service<RateDuty>();
   add_service<RolloutService>();
 }

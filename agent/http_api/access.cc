@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "agent/http_api/mesh/ui_sessions.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "base/text/time_text.h"
@@ -73,19 +74,23 @@ Status check_host(const net::HttpRequest& request, const net::HttpPeer& peer, co
   for (const std::string_view domain : {std::string_view("localhost"), std::string_view("consul"), std::string_view(rules.domain)}) {
     if (is_below(name, domain)) return {};
   }
-  return error(Code::Denied, "Host: \"{}\" is not a name of this agent; use its IP address, localhost or a name under .{}",
+  for (const std::string& proxy : rules.ui.hosts)
+    if (net::equals_ignore_case(name, host_name(proxy))) return {};
+  return error(Code::Denied, "Host: \"{}\" is not a name of this agent; use its IP address, localhost or a name under .{}, or add it to ui.hosts",
                name, rules.domain);
 }
 
-Status check_origin(const net::HttpRequest& request) {
+Status check_origin(const net::HttpRequest& request, const AccessRules& rules) {
   const auto origin = request.headers.get("Origin");
   if (is_read_method(request.method) || !origin) return {};
   const std::size_t scheme = origin->find("://");  // "null" has none: a page that may not say where it is from
   const bool own = scheme != std::string_view::npos &&
                    net::equals_ignore_case(origin->substr(scheme + 3), request.headers.get("Host").value_or(""));
   if (own) return {};
+  for (const std::string& proxy : rules.ui.hosts)
+    if (scheme != std::string_view::npos && net::equals_ignore_case(origin->substr(scheme + 3), proxy)) return {};
   return error(Code::Denied, "Origin: \"{}\" does not match Host: \"{}\", and cross-site writes are not allowed; an "
-                             "API client can omit Origin, and a reverse proxy must forward Host",
+                             "API client can omit Origin, and a reverse proxy must forward Host or be listed in ui.hosts",
                *origin, request.headers.get("Host").value_or(""));
 }
 
@@ -132,6 +137,7 @@ std::optional<Bearer> bearer_of(const AgentView& view, std::string_view secret) 
 }
 
 std::string rejected_token_hint(const AgentView& view, std::string_view secret) {
+  if (secret.starts_with(kUiSessionPrefix)) return "the UI session has expired or belongs to another agent; run 'meshctl ui' for a new link";
   if (secret.starts_with(model::kJoinTicketPrefix))
     return "this is a join token, not an ACL token; create one with 'meshctl acl token create'";
   const model::AclObject* token = view.catalog.token_with(net::sha256(secret));

@@ -28,6 +28,8 @@ struct ApiCaller {
   std::string token;     // what the servers are told of it: a secret, or nothing of a trusted one
   std::optional<uid_t> uid{};  // likewise by the kernel; none: it came over TCP
   std::string client{};        // net::HttpPeer::client
+  std::string session{};       // the UI session token that the request carried
+  std::string origin_node{};   // set for a request relayed from another node
 };
 
 // What a route needs. Rows: it shows those that the caller may read. Named: its handler, or the servers, ask for what it names.
@@ -40,6 +42,8 @@ struct AccessRules {
   std::string domain = "mesh";         // names below it may stand in Host
   model::AgentTokens tokens{};
   model::ConfigHttp restrictions{};
+  model::ConfigUi ui{};
+  std::string ui_url{};
 };
 
 [[nodiscard]] ApiCaller caller_of(const net::HttpRequest& request, const net::QueryParameters& query,
@@ -50,7 +54,7 @@ struct AccessRules {
 
 // Denied: a browser sends it for a page of another site ("cross-site request forgery"); programs send no Origin. Reading
 // is free: the browser itself keeps such a page from seeing the answer.
-[[nodiscard]] Status check_origin(const net::HttpRequest& request);
+[[nodiscard]] Status check_origin(const net::HttpRequest& request, const AccessRules& rules);
 // Denied if http_config blocks the path or writes from this address. Operators on the socket are exempt.
 [[nodiscard]] Status check_restrictions(const net::HttpRequest& request, const net::HttpPeer& peer,
                                         const AccessRules& rules);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "agent/http_api/mesh/relay.h"
 #include "agent/http_api/read_headers.h"
 #include "agent/http_api/reading.h"
 #include "base/telemetry/log.h"
@@ -60,8 +61,9 @@ bool must_be_known(const Route& route, const model::Catalog& catalog) {
 HttpApi::HttpApi(net::Loop& loop, AgentControl& control, ServerClient& servers, Rng rng, ApiOptions options)
     : parts_{loop, control, servers, options.metrics, std::move(options.host), Transfers(loop), Transfers(loop), CatchUp(loop), Leaves(loop, servers), std::move(options.access)},
       audit_(options.audit),
-      static_routes_(options.static_files),
+      static_routes_(parts_.access.ui.is_enabled() ? options.static_files : std::span<const StaticFile>()),
       reads_(loop, servers, std::move(rng), options.metrics) {
+  parts_.mesh = &mesh_;
   if (options.metrics == nullptr) return;
   requests_ = options.metrics->counter({.name = "meshd_http_requests_total", .help = "Requests to the HTTP API."});
   refusals_ = options.metrics->counters({.name = "meshd_http_refusals_total",
@@ -74,6 +76,7 @@ void HttpApi::publish(AgentViewPtr view) {
   reads_.on_view(view_);
   parts_.catch_up.on_view(view_);
   parts_.leaves.on_view(view_);
+  if (relay_target_ != nullptr) relay_target_->on_view(view_);
 }
 
 net::HttpHandler::BodyPlan HttpApi::body_plan(const net::HttpRequest& request) {
@@ -86,7 +89,7 @@ void HttpApi::handle(net::HttpRequest request, const net::HttpPeer& peer,
                      std::unique_ptr<net::HttpExchange> exchange) {
   requests_.add();
   Status own = check_host(request, peer, parts_.access);
-  if (own.ok()) own = check_origin(request);
+  if (own.ok()) own = check_origin(request, parts_.access);
   if (own.ok()) own = check_restrictions(request, peer, parts_.access);
   if (!own.ok()) {
     refusals_.with({"403"}).add();
@@ -113,6 +116,8 @@ void HttpApi::handle(net::HttpRequest request, const net::HttpPeer& peer,
     refusals_.with({"405"}).add();
     return exchange->reply(other_method(request, *routed));
   }
+  if (!parts_.access.ui.is_enabled() && routed->route->path.starts_with("/v1/mesh/ui"))
+    return exchange->reply(error_response(error(Code::NotFound, "the web UI is disabled on this agent (ui.enabled)")));
   if (view_ == nullptr) return exchange->reply(error_response(error(Code::Unavailable, "the agent is starting")));
   if (is_streamed(request)) exchange->pause_body();  // until the handler takes it
   Target target{.arguments = std::move(routed->arguments), .query = std::move(query).value(), .bearer = {.from = peer.remote}};
@@ -122,6 +127,8 @@ void HttpApi::handle(net::HttpRequest request, const net::HttpPeer& peer,
 
 // A token that this agent does not know may be a new one: the servers are asked.
 void HttpApi::identify(Request request) {
+  if (!mesh_.sessions.resolve(request.caller, request.http.headers, parts_.access.tokens, parts_.loop.now()) && request.route->access != Access::Free)
+    return on_token(std::move(request), model::acl_not_found());
   request.target.bearer.may_do_all = request.caller.trusted;
   const auto known = request.caller.trusted ? Bearer{} : bearer_of(*view_, request.caller.token);
   if (known) request.target.bearer.accessor = known->accessor;
@@ -153,6 +160,7 @@ void HttpApi::route(Request request) {
   audit_.follow(request.route, request.http, request.target, request.caller, *request.exchange);
   if (const ActHandler* handler = std::get_if<ActHandler>(&route.handler)) {
     auto call = std::make_unique<Call>(parts_, std::move(request.http), std::move(request.target), std::move(request.caller), view_, std::move(request.exchange));
+    if (targets_other_node(route, *call)) return relay_to_node(route, std::move(call));
     const auto need = need_of(route.access, view_->local.node().name);
     if (!need || call->permits(*need)) (*handler)(std::move(call));
   } else if (route.blocking()) {

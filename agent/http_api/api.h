@@ -11,6 +11,8 @@
 
 #include "agent/http_api/audit.h"
 #include "agent/http_api/call.h"
+#include "agent/http_api/mesh/parts.h"
+#include "agent/http_api/mesh/relay_target.h"
 #include "agent/http_api/shared_reads.h"
 #include "agent/http_api/static_files.h"
 #include "base/telemetry/metrics.h"
@@ -33,11 +35,15 @@ class HttpApi final : public net::HttpHandler {
 
   // A newer view; REQUIRED once before the first request is answered with other than 500. Wakes blocking reads.
   void publish(AgentViewPtr view);
+  // Starts serving requests that other nodes relay through the servers. Call it before publish().
+  void accept_relayed() { relay_target_ = std::make_unique<RelayTarget>(parts_, audit_); }
   // Before HttpOriginServer::stop(): lets go of whoever waits, so that the drain need not wait for them.
   void release_waiting() {
     reads_.finish_all();
     parts_.taps.end_all();
     parts_.samples.end_all();
+    mesh_.relays.end_all();
+    relay_target_.reset();
   }
 
   BodyPlan body_plan(const net::HttpRequest& request) override;
@@ -73,6 +79,8 @@ class HttpApi final : public net::HttpHandler {
   SharedReads reads_;
   Counter requests_;
   CounterFamily refusals_;
+  MeshParts mesh_{parts_.loop};
+  std::unique_ptr<RelayTarget> relay_target_;
 };
 
 }  // namespace mesh::agent

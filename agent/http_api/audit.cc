@@ -62,6 +62,8 @@ void AuditLog::follow(const Route* route, const net::HttpRequest& request, const
                  .from = caller.uid ? fmt::format("uid {}", *caller.uid) : target.bearer.from.to_string(),
                  .by = holder_of(target.bearer, caller),
                  .body_hash = request.body.empty() ? std::string() : to_hex(net::sha256(request.body))};
+  if (!caller.origin_node.empty()) line.from = "node " + caller.origin_node;
+  if (!caller.session.empty()) line.from = fmt::format("{} (UI session{})", target.bearer.from.to_string(), caller.uid ? " of " + line.from : "");
   exchange.set_on_answer([to = sink, line = std::move(line)](const net::HttpResponse& response) { write_audit_line(to, line, response); });
 }
 

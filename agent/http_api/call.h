@@ -82,6 +82,8 @@ struct HostParts {
   UniqueFunction<void()> on_dns_token{};  // HttpApi::dns_rights() may be others now
 };
 
+struct MeshParts;
+
 // What handlers may use; all of it outlives every call.
 struct ApiParts {
   net::Loop& loop;
@@ -97,6 +99,7 @@ struct ApiParts {
   FairQuota watches{kServerWaitsMax};  // blocking queries on keys and sessions, by ApiCaller::client
   Transfers samples{loop};             // separate from taps, which need more permissions
   std::shared_ptr<char> history_reads = std::make_shared<char>();  // each one under way holds it
+  MeshParts* mesh = nullptr;  // set by HttpApi
 };
 
 // A line of text without an end of line: there are clients that compare it as a whole.

@@ -6,6 +6,8 @@ agent_http_api_lib = static_library('agent_http_api',
   'routes.cc', 'v1/service_intentions.cc', 'v1/sessions.cc', 'v1/shapes.cc', 'shared_reads.cc', 'v1/snapshot.cc', 'v1/snapshot_archive.cc', 'v1/status.cc',
   'v1/tap.cc', 'static_files.cc', 'target.cc', 'v1/traffic.cc', 'v1/txn.cc',
   'v1/migration.cc',
+  'mesh/config_yaml.cc', 'mesh/overview.cc', 'mesh/parts.cc', 'mesh/policy_preview.cc', 'mesh/preview.cc', 'mesh/relay.cc',
+  'mesh/relay_target.cc', 'mesh/rights.cc', 'mesh/ui.cc', 'mesh/ui_sessions.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h',
   dependencies: [agent, base, gossip, model, net])
 agent_http_api = declare_dependency(link_with: agent_http_api_lib, include_directories: root,

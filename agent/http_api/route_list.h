@@ -113,9 +113,9 @@
       "Lists the intentions that match a source or destination, in precedence order")                                  \
   READ(Shared, Named, Get, "/v1/connect/intentions/check", intention_check, "source destination",                      \
       "Tests whether the proxy would allow a connection")                                                              \
-  ACT(Named, Put, "/v1/connect/intentions/exact", intention_exact_put, "source destination",                           \
+  ACT(Named, Put, "/v1/connect/intentions/exact", intention_exact_put, "source destination cas",                       \
       "Creates or replaces the intention for a source and destination")                                                \
-  ACT(Named, Delete, "/v1/connect/intentions/exact", intention_exact_delete, "source destination",                     \
+  ACT(Named, Delete, "/v1/connect/intentions/exact", intention_exact_delete, "source destination cas",                 \
       "Deletes the intention for a source and destination")                                                            \
   ACT(Named, Post, "/v1/connect/intentions", intention_create, "", "Creates an intention and returns its ID")          \
   READ(Shared, Named, Get, "/v1/connect/intentions/:id", intention_by_id, "", "Returns an intention")                  \
@@ -263,20 +263,44 @@
   ACT(AclWrite, Post, "/v1/mesh/ca/request", mesh_ca_request, "",                                                      \
       "Generates a `CSR` for an external CA, and its `SealedKey`; changes nothing")                                    \
   ACT(AclWrite, Delete, "/v1/mesh/ca/:root", mesh_ca_revoke, "force", "Stops trusting a replaced root")                \
-  ACT(AgentRead, Get, "/v1/mesh/doctor", mesh_doctor, "", "Diagnoses this host and suggests a fix for each finding")   \
-  ACT(AgentRead, Get, "/v1/mesh/connections", mesh_connections, "source destination",                                  \
+  ACT(AgentRead, Get, "/v1/mesh/doctor", mesh_doctor, "node", "Diagnoses this host and suggests a fix for each finding") \
+  ACT(AgentRead, Get, "/v1/mesh/connections", mesh_connections, "source destination node",                             \
       "Lists this agent's open proxied connections")                                                                   \
-  ACT(AgentSecrets, Get, "/v1/mesh/tap", mesh_tap, "source destination method path status headers limit for",          \
+  ACT(AgentSecrets, Get, "/v1/mesh/tap", mesh_tap, "source destination method path status headers limit for node",     \
       "Streams this host's completed requests and connections as JSON lines")                                          \
-  ACT(AgentRead, Get, "/v1/mesh/traffic", mesh_traffic, "for",                                                         \
+  ACT(AgentRead, Get, "/v1/mesh/traffic", mesh_traffic, "for node",                                                    \
       "Samples this host's rates, errors and latency per service pair, like `meshctl top --json`")                     \
-  ACT(AgentRead, Get, "/v1/mesh/tax", mesh_tax, "service for",                                                         \
+  ACT(AgentRead, Get, "/v1/mesh/tax", mesh_tax, "service for node",                                                    \
       "Returns the mesh's latency and CPU overhead on this host, like `meshctl tax --json`")                           \
+  ACT(Rows, Get, "/v1/mesh/summary", mesh_summary, "only",                                                             \
+      "Counts healthy instances by service and node ([mesh-wide API](mesh-api.md))")                                   \
+  READ(Content, Rows, Get, "/v1/mesh/changes", mesh_changes, "hash wait",                                              \
+      "Returns each table's index; with `hash`, blocks until one changes")                                             \
+  ACT(Rows, Get, "/v1/mesh/traffic/history", mesh_traffic_history, "since service source destination",                 \
+      "Returns the mesh's rates, errors and latency per service pair for up to an hour")                               \
+  ACT(Named, Post, "/v1/mesh/preview", mesh_preview, "since",                                                          \
+      "Validates a policy change and tests it on the recorded flows; writes nothing")                                  \
+  ACT(OperatorRead, Get, "/v1/mesh/suggest", mesh_suggest, "service since",                                            \
+      "Proposes intentions that allow only the recorded traffic")                                                      \
+  READ(Shared, Rows, Get, "/v1/mesh/config", mesh_config_list, "",                                                     \
+      "Lists the names of all configuration entries")                                                                  \
+  READ(Shared, Named, Get, "/v1/mesh/config/:kind/:name", mesh_config_yaml, "",                                        \
+      "Returns a configuration entry as YAML")                                                                         \
+  ACT(Rows, Get, "/v1/mesh/rights", mesh_rights, "check",                                                              \
+      "Tests the caller's permissions and names each missing rule")                                                    \
+  ACT(Free, Get, "/v1/mesh/ui", ui_settings, "",                                                                       \
+      "Returns the web UI's settings")                                                                                 \
+  ACT(Rows, Post, "/v1/mesh/ui/codes", ui_code_create, "",                                                             \
+      "Creates a single-use sign-in code with the caller's permissions")                                               \
+  ACT(Free, Post, "/v1/mesh/ui/session", ui_session_create, "",                                                        \
+      "Exchanges a sign-in `Code` for a session token")                                                                \
+  ACT(Free, Delete, "/v1/mesh/ui/session", ui_session_delete, "",                                                      \
+      "Ends the request's UI session")                                                                                 \
   ACT(OperatorRead, Get, "/v1/mesh/flows", mesh_flows, "service since",                                                \
       "Lists the mesh's traffic flows of the last 30 days, by method and path")                                        \
   ACT(OperatorRead, Get, "/v1/mesh/rollout", mesh_rollout, "",                                                         \
       "Lists nodes that have not applied the latest intentions, entries and policies")                                 \
-  ACT(OperatorRead, Get, "/v1/mesh/history", history_list, "since service node kind change limit",                     \
+  ACT(OperatorRead, Get, "/v1/mesh/history", history_list, "since service node kind change limit undoable",            \
       "Lists recent changes, 100 by default ([change history](../observability.md#change-history))")                   \
   ACT(OperatorRead, Get, "/v1/mesh/history/state", history_state, "at service node kind",                              \
       "Returns the state at a past time")                                                                              \
@@ -284,9 +308,9 @@
       "Lists the rows that differ between two times")                                                                  \
   ACT(OperatorRead, Post, "/v1/mesh/history/rollback", history_rollback, "change undo reason",                         \
       "Restores an intention, entry, policy or role to its state after a change; requires write access to it")         \
-  ACT(AgentRead, Get, "/v1/mesh/explain", mesh_explain, "source destination method path header",                       \
+  ACT(AgentRead, Get, "/v1/mesh/explain", mesh_explain, "source destination method path header node",                  \
       "Explains step by step how the proxy would route and authorize a connection or request")                         \
-  ACT(AgentSecrets, Post, "/v1/mesh/probe", mesh_probe, "source destination method path header",                       \
+  ACT(AgentSecrets, Post, "/v1/mesh/probe", mesh_probe, "source destination method path header node",                  \
       "Like explain, but also connects to each instance and names the failing hop")                                    \
   ACT(AgentRead, Get, "/v1/mesh/whoami", mesh_whoami, "uid cgroup",                                                    \
       "Returns the mesh identity of a local process with this user and cgroup")                                        \

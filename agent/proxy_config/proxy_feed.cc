@@ -8,6 +8,7 @@
 #include "base/text/json.h"
 #include "base/schema/message_json.h"
 #include "model/names.h"
+#include "model/routing/subset_instances.h"
 #include "model/service/selectors.h"
 
 namespace mesh::agent {
@@ -81,48 +82,6 @@ std::shared_ptr<const model::ServiceHttp> http_of(const std::vector<model::Insta
   if ((http->retries != 0 || http->allow_overrides) && http->retry_on.empty()) http->retry_on = model::default_retry_on();
   return http;
 }
-
-// A service's instances, and their JSON as Consul's filters see it, made once for all subsets.
-class Instances {
- public:
-  Instances(const model::Catalog& catalog, const std::string& service) : all_(catalog.instances_of(service)) {}
-
-  [[nodiscard]] const std::vector<model::InstanceView>& all() const { return all_; }
-  [[nodiscard]] std::vector<model::InstanceView> in(const model::ServiceSubset& subset) {
-    const auto filter = Filter::compile(subset.filter, model::what_selector_names);  // checked when it was written
-    std::vector<model::InstanceView> out;
-    for (std::size_t i = 0; i < all_.size(); ++i) {
-      const bool passes = !subset.only_passing || all_[i].status == model::CheckStatus::Passing;
-      if (passes && (subset.filter.empty() || (filter.ok() && filter->matches(json(i))))) out.push_back(all_[i]);
-    }
-    return out;
-  }
-
- private:
-  const JsonValue& json(std::size_t i) {
-    for (std::size_t next = json_.size(); next <= i; ++next) {
-      const model::InstanceView& view = all_[next];
-      std::string text;
-      JsonWriter out(text);
-      out.begin_object();
-      out.key("Node");
-      write_json(out, *view.node);
-      out.key("Service");
-      write_json(out, *view.instance);
-      out.key("Checks");
-      out.begin_list();
-      for (const model::Check* check : view.checks) write_json(out, *check);
-      out.end_list();
-      out.end_object();
-      auto value = parse_json(text);
-      json_.push_back(value.ok() ? std::move(*value) : JsonValue());
-    }
-    return json_[i];
-  }
-
-  std::vector<model::InstanceView> all_;
-  std::vector<JsonValue> json_;
-};
 
 // instances: those of the service, or of a subset of it.
 std::shared_ptr<const ServiceEndpoints> endpoints_of(const std::string& service, const std::vector<model::InstanceView>& instances,
@@ -407,7 +366,7 @@ void ProxyFeed::take_endpoints(const ProxyFeedInput& input, proxy::ProxySnapshot
       continue;
     }
     changed = true;
-    Instances instances(input.catalog, service);
+    model::SubsetInstances instances(input.catalog, service);
     const auto http = http_of(instances.all());
     const auto make = [&](const std::vector<model::InstanceView>& those, const std::string& subset) {
       table[model::RouteTarget{service, subset}.text()] = endpoints_of(service, those, http, by_default, is_panic(those, resolver, subset), input.local.node());

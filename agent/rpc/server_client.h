@@ -103,6 +103,11 @@ class ServerClient {
   void keyring(const model::KeyringRequest& request, MonoTime deadline, Done<model::KeyringResponse> done);
   void ca(const model::CaRequest& request, MonoTime deadline, Done<model::CaResponse> done);
 
+  // Any method that is safe to retry.
+  void request(net::RpcMethod method, Bytes body, MonoTime deadline, Done<Bytes> done) { start(method, std::move(body), deadline, std::move(done)); }
+  // For streams, and for calls that must not be retried.
+  [[nodiscard]] net::RpcChannel& channel() const { return channel_; }
+
   [[nodiscard]] std::size_t calls() const { return operations_.size(); }
 
  private:

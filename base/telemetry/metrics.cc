@@ -267,7 +267,8 @@ void Family::read_series(const Series& series, MetricSample& sample) const {
   if (kind_ == Kind::Gauge) sample.value = series.gauge.load(std::memory_order_relaxed);
   if (kind_ != Kind::Histogram) return;
   sample.count = 0;
-  for (std::uint32_t i = 0; i < series.buckets(); ++i) sample.count += series.value(i);
+  sample.buckets.clear();
+  for (std::uint32_t i = 0; i < series.buckets(); ++i) sample.count += sample.buckets.emplace_back(series.value(i));
   sample.value = static_cast<double>(series.value(series.buckets())) / scale_.raw_per_unit;
 }
 
@@ -466,6 +467,11 @@ std::string MetricRegistry::openmetrics_text() const { return state_->text(Forma
 void MetricRegistry::each(const std::function<void(const MetricSample&)>& see) const {
   const std::lock_guard lock(state_->mutex);
   for (const auto& [name, family] : state_->families) family->show(see);
+}
+
+void MetricRegistry::each_of(const std::string& name, const std::function<void(const MetricSample&)>& see) const {
+  const std::lock_guard lock(state_->mutex);
+  if (const auto found = state_->families.find(name); found != state_->families.end()) found->second->show(see);
 }
 
 }  // namespace mesh

@@ -129,6 +129,7 @@ struct MetricSample {
   std::vector<std::pair<std::string_view, std::string_view>> labels;
   double value = 0;         // of a histogram: the sum of what was observed
   std::uint64_t count = 0;  // of a histogram: how often
+  std::vector<std::uint64_t> buckets{};  // a histogram's count per bucket; the last has no upper bound
 };
 
 class MetricRegistry {
@@ -162,6 +163,8 @@ class MetricRegistry {
   [[nodiscard]] std::string openmetrics_text() const;
   // The same series one by one, in the same order and at the same cost. `see` must not use this registry.
   void each(const std::function<void(const MetricSample&)>& see) const;
+  // Like each(), for one family.
+  void each_of(const std::string& name, const std::function<void(const MetricSample&)>& see) const;
 
  private:
   struct State;

@@ -3,8 +3,8 @@
 #include "cli/commands/commands.h"
 #include "cli/commands/effects.h"
 #include "cli/commands/policy.h"
-#include "cli/policy/config_entries.h"
-#include "cli/policy/intention_file.h"
+#include "model/plan/config_entries.h"
+#include "model/plan/intention_file.h"
 #include "cli/policy/intention_notes.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
@@ -17,7 +17,7 @@ class Applying {
   Applying(Invocation& run, Client& client) : run_(run), client_(client) {}
 
   // Intentions before all that may open a way, but after the providers that they name.
-  Status write(const PolicyFile& file) {
+  Status write(const model::PolicyFile& file) {
     MESH_TRY(present, present_entries(client_));
     const std::vector<model::ConfigEntry> wanted = whole_entries(file, present.entries);
     MESH_TRY(after, run_.has("diff") ? catalog_with(present.catalog, wanted) : model::Catalog());
@@ -26,11 +26,11 @@ class Applying {
     MESH_TRY_STATUS(check_plain_allows(file, intentions));
     MESH_TRY(rules, prepared_rules(file.intentions, intentions));
     std::fputs(inactive_rule_notes(rules).c_str(), stderr);
-    const auto others = std::stable_partition(changes.begin(), changes.end(), [](const EntryChange& one) { return one.entry.kind == model::ConfigKind::JwtProvider; });
+    const auto others = std::stable_partition(changes.begin(), changes.end(), [](const model::EntryChange& one) { return one.entry.kind == model::ConfigKind::JwtProvider; });
     MESH_TRY_STATUS(write_entries({changes.begin(), others}, after));
     const std::vector<model::Intention> all = laid_over(intentions, rules);
     for (const model::Intention& one : to_write(rules, intentions)) {
-      const PolicyChange change = change_of(one, intentions);
+      const model::PolicyChange change = change_of(one, intentions);
       if (is_written(change)) MESH_TRY_STATUS(write_intention(client_, one));
       tell(pair_name(one), change, effects(change, one, all));
     }
@@ -40,26 +40,26 @@ class Applying {
   JsonList take_told() { return std::move(told_); }
 
  private:
-  Status write_entries(std::span<const EntryChange> changes, const model::Catalog& after) {
-    for (const EntryChange& change : changes) {
+  Status write_entries(std::span<const model::EntryChange> changes, const model::Catalog& after) {
+    for (const model::EntryChange& change : changes) {
       if (is_written(change)) MESH_TRY_STATUS(write_entry(client_, change.entry));
       tell(model::config_name(change.entry.kind, change.entry.name), change, effects(change, change.entry, after));
     }
     return {};
   }
 
-  [[nodiscard]] bool is_written(const PolicyChange& change) const { return !run_.has("diff") && change.kind != PolicyChange::Kind::Same; }
+  [[nodiscard]] bool is_written(const model::PolicyChange& change) const { return !run_.has("diff") && change.kind != model::PolicyChange::Kind::Same; }
 
   // Who may not read calls or instances still sees what would change.
   template <class Subject, class All>
-  [[nodiscard]] std::vector<std::string> effects(const PolicyChange& change, const Subject& subject, const All& all) {
-    if (!run_.has("diff") || change.kind == PolicyChange::Kind::Same) return {};
+  [[nodiscard]] std::vector<std::string> effects(const model::PolicyChange& change, const Subject& subject, const All& all) {
+    if (!run_.has("diff") || change.kind == model::PolicyChange::Kind::Same) return {};
     if (!seen_) seen_ = read_flows(run_, {});
     const auto lines = seen_->ok() ? effects_of(client_, subject, all, (*seen_)->flows) : seen_->error();
     return lines.ok() ? *lines : std::vector{fmt::format("cannot predict the effects: {}", lines.error().message)};
   }
 
-  void tell(const std::string& name, const PolicyChange& change, const std::vector<std::string>& effects) {
+  void tell(const std::string& name, const model::PolicyChange& change, const std::vector<std::string>& effects) {
     const std::string_view what = change.word();
     const std::vector<std::string>& lines = change.lines;
     told_.push_back(JsonValue(JsonMembers{{"Name", JsonValue(name)}, {"Change", JsonValue(std::string(what))}, {"Lines", JsonValue(JsonList(lines.begin(), lines.end()))},

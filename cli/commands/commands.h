@@ -15,6 +15,8 @@ struct FlowsResponse;
 
 namespace mesh::cli {
 
+class Client;
+
 [[nodiscard]] std::vector<Command> cluster_commands();
 [[nodiscard]] std::vector<Command> snapshot_commands();
 [[nodiscard]] std::vector<Command> backup_commands();
@@ -48,6 +50,7 @@ namespace mesh::cli {
 [[nodiscard]] std::vector<Command> connections_commands();
 [[nodiscard]] std::vector<Command> top_commands();      // and tax
 [[nodiscard]] std::vector<Command> tap_commands();
+[[nodiscard]] std::vector<Command> overview_commands();        // summary, ui
 [[nodiscard]] std::vector<Command> flow_commands();            // flows, graph
 [[nodiscard]] std::vector<Command> capture_commands();
 [[nodiscard]] std::vector<Command> egress_commands();
@@ -83,6 +86,9 @@ namespace mesh::cli {
 // Who called whom, as the leader knows it, of the time that --since says; service: that calls or is called, empty: all.
 [[nodiscard]] Result<model::FlowsResponse> read_flows(Invocation& run, std::string_view service);
 [[nodiscard]] Flag since_flag();
+[[nodiscard]] Flag remote_node_flag();
+// "&node=NAME" for --node, or empty. Errors: Unsupported (an older agent).
+[[nodiscard]] Result<std::string> remote_node_query(const Invocation& run, Client& client);
 // Run of 'rollout', and the end of 'apply --wait'.
 [[nodiscard]] Status show_rollout(Invocation& run);
 [[nodiscard]] Flag wait_flag();

@@ -71,19 +71,6 @@ Status make_key(Invocation& run) {
   return {};
 }
 
-// What follows a key or a dash, up to the end of its last line.
-std::string tree_yaml(const YamlNode& node, const std::string& indent) {
-  if (node.kind == YamlNode::Kind::Scalar) return fmt::format(" {}\n", node.quoted ? yaml_text(node.scalar) : node.scalar);
-  if (node.items.empty() && node.entries.empty()) return node.kind == YamlNode::Kind::List ? " []\n" : " {}\n";
-  std::string text = "\n";
-  for (const YamlNode::Entry& entry : node.entries) text += fmt::format("{}{}:{}", indent, yaml_text(entry.name), tree_yaml(entry.value, indent + "  "));
-  for (const YamlNode& item : node.items) {
-    const std::string inner = tree_yaml(item, indent + "  ");
-    text += fmt::format("{}- {}", indent, inner.substr(inner.find_first_not_of(" \n")));
-  }
-  return text;
-}
-
 Status import_config(Invocation& run) {
   model::ConfigSources sources;
   sources.consul = {run.argument(0)};

@@ -29,7 +29,8 @@ std::string text_of(const model::LiveConnections& found) {
 
 Status connections(Invocation& run) {
   MESH_TRY(client, run.client());
-  MESH_TRY(answer, client->get_json(fmt::format("/v1/mesh/connections?source={}&destination={}", url_escape(run.flag("from")), url_escape(run.flag("to")))));
+  MESH_TRY(node, remote_node_query(run, *client));
+  MESH_TRY(answer, client->get_json(fmt::format("/v1/mesh/connections?source={}&destination={}", url_escape(run.flag("from")), url_escape(run.flag("to"))) + node));
   if (run.json()) {
     run.print_json(answer);
     return {};
@@ -84,7 +85,8 @@ std::vector<Command> connections_commands() {
                       "(audit) marks a connection that would be denied. RULE is empty if the\n"
                       "destination host authorizes the connection; run the command there to see it.",
            .flags = {{.name = "from", .value = "SOURCE", .help = "filter by source service, or node/NAME"},
-                     {.name = "to", .value = "SERVICE", .help = "filter by destination service"}},
+                     {.name = "to", .value = "SERVICE", .help = "filter by destination service"},
+                     remote_node_flag()},
            .examples = {{"meshctl connections --to db", "list the clients that use db through this host"}},
            .run = connections},
           {.path = "whoami",

@@ -116,9 +116,10 @@ namespace {
 
 Status doctor(Invocation& run) {
   MESH_TRY(client, run.client());
-  auto answer = client->get_json("/v1/mesh/doctor");
+  MESH_TRY(node, remote_node_query(run, *client));
+  auto answer = client->get_json("/v1/mesh/doctor" + (node.empty() ? "" : "?" + node.substr(1)));
   if (!answer.ok()) {
-    if (client->answered() || answer.error().code != Code::Unavailable) return std::move(answer).error();
+    if (!node.empty() || client->answered() || answer.error().code != Code::Unavailable) return std::move(answer).error();
     show_findings(run, look_without_agent(run, answer.error()));
     run.set_exit(Exit::Unreachable);
     return {};
@@ -154,6 +155,8 @@ Status explain(Invocation& run) {
   if (run.argument_count() == 3) return error(Code::Invalid, "specify both a method and a path, such as GET /; got only '{}'", run.argument(2));
   if (run.argument_count() == 4) query += fmt::format("&method={}&path={}", url_escape(run.argument(2)), url_escape(run.argument(3)));
   for (const std::string& header : run.flags("header")) query += "&header=" + url_escape(header);
+  MESH_TRY(node, remote_node_query(run, *client));
+  query += node;
   MESH_TRY(diagnosis, run.has("probe") ? request_probe(*client, query) : request_explanation(*client, query));
   show_findings(run, diagnosis);
   const auto is_denial = [](const Finding& finding) { return finding.level == FindingLevel::Error && finding.check == "policy"; };
@@ -180,7 +183,8 @@ std::vector<Command> doctor_commands() {
                       "Exit status: 0 if there are no errors, 1 if there are, 5 if the agent is\n"
                       "unreachable and only files and ports were checked.",
            .flags = {{.name = "config", .value = "FILE", .help = "configuration file to check if the agent is down (default: /etc/meshd/meshd.yaml)"},
-                     {.name = "conf-dir", .value = "DIR", .help = "configuration directory (default: /etc/meshd/conf.d)"}},
+                     {.name = "conf-dir", .value = "DIR", .help = "configuration directory (default: /etc/meshd/conf.d)"},
+                     remote_node_flag()},
            .examples = {{"meshctl doctor", "print each finding with its fix"}},
            .run = doctor},
           {.path = "explain",
@@ -192,7 +196,8 @@ std::vector<Command> doctor_commands() {
                          {.name = "METHOD", .help = "HTTP method, such as GET", .optional = true},
                          {.name = "PATH", .help = "request path and optional query; required with METHOD", .optional = true}},
            .flags = {{.name = "header", .value = "NAME:VALUE", .help = "request header; repeatable (also -H)", .repeated = true, .letter = "H"},
-                     {.name = "probe", .help = "also connect to each instance and name the hop that fails; run it on a host of SOURCE"}},
+                     {.name = "probe", .help = "also connect to each instance and name the hop that fails; run it on a host of SOURCE"},
+                     remote_node_flag()},
            .examples = {{"meshctl explain web db", "show each step; a connection would fail at the first error"},
                         {"meshctl explain --probe web db", "tests the network, TLS, large packets and the application"},
                         {"meshctl explain web api GET /v1/users", "show the route and the permissions for one request"}},

@@ -4,7 +4,7 @@
 #include "cli/commands/commands.h"
 #include "cli/commands/effects.h"
 #include "cli/commands/policy.h"
-#include "cli/policy/intention_file.h"
+#include "model/plan/intention_file.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/telemetry/flow_policy.h"
@@ -43,17 +43,6 @@ Status suggest(Invocation& run) {
   for (const std::string& note : notes) run.print(fmt::format("# {}\n", printable(note)));
   run.print(proposed.empty() ? "# no intentions to suggest\n" : yaml_of(proposed));
   return {};
-}
-
-// Pairs of the file whose requests need a token now, and would not.
-std::vector<std::string> tokens_gone(const std::vector<model::Intention>& present, const std::vector<model::Intention>& file) {
-  std::vector<std::string> out;
-  for (const model::Intention& one : file) {
-    const model::Intention* const before = model::rule_for(present, one.source, one.destination);
-    const bool denies = one.permissions.empty() && one.action == model::IntentionAction::Deny;
-    if (before != nullptr && asks_for_tokens(*before) && !asks_for_tokens(one) && !denies) out.push_back(fmt::format("{} -> {}", one.source, one.destination));
-  }
-  return out;
 }
 
 // The exit status tells too: scripts ask by it.

@@ -5,7 +5,7 @@
 #include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/policy.h"
-#include "cli/policy/intention_file.h"
+#include "model/plan/intention_file.h"
 #include "cli/policy/intention_notes.h"
 #include "cli/invocation.h"
 #include "cli/output.h"

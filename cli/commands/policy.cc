@@ -3,16 +3,16 @@
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
 #include "cli/output.h"
-#include "cli/policy/config_entries.h"
+#include "model/plan/config_entries.h"
 #include "cli/invocation.h"
 
 namespace mesh::cli {
 
 constexpr ByteCount kPolicyFileBytesMax{4 * 1024 * 1024};
 
-Result<PolicyFile> policy_file_at(const std::string& path) {
+Result<model::PolicyFile> policy_file_at(const std::string& path) {
   MESH_TRY(text, read_input_file(path == "-" ? "/dev/stdin" : path, kPolicyFileBytesMax));
-  MESH_TRY(file, read_policy_file(text, path));
+  MESH_TRY(file, model::read_policy_file(text, path));
   print_warnings(file.warnings);
   return file;
 }

@@ -5,13 +5,13 @@
 #include <vector>
 
 #include "cli/client.h"
-#include "cli/policy/policy_file.h"
+#include "model/plan/policy_file.h"
 #include "model/catalog/catalog.h"
 
 namespace mesh::cli {
 
 // "-": standard input.
-[[nodiscard]] Result<PolicyFile> policy_file_at(const std::string& path);
+[[nodiscard]] Result<model::PolicyFile> policy_file_at(const std::string& path);
 
 [[nodiscard]] Result<JsonList> entries_of(Client& client, const std::vector<std::string>& kinds);
 // With its indexes and the status of its canary.

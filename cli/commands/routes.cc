@@ -3,7 +3,7 @@
 
 #include "cli/commands/commands.h"
 #include "cli/commands/policy.h"
-#include "cli/policy/config_entries.h"
+#include "model/plan/config_entries.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/routing/gateway.h"

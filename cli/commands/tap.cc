@@ -64,6 +64,8 @@ Status tap(Invocation& run) {
     if (run.has(name)) path += fmt::format("&{}={}", name, url_escape(run.flag(name)));
   if (run.has("headers")) path += "&headers";
   MESH_TRY(client, run.client(kTapPatience));
+  MESH_TRY(node, remote_node_query(run, *client));
+  path += node;
   Lines lines(run.json());
   MESH_TRY_STATUS(client->fetch(path, [&lines](ByteView piece) { return lines.take(piece); }));
   return {};
@@ -87,7 +89,8 @@ std::vector<Command> tap_commands() {
                      {.name = "status", .value = "STATUS", .help = "filter by response status, such as 503 or 5xx"},
                      {.name = "headers", .help = "show headers, except credentials"},
                      {.name = "limit", .value = "COUNT", .help = "stop after this many events"},
-                     {.name = "for", .value = "TIME", .help = "stop after this duration"}},
+                     {.name = "for", .value = "TIME", .help = "stop after this duration"},
+                     remote_node_flag()},
            .examples = {{"meshctl tap --to api --status 5xx", "show failing requests to api"},
                         {"meshctl tap --from web --to api --path /v1/ --limit 100 --for 30s", "stop after 100 requests or 30 seconds"}},
            .run = tap}};

@@ -9,6 +9,7 @@
 #include "cli/output.h"
 #include "model/telemetry/tax.h"
 #include "model/telemetry/traffic.h"
+#include "model/telemetry/traffic_history.h"
 
 namespace mesh::cli {
 namespace {
@@ -88,13 +89,38 @@ Status show_traffic(Invocation& run, const M& message) {
   return {};
 }
 
+template <Message M>
+Status show_remote_sample(Invocation& run, std::string path) {
+  MESH_TRY(client, run.client(seconds(30)));
+  MESH_TRY(node, remote_node_query(run, *client));
+  if (run.has("for")) path += "&for=" + url_escape(run.flag("for"));
+  MESH_TRY(json, client->get_json(path + node));
+  MESH_TRY(sample, from_json<M>(json).context("while reading the agent's response"));
+  return show_traffic(run, sample);
+}
+
+Status show_mesh_traffic(Invocation& run) {
+  if (run.has("node")) return error(Code::Invalid, "--all and --node are mutually exclusive; specify only one");
+  MESH_TRY(client, run.client());
+  MESH_TRY(json, client->get_json("/v1/mesh/traffic/history?since=" + url_escape(run.flag("for", "1m"))));
+  MESH_TRY(history, from_json<model::TrafficHistory>(json).context("while reading the agent's response"));
+  model::Traffic traffic;
+  for (const model::TrafficRates& row : history.pairs)
+    traffic.pairs.push_back({"outbound", row.source, row.destination, row.connections, row.refused, row.requests,
+                             row.failed, row.median, row.p99, row.sent, row.received});
+  return show_traffic(run, traffic);
+}
+
 Status top(Invocation& run) {
+  if (run.has("all")) return show_mesh_traffic(run);
+  if (run.has("node")) return show_remote_sample<model::Traffic>(run, "/v1/mesh/traffic?");
   MESH_TRY(read, read_twice(run, "2s"));
   return show_traffic(run, model::traffic_between(read.before, read.after, read.apart));
 }
 
 Status show_tax(Invocation& run) {
   const std::string service = run.flag("service");
+  if (run.has("node")) return show_remote_sample<model::Tax>(run, "/v1/mesh/tax?service=" + url_escape(service));
   if (run.has("for")) {
     MESH_TRY(read, read_twice(run, ""));
     return show_traffic(run, model::tax_between(read.before, read.after, service));
@@ -113,7 +139,9 @@ std::vector<Command> top_commands() {
                       "REFUSED is the share that was denied, rate limited or could not connect. FAILED is the share of\n"
                       "HTTP requests with no response or a server error. Outbound traffic comes from this host's\n"
                       "applications, and inbound traffic from other hosts.",
-           .flags = {{.name = "for", .value = "TIME", .help = "sampling interval (default: 2s)"}},
+           .flags = {{.name = "for", .value = "TIME", .help = "sampling interval (default: 2s), or past period with --all (default: 1m)"},
+                     {.name = "all", .help = "show the whole mesh, from the traffic recorded in the last hour"},
+                     remote_node_flag()},
            .examples = {{"meshctl top", "sample two seconds"}, {"watch meshctl top", "refresh continuously"}},
            .run = top},
           {.path = "tax",
@@ -122,7 +150,8 @@ std::vector<Command> top_commands() {
                       "two agents, the application and the network. For inbound traffic, run it on the calling host.\n"
                       "This proxy's CPU time is divided by each pair's share of requests, connections and bytes.",
            .flags = {{.name = "service", .value = "NAME", .help = "only traffic from or to this service"},
-                     {.name = "for", .value = "TIME", .help = "sampling interval (default: since the agent started)"}},
+                     {.name = "for", .value = "TIME", .help = "sampling interval (default: since the agent started)"},
+                     remote_node_flag()},
            .examples = {{"meshctl tax --service api", "what the mesh adds to api's requests"}},
            .run = show_tax}};
 }

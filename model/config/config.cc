@@ -177,6 +177,7 @@ class Checker {
   }
 
   void api_access(const ConfigFile& file) {
+    for (const std::string& problem : ui_config_errors(file.ui)) find(node_of(source_.root, problem), problem, {});
     for (const std::string& fault : socket_permission_faults("unix_sockets", file.unix_sockets))
       find(node_of(source_.root, fault), fault, {});
     for (const std::string& path : file.http_config.block_endpoints) {
@@ -490,6 +491,8 @@ Config effective_config(const ConfigFile& file) {
   config.addresses = file.addresses;
   config.unix_sockets = file.unix_sockets;
   config.http_config = file.http_config;
+  config.ui = file.ui;
+  config.ui.enabled = file.ui.is_enabled();
   const ConfigPorts ports = file.ports.value_or(ConfigPorts{});
   take(config.ports.http, ports.http);
   take(config.ports.https, ports.https);

@@ -23,6 +23,7 @@
 #include "model/cluster/autopilot.h"
 #include "model/cluster/reap.h"
 #include "model/config/address_template.h"
+#include "model/config/ui_config.h"
 #include "model/service/service.h"
 
 namespace mesh::model {
@@ -202,7 +203,8 @@ struct AgentTokens {
   F(66, ConfigHttp, http_config, "HTTPConfig", "API restrictions that apply in addition to ACLs")          \
   F(82, ConfigReap, reap, "Reap", "removal of vanished hosts") \
   F(88, ConfigRestart, restart, "Restart", "graceful replacement") \
-  F(120, std::optional<bool>, conf_dir_all_formats, "ConfDirAllFormats", "also load *.yml, *.json and *.hcl", kReloadable)
+  F(120, std::optional<bool>, conf_dir_all_formats, "ConfDirAllFormats", "also load *.yml, *.json and *.hcl", kReloadable) \
+  F(135, ConfigUi, ui, "UI", "the web UI")
 struct ConfigFile {
   MESH_MESSAGE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
 };
@@ -251,6 +253,7 @@ struct Config {
   [[nodiscard]] std::string dns_address() const { return dns_addresses().front(); }
   UpstreamSocket unix_sockets{};
   ConfigHttp http_config{};
+  ConfigUi ui{};
   Ports ports;
   bool lease_reads = true;
   bool tls_nettle = true;

@@ -110,7 +110,7 @@ constexpr KeyPair kKeysWithoutEffect[] = {
     {"start_join_wan", kOneDatacenter},
     {"telemetry", "/metrics is always enabled"},
     {"tls.", kAlwaysSecure},
-    {"ui", "there is no web interface; 'meshctl top' shows the traffic"},
+    {"ui", "the web UI is built in; configure it under ui in meshd.yaml"},
     {"verify_", kAlwaysSecure},
     {"watches", "run 'meshctl watch' in a separate unit"}};
 

@@ -103,7 +103,10 @@ std::uint32_t level_of(const Command& command) {
     case CommandKind::QueryDelete:
     case CommandKind::AutopilotPut:
       return 2;
+    case CommandKind::IntentionDelete:
+      return command.intention_delete->cas ? 3 : 1;
     case CommandKind::IntentionUpsert:
+      if (command.intention_upsert->cas) return 3;
       if (command.intention_upsert->intention.all_nodes.value_or(false)) return 3;
       return is_new(command.intention_upsert->intention) || command.intention_upsert->only_new ? 2 : 1;
     case CommandKind::IntentionDefault:

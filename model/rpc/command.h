@@ -188,7 +188,8 @@ struct TxnOutcome {
 #define MESH_INTENTION_UPSERT_FIELDS(F)                                         \
   F(1, Intention, intention, "Intention", "the new value")                      \
   F(2, std::string, by, "By", "see above")                                      \
-  F(3, bool, only_new, "OnlyNew", "refused if the pair has one", kOmitEmpty)
+  F(3, bool, only_new, "OnlyNew", "refused if the pair has one", kOmitEmpty) \
+  F(35, std::optional<std::uint64_t>, cas, "CAS", "required ModifyIndex; 0: must not exist", kOmitEmpty)
 struct IntentionUpsertCommand {
   MESH_MESSAGE(IntentionUpsertCommand, MESH_INTENTION_UPSERT_FIELDS)
 };
@@ -197,7 +198,8 @@ struct IntentionUpsertCommand {
   F(1, std::string, id, "ID", "by id; or empty and by the two names")           \
   F(2, std::string, source, "Source", "source service")                         \
   F(3, std::string, destination, "Destination", "destination service")          \
-  F(4, std::string, by, "By", "as above")
+  F(4, std::string, by, "By", "as above") \
+  F(35, std::optional<std::uint64_t>, cas, "CAS", "required ModifyIndex; 0: must not exist", kOmitEmpty)
 struct IntentionDeleteCommand {
   MESH_MESSAGE(IntentionDeleteCommand, MESH_INTENTION_DELETE_FIELDS)
 };

@@ -187,6 +187,7 @@ void HttpExchange::send_response(HttpResponse response) {
 void HttpExchange::send_headers(HttpResponse response, bool ends) {
   CHECK(!started_, "an exchange is answered twice");
   started_ = true;
+  if (connection_->server_.limits_.nosniff) response.headers.set("X-Content-Type-Options", "nosniff");
   if (!stream_->has_own_connection()) {  // the HTTP/1 session does this itself
     std::erase_if(response.headers.fields(), [](const HttpHeaders::Field& field) {
       return !valid_header_name(field.first) || !valid_header_value(field.second);

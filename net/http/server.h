@@ -52,6 +52,7 @@ struct HttpServerLimits {
   std::size_t read_bytes_min = 256 * 1024;    // of an answer, in each read_time_max, else the client is cut off
   Duration read_time_max = kWriteStallMax;
   std::size_t gzip_bytes_min = SIZE_MAX;      // a whole answer from this size on is compressed, for a client that accepts it
+  bool nosniff = false;                       // add X-Content-Type-Options to every response
   Duration head_time_max = seconds(10);       // from the first byte of a request to the end of its headers
   Duration body_time_max = seconds(60);       // from there to the end of its body, and a second more for each
   std::size_t body_rate_min = 4096;           // so many bytes of body that have arrived; REQUIRES > 0

@@ -9,6 +9,7 @@ Result<Applied> apply(Transaction& tx, const model::IntentionUpsertCommand& body
   model::Intention next = body.intention;
   const model::Intention* paired = before.intention_between(next.source, next.destination);
   const model::Intention* existing = next.id.empty() ? paired : before.intention(next.id);
+  if (body.cas && *body.cas != (existing == nullptr ? 0 : existing->modify_index)) return Applied{false, {}};
   if (!next.id.empty() && existing == nullptr) return error(Code::NotFound, "no intention {}", next.id);
   if (paired != nullptr && (paired != existing || body.only_new)) {
     return error(Code::Conflict, "duplicate intention found: {} has this source and destination", paired->id);
@@ -36,6 +37,7 @@ Result<Applied> apply(Transaction& tx, const model::IntentionDeleteCommand& body
   const model::Catalog before = tx.catalog();
   const model::Intention* found =
       body.id.empty() ? before.intention_between(body.source, body.destination) : before.intention(body.id);
+  if (body.cas && (found == nullptr || *body.cas != found->modify_index)) return Applied{false, {}};
   if (found == nullptr) return error(Code::NotFound, "no such intention");
   tx.erase(model::kTableIntentions, found->id);
   return Applied{true, found->id};

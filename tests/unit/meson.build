@@ -78,6 +78,9 @@ unit_model = executable('unit_model',
   'model/telemetry/flow_test.cc',
   'model/telemetry/tax_test.cc',
   'model/telemetry/traffic_test.cc',
+  'model/telemetry/traffic_history_test.cc',
+  'model/plan/config_entries_test.cc',
+  'model/plan/intention_file_test.cc',
   'model/telemetry/path_template_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [model, cli, unit_test_dep])
 test('unit_model', unit_model)
@@ -141,6 +144,7 @@ unit_agent = executable('unit_agent',
   'agent/reports/trace_exporter_test.cc',
   'agent/state/sync_test.cc',
   'agent/reports/flow_history_test.cc',
+  'agent/reports/traffic_reports_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [agent, unit_test_dep])
 test('unit_agent', unit_agent)
 
@@ -152,7 +156,7 @@ unit_agent_server = executable('unit_agent_server', 'agent/with_server_test.cc',
   include_directories: root, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [agent, server, unit_test_dep])
 test('unit_agent_server', unit_agent_server)
 
-unit_cli = executable('unit_cli', 'cli/adopt/adopt_test.cc', 'cli/cli_test.cc', 'cli/policy/config_entries_test.cc', 'cli/resolver/resolver_test.cc', 'cli/policy/intention_file_test.cc',
+unit_cli = executable('unit_cli', 'cli/adopt/adopt_test.cc', 'cli/cli_test.cc', 'cli/resolver/resolver_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [cli, unit_test_dep])
 test('unit_cli', unit_cli)
 

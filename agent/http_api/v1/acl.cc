@@ -280,7 +280,7 @@ void handlers::acl_token_self(std::unique_ptr<Call> call) {
   if (own == nullptr && call->caller().trusted) return call->fail(error(Code::NotFound, "the caller has no token; it is authenticated by its socket credentials"));
   if (own == nullptr || stands_in) return call->fail(model::acl_not_found());
   const bool is_agents = call->caller().token == call->parts().access.tokens.for_anybody;  // which the caller need not know
-  net::HttpResponse response = call->json([&](JsonWriter& out) { write_acl(out, call->view().catalog, *own, is_agents ? kHiddenSecret : std::string_view(call->caller().token)); });
+  net::HttpResponse response = call->json([&](JsonWriter& out) { write_acl(out, call->view().catalog, *own, is_agents || !call->caller().session.empty() ? kHiddenSecret : std::string_view(call->caller().token)); });
   add_read_headers(response, {.index = index_offset(call->view().catalog.cluster()) + call->view().catalog.acl_index(), .known_leader = !call->view().leader.empty()});
   call->reply(std::move(response));
 }

@@ -11,6 +11,7 @@
 #include "agent/http_api/v1/shapes.h"
 #include "base/text/time_text.h"
 #include "model/names.h"
+#include "model/plan/config_entries.h"
 
 namespace mesh::agent {
 namespace {
@@ -49,7 +50,7 @@ struct HistoryRead {
     all.start = std::max(all.start, page.start);
     if (!page.next.empty()) return ask(std::move(read), {part, std::move(page.next)});
     const Bytes from = model::history_key(model::HistoryPart::Catalog, read.since, 0, 0);
-    if (part == model::HistoryPart::Policy) return ask(std::move(read), {model::HistoryPart::Catalog, from});
+    if (part == model::HistoryPart::Policy && !read.call->target().flag("undoable")) return ask(std::move(read), {model::HistoryPart::Catalog, from});
     std::stable_sort(all.entries.begin(), all.entries.end(), [](const HistoryEntry& a, const HistoryEntry& b) { return a.index < b.index; });
     read.done(std::move(read.call), std::move(all));
   }
@@ -71,10 +72,16 @@ Result<WallTime> time_asked(const Call& call, std::string_view parameter, WallTi
   return error(Code::Invalid, "{}: \"{}\" is neither a time such as 2024-05-01T12:00:00Z nor a duration such as 1h30m", parameter, text);
 }
 
+bool is_undoable(const HistoryEntry& entry, std::string_view kind) {
+  return entry.table_id == model::kTableIntentions || entry.table_id == model::kTableConfig ||
+         (entry.table_id == model::kTableAcl && kind != "token");
+}
+
 // None: the request does not ask for it, or may not see it.
 std::optional<model::HistorySubject> subject_wanted(Call& call, const HistoryEntry& entry) {
   const auto subject = model::subject_of(entry);
   if (!subject.ok()) return std::nullopt;  // of a later release
+  if (call.target().flag("undoable") && !is_undoable(entry, subject->kind)) return std::nullopt;
   const auto fits = [&call](std::string_view parameter, const std::vector<std::string>& own) {
     const std::string_view wanted = call.target().query.get(parameter).value_or("");
     return wanted.empty() || std::any_of(own.begin(), own.end(), [wanted](const std::string& one) { return model::same_name(one, wanted); });
@@ -82,6 +89,24 @@ std::optional<model::HistorySubject> subject_wanted(Call& call, const HistoryEnt
   const bool wanted = fits("service", subject->services) && fits("node", {subject->kind == "member" ? subject->name : entry.node}) && fits("kind", {subject->kind}) &&
                       fits("change", {std::to_string(entry.index)});
   return wanted && shows(call.rights(), entry, *subject) ? std::optional(*subject) : std::nullopt;
+}
+
+// Adds the changed fields, without the servers' bookkeeping, and whether a rollback can restore the row.
+void write_history_change(JsonWriter& out, model::Rights& rights, const HistoryEntry& entry, std::string_view kind) {
+  const auto json = [&](const std::optional<Bytes>& row) {
+    std::string text;
+    JsonWriter writer(text);
+    model::write_history_row(writer, rights, entry.table_id, row);
+    return text;
+  };
+  constexpr auto kBookkeeping = std::to_array<std::string_view>({"CreatedAt", "UpdatedAt", "UpdatedBy", "Precedence"});
+  out.key("Lines");
+  out.begin_list();
+  for (const std::string& line : model::differences(json(entry.before), json(entry.after)))
+    if (std::ranges::count(kBookkeeping, line.substr(2, line.find(':') - 2)) == 0) out.string(line);
+  out.end_list();
+  out.key("Undoable");
+  out.boolean(is_undoable(entry, kind));
 }
 
 // The last `most` of those that are wanted.
@@ -105,6 +130,7 @@ void reply_history(Call& call, const History& history, std::size_t most) {
       model::write_history_row(out, call.rights(), entry->table_id, entry->before);
       out.key("After");
       model::write_history_row(out, call.rights(), entry->table_id, entry->after);
+      if (entry->index != 0) write_history_change(out, call.rights(), *entry, subject.kind);
       out.end_object();
     }
     out.end_list();

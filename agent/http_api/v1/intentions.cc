@@ -4,6 +4,7 @@
 
 #include "agent/http_api/v1/bodies.h"
 #include "agent/http_api/call.h"
+#include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/v1/shapes.h"
@@ -99,16 +100,13 @@ bool has_action(const JsonValue& body) {
 
 Result<model::IntentionUpsertCommand> upsert_of(Call& call, const Pair* pair) {
   MESH_TRY(json, call.json_body());
-  MESH_TRY(intention, from_request_json<model::Intention>(json));
-  if (intention.permissions.empty() && !has_action(json)) return error(Code::Invalid, "Action: required, allow or deny, unless there are Permissions");
-  if (intention.action == model::IntentionAction::Audit) {
-    intention.action = model::IntentionAction::Allow;
-    intention.audit = true;
-  }
+  MESH_TRY(intention, intention_from_request(json));
   model::IntentionUpsertCommand command;
   command.intention = std::move(intention);
   command.by = user_of(call);
   if (pair != nullptr) {
+    MESH_TRY(cas, call.target().number("cas"));
+    command.cas = cas;
     command.intention.id.clear();
     command.intention.source = pair->source;
     command.intention.destination = pair->destination;
@@ -127,6 +125,16 @@ void put(std::unique_ptr<Call> call, const Pair* pair, void (*answer)(Call&, con
 }
 
 }  // namespace
+
+Result<model::Intention> intention_from_request(const JsonValue& json) {
+  MESH_TRY(intention, from_request_json<model::Intention>(json));
+  if (intention.permissions.empty() && !has_action(json)) return error(Code::Invalid, "Action: required, allow or deny, unless there are Permissions");
+  if (intention.action == model::IntentionAction::Audit) {
+    intention.action = model::IntentionAction::Allow;
+    intention.audit = true;
+  }
+  return intention;
+}
 
 Status handlers::intentions_list(Reading& reading) {
   if (!reading.newer(reading.catalog().intentions_index())) return {};
@@ -209,7 +217,10 @@ void handlers::intention_exact_put(std::unique_ptr<Call> call) {
 void handlers::intention_exact_delete(std::unique_ptr<Call> call) {
   const auto pair = pair_of(call->target());
   if (!pair.ok()) return call->fail(pair.error());
+  const auto cas = call->target().number("cas");
+  if (!cas.ok()) return call->fail(cas.error());
   model::IntentionDeleteCommand command;
+  command.cas = *cas;
   command.source = pair->source;
   command.destination = pair->destination;
   command.by = user_of(*call);

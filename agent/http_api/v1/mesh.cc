@@ -3,6 +3,7 @@
 
 #include "agent/http_api/v1/bodies.h"
 #include "agent/http_api/call.h"
+#include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/routes.h"
 #include "base/clock.h"
 #include "base/text/time_text.h"
@@ -114,17 +115,23 @@ void handlers::mesh_connections(std::unique_ptr<Call> call) {
   list(std::move(source), std::move(destination), answer_with_message(std::move(call)));
 }
 
-void handlers::mesh_flows(std::unique_ptr<Call> call) {
+Result<model::FlowsRequest> flows_request(const Call& call) {
   model::FlowsRequest request;
-  request.service = service_named(*call, "service");
-  if (const auto since = call->target().query.get("since")) {
+  request.service = service_named(call, "service");
+  if (const auto since = call.target().query.get("since")) {
     const auto duration = parse_duration(*since);
-    if (!duration || *duration < Duration{}) return call->fail(error(Code::Invalid, "since: \"{}\" is not a duration such as 24h", *since));
+    if (!duration || *duration < Duration{}) return error(Code::Invalid, "since: \"{}\" is not a duration such as 24h", *since);
     request.since = *duration;
   }
+  return request;
+}
+
+void handlers::mesh_flows(std::unique_ptr<Call> call) {
+  const auto request = flows_request(*call);
+  if (!request.ok()) return call->fail(request.error());
   ServerClient& servers = call->parts().servers;
   const MonoTime deadline = call->deadline(kReadTime);
-  servers.flows(request, deadline, answer_with_message(std::move(call)));
+  servers.flows(*request, deadline, answer_with_message(std::move(call)));
 }
 
 void handlers::mesh_explain(std::unique_ptr<Call> call) {

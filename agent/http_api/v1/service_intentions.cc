@@ -108,6 +108,12 @@ void write_all(std::unique_ptr<Call> call, std::vector<model::Command> commands,
 
 }  // namespace
 
+std::vector<model::ServiceIntentions> all_service_intentions(const model::Catalog& catalog) {
+  std::vector<model::ServiceIntentions> entries;
+  for (const auto& [destination, rules] : rules_by_destination(catalog)) entries.push_back(model::service_intentions_of(rules));
+  return entries;
+}
+
 Status list_service_intentions(Reading& reading) {
   if (!reading.newer(reading.catalog().intentions_index())) return {};
   MESH_TRY(selection, Selection::of(reading));

@@ -6,9 +6,11 @@
 
 #include "agent/http_api/call.h"
 #include "agent/http_api/reading.h"
+#include "model/policy/service_intentions.h"
 
 namespace mesh::agent {
 
+[[nodiscard]] std::vector<model::ServiceIntentions> all_service_intentions(const model::Catalog& catalog);
 [[nodiscard]] Status list_service_intentions(Reading& reading);
 // Of the destination that is the second argument of the path.
 [[nodiscard]] Status show_service_intentions(Reading& reading);

@@ -1,5 +1,6 @@
 // Handler of /v1/mesh/tap: what the data plane carries, as it ends, until the client goes or has what it asked for.
 #include "agent/http_api/line_stream.h"
+#include "agent/http_api/mesh/relay.h"
 #include "agent/http_api/routes.h"
 #include "base/text/time_text.h"
 #include "model/names.h"
@@ -52,20 +53,22 @@ LineStream::Next lines_of(std::unique_ptr<proxy::Taps::Tap> tap, std::uint64_t l
 
 }  // namespace
 
-// Who calls what is not for everybody on the host: route_list.h.
-void handlers::mesh_tap(std::unique_ptr<Call> call) {
+void open_tap(std::unique_ptr<Call> call, TapOpened opened) {
   OpenTap& open = call->parts().host.tap;
   if (!open) return call->fail(error(Code::Unsupported, "this agent has no proxy"));
   auto asked = question_of(call->target());
   if (!asked.ok()) return call->fail(asked.error());
   model::TapFilter filter = asked->filter;
-  open(std::move(filter), [call = std::move(call),
+  open(std::move(filter), [call = std::move(call), opened = std::move(opened),
                            asked = std::move(*asked)](Result<std::unique_ptr<proxy::Taps::Tap>> tap) mutable {
     if (!tap.ok()) return call->fail(tap.error());
     const MonoTime ends_at = call->parts().loop.now() + asked.time;
-    LineStream::start(std::move(call), {.content_type = "application/x-ndjson", .every = kTapLook, .ends_at = ends_at},
-                      lines_of(std::move(*tap), asked.limit));
+    opened(std::move(call), {.content_type = "application/x-ndjson", .every = kTapLook, .ends_at = ends_at},
+           lines_of(std::move(*tap), asked.limit));
   });
 }
+
+// Who calls what is not for everybody on the host: route_list.h.
+void handlers::mesh_tap(std::unique_ptr<Call> call) { open_tap(std::move(call), &LineStream::start); }
 
 }  // namespace mesh::agent

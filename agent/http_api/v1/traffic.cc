@@ -3,6 +3,7 @@
 #include "model/telemetry/traffic.h"
 
 #include "agent/http_api/call.h"
+#include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/routes.h"
 #include "base/text/time_text.h"
 #include "model/telemetry/tax.h"
@@ -13,6 +14,7 @@ namespace {
 
 constexpr Duration kSamplePeriodMin = milliseconds(100);
 constexpr Duration kSamplePeriodMax = hours(1);
+constexpr Duration kRelayedSamplePeriodMax = seconds(20);
 
 using Summarize = void (*)(Call& call, std::string_view before, Duration elapsed);
 
@@ -22,8 +24,9 @@ std::string current_metrics(const Call& call) {
 
 class MetricsSample final : public Transfer {
  public:
-  MetricsSample(std::unique_ptr<Call> call, Duration period, Summarize summarize)
+  MetricsSample(std::unique_ptr<Call> call, FairQuota::Slot slot, Duration period, Summarize summarize)
       : call_(std::move(call)),
+        slot_(std::move(slot)),
         before_(current_metrics(*call_)),
         started_(call_->parts().loop.now()),
         timer_(call_->parts().loop, [this, summarize] {
@@ -41,6 +44,7 @@ class MetricsSample final : public Transfer {
   }
 
   std::unique_ptr<Call> call_;
+  FairQuota::Slot slot_;
   std::string before_;
   MonoTime started_;
   net::Timer timer_;
@@ -49,15 +53,17 @@ class MetricsSample final : public Transfer {
 void sample_metrics(std::unique_ptr<Call> call, Summarize summarize) {
   const std::string_view text = call->target().query.get("for").value_or("2s");
   const auto period = parse_duration(text);
-  if (!period || *period < kSamplePeriodMin || *period > kSamplePeriodMax) {
+  const Duration longest = call->caller().origin_node.empty() ? kSamplePeriodMax : kRelayedSamplePeriodMax;
+  if (!period || *period < kSamplePeriodMin || *period > longest) {
     return call->fail(error(Code::Invalid, "for: \"{}\" is not a duration from {} to {}", text,
-                            format_duration(kSamplePeriodMin), format_duration(kSamplePeriodMax)));
+                            format_duration(kSamplePeriodMin), format_duration(longest)));
   }
   Transfers& samples = call->parts().samples;
-  if (samples.full())
-    return call->fail(
-        error(Code::Overloaded, "too many traffic samples ({}); retry later", Transfers::kTransfersMax));
-  samples.add(std::make_unique<MetricsSample>(std::move(call), *period, summarize));
+  const std::string& client = call->caller().client;
+  FairQuota::Slot slot = call->parts().mesh->sample_quota.acquire(client);
+  if (slot == nullptr)
+    return call->fail(error(Code::Overloaded, "too many traffic samples from {}; retry later", client));
+  samples.add(std::make_unique<MetricsSample>(std::move(call), std::move(slot), *period, summarize));
 }
 
 void reply_with_traffic(Call& call, std::string_view before, Duration elapsed) {

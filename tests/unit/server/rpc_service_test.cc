@@ -2,8 +2,11 @@
 #include "server/rpc_service.h"
 
 #include "model/acl/login.h"
+#include "model/catalog/health_summary.h"
 #include "model/policy/rollout.h"
+#include "model/rpc/relay.h"
 #include "model/telemetry/flow.h"
+#include "model/telemetry/traffic_history.h"
 #include "tests/test.h"
 #include "tests/unit/server/cluster_rig.h"
 #include "tests/unit/server/join_rig.h"
@@ -132,11 +135,14 @@ TEST_CASE("built-in methods deny hosts that are not members") {
   for (const Kind kind : {Kind::Joining, Kind::Agent, Kind::Server}) {
     f.rig.act_as({kind, std::string(kOther)});
     for (const std::string_view path :
-         {kApplyPath,      kBarrierPath,         kKvReadPath,        kHistoryPath,      kSessionRenewPath,
-          kStatusPath,     kLeaderStatusPath,    kTransferPath,      kForwardPath,      kSignPath,
-          kTokenCheckPath, kJoinTokenCreatePath, kJoinTokenListPath, kGossipKeysPath,   kKeyringPath,
-          kCaPath,         kCertificatesPath,    kLoginPath,         kCanaryReportPath, kRateReportPath,
-          kFlowReportPath, kFlowsPath,           kRolloutReportPath, kRolloutPath}) {
+         {kApplyPath,         kBarrierPath,       kKvReadPath,         kHistoryPath,
+          kSessionRenewPath,  kStatusPath,        kLeaderStatusPath,   kTransferPath,
+          kForwardPath,       kSignPath,          kTokenCheckPath,     kJoinTokenCreatePath,
+          kJoinTokenListPath, kGossipKeysPath,    kKeyringPath,        kCaPath,
+          kCertificatesPath,  kLoginPath,         kCanaryReportPath,   kRateReportPath,
+          kFlowReportPath,    kFlowsPath,         kRolloutReportPath,  kRolloutPath,
+          kSummaryPath,       kTrafficReportPath, kTrafficHistoryPath, kRelayPath,
+          kRelayDeliverPath}) {
       CAPTURE(std::string(path));
       const Bytes body = path == kApplyPath ? ClusterRig::put_request("k", "v") : Bytes();
       EXPECT(failed_with(f.rig.call<Answer>(path, body), Code::Denied));

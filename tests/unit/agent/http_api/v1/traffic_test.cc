@@ -18,13 +18,13 @@ TEST_CASE("tax counts since startup, or only during the sampling period") {
   EXPECT(pairs("?for=100ms").empty());
 }
 
-TEST_CASE("traffic samples are limited in length and number") {
+TEST_CASE("traffic samples are limited in length, and a client gets half of them") {
   ApiFixture api;
   api.publish();
   for (const std::string period : {"1ms", "2h", "soon"})
     EXPECT_EQ(api.get("/v1/mesh/traffic?for=" + period).status, 400);
   std::vector<std::unique_ptr<ApiFixture::Pending>> samples;
-  for (std::size_t n = 0; n <= Transfers::kTransfersMax; ++n)
+  for (std::size_t n = 0; n <= Transfers::kTransfersMax / 2; ++n)
     samples.push_back(api.start("/v1/mesh/traffic?for=1h"));
   const auto rejected = [](const auto& sample) { return sample->done && sample->response->status == 429; };
   REQUIRE(api.wait([&] { return std::any_of(samples.begin(), samples.end(), rejected); }));

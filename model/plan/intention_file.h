@@ -5,10 +5,10 @@
 #include <string_view>
 #include <vector>
 
-#include "cli/policy/config_entries.h"
+#include "model/plan/config_entries.h"
 #include "model/policy/service_intentions.h"
 
-namespace mesh::cli {
+namespace mesh::model {
 
 // What read_policy_file() reads; of requests the paths and methods. REQUIRES that those of one destination stand together.
 [[nodiscard]] std::string yaml_of(const std::vector<model::Intention>& intentions);
@@ -30,4 +30,4 @@ namespace mesh::cli {
 [[nodiscard]] Result<std::vector<model::Intention>> prepared_rules(std::vector<model::Intention> file,
                                                                    const std::vector<model::Intention>& present);
 
-}  // namespace mesh::cli
+}  // namespace mesh::model

@@ -1,12 +1,12 @@
-#include "cli/policy/config_entries.h"
+#include "model/plan/config_entries.h"
 
 #include <fmt/ranges.h>
 
 #include "base/schema/message_json.h"
-#include "cli/policy/policy_file.h"
+#include "model/plan/policy_file.h"
 #include "tests/test.h"
 
-namespace mesh::cli::config_entries_test {
+namespace mesh::model::config_entries_test {
 
 std::vector<model::ConfigEntry> read(std::string_view text) {
   const auto file = read_policy_file(text, "f.yaml");
@@ -164,4 +164,4 @@ TEST_CASE("what cannot be written is told before anything is") {
   EXPECT(plan(both, renamed).find("in a second step") != std::string::npos);
 }
 
-}  // namespace mesh::cli::config_entries_test
+}  // namespace mesh::model::config_entries_test

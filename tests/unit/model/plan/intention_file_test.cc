@@ -1,9 +1,9 @@
-#include "cli/policy/intention_file.h"
+#include "model/plan/intention_file.h"
 
-#include "cli/policy/policy_file.h"
+#include "model/plan/policy_file.h"
 #include "tests/test.h"
 
-namespace mesh::cli::intention_file_test {
+namespace mesh::model::intention_file_test {
 
 constexpr std::string_view kFile = R"(kind: service-intentions
 name: api
@@ -84,4 +84,4 @@ TEST_CASE("a token that is asked for counts, and what the file does not say stay
   EXPECT(next[0].jwt.has_value());
 }
 
-}  // namespace mesh::cli::intention_file_test
+}  // namespace mesh::model::intention_file_test

@@ -7,10 +7,11 @@
 #include <vector>
 
 #include "base/result.h"
+#include "base/text/yaml.h"
 #include "model/routing/config_entry.h"
 #include "model/policy/intention.h"
 
-namespace mesh::cli {
+namespace mesh::model {
 
 struct PolicyFile {
   std::vector<model::ConfigEntry> entries;
@@ -25,6 +26,8 @@ struct PolicyFile {
 // Of a YAML, JSON or HCL text: one or several documents, each an entry, a list of entries or `services:`, with names in snake_case or as Consul has them.
 // Error Invalid: all that is wrong with them by themselves, a line each with its place.
 [[nodiscard]] Result<PolicyFile> read_policy_file(std::string_view text, std::string_view file);
+// Also returns the errors that have a position in `findings`.
+[[nodiscard]] Result<PolicyFile> read_policy_file(std::string_view text, std::string_view file, std::vector<YamlFinding>& findings);
 
 // Its entries, and its parts with the rest of the present ones, as the servers would have them: with the status of a canary and the indexes of the
 // present one; a new one is the youngest, and has no ModifyIndex.
@@ -33,4 +36,4 @@ struct PolicyFile {
 // Error Invalid: `allow:` would let in more than an intention does that it could not say.
 [[nodiscard]] Status check_plain_allows(const PolicyFile& file, const std::vector<model::Intention>& present);
 
-}  // namespace mesh::cli
+}  // namespace mesh::model

@@ -1,16 +1,16 @@
-#include "cli/policy/policy_file.h"
+#include "model/plan/policy_file.h"
 
 #include <algorithm>
 #include <set>
 
 #include "base/schema/message_yaml.h"
 #include "base/text/document.h"
-#include "cli/policy/short_form.h"
+#include "model/plan/short_form.h"
 #include "model/config/unsupported_fields.h"
 #include "model/names.h"
 #include "model/policy/service_intentions.h"
 
-namespace mesh::cli {
+namespace mesh::model {
 namespace {
 
 class PolicyReader {
@@ -24,6 +24,8 @@ class PolicyReader {
     if (given_.empty()) return error(Code::Invalid, "{}: the file contains no config entries or intentions", file_);
     return std::move(out_);
   }
+
+  [[nodiscard]] const std::vector<YamlFinding>& findings() const { return findings_; }
 
  private:
   void document(const YamlNode& node) {
@@ -55,7 +57,7 @@ class PolicyReader {
     for (model::ConfigEntry& one : all.entries) take(node.mark, std::move(one), out_.entries);
     for (model::ConfigEntry& one : all.parts) take(node.mark, std::move(one), out_.parts);
     take(node.mark, all.intentions);
-    for (const std::string& caller : service->allow) out_.plain_allows.insert(model::fold_name(pair_name({.source = caller, .destination = service->name})));
+    for (const std::string& caller : service->allow) out_.plain_allows.insert(model::fold_name(model::pair_name({.source = caller, .destination = service->name})));
   }
 
   // None: what could not be read would be missed by the checks.
@@ -76,7 +78,7 @@ class PolicyReader {
     for (const model::IntentionSource& source : entry.sources) {
       auto rule = model::intention_of(entry, source);
       if (!rule.ok()) add(mark, rule.error().message);
-      else if (is_first(mark, pair_name(*rule))) out_.intentions.push_back(std::move(*rule));
+      else if (is_first(mark, model::pair_name(*rule))) out_.intentions.push_back(std::move(*rule));
     }
   }
 
@@ -97,6 +99,13 @@ class PolicyReader {
 }  // namespace
 
 Result<PolicyFile> read_policy_file(std::string_view text, std::string_view file) { return PolicyReader(file).read(text); }
+
+Result<PolicyFile> read_policy_file(std::string_view text, std::string_view file, std::vector<YamlFinding>& findings) {
+  PolicyReader reader(file);
+  auto read = reader.read(text);
+  findings = reader.findings();
+  return read;
+}
 
 std::vector<model::ConfigEntry> whole_entries(const PolicyFile& file, const std::vector<model::ConfigEntry>& present) {
   const auto present_one = [&](const model::ConfigEntry& entry) {
@@ -123,4 +132,4 @@ Status check_plain_allows(const PolicyFile& file, const std::vector<model::Inten
   return {};
 }
 
-}  // namespace mesh::cli
+}  // namespace mesh::model

@@ -9,7 +9,7 @@
 #include "model/routing/config_entry.h"
 #include "model/policy/service_intentions.h"
 
-namespace mesh::cli {
+namespace mesh::model {
 
 #define MESH_SHORT_ROUTE_FIELDS(F)                                                                           \
   F(1, std::string, prefix, "Prefix", "of the path")                                                         \
@@ -53,4 +53,4 @@ struct Expanded {
 // What the part says, in place of what the entry does.
 [[nodiscard]] model::ConfigEntry with_part(model::ConfigEntry entry, const model::ConfigEntry& part);
 
-}  // namespace mesh::cli
+}  // namespace mesh::model

@@ -10,7 +10,7 @@
 #include "model/catalog/catalog.h"
 #include "model/routing/config_entry.h"
 
-namespace mesh::cli {
+namespace mesh::model {
 
 struct PolicyChange {
   enum class Kind : std::uint8_t { New, Changed, Same } kind = Kind::New;
@@ -34,4 +34,4 @@ struct EntryChange : PolicyChange {
 // wanted: as whole_entries() gives them. In an order in which the servers take it: they refuse what leads nowhere at that moment. Error Invalid: as above, or there is no such order.
 [[nodiscard]] Result<std::vector<EntryChange>> plan_changes(model::Catalog now, std::vector<model::ConfigEntry> wanted);
 
-}  // namespace mesh::cli
+}  // namespace mesh::model

@@ -1,15 +1,15 @@
-#include "cli/policy/intention_file.h"
+#include "model/plan/intention_file.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 
 #include "base/schema/message_json.h"
-#include "cli/output.h"
+#include "base/text/yaml_writer.h"
 #include "model/policy/intention_check.h"
 #include "model/names.h"
 
-namespace mesh::cli {
+namespace mesh::model {
 
 namespace {
 
@@ -98,4 +98,4 @@ PolicyChange change_of(const model::Intention& wanted, const std::vector<model::
   return {before == present.end() ? PolicyChange::Kind::New : lines.empty() ? PolicyChange::Kind::Same : PolicyChange::Kind::Changed, std::move(lines)};
 }
 
-}  // namespace mesh::cli
+}  // namespace mesh::model

@@ -1,8 +1,8 @@
-#include "cli/policy/short_form.h"
+#include "model/plan/short_form.h"
 
 #include "model/names.h"
 
-namespace mesh::cli {
+namespace mesh::model {
 
 MESH_MESSAGE_TABLE(ShortRoute, MESH_SHORT_ROUTE_FIELDS)
 MESH_MESSAGE_TABLE(ShortService, MESH_SHORT_SERVICE_FIELDS)
@@ -64,4 +64,4 @@ model::ConfigEntry with_part(model::ConfigEntry entry, const model::ConfigEntry&
   return entry;
 }
 
-}  // namespace mesh::cli
+}  // namespace mesh::model

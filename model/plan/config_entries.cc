@@ -1,4 +1,4 @@
-#include "cli/policy/config_entries.h"
+#include "model/plan/config_entries.h"
 
 #include <algorithm>
 #include <map>
@@ -9,7 +9,7 @@
 #include "model/names.h"
 #include "model/routing/route_chain.h"
 
-namespace mesh::cli {
+namespace mesh::model {
 namespace {
 
 void put(model::Catalog& catalog, const model::ConfigEntry& entry) {
@@ -106,4 +106,4 @@ Result<std::vector<EntryChange>> plan_changes(model::Catalog now, std::vector<mo
   return out;
 }
 
-}  // namespace mesh::cli
+}  // namespace mesh::model

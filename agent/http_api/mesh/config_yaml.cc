@@ -1,0 +1,103 @@
+// Handlers for /v1/mesh/config: configuration entries as editable YAML.
+#include "agent/http_api/reading.h"
+#include "agent/http_api/routes.h"
+#include "agent/http_api/v1/service_intentions.h"
+#include "base/schema/message_json.h"
+#include "base/text/yaml_writer.h"
+#include "model/acl/permit.h"
+#include "model/names.h"
+
+namespace mesh::agent {
+
+#define MESH_ENTRY_TEXT_FIELDS(F)                      \
+  F(1, std::string, kind, "Kind", "")                  \
+  F(2, std::string, name, "Name", "")                  \
+  F(3, std::uint64_t, modify_index, "ModifyIndex", "") \
+  F(4, std::string, text, "Text", "", kOmitEmpty)
+struct EntryText {
+  MESH_MESSAGE(EntryText, MESH_ENTRY_TEXT_FIELDS)
+};
+
+MESH_MESSAGE_TABLE(EntryText, MESH_ENTRY_TEXT_FIELDS)
+
+namespace {
+
+YamlNode yaml_from_json(const JsonValue& value) {
+  YamlNode node;
+  node.kind = YamlNode::Kind::Scalar;
+  if (value.is_object()) node.kind = YamlNode::Kind::Map;
+  if (value.is_list()) node.kind = YamlNode::Kind::List;
+  for (const auto& [name, member] : value.members())
+    if (!member.is_null()) node.entries.push_back({name, {}, yaml_from_json(member)});
+  for (const JsonValue& item : value.items()) node.items.push_back(yaml_from_json(item));
+  node.quoted = value.is_string();
+  node.scalar = value.string().value_or("");
+  if (node.kind == YamlNode::Kind::Scalar && !node.quoted) {
+    JsonWriter out(node.scalar);
+    write_json(out, value);
+  }
+  return node;
+}
+
+// Omits the fields that the servers maintain.
+template <class Entry>
+Status write_entry_yaml(Reading& reading, const Entry& entry) {
+  constexpr auto kMaintained =
+      std::to_array<std::string_view>({"CreateIndex", "ModifyIndex", "UpdatedBy", "CanaryStatus"});
+  MESH_TRY(json, parse_json(to_json(entry)));
+  YamlNode root = yaml_from_json(json);
+  std::erase_if(root.entries, [&](const YamlNode::Entry& field) {
+    return std::ranges::count(kMaintained, field.name) != 0;
+  });
+  write_json(reading.json(),
+             EntryText{reading.argument(0), entry.name, entry.modify_index, tree_yaml(root, "").substr(1)});
+  return {};
+}
+
+Status write_intentions_yaml(Reading& reading, const std::string& destination) {
+  MESH_TRY_STATUS(reading.rights().require(model::intentions_to(destination, model::AclAccess::Read)));
+  if (!reading.newer(reading.catalog().intentions_index())) return {};
+  for (model::ServiceIntentions& entry : all_service_intentions(reading.catalog())) {
+    if (!model::same_name(entry.name, destination)) continue;
+    entry.meta.clear();  // a write keeps each rule's own
+    for (model::IntentionSource& source : entry.sources) {
+      source.precedence = 0;
+      source.type.clear();
+    }
+    return write_entry_yaml(reading, entry);
+  }
+  return error(Code::NotFound, "there are no intentions for {}", destination);
+}
+
+}  // namespace
+
+Status handlers::mesh_config_list(Reading& reading) {
+  if (!reading.newer(std::max(reading.catalog().config_index(), reading.catalog().intentions_index())))
+    return {};
+  reading.json().begin_list();
+  for (const model::ConfigEntry* entry : reading.catalog().config_entries()) {
+    if (reading.rights().shows(need_of(entry->kind, entry->name, model::AclAccess::Read)))
+      write_json(reading.json(),
+                 EntryText{std::string(enum_text(entry->kind)), entry->name, entry->modify_index});
+  }
+  for (const model::ServiceIntentions& entry : all_service_intentions(reading.catalog())) {
+    if (reading.rights().shows(model::intentions_to(entry.name, model::AclAccess::Read)))
+      write_json(reading.json(), EntryText{entry.kind, entry.name, entry.modify_index});
+  }
+  reading.json().end_list();
+  return {};
+}
+
+Status handlers::mesh_config_yaml(Reading& reading) {
+  if (reading.argument(0) == model::kServiceIntentions)
+    return write_intentions_yaml(reading, reading.argument(1));
+  MESH_TRY(kind, model::config_kind(reading.argument(0)));
+  const std::string& name = reading.argument(1);
+  MESH_TRY_STATUS(reading.rights().require(need_of(kind, name, model::AclAccess::Read)));
+  if (!reading.newer(reading.catalog().config_index())) return {};
+  const model::ConfigEntry* entry = reading.catalog().config_entry(kind, name);
+  if (entry == nullptr) return error(Code::NotFound, "there is no entry {}", model::config_name(kind, name));
+  return write_entry_yaml(reading, *entry);
+}
+
+}  // namespace mesh::agent

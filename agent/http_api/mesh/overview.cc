@@ -1,0 +1,123 @@
+// Handlers for the health summary, the table indexes and the traffic history.
+#include "agent/http_api/mesh/parts.h"
+#include "agent/http_api/reading.h"
+#include "agent/http_api/routes.h"
+#include "agent/http_api/v1/shapes.h"
+#include "base/text/time_text.h"
+#include "model/catalog/health_summary.h"
+#include "model/names.h"
+#include "model/telemetry/traffic_history.h"
+
+namespace mesh::agent {
+namespace {
+
+constexpr Duration kSummaryTimeout = seconds(2);
+
+model::Viewer viewer_of(const Call& call) {
+  return {call.target().bearer.accessor, call.target().bearer.may_do_all};
+}
+
+template <Message M>
+void reply_decoded(std::unique_ptr<Call> call, Bytes encoded) {
+  ApiJobs& jobs = call->parts().mesh->jobs;
+  jobs.run(std::move(call), [bytes = std::move(encoded)](JsonWriter& out) -> Status {
+    MESH_TRY(message, decode<M>(bytes));
+    write_json(out, message);
+    return {};
+  });
+}
+
+// `reason` is empty if the cached catalog is current.
+void reply_cached_summary(std::unique_ptr<Call> call, const model::SummaryRequest& request,
+                          const std::string& reason) {
+  const AgentView& view = call->view();
+  if (!view.replica_ready)
+    return call->fail(error(Code::Unavailable, "this agent has not received the catalog yet"));
+  const Duration age =
+      reason.empty() ? Duration{} : std::max(call->parts().loop.now() - view.fresh_at, Duration{});
+  auto job = [catalog = view.catalog, now = view.made_at, request, reason, age](JsonWriter& out) {
+    model::HealthSummary summary = model::summarize_health(catalog, request, now);
+    summary.stale = !reason.empty();
+    summary.stale_reason = reason;
+    summary.age_seconds = static_cast<std::uint64_t>(age / seconds(1));
+    write_json(out, summary);
+    return Status();
+  };
+  ApiJobs& jobs = call->parts().mesh->jobs;
+  jobs.run(std::move(call), std::move(job));
+}
+
+}  // namespace
+
+void handlers::mesh_summary(std::unique_ptr<Call> call) {
+  const std::string_view only = call->target().query.get("only").value_or("");
+  if (!only.empty() && only != "services" && only != "nodes")
+    return call->fail(error(Code::Invalid, "only: \"{}\" is not services or nodes", only));
+  if (const Status here = call->check_datacenter(); !here.ok()) return call->fail(here.error());
+  const model::SummaryRequest request{viewer_of(*call), only == "nodes", only == "services"};
+  if (!call->view().connected)
+    return reply_cached_summary(std::move(call), request, "no server is reachable");
+  const FairQuota::Slot slot = admit_query(*call);
+  if (slot == nullptr) return;
+  ServerClient& servers = call->parts().servers;
+  const MonoTime deadline = call->deadline(kSummaryTimeout);
+  auto on_reply = [call = std::move(call), request, slot](Result<Bytes> reply) mutable {
+    if (reply.ok()) return reply_decoded<model::HealthSummary>(std::move(call), std::move(*reply));
+    std::string reason = reply.error().code == Code::Unsupported ? "" : reply.error().message;
+    if (call->view().leader.empty()) reason = "the servers have no leader";
+    reply_cached_summary(std::move(call), request, reason);
+  };
+  servers.request({model::kSummaryPath}, encode(request), deadline, std::move(on_reply));
+}
+
+Status handlers::mesh_changes(Reading& reading) {
+  const model::Catalog& catalog = reading.catalog();
+  const bool reads_acl = reading.rights().allows(by_rule(to_read(model::AclResource::Acl)));
+  const std::pair<std::string_view, std::uint64_t> tables[] = {{"Nodes", catalog.nodes_index()},
+                                                               {"Services", catalog.instances_index()},
+                                                               {"Checks", catalog.checks_index()},
+                                                               {"Intentions", catalog.intentions_index()},
+                                                               {"Grants", catalog.grants_index()},
+                                                               {"Config", catalog.config_index()},
+                                                               {"ACL", reads_acl ? catalog.acl_index() : 0},
+                                                               {"Roots", catalog.roots_index()},
+                                                               {"Cluster", catalog.cluster_index()},
+                                                               {"Servers", catalog.servers_index()}};
+  const bool connected = reading.view().connected;
+  const bool known_leader = connected && !reading.view().leader.empty();
+  std::string state = fmt::format("{} {}", connected, known_leader);
+  for (const auto& [name, index] : tables) state += fmt::format(" {}", index);
+  if (!reading.other_than(state)) return {};
+  JsonMembers indexes;
+  for (const auto& [name, index] : tables) indexes.emplace_back(name, JsonValue(index));
+  write_json(reading.json(), JsonValue(JsonMembers{{"Hash", JsonValue(content_hash_text(reading.index()))},
+                                                   {"Connected", JsonValue(connected)},
+                                                   {"KnownLeader", JsonValue(known_leader)},
+                                                   {"Tables", JsonValue(std::move(indexes))}}));
+  return {};
+}
+
+void handlers::mesh_traffic_history(std::unique_ptr<Call> call) {
+  const net::QueryParameters& query = call->target().query;
+  const std::string_view text = query.get("since").value_or("5m");
+  const auto since = parse_duration(text);
+  if (!since || *since < model::kTrafficStep || *since > model::kTrafficPeriodMax)
+    return call->fail(error(Code::Invalid, "since: \"{}\" is not a duration from 10s to 1h", text));
+  if (const Status here = call->check_datacenter(); !here.ok()) return call->fail(here.error());
+  if (!call->view().connected) return call->fail(error(Code::Unavailable, "no server is reachable"));
+  const FairQuota::Slot slot = admit_query(*call);
+  if (slot == nullptr) return;
+  const auto name = [&query](std::string_view key) { return model::fold_name(query.get(key).value_or("")); };
+  const model::TrafficQuery request{viewer_of(*call), *since, name("service"), name("source"),
+                                    name("destination")};
+  ServerClient& servers = call->parts().servers;
+  const MonoTime deadline = call->deadline(kReadTime);
+  auto on_reply = [call = std::move(call), slot](Result<Bytes> reply) mutable {
+    if (reply.ok()) return reply_decoded<model::TrafficHistory>(std::move(call), std::move(*reply));
+    if (reply.error().code != Code::Unsupported) return call->fail(reply.error());
+    call->fail(error(Code::Unsupported, "the servers do not record traffic yet; upgrade every server"));
+  };
+  servers.request({model::kTrafficHistoryPath}, encode(request), deadline, std::move(on_reply));
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,47 @@
+// State and helpers shared by the mesh-wide routes. API loop only.
+#pragma once
+
+#include "agent/http_api/call.h"
+#include "agent/http_api/mesh/ui_sessions.h"
+#include "model/acl/viewer.h"
+#include "net/loop/blocking_worker.h"
+
+namespace mesh::agent {
+
+inline constexpr std::size_t kApiJobsMax = 64;
+inline constexpr std::size_t kRelayedRequestsMax = 64;
+
+// Renders expensive responses on a thread that starts on first use, so that they do not delay DNS.
+class ApiJobs {
+ public:
+  using Job = UniqueFunction<Status(JsonWriter&)>;  // must own what it uses
+
+  // Ends the call with the job's output or error, or with Overloaded.
+  void run(std::unique_ptr<Call> call, Job job);
+
+ private:
+  FairQuota quota_{kApiJobsMax};
+  std::map<FairQuota::Slot, std::unique_ptr<Call>> calls_;
+  std::unique_ptr<net::BlockingWorker> worker_;
+};
+
+struct MeshParts {
+  explicit MeshParts(net::Loop& loop) : relays(loop) {}
+
+  UiSessions sessions;
+  ApiJobs jobs;
+  Transfers relays;
+  FairQuota relay_quota{kRelayedRequestsMax};
+  FairQuota query_quota{kApiJobsMax};  // requests that wait for a server's data
+  FairQuota sample_quota{Transfers::kTransfersMax};
+};
+
+// A slot of query_quota. If the result is null, the call has been rejected.
+[[nodiscard]] FairQuota::Slot admit_query(Call& call);
+// The caller's permissions as the servers see them. Operators are unrestricted only on their own host.
+[[nodiscard]] model::Rights server_side_rights(Call& call);
+// Reads the parameters `service` and `since`.
+[[nodiscard]] Result<model::FlowsRequest> flows_request(const Call& call);
+[[nodiscard]] Result<model::Intention> intention_from_request(const JsonValue& json);
+
+}  // namespace mesh::agent

@@ -1,0 +1,307 @@
+#include "agent/http_api/mesh/policy_preview.h"
+#include "model/acl/attribution.h"
+#include "model/acl/permit.h"
+#include "model/acl/viewer.h"
+#include "model/names.h"
+#include "model/plan/effects.h"
+#include "model/plan/intention_file.h"
+#include "model/plan/policy_file.h"
+#include "model/policy/intention_check.h"
+#include "model/routing/subset_instances.h"
+#include "net/url.h"
+
+namespace mesh::agent {
+
+MESH_MESSAGE_TABLE(PreviewRequest, MESH_PREVIEW_REQUEST_FIELDS)
+MESH_MESSAGE_TABLE(PreviewError, MESH_PREVIEW_ERROR_FIELDS)
+MESH_MESSAGE_TABLE(PreviewChange, MESH_PREVIEW_CHANGE_FIELDS)
+MESH_MESSAGE_TABLE(PreviewFlow, MESH_PREVIEW_FLOW_FIELDS)
+MESH_MESSAGE_TABLE(PreviewResponse, MESH_PREVIEW_RESPONSE_FIELDS)
+MESH_MESSAGE_TABLE(SuggestResponse, MESH_SUGGEST_RESPONSE_FIELDS)
+
+namespace {
+
+std::vector<model::Flow> readable_flows(const PolicyContext& context) {
+  if (!context.flows.ok()) return {};
+  std::vector<model::Flow> flows = context.flows->flows;
+  std::erase_if(flows, [&rights = context.reader](const model::Flow& flow) {
+    return !rights.allows(model::to_read_endpoint(flow.source)) ||
+           !rights.allows(model::intentions_to(flow.destination, model::AclAccess::Read));
+  });
+  return flows;
+}
+
+std::vector<model::Intention> stored_intentions(const PolicyContext& context) {
+  std::vector<model::Intention> all;
+  for (const model::Intention* rule : context.catalog.intentions())
+    all.push_back(model::redacted(context.reader, *rule));
+  return all;
+}
+
+std::string folded_pair(const model::Intention* rule) {
+  return rule == nullptr ? "" : model::fold_name(pair_name(*rule));
+}
+
+class PolicyPreview {
+ public:
+  PolicyPreview(const PreviewRequest& request, PolicyContext context)
+      : request_(request),
+        context_(std::move(context)),
+        flows_(readable_flows(context_)),
+        stored_(stored_intentions(context_)) {}
+
+  Result<PreviewResponse> run() {
+    const Status planned = plan();
+    if (planned.ok()) return std::move(response_);
+    if (planned.error().code == Code::Denied) return planned.error();
+    PreviewResponse invalid;
+    for (const YamlFinding& finding : findings_) {
+      const std::string hint = finding.hint.empty() ? "" : fmt::format(" ({})", finding.hint);
+      invalid.errors.push_back({finding.mark.line, finding.mark.column, finding.message + hint});
+    }
+    if (findings_.empty()) invalid.errors.push_back({0, 0, planned.error().message});
+    return invalid;
+  }
+
+ private:
+  Status plan() {
+    MESH_TRY(file, request_.text.empty() ? model::PolicyFile()
+                                         : model::read_policy_file(request_.text, "Text", findings_));
+    response_.warnings = file.warnings;
+    file.intentions.insert(file.intentions.end(), request_.intentions.begin(), request_.intentions.end());
+    for (const model::Intention& rule : stored_) {
+      const auto same_pair = [&rule](const model::Intention& other) {
+        return folded_pair(&other) == folded_pair(&rule);
+      };
+      if (model::same_name(rule.destination, request_.prune) &&
+          std::ranges::none_of(file.intentions, same_pair))
+        request_.delete_intentions.push_back(rule);
+    }
+    // A wildcard is deleted before its exceptions.
+    std::ranges::stable_sort(request_.delete_intentions, {}, [](const model::Intention& rule) {
+      return model::intention_precedence(rule.source, rule.destination);
+    });
+    MESH_TRY_STATUS(validate(file));
+    MESH_TRY_STATUS(plan_intentions(file));
+    plan_default();
+    MESH_TRY_STATUS(plan_entries(file));
+    // Intentions can refer to JWT providers.
+    std::stable_partition(
+        response_.changes.begin(), response_.changes.end(),
+        [](const PreviewChange& change) { return change.kind == enum_text(model::ConfigKind::JwtProvider); });
+    response_.flows_tested = flows_.size();
+    if (!context_.flows.ok()) {
+      response_.flows_error = context_.flows.error().message;
+    } else if (context_.flows->left_out != 0 || flows_.size() != context_.flows->flows.size()) {
+      response_.warnings.emplace_back("some flows were not tested, because of ACLs or the response limit");
+    }
+    return {};
+  }
+
+  Status validate(const model::PolicyFile& file) {
+    if (file.entries.size() + file.parts.size() > kPreviewEntriesMax ||
+        file.intentions.size() + request_.delete_intentions.size() > kPreviewIntentionsMax) {
+      return error(Code::Invalid, "a preview is limited to {} entries and {} intentions; use 'meshctl apply'",
+                   kPreviewEntriesMax, kPreviewIntentionsMax);
+    }
+    if (!request_.prune.empty())
+      MESH_TRY_STATUS(context_.reader.require(model::intentions_to(request_.prune, model::AclAccess::Read)));
+    if (request_.default_action == model::IntentionAction::Audit)
+      return error(Code::Invalid, "DefaultAction must be allow or deny");
+    for (const auto* entries : {&file.entries, &file.parts}) {
+      for (const model::ConfigEntry& entry : *entries)
+        MESH_TRY_STATUS(context_.reader.require(need_of(entry.kind, entry.name, model::AclAccess::Read)));
+    }
+    for (const auto* rules : {&file.intentions, &std::as_const(request_.delete_intentions)}) {
+      for (const model::Intention& rule : *rules) {
+        MESH_TRY_STATUS(
+            context_.reader.require(model::intentions_to(rule.destination, model::AclAccess::Read)));
+        MESH_TRY_STATUS(model::check_rule(rule));
+        if (!affected_.try_emplace(folded_pair(&rule)).second)
+          return error(Code::Invalid, "{} is given twice", pair_name(rule));
+      }
+    }
+    return check_plain_allows(file, stored_);
+  }
+
+  Status plan_intentions(const model::PolicyFile& file) {
+    MESH_TRY(rules, prepared_rules(file.intentions, stored_));
+    after_ = rules;
+    for (const model::Intention& rule : stored_)
+      if (!affected_.contains(folded_pair(&rule))) after_.push_back(rule);
+    if (!affected_.empty()) test_flows();
+    for (const std::string& pair : tokens_gone(stored_, rules))
+      response_.warnings.push_back(pair + ": a token is no longer required");
+    for (const model::Intention& rule : to_write(rules, stored_)) {
+      if (is_inactive(rule)) response_.warnings.push_back(inactive_rule_text(rule));
+      const model::PolicyChange change = model::change_of(rule, stored_);
+      add_intention(rule, change.word(), change.lines);
+    }
+    for (const model::Intention& pair : request_.delete_intentions) {
+      const model::Intention* rule = context_.catalog.intention_between(pair.source, pair.destination);
+      if (rule == nullptr) return error(Code::Invalid, "there is no intention {}", pair_name(pair));
+      std::vector<std::string> lines = model::change_of(*rule, {}).lines;
+      for (std::string& line : lines) line.front() = '-';
+      add_intention(*rule, "deleted", std::move(lines));
+    }
+    return {};
+  }
+
+  // Assigns each changed flow to the edited rule that would decide it, or to the deleted one that did.
+  void test_flows() {
+    const model::IntentionAction fallback =
+        request_.default_action.value_or(context_.catalog.default_action());
+    for (model::ChangedFlow& changed : changed_flows(after_, fallback, flows_)) {
+      const auto edited_rule = [&](const std::vector<model::Intention>& rules) {
+        return affected_.find(folded_pair(rule_for(rules, changed.flow.source, changed.flow.destination)));
+      };
+      auto rule = edited_rule(after_);
+      if (rule == affected_.end()) rule = edited_rule(stored_);
+      if (rule != affected_.end()) rule->second.push_back(std::move(changed));
+    }
+  }
+
+  void add_intention(const model::Intention& rule, std::string_view change, std::vector<std::string> lines) {
+    const model::Intention* stored = context_.catalog.intention_between(rule.source, rule.destination);
+    const std::uint64_t index = stored == nullptr ? 0 : stored->modify_index;
+    const bool deleted = change == "deleted";
+    std::string path = fmt::format("/v1/connect/intentions/exact?source={}&destination={}",
+                                   net::percent_encode(rule.source, net::Slash::Keep),
+                                   net::percent_encode(rule.destination, net::Slash::Keep));
+    // Servers reject cas until they are all upgraded.
+    const model::Command conditional = model::make_command(
+        model::IntentionDeleteCommand{.source = rule.source, .destination = rule.destination, .cas = index});
+    if (context_.catalog.cluster()->level >= conditional.level) path += fmt::format("&cas={}", index);
+    response_.changes.push_back(
+        {.kind = "intention",
+         .name = pair_name(rule),
+         .change = std::string(change),
+         .modify_index = index,
+         .lines = std::move(lines),
+         .effects = add_flows(affected_[folded_pair(&rule)]),
+         .denied = denial(deleted ? conditional : model::make_command(model::IntentionUpsertCommand{rule})),
+         .method = deleted ? "DELETE" : "PUT",
+         .path = std::move(path),
+         .body = deleted ? "" : to_json(rule)});
+  }
+
+  void plan_default() {
+    if (!request_.default_action) return;
+    const model::IntentionDefaultCommand current{context_.catalog.default_action()};
+    const model::IntentionDefaultCommand wanted{request_.default_action};
+    PreviewChange change{.kind = "default-action",
+                         .name = "default",
+                         .change = current == wanted ? "same" : "changed",
+                         .lines = model::differences(to_json(current), to_json(wanted)),
+                         .denied = denial(model::make_command(wanted)),
+                         .method = "PUT",
+                         .path = "/v1/mesh/intentions/default",
+                         .body = to_json(wanted)};
+    if (current != wanted) change.effects = add_flows(changed_by_default(after_, *wanted.action, flows_));
+    response_.changes.push_back(std::move(change));
+  }
+
+  // Plans on the readable entries only, so that errors and effects reveal no others.
+  Status plan_entries(const model::PolicyFile& file) {
+    if (file.entries.empty() && file.parts.empty()) return {};
+    std::vector<model::ConfigEntry> readable;
+    for (const model::ConfigEntry* entry : context_.catalog.config_entries())
+      if (context_.reader.allows(need_of(entry->kind, entry->name, model::AclAccess::Read)))
+        readable.emplace_back(*entry).updated_by.clear();
+    const model::Catalog before = catalog_of(readable, context_.catalog.cluster()->datacenter);
+    const std::vector<model::ConfigEntry> wanted = whole_entries(file, readable);
+    MESH_TRY(after, catalog_with(before, wanted));
+    MESH_TRY(changes, plan_changes(before, wanted));
+    const model::ServiceLookup lookup{std::bind_front(&PolicyPreview::service_names, this),
+                                      std::bind_front(&PolicyPreview::subset_health, this)};
+    for (const model::EntryChange& change : changes) {
+      const model::ConfigEntry& entry = change.entry;
+      auto effects = entry_effects(entry, after, flows_, lookup);
+      if (!effects.ok()) effects = std::vector{"cannot predict the effects: " + effects.error().message};
+      if (change.kind == model::PolicyChange::Kind::Same) effects->clear();
+      response_.changes.push_back({.kind = std::string(enum_text(entry.kind)),
+                                   .name = entry.name,
+                                   .change = std::string(change.word()),
+                                   .modify_index = entry.modify_index,
+                                   .lines = change.lines,
+                                   .effects = std::move(*effects),
+                                   .denied = denial(model::make_command(model::ConfigPutCommand{entry})),
+                                   .method = "PUT",
+                                   .path = fmt::format("/v1/config?cas={}", entry.modify_index),
+                                   .body = to_json(entry)});
+    }
+    return {};
+  }
+
+  Result<std::vector<std::string>> service_names() const {
+    std::vector<std::string> names;
+    for (const model::ServiceSummary& service : context_.catalog.services())
+      if (context_.reader.allows(to_read(model::AclResource::Service, service.name)))
+        names.push_back(service.name);
+    return names;
+  }
+
+  Result<model::SubsetHealth> subset_health(const std::string& service, model::ServiceSubset subset) {
+    MESH_TRY_STATUS(context_.reader.require(to_read(model::AclResource::Service, service)));
+    const bool only_passing = std::exchange(subset.only_passing, false);
+    model::SubsetHealth health;
+    for (const model::InstanceView& instance : model::SubsetInstances(context_.catalog, service).in(subset)) {
+      // A filter could otherwise probe the fields of hidden nodes.
+      if (!subset.filter.empty() &&
+          !context_.reader.allows(to_read(model::AclResource::Node, instance.node->name)))
+        continue;
+      ++health.total;
+      if (instance.status >= (only_passing ? model::CheckStatus::Passing : model::CheckStatus::Warning))
+        ++health.healthy;
+    }
+    return health;
+  }
+
+  // Lists each flow once in the response, and returns a summary of these.
+  std::vector<std::string> add_flows(const std::vector<model::ChangedFlow>& changed) {
+    for (const auto& [flow, fate] : changed)
+      if (listed_.insert(model::key_of(flow)).second)
+        response_.flows.push_back({std::string(word_for(fate)), flow});
+    return describe_flows(changed);
+  }
+
+  std::string denial(const model::Command& command) {
+    const Status permitted = model::permit(context_.writer, context_.catalog, command);
+    return permitted.ok() ? "" : permitted.error().message;
+  }
+
+  PreviewRequest request_;
+  PolicyContext context_;
+  std::vector<model::Flow> flows_;
+  std::vector<model::Intention> stored_;
+  std::vector<model::Intention> after_;
+  std::map<std::string, std::vector<model::ChangedFlow>> affected_;  // by edited or deleted pair
+  std::set<model::FlowKey> listed_;
+  std::vector<YamlFinding> findings_;
+  PreviewResponse response_;
+};
+
+}  // namespace
+
+Result<PreviewResponse> preview_policy(const PreviewRequest& request, PolicyContext context) {
+  if (context.catalog.cluster() == nullptr)
+    return error(Code::Unavailable, "this agent has not received the catalog yet");
+  return PolicyPreview(request, std::move(context)).run();
+}
+
+Result<SuggestResponse> suggest_intentions(std::string_view service, const PolicyContext& context) {
+  if (!context.flows.ok()) return context.flows.error();
+  if (context.flows->left_out != 0)
+    return error(Code::Overloaded, "the recorded flows exceed the response limit; select one service");
+  std::vector<model::Flow> flows = readable_flows(context);
+  const bool filtered = flows.size() != context.flows->flows.size();
+  std::erase_if(flows, [service](const model::Flow& flow) {
+    return !service.empty() && !model::same_name(flow.destination, service);
+  });
+  model::Proposal proposal = propose(flows, stored_intentions(context));
+  if (filtered) proposal.notes.emplace_back("ACLs hide some flows, so these intentions may be incomplete");
+  std::string text = yaml_of(proposal.intentions);
+  return SuggestResponse{std::move(proposal.intentions), std::move(proposal.notes), std::move(text)};
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,125 @@
+#include "agent/http_api/mesh/relay.h"
+#include "agent/http_api/mesh/parts.h"
+#include "base/telemetry/log.h"
+#include "model/names.h"
+#include "model/rpc/relay.h"
+#include "net/crypto/random_uuid.h"
+
+namespace mesh::agent {
+namespace {
+
+constexpr Duration kRemoteTapPoll = milliseconds(200);
+constexpr auto kRelayableRoutes =
+    std::to_array<std::string_view>({"/v1/mesh/doctor", "/v1/mesh/connections", "/v1/mesh/explain",
+                                     "/v1/mesh/probe", "/v1/mesh/tax", "/v1/mesh/traffic", kTapRoute});
+
+Result<model::RelayResponse> relay_response(const Result<Bytes>& reply) {
+  if (reply.ok()) return decode<model::RelayResponse>(*reply);
+  if (reply.error().code != Code::Unsupported) return reply.error();
+  return error(Code::Unsupported, "this agent's server cannot relay requests; upgrade every server");
+}
+
+// Polls an open tap. The target authorizes every poll, and closes the tap when the polls stop.
+class RemoteTap {
+ public:
+  RemoteTap(ApiParts& parts, model::RelayRequest request) : parts_(parts), request_(std::move(request)) {
+    request_.resume = true;
+  }
+
+  bool next(std::string& out) {
+    out += std::exchange(lines_, {});
+    if (open_ && poll_ == nullptr) {
+      poll_ = parts_.servers.channel().call(
+          {model::kRelayPath}, encode(request_), parts_.loop.now() + kReadTime,
+          [this](const Result<Bytes>& reply) { on_reply(relay_response(reply)); });
+    }
+    return open_;
+  }
+
+ private:
+  void on_reply(Result<model::RelayResponse> response) {
+    parts_.loop.destroy_later(std::move(poll_));
+    const bool ok = response.ok() && response->status == 200;
+    open_ = ok && response->more;
+    if (ok)
+      lines_ = std::move(response->body);
+    else
+      LOG_INFO("remote tap closed", {"node", request_.node},
+               {"why", response.ok() ? response->body : response.error().message});
+  }
+
+  ApiParts& parts_;
+  model::RelayRequest request_;
+  std::string lines_;
+  bool open_ = true;
+  std::unique_ptr<net::RpcCall> poll_;
+};
+
+class RelayedRequest final : public Transfer {
+ public:
+  RelayedRequest(std::unique_ptr<Call> call, model::RelayRequest request, FairQuota::Slot slot)
+      : parts_(call->parts()), call_(std::move(call)), request_(std::move(request)), slot_(std::move(slot)) {
+    rpc_ = parts_.servers.channel().call({model::kRelayPath}, encode(request_),
+                                         call_->deadline(model::kRelayTimeout),
+                                         [this](const Result<Bytes>& reply) {
+                                           respond(relay_response(reply));
+                                           parts_.mesh->relays.remove(*this);
+                                         });
+  }
+
+ private:
+  // The other node chooses neither the content type nor arbitrary headers.
+  void respond(Result<model::RelayResponse> response) {
+    if (!response.ok()) return call_->fail(response.error());
+    if (response->status != 200) {
+      net::HttpResponse failure =
+          plain_text(static_cast<int>(std::clamp(response->status, 400U, 599U)), response->body);
+      if (net::valid_header_value(response->error_kind))
+        failure.headers.set("X-Mesh-Error", response->error_kind);
+      return call_->reply(std::move(failure));
+    }
+    if (request_.tap.empty()) return call_->reply(json_response(std::move(response->body), {}));
+    LineStream::start(
+        std::move(call_), {.content_type = "application/x-ndjson", .every = kRemoteTapPoll},
+        [tap = std::make_unique<RemoteTap>(parts_, request_)](std::string& out) { return tap->next(out); });
+  }
+
+  ApiParts& parts_;
+  std::unique_ptr<Call> call_;
+  model::RelayRequest request_;
+  FairQuota::Slot slot_;
+  std::unique_ptr<net::RpcCall> rpc_;
+};
+
+}  // namespace
+
+bool is_relayable(const Route& route) { return std::ranges::count(kRelayableRoutes, route.path) != 0; }
+
+bool targets_other_node(const Route& route, const Call& call) {
+  const std::string_view node = call.target().query.get("node").value_or("");
+  return !node.empty() && is_relayable(route) && !model::same_name(node, call.view().local.node().name);
+}
+
+void relay_to_node(const Route& route, std::unique_ptr<Call> call) {
+  const net::QueryParameters& query = call->target().query;
+  model::RelayRequest request{.node = std::string(*query.get("node")),
+                              .token = call->caller().token,
+                              .post = route.method == net::HttpMethod::Post,
+                              .target = fmt::format("{}?", route.path),
+                              .tap = route.path == kTapRoute ? net::random_uuid() : ""};
+  // The target decides. Checking here as well hides which nodes exist from a caller without access.
+  if (!call->permits(*need_of(route.access, request.node))) return;
+  for (const auto& [name, value] : query.items()) {
+    if (name == "token") continue;
+    request.target += fmt::format("{}={}&", net::percent_encode(name, net::Slash::Keep),
+                                  net::percent_encode(value, net::Slash::Keep));
+  }
+  request.target.pop_back();
+  MeshParts& mesh = *call->parts().mesh;
+  FairQuota::Slot slot = mesh.relay_quota.acquire(call->caller().client);
+  if (slot == nullptr)
+    return call->fail(error(Code::Overloaded, "too many requests to other nodes; retry later"));
+  mesh.relays.add(std::make_unique<RelayedRequest>(std::move(call), std::move(request), std::move(slot)));
+}
+
+}  // namespace mesh::agent

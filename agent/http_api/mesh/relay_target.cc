@@ -1,0 +1,118 @@
+#include "agent/http_api/mesh/relay_target.h"
+#include "agent/http_api/mesh/relay.h"
+
+namespace mesh::agent {
+
+RelayTarget::RelayTarget(ApiParts& parts, AuditLog audit)
+    : parts_(parts), audit_(audit), reopen_(parts.loop, [this] { listen(); }) {}
+
+// After the agent has lost its server, the stream may be on a dead connection too.
+void RelayTarget::on_view(AgentViewPtr view) {
+  if (view->connected && (view_ == nullptr || !view_->connected)) reopen_.start_after({});
+  view_ = std::move(view);
+}
+
+void RelayTarget::listen() {
+  if (view_->connected) stream_ = parts_.servers.channel().open({model::kRelayListenPath}, {}, *this);
+}
+
+void RelayTarget::on_end(Status status) {
+  const bool transient = status.ok() || status.error().code == Code::Unavailable;
+  reopen_.start_after(transient ? seconds(1) : seconds(10));
+  stream_.reset();
+}
+
+void RelayTarget::on_message(ByteView message) {
+  const auto request = decode<model::RelayRequest>(message);
+  if (!request.ok()) return;
+  if (const Status started = serve(*request); !started.ok())
+    respond(*request, error_response(started.error()));
+}
+
+Status RelayTarget::serve(const model::RelayRequest& request) {
+  net::HttpRequest http{.method = request.post ? net::HttpMethod::Post : net::HttpMethod::Get,
+                        .method_text = request.post ? "POST" : "GET",
+                        .target = request.target};
+  MESH_TRY(routed, find_route(http.method, http.path()));
+  MESH_TRY(query, net::QueryParameters::parse(http.query()));
+  if (routed.route == nullptr || !is_relayable(*routed.route))
+    return error(Code::Unsupported, "{} is not available from other nodes", http.path());
+  const Route& route = *routed.route;
+  const bool is_tap = route.path == kTapRoute;
+  const model::Viewer& viewer = request.viewer;
+  Target target{{}, std::move(query), {viewer.accessor, viewer.unrestricted}};
+  ApiCaller caller{.trusted = viewer.unrestricted && viewer.accessor.empty(),
+                   .token = {},
+                   .client = "node " + request.origin,
+                   .origin_node = request.origin};
+  const Status unrestricted = check_restrictions(http, {}, parts_.access);
+
+  // Exchanges without a connection pass the handler's response to the audit log and to the stream.
+  auto audited = std::make_unique<net::HttpExchange>(nullptr);
+  if (!is_tap || !request.resume) audit_.follow(&route, http, target, caller, *audited);
+  auto exchange = std::make_unique<net::HttpExchange>(nullptr);
+  exchange->set_on_answer([this, request, log = std::move(audited),
+                           stream = std::weak_ptr(stream_)](const net::HttpResponse& response) {
+    log->reply(response);
+    if (!stream.expired()) respond(request, response);
+  });
+  auto call = std::make_unique<Call>(parts_, std::move(http), std::move(target), std::move(caller), view_,
+                                     std::move(exchange));
+
+  const std::string& node = view_->local.node().name;
+  Status allowed = unrestricted.ok() ? call->rights().require(*need_of(route.access, node)) : unrestricted;
+  // The anonymous token's default agent:read is meant for a host's own users.
+  if (allowed.ok() && viewer.accessor.empty() &&
+      !call->rights().allows(to_write(model::AclResource::Agent, node))) {
+    allowed = error(Code::Denied,
+                    "Permission denied: inspecting node {} from another host needs a token with "
+                    "'agent:read', or root on a server",
+                    node);
+  }
+  if (!allowed.ok())
+    call->fail(allowed.error());
+  else if (!is_tap)
+    std::get<ActHandler>(route.handler)(std::move(call));
+  else if (request.resume)
+    poll_tap(*call, request.tap);
+  else
+    start_tap(std::move(call), request.tap);
+  return {};
+}
+
+void RelayTarget::start_tap(std::unique_ptr<Call> call, const std::string& id) {
+  open_tap(std::move(call), [this, id, stream = std::weak_ptr(stream_)](std::unique_ptr<Call> opened,
+                                                                        const LineStream::Options& options,
+                                                                        LineStream::Next next) {
+    if (stream.expired()) return;
+    auto idle = std::make_unique<net::Timer>(parts_.loop, [this, id] { taps_.erase(taps_.find(id)); });
+    idle->start_after(kRelayedTapIdleMax);
+    taps_.emplace(id, RelayedTap{std::move(next), options.ends_at, std::move(idle)});
+    opened->ok();
+  });
+}
+
+void RelayTarget::poll_tap(Call& call, const std::string& id) {
+  const auto found = taps_.find(id);
+  if (found == taps_.end()) return call.fail(error(Code::NotFound, "the tap has expired"));
+  RelayedTap& tap = found->second;
+  tap.idle->start_after(kRelayedTapIdleMax);
+  if (tap.lines.empty()) tap.more = tap.next(tap.lines) && parts_.loop.now() < tap.ends_at;
+  net::HttpResponse response;
+  response.body = tap.lines.substr(0, model::kRelayBodyBytesMax);
+  tap.lines.erase(0, response.body.size());
+  if (!tap.more && tap.lines.empty()) taps_.erase(found);
+  call.reply(std::move(response));
+}
+
+void RelayTarget::respond(const model::RelayRequest& request, const net::HttpResponse& response) {
+  if (response.body.size() > model::kRelayBodyBytesMax)
+    return respond(
+        request, error_response(error(Code::Overloaded, "the response is too large to relay; add a filter")));
+  const model::RelayResponse message{request.id, static_cast<std::uint32_t>(response.status),
+                                     std::string(response.headers.get("X-Mesh-Error").value_or("")),
+                                     response.body, taps_.contains(request.tap)};
+  stream_->send(std::make_shared<const Bytes>(encode(message)));
+}
+
+}  // namespace mesh::agent

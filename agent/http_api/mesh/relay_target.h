@@ -1,0 +1,44 @@
+// The receiving end of `?node=`: keeps a stream to a server, and authorizes and runs the requests it
+// delivers. API loop only.
+#pragma once
+
+#include "agent/http_api/audit.h"
+#include "agent/http_api/line_stream.h"
+#include "model/rpc/relay.h"
+
+namespace mesh::agent {
+
+inline constexpr Duration kRelayedTapIdleMax = seconds(5);
+
+class RelayTarget final : net::RpcStreamObserver {
+ public:
+  RelayTarget(ApiParts& parts, AuditLog audit);
+
+  void on_view(AgentViewPtr view);
+
+ private:
+  struct RelayedTap {
+    LineStream::Next next;
+    MonoTime ends_at;
+    std::unique_ptr<net::Timer> idle;
+    std::string lines{};
+    bool more = true;
+  };
+
+  void listen();
+  void on_message(ByteView message) override;
+  void on_end(Status status) override;
+  [[nodiscard]] Status serve(const model::RelayRequest& request);
+  void start_tap(std::unique_ptr<Call> call, const std::string& id);
+  void poll_tap(Call& call, const std::string& id);
+  void respond(const model::RelayRequest& request, const net::HttpResponse& response);
+
+  ApiParts& parts_;
+  AuditLog audit_;
+  AgentViewPtr view_;
+  std::map<std::string, RelayedTap> taps_;  // the proxy limits their number
+  std::shared_ptr<net::RpcStream> stream_;  // completions hold it weakly, because IDs belong to one stream
+  net::Timer reopen_;
+};
+
+}  // namespace mesh::agent

@@ -1,0 +1,88 @@
+#include "agent/reports/traffic_reports.h"
+
+#include <algorithm>
+
+#include "base/telemetry/log.h"
+
+namespace mesh::agent {
+namespace {
+
+// Their labels are direction, source, destination and, for some, the outcome.
+constexpr const char* kHttpFailuresMetric = "meshd_proxy_http_failures_total";
+constexpr std::array kPairMetrics = {"meshd_proxy_closed_total",
+                                     "meshd_proxy_http_requests_total",
+                                     "meshd_proxy_grpc_calls_total",
+                                     "meshd_proxy_sent_bytes_total",
+                                     "meshd_proxy_received_bytes_total",
+                                     "meshd_proxy_http_request_seconds",
+                                     kHttpFailuresMetric};
+
+}  // namespace
+
+// A call counts at its source, except that only the denying agent records why an HTTP request was denied.
+void TrafficSampler::add(Pairs& pairs, const MetricSample& series) {
+  const auto label = [&series](std::size_t i) {
+    return i < series.labels.size() ? series.labels[i].second : std::string_view();
+  };
+  if (label(0) != "outbound" && series.name != kHttpFailuresMetric) return;
+  key_ = series.name;
+  for (const auto& [name, text] : series.labels) key_.append(1, '\0').append(text);
+  Previous& previous = previous_[key_];
+  const double value =
+      series.kind == MetricKind::Histogram ? static_cast<double>(series.count) : series.value;
+  if (value < previous.value) previous = {};  // the series expired and restarted
+  previous.round = round_;
+  if (value == previous.value) return;
+  model::TrafficCounts& counts = pairs[{std::string(label(1)), std::string(label(2))}];
+  model::count_traffic(counts, series.name, label(3), value - previous.value);
+  previous.buckets.resize(series.buckets.size());
+  for (std::size_t i = 0; i < series.buckets.size(); ++i) {
+    const std::uint64_t growth = series.buckets[i] - std::min(series.buckets[i], previous.buckets[i]);
+    counts.at(model::TrafficColumn::Latency + i) += static_cast<double>(growth);
+  }
+  previous.value = value;
+  previous.buckets = series.buckets;
+}
+
+model::TrafficReport TrafficSampler::sample(const MetricRegistry& metrics) {
+  ++round_;
+  Pairs pairs;
+  for (const char* name : kPairMetrics)
+    metrics.each_of(name, [&](const MetricSample& series) { add(pairs, series); });
+  std::erase_if(previous_, [this](const auto& series) { return series.second.round != round_; });
+  model::TrafficReport report;
+  for (const auto& [names, counts] : pairs) {
+    if (counts == model::TrafficCounts{} || report.pairs.size() == model::kTrafficReportPairsMax) continue;
+    model::PairCounts& pair = report.pairs.emplace_back(model::PairCounts{names.first, names.second});
+    pair.counts.reserve(counts.size());
+    for (const double count : counts) pair.counts.push_back(static_cast<std::uint64_t>(count));
+  }
+  return report;
+}
+
+TrafficReports::TrafficReports(net::Loop& loop, net::RpcChannel& servers, MetricRegistry& metrics)
+    : loop_(loop),
+      servers_(servers),
+      metrics_(metrics),
+      sent_(metrics.counter({"meshd_traffic_reports_total", "Traffic reports sent to the leader."})),
+      timer_(loop, [this] { report(); }) {
+  timer_.start_after(model::kTrafficStep);
+}
+
+void TrafficReports::report() {
+  timer_.start_after(model::kTrafficStep);
+  const model::TrafficReport traffic = sampler_.sample(metrics_);
+  if (traffic.pairs.empty()) return;
+  sent_.add();
+  call_ = servers_.call({model::kTrafficReportPath}, encode(traffic), loop_.now() + model::kTrafficStep / 2,
+                        [this](const Result<Bytes>& reply) { on_reply(reply); });
+}
+
+void TrafficReports::on_reply(const Result<Bytes>& reply) {
+  const auto response = reply.ok() ? decode<model::TrafficReportResponse>(*reply) : reply.error();
+  if (response.ok())
+    return timer_.start_after(std::clamp(response->next, model::kTrafficStep / 2, model::kTrafficStep * 2));
+  LOG_DEBUG("cannot report traffic to the leader", {"why", response.error()});
+}
+
+}  // namespace mesh::agent

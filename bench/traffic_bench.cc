@@ -1,0 +1,48 @@
+// Measures the CPU time that an agent spends on one traffic report, and the leader on one full query.
+#include <ctime>
+
+#include "agent/proxy/telemetry/metrics.h"
+#include "agent/reports/traffic_reports.h"
+
+namespace mesh {
+namespace {
+
+double cpu_milliseconds() { return 1000 * static_cast<double>(std::clock()) / CLOCKS_PER_SEC; }
+
+void measure(std::size_t pairs) {
+  constexpr int kRounds = 60;
+  MetricRegistry registry;
+  const proxy::ProxyMetrics metrics(registry);
+  agent::TrafficSampler sampler;
+  WallTime now(hours(1));
+  model::TrafficTable table(now);
+  double reporting = 0;
+  std::size_t bytes = 0;
+  for (int round = 0; round < kRounds; ++round) {
+    for (std::size_t i = 0; i < pairs; ++i) {
+      const std::string name = fmt::format("service-{}", i);
+      metrics.closed.with({"outbound", "web", name, "CONNECTED"}).add();
+      metrics.http_requests.with({"outbound", "web", name, "200"}).add(1000);
+      metrics.http_seconds.with({"outbound", "web", name}).observe(milliseconds(round));
+      metrics.sent_bytes.with({"outbound", "web", name}).add(100'000);
+      metrics.received_bytes.with({"outbound", "web", name}).add(100'000);
+    }
+    const double started = cpu_milliseconds();
+    const model::TrafficReport report = sampler.sample(registry);
+    bytes = encode(report).size();
+    reporting += (cpu_milliseconds() - started) / kRounds;
+    table.add(report, now += minutes(1));
+  }
+  const double started = cpu_milliseconds();
+  const std::size_t rows = table.read({.since = hours(1)}, {}, now).pairs.size();
+  fmt::print("{} pairs: report {:.3f} ms ({:.4f} % of a core), {} B; one-hour query {:.1f} ms\n", rows,
+             reporting, 100 * reporting / static_cast<double>(to_millis(model::kTrafficStep)), bytes,
+             cpu_milliseconds() - started);
+}
+
+}  // namespace
+}  // namespace mesh
+
+int main() {
+  for (const std::size_t pairs : {0U, 20U, 200U, 2000U}) mesh::measure(pairs);
+}

@@ -1,0 +1,82 @@
+#include "model/catalog/health_summary.h"
+
+#include <algorithm>
+#include <unordered_map>
+
+namespace mesh::model {
+
+MESH_MESSAGE_TABLE(SummaryRequest, MESH_SUMMARY_REQUEST_FIELDS)
+MESH_MESSAGE_TABLE(ServiceCounts, MESH_SERVICE_COUNTS_FIELDS)
+MESH_MESSAGE_TABLE(NodeCounts, MESH_NODE_COUNTS_FIELDS)
+MESH_MESSAGE_TABLE(FailingCheck, MESH_FAILING_CHECK_FIELDS)
+MESH_MESSAGE_TABLE(HealthSummary, MESH_HEALTH_SUMMARY_FIELDS)
+
+namespace {
+
+template <class Counts>
+void count_instance(Counts& counts, CheckStatus status) {
+  ++counts.instances;
+  if (status == CheckStatus::Passing) ++counts.passing;
+  if (status == CheckStatus::Warning) ++counts.warning;
+  if (status == CheckStatus::Critical) ++counts.critical;
+}
+
+std::string summary_output(std::string_view output) {
+  std::size_t size = std::min(output.size(), kSummaryOutputBytesMax);
+  const auto continues_character = [](char c) { return (static_cast<unsigned char>(c) & 0xC0U) == 0x80U; };
+  while (size > 0 && size < output.size() && continues_character(output[size])) --size;
+  return std::string(output.substr(0, size));
+}
+
+void add_failing_checks(HealthSummary& summary, const Catalog& catalog, Rights& rights, CheckStatus status) {
+  for (const Check* check : catalog.checks_in(status)) {
+    const Node* node = catalog.node(check->node_id);
+    if (node == nullptr || !rights.shows(to_read(AclResource::Node, node->name))) continue;
+    if (!check->service_id.empty() && !rights.shows(to_read(AclResource::Service, check->service_name)))
+      continue;
+    if (++summary.failing_total > kSummaryChecksMax) continue;
+    summary.failing.push_back({node->name, check->service_name, check->service_id, check->check_id,
+                               check->name, status, summary_output(check->output)});
+  }
+}
+
+NodeCounts node_counts(const Catalog& catalog, const Node& node) {
+  NodeCounts row{node.name, node.address, catalog.server_on(node.id) != nullptr, CheckStatus::Passing};
+  for (const Check* check : catalog.checks_on(node.id))
+    if (check->service_id.empty()) row.status = std::min(row.status, check->status);
+  return row;
+}
+
+}  // namespace
+
+HealthSummary summarize_health(const Catalog& catalog, const SummaryRequest& request, WallTime now) {
+  Rights rights = request.viewer.rights(catalog, now);
+  HealthSummary summary{.index = catalog.index()};
+  std::unordered_map<const Node*, std::size_t> node_rows;
+  for (const Node* node : catalog.nodes()) {
+    if (request.omit_nodes || !rights.shows(to_read(AclResource::Node, node->name))) continue;
+    node_rows[node] = summary.nodes.size();
+    summary.nodes.push_back(node_counts(catalog, *node));
+  }
+  for (ServiceSummary& service : catalog.services()) {
+    if (!rights.shows(to_read(AclResource::Service, service.name))) continue;
+    ServiceCounts row{service.name, std::move(service.tags), CheckStatus::Passing};
+    for (const InstanceView& instance : catalog.instances_of(service.name)) {
+      count_instance(row, instance.status);
+      row.status = std::min(row.status, instance.status);
+      const auto node = node_rows.find(instance.node);
+      if (node != node_rows.end()) count_instance(summary.nodes[node->second], instance.status);
+    }
+    if (!request.omit_services) summary.services.push_back(std::move(row));
+  }
+  std::ranges::stable_sort(summary.services, {}, &ServiceCounts::status);
+  std::ranges::stable_sort(summary.nodes, {}, [](const NodeCounts& row) {
+    return std::tuple(row.status, row.critical == 0, row.warning == 0);
+  });
+  add_failing_checks(summary, catalog, rights, CheckStatus::Critical);
+  add_failing_checks(summary, catalog, rights, CheckStatus::Warning);
+  summary.filtered = rights.filtered();
+  return summary;
+}
+
+}  // namespace mesh::model

@@ -1,0 +1,120 @@
+#include "model/plan/effects.h"
+
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <set>
+
+#include "model/names.h"
+#include "model/plan/intention_file.h"
+#include "model/routing/route_chain.h"
+
+namespace mesh::model {
+namespace {
+
+IntentionRules compile_intentions(const std::vector<Intention>& all, IntentionAction default_action) {
+  std::vector<const Intention*> rules;
+  for (const Intention& one : all) rules.push_back(&one);
+  return {rules, default_action};
+}
+
+std::vector<RouteTarget> distinct_targets(const RouteChain& chain) {
+  std::vector<RouteTarget> targets;
+  for (const RouteChain::Rule& rule : chain.rules())
+    for (const RouteChain::Share& share : rule.shares)
+      for (const RouteTarget& target : share.way->targets)
+        if (std::find(targets.begin(), targets.end(), target) == targets.end()) targets.push_back(target);
+  return targets;
+}
+
+Result<std::vector<std::string>> proxy_defaults_effects(const Catalog& catalog, const ServiceLookup& lookup) {
+  MESH_TRY(names, lookup.services());
+  std::erase_if(names, [&catalog](const std::string& name) {
+    const ConfigEntry* own = catalog.config_entry(ConfigKind::ServiceDefaults, name);
+    return own != nullptr && own->protocol;
+  });
+  if (names.empty()) return names;
+  return std::vector{fmt::format("applies to {}, unless their definitions specify http, http2 or grpc",
+                                 fmt::join(names, ", "))};
+}
+
+}  // namespace
+
+std::vector<ChangedFlow> changed_flows(std::vector<Intention> all, IntentionAction default_action,
+                                       const std::vector<Flow>& flows) {
+  const IntentionRules rules = compile_intentions(all, default_action);
+  std::transform(all.begin(), all.end(), all.begin(), without_tokens);
+  const IntentionRules with_tokens = compile_intentions(all, default_action);
+  std::vector<ChangedFlow> changed;
+  for (const Flow& flow : flows)
+    if (const FlowFate fate = fate_of(flow, flow.refused != 0 ? rules : with_tokens); fate != FlowFate::Same)
+      changed.push_back({flow, fate});
+  return changed;
+}
+
+std::vector<ChangedFlow> changed_by_default(std::vector<Intention> all, IntentionAction action,
+                                            const std::vector<Flow>& flows) {
+  std::transform(all.begin(), all.end(), all.begin(), without_tokens);
+  const IntentionRules open = compile_intentions(all, IntentionAction::Allow);
+  const IntentionRules closed = compile_intentions(all, IntentionAction::Deny);
+  std::vector<ChangedFlow> changed;
+  for (const Flow& flow : flows) {
+    if (closed.decide(flow.source, flow.destination).audited()) continue;  // connects under either default
+    const FlowFate if_open = fate_of(flow, open), if_closed = fate_of(flow, closed);
+    const FlowFate fate = action == IntentionAction::Allow ? if_open : if_closed;
+    if (if_open != if_closed && fate != FlowFate::Same) changed.push_back({flow, fate});
+  }
+  return changed;
+}
+
+std::string_view word_for(FlowFate fate) {
+  return fate == FlowFate::Denied       ? "denied"
+         : fate == FlowFate::PartDenied ? "partly denied"
+                                        : "newly allowed";
+}
+
+std::vector<std::string> describe_flows(const std::vector<ChangedFlow>& changed) {
+  std::map<std::string, std::uint64_t> counts;
+  for (const auto& [flow, fate] : changed)
+    counts[fmt::format("{}: {} -> {}", word_for(fate), flow.source, flow.destination)] += flow.count;
+  std::vector<std::string> lines;
+  lines.reserve(counts.size());
+  for (const auto& [what, count] : counts)
+    lines.push_back(fmt::format("{}, {} of the recorded calls", what, count));
+  return lines;
+}
+
+std::vector<std::string> tokens_gone(const std::vector<Intention>& present,
+                                     const std::vector<Intention>& file) {
+  std::vector<std::string> out;
+  for (const Intention& one : file) {
+    const Intention* const before = rule_for(present, one.source, one.destination);
+    const bool denies = one.permissions.empty() && one.action == IntentionAction::Deny;
+    if (before != nullptr && asks_for_tokens(*before) && !asks_for_tokens(one) && !denies)
+      out.push_back(fmt::format("{} -> {}", one.source, one.destination));
+  }
+  return out;
+}
+
+Result<std::vector<std::string>> entry_effects(const ConfigEntry& entry, const Catalog& after,
+                                               const std::vector<Flow>& flows, const ServiceLookup& lookup) {
+  if (entry.kind == ConfigKind::ProxyDefaults) return proxy_defaults_effects(after, lookup);
+  std::vector<std::string> lines;
+  if (entry.kind > ConfigKind::ServiceRouter) return lines;  // belongs to no service
+  MESH_TRY(chain, RouteChain::of(after, fold_name(entry.name)));
+  for (const RouteTarget& target : distinct_targets(*chain)) {
+    const ConfigEntry* resolver = after.config_entry(ConfigKind::ServiceResolver, target.service);
+    const bool has_subset = resolver != nullptr && resolver->subsets.contains(target.subset);
+    MESH_TRY(health, lookup.health(target.service,
+                                   has_subset ? resolver->subsets.at(target.subset) : ServiceSubset()));
+    lines.push_back(fmt::format("routes to {}: {} of {} instances are healthy{}", target.text(),
+                                health.healthy, health.total, health.healthy == 0 ? " (NONE)" : ""));
+  }
+  std::set<std::string> callers;
+  for (const Flow& flow : flows)
+    if (same_name(flow.destination, entry.name) && flow.refused == 0) callers.insert(flow.source);
+  if (!callers.empty()) lines.push_back(fmt::format("called by {}", fmt::join(callers, ", ")));
+  return lines;
+}
+
+}  // namespace mesh::model

@@ -1,0 +1,43 @@
+// Predicts the effects of a policy change, for meshctl and /v1/mesh/preview. Pure; any thread.
+#pragma once
+
+#include <functional>
+
+#include "model/catalog/catalog.h"
+#include "model/telemetry/flow_policy.h"
+
+namespace mesh::model {
+
+struct ChangedFlow {
+  Flow flow;
+  FlowFate fate = FlowFate::Same;
+};
+
+// The flows whose recorded result would differ if `all` were the mesh's intentions.
+[[nodiscard]] std::vector<ChangedFlow> changed_flows(std::vector<Intention> all,
+                                                     IntentionAction default_action,
+                                                     const std::vector<Flow>& flows);
+// The flows that would be treated differently if the default were `action` instead of its opposite.
+[[nodiscard]] std::vector<ChangedFlow> changed_by_default(std::vector<Intention> all, IntentionAction action,
+                                                          const std::vector<Flow>& flows);
+[[nodiscard]] std::string_view word_for(FlowFate fate);
+// One line per pair and result.
+[[nodiscard]] std::vector<std::string> describe_flows(const std::vector<ChangedFlow>& changed);
+// The pairs in `file` whose requests would no longer need a token.
+[[nodiscard]] std::vector<std::string> tokens_gone(const std::vector<Intention>& present,
+                                                   const std::vector<Intention>& file);
+
+struct SubsetHealth {
+  std::size_t healthy = 0;
+  std::size_t total = 0;
+};
+struct ServiceLookup {
+  std::function<Result<std::vector<std::string>>()> services;
+  std::function<Result<SubsetHealth>(const std::string& service, const ServiceSubset&)> health;
+};
+// One line per route target, and one for the service's callers. `after` contains the entry.
+[[nodiscard]] Result<std::vector<std::string>> entry_effects(const ConfigEntry& entry, const Catalog& after,
+                                                             const std::vector<Flow>& flows,
+                                                             const ServiceLookup& lookup);
+
+}  // namespace mesh::model

@@ -1,0 +1,80 @@
+#include "model/telemetry/traffic_counts.h"
+
+#include <algorithm>
+#include <limits>
+
+#include "model/telemetry/metric_text.h"
+
+namespace mesh::model {
+
+MESH_MESSAGE_TABLE(TrafficRates, MESH_TRAFFIC_RATES_FIELDS)
+
+namespace {
+
+constexpr auto kEstablishedReasons = std::to_array<std::string_view>(
+    {"CONNECTED", "RESET_BY_SOURCE", "RESET_BY_DESTINATION", "IDLE_TIMEOUT", "HALF_CLOSE_TIMEOUT", "DRAINING",
+     "HOST_LOST", "NO_LONGER_ALLOWED", "PEER_NO_LONGER_TRUSTED", "INSTANCE_REPLACED"});
+
+// UNKNOWN, DEADLINE_EXCEEDED, UNIMPLEMENTED, INTERNAL, UNAVAILABLE and DATA_LOSS.
+constexpr auto kGrpcServerErrors = std::to_array<std::string_view>({"2", "4", "12", "13", "14", "15"});
+
+double ratio_or_zero(double part, double all) { return all <= 0 ? 0 : part / all; }
+
+std::map<double, double> cumulative_latency(const TrafficCounts& counts) {
+  std::map<double, double> below;
+  double total = 0;
+  for (std::size_t i = 0; i <= kTrafficLatencyBounds.size(); ++i) {
+    const double count = counts.at(TrafficColumn::Latency + i);
+    total += count;
+    const double bound =
+        i < kTrafficLatencyBounds.size() ? kTrafficLatencyBounds[i] : std::numeric_limits<double>::infinity();
+    below.emplace_hint(below.end(), bound, total);
+  }
+  return below;
+}
+
+void count_http_status(TrafficCounts& counts, double status, double growth) {
+  counts[TrafficColumn::Requests] += growth;
+  if (status == 0 || status >= 500) counts[TrafficColumn::Failed] += growth;
+  if (status == 401 || status == 403 || status == 429) counts[TrafficColumn::Rejected] += growth;
+}
+
+}  // namespace
+
+void count_traffic(TrafficCounts& counts, std::string_view metric, std::string_view outcome, double growth) {
+  if (outcome == "DENIED_BY_INTENTION" || outcome == "DENIED_BY_DEFAULT")
+    counts[TrafficColumn::Denied] += growth;
+  if (metric == "meshd_proxy_closed_total") {
+    counts[TrafficColumn::Connections] += growth;
+    if (std::ranges::count(kEstablishedReasons, outcome) == 0) counts[TrafficColumn::NotConnected] += growth;
+  } else if (metric == "meshd_proxy_http_requests_total") {
+    count_http_status(counts, number_of(outcome), growth);
+  } else if (metric == "meshd_proxy_grpc_calls_total") {
+    if (std::ranges::count(kGrpcServerErrors, outcome) != 0) counts[TrafficColumn::Failed] += growth;
+  } else if (metric == "meshd_proxy_sent_bytes_total") {
+    counts[TrafficColumn::Sent] += growth;
+  } else if (metric == "meshd_proxy_received_bytes_total") {
+    counts[TrafficColumn::Received] += growth;
+  }
+}
+
+TrafficRates traffic_rates(const TrafficCounts& counts, Duration period) {
+  const double time = std::chrono::duration<double>(period).count();
+  const double requests = counts[TrafficColumn::Requests];
+  const double connections = counts[TrafficColumn::Connections];
+  const double not_connected = counts[TrafficColumn::NotConnected];
+  const double rejected = counts[TrafficColumn::Rejected];
+  const std::map<double, double> latency = cumulative_latency(counts);
+  return {.requests = ratio_or_zero(requests, time),
+          .connections = ratio_or_zero(connections, time),
+          .failed = ratio_or_zero(counts[TrafficColumn::Failed], requests),
+          .refused =
+              ratio_or_zero(not_connected + rejected, rejected == 0 ? connections : not_connected + requests),
+          .denied = ratio_or_zero(counts[TrafficColumn::Denied], time),
+          .median = quantile(latency, 0.5),
+          .p99 = quantile(latency, 0.99),
+          .sent = ratio_or_zero(counts[TrafficColumn::Sent], time),
+          .received = ratio_or_zero(counts[TrafficColumn::Received], time)};
+}
+
+}  // namespace mesh::model

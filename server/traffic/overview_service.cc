@@ -1,0 +1,116 @@
+#include "server/traffic/overview_service.h"
+
+#include "base/clock.h"
+#include "base/hash.h"
+#include "model/identity/token.h"
+#include "model/names.h"
+#include "model/policy/authorize.h"
+
+namespace mesh::server {
+namespace {
+
+constexpr DecodeLimits kTrafficReportLimits{.size_max = std::size_t{2} << 20,
+                                            .memory_max = std::size_t{8} << 20};
+
+// An agent may report a pair only if it could host one of its ends.
+bool may_report_pair(const Caller& caller, const model::PairCounts& pair) {
+  const std::string_view source = model::to_read_endpoint(pair.source).name;
+  if (!model::name_fault(source).empty() || !model::name_fault(pair.destination).empty()) return false;
+  if (caller.kind != net::RpcPeer::Kind::Agent) return true;
+  if (model::service_allowed(caller.member->services, pair.destination)) return true;
+  return model::is_node_source(pair.source) ? model::same_name(source, caller.member->name)
+                                            : model::service_allowed(caller.member->services, source);
+}
+
+}  // namespace
+
+// Members may read all of this data, so the viewer in a request only narrows the response.
+void OverviewService::serve(RpcService& rpc) {
+  rpc.add<model::SummaryRequest>(
+      {model::kSummaryPath, {Wish::ReadCatalog, Freshness::Current}, retry_safe, rpc.any_server()}, this,
+      &OverviewService::summary);
+  rpc.add<model::TrafficQuery>({model::kTrafficHistoryPath, Wish::ReadCatalog, retry_safe, rpc.leader()},
+                               this, &OverviewService::history);
+  rpc.add<model::TrafficReport>(
+      {model::kTrafficReportPath, Wish::ReportTraffic, retry_unsafe, rpc.leader(), kTrafficReportLimits},
+      this, &OverviewService::report);
+}
+
+void OverviewService::on_role() {
+  const std::uint64_t term = parts_.host.is_leader() ? parts_.host.core().term().value() : 0;
+  if (std::exchange(term_, term) == term) return;
+  elected_wall_ = wall_now();
+  elected_ = parts_.loop.now();
+  table_ = term == 0 ? nullptr : std::make_shared<model::TrafficTable>(now());
+  queued_ = {};
+}
+
+net::BlockingWorker& OverviewService::worker() {
+  if (worker_ == nullptr) worker_ = std::make_unique<net::BlockingWorker>(parts_.loop.ref(), "overview");
+  return *worker_;
+}
+
+// The reply stays here, because a dropped continuation may be destroyed on the worker's thread.
+void OverviewService::compute(const Caller& caller, UniqueFunction<Bytes()> job, net::RpcReply reply) {
+  FairQuota::Slot slot = reads_.acquire(caller.node_id);
+  if (slot == nullptr)
+    return reply.finish(error(Code::Overloaded, "too many summary and traffic queries; retry later"));
+  const auto pending = replies_.emplace(std::move(slot), std::move(reply)).first;
+  worker().run(std::move(job), [this, pending](Bytes response) {
+    replies_.extract(pending).mapped().finish(std::move(response));
+  });
+}
+
+void OverviewService::summary(Request<model::SummaryRequest>& request, net::RpcReply reply) {
+  auto job = [catalog = parts_.state().catalog(), query = std::move(request.message)] {
+    return encode(model::summarize_health(catalog, query, wall_now()));
+  };
+  compute(request.caller, std::move(job), std::move(reply));
+}
+
+void OverviewService::history(Request<model::TrafficQuery>& request, net::RpcReply reply) {
+  on_role();
+  if (table_ == nullptr) return reply.finish(error(Code::Unavailable, "this server is not the leader"));
+  const model::Rights rights = request.message.viewer.rights(parts_.state().catalog(), wall_now());
+  auto job = [table = table_, query = std::move(request.message), rights, time = now()] {
+    return encode(table->read(query, rights, time));
+  };
+  compute(request.caller, std::move(job), std::move(reply));
+}
+
+Result<model::TrafficReportResponse> OverviewService::report(Request<model::TrafficReport>& request) {
+  on_role();
+  if (table_ == nullptr) return error(Code::Unavailable, "this server is not the leader");
+  std::vector<model::PairCounts>& pairs = request.message.pairs;
+  if (pairs.size() > model::kTrafficReportPairsMax)
+    return error(Code::Invalid, "too many pairs in one report ({}, limit {})", pairs.size(),
+                 model::kTrafficReportPairsMax);
+  if (queued_.pairs.size() >= kTrafficQueuedPairsMax)
+    return error(Code::Overloaded, "too many traffic reports are queued");
+  for (model::PairCounts& pair : pairs) {
+    pair.counts.resize(model::TrafficColumn::End);
+    if (may_report_pair(request.caller, pair)) queued_.pairs.push_back(pair);
+  }
+  flush();
+  // Align the agent with this server's steps, and spread the agents over half of the window.
+  const auto spread = static_cast<std::uint64_t>(model::kTrafficReportWindow.count() / 2);
+  const Duration offset(static_cast<std::int64_t>(xxh3_64(request.caller.node_id) % spread));
+  const Duration half = model::kTrafficStep / 2;
+  const Duration late = (now().time_since_epoch() + half) % model::kTrafficStep - half;
+  return model::TrafficReportResponse{model::kTrafficStep - late + offset};
+}
+
+void OverviewService::flush() {
+  if (flushing_ || queued_.pairs.empty()) return;
+  flushing_ = true;
+  auto job = [table = table_, batch = std::exchange(queued_, {}), time = now()] {
+    table->add(batch, time);
+    return true;
+  };
+  worker().run(std::move(job), [this](bool) {
+    flushing_ = false;
+    flush();
+  });
+}
+
+}  // namespace mesh::server

@@ -1,0 +1,46 @@
+// Serves the mesh-wide health summary and the traffic history. The leader keeps the history in memory.
+//
+// Thread: the raft loop. The work, and the traffic table, are on a thread that starts on first use.
+#pragma once
+
+#include "base/fair_quota.h"
+#include "model/catalog/health_summary.h"
+#include "model/telemetry/traffic_history.h"
+#include "net/loop/blocking_worker.h"
+#include "server/rpc/service_parts.h"
+
+namespace mesh::server {
+
+inline constexpr std::size_t kOverviewReadsMax = 32;
+inline constexpr std::size_t kTrafficQueuedPairsMax = 65'536;
+
+class OverviewService final : public Service {
+ public:
+  explicit OverviewService(ServiceParts parts) : parts_(std::move(parts)) {}
+
+  void serve(RpcService& rpc) override;
+  void on_role() override;
+
+ private:
+  void summary(Request<model::SummaryRequest>& request, net::RpcReply reply);
+  void history(Request<model::TrafficQuery>& request, net::RpcReply reply);
+  [[nodiscard]] Result<model::TrafficReportResponse> report(Request<model::TrafficReport>& request);
+  void compute(const Caller& caller, UniqueFunction<Bytes()> job, net::RpcReply reply);
+  void flush();
+  [[nodiscard]] net::BlockingWorker& worker();
+  // The wall clock at the election plus monotonic time, so that it never steps.
+  [[nodiscard]] WallTime now() const { return elected_wall_ + (parts_.loop.now() - elected_); }
+
+  ServiceParts parts_;
+  std::uint64_t term_ = 0;  // 0 unless this server is the leader
+  WallTime elected_wall_{};
+  MonoTime elected_{};
+  std::shared_ptr<model::TrafficTable> table_;
+  model::TrafficReport queued_;
+  bool flushing_ = false;
+  FairQuota reads_{kOverviewReadsMax};
+  std::map<FairQuota::Slot, net::RpcReply> replies_;
+  std::unique_ptr<net::BlockingWorker> worker_;
+};
+
+}  // namespace mesh::server
