@@ -56,6 +56,7 @@ e2e_tests = {
   'http': {'needs': needs_bpf + ['[http]']},
   'http_clients': {'needs': needs_bpf + ['[http]', 'npm'], 'full': true},
   'intention_default': {},
+  'mesh_api': {},
   'ipv6': {'needs': needs_bpf + ['[http]']},
   'join': {},
   'members': {},

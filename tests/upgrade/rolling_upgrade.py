@@ -17,6 +17,7 @@ from harness import PYTHON, expect, run  # noqa: E402
 from hosts import Load, failures_text  # noqa: E402
 from manager import Manager  # noqa: E402
 from mesh import ECHO, MeshHost, Programs, Servers, run_steps  # noqa: E402
+from mesh_api_features import MeshApiFeatures  # noqa: E402
 from security_features import ECHO_PORT, SecurityFeatures  # noqa: E402
 
 SERVICES = f"""services:
@@ -51,8 +52,10 @@ class RollingUpgrade(Servers):
 
     def steps(self):
         features = SecurityFeatures(self)
-        return [self.released_mesh, self.start_load, self.first_server, self.other_servers,
+        return [self.released_mesh, self.start_load, self.first_server,
+                MeshApiFeatures(self).mesh_api_with_released_servers, self.other_servers,
                 self.first_agent, self.compare_data, *FleetFeatures(self).steps(),
+                MeshApiFeatures(self).relay_with_released_agents,
                 *features.with_released_agents(), self.other_agents, self.compare_data, self.stop_load,
                 *features.after_the_upgrade(), self.restore_and_probe_with_released_agents]
 
