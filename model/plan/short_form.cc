@@ -17,7 +17,7 @@ model::ServiceTarget target_of(const std::string& text, const ShortService& own)
   return {.service = model::same_name(service, own.name) ? std::string() : service, .service_subset = text.substr(0, dot)};
 }
 
-model::ServiceRoute route_of(const ShortRoute& route, const ShortService& own) {
+model::ServiceRoute expand_short_route(const ShortRoute& route, const ShortService& own) {
   model::ServiceRoute out;
   out.match = {.http = {.path_exact = route.path, .path_prefix = route.prefix, .path_regex = route.regex, .methods = route.methods}, .sources = route.from, .hosts = route.hosts};
   for (const auto& [name, value] : route.headers) out.match.http.header.push_back({.name = name, .present = value == "*", .exact = value == "*" ? std::string() : value});
@@ -49,7 +49,7 @@ Expanded expand(const ShortService& service) {
   }
   if (!service.route.empty()) {
     model::ConfigEntry& router = add(out.entries, model::ConfigKind::ServiceRouter);
-    for (const ShortRoute& route : service.route) router.routes.push_back(route_of(route, service));
+    for (const ShortRoute& route : service.route) router.routes.push_back(expand_short_route(route, service));
   }
   out.intentions.name = service.name;
   for (const std::string& caller : service.allow) out.intentions.sources.push_back({.name = caller, .action = model::IntentionAction::Allow});

@@ -55,7 +55,7 @@ void OverviewService::compute(const Caller& caller, UniqueFunction<Bytes()> job,
   FairQuota::Slot slot = reads_.acquire(caller.node_id);
   if (slot == nullptr)
     return reply.finish(error(Code::Overloaded, "too many summary and traffic queries; retry later"));
-  const auto pending = replies_.emplace(std::move(slot), std::move(reply)).first;
+  const auto pending = replies_.emplace(std::move(slot), std::move(reply));
   worker().run(std::move(job), [this, pending](Bytes response) {
     replies_.extract(pending).mapped().finish(std::move(response));
   });

@@ -39,7 +39,7 @@ class OverviewService final : public Service {
   model::TrafficReport queued_;
   bool flushing_ = false;
   FairQuota reads_{kOverviewReadsMax};
-  std::map<FairQuota::Slot, net::RpcReply> replies_;
+  std::multimap<FairQuota::Slot, net::RpcReply> replies_;  // a client's slots compare equal
   std::unique_ptr<net::BlockingWorker> worker_;
 };
 

@@ -50,7 +50,7 @@ class MeshApi:
     def steps(self):
         return [self.start, self.summary_and_changes, self.preview_intentions, self.preview_entries,
                 self.history, self.other_nodes, self.sign_in, self.traffic, self.narrow_token,
-                self.remote_tap, self.servers_down]
+                self.concurrent_queries, self.remote_tap, self.servers_down]
 
     def token(self, name, rules):
         request(self.a, "/v1/acl/policy", {"Name": name, "Rules": rules}, "PUT")
@@ -242,6 +242,15 @@ class MeshApi:
         expect([check["Allowed"] for check in checks["Checks"]] == [True, False], checks)
         request(self.c, "rights?check=key", status=400)
         return checks["Checks"][1]["Reason"]
+
+    def concurrent_queries(self):
+        fields = {"summary": "Failing", "traffic/history": "Series", "suggest": "Notes",
+                  f"connections?node={self.c.name}": "Connections"}
+        paths = list(fields) * 50
+        with ThreadPoolExecutor(12) as pool:
+            for path, response in zip(paths, pool.map(lambda path: request(self.b, path), paths)):
+                expect(fields[path] in response, f"{path}: {response}")
+        return f"{len(paths)} overlapping requests from one client"
 
     def remote_tap(self):
         with ThreadPoolExecutor() as pool:

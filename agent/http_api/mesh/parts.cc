@@ -25,7 +25,7 @@ void ApiJobs::run(std::unique_ptr<Call> call, Job job) {
     MESH_TRY_STATUS(write(out));
     return body;
   };
-  const auto pending = calls_.emplace(std::move(slot), std::move(call)).first;
+  const auto pending = calls_.emplace(std::move(slot), std::move(call));
   worker_->run(std::move(render), [this, pending](Result<std::string> body) {
     const std::unique_ptr<Call> done = std::move(calls_.extract(pending).mapped());
     body.ok() ? done->reply_json(std::move(*body)) : done->fail(body.error());

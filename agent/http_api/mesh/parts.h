@@ -21,7 +21,7 @@ class ApiJobs {
 
  private:
   FairQuota quota_{kApiJobsMax};
-  std::map<FairQuota::Slot, std::unique_ptr<Call>> calls_;
+  std::multimap<FairQuota::Slot, std::unique_ptr<Call>> calls_;  // a client's slots compare equal
   std::unique_ptr<net::BlockingWorker> worker_;
 };
 
