@@ -1,5 +1,7 @@
 #include "agent/dns/forwarder.h"
 
+#include <algorithm>
+
 #include "agent/dns/relay.h"
 #include "base/telemetry/log.h"
 #include "net/loop/loop.h"
@@ -50,7 +52,8 @@ Forwarder::Forwarder(net::Loop& loop, ForwarderOptions options, std::uint64_t se
 Forwarder::~Forwarder() { *self_ = nullptr; }
 
 void Forwarder::ask(ByteView query, bool over_tcp, OnReply on_reply) {
-  std::string key(query.substr(kIdSize));
+  const Bytes forwarded = without_cookie(query);
+  std::string key(forwarded.substr(kIdSize));
   key += over_tcp ? 't' : 'u';
   if (auto kept = cache_.fresh(loop_.now(), key)) {
     cached_.with({"fresh"}).add();
@@ -65,7 +68,7 @@ void Forwarder::ask(ByteView query, bool over_tcp, OnReply on_reply) {
   }
   if (relays_.size() >= kForwardsInFlightMax) return refuse(std::move(on_reply), "too many queries in flight");
   relays_[key].waiters.push_back({id_of(query), std::move(on_reply)});
-  start(key, query, over_tcp);
+  start(key, forwarded, over_tcp);
 }
 
 void Forwarder::start(const std::string& key, ByteView query, bool over_tcp) {
@@ -74,7 +77,8 @@ void Forwarder::start(const std::string& key, ByteView query, bool over_tcp) {
   pending.started = loop_.now();
   std::vector<net::Address> order = options_.recursors;
   if (options_.strategy == model::RecursorStrategy::Random) rng_.shuffle(std::span(order));
-  if (options_.strategy == model::RecursorStrategy::Parallel && order.size() > 1) {
+  std::stable_partition(order.begin() + 1, order.end(), [this](const net::Address& one) { return !silent_.contains(one); });
+  if (order.size() > 1 && (options_.strategy == model::RecursorStrategy::Parallel || silent_.contains(order.front()))) {
     pending.hedge = std::make_unique<net::Timer>(loop_, [this, key, others = std::vector(order.begin() + 1, order.end()), query = Bytes(query), over_tcp] { relay(key, others, query, over_tcp); });
     pending.hedge->start_after(kForwardHedgeTime);
   }
@@ -82,7 +86,7 @@ void Forwarder::start(const std::string& key, ByteView query, bool over_tcp) {
 }
 
 void Forwarder::relay(const std::string& key, std::vector<net::Address> recursors, ByteView query, bool over_tcp) {
-  relays_[key].relays.push_back(std::make_unique<Relay>(loop_, std::move(recursors), options_.attempt_time, query, over_tcp,
+  relays_[key].relays.push_back(std::make_unique<Relay>(loop_, std::move(recursors), options_.attempt_time, query, over_tcp, silent_,
                                                         [this, key](Result<Bytes> reply) { finished(key, std::move(reply)); }));
 }
 

@@ -5,6 +5,8 @@
 // strategy, in any; with Parallel the others are begun with, too, when the first takes kForwardHedgeTime. Answers are kept (reply_cache.h).
 // Each has `attempt_time`; one that answers SERVFAIL or REFUSED is passed over while another is left. For a client that
 // came over TCP a truncated answer is asked for again over TCP; a UDP client gets it as it is and comes back itself.
+// Under any strategy, a recursor that has timed out gets only a head start of kForwardHedgeTime until it responds again. It keeps its
+// position, because it may be the only one that knows the site's names.
 //
 // Loops: a packet equal to one in flight (but for its id) is not sent again, it waits for the same answer. A question
 // that comes back to us over any number of hops so costs a bounded number of packets and ends by the time limit; it is
@@ -18,6 +20,7 @@
 #include <list>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -56,7 +59,7 @@ class Relay;
 
 class Forwarder {
  public:
-  // `seed` must be unpredictable to others: ids are drawn from it. The registry, if any, outlives this object.
+  // `seed` is for the Random strategy. The registry, if any, outlives this object.
   Forwarder(net::Loop& loop, ForwarderOptions options, std::uint64_t seed, MetricRegistry* metrics);
   ~Forwarder();  // waiting completions are dropped, not called
   Forwarder(const Forwarder&) = delete;
@@ -91,6 +94,7 @@ class Forwarder {
   net::Loop& loop_;
   ForwarderOptions options_;
   Rng rng_;
+  std::set<net::Address> silent_;          // recursors that timed out and have not responded since
   std::map<std::string, Pending> relays_;  // by packet without its id, and transport
   std::shared_ptr<Forwarder*> self_;  // for what was deferred and may outlive this object
   CounterFamily failures_;

@@ -138,4 +138,23 @@ Query parse_query(ByteView packet) {
   return query;
 }
 
+Bytes without_cookie(ByteView query) {
+  constexpr std::uint16_t kCookieOption = 10;
+  constexpr std::size_t kOptionHeaderSize = 4;  // code and length
+  Reader reader(query);
+  const auto opt = reader.header() && reader.question() ? reader.record() : std::nullopt;
+  if (!opt || opt->type != static_cast<std::uint16_t>(Type::Opt) || !reader.at_end()) return Bytes(query);
+  Bytes options;
+  for (ByteView rest = opt->data; !rest.empty();) {
+    if (rest.size() < kOptionHeaderSize) return Bytes(query);
+    const std::size_t size = kOptionHeaderSize + read_be16(rest.substr(2));
+    if (rest.size() < size) return Bytes(query);
+    if (read_be16(rest) != kCookieOption) options.append(rest.substr(0, size));
+    rest.remove_prefix(size);
+  }
+  Bytes out(query.substr(0, opt->data_offset - 2));
+  append_be16(out, options.size());
+  return out + options;
+}
+
 }  // namespace mesh::dns

@@ -129,4 +129,8 @@ struct Query {
 // after the last record.
 [[nodiscard]] Query parse_query(ByteView packet);
 
+// Removes the EDNS COOKIE option, which concerns only one client and one server (RFC 7873). A query that is
+// malformed or has other records, such as a signature, is returned unchanged.
+[[nodiscard]] Bytes without_cookie(ByteView query);
+
 }  // namespace mesh::dns

@@ -12,15 +12,16 @@ bool is_refusal(ByteView reply) {
 }
 
 Relay::Relay(net::Loop& loop, std::vector<net::Address> recursors, Duration attempt_time,
-             ByteView query, bool over_tcp, OnDone on_done)
+             ByteView query, bool over_tcp, std::set<net::Address>& silent, OnDone on_done)
     : loop_(loop),
       recursors_(std::move(recursors)),
       attempt_time_(attempt_time),
       query_(query),
       over_tcp_(over_tcp),
+      silent_(silent),
       on_done_(std::move(on_done)),
       started_(loop.now()),
-      timer_(loop, [this] { next_or_finish(error(Code::Timeout, "no response from {}", recursors_[at_].to_string())); }) {
+      timer_(loop, [this] { timed_out(); }) {
   Query parsed = parse_query(query);
   CHECK(parsed.has_question, "forwarding a packet without a question");
   question_ = parsed.question;
@@ -43,7 +44,13 @@ void Relay::attempt() {
     return;
   }
   udp_ = std::move(socket).value();
-  (void)udp_->send(to, query_);
+  const Status connected = udp_->connect(to, [this](Error why) { next_or_finish(std::move(why).context("while querying {}", recursors_[at_].to_string())); });
+  if (!connected.ok() || !udp_->send(to, query_)) timer_.start_after(Duration{0});
+}
+
+void Relay::timed_out() {
+  silent_.insert(recursors_[at_]);
+  next_or_finish(error(Code::Timeout, "no response from {}", recursors_[at_].to_string()));
 }
 
 void Relay::next_or_finish(Error error) {
@@ -59,6 +66,7 @@ void Relay::next_or_finish(Error error) {
 
 void Relay::on_datagram(const net::Address& from, ByteView data) {
   if (from != recursors_[at_] || !is_reply_to(data, id_, question_)) return;
+  silent_.erase(from);
   const bool truncated = (static_cast<unsigned char>(data[2]) & 0x02) != 0;
   if (truncated && over_tcp_) {
     ask_over_tcp();

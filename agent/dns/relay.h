@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -26,13 +27,15 @@ class Relay final : private net::StreamObserver {
  public:
   using OnDone = UniqueFunction<void(Result<Bytes>)>;
 
-  // `recursors` is not empty. `query` is a well-formed query packet.
+  // `recursors` is not empty. `query` is a well-formed query packet. A recursor is added to `silent` when it times
+  // out and removed when it responds; the set outlives the relay.
   Relay(net::Loop& loop, std::vector<net::Address> recursors, Duration attempt_time, ByteView query,
-        bool over_tcp, OnDone on_done);
+        bool over_tcp, std::set<net::Address>& silent, OnDone on_done);
   ~Relay() override;
 
  private:
   void attempt();
+  void timed_out();
   void next_or_finish(Error error);
   void on_datagram(const net::Address& from, ByteView data);
   void ask_over_tcp();
@@ -50,6 +53,7 @@ class Relay final : private net::StreamObserver {
   Bytes query_;          // with the id of the running attempt
   Question question_;
   bool over_tcp_;
+  std::set<net::Address>& silent_;
   OnDone on_done_;
   MonoTime started_;
   std::size_t at_ = 0;   // which recursor

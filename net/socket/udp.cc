@@ -73,10 +73,18 @@ UdpSocket::~UdpSocket() {
            [](uv_handle_t* handle) { delete static_cast<Block*>(handle->data); });
 }
 
+Status UdpSocket::connect(const Address& peer, UniqueFunction<void(Error)> on_error) {
+  const SocketName name = to_socket_name(peer);
+  if (::connect(descriptor(), name.get(), name.size) != 0) return socket_error("connect UDP", errno);
+  on_error_ = std::move(on_error);
+  return {};
+}
+
 // Called for each datagram of a batch, and without an address when there is no more.
 void UdpSocket::Block::receive(ssize_t count, const uv_buf_t* data, const sockaddr* from, unsigned flags) {
   if (owner == nullptr) return;
   in_batch = (flags & UV_UDP_MMSG_CHUNK) != 0;
+  if (count < 0 && owner->on_error_) return std::exchange(owner->on_error_, {})(socket_error("receive UDP", static_cast<int>(-count)));
   if (from == nullptr || count < 0) return owner->send_held();
   if ((flags & UV_UDP_PARTIAL) != 0) {
     owner->dropped_.add();

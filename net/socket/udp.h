@@ -37,6 +37,10 @@ class UdpSocket {
   UdpSocket(const UdpSocket&) = delete;
   UdpSocket& operator=(const UdpSocket&) = delete;
 
+  // Receives only from `peer`, and reports the first ICMP error from it, such as "port unreachable". on_error may
+  // destroy the socket.
+  [[nodiscard]] Status connect(const Address& peer, UniqueFunction<void(Error)> on_error);
+
   // Best effort like UDP itself: false if the datagram was dropped here (too large, queue full, the system refused).
   // Dropped ones are counted, also those of a batch, for which it is too late to say so.
   bool send(const Address& to, ByteView data);
@@ -58,6 +62,7 @@ class UdpSocket {
   [[nodiscard]] bool send_raw(const Address& to, ByteView data) const;
 
   OnDatagram on_datagram_;
+  UniqueFunction<void(Error)> on_error_;
   Block* block_ = nullptr;
   Address local_;
   UniqueFd raw_;  // see answer_through()

@@ -64,6 +64,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const dns::Settings settings = settings_of(data[0]);
   const dns::Zone* use = (data[0] & 32) != 0 ? nullptr : &zone;
   const ByteView packet(reinterpret_cast<const char*>(data) + 1, size - 1);
+  if (dns::parse_query(packet).fault == dns::QueryFault::None) CHECK(dns::parse_query(dns::without_cookie(packet)).has_question);
   Bytes reply;
   Bytes again;
   Rng rng(1);
