@@ -65,7 +65,13 @@ fmt = dependency('fmt')
 liburing = dependency('liburing', version: '>=2.2')
 libuv = dependency('libuv')
 nettle = dependency('nettle')
-nghttp2 = dependency('libnghttp2')
+nghttp2 = dependency('libnghttp2', version: '>=1.52')
+# The limits on stream resets and CONTINUATION frames. Distributions backport them, so the version does not tell.
+foreach function : ['nghttp2_option_set_stream_reset_rate_limit', 'nghttp2_option_set_max_continuations']
+  if not cpp.has_header_symbol('nghttp2/nghttp2.h', function, dependencies: nghttp2)
+    error('libnghttp2 lacks ' + function + ': install 1.61 or later, or 1.52.0-1+deb12u2 or later on Debian 12')
+  endif
+endforeach
 rapidjson = dependency('RapidJSON', include_type: 'system')
 re2 = dependency('re2', include_type: 'system')
 yaml_cpp = dependency('yaml-cpp', include_type: 'system')

@@ -200,7 +200,7 @@ Result<HttpRequest> request_from(Http2Headers headers) {
   if (!valid_header_name(request.method_text)) return error(Code::Invalid, "malformed method");
   if (std::any_of(request.method_text.begin(), request.method_text.end(), [](char c) { return c >= 'a' && c <= 'z'; }))
     return error(Code::Unsupported, "the method must be uppercase");
-  if (!valid_own_target(request)) return error(Code::Invalid, "malformed path");
+  if (!valid_own_target(request) && !(escape_utf8_target(request.target) && valid_own_target(request))) return error(Code::Invalid, "malformed path");
   if (!use_authority(request.headers, std::move(authority), default_port)) return error(Code::Invalid, ":authority is malformed or differs from Host");
   drop_connection_headers(request.headers);
   join_cookies(request.headers);

@@ -7,10 +7,13 @@
 #include <charconv>
 #include <limits>
 
+#include "base/ascii.h"
 #include "base/check.h"
 #include "net/http1/writer.h"
 
+#if LLHTTP_VERSION_MAJOR < 9  // later versions are always strict
 static_assert(LLHTTP_STRICT_MODE == 1, "llhttp must be compiled in strict mode: the default one can be smuggled through");
+#endif
 
 namespace mesh::net {
 
@@ -27,6 +30,40 @@ constexpr auto is_control = [](char c) {  // as a function it is called for each
   return (byte < 0x20 && c != '\t') || byte == 0x7f;
 };
 
+// Lowercase is rejected because some applications ignore case, whereas intentions do not. PRI starts HTTP/2.
+bool is_method_name(std::string_view text) {
+  return valid_header_name(text) && is_letter(text.front()) && text != "PRI" &&
+         std::none_of(text.begin(), text.end(), [](char c) { return c >= 'a' && c <= 'z'; });
+}
+
+// The origin, asterisk or absolute form (RFC 9112 section 3.2).
+bool has_target_form(std::string_view target) {
+  if (target.starts_with('/') || target == "*") return true;
+  const auto* const scheme_end = std::find_if_not(target.begin(), target.end(), is_letter);
+  return scheme_end != target.begin() && std::string_view(scheme_end, target.end()).starts_with("://");
+}
+
+// The position in a chunk's size line. From Start on, it is in an extension (RFC 9112 section 7.1.1).
+enum class SizeLine : std::uint8_t { Size, AfterCr, Start, Name, Value, Quoted, Escaped, Closed, Invalid };
+
+SizeLine next_in_size_line(SizeLine state, char c) {
+  using enum SizeLine;
+  if (state == AfterCr) return c == '\n' ? Size : Invalid;
+  if (state == Quoted || state == Escaped) {
+    if (is_control(c)) return Invalid;
+    if (state == Quoted && c == '"') return Closed;
+    return state == Quoted && c == '\\' ? Escaped : Quoted;
+  }
+  if (c == ';') return Start;
+  if (c == '\r') return state == Start ? Invalid : AfterCr;
+  if (state == Size) return hex_value(c) >= 0 ? Size : Invalid;
+  if (state == Closed) return Invalid;
+  if (c == '=') return state == Value ? Invalid : Value;
+  if (c == '"') return state == Value ? Quoted : Invalid;
+  if (!valid_header_name({&c, 1})) return Invalid;
+  return state == Value ? Value : Name;
+}
+
 }  // namespace
 
 struct Http1Parser::Engine {
@@ -42,7 +79,7 @@ struct Http1Parser::Engine {
     settings.on_message_complete = [](llhttp_t* p) { return of(p).message_complete(); };
     return settings;
   }
-  explicit Engine(Kind kind) {
+  explicit Engine(Kind kind) : start_line(kind == Kind::Request ? "PUT / HTTP/1.1\r\n" : "HTTP/1.1 200 OK\r\n") {
     static const llhttp_settings_t settings = make_settings();
     llhttp_init(&parser, kind == Kind::Request ? HTTP_REQUEST : HTTP_RESPONSE, &settings);
     parser.data = this;
@@ -70,6 +107,7 @@ struct Http1Parser::Engine {
     return skip_body ? 1 : 0;
   }
   int chunk_header() {
+    chunk_left = std::min(parser.content_length, kLengthMax) + 2;
     last_chunk = parser.content_length == 0;
     return last_chunk ? HPE_PAUSED : HPE_OK;
   }
@@ -88,15 +126,20 @@ struct Http1Parser::Engine {
     head_complete = false;
     complete = false;
     last_chunk = false;
+    chunk_left = 0;
     skip_body = false;
   }
 
+  // llhttp gets this in place of the first line, because each of its versions has a fixed list of methods.
+  const std::string_view start_line;
   llhttp_t parser;
   HttpHeaders* headers = nullptr;
   HttpHeaders* trailers = nullptr;
   std::vector<ByteView>* pieces = nullptr;
   std::string name;
   std::string text;
+  std::uint64_t chunk_left = 0;  // data and its CRLF; 0 in a size line
+  SizeLine line = SizeLine::Size;
   bool head_complete = false;
   bool complete = false;
   bool last_chunk = false;  // trailers follow
@@ -172,35 +215,60 @@ Http1Parser::Advance Http1Parser::failed(std::size_t consumed) {
 
 Http1Parser::Advance Http1Parser::advance_head(ByteView input) {
   std::size_t used = 0;
-  if (!scan(input, used)) return failed(used);
+  if (!(lenient_ ? scan_lenient(input, used) : scan(input, used))) return failed(used);
   if (!head_over_) return {Step::NeedMore, used};
   if (!engine_->head_complete) {
     refuse(400, "malformed head");
     return failed(used);
   }
   if (!accept_head()) return failed(used);
+  if (framing_ == Framing::Chunked && (engine_->parser.flags & F_CHUNKED) == 0) {  // as with a tab after "chunked"
+    refuse(400, "ambiguous Transfer-Encoding");
+    return failed(used);
+  }
   left_ = length_;
   phase_ = Phase::Body;
   return {Step::Head, used};
 }
 
-// Consumes up to the end of the head; llhttp gets the same bytes, but for empty lines before the message. Where both
+// Consumes up to the end of the head; llhttp gets the same bytes, from the second line on. Where both
 // refuse, the earlier byte decides, so that the answer does not depend on how the input is cut.
 bool Http1Parser::scan(ByteView input, std::size_t& used) {
   std::size_t first = 0;
   while (used < input.size() && !head_over_) {
     used += scan_plain(input.substr(used));
     if (used == input.size()) break;
+    const bool in_first_line = lines_ == 0;
     if (!scan_byte(input[used])) {
+      if (in_first_line) return false;
       const Http1Failure ours = failure_;
       if (feed_engine(input.substr(first, used - first))) failure_ = ours;
       return false;
     }
     ++used;
-    if (lines_ == 0 && line_bytes_ == 0 && !after_cr_) first = used;  // an empty line has just ended
+    if (in_first_line) first = used;
   }
-  const bool only_cr = lines_ == 0 && line_bytes_ == 0 && after_cr_;
-  return only_cr || feed_engine(input.substr(first, used - first));
+  return lines_ == 0 || feed_engine(input.substr(first, used - first));
+}
+
+// Rewrites the input for scan(). The end of a header line is held back until the next byte shows whether the
+// line is folded.
+bool Http1Parser::scan_lenient(ByteView input, std::size_t& used) {
+  for (; used < input.size() && !head_over_; ++used) {
+    const char c = input[used];
+    if (std::exchange(held_cr_, c == '\r') && c != '\n') return refuse(400, "a bare CR in the headers");
+    if (c == '\r') continue;
+    const bool line_ended = std::exchange(held_line_end_, false);
+    std::string strict = line_ended && c != ' ' && c != '\t' ? "\r\n" : "";
+    if (c != '\n')
+      strict += c;
+    else if (line_ended || lines_ == 0 || line_bytes_ == 0)
+      strict += "\r\n";
+    else
+      held_line_end_ = true;
+    if (std::size_t scanned = 0; !scan(strict, scanned)) return false;
+  }
+  return true;
 }
 
 // The bytes within a line that need no look one by one; up to a limit, behind which scan_byte() refuses.
@@ -244,6 +312,7 @@ bool Http1Parser::end_line() {
     head_bytes_ = 0;
     return ++empty_lines_ <= kEmptyLinesMax || refuse(400, "empty lines before the message");
   }
+  if (lines_ == 0 && !(accept_first_line() && feed_engine(engine_->start_line))) return false;
   if (line_bytes_ == 0)
     head_over_ = true;
   else
@@ -257,7 +326,7 @@ bool Http1Parser::feed_engine(ByteView input) {
   const llhttp_errno_t code = llhttp_execute(&engine_->parser, input.data(), input.size());
   if (code == HPE_OK || (code == HPE_PAUSED && (engine_->complete || engine_->last_chunk))) return true;
   const char* reason = llhttp_get_error_reason(&engine_->parser);
-  return refuse(code == HPE_INVALID_VERSION ? 505 : 400, reason == nullptr || *reason == 0 ? "malformed" : reason);
+  return refuse(400, reason == nullptr || *reason == 0 ? "malformed" : reason);
 }
 
 bool Http1Parser::accept_framing(int version_minor, Framing other) {
@@ -295,13 +364,37 @@ Http1Parser::Advance Http1Parser::advance_length(ByteView input) {
   return {Step::Body, input.size()};
 }
 
+// Consumes up to the trailers. Extensions are checked here and withheld from llhttp, whose versions disagree about them.
+bool Http1Parser::feed_chunks(ByteView input, std::size_t& used) {
+  while (used < input.size() && !engine_->last_chunk) {
+    ByteView piece = input.substr(used);
+    if (engine_->chunk_left != 0) {
+      piece = piece.substr(0, engine_->chunk_left);
+      engine_->chunk_left -= piece.size();
+    } else {
+      std::size_t size = 0;
+      bool withheld = false;
+      while (size < piece.size() && !withheld && (size == 0 || piece[size - 1] != '\n')) {
+        engine_->line = next_in_size_line(engine_->line, piece[size]);
+        withheld = engine_->line > SizeLine::AfterCr;
+        ++(withheld ? used : size);
+      }
+      if (engine_->line == SizeLine::Invalid) return refuse(400, "malformed chunk size line");
+      piece = piece.substr(0, size);
+    }
+    if (!feed_engine(piece)) return false;
+    used += piece.size();
+  }
+  return true;
+}
+
 Http1Parser::Advance Http1Parser::advance_chunked(ByteView input) {
-  std::size_t used = input.size();
-  if (!feed_engine(input)) {
+  std::size_t used = 0;
+  if (!feed_chunks(input, used)) {
+    used = input.size();
     const auto refused = failed(used);
     return pieces_.empty() ? refused : Advance{Step::Body, used};  // what came before; then Failed
   }
-  if (engine_->last_chunk) used = static_cast<std::size_t>(llhttp_get_error_pos(&engine_->parser) - input.data());
   std::size_t body = 0;
   for (const ByteView& piece : pieces_) body += piece.size();
   body_bytes_ += body;
@@ -320,6 +413,8 @@ Http1Parser::Advance Http1Parser::advance_chunked(ByteView input) {
 // They are lines as those of a head, with the same limits.
 void Http1Parser::start_trailers() {
   llhttp_resume(&engine_->parser);
+  // Only llhttp 9 would reject a Content-Length trailer. It frames nothing and is never forwarded.
+  engine_->parser.flags &= static_cast<std::uint16_t>(~F_TRANSFER_ENCODING);
   phase_ = Phase::Trailers;
   first_line_.clear();
   head_bytes_ = line_bytes_ = 0;
@@ -329,7 +424,7 @@ void Http1Parser::start_trailers() {
 
 Http1Parser::Advance Http1Parser::advance_trailers(ByteView input) {
   std::size_t used = 0;
-  if (!scan(input, used)) return failed(used);
+  if (!(lenient_ ? scan_lenient(input, used) : scan(input, used))) return failed(used);
   if (!head_over_) return {Step::NeedMore, used};
   if (!engine_->complete) {
     refuse(400, "malformed trailers");
@@ -347,7 +442,8 @@ Http1RequestParser::Http1RequestParser(const Http1HeadLimits& limits, Methods me
 HttpRequest Http1RequestParser::take_head() { return std::exchange(request_, {}); }
 
 bool Http1RequestParser::accept_head() {
-  if (!accept_request_line() || !accept_host() || !accept_framing(request_.version_minor, Framing::None)) return false;
+  if (request_.method == HttpMethod::Other && methods_ == Methods::Own) return refuse(501, "the request method is not supported");
+  if (!accept_host() || !accept_framing(request_.version_minor, Framing::None)) return false;
   keep_alive_ = request_.version_minor == 1 ? !headers_.has_token("connection", "close")
                                             : headers_.has_token("connection", "keep-alive");
   request_.headers = std::move(headers_);
@@ -356,22 +452,22 @@ bool Http1RequestParser::accept_head() {
 }
 
 // RFC 9112 section 3: method SP request-target SP HTTP-version, with single spaces.
-bool Http1RequestParser::accept_request_line() {
+bool Http1RequestParser::accept_first_line() {
   const std::string_view line = first_line_;
   const std::size_t first = line.find(' ');
-  const std::size_t last = line.rfind(' ');
-  if (first == line.npos || last == first || line.find(' ', first + 1) != last)
-    return refuse(400, "malformed request line");
-  const std::string_view version = line.substr(last + 1);
+  const std::size_t second = line.find(' ', first + 1);
+  const std::string_view version = second == line.npos ? "" : line.substr(second + 1);
+  if (!version.starts_with("HTTP/")) return refuse(400, "malformed request line");
+  request_.method_text = line.substr(0, first);
+  request_.method = method_of(request_.method_text);
+  if (request_.method == HttpMethod::Other && !is_method_name(request_.method_text)) return refuse(400, "malformed method");
   if (version != "HTTP/1.1" && version != "HTTP/1.0") return refuse(505, "unsupported HTTP version in the request line; expected HTTP/1.1 or HTTP/1.0");
   request_.version_minor = version.back() - '0';
-  request_.method_text = line.substr(0, first);
-  request_.target = line.substr(first + 1, last - first - 1);
-  if (request_.target.empty()) return refuse(400, "empty request target");
-  request_.method = method_of(request_.method_text);
-  if ((request_.method == HttpMethod::Other && methods_ == Methods::Own) || request_.method == HttpMethod::Connect)
-    return refuse(501, "the request method is not supported");
-  return true;
+  if (request_.method == HttpMethod::Connect) return refuse(501, "the request method is not supported");
+  request_.target = line.substr(first + 1, second - first - 1);
+  if (!has_target_form(request_.target) || !(valid_request_target(request_.target) || escape_utf8_target(request_.target)))
+    return refuse(400, "malformed request target");
+  return request_.target.size() <= limits_.first_line_bytes_max || refuse(414, "the request line is too long");
 }
 
 // RFC 9112 section 3.2: exactly one Host in HTTP/1.1, else 400.
@@ -388,15 +484,20 @@ Http1ResponseParser::Http1ResponseParser(const Http1HeadLimits& limits) : Http1P
 
 HttpResponse Http1ResponseParser::take_head() { return std::exchange(response_, {}); }
 
-// RFC 9112 section 4: HTTP-version SP 3DIGIT SP [reason]. Body length by section 6.3.
-bool Http1ResponseParser::accept_head() {
+// RFC 9112 section 4: HTTP-version SP 3DIGIT SP [reason].
+bool Http1ResponseParser::accept_first_line() {
   const std::string_view line = first_line_;
   if (line.size() < 12 || !(line.starts_with("HTTP/1.1 ") || line.starts_with("HTTP/1.0 ")) ||
       (line.size() > 12 && line[12] != ' '))
     return refuse(400, "malformed status line");
-  const int minor = line[7] - '0';
   const auto [stop, error] = std::from_chars(line.data() + 9, line.data() + 12, response_.status);
   if (error != std::errc{} || stop != line.data() + 12 || response_.status < 100) return refuse(400, "malformed status");
+  return true;
+}
+
+// Body length by RFC 9112 section 6.3.
+bool Http1ResponseParser::accept_head() {
+  const int minor = first_line_[7] - '0';
   if (!accept_framing(minor, Framing::UntilClose)) return false;
   const bool bodiless = no_body_ || response_.status < 200 || response_.status == 204 || response_.status == 304;
   if (bodiless) framing_ = Framing::None;

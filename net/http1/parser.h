@@ -1,11 +1,11 @@
 // Incremental HTTP/1.x message parsers: a core without I/O. llhttp (strict mode) does grammar and chunk framing; what it
 // lets through is refused here. One thread per instance; views into the input live until the next call.
 //
-// Every head is read twice, by llhttp and by a scanner of ours that knows only lines; where the two disagree about its
+// Header lines are read twice, by llhttp and by a scanner of ours that knows only lines; where the two disagree about its
 // end the message is refused; trailers likewise. Refused in both: bare CR or LF, NUL and other control bytes, obs-fold (RFC 9112 section
 // 5.2), empty header names, more than one empty line before a message, anything but single spaces in the request line,
 // Transfer-Encoding together with Content-Length or on HTTP/1.0 or other than "chunked", repeated Content-Length, a
-// missing, repeated or malformed Host, methods that are not HTTP's, protocols other than HTTP/1.0 and 1.1.
+// missing, repeated or malformed Host, methods that are not uppercase tokens, protocols other than HTTP/1.0 and 1.1.
 //
 // Use: call advance() with the input until it says NeedMore (everything is consumed); after End call start_next().
 #pragma once
@@ -77,6 +77,8 @@ class Http1Parser {
 
   Http1Parser(Kind kind, const Http1HeadLimits& limits);
 
+  // Called when first_line_ is complete. False: failure_ is set.
+  virtual bool accept_first_line() = 0;
   // Called when the head is complete: checks it, sets framing_ and length_. False: failure_ is set.
   virtual bool accept_head() = 0;
   bool refuse(int status, std::string reason);
@@ -89,6 +91,7 @@ class Http1Parser {
   Framing framing_ = Framing::None;
   std::uint64_t length_ = 0;
   Http1HeadLimits limits_;
+  bool lenient_ = false;
 
  private:
   struct Engine;  // llhttp
@@ -97,9 +100,11 @@ class Http1Parser {
   Advance advance_head(ByteView input);
   Advance advance_length(ByteView input);
   Advance advance_chunked(ByteView input);
+  bool feed_chunks(ByteView input, std::size_t& used);
   void start_trailers();
   Advance advance_trailers(ByteView input);
   bool scan(ByteView input, std::size_t& used);
+  bool scan_lenient(ByteView input, std::size_t& used);
   std::size_t scan_plain(ByteView input);
   bool scan_byte(char c);
   bool end_line();
@@ -119,11 +124,13 @@ class Http1Parser {
   std::size_t empty_lines_ = 0;
   bool after_cr_ = false;
   bool head_over_ = false;
+  bool held_cr_ = false;  // by scan_lenient()
+  bool held_line_end_ = false;
 };
 
 class Http1RequestParser final : public Http1Parser {
  public:
-  // Own: those of HttpMethod but CONNECT. All: those of WebDAV and others that llhttp knows, too, as HttpMethod::Other.
+  // Own: those of HttpMethod but CONNECT. All: any other uppercase token, too, as HttpMethod::Other.
   enum class Methods : std::uint8_t { Own, All };
   explicit Http1RequestParser(const Http1HeadLimits& limits = {}, Methods methods = Methods::Own);
 
@@ -133,7 +140,7 @@ class Http1RequestParser final : public Http1Parser {
 
  private:
   bool accept_head() override;
-  bool accept_request_line();
+  bool accept_first_line() override;
   bool accept_host();
 
   HttpRequest request_;
@@ -147,10 +154,13 @@ class Http1ResponseParser final : public Http1Parser {
 
   // Whether the next answer belongs to a HEAD request and so has no body.
   void expect_no_body(bool no_body) { no_body_ = no_body; }
+  // Accepts bare LF and folded lines in headers and trailers. Never for a response that is forwarded.
+  void set_lenient(bool lenient) { lenient_ = lenient; }
   [[nodiscard]] HttpResponse take_head();
   [[nodiscard]] bool keep_alive() const { return keep_alive_; }
 
  private:
+  bool accept_first_line() override;
   bool accept_head() override;
 
   HttpResponse response_;

@@ -7,6 +7,7 @@
 #include <ctime>
 
 #include "net/socket/byte_stream.h"
+#include "base/text/utf8.h"
 
 namespace mesh::net {
 
@@ -98,6 +99,15 @@ bool valid_request_target(std::string_view target) {
   return !target.empty() && std::all_of(target.begin(), target.end(), [](char c) { return c > 0x20 && c < 0x7f; });
 }
 
+bool escape_utf8_target(std::string& target) {
+  if (!is_utf8(target)) return false;
+  for (const char c : std::exchange(target, {})) {
+    const auto byte = static_cast<unsigned char>(c);
+    target += byte < 0x80 ? std::string(1, c) : fmt::format("%{:02X}", byte);
+  }
+  return valid_request_target(target);
+}
+
 // RFC 3986 section 3.2.2, without what separates members of Forwarded. Of anything else routes and programs might take different parts for the name.
 bool valid_host(std::string_view host) {
   if (host.size() > kHostBytesMax) return false;
@@ -115,6 +125,16 @@ bool valid_header_value(std::string_view value) {
     const auto byte = static_cast<unsigned char>(c);
     return (byte < 0x20 && c != '\t') || byte == 0x7f;
   });
+}
+
+std::optional<WallTime> parse_http_date(std::string_view text) {
+  const std::string terminated(text);
+  for (const char* form : {"%a, %d %b %Y %T GMT", "%a, %d-%b-%y %T GMT", "%a %b %e %T %Y"}) {
+    std::tm utc{};
+    if (strptime(terminated.c_str(), form, &utc) != terminated.c_str() + terminated.size()) continue;
+    return WallTime(std::clamp(seconds(timegm(&utc)), seconds(0), std::chrono::floor<seconds>(Duration::max())));
+  }
+  return std::nullopt;
 }
 
 std::string http_date(WallTime when) {

@@ -32,11 +32,15 @@ bool write_chunk(ByteStream& to, ByteView piece, ByteView before = {});
 // The end of a chunked body, with its trailers.
 [[nodiscard]] std::string write_last_chunk(const HttpHeaders& trailers);
 [[nodiscard]] bool valid_request_target(std::string_view target);  // visible ASCII, not empty
+// Percent-encodes the non-ASCII characters of a UTF-8 target (RFC 3987 section 3.1), some of whose bytes an
+// application could take for spaces. Returns whether the target is valid afterwards.
+[[nodiscard]] bool escape_utf8_target(std::string& target);
 [[nodiscard]] bool valid_host(std::string_view host);              // of a Host header: uri-host [":" port], or empty
 [[nodiscard]] bool valid_header_name(std::string_view name);       // a token
 [[nodiscard]] bool valid_header_value(std::string_view value);     // no control bytes but tab
 
 [[nodiscard]] std::string http_date(WallTime when);  // IMF-fixdate, RFC 9110 section 5.6.7
+[[nodiscard]] std::optional<WallTime> parse_http_date(std::string_view text);  // also the two obsolete forms
 
 // The same, made once a second. One thread.
 class HttpDate {

@@ -297,6 +297,9 @@ nghttp2_session* make_nghttp2(Http2Core& core) {
   nghttp2_option_set_no_closed_streams(raw, 1);
   nghttp2_option_set_max_send_header_block_length(raw, kSentHeadBytesMax);
   nghttp2_option_set_stream_reset_rate_limit(raw, core.options.resets_burst, core.options.resets_per_second);
+  // This is nghttp2's default. The call keeps the program from running with a library that has no such limit.
+  constexpr std::size_t kContinuationFrames = 8;
+  nghttp2_option_set_max_continuations(raw, kContinuationFrames);
   const auto callbacks = make_callbacks();
   nghttp2_session* session = nullptr;
   const int result = core.role == Http2Session::Role::Client

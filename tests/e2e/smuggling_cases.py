@@ -204,7 +204,7 @@ HTTP1 = [
     ("a space in the target", 505, first(b"GET /NNN/a HTTP/1.1 /evil HTTP/1.1")),
     ("a space behind the version", 505, first(b"GET /NNN/a HTTP/1.1 ")),
     ("a method in lower case", 400, first(b"get /NNN/a HTTP/1.1")),
-    ("no such method", 400, first(b"GETS /NNN/a HTTP/1.1")),
+    ("the end of a body before a method", 400, first(b"0GET /NNN/a HTTP/1.1")),
     ("CONNECT", 501, first(b"CONNECT h:80 HTTP/1.1")),
     ("a fragment", 400, first(b"GET /NNN/a#/../evil HTTP/1.1")),
     ("a target without a slash", 400, first(b"GET NNN/a HTTP/1.1")),

@@ -30,5 +30,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   for (Http1ResponseParser* parser : {&whole, &split}) parser->expect_no_body((data[0] & 1) != 0);
   const auto at_once = feed_http1(whole, input, input.size() + 1, print_head);
   CHECK(feed_http1(split, input, cut, print_head).text == at_once.text);
+  Http1ResponseParser lenient_whole, lenient_split;
+  for (Http1ResponseParser* parser : {&lenient_whole, &lenient_split}) parser->set_lenient(true);
+  CHECK(feed_http1(lenient_split, input, cut, print_head).text == feed_http1(lenient_whole, input, input.size() + 1, print_head).text);
   return 0;
 }

@@ -176,6 +176,40 @@ TEST_CASE("the request line is read strictly") {
   EXPECT_NE(status_of("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), 0);
 }
 
+TEST_CASE("a proxy accepts any uppercase method, and UTF-8 in a target is escaped") {
+  for (const std::string method : {"QUERY", "VERSION-CONTROL", "BAN", "M-SEARCH", "Query", "0GET", "PRI", "G(T"}) {
+    Http1RequestParser parser({}, Http1RequestParser::Methods::All);
+    const bool accepted = parser.advance(method + " / HTTP/1.1\r\nHost: a\r\n\r\n").step == Http1Parser::Step::Head;
+    EXPECT_EQ(accepted, std::string_view("QUERY VERSION-CONTROL BAN M-SEARCH").find(method) != std::string_view::npos);
+  }
+  const std::string request = "GET /ä?q=€%20 HTTP/1.1\r\nHost: a\r\n\r\n";
+  EXPECT_EQ(parse(request, 1).request.target, "/%C3%A4?q=%E2%82%AC%20");
+  EXPECT_EQ(parse("GET /€€€€ HTTP/1.1\r\n", 1, {.first_line_bytes_max = 30}).failure.status, 414);
+  for (const std::string target : {"/\xc0\xaf", "/ä\t", "ä"}) EXPECT_EQ(status_of("GET " + target + " HTTP/1.1\r\n"), 400);
+}
+
+TEST_CASE("chunks are read alike with every version of llhttp") {
+  const auto status = [](const std::string& body) { return status_of(with("Transfer-Encoding: chunked\r\n", body)); };
+  for (const std::string line : {"1;a", R"(1;a="b\";c";d=e)"}) EXPECT_EQ(status(line + "\r\n;\r\n0\r\n\r\n"), 0);
+  for (const std::string line : {"1;", "1 ", ";a", "1;a\n", "1\r;a", "1;a=\"b", "1;a=\"\r\n\"", "1;a=\"b\"c"}) EXPECT_EQ(status(line + "\r\nx\r\n0\r\n\r\n"), 400);
+  EXPECT_EQ(status("0\r\nContent-Length: 1\r\n\r\n"), 0);
+  EXPECT(Http1ResponseParser().advance("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\t\r\n\r\n").step == Http1Parser::Step::Failed);
+}
+
+TEST_CASE("only a lenient parser accepts bare LF and folded lines") {
+  using enum Http1Parser::Step;
+  for (const std::string_view text : {"HTTP/1.1 200 OK\nX: a b\n\n", "HTTP/1.1 200 OK\r\nX: a\r\n b\r\n\r\n", "\nHTTP/1.0 200\r\nX:\n\ta\n b\nY: c\n\r\n"}) {
+    EXPECT(Http1ResponseParser().advance(text).step == Failed);
+    for (std::size_t split = 0; split < text.size(); ++split) {
+      Http1ResponseParser parser;
+      parser.set_lenient(true);
+      REQUIRE(parser.advance(text.substr(0, split)).step == NeedMore);
+      REQUIRE_EQ(parser.advance(std::string(text.substr(split)) + " body").consumed, text.size() - split);
+      EXPECT(parser.take_head().headers.get("x") == "a b");
+    }
+  }
+}
+
 TEST_CASE("limits of the head have their own status") {
   const Http1HeadLimits limits{.first_line_bytes_max = 100, .headers_bytes_max = 200, .headers_count_max = 4};
   const auto status = [&limits](const std::string& text) {

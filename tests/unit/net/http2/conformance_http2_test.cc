@@ -60,7 +60,7 @@ const std::vector<Row> kMessages = {
     {"8.3.1 a path without a slash", whole(asked("GET", "a")), "reset 1"},
     {"8.3.1 a path with a space", whole(asked("GET", "/a HTTP/1.1")), "reset 1"},
     {"8.3.1 a path that is none, of another scheme", whole(literal(":method", "GET") + literal(":scheme", "ftp") + literal(":path", "a") + literal(":authority", "x")), "says malformed path"},
-    {"8.3.1 a path with bytes that HTTP/1.1 has not", whole(asked("GET", "/\xc3\xa4")), "says malformed path"},
+    {"8.3.1 a path that is not UTF-8", whole(asked("GET", "/\xe4")), "says malformed path"},
     {"8.3.1 a path with a fragment", whole(asked("GET", "/a#b")), "says malformed path"},
     {"8.3.1 a method with a space", whole(asked("GET /b", "/")), "reset 1"},
     {"8.3.1 a method in lower case", whole(asked("get", "/")), "says the method must be uppercase"},
