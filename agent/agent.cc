@@ -164,6 +164,11 @@ Result<LocalConfig> Agent::prepare_reload(const std::vector<model::ServiceDefini
   return apply_local_config({local_, own_checks_}, services, checks, servers_now());
 }
 
+void Agent::set_check_tls(const model::Config::CheckTls& settings) {
+  checks_.set_tls(settings);
+  external_.set_ca(settings.files.ca);
+}
+
 void Agent::commit_reload(LocalConfig prepared, model::ScriptChecks scripts) {
   local_ = std::move(prepared.state);
   own_checks_ = std::move(prepared.check_ids);

@@ -83,6 +83,7 @@ class Agent {
   [[nodiscard]] Result<LocalConfig> prepare_reload(const std::vector<model::ServiceDefinition>& services,
                                                    const std::vector<model::CheckDefinition>& checks) const;
   void commit_reload(LocalConfig prepared, model::ScriptChecks scripts);
+  void set_check_tls(const model::Config::CheckTls& settings);
 
   [[nodiscard]] AgentViewPtr view() const { return view_; }
   // The servers say that this node is no member any more, and nobody ends this process: on the agent loop, once, with what a

@@ -45,6 +45,7 @@ Status AgentPart::open(Options options, Connect connect, Rng rng) {
   channel_ = connect(loop_);
   agent_ = std::make_unique<agent::Agent>(loop_, *channel_, rng.fork(), options_.agent,
                                           [this](agent::AgentViewPtr view) { on_view(std::move(view)); });
+  agent_->set_check_tls(options_.config.check_tls);
   MESH_TRY_STATUS(
       api_.open(options_.config, connect(api_.loop()), *agent_, loop_,
                 {examine(), fire_event(), list_connections(), explain(), probe(), identify(), open_tap(), read_config_again(), readiness()},
@@ -191,6 +192,7 @@ void AgentPart::commit_reload(PreparedReload prepared) {
   warn_of(config);
   api_.commit_reload(std::move(prepared.api));
   agent_->commit_reload(std::move(prepared.local), config.script_checks);
+  agent_->set_check_tls(config.check_tls);
   if (mesh_ != nullptr) mesh_->reload(config);
   // The next reload is compared with these.
   options_.config.dns = config.dns;
@@ -199,6 +201,8 @@ void AgentPart::commit_reload(PreparedReload prepared) {
   options_.config.services = config.services;
   options_.config.checks = config.checks;
   options_.config.https = config.https;
+  options_.config.check_tls = config.check_tls;
+  options_.config.traces = config.traces;
 }
 
 agent::DoctorFacts AgentPart::facts() {

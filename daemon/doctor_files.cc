@@ -129,6 +129,10 @@ std::set<agent::TlsFileNames> configured_tls_files(const model::Config& config) 
     if (const auto names = agent::files_of(tls)) files.insert(*names);
   };
   if (config.ports.https != model::kPortOff) files.insert({config.https.certificate, config.https.key});
+  for (const model::ClientTlsFiles& client : {config.check_tls.files, config.traces.tls}) {
+    if (!client.ca.empty()) files.insert({client.ca, {}});
+    if (!client.key.empty()) files.insert({client.certificate, client.key});
+  }
   for (const model::ServiceDefinition& service : config.services) {
     add(service.tls);
     for (const model::Ingress& ingress : service.ingress) {

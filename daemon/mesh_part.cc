@@ -68,7 +68,7 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
     publish();
   });
   token_keys_ = std::make_unique<agent::TokenKeys>(loop_, pool_, disk, metrics_, rng.fork(), [this] { publish(); });
-  traces_ = std::make_unique<agent::TraceExporter>(loop_, metrics_, options.config.node, rng.fork());
+  traces_ = std::make_unique<agent::TraceExporter>(loop_, pool_, metrics_, options.config.node, rng.fork());
   configure_traces(options.config);
   proxy_ = std::make_unique<proxy::Proxy>(loops, proxy_options, pool_, *proof_, metrics_);
   MESH_TRY_STATUS(proxy_->start().context("while opening the mesh port (ports.mesh, --mesh-port)"));
@@ -153,7 +153,7 @@ void MeshPart::update_sources(const agent::AgentViewPtr& view) {
   callers_->update(view->local);
   names_->update(view->local);
   refresh_token_keys();
-  tls_files_->update(view->local, token_keys_->needs_roots());
+  tls_files_->update(view->local, token_keys_->ca_files());
   keeper_->update(*view);
   canaries_->update(view->catalog);
   rates_->update(view->catalog);
@@ -206,7 +206,7 @@ void MeshPart::reload(const model::Config& config) {
 
 // Traffic is worth more than its traces.
 void MeshPart::configure_traces(const model::Config& config) {
-  const Status status = traces_->configure(config.traces.to, config.traces.ratio);
+  const Status status = traces_->configure(config.traces);
   if (!status.ok()) LOG_ERROR("traces are not sent there", {"why", status.error()});
 }
 

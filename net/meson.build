@@ -1,6 +1,6 @@
-# llhttp: the system's library where there is one (Debian 13), else the C sources of Debian 12's node-llhttp. Strict mode
+# llhttp: the system's library where there is one (Debian 13), else the C sources of Debian 12's node-llhttp. In 8.1, strict mode
 # is a switch of the compilation, for the library and for whoever includes its header.
-llhttp = dependency('libllhttp', required: false)
+llhttp = dependency('libllhttp', version: '>=9.2.1', required: false)
 if not llhttp.found()
   fs = import('fs')
   llhttp_dir = get_option('llhttp_dir')
@@ -50,6 +50,7 @@ net_lib = static_library('net',
   'rpc/rpc_metrics.cc', 'rpc/rpc_redial.cc', 'rpc/rpc_tls.cc',
   'loop/send_batch.cc', 'loop/signal.cc', 'socket/socket_access.cc', 'host/socket_owner.cc', 'socket/sockets.cc', 'socket/stream.cc', 'socket/stream_share.cc', 'socket/tcp_limits.cc',
   'socket/packet_socket.cc', 'loop/timer.cc', 'socket/udp.cc', 'url.cc',
+  'http/redirect.cc',
   kwargs: net_kwargs)
 net_http_lib = static_library('net_http',
   'http/header_case.cc',

@@ -1,25 +1,35 @@
 #include "agent/checks/check_tls.h"
 
+#include "agent/proxy_config/client_tls.h"
 #include "net/tls/system_roots.h"
 
 namespace mesh::agent {
 
 net::HandshakePool& CheckTls::pool() { return pool_ ? *pool_ : pool_.emplace(net::HandshakePoolOptions{.threads = 1, .thread_name = "check-tls"}); }
 
-Result<net::TlsClientOptions> CheckTls::options(const model::CheckDefinition& check, const std::string& host) {
-  if (roots_ == nullptr && !check.tls_skip_verify) {
+void CheckTls::configure(net::Loop& loop, const model::ClientTlsFiles& files) {
+  if (files_ != nullptr && files_->files() == files) return;
+  files_ = files == model::ClientTlsFiles{} ? nullptr : std::make_shared<ClientTls>(loop, files, ClientTls::SystemRoots::Always);
+}
+
+// An unusable file fails only the checks whose servers need it.
+Result<net::TlsClientOptions> CheckTls::options(const model::CheckDefinition& check, const std::string& host, bool client_certificate) {
+  const ClientTls::Credentials own = files_ == nullptr ? ClientTls::Credentials{} : files_->credentials();
+  if (own.ca.roots == nullptr && roots_ == nullptr && !check.tls_skip_verify) {
     MESH_TRY(roots, net::load_system_roots());  // holds the agent loop up, once
     roots_ = std::move(roots);
   }
   const std::string& name = check.tls_server_name.empty() ? host : check.tls_server_name;
   if (name.size() > net::kServerNameBytesMax) return error(Code::Invalid, "the server name exceeds {} bytes", net::kServerNameBytesMax);
-  return net::TlsClientOptions{.trust = check.tls_skip_verify ? nullptr : roots_, .unchecked = check.tls_skip_verify, .server_name = name};
+  const auto& trusted = own.ca.roots != nullptr ? own.ca.roots : roots_;
+  return net::TlsClientOptions{.identity = client_certificate ? own.certificate.identity : nullptr,
+                               .trust = check.tls_skip_verify ? nullptr : trusted, .unchecked = check.tls_skip_verify, .server_name = name};
 }
 
 Result<net::DialTarget> dial_target(const Result<net::HostPort>& where, DialOptions options) {
   if (!where.ok()) return where.error();
   if (options.tls == nullptr) return net::DialTarget{*where, options.deadline};
-  MESH_TRY(tls, options.tls->options(options.check, where->host));
+  MESH_TRY(tls, options.tls->options(options.check, where->host, options.client_certificate));
   tls.alpn = std::move(options.alpn);
   return net::DialTarget{*where, options.deadline, &options.tls->pool(), std::move(tls)};
 }

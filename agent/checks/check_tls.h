@@ -6,21 +6,27 @@
 #include <string>
 #include <vector>
 
+#include "model/config/config.h"
 #include "model/service/check.h"
 #include "net/tls/dial.h"
 
 namespace mesh::agent {
 
+class ClientTls;
+
 // What all checks by TLS share; a thread and this host's roots, from the first such check on.
 class CheckTls {
  public:
+  // Takes effect with the next run.
+  void configure(net::Loop& loop, const model::ClientTlsFiles& files);
   [[nodiscard]] net::HandshakePool& pool();
   // For a server that is known as `host`, unless the check says otherwise. Errors: the roots cannot be read.
-  [[nodiscard]] Result<net::TlsClientOptions> options(const model::CheckDefinition& check, const std::string& host);
+  [[nodiscard]] Result<net::TlsClientOptions> options(const model::CheckDefinition& check, const std::string& host, bool client_certificate);
 
  private:
   std::optional<net::HandshakePool> pool_;
   std::shared_ptr<const net::TrustBundle> roots_;
+  std::shared_ptr<ClientTls> files_;  // null if none are configured
 };
 
 struct DialOptions {
@@ -28,6 +34,7 @@ struct DialOptions {
   MonoTime deadline;                    // REQUIRES a real time
   CheckTls* tls = nullptr;              // null: without; else it outlives the dial
   std::vector<std::string> alpn{};
+  bool client_certificate = false;
 };
 
 [[nodiscard]] Result<net::DialTarget> dial_target(const Result<net::HostPort>& where, DialOptions options);

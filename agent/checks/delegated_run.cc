@@ -7,7 +7,7 @@
 #include <cerrno>
 #include <optional>
 
-#include "agent/checks/program_run.h"
+#include "agent/checks/docker_run.h"
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
 #include "net/loop/loop.h"
@@ -18,6 +18,8 @@ namespace {
 constexpr Duration kLastWordsTime = seconds(1);  // beyond the deadline: it tells what a script wrote before it was killed
 constexpr std::size_t kDelegatedBytesMax = 2 << 20;  // of a request: a check, as JSON may spell it
 constexpr std::size_t kDelegatedAnswerBytesMax = 2 * model::kCheckOutputMax;
+
+Duration reporting_time(const model::CheckDefinition& check) { return kLastWordsTime + (check.container.empty() ? Duration{} : kDockerKillTimeout); }
 
 Result<model::CheckDefinition> read_delegated_check() {
   std::string line;
@@ -41,7 +43,7 @@ DelegatedRun::DelegatedRun(const RunParts& parts, const std::string& socket_path
       timer_(parts.loop, [this] { fail("timed out"); }),
       connect_(std::make_unique<net::StreamConnect>(parts.loop, net::Endpoint(net::UnixPath{socket_path}), net::ConnectOptions{.deadline = parts.deadline},
                                                     [this](Result<std::unique_ptr<net::Stream>> stream) { connected(std::move(stream)); })) {
-  timer_.start_at(parts.deadline + kLastWordsTime);
+  timer_.start_at(parts.deadline + reporting_time(parts.check));
 }
 
 void DelegatedRun::connected(Result<std::unique_ptr<net::Stream>> stream) {
@@ -80,8 +82,8 @@ Status serve_delegated_run() {
   bool given_up = false;
   Killed killed;
   MESH_TRY(closed, net::Readable::watch(loop, STDIN_FILENO, [&given_up] { given_up = true; }));
-  const ProgramRun run(loop, check, loop.now() + check.timeout, killed, {}, [&result](CheckResult found) { result = std::move(found); });
-  loop.run_until([&] { return result || given_up; }, check.timeout + kLastWordsTime);
+  const auto run = start_script(loop, check, loop.now() + check.timeout, killed, {}, [&result](CheckResult found) { result = std::move(found); });
+  loop.run_until([&] { return result || given_up; }, check.timeout + reporting_time(check));
   if (!result) return {};
   const std::string answer = fmt::format("{}\n{}", enum_text(result->status), result->output);
   return send(STDIN_FILENO, answer.data(), answer.size(), MSG_NOSIGNAL) >= 0 ? Status() : io_error("while responding to the agent", errno);

@@ -23,6 +23,8 @@ class ExternalChecks {
   ExternalChecks(net::Loop& loop, ServerClient& servers, Rng rng, const model::Node& own);
 
   void update(const model::Catalog& catalog);
+  // These checks are defined from other hosts, so they never present a client certificate.
+  void set_ca(const std::string& path) { runner_.set_tls({.files = {.ca = path}}); }
 
  private:
   void look();

@@ -6,6 +6,7 @@
 
 #include "agent/checks/target.h"
 #include "base/text/base64.h"
+#include "net/http/redirect.h"
 
 namespace mesh::agent {
 
@@ -16,11 +17,6 @@ namespace {
 CheckStatus status_of(int http_status) {
   if (http_status >= 200 && http_status <= 299) return CheckStatus::Passing;
   return http_status == 429 ? CheckStatus::Warning : CheckStatus::Critical;
-}
-
-bool is_redirect(int http_status) {
-  constexpr int kRedirects[] = {301, 302, 303, 307, 308};
-  return std::find(std::begin(kRedirects), std::end(kRedirects), http_status) != std::end(kRedirects);
 }
 
 // http://user:password@host is sent as Basic (RFC 7617), and so stays out of the output.
@@ -43,17 +39,18 @@ HttpRun::HttpRun(const RunParts& parts, OnDone on_done)
       tls_(parts.tls),
       definition_(with_user_as_header(parts.check)),
       deadline_(parts.deadline),
+      client_certificate_(parts.client_certificate),
       on_done_(std::move(on_done)),
       method_(definition_.method.empty() ? "GET" : definition_.method),
       body_(definition_.body) {
   visit(parse_check_url(definition_.http));
-  own_ = url_;
 }
 
 void HttpRun::visit(Result<net::HttpUrl> url) {
   if (url.ok()) url_ = *url;
+  if (redirects_ == 0) own_ = url_;
   output_.clear();
-  dial_ = std::make_unique<net::Dial>(loop_, dial_target(url.ok() ? Result<net::HostPort>(net::HostPort{url_.host, url_.port}) : url.error(), DialOptions{definition_, deadline_, url_.tls ? &tls_ : nullptr}),
+  dial_ = std::make_unique<net::Dial>(loop_, dial_target(url.ok() ? Result<net::HostPort>(net::HostPort{url_.host, url_.port}) : url.error(), DialOptions{definition_, deadline_, url_.tls ? &tls_ : nullptr, {}, client_certificate_ && at_own_host()}),
                                  [this](Result<std::unique_ptr<net::ByteStream>> connected) { send(std::move(connected)); });
 }
 
@@ -61,6 +58,7 @@ void HttpRun::send(Result<std::unique_ptr<net::ByteStream>> connected) {
   if (!connected.ok()) return fail(connected.error());
   net::HttpCallOptions options{.to = (*connected)->remote(), .host = host(), .deadline = deadline_, .keep_alive = false};
   options.connected = std::move(*connected);
+  options.lenient = true;
   options.on_body = [this](ByteView piece) { keep(piece); };
   call_ = client_.send(request(), std::move(options),
                        [this](Result<net::HttpResponse> response) { answered(std::move(response)); });
@@ -96,7 +94,7 @@ void HttpRun::answered(Result<net::HttpResponse> response) {
   call_.reset();  // it has fired; a run that is done holds nothing of the client
   if (!response.ok()) return fail(response.error());
   const auto location = response->headers.get("Location");
-  if (is_redirect(response->status) && location && !definition_.disable_redirects)
+  if (net::is_redirect(response->status) && location && !definition_.disable_redirects)
     return redirected(response->status, *location);
   finish(status_of(response->status),
          fmt::format("{} {} Output: {}", response->status, net::reason_phrase(response->status), output_));
@@ -105,7 +103,7 @@ void HttpRun::answered(Result<net::HttpResponse> response) {
 void HttpRun::redirected(int status, std::string_view location) {
   if (++redirects_ > kCheckRedirectsMax)
     return fail(error(Code::Unavailable, "more than {} redirects, the last to {}", kCheckRedirectsMax, location));
-  auto next = redirect_target(url_, location);
+  auto next = net::redirect_target(url_, location);
   if (!next.ok()) return fail(std::move(next).error().context("redirected"));
   if (status <= 303) {
     if (method_ != "HEAD") method_ = "GET";

@@ -2,7 +2,7 @@
 // decides: 2xx passing, 429 warning, anything else critical, as is no answer by the deadline.
 //
 // Redirects (RFC 9110 section 15.4): 301, 302 and 303 go on with GET (HEAD stays HEAD) and no body, 307 and 308 repeat
-// the request. The definition's headers go to the host and port of its own URL only: a redirect cannot collect them.
+// the request. The definition's headers and the client certificate go to the host and port of its own URL only: a redirect cannot collect them.
 //
 // Limits: kCheckRedirectsMax; of a body kCheckOutputMax bytes are kept, the rest is read and dropped.
 #pragma once
@@ -43,6 +43,7 @@ class HttpRun final : public CheckRun {
   CheckTls& tls_;
   const model::CheckDefinition definition_;
   const MonoTime deadline_;
+  const bool client_certificate_;
   OnDone on_done_;
   std::string method_;
   std::string body_;    // to be sent

@@ -17,9 +17,7 @@ namespace {
 
 std::vector<std::string> words_of(const model::CheckDefinition& check) {
   if (!check.os_service.empty()) return {"systemctl", "is-active", "--", check.os_service};
-  std::vector<std::string> words = check.args;
-  if (!check.container.empty()) words.insert(words.begin(), {"docker", "exec", "--", check.container});
-  return words;
+  return check.args;
 }
 
 // Without what systemd tells the agent itself.
@@ -78,8 +76,8 @@ void ProgramRun::ended() {
   if (waitid(P_PID, static_cast<id_t>(process_), &how, WEXITED | WNOHANG | WNOWAIT) == 0 && how.si_pid == 0) return;
   read_output();
   if (how.si_code != CLD_EXITED) return finish(model::CheckStatus::Critical, fmt::format("the script was killed by signal {}", how.si_status));
-  const bool by_docker = type_ == "docker" && (output_.starts_with("Error") || output_.find("Docker daemon") != output_.npos || output_.find("docker.sock") != output_.npos);
-  const bool warns = how.si_status == 1 && type_ != "os_service" && !by_docker;
+  exited_ = true;
+  const bool warns = how.si_status == 1 && type_ != "os_service";
   finish(how.si_status == 0 ? model::CheckStatus::Passing : warns ? model::CheckStatus::Warning : model::CheckStatus::Critical, {});
 }
 

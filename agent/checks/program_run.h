@@ -2,7 +2,6 @@
 // are the check's output.
 //
 //   script       exit status 0 is passing, 1 warning, anything else critical, as is no end by the deadline
-//   docker       the same through `docker exec`; what docker itself fails with is critical
 //   os_service   `systemctl is-active`: passing or critical
 #pragma once
 
@@ -36,6 +35,9 @@ class ProgramRun final : public CheckRun {
   ProgramRun(net::Loop& loop, const model::CheckDefinition& check, MonoTime deadline, Killed& killed, const Status& allowed, OnDone on_done);
   ~ProgramRun() override { end_group(); }
 
+  // False if the process timed out, was killed or did not start.
+  [[nodiscard]] bool exited() const { return exited_; }
+
  private:
   [[nodiscard]] Status start(net::Loop& loop, const std::vector<std::string>& words);
   void read_output();
@@ -49,6 +51,7 @@ class ProgramRun final : public CheckRun {
   std::string output_;
   std::string failure_ = "the script timed out and was killed";  // for the timer
   pid_t process_ = -1;
+  bool exited_ = false;
   UniqueFd pipe_, process_descriptor_;
   std::unique_ptr<net::Readable> has_output_, has_ended_;
   net::Timer timer_;

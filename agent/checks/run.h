@@ -30,6 +30,7 @@ struct RunParts {
   CheckTls& tls;
   const model::CheckDefinition& check;
   MonoTime deadline;  // REQUIRES a real time
+  bool client_certificate = false;  // whether the check may present check_tls.certificate
 };
 
 // Agent loop. A run reports once, by its deadline, never from inside its constructor. Destroying it cancels; it may not be

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "agent/checks/delegated_run.h"
+#include "agent/checks/docker_run.h"
 #include "agent/checks/grpc_run.h"
 #include "agent/checks/http_run.h"
 #include "agent/checks/status.h"
@@ -172,19 +173,24 @@ void CheckRunner::update(const LocalState::Checks& checks) {
   }
 }
 
+void CheckRunner::set_tls(const model::Config::CheckTls& settings) {
+  tls_.configure(loop_, settings.files);
+  certificate_for_api_checks_ = settings.api_checks;
+}
+
 void CheckRunner::ttl_reported(std::string_view check_id) {
   if (const auto found = scheduled_.find(check_id); found != scheduled_.end()) found->second->restart_ttl();
 }
 
 std::unique_ptr<CheckRun> CheckRunner::start_run(const model::CheckDefinition& definition, Source source, CheckRun::OnDone on_done) {
-  const RunParts parts{loop_, http_, tls_, definition, loop_.now() + run_time_of(definition)};
+  const RunParts parts{loop_, http_, tls_, definition, loop_.now() + run_time_of(definition), source == Source::File || certificate_for_api_checks_};
   if (!definition.http.empty()) return std::make_unique<HttpRun>(parts, std::move(on_done));
   if (!definition.tcp.empty() || !definition.h2ping.empty()) return std::make_unique<TcpRun>(parts, std::move(on_done));
   if (!definition.grpc.empty()) return std::make_unique<GrpcRun>(parts, std::move(on_done));
   if (!definition.udp.empty()) return std::make_unique<UdpRun>(parts, std::move(on_done));
   const Status allowed = check_script(definition, source, options_.scripts);
   if (allowed.ok() && !definition.args.empty() && !options_.script_socket.empty()) return std::make_unique<DelegatedRun>(parts, options_.script_socket, std::move(on_done));
-  return std::make_unique<ProgramRun>(loop_, definition, parts.deadline, killed_, allowed, std::move(on_done));
+  return start_script(loop_, definition, parts.deadline, killed_, allowed, std::move(on_done));
 }
 
 void CheckRunner::due(Scheduled& check) {

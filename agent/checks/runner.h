@@ -79,6 +79,7 @@ class CheckRunner {
   void update(const LocalState::Checks& checks);
   // Applies from each check's next run.
   void set_scripts(model::ScriptChecks scripts) { options_.scripts = scripts; }
+  void set_tls(const model::Config::CheckTls& settings);
   // A report of a TTL check has come: its time starts anew.
   void ttl_reported(std::string_view check_id);
 
@@ -100,6 +101,7 @@ class CheckRunner {
   Options options_;
   net::Http1Client http_;
   CheckTls tls_;
+  bool certificate_for_api_checks_ = false;
   Killed killed_;
   CheckCounts counts_;
   std::size_t active_ = 0;

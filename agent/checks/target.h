@@ -1,4 +1,4 @@
-// Where a check connects to, read from its definition and from the redirects it is sent. Pure; any thread.
+// Where a check connects to, read from its definition. Pure; any thread.
 #pragma once
 
 #include <cstdint>
@@ -14,11 +14,7 @@ namespace mesh::agent {
 // "host:80", "10.0.0.1:80" or "[fd00::1]:80"; ":80" is this host. The port is required and not 0. Invalid says what is wrong.
 [[nodiscard]] Result<net::HostPort> parse_host_port(std::string_view text);
 
-// The URL that a Location header means when `from` has answered with it (RFC 3986 section 5.2; a fragment is dropped).
-// Invalid for what is no http or https URL.
-[[nodiscard]] Result<net::HttpUrl> redirect_target(const net::HttpUrl& from, std::string_view location);
-
-// Likewise.
+// Invalid unless it is an http or https URL.
 [[nodiscard]] Result<net::HttpUrl> parse_check_url(std::string_view text);
 
 }  // namespace mesh::agent

@@ -1,5 +1,6 @@
 #include "agent/proxy_config/tls_files.h"
 
+#include <filesystem>
 #include <utility>
 
 #include "base/clock.h"
@@ -29,7 +30,7 @@ struct TlsFiles::Look {
     for (const TlsFileNames& names : wanted) {
       const auto known = before->find(names);
       const TlsFileContent* const old = known == before->end() ? nullptr : &known->second;
-      const auto read = names.key.empty() ? roots(names, old) : identity(names, old);
+      const auto read = TlsFiles::read(names, old);
       if (read.ok()) now[names] = *read;
       else if (old != nullptr) now[names] = *old;
       if (!read.ok()) faults[names] = read.error().message;
@@ -53,7 +54,7 @@ struct TlsFiles::Look {
   }
 
   static Result<TlsFileContent> roots(const TlsFileNames& names, const TlsFileContent* before) {
-    MESH_TRY(text, names.certificate == kSystemRoots ? net::read_system_roots().context("tls.ca is not set") : read_file(names.certificate, kFileBytesMax));
+    MESH_TRY(text, read_roots(names.certificate));
     Bytes hash = net::sha256(text);
     if (before != nullptr && before->hash == hash) return *before;
     MESH_TRY(made, net::TrustBundle::from_pem({text}, net::TlsWorld::Outside).context("while reading {}", names.certificate));
@@ -61,8 +62,24 @@ struct TlsFiles::Look {
   }
 };
 
-Result<TlsFileContent> TlsFiles::read(const TlsFileNames& names) {
-  return names.key.empty() ? Look::roots(names, nullptr) : Look::identity(names, nullptr);
+Result<TlsFileContent> TlsFiles::read(const TlsFileNames& names, const TlsFileContent* before) {
+  return names.key.empty() ? Look::roots(names, before) : Look::identity(names, before);
+}
+
+Result<Bytes> TlsFiles::read_roots(const std::string& path) {
+  if (path == kSystemRoots) return net::read_system_roots().context("tls.ca is not set");
+  std::error_code failure;
+  if (!std::filesystem::is_directory(path, failure)) return read_file(path, kFileBytesMax);
+  Bytes all;
+  std::size_t count = 0;
+  for (std::filesystem::directory_iterator entry(path, failure), end; !failure && entry != end; entry.increment(failure)) {
+    const auto text = read_file(entry->path(), kFileBytesMax);  // keys in the directory may be unreadable
+    if (text.ok() && text->find("-----BEGIN CERTIFICATE") != Bytes::npos) all += *text + '\n';
+    if (++count > net::kOutsideListMax || all.size() > net::kOutsidePemBytesMax)
+      return error(Code::Overloaded, "{} has more than {} files or {} bytes of certificates", path, net::kOutsideListMax, net::kOutsidePemBytesMax);
+  }
+  if (failure) return io_error("while listing " + path, failure.value());
+  return all;
 }
 
 TlsFiles::TlsFiles(net::Loop& loop, net::BlockingWorker& disk, MetricRegistry& metrics, UniqueFunction<void()> on_change)
@@ -75,11 +92,10 @@ TlsFiles::TlsFiles(net::Loop& loop, net::BlockingWorker& disk, MetricRegistry& m
                                   .labels = {"file"}})),
       again_(loop, [this] { look(); }) {}
 
-void TlsFiles::update(const LocalState& local, bool system_roots) {
-  const bool same = std::exchange(system_roots_, system_roots) == system_roots;
+void TlsFiles::update(const LocalState& local, const std::set<TlsFileNames>& extra) {
+  const bool same = std::exchange(extra_, extra) == extra;
   if (std::exchange(revision_, local.revision()) == local.revision() && same) return;
-  std::set<TlsFileNames> wanted;
-  if (system_roots) wanted.insert({std::string(kSystemRoots), {}});
+  std::set<TlsFileNames> wanted = extra;
   for (const auto& [id, service] : local.services()) {
     for (const model::Ingress& ingress : service.instance.ingress) {
       if (const auto names = files_of(ingress.tls)) wanted.insert(*names);

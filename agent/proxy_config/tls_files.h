@@ -31,11 +31,13 @@ class TlsFiles {
   TlsFiles(const TlsFiles&) = delete;
   TlsFiles& operator=(const TlsFiles&) = delete;
 
-  // Reads and validates the files. Blocking; any thread.
-  [[nodiscard]] static Result<TlsFileContent> read(const TlsFileNames& names);
+  // Reads and validates the files; returns `before` if they are unchanged. Blocking; any thread.
+  [[nodiscard]] static Result<TlsFileContent> read(const TlsFileNames& names, const TlsFileContent* before = nullptr);
+  // The PEM text of a CA file, of all files in a directory, or of kSystemRoots. Blocking; any thread.
+  [[nodiscard]] static Result<Bytes> read_roots(const std::string& path);
 
-  // The services may have changed. system_roots: somebody else needs those that the host believes, too.
-  void update(const LocalState& local, bool system_roots = false);
+  // The services may have changed. `extra`: further files to load.
+  void update(const LocalState& local, const std::set<TlsFileNames>& extra = {});
   // Never null.
   [[nodiscard]] const std::shared_ptr<const OutsideTls>& contents() const { return contents_; }
   // The first look is under way: on_change follows.
@@ -52,7 +54,7 @@ class TlsFiles {
   Gauge unusable_;
   GaugeFamily expires_at_;
   std::uint64_t revision_ = ~std::uint64_t{0};
-  bool system_roots_ = false;
+  std::set<TlsFileNames> extra_;
   std::set<TlsFileNames> wanted_;
   std::shared_ptr<const OutsideTls> contents_ = std::make_shared<const OutsideTls>();
   std::map<TlsFileNames, std::string> faults_;  // told

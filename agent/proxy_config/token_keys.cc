@@ -28,13 +28,18 @@ std::string_view place_of_keys(const model::ConfigEntry& entry) {
   return local == nullptr ? std::string_view() : local->filename.empty() ? local->jwks : local->filename;
 }
 
+// Empty if the CA is inline.
+std::string ca_file_of(const model::RemoteKeySet& remote) {
+  return remote.cluster.tls_certificates ? remote.cluster.tls_certificates->trusted_ca.filename : std::string(kSystemRoots);
+}
+
 // Older servers have let longer ones through.
 Duration or_default(Duration declared, Duration otherwise) { return std::min(declared == Duration{} ? otherwise : declared, model::kKeySetPauseMax); }
 
 // How long what has come is good for.
-Duration keep_for(const model::ConfigEntry& entry) {
+Duration keep_for(const model::ConfigEntry& entry, Duration max_age) {
   const model::RemoteKeySet* remote = remote_of(entry);
-  return remote == nullptr ? kKeyFileInterval : or_default(remote->cache_duration, model::kKeySetCacheDefault);
+  return remote == nullptr ? kKeyFileInterval : or_default(remote->cache_duration, std::min(or_default(max_age, model::kKeySetCacheDefault), model::kKeySetCacheDefault));
 }
 
 Duration first_pause(const model::ConfigEntry& entry) {
@@ -77,11 +82,38 @@ TokenKeys::TokenKeys(net::Loop& loop, net::HandshakePool& pool, net::BlockingWor
       timer_(loop, [this] { work(); }),
       patience_(loop, [this] { end_wait(); }) {}
 
-bool TokenKeys::needs_roots() const {
-  return std::any_of(sources_.begin(), sources_.end(), [](const auto& one) {
-    const model::RemoteKeySet* remote = remote_of(*one.second.declared);
-    return remote != nullptr && remote->uri.starts_with("https:") && one.second.next != kNever;
+// Also for http, which may redirect to https.
+std::set<TlsFileNames> TokenKeys::ca_files() const {
+  std::set<TlsFileNames> files;
+  for (const auto& [name, source] : sources_) {
+    const model::RemoteKeySet* remote = remote_of(*source.declared);
+    if (remote != nullptr && source.next != kNever && !ca_file_of(*remote).empty()) files.insert({ca_file_of(*remote), {}});
+  }
+  return files;
+}
+
+Result<std::shared_ptr<const net::TrustBundle>> TokenKeys::roots_for(const model::RemoteKeySet& remote) const {
+  const std::string file = ca_file_of(remote);
+  if (file.empty()) return net::TrustBundle::from_pem({remote.cluster.tls_certificates->trusted_ca.inline_pem()}, net::TlsWorld::Outside).context("TrustedCA");
+  if (const auto found = files_->find({file, {}}); found != files_->end()) return found->second.roots;
+  if (file == kSystemRoots) return error(Code::NotFound, "this host has no CA certificates; install ca-certificates");
+  return error(Code::NotFound, "TrustedCA: {} is not a readable PEM file", file);
+}
+
+std::shared_ptr<proxy::KeyRefresh> TokenKeys::make_refresh(const std::string& name) {
+  return std::make_shared<proxy::KeyRefresh>([this, name, loop = loop_.ref(), alive = std::weak_ptr(alive_)] {
+    loop.post([this, name, alive] {
+      if (!alive.expired()) refresh(name);
+    });
   });
+}
+
+void TokenKeys::refresh(const std::string& name) {
+  const auto found = sources_.find(name);
+  if (found == sources_.end() || found->second.next == kNever) return;
+  found->second.refetch = found->second.busy != 0;
+  found->second.next = loop_.now();
+  schedule();
 }
 
 std::vector<TokenKeys::Fault> TokenKeys::faults() const {
@@ -117,28 +149,30 @@ void TokenKeys::update(const model::Catalog& catalog, const LocalState& local, c
 }
 
 void TokenKeys::use_files(const std::shared_ptr<const OutsideTls>& files) {
-  const auto found = files->find(TlsFileNames{std::string(kSystemRoots), {}});
-  const auto roots = found == files->end() ? nullptr : found->second.roots;
-  if (std::exchange(roots_, roots) == roots || roots == nullptr) return;
+  if (std::exchange(files_, files) == files) return;
   for (auto& [name, source] : sources_)
-    if (source.waited_for_roots && !source.tried && source.busy == 0) source.next = std::min(source.next, loop_.now());
+    if (source.waited_for_roots && !source.tried && source.busy == 0 && source.next != kNever && roots_for(*remote_of(*source.declared)).ok()) source.next = std::min(source.next, loop_.now());
   schedule();
 }
 
 void TokenKeys::declare(const std::string& name, Source& source, const std::shared_ptr<const model::ConfigEntry>& entry, bool wanted) {
+  const model::LocalKeySet* local = local_of(*entry);
+  const bool comes = remote_of(*entry) != nullptr || (local != nullptr && !local->filename.empty());
   if (source.declared != entry) {
     const bool same_keys = source.declared != nullptr && place_of_keys(*source.declared) == place_of_keys(*entry);
     if (!same_keys) source = Source{};
-    else if (source.busy == 0 && source.declared->json_web_key_set != entry->json_web_key_set) source.next = kNever;  // now, and then as it says
+    if (same_keys && source.declared->json_web_key_set != entry->json_web_key_set) {  // fetch now, with the new settings
+      source.next = kNever;
+      source.fetch.reset();
+      source.busy = 0;
+    }
+    if (comes && !same_keys) source.refresh = make_refresh(name);
     source.declared = entry;
     // Their text was good before.
-    if (auto made = proxy::make_token_provider(entry, source.text); made.ok()) source.provider = std::move(*made);
+    if (auto made = proxy::make_token_provider(entry, source.text, source.refresh); made.ok()) source.provider = std::move(*made);
     changed_ = true;
-    const model::LocalKeySet* local = local_of(*entry);
     if (!same_keys && local != nullptr && !local->jwks.empty()) take(name, source, base64_decode(local->jwks));
   }
-  const model::LocalKeySet* local = local_of(*entry);
-  const bool comes = remote_of(*entry) != nullptr || (local != nullptr && !local->filename.empty());
   if (!comes || !wanted) {
     source.next = kNever;
     source.fetch.reset();
@@ -178,20 +212,26 @@ void TokenKeys::begin(const std::string& name, Source& source) {
   }
   auto url = net::HttpUrl::parse(remote->uri, net::HttpUrl::Schemes::HttpAndHttps);
   if (url.ok()) return fetch(name, source, std::move(*url));
-  loop_.defer([this, name, number, why = url.error(), alive = std::weak_ptr(alive_)] {
+  fail(name, number, url.error());
+}
+
+void TokenKeys::fail(const std::string& name, std::uint64_t number, const Error& why) {
+  loop_.defer([this, name, number, why, alive = std::weak_ptr(alive_)] {
     if (!alive.expired()) got(name, number, why);
   });
 }
 
 void TokenKeys::fetch(const std::string& name, Source& source, net::HttpUrl url) {
-  if (url.tls && roots_ == nullptr && !std::exchange(source.waited_for_roots, true)) {  // they are being read
+  const auto roots = roots_for(*remote_of(*source.declared));
+  if (url.tls && !roots.ok() && !std::exchange(source.waited_for_roots, true)) {  // they are being read
     source.busy = 0;
     source.next = loop_.now() + kFirstKeysTimeMax / 2;
     return;
   }
+  if (url.tls && !roots.ok()) return fail(name, source.busy, roots.error());
   const std::uint32_t timeout_ms = remote_of(*source.declared)->request_timeout_ms;
   const MonoTime deadline = loop_.now() + (timeout_ms == 0 ? model::kKeySetTimeDefault : Duration(milliseconds(timeout_ms)));
-  net::DocumentFetchOptions options{.url = std::move(url), .roots = roots_, .deadline = deadline, .bytes_max = kJwksBytesMax};
+  net::DocumentFetchOptions options{.url = std::move(url), .roots = roots.ok() ? *roots : nullptr, .deadline = deadline, .bytes_max = kJwksBytesMax};
   source.fetch = std::make_unique<net::DocumentFetch>(loop_, pool_, std::move(options), [this, name, number = source.busy](Result<std::string> text) { got(name, number, std::move(text)); });
 }
 
@@ -200,14 +240,17 @@ void TokenKeys::got(const std::string& name, std::uint64_t number, Result<std::s
   if (found == sources_.end() || found->second.busy != number) return;  // it is not wanted any more
   Source& source = found->second;
   source.busy = 0;
+  const Duration max_age = source.fetch ? source.fetch->max_age() : Duration{};
   if (source.fetch) loop_.destroy_later(std::move(source.fetch));
   take(name, source, std::move(text));
   fetches_.with({source.declared->name, source.fault.empty() ? "good" : "failed"}).add();
   // Not all hosts at once.
-  const Duration after = source.fault.empty() ? keep_for(*source.declared) : std::exchange(source.pause, std::min(2 * source.pause, last_pause(*source.declared)));
+  const Duration after = source.fault.empty() ? keep_for(*source.declared, max_age) : std::exchange(source.pause, std::min(2 * source.pause, last_pause(*source.declared)));
   if (source.fault.empty()) source.pause = first_pause(*source.declared);
   source.next = loop_.now() + rng_.between(after * 9 / 10, after);
   const bool changed = changed_;
+  if (std::exchange(source.refetch, false)) source.next = loop_.now();
+  else if (!changed) source.refresh->abandon();
   if (changed) rebuild();
   schedule();
   const bool all_tried = std::all_of(sources_.begin(), sources_.end(), [](const auto& one) { return one.second.next == kNever || one.second.tried; });
@@ -222,7 +265,7 @@ void TokenKeys::take(const std::string& name, Source& source, Result<std::string
   if (!text.ok()) {
     fault = text.error().message;
   } else if (*text != source.text) {
-    auto made = text->empty() ? Result<std::shared_ptr<const proxy::TokenProvider>>(error(Code::Invalid, "the key set is empty")) : proxy::make_token_provider(source.declared, *text);
+    auto made = text->empty() ? Result<std::shared_ptr<const proxy::TokenProvider>>(error(Code::Invalid, "the key set is empty")) : proxy::make_token_provider(source.declared, *text, source.refresh);
     if (made.ok()) {
       source.text = std::move(*text);
       source.provider = std::move(*made);

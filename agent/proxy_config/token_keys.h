@@ -50,8 +50,8 @@ class TokenKeys {
   void update(const model::Catalog& catalog, const LocalState& local, const std::shared_ptr<const OutsideTls>& files);
   // Never null.
   [[nodiscard]] const std::shared_ptr<const proxy::TokenProviders>& providers() const { return providers_; }
-  // The host's list of roots is needed (TlsFiles::update).
-  [[nodiscard]] bool needs_roots() const;
+  // The CA files that fetches need (TlsFiles::update).
+  [[nodiscard]] std::set<TlsFileNames> ca_files() const;
   // Keys are being fetched for the first time, and that does not take long yet.
   [[nodiscard]] bool first_look() const { return waiting_; }
   [[nodiscard]] std::vector<Fault> faults() const;
@@ -65,6 +65,8 @@ class TokenKeys {
     MonoTime next = kNever;
     Duration pause{};   // after the next failure
     std::uint64_t busy = 0;  // the number of the try under way; 0: none
+    std::shared_ptr<proxy::KeyRefresh> refresh{};
+    bool refetch = false;  // a refresh was requested during the current try
     bool tried = false;
     bool waited_for_roots = false;
     std::unique_ptr<net::DocumentFetch> fetch{};
@@ -72,10 +74,14 @@ class TokenKeys {
 
   void take(const std::string& name, Source& source, Result<std::string> text);
   void declare(const std::string& name, Source& source, const std::shared_ptr<const model::ConfigEntry>& entry, bool wanted);
+  [[nodiscard]] std::shared_ptr<proxy::KeyRefresh> make_refresh(const std::string& name);
+  void refresh(const std::string& name);
+  [[nodiscard]] Result<std::shared_ptr<const net::TrustBundle>> roots_for(const model::RemoteKeySet& remote) const;
   void work();
   void begin(const std::string& name, Source& source);
   void fetch(const std::string& name, Source& source, net::HttpUrl url);
   void use_files(const std::shared_ptr<const OutsideTls>& files);
+  void fail(const std::string& name, std::uint64_t number, const Error& why);
   void got(const std::string& name, std::uint64_t number, Result<std::string> text);
   [[nodiscard]] std::size_t under_way() const;
   void schedule();
@@ -90,7 +96,7 @@ class TokenKeys {
   CounterFamily fetches_;
   std::map<std::string, Source> sources_;  // by folded name
   std::shared_ptr<const proxy::TokenProviders> providers_ = std::make_shared<const proxy::TokenProviders>();
-  std::shared_ptr<const net::TrustBundle> roots_;  // of the host; null: not read (yet)
+  std::shared_ptr<const OutsideTls> files_;
   std::uint64_t config_ = 0;      // indexes of what sources_ is made from
   std::uint64_t intentions_ = 0;
   std::uint64_t services_ = ~std::uint64_t{0};

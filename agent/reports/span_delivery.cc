@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "net/http1/writer.h"
 
 namespace mesh::agent {
 
@@ -13,8 +14,8 @@ namespace {
 // "All other 4xx or 5xx response status codes MUST NOT be retried" (OTLP specification).
 bool may_come_later(int status) { return status == 0 || status == 429 || status == 502 || status == 503 || status == 504; }
 
-// Its form with a date counts as none.
-Duration seconds_in(std::string_view text) {
+Duration retry_delay(std::string_view text, WallTime sent) {
+  if (const auto date = net::parse_http_date(text)) return std::clamp<Duration>(*date - sent, {}, kSpanRetryAfterMax);
   std::uint32_t number = 0;
   const auto [end, fault] = std::from_chars(text.data(), text.data() + text.size(), number);
   if (fault != std::errc{} || end != text.data() + text.size()) return {};
@@ -40,7 +41,7 @@ std::span<const proxy::EndedSpan> SpanDelivery::batch() const {
 
 SpanDelivery::Outcome SpanDelivery::answered(const Answer& answer, MonoTime now, Rng& rng) {
   if (may_come_later(answer.status)) {
-    not_before_ = now + std::max<Duration>(seconds_in(answer.retry_after), rng.between(pause_ / 2, pause_));
+    not_before_ = now + std::max<Duration>(retry_delay(answer.retry_after, answer.date), rng.between(pause_ / 2, pause_));
     pause_ = std::min<Duration>(2 * pause_, kSpanRetryMax);
     return {.refused = ++tries_ == kSpanTriesMax ? pass() : 0};
   }

@@ -30,6 +30,7 @@ class SpanDelivery {
     int status = 0;                   // 0: none came
     std::string_view retry_after{};   // the header
     ByteView body{};
+    WallTime date{};                  // when the response was sent; a Retry-After date is relative to it
   };
   struct Outcome {
     std::size_t delivered = 0;

@@ -4,7 +4,9 @@
 
 #include <algorithm>
 
+#include "base/clock.h"
 #include "base/telemetry/log.h"
+#include "net/http1/writer.h"
 #include "net/loop/loop.h"
 
 namespace mesh::agent {
@@ -20,8 +22,9 @@ CounterFamily dropped(MetricRegistry& metrics) {
 }
 
 Result<net::HttpUrl> collector_at(const std::string& to) {
-  MESH_TRY(url, net::HttpUrl::parse(to).context("traces.to"));
+  MESH_TRY(url, net::HttpUrl::parse(to, net::HttpUrl::Schemes::HttpAndHttps).context("traces.to"));
   if (url.target.find('?') != std::string::npos) return error(Code::Invalid, "traces.to: {} must not have a query string", to);
+  if (url.host.size() > net::kServerNameBytesMax) return error(Code::Invalid, "traces.to: the host name exceeds {} bytes", net::kServerNameBytesMax);
   if (url.target.ends_with('/')) url.target.pop_back();
   url.target += "/v1/traces";
   return url;
@@ -29,34 +32,52 @@ Result<net::HttpUrl> collector_at(const std::string& to) {
 
 }  // namespace
 
-TraceExporter::TraceExporter(net::Loop& loop, MetricRegistry& metrics, std::string node, Rng rng)
+TraceExporter::TraceExporter(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics, std::string node, Rng rng)
     : loop_(loop),
+      pool_(pool),
       node_(std::move(node)),
       rng_(std::move(rng)),
       delivered_(metrics.counter({.name = "meshd_spans_delivered_total", .help = "Trace spans accepted by the collector."})),
       refused_(dropped(metrics).with({"refused"})),
       box_(std::make_shared<proxy::SpanBox>(dropped(metrics).with({"full"}))),
       timer_(loop, [this] { work(); }),
-      ending_(loop, [this] { end(); }),
-      http_(loop) {}
+      ending_(loop, [this] { end(); }) {}
 
-Status TraceExporter::configure(const std::string& to, double share) {
-  const auto share_ppm = static_cast<std::uint32_t>(share * 1e6);
-  if (to.empty()) {
+Status TraceExporter::configure(const model::Config::Traces& settings) {
+  const auto share_ppm = static_cast<std::uint32_t>(settings.ratio * 1e6);
+  if (settings.to.empty()) {
     tracing_ = nullptr;  // what has been recorded is still delivered, if the collector takes it at once
-    to_.clear();
+    settings_.to.clear();
     return {};
   }
-  if (to != to_) {
-    MESH_TRY(url, collector_at(to));
+  if (settings.to != settings_.to || settings.tls != settings_.tls) {
+    MESH_TRY(url, collector_at(settings.to));
     url_ = std::move(url);
-    to_ = to;
-    reach_.reset();
-    call_.reset();
+    reset_client();
+    tls_.emplace(loop_, settings.tls, ClientTls::SystemRoots::UnlessCaIsSet);
     timer_.start_after(kExportInterval);
   }
+  settings_ = settings;
   if (tracing_ == nullptr || tracing_->share_ppm != share_ppm) tracing_ = std::make_shared<const proxy::Tracing>(proxy::Tracing{share_ppm, box_});
   return {};
+}
+
+void TraceExporter::reset_client() {
+  reach_.reset();
+  call_.reset();
+  net::Http1Client::Connector connector;
+  if (url_->tls)
+    connector = [this](const net::Endpoint& endpoint, net::HttpClientPool::OnConnected done) -> std::shared_ptr<void> {
+      return std::make_shared<net::Dial>(loop_, tls_target(endpoint.address()), std::move(done));
+    };
+  http_.emplace(loop_, std::move(connector));
+}
+
+Result<net::DialTarget> TraceExporter::tls_target(const net::Address& address) {
+  const auto& [ca, certificate, failure] = tls_->credentials();
+  if (ca.roots == nullptr || (certificate.identity == nullptr && !settings_.tls.key.empty())) return error(Code::Unavailable, "{}", failure);
+  return net::DialTarget{{address.ip.to_string(), address.port}, loop_.now() + kExportTimeMax, &pool_,
+                         {.identity = certificate.identity, .trust = ca.roots, .server_name = url_->host}};
 }
 
 void TraceExporter::work() {
@@ -86,8 +107,13 @@ void TraceExporter::send(net::Endpoint to) {
   request.headers.add("User-Agent", "meshd");
   request.headers.add("b3", "0");  // where it goes through the mesh itself: no spans about spans
   request.body = proxy::encode_export(delivery_.batch(), node_);
+  for (const auto& [name, value] : settings_.headers) request.headers.set(name, value);
+  if (settings_.compression == model::TraceCompression::Gzip) {
+    request.headers.add("Content-Encoding", "gzip");
+    request.body = gzip_.compress(std::move(request.body));
+  }
   net::HttpCallOptions options{.to = std::move(to), .host = url_->host_header(), .deadline = loop_.now() + kExportTimeMax, .body_bytes_max = kExportAnswerBytesMax};
-  call_ = http_.send(std::move(request), std::move(options), [this](const Result<net::HttpResponse>& response) { answered(response); });
+  call_ = http_->send(std::move(request), std::move(options), [this](const Result<net::HttpResponse>& response) { answered(response); });
 }
 
 void TraceExporter::answered(const Result<net::HttpResponse>& response) {
@@ -97,7 +123,8 @@ void TraceExporter::answered(const Result<net::HttpResponse>& response) {
     return take_outcome({.status = came ? 500 : 0}, response.error().message);
   }
   const bool good = response->status >= 200 && response->status <= 299;
-  take_outcome({response->status, response->headers.get("retry-after").value_or(""), response->body},
+  const WallTime date = net::parse_http_date(response->headers.get("date").value_or("")).value_or(wall_now());
+  take_outcome({response->status, response->headers.get("retry-after").value_or(""), response->body, date},
                good ? std::string() : fmt::format("the collector returned {} {}", response->status, net::reason_phrase(response->status)));
 }
 

@@ -10,14 +10,17 @@
 #include <vector>
 
 #include "agent/proxy/telemetry/span_box.h"
+#include "agent/proxy_config/client_tls.h"
 #include "agent/reports/span_delivery.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/rng.h"
 #include "net/http/client.h"
+#include "net/http/gzip.h"
 #include "net/socket/reach.h"
 #include "net/loop/timer.h"
+#include "net/tls/dial.h"
 #include "net/url.h"
 
 namespace mesh::agent {
@@ -28,25 +31,27 @@ inline constexpr std::size_t kExportAnswerBytesMax = 64 * 1024;
 
 class TraceExporter {
  public:
-  // node: its name, for the spans' resource.
-  TraceExporter(net::Loop& loop, MetricRegistry& metrics, std::string node, Rng rng);
+  // node: its name, for the spans' resource. pool outlives this.
+  TraceExporter(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics, std::string node, Rng rng);
   TraceExporter(const TraceExporter&) = delete;
   TraceExporter& operator=(const TraceExporter&) = delete;
 
-  // to: "http://HOST:PORT[/PATH]", to which /v1/traces is added; empty: nothing is recorded any more. share: of requests for which
+  // to: "http[s]://HOST:PORT[/PATH]", to which /v1/traces is added; empty: nothing is recorded any more. ratio: of requests for which
   // nobody else has decided. Error Invalid: it is no such URL; what was in force stays.
-  [[nodiscard]] Status configure(const std::string& to, double share);
+  [[nodiscard]] Status configure(const model::Config::Traces& settings);
   // For the data plane; null: nothing is recorded. The same pointer until configure() changes it.
   [[nodiscard]] const std::shared_ptr<const proxy::Tracing>& tracing() const { return tracing_; }
 
   // Delivers what is there, once. done: when the collector has it or does not answer well, at the deadline at the latest.
   void finish(MonoTime deadline, UniqueFunction<void()> done);
 
-  [[nodiscard]] const std::string& to() const { return to_; }  // as configured
+  [[nodiscard]] const std::string& to() const { return settings_.to; }  // as configured
   // What hinders it, as the last request has shown; empty: nothing.
   [[nodiscard]] const std::string& fault() const { return fault_; }
 
  private:
+  void reset_client();
+  [[nodiscard]] Result<net::DialTarget> tls_target(const net::Address& address);
   void work();
   void send(net::Endpoint to);
   void answered(const Result<net::HttpResponse>& response);
@@ -55,20 +60,23 @@ class TraceExporter {
   void end();
 
   net::Loop& loop_;
+  net::HandshakePool& pool_;
   const std::string node_;
   Rng rng_;
   Counter delivered_;
   Counter refused_;
   std::shared_ptr<proxy::SpanBox> box_;
   std::shared_ptr<const proxy::Tracing> tracing_;
-  std::string to_;  // as configured
+  model::Config::Traces settings_;
+  std::optional<ClientTls> tls_;
+  net::Gzip gzip_;
   std::optional<net::HttpUrl> url_;
   SpanDelivery delivery_;
   std::string fault_;
   UniqueFunction<void()> on_finished_;
   net::Timer timer_;     // the next look into the box, or the next try
   net::Timer ending_;    // the deadline of finish()
-  net::Http1Client http_;
+  std::optional<net::Http1Client> http_;
   std::unique_ptr<net::Reach> reach_;
   std::unique_ptr<net::Http1Call> call_;
 };

@@ -32,8 +32,8 @@ DrainPolicy::DrainPolicy(net::Loop& loop, net::HandshakePool& pool, proxy::Proxy
       disk_(loop.ref(), "drain-disk"),
       tls_files_(loop, disk_, metrics_, [this] { update_token_keys(); }),
       token_keys_(loop, pool, disk_, metrics_, random_rng(), [this] { publish(); }),
-      traces_(loop, metrics_, last_.snapshot->node_name, random_rng()) {
-  (void)traces_.configure(traces.to, traces.ratio);  // an invalid address was logged when it was configured
+      traces_(loop, pool, metrics_, last_.snapshot->node_name, random_rng()) {
+  (void)traces_.configure(traces);  // an invalid address was logged when it was configured
   update_token_keys();
   publish();
 }
@@ -71,7 +71,7 @@ Status DrainPolicy::apply_roots(const PolicyUpdate& update) {
 
 void DrainPolicy::update_token_keys() {
   token_keys_.update(catalog_, last_.view->local, tls_files_.contents());
-  tls_files_.update(last_.view->local, token_keys_.needs_roots());
+  tls_files_.update(last_.view->local, token_keys_.ca_files());
 }
 
 void DrainPolicy::publish() {

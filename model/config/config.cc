@@ -16,6 +16,7 @@
 #include "model/faults.h"
 #include "model/config/join_source.h"
 #include "model/names.h"
+#include "model/routing/header_changes.h"
 
 namespace mesh::model {
 
@@ -23,6 +24,8 @@ MESH_MESSAGE_TABLE(ConfigPorts, MESH_CONFIG_PORTS_FIELDS)
 MESH_MESSAGE_TABLE(ConfigServer, MESH_CONFIG_SERVER_FIELDS)
 MESH_MESSAGE_TABLE(ConfigDns, MESH_CONFIG_DNS_FIELDS)
 MESH_MESSAGE_TABLE(ConfigLog, MESH_CONFIG_LOG_FIELDS)
+MESH_MESSAGE_TABLE(ConfigCheckTls, MESH_CONFIG_CHECK_TLS_FIELDS)
+MESH_ENUM_TABLE(TraceCompression, MESH_TRACE_COMPRESSION_VALUES)
 MESH_MESSAGE_TABLE(ConfigTraces, MESH_CONFIG_TRACES_FIELDS)
 MESH_MESSAGE_TABLE(ConfigLimits, MESH_CONFIG_LIMITS_FIELDS)
 MESH_MESSAGE_TABLE(ConfigSnapshots, MESH_CONFIG_SNAPSHOTS_FIELDS)
@@ -101,10 +104,10 @@ bool is_port_to_dial(std::string_view text) {
 
 // http://HOST[:PORT][/PATH]; what passes here net::HttpUrl takes, too.
 bool is_collector(std::string_view url) {
-  constexpr std::string_view kScheme = "http://";
+  const std::string_view scheme = url.starts_with("https:") ? "https://" : "http://";
   const auto is_plain = [](char c) { return c > ' ' && c <= '~' && c != '?' && c != '#' && c != '@'; };
-  if (!url.starts_with(kScheme) || !std::all_of(url.begin(), url.end(), is_plain)) return false;
-  const std::string_view where = url.substr(kScheme.size(), url.find('/', kScheme.size()) - kScheme.size());
+  if (!url.starts_with(scheme) || !std::all_of(url.begin(), url.end(), is_plain)) return false;
+  const std::string_view where = url.substr(scheme.size(), url.find('/', scheme.size()) - scheme.size());
   const std::size_t host_end = std::min(where.starts_with('[') ? where.find(']') + 1 : where.find(':'), where.size());  // 0: there is none
   const std::string_view host = where.substr(0, host_end);
   const std::string_view port = where.substr(host_end);
@@ -249,7 +252,14 @@ class Checker {
 
   void traces(const ConfigTraces& wanted) {
     if (!wanted.to.value_or("").empty() && !is_collector(*wanted.to))
-      find(at("traces", "to"), fmt::format("traces.to: \"{}\" is not http://HOST:PORT", *wanted.to), "http://127.0.0.1:4318 for a local OTLP/HTTP collector");
+      find(at("traces", "to"), fmt::format("traces.to: \"{}\" is not http://HOST:PORT or https://HOST:PORT", *wanted.to), "http://127.0.0.1:4318 for a local OTLP/HTTP collector");
+    for (const auto& [header, value] : wanted.headers) {
+      // A misplaced colon can put a secret into the name, so neither part is quoted.
+      if (!is_header_name(header) || is_framing_header(header) || fold_name(header).starts_with("content-"))
+        find(at("traces", "headers"), "traces.headers: a header name is invalid or reserved", "write NAME: VALUE, and omit Host, Connection and Content-*");
+      else if (std::any_of(value.begin(), value.end(), [](char c) { return c < ' ' || c > '~'; }))
+        find(at("traces", "headers"), fmt::format("traces.headers: the value of {} is not printable ASCII", header), "remove any line break");
+    }
     if (wanted.ratio && !(*wanted.ratio >= 0 && *wanted.ratio <= 1))
       find(at("traces", "ratio"), fmt::format("traces.ratio: {} is not a ratio from 0 to 1", *wanted.ratio), "0.01 samples 1% of requests, and 1 samples all");
   }
@@ -475,6 +485,12 @@ void take(T& to, const std::optional<T>& from) {
   if (from) to = *from;
 }
 
+ClientTlsFiles client_tls_files(const auto& section) { return {section.ca.value_or(""), section.certificate.value_or(""), section.key.value_or("")}; }
+
+Config::Traces effective_traces(const ConfigTraces& traces) {
+  return {traces.to.value_or(""), traces.ratio.value_or(Config::Traces{}.ratio), traces.headers, traces.compression.value_or(TraceCompression::None), client_tls_files(traces)};
+}
+
 }  // namespace
 
 Config effective_config(const ConfigFile& file) {
@@ -526,9 +542,8 @@ Config effective_config(const ConfigFile& file) {
   take(config.log_requests, log.requests);
   take(config.log_requests_to, log.requests_to);
   take(config.log_audit_to, log.audit_to);
-  const ConfigTraces traces = file.traces.value_or(ConfigTraces{});
-  take(config.traces.to, traces.to);
-  take(config.traces.ratio, traces.ratio);
+  config.traces = effective_traces(file.traces.value_or(ConfigTraces{}));
+  config.check_tls = {client_tls_files(file.check_tls), file.check_tls.api_checks.value_or(false)};
   config.services = file.services;
   const ConfigSnapshots snapshots = file.snapshots.value_or(ConfigSnapshots{});
   take(config.snapshots.interval, snapshots.interval);
@@ -572,6 +587,10 @@ Result<Config> parse_config(const ConfigSources& sources, const ConfigTexts& tex
   auto& domains = config.dns.alt_domains;
   if (!sources.consul.empty() && std::find(domains.begin(), domains.end(), "consul") == domains.end()) domains.emplace_back("consul");
   confine_addresses(sources, config);
+  for (const auto& [section, files] : {std::pair{"traces", &config.traces.tls}, std::pair{"check_tls", &config.check_tls.files}})
+    if (files->certificate.empty() != files->key.empty()) return error(Code::Invalid, "{0}.certificate and {0}.key must be set together", section);
+  if (config.traces.tls != ClientTlsFiles{} && config.traces.to.starts_with("http:"))
+    return error(Code::Invalid, "traces.ca and traces.certificate need an https:// URL in traces.to");
   const ConfigHttps& https = config.https;
   if (config.ports.https != kPortOff && (https.certificate.empty() || https.key.empty() || (https.verify_clients && https.ca.empty())))
     return error(Code::Invalid, "ports.https needs the files https.certificate and https.key; https.verify_clients needs https.ca");

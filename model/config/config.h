@@ -79,9 +79,26 @@ struct ConfigLog {
   MESH_MESSAGE(ConfigLog, MESH_CONFIG_LOG_FIELDS)
 };
 
+#define MESH_CONFIG_CHECK_TLS_FIELDS(F)                                                                    \
+  F(1, std::optional<std::string>, ca, "CA", "PEM file or directory, trusted in addition to the system's CAs") \
+  F(2, std::optional<std::string>, certificate, "Certificate", "client certificate chain file")            \
+  F(3, std::optional<std::string>, key, "Key", "its private key file")                                     \
+  F(4, std::optional<bool>, api_checks, "APIChecks", "checks registered through the API also present it; default false")
+struct ConfigCheckTls {
+  MESH_MESSAGE(ConfigCheckTls, MESH_CONFIG_CHECK_TLS_FIELDS)
+};
+
+#define MESH_TRACE_COMPRESSION_VALUES(E) E(0, None, "none") E(1, Gzip, "gzip")
+MESH_ENUM(TraceCompression, std::uint8_t, MESH_TRACE_COMPRESSION_VALUES)
+
 #define MESH_CONFIG_TRACES_FIELDS(F)                                                                       \
-  F(1, std::optional<std::string>, to, "To", "http://HOST:PORT of a collector that takes OTLP; default: none, nothing is recorded") \
-  F(2, std::optional<double>, ratio, "Ratio", "share of requests that begin a trace and are recorded, 0 to 1; default 0.01")
+  F(1, std::optional<std::string>, to, "To", "http or https URL of a collector that takes OTLP; default: none, nothing is recorded") \
+  F(2, std::optional<double>, ratio, "Ratio", "share of requests that begin a trace and are recorded, 0 to 1; default 0.01") \
+  F(3, MapOf<std::string>, headers, "Headers", "sent with every export")                                   \
+  F(4, std::optional<TraceCompression>, compression, "Compression", "default none")                        \
+  F(5, std::optional<std::string>, ca, "CA", "PEM file or directory; default: the system's CAs")           \
+  F(6, std::optional<std::string>, certificate, "Certificate", "client certificate chain file")            \
+  F(7, std::optional<std::string>, key, "Key", "its private key file")
 struct ConfigTraces {
   MESH_MESSAGE(ConfigTraces, MESH_CONFIG_TRACES_FIELDS)
 };
@@ -203,6 +220,7 @@ struct AgentTokens {
   F(66, ConfigHttp, http_config, "HTTPConfig", "API restrictions that apply in addition to ACLs")          \
   F(82, ConfigReap, reap, "Reap", "removal of vanished hosts") \
   F(88, ConfigRestart, restart, "Restart", "graceful replacement") \
+  F(110, ConfigCheckTls, check_tls, "CheckTLS", "TLS files for health checks", kReloadable) \
   F(120, std::optional<bool>, conf_dir_all_formats, "ConfDirAllFormats", "also load *.yml, *.json and *.hcl", kReloadable) \
   F(135, ConfigUi, ui, "UI", "the web UI")
 struct ConfigFile {
@@ -221,6 +239,14 @@ inline constexpr std::uint32_t kProxyThreadsUsual = 4;
 inline constexpr std::uint32_t kProxyThreadsMax = 64;
 inline constexpr std::uint32_t kBusyPollUsMax = 10'000;
 inline constexpr std::uint32_t kKvMibMax = 768;  // so that a saved state, 1 GiB at most, can come back
+
+// The files of a TLS client that connects to a server outside the mesh. Each may be empty.
+struct ClientTlsFiles {
+  std::string ca{};
+  std::string certificate{};
+  std::string key{};
+  friend bool operator==(const ClientTlsFiles&, const ClientTlsFiles&) = default;
+};
 
 struct Config {
   friend bool operator==(const Config&, const Config&) = default;
@@ -284,9 +310,18 @@ struct Config {
   struct Traces {
     std::string to;  // empty: none
     double ratio = 0.01;
+    MapOf<std::string> headers{};
+    TraceCompression compression = TraceCompression::None;
+    ClientTlsFiles tls{};
     friend bool operator==(const Traces&, const Traces&) = default;
   };
   Traces traces{};
+  struct CheckTls {
+    ClientTlsFiles files{};
+    bool api_checks = false;
+    friend bool operator==(const CheckTls&, const CheckTls&) = default;
+  };
+  CheckTls check_tls{};
   std::vector<ServiceDefinition> services;
   struct Snapshots {
     Duration interval = hours(1);

@@ -149,6 +149,7 @@ class ConsulTranslator {
     client_listeners();
     https();
     script_checks();
+    check_tls();
     logging();
     dns();
     unenforceable();
@@ -304,6 +305,28 @@ class ConsulTranslator {
         reject(*suites,
                "the HTTPS API uses ECDHE with AES_128_GCM_SHA256; allow that suite or disable ports.https");
     }
+  }
+
+  // Consul's checks use the files of its internal RPC, however the check was registered.
+  void check_tls() {
+    const ConsulSetting* enabled = take("enable_agent_tls_for_checks");
+    if (!is_true(enabled)) return;
+    const auto file = [this](const std::string& name) {
+      const ConsulSetting* general = take("tls.defaults." + name);
+      const ConsulSetting* specific = take("tls.internal_rpc." + name);
+      const ConsulSetting* setting = specific != nullptr ? specific : general;
+      return setting == nullptr || setting->value.scalar.empty() ? nullptr : setting;
+    };
+    const ConsulSetting* ca = file("ca_file");
+    copy(ca != nullptr ? ca : file("ca_path"), "check_tls.ca");
+    const ConsulSetting* certificate = file("cert_file");
+    const ConsulSetting* key = file("key_file");
+    if (certificate == nullptr || key == nullptr)
+      return writer(*enabled).warn(enabled->mark, "checks present no client certificate",
+                                   "set cert_file and key_file if they need one");
+    copy(certificate, "check_tls.certificate");
+    copy(key, "check_tls.key");
+    put(*enabled, "check_tls.api_checks", "true");
   }
 
   void script_checks() {

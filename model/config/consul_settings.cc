@@ -9,10 +9,22 @@
 namespace mesh::model {
 namespace {
 
-constexpr std::string_view kConsulBlocks[] = {"acl",          "acl.tokens", "addresses",      "audit",
-                                              "autopilot",    "dns_config", "dns_config.soa", "http_config",
-                                              "limits",       "locality",   "ports",          "tls",
-                                              "tls.defaults", "tls.https",  "unix_sockets"};
+constexpr std::string_view kConsulBlocks[] = {"acl",
+                                              "acl.tokens",
+                                              "addresses",
+                                              "audit",
+                                              "autopilot",
+                                              "dns_config",
+                                              "dns_config.soa",
+                                              "http_config",
+                                              "limits",
+                                              "locality",
+                                              "ports",
+                                              "tls",
+                                              "tls.defaults",
+                                              "tls.https",
+                                              "tls.internal_rpc",
+                                              "unix_sockets"};
 
 constexpr std::pair<std::string_view, std::string_view> kDeprecatedConsulKeys[] = {
     {"acl_default_policy", "acl.default_policy"},

@@ -109,6 +109,7 @@ ConsulValues values_to_keep(const Config& before, const Config& now) {
     if (!now.https.verify_clients) kept["tls.https.verify_incoming"] = "true";
     if (now.https.ca != before.https.ca) kept["tls.https.ca_file"] = before.https.ca;
   }
+  if (now.check_tls.api_checks && !before.check_tls.api_checks) kept["enable_agent_tls_for_checks"] = "false";
   if (now.script_checks > before.script_checks) {
     kept["enable_script_checks"] = "false";
     kept["enable_local_script_checks"] = before.script_checks == ScriptChecks::Local ? "true" : "false";

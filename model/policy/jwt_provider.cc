@@ -17,6 +17,9 @@ MESH_MESSAGE_TABLE(JwtRequirement, MESH_JWT_REQUIREMENT_FIELDS)
 MESH_MESSAGE_TABLE(LocalKeySet, MESH_LOCAL_KEY_SET_FIELDS)
 MESH_MESSAGE_TABLE(KeySetBackOff, MESH_KEY_SET_BACK_OFF_FIELDS)
 MESH_MESSAGE_TABLE(KeySetRetry, MESH_KEY_SET_RETRY_FIELDS)
+MESH_MESSAGE_TABLE(JwksTrustedCa, MESH_JWKS_TRUSTED_CA_FIELDS)
+MESH_MESSAGE_TABLE(JwksTls, MESH_JWKS_TLS_FIELDS)
+MESH_MESSAGE_TABLE(JwksCluster, MESH_JWKS_CLUSTER_FIELDS)
 MESH_MESSAGE_TABLE(RemoteKeySet, MESH_REMOTE_KEY_SET_FIELDS)
 MESH_MESSAGE_TABLE(JsonWebKeySet, MESH_JSON_WEB_KEY_SET_FIELDS)
 MESH_MESSAGE_TABLE(JwtHeader, MESH_JWT_HEADER_FIELDS)
@@ -44,6 +47,15 @@ void local_faults(const LocalKeySet& local, Faults& faults) {
   if (keys->empty() && of_keys.empty()) faults.add("{}.JWKS has no RSA, P-256, P-384 or Ed25519 signing key", kAt);
 }
 
+void trusted_ca_faults(const JwksTrustedCa& ca, std::string_view uri, Faults& faults) {
+  constexpr std::string_view kAt = "JSONWebKeySet.Remote.JWKSCluster.TLSCertificates.TrustedCA";
+  if (int{!ca.filename.empty()} + int{!ca.inline_string.empty()} + int{!ca.inline_bytes.empty()} != 1)
+    return faults.add("{} needs one of Filename, InlineString and InlineBytes", kAt);
+  if (!uri.starts_with("https:")) faults.add("{} needs an https:// URI", kAt);
+  if (!ca.filename.empty() && !ca.filename.starts_with('/')) faults.add("{}.Filename {} is not an absolute path", kAt, ca.filename.substr(0, 64));
+  if (ca.filename.empty() && ca.inline_pem().find("-----BEGIN CERTIFICATE-----") == std::string::npos) faults.add("{} contains no PEM certificate", kAt);
+}
+
 void remote_faults(const RemoteKeySet& remote, Faults& faults) {
   constexpr std::string_view kAt = "JSONWebKeySet.Remote";
   const bool known = remote.uri.starts_with("https://") || remote.uri.starts_with("http://");
@@ -52,6 +64,7 @@ void remote_faults(const RemoteKeySet& remote, Faults& faults) {
     if (declared != Duration{} && (declared < least || declared > kKeySetPauseMax))
       faults.add("{}.{} {} is out of range; use {} to {}", kAt, name, format_duration(declared), format_duration(least), format_duration(kKeySetPauseMax));
   };
+  if (remote.cluster.tls_certificates) trusted_ca_faults(remote.cluster.tls_certificates->trusted_ca, remote.uri, faults);
   const KeySetBackOff& back_off = remote.retry_policy.retry_policy_back_off;
   check("CacheDuration", remote.cache_duration, kKeySetCacheMin);
   check("RetryPolicy.RetryPolicyBackOff.BaseInterval", back_off.base_interval, kKeySetBackOffMin);
@@ -115,6 +128,16 @@ void jwt_provider_faults(const ConfigEntry& entry, Faults& faults) {
   if (entry.forwarding && (!is_header_name(entry.forwarding->header_name) || is_framing_header(entry.forwarding->header_name)))
     faults.add("Forwarding.HeaderName '{}' is an invalid or reserved header name", entry.forwarding->header_name.substr(0, 64));
   if (entry.clock_skew_seconds > kClockSkewSecondsMax) faults.add("ClockSkewSeconds {} exceeds {}", entry.clock_skew_seconds, kClockSkewSecondsMax);
+}
+
+std::string JwksTrustedCa::inline_pem() const {
+  const auto decoded = base64_decode(inline_bytes);
+  return inline_string.empty() && decoded.ok() ? *decoded : inline_string;
+}
+
+bool has_jwks_cluster(const ConfigEntry& entry) {
+  if (!entry.json_web_key_set || !entry.json_web_key_set->remote) return false;
+  return entry.json_web_key_set->remote->cluster != JwksCluster{} || entry.json_web_key_set->remote->use_sni;
 }
 
 std::vector<JwtLocation> locations_of(const ConfigEntry& provider) {

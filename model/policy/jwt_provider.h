@@ -58,12 +58,36 @@ struct KeySetRetry {
   MESH_MESSAGE(KeySetRetry, MESH_KEY_SET_RETRY_FIELDS)
 };
 
+#define MESH_JWKS_TRUSTED_CA_FIELDS(F)                                                                       \
+  F(1, std::string, filename, "Filename", "PEM file on each host that fetches the keys", kOmitEmpty)         \
+  F(2, std::string, inline_string, "InlineString", "PEM text", kOmitEmpty)                                   \
+  F(3, std::string, inline_bytes, "InlineBytes", "PEM text in base64", kOmitEmpty)
+struct JwksTrustedCa {
+  MESH_MESSAGE(JwksTrustedCa, MESH_JWKS_TRUSTED_CA_FIELDS)
+  [[nodiscard]] std::string inline_pem() const;  // empty if there is none
+};
+
+#define MESH_JWKS_TLS_FIELDS(F) F(1, JwksTrustedCa, trusted_ca, "TrustedCA", "replaces the system's CAs", kOmitEmpty)
+struct JwksTls {
+  MESH_MESSAGE(JwksTls, MESH_JWKS_TLS_FIELDS)
+};
+
+#define MESH_JWKS_CLUSTER_FIELDS(F)                                                                          \
+  F(1, std::string, discovery_type, "DiscoveryType", "no effect: every fetch resolves the host", kOmitEmpty) \
+  F(2, std::optional<JwksTls>, tls_certificates, "TLSCertificates", "", kOmitEmpty)                          \
+  F(3, Duration, connect_timeout, "ConnectTimeout", "no effect: RequestTimeoutMs includes connecting", kOmitEmpty)
+struct JwksCluster {
+  MESH_MESSAGE(JwksCluster, MESH_JWKS_CLUSTER_FIELDS)
+};
+
 #define MESH_REMOTE_KEY_SET_FIELDS(F)                                                                        \
-  F(1, std::string, uri, "URI", "http or https; the latter by the roots that the host believes")             \
+  F(1, std::string, uri, "URI", "http or https")                                                             \
   F(2, std::uint32_t, request_timeout_ms, "RequestTimeoutMs", "0: 5 s", kOmitEmpty)                          \
-  F(3, Duration, cache_duration, "CacheDuration", "then it is fetched again; 0: 5m", kOmitEmpty)             \
+  F(3, Duration, cache_duration, "CacheDuration", "then it is fetched again; 0: 5m, or a shorter max-age", kOmitEmpty)             \
   F(4, bool, fetch_asynchronously, "FetchAsynchronously", "no effect: it is always fetched beside the requests", kOmitEmpty) \
-  F(5, KeySetRetry, retry_policy, "RetryPolicy", "", kOmitEmpty)
+  F(5, KeySetRetry, retry_policy, "RetryPolicy", "", kOmitEmpty)                                             \
+  F(6, JwksCluster, cluster, "JWKSCluster", "", kOmitEmpty)                                                  \
+  F(7, bool, use_sni, "UseSNI", "no effect: the server name is always sent", kOmitEmpty)
 struct RemoteKeySet {
   MESH_MESSAGE(RemoteKeySet, MESH_REMOTE_KEY_SET_FIELDS)
 };
@@ -140,6 +164,9 @@ inline constexpr Duration kKeySetPauseMax = hours(24);  // until it is asked aga
 
 // All that is wrong with what an entry of the kind jwt-provider has of its own.
 void jwt_provider_faults(const ConfigEntry& entry, Faults& faults);
+
+// Whether the entry sets JWKSCluster or UseSNI, which release 0.1 does not know.
+[[nodiscard]] bool has_jwks_cluster(const ConfigEntry& entry);
 
 // Where its tokens are looked for, in this order: as declared, or the header Authorization behind "Bearer " and then the parameter
 // access_token; API keys: X-API-Key and api_key.

@@ -87,6 +87,7 @@ Status status_of(const CommandResult& result) {
 // A raise of the level is of none: a refused one stays in the log, which a server of the older release may get that joined
 // in the same moment.
 std::uint32_t level_of(const Command& command) {
+  if (command.config_put && has_jwks_cluster(command.config_put->entry)) return 3;
   switch (command.kind) {
     case CommandKind::SessionCreate:
     case CommandKind::SessionEnd:

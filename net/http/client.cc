@@ -10,22 +10,25 @@ namespace {
 constexpr std::size_t kResponseHeadersBytesMax = 64 * 1024;
 constexpr Duration kConnectTimeMax = seconds(30);  // an attempt may outlive the call that started it
 
-std::unique_ptr<HttpClientPool> make_pool(Loop& loop, const Endpoint& to, bool keep_alive) {
+}  // namespace
+
+std::unique_ptr<HttpClientPool> Http1Client::make_pool(const Endpoint& to, bool keep_alive) {
   const HttpPoolOptions options{
       .http1 = {.headers_bytes_max = kResponseHeadersBytesMax, .keep_alive = keep_alive},
       .idle_time_max = Http1Client::kIdleTimeMax,
       .idle_max = Http1Client::kIdlePerEndpointMax,
       .wait_time_max = 2 * kConnectTimeMax};
-  return std::make_unique<HttpClientPool>(loop, options, [&loop, to](HttpClientPool::OnConnected done) {
-    auto forward = [done = std::move(done)](Result<std::unique_ptr<Stream>> result) mutable {
-      result.ok() ? done(std::unique_ptr<ByteStream>(std::move(*result))) : done(std::move(result).error());
-    };
-    return std::make_shared<StreamConnect>(loop, to, ConnectOptions{.deadline = loop.now() + kConnectTimeMax},
-                                           std::move(forward));
-  });
+  return std::make_unique<HttpClientPool>(
+      loop_, options, [this, to](HttpClientPool::OnConnected done) -> std::shared_ptr<void> {
+        if (connector_) return connector_(to, std::move(done));
+        auto forward = [done = std::move(done)](Result<std::unique_ptr<Stream>> result) mutable {
+          result.ok() ? done(std::unique_ptr<ByteStream>(std::move(*result)))
+                      : done(std::move(result).error());
+        };
+        return std::make_shared<StreamConnect>(
+            loop_, to, ConnectOptions{.deadline = loop_.now() + kConnectTimeMax}, std::move(forward));
+      });
 }
-
-}  // namespace
 
 Http1Call::Http1Call(Http1Client& client, HttpRequest request, HttpCallOptions options, OnDone on_done)
     : client_(client),
@@ -50,11 +53,13 @@ Http1Call::Http1Call(Http1Client& client, HttpRequest request, HttpCallOptions o
 
 void Http1Call::send_request() {
   if (options_->connected != nullptr) {
-    session_ = ask_by_http1(std::move(options_->connected),
-                            {.headers_bytes_max = kResponseHeadersBytesMax, .keep_alive = false}, *this);
+    session_ = ask_by_http1(
+        std::move(options_->connected),
+        {.headers_bytes_max = kResponseHeadersBytesMax, .keep_alive = false, .lenient = options_->lenient},
+        *this);
     stream_ = session_->request(request_, body_.empty(), *this);
   } else {
-    if (!options_->keep_alive) own_pool_ = make_pool(client_.loop_, options_->to, false);
+    if (!options_->keep_alive) own_pool_ = client_.make_pool(options_->to, false);
     HttpClientPool& pool = own_pool_ != nullptr ? *own_pool_ : client_.pool_for(options_->to);
     stream_ = pool.request(request_, body_.empty(), *this);
   }
@@ -108,7 +113,7 @@ std::unique_ptr<Http1Call> Http1Client::send(HttpRequest request, HttpCallOption
 HttpClientPool& Http1Client::pool_for(const Endpoint& to) {
   std::erase_if(pools_, [](const auto& entry) { return entry.second->empty(); });
   auto& pool = pools_[to.to_string()];
-  if (pool == nullptr) pool = make_pool(loop_, to, true);
+  if (pool == nullptr) pool = make_pool(to, true);
   return *pool;
 }
 

@@ -26,6 +26,7 @@ struct HttpCallOptions {
   // If set, the body goes here piece by piece (body_bytes_max then bounds nothing, response.body stays empty).
   UniqueFunction<void(ByteView)> on_body{};
   std::unique_ptr<ByteStream> connected{};  // to `to`, such as by TLS: used instead of one of its own. REQUIRES no keep_alive
+  bool lenient = false;                     // accept bare LF and folded headers on `connected`
 };
 
 class Http1Client;
@@ -68,8 +69,11 @@ class Http1Client {
   static constexpr std::size_t kIdlePerEndpointMax = 4;
   static constexpr Duration kIdleTimeMax = seconds(30);
 
+  // Replaces plain TCP, for example with TLS. Destroying the result cancels the attempt.
+  using Connector = UniqueFunction<std::shared_ptr<void>(const Endpoint&, HttpClientPool::OnConnected)>;
+
   // REQUIRES its calls are destroyed first.
-  explicit Http1Client(Loop& loop) : loop_(loop) {}
+  explicit Http1Client(Loop& loop, Connector connector = {}) : loop_(loop), connector_(std::move(connector)) {}
   Http1Client(const Http1Client&) = delete;
   Http1Client& operator=(const Http1Client&) = delete;
 
@@ -83,8 +87,10 @@ class Http1Client {
  private:
   friend class Http1Call;
   HttpClientPool& pool_for(const Endpoint& to);
+  std::unique_ptr<HttpClientPool> make_pool(const Endpoint& to, bool keep_alive);
 
   Loop& loop_;
+  Connector connector_;
   std::map<std::string, std::unique_ptr<HttpClientPool>> pools_;  // by endpoint
 };
 

@@ -1,7 +1,10 @@
 #include "net/http/document_fetch.h"
 
+#include <charconv>
 #include <utility>
 
+#include "base/ascii.h"
+#include "net/http/redirect.h"
 #include "net/loop/loop.h"
 
 namespace mesh::net {
@@ -15,16 +18,43 @@ Result<DialTarget> document_server(HandshakePool& pool, const DocumentFetchOptio
                     {.trust = options.roots, .server_name = url.host}};
 }
 
+Duration max_age_of(const HttpHeaders& headers) {
+  constexpr std::string_view kDirective = "max-age=";
+  std::string text(headers.get("cache-control").value_or(""));
+  for (char& c : text) c = mesh::to_lower(c);
+  std::uint32_t age_s = 0;
+  if (const std::size_t at = text.find(kDirective); at != std::string::npos)
+    std::from_chars(text.data() + at + kDirective.size(), text.data() + text.size(), age_s);
+  return seconds(age_s);
+}
+
 }  // namespace
 
 DocumentFetch::DocumentFetch(Loop& loop, HandshakePool& pool, DocumentFetchOptions options, OnDone on_done)
-    : options_(std::move(options)),
+    : loop_(loop),
+      pool_(pool),
+      options_(std::move(options)),
       on_done_(std::move(on_done)),
-      deadline_(loop, [this] { finish(error(Code::Timeout, "timed out")); }),
-      dial_(loop, document_server(pool, options_), [this](Result<std::unique_ptr<ByteStream>> stream) {
-        stream.ok() ? ask(std::move(*stream)) : finish(std::move(stream).error());
-      }) {
+      deadline_(loop, [this] { finish(error(Code::Timeout, "timed out")); }) {
   deadline_.start_at(options_.deadline);
+  connect();
+}
+
+void DocumentFetch::connect() {
+  dial_.emplace(loop_, document_server(pool_, options_), [this](Result<std::unique_ptr<ByteStream>> stream) {
+    stream.ok() ? ask(std::move(*stream)) : finish(std::move(stream).error());
+  });
+}
+
+void DocumentFetch::follow(std::string_view location) {
+  if (++redirects_ > kDocumentRedirectsMax) return finish(error(Code::Unavailable, "more than {} redirects", kDocumentRedirectsMax));
+  auto next = redirect_target(options_.url, location);
+  if (!next.ok()) return finish(std::move(next).error().context("redirected"));
+  if (!next->tls && (options_.url.tls || !equals_ignore_case(next->host, options_.url.host)))
+    return finish(error(Code::Unavailable, "the redirect to http://{} was not followed, because it does not use https", next->host_header()));
+  options_.url = std::move(*next);
+  stream_.reset();
+  connect();
 }
 
 void DocumentFetch::ask(std::unique_ptr<ByteStream> stream) {
@@ -40,6 +70,8 @@ void DocumentFetch::ask(std::unique_ptr<ByteStream> stream) {
 }
 
 void DocumentFetch::on_answer(HttpResponse head, bool) {
+  if (const auto location = head.headers.get("location"); location && is_redirect(head.status)) return follow(*location);
+  max_age_ = max_age_of(head.headers);
   if (head.status >= 200 && head.status != 200) finish(error(Code::Unavailable, "it answers with status {}", head.status));
 }
 

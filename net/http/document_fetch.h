@@ -1,5 +1,6 @@
-// DocumentFetch: a small document by http or https, such as a key set. The answer must have status 200; it is never sent elsewhere. By
+// DocumentFetch: a small document by http or https, such as a key set. The answer must have status 200. By
 // https the host's certificate must be for its name and vouched for by the given roots.
+// Redirects are followed to any https URL, and from http to http on the same host.
 //
 // One loop. on_done is called once, never from inside the constructor, and may destroy the object. Destroying cancels.
 // Errors: those of resolving, connecting and TLS; Timeout; Overloaded: it is too large; Unavailable: another status.
@@ -16,6 +17,8 @@
 #include "net/url.h"
 
 namespace mesh::net {
+
+inline constexpr int kDocumentRedirectsMax = 5;
 
 struct DocumentFetchOptions {
   HttpUrl url;
@@ -34,7 +37,12 @@ class DocumentFetch final : HttpStreamObserver, HttpClientObserver {
   DocumentFetch(const DocumentFetch&) = delete;
   DocumentFetch& operator=(const DocumentFetch&) = delete;
 
+  // The response's Cache-Control max-age, or zero.
+  [[nodiscard]] Duration max_age() const { return max_age_; }
+
  private:
+  void connect();
+  void follow(std::string_view location);
   void ask(std::unique_ptr<ByteStream> stream);
   void on_answer(HttpResponse head, bool ends) override;
   void on_data(ByteView data) override;
@@ -43,11 +51,15 @@ class DocumentFetch final : HttpStreamObserver, HttpClientObserver {
   void on_closed(const Status&) override {}
   void finish(Result<std::string> result);
 
+  Loop& loop_;
+  HandshakePool& pool_;
   DocumentFetchOptions options_;
   OnDone on_done_;
   std::string body_;
+  Duration max_age_{};
+  int redirects_ = 0;
   Timer deadline_;
-  Dial dial_;
+  std::optional<Dial> dial_;
   std::unique_ptr<HttpClientSession> session_;
   std::unique_ptr<HttpStream> stream_;
 };

@@ -14,7 +14,9 @@ namespace {
 
 struct ClientCore final : Http1Core {
   ClientCore(std::unique_ptr<ByteStream> over, const Http1ClientOptions& with, HttpClientObserver& to)
-      : Http1Core(std::move(over)), options(with), observer(&to), parser({.headers_bytes_max = with.headers_bytes_max, .headers_count_max = with.headers_count_max}) {}
+      : Http1Core(std::move(over)), options(with), observer(&to), parser({.headers_bytes_max = with.headers_bytes_max, .headers_count_max = with.headers_count_max}) {
+    parser.set_lenient(with.lenient);
+  }
 
   std::unique_ptr<HttpStream> request(const HttpRequest& asked, bool ends, HttpStreamObserver& to);
   std::optional<HttpConnection> take_upgraded() override;

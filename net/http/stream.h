@@ -188,6 +188,7 @@ struct Http1ClientOptions {
   std::size_t headers_count_max = kHttpHeadersMax;
   std::size_t window_bytes = 128 * 1024;
   bool keep_alive = true;  // false: requests carry Connection: close
+  bool lenient = false;    // Http1ResponseParser::set_lenient
 };
 
 inline constexpr std::string_view kHttp2Begins = "PRI ";  // no method of HTTP/1.1

@@ -27,6 +27,9 @@ std::string rule_beyond(const State& state, std::uint32_t level, WallTime now) {
       if (grant->all_nodes && is_in_force(*grant, now))
         return fmt::format("the grant node/* -> {}", grant->destination);
   }
+  if (level < kJwksClusterLevel)
+    for (const model::ConfigEntry* entry : catalog.config_entries(model::ConfigKind::JwtProvider))
+      if (model::has_jwks_cluster(*entry)) return fmt::format("JWKSCluster or UseSNI in {}", entry->name);
   if (level < kRevocationLevel && catalog.revocations().size() != 0) return "certificate revocations";
   return {};
 }
@@ -53,6 +56,9 @@ Status check_restored_rules(const State& state) {
   for (const model::Intention* rule : state.catalog().intentions())
     if (rule->all_nodes.value_or(false))
       return check_agents_enforce(state, kNodeWildcardLevel, "the snapshot's rules for node/*");
+  for (const model::ConfigEntry* entry : state.catalog().config_entries(model::ConfigKind::JwtProvider))
+    if (model::has_jwks_cluster(*entry))
+      return check_agents_enforce(state, kJwksClusterLevel, "the snapshot's JWKSCluster or UseSNI");
   return {};
 }
 

@@ -26,6 +26,7 @@ inline constexpr std::uint32_t kUnreportedAgentLevel = 2;
 inline constexpr std::uint32_t kAgentLevelsSince = 3;  // the command level from which members store theirs
 inline constexpr std::uint32_t kNodeWildcardLevel = 3;
 inline constexpr std::uint32_t kRevocationLevel = 3;
+inline constexpr std::uint32_t kJwksClusterLevel = 3;
 
 [[nodiscard]] std::uint32_t agent_level(const State& state, const model::Member& member);
 
@@ -35,7 +36,7 @@ inline constexpr std::uint32_t kRevocationLevel = 3;
 // Unsupported, naming the hosts, if any member is below `level`. `rule` describes the rule for the message.
 [[nodiscard]] Status check_agents_enforce(const State& state, std::uint32_t level, std::string_view rule);
 
-// The same check for the intentions of a state that has just been restored.
+// The same check for the rules of a state that has just been restored.
 [[nodiscard]] Status check_restored_rules(const State& state);
 
 // Unsupported if a host of this level could not enforce a rule that is in effect.

@@ -43,6 +43,11 @@ class SecurityFeatures:
                       ("certificates", "revoke", self.serials("web")[0])):
             error = rejected(self.server, *words)
             expect(f": {self.released.name}, {self.mesh.agent.name};" in error, error)
+        remote = {"URI": "https://localhost/keys",
+                  "JWKSCluster": {"TLSCertificates": {"TrustedCA": {"Filename": "/etc/meshd/issuer.pem"}}}}
+        provider = {"Kind": "jwt-provider", "Name": "private", "JSONWebKeySet": {"Remote": remote}}
+        response = self.server.http.call("PUT", "/v1/config", provider, {"X-Consul-Token": self.mesh.token})
+        expect(f"JWKSCluster or UseSNI: {self.released.name}" in response[2].decode(), response)
         # A released agent rewrites the entry with the inactive rule. The data comparison shows any change.
         entry = self.server.http.json("/v1/config/service-intentions/vault")
         response = self.released.http.call("PUT", "/v1/config", entry, {"X-Consul-Token": self.mesh.token})

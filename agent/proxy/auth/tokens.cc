@@ -70,8 +70,9 @@ std::string quotable(std::string_view text) {
 
 Duration TokenProvider::leeway() const { return seconds(declared->clock_skew_seconds == 0 ? model::kClockSkewSecondsDefault : declared->clock_skew_seconds); }
 
-Result<std::shared_ptr<const TokenProvider>> make_token_provider(std::shared_ptr<const model::ConfigEntry> declared, std::string_view jwks) {
+Result<std::shared_ptr<const TokenProvider>> make_token_provider(std::shared_ptr<const model::ConfigEntry> declared, std::string_view jwks, std::shared_ptr<KeyRefresh> refresh) {
   auto out = std::make_shared<TokenProvider>();
+  out->refresh = std::move(refresh);
   out->locations = model::locations_of(*declared);
   out->declared = std::move(declared);
   for (const model::ApiConsumer& one : out->declared->consumers) {
@@ -92,7 +93,10 @@ Result<VerifiedToken> verify_token(const TokenProvider& provider, std::string_vi
   auto times = times_of(token->claims, provider.leeway());
   if (!times.ok()) return error(Code::Unauthenticated, "{}", times.error().message);
   MESH_TRY_STATUS(check_issuer(token->claims, provider.declared->issuer, provider.declared->audiences));
-  MESH_TRY_STATUS(provider.keys.check_signature(*token));
+  if (const Status signature = provider.keys.check_signature(*token); !signature.ok()) {
+    if (provider.refresh) provider.refresh->request(mono_now());
+    return signature.error();
+  }
   return VerifiedToken{*times, std::move(token->claims), std::string(token->payload)};
 }
 
@@ -168,6 +172,12 @@ void RequestTokens::pass_on(const TokenProvider& provider, std::string_view head
   use_->consumer = token.consumer;
   for (const model::JwtLocation& location : provider.locations)
     if (location.query_param) use_->parameters.push_back(location.query_param->name);
+}
+
+std::shared_ptr<const TokenProvider> RequestTokens::refreshing_provider() const {
+  for (const auto& [provider, outcome] : known_)
+    if (!outcome.ok() && outcome.error().code == Code::Unauthenticated && provider->refresh && provider->refresh->pending(mono_now())) return {providers_, provider};
+  return nullptr;
 }
 
 std::string_view RequestTokens::scheme() const {

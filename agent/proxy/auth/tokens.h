@@ -15,6 +15,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "agent/proxy/auth/key_refresh.h"
 #include "base/text/jwt.h"
 #include "base/telemetry/metrics.h"
 #include "model/policy/authorize.h"
@@ -44,6 +45,7 @@ struct TokenProvider {
   std::map<std::string, VerifiedToken, std::less<>> consumers;  // by KeyHashes
   bool known = false;  // what keys there are, maybe none
   std::vector<std::string> faults;  // of keys that are left out
+  std::shared_ptr<KeyRefresh> refresh;  // null if the keys are in the entry
 
   [[nodiscard]] Duration leeway() const;
 };
@@ -55,7 +57,7 @@ struct TokenProviders {
 };
 
 // jwks: the key set as text; empty: not known yet. Error Invalid: it is none.
-[[nodiscard]] Result<std::shared_ptr<const TokenProvider>> make_token_provider(std::shared_ptr<const model::ConfigEntry> declared, std::string_view jwks);
+[[nodiscard]] Result<std::shared_ptr<const TokenProvider>> make_token_provider(std::shared_ptr<const model::ConfigEntry> declared, std::string_view jwks, std::shared_ptr<KeyRefresh> refresh = nullptr);
 
 // Whether it still counts is another question (check_times). Errors Unauthenticated, with the reason; Unavailable: there are no keys.
 [[nodiscard]] Result<VerifiedToken> verify_token(const TokenProvider& provider, std::string_view text);
@@ -109,6 +111,8 @@ class RequestTokens final : public model::TokenFacts {
   [[nodiscard]] bool were_asked_for() const { return !known_.empty(); }
   // Of those that were asked for and good; null: the program gets the request as it is.
   [[nodiscard]] std::unique_ptr<TokenUse> take_use() { return std::move(use_); }
+  // A provider that rejected a token and is fetching its keys, or null.
+  [[nodiscard]] std::shared_ptr<const TokenProvider> refreshing_provider() const;
   // By which those that were asked for are sent (RFC 9110 section 11.1).
   [[nodiscard]] std::string_view scheme() const;
 

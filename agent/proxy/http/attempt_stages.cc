@@ -193,6 +193,7 @@ Step deliver_locally(StageContext& context) {
 
 Step PolicyStage::operator()(StageContext& context) {
   const model::Decision decision = decide(context);
+  if (context.may_await_keys && refreshing_ != nullptr) return Step::AwaitKeys;
   context.instance = context.call.local_instance();
   const net::HttpRequest& head = context.request.head;
   FlowRequest flow{head.method_text, context.request.path};
@@ -200,6 +201,13 @@ Step PolicyStage::operator()(StageContext& context) {
   if (!context.call.repeats())
     context.worker.admission().count_flow(context.from.source, context.instance, decision, flow);
   return decision.allowed ? Step::Continue : Step::Respond;
+}
+
+bool PolicyStage::awaits_keys(WorkerContext& worker) const {
+  if (refreshing_ == nullptr || !refreshing_->refresh->pending(worker.loop().now())) return false;
+  const auto& providers = worker.snapshot()->tokens->by_name;
+  const auto current = providers.find(refreshing_->declared->name);
+  return current != providers.end() && current->second == refreshing_;
 }
 
 model::Decision PolicyStage::decide(StageContext& context) {
@@ -226,6 +234,7 @@ model::Decision PolicyStage::decide(StageContext& context) {
       token_use_ = tokens.take_use();
     }
   } else if (decision.token) {
+    refreshing_ = tokens.refreshing_provider();
     auto challenge = token_answer(*decision.token, {tokens.scheme(), service});
     context.respond({decision.reason, decision.token->text, decision.rule, {}, std::move(challenge)});
   } else {

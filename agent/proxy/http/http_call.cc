@@ -183,16 +183,17 @@ void HttpCall::begin() {
   moved();
   const Duration delay = stages_.actions.fault() ? stages_.actions.fault()->delay : Duration{};
   wake_at(delay == Duration{} ? kNever : arrived_at_ + delay);
-  if (delay == Duration{}) attempt();
+  if (delay == Duration{}) attempt(true);
 }
 
 // ---- which instance, and when ----
 
-void HttpCall::attempt() {
+void HttpCall::attempt(bool may_await_keys) {
   ++tries_;
   current_ = {.began = calls_.worker_.loop().now()};
   current_.asked = current_.began;
   StageContext context = stage_context();
+  context.may_await_keys = may_await_keys;
   opened(open(context), context);
 }
 
@@ -202,6 +203,11 @@ Step HttpCall::open(StageContext& context) {
 }
 
 void HttpCall::opened(Step step, StageContext& context) {
+  if (step == Step::AwaitKeys) {  // the request waits as it does for an injected delay
+    tries_ = 0;
+    current_ = {};
+    return wake_at(calls_.worker_.loop().now() + kKeyRefreshPoll);
+  }
   if (step == Step::Pause) {  // neither the time nor the second try of the instance before goes on beside it
     hedge_.reset();
     return wake_at(kNever);
@@ -312,6 +318,7 @@ void HttpCall::time_passed() {
   hedge_.reset();
   if (due == deadline_) return out_of_time({ReasonCode::AnswerTimeout, "no response within " + format_duration(terms().timeout), {}, current_.endpoint});
   if (due == idle_at_) return out_of_time({ReasonCode::IdleTimeout, "idle for " + format_duration(idle_time_), {}, current_.endpoint});
+  if (tries_ == 0 && stages_.policy.awaits_keys(calls_.worker_)) return wake_at(calls_.worker_.loop().now() + kKeyRefreshPoll);
   if (server_ == nullptr) return attempt();
   try_timed_out();
 }

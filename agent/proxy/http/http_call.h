@@ -127,7 +127,7 @@ class HttpCall {
   [[nodiscard]] StageContext stage_context();
   [[nodiscard]] model::Decision reauthorize();
   void begin();
-  void attempt();
+  void attempt(bool may_await_keys = false);
   [[nodiscard]] Step open(StageContext& context);
   void opened(Step step, StageContext& context);
   void send_kept();

@@ -61,7 +61,8 @@ struct HttpAttempt {
   [[nodiscard]] EndReport failure(net::HttpReset reset) const;
 };
 
-enum class Step : std::uint8_t { Continue, Pause, Respond };
+// After AwaitKeys, the HttpCall repeats the attempt once PolicyStage::awaits_keys() is false.
+enum class Step : std::uint8_t { Continue, Pause, Respond, AwaitKeys };
 
 // Lives on the stack for one run of a sequence.
 struct StageContext {
@@ -72,6 +73,7 @@ struct StageContext {
   ProxiedRequest& request;
   HttpAttempt& attempt;
   Attempts& instances;
+  bool may_await_keys = false;
 
   // Results, for later stages and the HttpCall.
   std::string_view port{};
@@ -169,12 +171,15 @@ class PolicyStage {
   Step operator()(StageContext& context);
   // Also used for rechecks. Sets the response if the request is denied.
   [[nodiscard]] model::Decision decide(StageContext& context);
+  // Whether the provider that rejected the token may still get new keys.
+  [[nodiscard]] bool awaits_keys(WorkerContext& worker) const;
   [[nodiscard]] AdmissionState state() const { return state_; }
   [[nodiscard]] const TokenUse* token_use() const { return token_use_.get(); }
 
  private:
   std::string admitted_to_;  // the service that accepted the tokens
   std::unique_ptr<TokenUse> token_use_;
+  std::shared_ptr<const TokenProvider> refreshing_;
   AdmissionState state_;
 };
 

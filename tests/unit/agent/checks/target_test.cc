@@ -1,5 +1,6 @@
 #include "agent/checks/target.h"
 
+#include "net/http/redirect.h"
 #include "tests/test.h"
 
 namespace mesh::agent::target_test {

@@ -161,7 +161,7 @@ TEST_CASE("by https keys come from a host that the system's roots vouch for, and
   World world;
   const SecureProgram program(world.loop, world.pool, world.server), stranger(world.loop, world.pool, world.server);
   world.declare("okta", world.remote("https", program.listener->local()));
-  EXPECT(world.keys.needs_roots());
+  EXPECT(world.keys.ca_files().contains({std::string(kSystemRoots), {}}));
   world.files = std::make_shared<const OutsideTls>(OutsideTls{{{std::string(kSystemRoots), {}}, {{}, nullptr, program.roots}}});
   world.keys.update(world.catalog, world.local, world.files);
   REQUIRE(world.until([&] { return world.count("okta") == 1; }));

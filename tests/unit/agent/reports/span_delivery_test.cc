@@ -26,14 +26,19 @@ TEST_CASE("what becomes of a batch is what OpenTelemetry's protocol says of the 
       {502, "7", 0, 0, seconds(7), seconds(7)},
       {503, "0", 0, 0, milliseconds(500), seconds(1)},
       {503, "100000", 0, 0, minutes(5), minutes(5)},
-      {504, "Wed, 21 Oct 2026 07:28:00 GMT", 0, 0, milliseconds(500), seconds(1)},
+      {503, "Sun, 06 Nov 1994 08:49:44 GMT", 0, 0, seconds(7), seconds(7)},
+      {503, "Sunday, 06-Nov-94 08:49:44 GMT", 0, 0, seconds(7), seconds(7)},
+      {503, "Sun Nov  6 08:49:44 1994", 0, 0, seconds(7), seconds(7)},
+      {503, "Fri, 31 Dec 9999 23:59:59 GMT", 0, 0, minutes(5), minutes(5)},
+      {503, "tomorrow", 0, 0, milliseconds(500), seconds(1)},
+      {504, "Sat, 05 Nov 1994 08:49:37 GMT", 0, 0, milliseconds(500), seconds(1)},
   };
   for (const Row& row : rows) {
     CAPTURE(row.status);
     Rng rng(1);
     SpanDelivery delivery;
     delivery.take(spans(3));
-    const auto outcome = delivery.answered({.status = row.status, .retry_after = row.retry_after}, kNow, rng);
+    const auto outcome = delivery.answered({.status = row.status, .retry_after = row.retry_after, .date = WallTime(seconds(784111777))}, kNow, rng);
     EXPECT_EQ(outcome.delivered, row.delivered);
     EXPECT_EQ(outcome.refused, row.refused);
     EXPECT_EQ(delivery.empty(), row.latest == Duration{});

@@ -35,7 +35,7 @@ struct Lines final : LogSink {
 struct Fixture {
   Fixture() {
     REQUIRE(server.listen(net::any_loopback_port()).ok());
-    REQUIRE(exporter.configure(fmt::format("http://{}/base/", server.endpoints()[0].to_string()), 0.5).ok());
+    REQUIRE(exporter.configure({fmt::format("http://{}/base/", server.endpoints()[0].to_string()), 0.5}).ok());
   }
   void put(int count) {
     for (int n = 0; n < count; ++n) exporter.tracing()->spans->put({"web", proxy::SpanWriter({}).take()});
@@ -48,7 +48,8 @@ struct Fixture {
   MetricRegistry metrics;
   Collector collector;
   net::HttpOriginServer server{loop, collector};
-  TraceExporter exporter{loop, metrics, "host-a", Rng(1)};
+  net::HandshakePool pool{{.threads = 1}};
+  TraceExporter exporter{loop, pool, metrics, "host-a", Rng(1)};
 };
 
 TEST_CASE("spans go to the collector as one request, and are counted") {
@@ -97,7 +98,7 @@ TEST_CASE("who no longer wants traces does not ask a collector that is away agai
   f.collector.status = 503;
   f.put(2);
   REQUIRE(f.until([&] { return f.collector.requests == 1; }));
-  REQUIRE(f.exporter.configure("", 1).ok());
+  REQUIRE(f.exporter.configure({"", 1}).ok());
   REQUIRE(f.until([&] { return f.counts("meshd_spans_dropped_total{reason=\"refused\"} 2"); }));
   EXPECT_LE(f.collector.requests, 2);
 }
@@ -135,9 +136,9 @@ TEST_CASE("the end waits for the last spans, but not for a collector that does n
 TEST_CASE("an address that is none is refused, and what was in force stays") {
   Fixture f;
   const auto before = f.exporter.tracing();
-  for (const char* to : {"127.0.0.1:4318", "https://collector", "http://collector:x", "http://collector/?a=1"}) EXPECT_FALSE(f.exporter.configure(to, 1).ok());
+  for (const char* to : {"127.0.0.1:4318", "grpc://collector", "http://collector:x", "http://collector/?a=1"}) EXPECT_FALSE(f.exporter.configure({to, 1}).ok());
   EXPECT_EQ(f.exporter.tracing(), before);
-  REQUIRE(f.exporter.configure("", 1).ok());
+  REQUIRE(f.exporter.configure({"", 1}).ok());
   EXPECT_EQ(f.exporter.tracing(), nullptr);
 }
 

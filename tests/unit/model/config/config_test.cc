@@ -134,7 +134,7 @@ TEST_CASE("an address for traces that nobody could dial is found before the daem
       {"http://127.0.0.1:4318", true},   {"http://collector.mesh", true}, {"http://[::1]:4318/base/", true}, {"", true},
       {"http://127.0.0.1:99999", false}, {"http://collector:x", false},   {"http://collector:", false},      {"http://collector:0", false},
       {"http://:4318", false},           {"http://", false},              {"http://[::1", false},            {"http://[::1]4318", false},
-      {"http://[name]:4318", false},     {"https://collector", false},    {"http://a/?b=1", false},          {"http://me@collector", false},
+      {"http://[name]:4318", false},     {"https://collector", true},     {"http://a/?b=1", false},          {"http://me@collector", false},
   };
   for (const auto& row : rows) {
     CAPTURE(row.first);

@@ -151,6 +151,9 @@ TEST_CASE("Consul's merge rules open nothing on an upgraded host until its opera
   EXPECT_EQ(upgraded(R"(client_addr = "127.0.0.2 10.0.0.1")", "").client, "127.0.0.2");
   EXPECT_EQ(upgraded(R"(client_addr = "{{ GetPrivateIP }}")", R"(bind_addr = "{{ range }}")").client, "127.0.0.1");
   EXPECT(upgraded(R"(retry_join = ["exec=true"])", "").join.empty());
+  const std::string check_tls = R"(enable_agent_tls_for_checks = true, cert_file = "/c", key_file = "/k")";
+  EXPECT_FALSE(upgraded(check_tls, "").check_tls.api_checks);
+  EXPECT(upgraded(check_tls, "", true).check_tls.api_checks);
   // What 0.1.0 allowed stays allowed, and what the rules restrict is restricted.
   EXPECT_FALSE(upgraded("verify_incoming_https = false, " + https, "").https.verify_clients);
   EXPECT(upgraded(everywhere, "").without_effect.empty());

@@ -66,6 +66,23 @@ struct Cluster : Applier {
   }
 };
 
+TEST_CASE("a jwt-provider's own CA and an older agent exclude each other") {
+  model::ConfigPutCommand put;
+  put.entry.kind = model::ConfigKind::JwtProvider;
+  put.entry.name = "idp";
+  model::RemoteKeySet& remote = put.entry.json_web_key_set.emplace().remote.emplace();
+  remote.uri = "https://idp.test/keys";
+  EXPECT_EQ(model::level_of(model::make_command(put)), 2U);
+  remote.cluster.tls_certificates.emplace().trusted_ca.filename = "/ca.pem";
+  EXPECT_EQ(model::level_of(model::make_command(put)), kJwksClusterLevel);
+  Cluster mixed;
+  REQUIRE_EQ(mixed.join(2, kUnreportedAgentLevel).code, 0);
+  EXPECT(mixed.run(put).message.find("host-2") != std::string::npos);
+  Cluster upgraded;
+  REQUIRE_EQ(upgraded.run(put).code, 0);
+  EXPECT(upgraded.join(2, kUnreportedAgentLevel).message.find("JWKSCluster") != std::string::npos);
+}
+
 TEST_CASE("a stored allow for every host stays inactive until it is activated explicitly") {
   Cluster cluster;
   model::Intention rule = every_host(IntentionAction::Allow);
