@@ -91,6 +91,27 @@ JsonValue mapped_claims(const JwtLogin& config, const JsonValue& claims) {
   return JsonValue(JsonMembers{{"value", JsonValue(std::move(values))}, {"list", JsonValue(std::move(lists))}});
 }
 
+// A missing claim compares as empty, but `"NAME" in value` must not find it. If a selector does both with one
+// missing claim, it must match under both readings.
+Result<bool> selector_matches(const AclObject& rule, const JsonValue& mapped) {
+  std::vector<std::string> compared;
+  bool tests_presence = false;
+  const auto collect = [&](std::span<const std::string> path) -> Result<Filter::Named> {
+    if (path.size() == 1) tests_presence = true;
+    else if (path[0] == "value") compared.push_back(path[1]);
+    return Filter::Named::Key;
+  };
+  MESH_TRY(filter, Filter::compile(rule.binding->selector, collect));
+  const auto matches_keeping = [&](const std::vector<std::string>& names) {
+    JsonMembers values = mapped.find("value")->members();
+    std::erase_if(values, [&](const auto& one) { return one.second.string() == "" && std::ranges::count(names, one.first) == 0; });
+    return filter.matches(JsonValue(JsonMembers{{"value", JsonValue(std::move(values))}, {"list", *mapped.find("list")}}));
+  };
+  const bool matches = tests_presence ? matches_keeping(compared) && matches_keeping({}) : filter.matches(mapped);
+  if (filter.is_spent()) return error(Code::Denied, "the claims are too large for the selector of binding rule {}", rule.id);
+  return matches;
+}
+
 void bind_rule(const Catalog& catalog, const BindingRule& rule, const JsonValue& values, AclObject& token) {
   const auto value_of = [&values](std::string_view name) { return values.find(name) == nullptr ? std::string_view() : values.find(name)->string().value_or(""); };
   const auto name = with_values(rule.name, value_of), variable = with_values(rule.variables.name, value_of);
@@ -131,6 +152,7 @@ Status check_claims(const JwtLogin& config, const JsonWebToken& token, WallTime 
 Status check_selector(const JwtLogin& config, std::string_view selector) {
   if (selector.empty()) return {};
   const auto schema = [&config](std::span<const std::string> path) -> Result<Filter::Named> {
+    if (path.size() == 1 && path[0] == "value") return Filter::Named::Key;  // "NAME" in value
     if (path.size() == 2 && (path[0] == "value" || path[0] == "list")) {
       for (const auto& [claim, name] : path[0] == "value" ? config.values : config.lists)
         if (name == path[1]) return Filter::Named::Key;
@@ -149,9 +171,7 @@ Result<AclObject> bound_token(const Catalog& catalog, const AclObject& method, c
   for (const AclObjectPtr& rule : catalog.acl_objects(AclKind::BindingRule)) {
     if (!same_name(rule->auth_method, method.name)) continue;
     if (!rule->binding->selector.empty()) {
-      MESH_TRY(filter, Filter::compile(rule->binding->selector));
-      const bool matches = filter.matches(mapped);
-      if (filter.is_spent()) return error(Code::Denied, "the claims are too large for the selector of binding rule {}", rule->id);
+      MESH_TRY(matches, selector_matches(*rule, mapped));
       if (!matches || !check_selector(method.method->config, rule->binding->selector).ok()) continue;
     }
     bind_rule(catalog, *rule->binding, *mapped.find("value"), token);

@@ -127,7 +127,7 @@ class Traefik(Balancer):
         self.api("PUT", "/v1/kv/traefik/http/routers/keys/rule", b"Path(`/first`)")
         self.api("PUT", "/v1/kv/traefik/http/routers/keys/service", b"web@consulcatalog")
         # It asks by itself once an hour: whatever it learns, its blocking queries have told it.
-        return [find("traefik"), "--entrypoints.web.address=127.0.0.1:80", "--global.checknewversion=false",
+        return [find("traefik"), "--entrypoints.web.address=127.0.0.1:80", "--global.checknewversion=false", "--global.sendanonymoususage=false",
                 f"--providers.consulcatalog.endpoint.address={AGENT}", "--providers.consulcatalog.exposedbydefault=false",
                 "--providers.consulcatalog.watch=true", "--providers.consulcatalog.refreshinterval=1h", f"--providers.consul.endpoints={AGENT}"]
 

@@ -45,6 +45,7 @@ FAMILIES = {
     "migration": "consul_migration.ConsulMigration",
     "vault": "vault_pair.Vault",
     "nomad": "nomad_job.Nomad",
+    "nomad-identity": "nomad_identity.NomadIdentity",
 }
 # The shell is the first process there: it reaps orphans, and its end ends all others.
 APART = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", "bash", "-c", '"$@"; exit $?', "-"]

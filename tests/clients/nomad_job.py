@@ -9,7 +9,13 @@ from harness import PYTHON, Http
 AGENT = """
 consul { server_auto_join = false }
 disable_update_check = true
-client { cpu_total_compute = 1000 }
+client {
+  cpu_total_compute = 1000
+  options = {
+    "fingerprint.denylist" = "env_aws,env_azure,env_digitalocean,env_gce,vault"
+    "driver.allowlist" = "raw_exec"
+  }
+}
 """
 JOB = """
 job "shop" {
@@ -50,7 +56,11 @@ job "shop" {
 
 
 class Nomad(Family):
+    configuration = AGENT
+    job = JOB
+
     def version(self):
+        self.env["CHECKPOINT_DISABLE"] = "1"
         return self.run(find("nomad"), "version")
 
     def wait_for_page(self, text):
@@ -62,7 +72,7 @@ class Nomad(Family):
         os.mkdir(self.path("data"))
         shutil.chown(self.path("data"), "nobody")
         self.start("nomad", [program, "agent", "-dev", "-log-level=info", f"-data-dir={self.path('data', 'nomad')}",
-                             "-config", self.write("agent.hcl", AGENT)], user="nobody")
+                             "-config", self.write("agent.hcl", self.configuration)], user="nobody")
 
     def registers_itself(self):
         self.start_agent()
@@ -73,7 +83,7 @@ class Nomad(Family):
 
     def runs_a_job(self):
         self.api("PUT", "/v1/kv/shop/sale", b"on")
-        self.run(find("nomad"), "job", "run", "-detach", self.write("shop.hcl", JOB))
+        self.run(find("nomad"), "job", "run", "-detach", self.write("shop.hcl", self.job))
         becomes("the job's service", lambda: [(service["Port"], service["Tags"]) for service in self.healthy("web")], [(8080, ["v1"])])
         self.wait_for_page("sale on")
         return "its service is healthy, its template has the key"

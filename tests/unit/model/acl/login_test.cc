@@ -24,6 +24,22 @@ struct Site {
                    .method = AuthMethod{.type = "jwt", .config = {.jwks_url = "http://a/", .values = {{"project", "project"}, {"/org/team", "team"}}, .lists = {{"groups", "groups"}}}}};
 };
 
+TEST_CASE("a selector can test whether a claim is present, as Nomad's rules do") {
+  const auto matches = [](std::string selector, std::string_view claims) {
+    Site site;
+    site.rule({.selector = std::move(selector), .name = "web"});
+    return site.bound(claims).starts_with('{');
+  };
+  constexpr std::string_view kProject = R"({"project":"shop"})";
+  EXPECT(matches(R"("project" in value)", kProject));
+  EXPECT(!matches(R"("project" not in value)", kProject));
+  EXPECT(!matches(R"("team" in value)", kProject));
+  EXPECT(matches(R"("team" not in value)", kProject));
+  EXPECT(matches(R"(value.team == "")", kProject));
+  EXPECT(!matches(R"("project" in value and value.team != "")", kProject));
+  EXPECT(!matches(R"("team" in value and value.team != "red")", kProject));
+}
+
 TEST_CASE("binding rules give what their selectors let through, with the claims filled in") {
   Site site;
   site.rule({.selector = "deploy in list.groups", .name = "${value.project}-api"});
