@@ -35,6 +35,10 @@ class Client;
 [[nodiscard]] std::vector<Command> members_commands();
 [[nodiscard]] std::vector<Command> health_commands();
 [[nodiscard]] std::vector<Command> kv_commands();
+[[nodiscard]] std::vector<Command> kv_transfer_commands();  // kv export, kv import
+[[nodiscard]] std::vector<Command> maint_commands();
+[[nodiscard]] std::vector<Command> logs_commands();
+[[nodiscard]] Command services_import_command();
 [[nodiscard]] std::vector<Command> lock_commands();
 [[nodiscard]] std::vector<Command> sessions_commands();
 [[nodiscard]] std::vector<Command> intentions_commands();

@@ -34,7 +34,7 @@ std::string_view worst_of(const JsonValue* checks) {
 
 Status list_services(Invocation& run) {
   MESH_TRY(client, run.client());
-  MESH_TRY(services, client->get_json("/v1/catalog/services"));
+  MESH_TRY(services, client->get_json("/v1/catalog/services?registered"));
   JsonList rows;
   Table table({"NAME", "TAGS"});
   for (const auto& [name, tags] : services.members()) {
@@ -113,6 +113,7 @@ std::vector<Command> services_commands() {
        .flags = {watch_flag()},
        .examples = {{"meshctl services list", "list every service in the catalog"}},
        .run = list_services},
+      services_import_command(),
       {.path = "services show",
        .summary = "List a service's instances and their health",
        .arguments = {{.name = "NAME", .help = "name of the service"}},

@@ -5,7 +5,7 @@ import os
 import re
 
 from family import NODE, Family, becomes, fetched, has, same
-from harness import expect
+from harness import Http, expect
 
 
 class WithConsul(Family):
@@ -135,5 +135,34 @@ class ConsulCli(WithConsul):
         has(self.run(os.path.join(self.build, "cli", "meshctl"), "snapshot", "inspect", "state"), "verified")
         return "save, restore; tar gives the state for meshctl"
 
+    def exports(self):
+        self.consul("kv put -flags 9 export/a<b value")
+        self.consul("kv put export/empty")
+        exported = self.consul("kv export export/")
+        same(self.meshctl("kv", "export", "export/"), exported)
+        self.consul("kv delete -recurse export/")
+        self.meshctl("kv", "import", self.write("export.json", exported))
+        same(self.consul("kv export export/"), exported)
+        return "meshctl's export is identical, and it imports Consul's"
+
+    def registrations_carry_over(self):
+        agent = self.start("consul", [self.program, "agent", "-bind=127.0.0.2", "-client=127.0.0.2", "-node=old",
+                                      f"-data-dir={self.path('old')}", "-hcl=disable_update_check=true"])
+        old = Http("127.0.0.2:8500")
+        becomes("Consul's API", lambda: old.json("/v1/agent/services"), {})
+        for name in ("up", "paused"):
+            old.put("/v1/agent/service/register", {"Name": "spring", "ID": name, "Port": 80, "Check": {"TTL": "1h"},
+                                                   "Connect": {"SidecarService": {}}})
+            old.put(f"/v1/agent/check/pass/service:{name}")
+        old.put("/v1/agent/service/maintenance/paused?enable=true")
+        agent.stop(seconds=60)
+        self.meshctl("services", "import", self.path("old"))
+        same([service["ID"] for service in self.healthy("spring")], ["up"])
+        for name in ("up", "paused"):
+            self.set_health(name, "passing")
+            self.deregister(name)
+        return "services, TTL status and maintenance mode from a real Consul agent's data directory"
+
     def steps(self):
-        return [self.keys, self.catalog, self.watches, self.intentions_and_entries, self.operators, self.authority, self.acl, self.snapshots]
+        return [self.keys, self.catalog, self.watches, self.intentions_and_entries, self.operators, self.authority,
+                self.exports, self.registrations_carry_over, self.acl, self.snapshots]

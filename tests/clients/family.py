@@ -138,6 +138,10 @@ class Family:
         expect(status in (None, done.returncode), f"{' '.join(command)} ended with {done.returncode}, not {status}: {done.stdout[-3000:]}")
         return done.stdout
 
+    def meshctl(self, *words):
+        token = ["--secret-file", self.path("management")] if self.management else []
+        return self.run(os.path.join(self.build, "cli", "meshctl"), *words, "--address", AGENT, *token)
+
     def package_version(self, package):
         return self.run("dpkg-query", "--show", "--showformat=${Version}", package)
 
