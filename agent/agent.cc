@@ -274,6 +274,11 @@ void Agent::set_members(MembersPtr members) {
   publish();
 }
 
+void Agent::set_listening(ListenAddresses addresses) {
+  listening_ = std::make_shared<const ListenAddresses>(std::move(addresses));
+  publish();
+}
+
 void Agent::hear_event(const gossip::UserEvent& event) {
   if (!is_meant(event, local_)) return;
   auto events = std::make_shared<std::vector<gossip::UserEvent>>();
@@ -346,7 +351,8 @@ void Agent::publish() {
                                                     .clock_ahead = clock_ahead_,
                                                     .made_at = servers_now(),
                                                     .kv_bytes = kv_bytes_,
-                                                    .kv_bytes_max = kv_bytes_max_});
+                                                    .kv_bytes_max = kv_bytes_max_,
+                                                    .listening = listening_});
   view_ = std::move(next);
   on_view_(view_);
 }

@@ -91,6 +91,7 @@ class Agent {
   void set_on_removed(UniqueFunction<void(const Error&)> fn) { on_removed_ = std::move(fn); }
   // For the next views.
   void set_members(MembersPtr members);
+  void set_listening(ListenAddresses addresses);
   // One was heard: if it is meant for this node, the next views have it.
   void hear_event(const gossip::UserEvent& event);
   [[nodiscard]] ServerClient& servers() { return servers_; }
@@ -145,6 +146,7 @@ class Agent {
   std::vector<std::string> own_checks_;    // of the configuration, outside of its services
   std::string leader_;
   MembersPtr members_;
+  std::shared_ptr<const ListenAddresses> listening_;
   UserEventsPtr user_events_;
   std::optional<Duration> clock_ahead_;
   std::uint64_t kv_bytes_ = 0, kv_bytes_max_ = 0;  // as the view has them

@@ -12,8 +12,15 @@
 #include "agent/membership/user_events.h"
 #include "base/time.h"
 #include "model/catalog/catalog.h"
+#include "net/address.h"
 
 namespace mesh::agent {
+
+struct ListenAddresses {
+  std::string bind{};
+  std::int32_t rpc_port = -1;
+  std::vector<net::Endpoint> http{}, https{}, dns{};
+};
 
 struct AgentView {
   std::string datacenter;
@@ -29,6 +36,7 @@ struct AgentView {
   std::optional<Duration> clock_ahead{};  // of this host's clock before the servers'; none: not known
   WallTime made_at{};  // by the servers' clock, as far as it is known
   std::uint64_t kv_bytes = 0, kv_bytes_max = 0;  // what keys take at the servers, and may take; 0: not known
+  std::shared_ptr<const ListenAddresses> listening = nullptr;  // null until the listeners are open
 };
 using AgentViewPtr = std::shared_ptr<const AgentView>;
 

@@ -27,6 +27,28 @@ void warn_of(const model::Config& config) {
 
 Error not_joined() { return error(Code::Precondition, "this host has not joined a mesh, so its agent proxies no connections"); }
 
+// Templates written for Consul read these addresses and the segment key.
+void add_tagged_addresses(model::Node& node) {
+  const std::string family = node.address.find(':') == std::string::npos ? "_ipv4" : "_ipv6";
+  for (const char* tag : {"lan", "wan"}) {
+    node.tagged_addresses.emplace(tag, node.address);
+    node.tagged_addresses.emplace(tag + family, node.address);
+  }
+}
+
+void add_segment_meta(MapOf<std::string>& meta) {
+  if (meta.size() < model::kServiceMetaMax) meta.emplace("consul-network-segment", "");
+}
+
+agent::ListenAddresses listen_addresses(const model::Config& config, const std::vector<net::Endpoint>& api,
+                                        const std::vector<net::Address>& dns) {
+  agent::ListenAddresses out{.bind = config.bind, .rpc_port = config.ports.rpc};
+  for (const net::Endpoint& endpoint : api)
+    (!endpoint.is_unix() && endpoint.address().port == config.ports.https ? out.https : out.http).push_back(endpoint);
+  for (const net::Address& address : dns) out.dns.emplace_back(address.ip, address.port);
+  return out;
+}
+
 }  // namespace
 
 AgentPart::AgentPart(net::Loop& loop, MetricRegistry& metrics, UniqueFunction<void()> on_serving)
@@ -40,7 +62,8 @@ Status AgentPart::open(Options options, Connect connect, Rng rng) {
   options_.agent.script_socket = options_.config.script_socket;
   builtin_meta_ = options_.agent.node.meta;
   options_.agent.node.meta.insert(options_.config.meta.begin(), options_.config.meta.end());
-  for (const char* tag : {"lan", "wan"}) options_.agent.node.tagged_addresses.emplace(tag, options_.agent.node.address);  // templates read them
+  add_segment_meta(options_.agent.node.meta);
+  add_tagged_addresses(options_.agent.node);
   rng_ = rng.fork();
   channel_ = connect(loop_);
   agent_ = std::make_unique<agent::Agent>(loop_, *channel_, rng.fork(), options_.agent,
@@ -52,6 +75,7 @@ Status AgentPart::open(Options options, Connect connect, Rng rng) {
                 rng.fork()));
   http_at_ = api_.http_endpoints();
   dns_at_ = api_.dns_addresses();
+  agent_->set_listening(listen_addresses(options_.config, http_at_, dns_at_));
   if (options_.membership) {
     agent_->set_on_removed(std::move(options_.membership->on_removed));
     server_ = options_.membership->node.record.kind == model::JoinKind::Server;
@@ -183,6 +207,7 @@ Result<AgentPart::PreparedReload> AgentPart::prepare_reload(model::Config config
   MESH_TRY(api_changes, api_.prepare_reload(options_.config, config));
   MapOf<std::string> meta = builtin_meta_;
   meta.insert(config.meta.begin(), config.meta.end());
+  add_segment_meta(meta);
   local.state.set_node_meta(std::move(meta));
   return PreparedReload{std::move(config), std::move(local), std::move(api_changes)};
 }

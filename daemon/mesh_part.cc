@@ -63,6 +63,7 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
   MESH_TRY(host, agent::KernelHostView::open());
   callers_ = std::make_unique<agent::CallerWatch>(loop_, std::move(host), metrics_, [this] { publish(); });
   names_ = std::make_unique<agent::OutsideNames>(loop_, metrics_, [this] { publish(); });
+  gateway_keys_ = std::make_unique<agent::GatewayKeys>(loop_, servers, disk, options.config.data_dir, [this] { update_when_due(); });
   tls_files_ = std::make_unique<agent::TlsFiles>(loop_, disk, metrics_, [this] {
     refresh_token_keys();
     publish();
@@ -151,10 +152,12 @@ void MeshPart::update_sources(const agent::AgentViewPtr& view) {
   if (keeper_ == nullptr) return;
   if (view->replica_ready && !dev_) registered_->update(*view);
   callers_->update(view->local);
-  names_->update(view->local);
+  gateway_keys_->update(*view);
+  view_ = gateway_view_.extend(view, gateway_keys_->files());
+  names_->update(view_->local);
   refresh_token_keys();
-  tls_files_->update(view->local, token_keys_->ca_files());
-  keeper_->update(*view);
+  tls_files_->update(view_->local, token_keys_->ca_files());
+  keeper_->update(*view_);
   canaries_->update(view->catalog);
   rates_->update(view->catalog);
   publish();
@@ -252,6 +255,7 @@ void MeshPart::stop() {
   traces_.reset();
   token_keys_.reset();
   tls_files_.reset();
+  gateway_keys_.reset();
   names_.reset();
   callers_.reset();
   for (LoopThread& worker : workers_) worker.stop();

@@ -15,6 +15,7 @@
 #include "agent/reports/flow_history.h"
 #include "agent/identity/certificate_keeper.h"
 #include "agent/proxy_config/dev_listeners.h"
+#include "agent/proxy_config/gateway_keys.h"
 #include "agent/proxy_config/outside_names.h"
 #include "agent/proxy/handed_connection.h"
 #include "agent/proxy/proxy.h"
@@ -137,6 +138,8 @@ class MeshPart {
   std::unique_ptr<agent::CallerWatch> callers_;
   std::unique_ptr<agent::OutsideNames> names_;
   std::unique_ptr<agent::TlsFiles> tls_files_;
+  std::unique_ptr<agent::GatewayKeys> gateway_keys_;
+  agent::GatewayView gateway_view_;
   std::unique_ptr<agent::TokenKeys> token_keys_;
   std::unique_ptr<agent::TraceExporter> traces_;
   std::optional<agent::DevListeners> dev_;

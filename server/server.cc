@@ -7,6 +7,7 @@
 #include "model/identity/spiffe.h"
 #include "net/loop/loop.h"
 #include "net/rpc/rpc_tls.h"
+#include "server/auth/gateway_key_service.h"
 #include "server/bootstrap/create_cluster.h"
 #include "server/rpc/relay_service.h"
 #include "server/state/levels.h"
@@ -133,6 +134,7 @@ void Server::make_services(const ServerOptions& options) {
   add_service<IdentityService>(options.refusal_delay);
   add_service<KeyringService>(options.keyring_settle);
   add_service<CaService>();
+  add_service<GatewayKeyService>();
   add_service<LoginService>();
   add_service<SessionService>();
   add_service<CanaryDuty>();

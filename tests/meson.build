@@ -53,6 +53,7 @@ e2e_tests = {
   'exposure_nftables': {'script': 'exposure', 'args': [build_root, 'nftables']},
   'gateway': {'needs': needs_bpf + ['[http]']},
   'gateway_entries': {},
+  'consul_entries': {},
   'http': {'needs': needs_bpf + ['[http]']},
   'http_clients': {'needs': needs_bpf + ['[http]', 'npm'], 'full': true},
   'intention_default': {},

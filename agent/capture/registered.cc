@@ -11,6 +11,7 @@ namespace {
 constexpr std::string_view kAgent = "agent ";
 constexpr std::string_view kGuard = "guard ";
 constexpr std::string_view kAddressesUnknown = "addresses unknown";
+constexpr std::string_view kMeshDestinationsOnly = "mesh destinations only";
 
 std::string_view take_word(std::string_view& line) {
   const std::string_view word = line.substr(0, line.find(' '));
@@ -48,6 +49,7 @@ std::string to_text(const Registered& registered) {
   std::string out;
   if (!registered.agent_cgroup.empty()) out += fmt::format("{}{}\n", kAgent, registered.agent_cgroup);
   if (!registered.addresses_known) out += fmt::format("{}\n", kAddressesUnknown);
+  if (registered.mesh_destinations_only) out += fmt::format("{}\n", kMeshDestinationsOnly);
   for (const GuardedPort& guard : registered.guards) {
     out += fmt::format("{}{} {}", kGuard, guard.port, enum_text(guard.exposure));
     for (const net::IpNetwork& network : guard.exceptions) out += " " + network.to_string();
@@ -66,6 +68,10 @@ Result<Registered> parse_registered(std::string_view text) {
     text.remove_prefix(end + 1);
     if (line == kAddressesUnknown) {
       registered.addresses_known = false;
+      continue;
+    }
+    if (line == kMeshDestinationsOnly) {
+      registered.mesh_destinations_only = true;
       continue;
     }
     if (line.starts_with(kAgent)) {

@@ -36,6 +36,7 @@ struct Registered {
   std::vector<RegisteredAddress> addresses{};
   std::vector<GuardedPort> guards{};
   bool addresses_known = true;  // false until the agent has a catalog
+  bool mesh_destinations_only = false;  // from the mesh entry
 };
 
 [[nodiscard]] std::string to_text(const Registered& registered);

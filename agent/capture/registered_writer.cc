@@ -19,7 +19,10 @@ void RegisteredWriter::configure(const std::vector<model::ServiceDefinition>& se
 }
 
 void RegisteredWriter::update(const agent::AgentView& view) {
-  if (!feed_.update(view.catalog) && has_catalog_) return;
+  const model::ConfigEntry* settings = view.catalog.config_entry(model::ConfigKind::Mesh, {});
+  const bool confined = settings != nullptr && settings->transparent_proxy.mesh_destinations_only;
+  if (!feed_.update(view.catalog) && has_catalog_ && confined == mesh_destinations_only_) return;
+  mesh_destinations_only_ = confined;
   has_catalog_ = true;
   if (timer_.deadline() == kNever) timer_.start_after(kRegisteredRest);
 }
@@ -28,7 +31,7 @@ void RegisteredWriter::write() {
   addresses_.set(static_cast<double>(feed_.addresses().size()));
   // Whoever runs meshd-steer reads it; the catalog is no secret on this host.
   auto job = [path = path_, text = agent::to_text({.agent_cgroup = net::cgroup_path_of("self").value_or(""), .addresses = feed_.addresses(), .guards = guards_,
-                                                   .addresses_known = has_catalog_})] {
+                                                   .addresses_known = has_catalog_, .mesh_destinations_only = mesh_destinations_only_})] {
     return write_file_atomic(path, text, {.mode = 0644});
   };
   disk_.run(std::move(job), [](const Status& written) {

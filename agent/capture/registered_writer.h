@@ -33,6 +33,7 @@ class RegisteredWriter {
   agent::RegisteredFeed feed_;
   std::vector<agent::GuardedPort> guards_;
   bool has_catalog_ = false;
+  bool mesh_destinations_only_ = false;
   net::Timer timer_;
 };
 

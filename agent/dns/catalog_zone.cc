@@ -42,7 +42,7 @@ std::optional<Duration> CatalogZone::find_instances(const Asked& asked, std::vec
   std::string near = viewpoint_.near ? "_agent" : "";
   std::optional<Duration> ttl;
   if (asked.listing != Listing::Query) {
-    views = asked.listing == Listing::Service   ? catalog_.instances_of(asked.name)
+    views = asked.listing == Listing::Service   ? model::listed_instances_of(catalog_, asked.name)
             : asked.listing == Listing::Connect ? catalog_.connect_instances_of(asked.name)
                                                 : model::ingress_instances_of(catalog_, asked.name);
     std::erase_if(views, [this](const auto& view) { return !may_read(model::AclResource::Service, view.instance->name) || !may_read(model::AclResource::Node, view.node->name); });
@@ -70,7 +70,7 @@ std::optional<Duration> CatalogZone::find_instances(const Asked& asked, std::vec
 }
 
 const agent::Nearness& CatalogZone::nearness(const std::string& near) const {
-  if (!nearness_ || nearness_->first != near) nearness_.emplace(near, agent::Nearness(viewpoint_.members, near));
+  if (!nearness_ || nearness_->first != near) nearness_.emplace(near, agent::Nearness(viewpoint_.members, near, catalog_));
   return nearness_->second;
 }
 

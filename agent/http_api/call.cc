@@ -45,6 +45,8 @@ net::HttpResponse plain_text(int status, std::string_view text) {
 
 net::HttpResponse error_response(const Error& error) {
   net::HttpResponse response = plain_text(status_of(error.code), std::string_view(error.message).substr(0, kErrorBytesMax));
+  // Consul's clients match Go's wording.
+  if (error.code == Code::Invalid && response.body.find(" is not a duration") != Bytes::npos) response.body += " (invalid duration)";
   response.headers.set("X-Mesh-Error", std::string(code_name(error.code)));
   return response;
 }

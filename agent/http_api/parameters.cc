@@ -58,6 +58,7 @@ constexpr std::array kParameters = {
     Parameter{"raw", "return only the value, or a snapshot without its archive"},
     Parameter{"reason", "a free-text reason"},
     Parameter{"recurse", "treat the key as a prefix"},
+    Parameter{"registered", "omit the built-in service `consul`"},
     Parameter{"relay-factor", "no effect"},
     Parameter{"release", "release this session's lock; false if it does not hold the lock"},
     Parameter{"replace-existing-checks", "remove the service's checks that the request omits"},

@@ -44,7 +44,7 @@ class Reading {
   [[nodiscard]] bool wanted() const { return wanted_; }
 
   // By the parameter `near`, else by `otherwise`.
-  [[nodiscard]] Nearness nearness(std::string_view otherwise = {}) const { return {view_.members, target_.query.get("near").value_or(otherwise)}; }
+  [[nodiscard]] Nearness nearness(std::string_view otherwise = {}) const { return {view_.members, target_.query.get("near").value_or(otherwise), view_.catalog}; }
 
   [[nodiscard]] model::Rights& rights();
   // Whether the caller may read such a row.

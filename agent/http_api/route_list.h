@@ -48,7 +48,7 @@
   ACT(Named, Put, "/v1/catalog/deregister", catalog_deregister, "dc", "Removes a node, a service or a check")          \
   READ(Own, Free, Get, "/v1/catalog/datacenters", catalog_datacenters, "", "Lists datacenters")                        \
   READ(Shared, Rows, Get, "/v1/catalog/nodes", catalog_nodes, "node-meta near filter", "Lists nodes")                  \
-  READ(Shared, Rows, Get, "/v1/catalog/services", catalog_services, "node-meta filter",                                \
+  READ(Shared, Rows, Get, "/v1/catalog/services", catalog_services, "node-meta filter registered",                     \
       "Lists service names and their tags")                                                                            \
   READ(Shared, Named, Get, "/v1/discovery-chain/:service", discovery_chain, "",                                        \
       "Returns a service's routing, compiled from the configuration entries")                                          \
@@ -57,7 +57,7 @@
   READ(Shared, Rows, Get, "/v1/catalog/connect/:service", catalog_connect, "tag node-meta near filter",                \
       "Lists a service's Connect-native instances and connect proxies")                                                \
   READ(Shared, Named, Get, "/v1/catalog/gateway-services/:gateway", catalog_gateway_services, "",                      \
-      "Lists the services of an ingress gateway")                                                                      \
+      "Lists the services of an ingress or terminating gateway")                                                       \
   READ(Shared, Rows, Get, "/v1/catalog/node/:node", catalog_node, "filter",                                            \
       "Returns a node and its services, keyed by service ID")                                                          \
   READ(Shared, Rows, Get, "/v1/catalog/node-services/:node", catalog_node_services, "filter merge-central-config",     \
@@ -92,6 +92,7 @@
   READ(Pool, Rows, Get, "/v1/coordinate/nodes", coordinate_nodes, "",                                                  \
       "Lists network coordinates, whose distance estimates round-trip time")                                           \
   READ(Pool, Rows, Get, "/v1/coordinate/node/:node", coordinate_node, "", "Returns a node's network coordinate")       \
+  ACT(Named, Put, "/v1/coordinate/update", coordinate_update, "dc", "Sets an external node's network coordinate")      \
   READ(Own, Rows, Get, "/v1/coordinate/datacenters", coordinate_datacenters, "",                                       \
       "Lists the servers' network coordinates")                                                                        \
   ACT(Named, Put, "/v1/event/fire/:name", event_fire, "node service tag dc",                                           \
@@ -142,8 +143,11 @@
   ACT(Named, Put, "/v1/mesh/grants", grant_make, "source destination",                                                 \
       "Creates a grant with the duration `For` and the reason `Why`; returns its ID")                                  \
   ACT(Named, Delete, "/v1/mesh/grants", grant_end, "source destination", "Revokes a grant")                            \
+  READ(Shared, Rows, Get, "/v1/peerings", peering_list, "", "Always empty: a mesh has no peers")                       \
+  READ(Shared, Rows, Get, "/v1/exported-services", exported_services, "", "Always empty: a mesh has no peers")         \
+  READ(Shared, Rows, Get, "/v1/imported-services", imported_services, "", "Always empty: a mesh has no peers")         \
   READ(Shared, Rows, Get, "/v1/config/:kind", config_list, "filter",                                                   \
-      "Configuration entries of a kind: service-defaults, service-router, service-splitter, service-resolver, service-intentions, proxy-defaults, jwt-provider, ingress-gateway, api-gateway, http-route, tcp-route") \
+      "Configuration entries of a kind: service-defaults, service-router, service-splitter, service-resolver, service-intentions, proxy-defaults, jwt-provider, ingress-gateway, api-gateway, http-route, tcp-route, inline-certificate, terminating-gateway, mesh") \
   READ(Shared, Named, Get, "/v1/config/:kind/:name", config_show, "", "Returns a configuration entry")                 \
   ACT(Named, Put, "/v1/config", config_put, "cas dc",                                                                  \
       "Writes an entry; returns false if `cas` does not match. Dangling references and loops are rejected")            \

@@ -82,8 +82,6 @@ constexpr NotOffered kNotOffered[] = {
     {"/v1/acl/oidc/*", kPaid},
     {"/v1/acl/update", kLegacyAcl},
     {"/v1/agent/metrics/certificates", "/metrics has meshd_certificate_expires_seconds"},
-    {"/v1/coordinate/update", "coordinates come from gossip alone"},
-    {"/v1/exported-services", kNoPeers},
     {"/v1/internal/*", "Consul's internal API is not supported"},
     {"/v1/namespace", kPaid},
     {"/v1/namespace/:name", kPaid},
@@ -98,7 +96,6 @@ constexpr NotOffered kNotOffered[] = {
     {"/v1/partition/:name", kPaid},
     {"/v1/partitions", kPaid},
     {"/v1/peering/*", kNoPeers},
-    {"/v1/peerings", kNoPeers},
 };
 
 }  // namespace

@@ -280,6 +280,11 @@ void CertificateKeeper::drop_stray_files(std::set<std::string> keep) {
 // Servers sign what the catalog shows on this node.
 void CertificateKeeper::take_placement(const AgentView& view) {
   if (unplaced_.empty()) return;
+  for (const auto& [id, local] : view.local.services()) {
+    if (!local.link) continue;  // the others are placed by a terminating-gateway entry
+    const std::string service = model::fold_name(local.instance.name);
+    if (unplaced_.erase(service) > 0) plan_.want(service);
+  }
   for (const model::ServiceInstance* instance : view.catalog.instances_on(options_.node.record.node_id)) {
     const std::string service = model::fold_name(instance->name);
     if (unplaced_.erase(service) > 0) plan_.want(service);

@@ -16,14 +16,25 @@ const Member* find_member(const MembersPtr& members, std::string_view near) {
 
 }  // namespace
 
-Nearness::Nearness(const MembersPtr& members, std::string_view near) {
+std::optional<gossip::Coordinate> external_coordinate(const model::Node& node) {
+  if (node.coordinate.empty()) return std::nullopt;
+  auto coordinate = decode<gossip::Coordinate>(node.coordinate);
+  return coordinate.ok() && is_sane(*coordinate) ? std::optional(std::move(*coordinate)) : std::nullopt;
+}
+
+Nearness::Nearness(const MembersPtr& members, std::string_view near, const model::Catalog& catalog) {
   if (near.empty()) return;
   const Member* from = find_member(members, near);
-  if (from == nullptr || !from->coordinate) return;
-  for (const Member& member : *members) {
-    if (&member == from) distances_[member.node_id] = Duration(0);
-    else if (member.coordinate) distances_[member.node_id] = gossip::distance(*from->coordinate, *member.coordinate);
-  }
+  const model::Node* external = catalog.find_node(near);
+  if (from == nullptr && external == nullptr) return;
+  const auto origin = from != nullptr ? from->coordinate : external_coordinate(*external);
+  if (!origin) return;
+  for (const model::Node* node : catalog.nodes())
+    if (const auto coordinate = external_coordinate(*node)) distances_[node->id.text()] = gossip::distance(*origin, *coordinate);
+  if (members != nullptr)
+    for (const Member& member : *members)
+      if (member.coordinate) distances_[member.node_id] = gossip::distance(*origin, *member.coordinate);
+  distances_[from != nullptr ? from->node_id : external->id.text()] = Duration(0);
 }
 
 Duration Nearness::distance_to(std::string_view node_id) const {

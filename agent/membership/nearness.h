@@ -9,13 +9,17 @@
 
 #include "agent/membership/member.h"
 #include "base/time.h"
+#include "model/catalog/catalog.h"
 
 namespace mesh::agent {
+
+// The coordinate that was set through the API for a node without an agent.
+[[nodiscard]] std::optional<gossip::Coordinate> external_coordinate(const model::Node& node);
 
 class Nearness {
  public:
   // near: a node's name or id, or _agent or _ip: this one. Empty, or a node that nobody can place: nothing is reordered.
-  Nearness(const MembersPtr& members, std::string_view near);
+  Nearness(const MembersPtr& members, std::string_view near, const model::Catalog& catalog);
 
   // node_of(item): the id of its node.
   template <class Items, class NodeOf>

@@ -89,6 +89,7 @@ using AuthorizerTable = std::unordered_map<std::string, std::shared_ptr<const mo
 struct OutsideServer {
   std::string name;
   std::shared_ptr<const net::TrustBundle> roots;  // null: they cannot be read, nobody is believed
+  std::shared_ptr<const net::TlsIdentity> identity{};  // client certificate; may be null
 
   friend bool operator==(const OutsideServer&, const OutsideServer&) = default;
 };
@@ -106,6 +107,8 @@ struct LocalInstance {
   bool has_request_limits = false;  // in ProxySnapshot::request_limits or cluster_limits
   bool has_authorizer = false;      // in ProxySnapshot::authorizers
   bool is_told_caller = false;      // in a header of each request (forwarded.h)
+  std::string host_header{};        // replaces the request's Host, unless empty
+  model::MeshHttp mesh_http{};      // from the mesh entry
 
   friend bool operator==(const LocalInstance&, const LocalInstance&) = default;
 };
@@ -184,6 +187,8 @@ struct ProxySnapshot {
   std::shared_ptr<const Identities> identities;
   std::shared_ptr<const TokenProviders> tokens;
   std::shared_ptr<const Tracing> tracing;  // null: trace headers pass as they are
+  bool incoming_tls13 = false;  // the mesh entry requires TLS 1.3 from other agents
+  bool outgoing_tls13 = false;  // and to other agents
 
   ProxySnapshot();  // every part empty: no route, nothing allowed
 };

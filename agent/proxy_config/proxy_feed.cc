@@ -1,6 +1,7 @@
 #include "agent/proxy_config/proxy_feed.h"
 
 #include <algorithm>
+#include <list>
 #include <set>
 
 #include "agent/proxy_config/dev_listeners.h"
@@ -9,6 +10,7 @@
 #include "base/schema/message_json.h"
 #include "model/names.h"
 #include "model/routing/subset_instances.h"
+#include "model/routing/terminating_gateway.h"
 #include "model/service/selectors.h"
 
 namespace mesh::agent {
@@ -119,6 +121,23 @@ std::shared_ptr<const ServiceEndpoints> endpoints_of(const std::string& service,
   return made;
 }
 
+// Replaces each external instance with one instance per gateway. The results point into `storage`.
+std::vector<model::InstanceView> through_gateways(const std::vector<model::InstanceView>& instances,
+                                                  const std::vector<model::InstanceView>& gateways,
+                                                  std::list<model::ServiceInstance>& storage) {
+  std::vector<model::InstanceView> out;
+  for (const model::InstanceView& view : instances) {
+    if (!is_external(*view.instance)) {
+      out.push_back(view);
+      continue;
+    }
+    storage.push_back(model::instance_at_gateway(view));
+    for (const model::InstanceView& gateway : gateways)
+      out.push_back({gateway.node, &storage.back(), gateway.checks, std::min(view.status, gateway.status)});
+  }
+  return out;
+}
+
 // Where the programs of a service with this declared address are dialled, in that order.
 std::vector<net::IpAddress> addresses_of(const std::string& declared, const NamedAddresses* names) {
   if (const auto ip = dial_ip(declared)) return {*ip};
@@ -145,6 +164,7 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   instance.has_request_limits = defaults != nullptr && defaults->rate_limits != model::RateLimits{};
   instance.has_authorizer = defaults != nullptr && ext_authz_of(*defaults) != nullptr;
   instance.is_told_caller = row.http.client_cert_header;
+  if (const model::ConfigEntry* settings = input.catalog.config_entry(model::ConfigKind::Mesh, {})) instance.mesh_http = settings->http;
   std::vector<net::IpAddress> ips = addresses_of(row.address, input.names.get());
   // Without local_service_address, an application that listens only on its registered address works too.
   if (row.address.empty() && !service.instance.address.empty())
@@ -159,6 +179,17 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   ips.erase(ips.begin());
   instance.more_addresses = std::move(ips);
   return instance;
+}
+
+// The settings of a terminating gateway for one of its external instances.
+void apply_link(const LocalService& service, const ProxyFeedInput& input, LocalInstance& instance) {
+  const model::GatewayBackend& link = *service.link;
+  if (!link.keep_host && !net::IpAddress::parse(service.instance.address).ok()) instance.host_header = service.instance.address;
+  if (!instance.tls || link.key_file.empty()) return;
+  const TlsFileContent* files = content_of(TlsFileNames{link.cert_file, link.key_file}, input);
+  // The entry's author must not be able to borrow the host's own mesh identities.
+  const auto is_own = [&input](const std::string& uri) { return uri.starts_with("spiffe://" + input.trust_domain); };
+  if (files != nullptr && std::ranges::none_of(files->uris, is_own)) instance.tls->identity = files->identity;
 }
 
 // The permissions of an unknown user or group go to nobody.
@@ -313,6 +344,9 @@ void ProxyFeed::take_chains(const ProxyFeedInput& input, proxy::ProxySnapshot& n
   const bool other_gateways = take_gateways(input);
   if (last_ != nullptr && marks_.config == index && !other_gateways) return;
   marks_.config = index;
+  const model::ConfigEntry* settings = input.catalog.config_entry(model::ConfigKind::Mesh, {});
+  next.incoming_tls13 = settings != nullptr && settings->tls.incoming.min_version == model::EntryTlsVersion::V13;
+  next.outgoing_tls13 = settings != nullptr && settings->tls.outgoing.min_version == model::EntryTlsVersion::V13;
   marks_.local = Marks().local;  // protocols and ports may be others
   proxy::ChainTable chains;
   for (auto& [gateway, ports] : gateways_) {
@@ -352,11 +386,13 @@ void ProxyFeed::take_endpoints(const ProxyFeedInput& input, proxy::ProxySnapshot
   EndpointTable table;
   std::unordered_map<std::string, ServiceMark> marks;
   bool changed = false;
+  const bool has_gateways = !input.catalog.config_entries(model::ConfigKind::TerminatingGateway).empty();
   for (const model::Name* name : input.catalog.mesh_names()) {
     const std::string service = model::fold_name(name->service);
     const model::ConfigEntry* resolver = input.catalog.config_entry(model::ConfigKind::ServiceResolver, service);
     const model::Protocol by_default = model::default_protocol(input.catalog, service);
-    const ServiceMark mark{input.catalog.service_health_index(service), resolver == nullptr ? 0 : resolver->modify_index, by_default};
+    const ServiceMark mark{input.catalog.service_health_index(service), resolver == nullptr ? 0 : resolver->modify_index, by_default,
+                           has_gateways ? model::terminating_gateways_index(input.catalog, service) : 0};
     const auto known = service_marks_.find(service);
     marks[service] = mark;
     const std::map<std::string, model::ServiceSubset> subsets = resolver == nullptr ? std::map<std::string, model::ServiceSubset>() : resolver->subsets;
@@ -368,7 +404,11 @@ void ProxyFeed::take_endpoints(const ProxyFeedInput& input, proxy::ProxySnapshot
     changed = true;
     model::SubsetInstances instances(input.catalog, service);
     const auto http = http_of(instances.all());
-    const auto make = [&](const std::vector<model::InstanceView>& those, const std::string& subset) {
+    const auto gateways = model::terminating_gateways_of(input.catalog, service);
+    const auto make = [&](const std::vector<model::InstanceView>& selected, const std::string& subset) {
+      std::list<model::ServiceInstance> storage;
+      const auto routed = gateways.empty() ? std::vector<model::InstanceView>() : through_gateways(selected, gateways, storage);
+      const auto& those = gateways.empty() ? selected : routed;
       table[model::RouteTarget{service, subset}.text()] = endpoints_of(service, those, http, by_default, is_panic(those, resolver, subset), input.local.node());
     };
     make(instances.all(), {});
@@ -434,6 +474,7 @@ void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& ne
   std::vector<ServiceBind> binds;
   for (const auto& [id, service] : input.local.services()) {
     instances.emplace(id, instance_of(service, input));
+    if (service.link) apply_link(service, input, instances.at(id));
     for (const model::Upstream& upstream : service.instance.upstreams)
       if (auto bind = bind_of(service.instance, upstream, input)) binds.push_back(std::move(*bind));
     for (const model::Ingress& one : service.instance.ingress) {

@@ -40,6 +40,7 @@ struct TlsFileContent {
   Bytes hash;
   std::shared_ptr<const net::TlsIdentity> identity;
   std::shared_ptr<const net::TrustBundle> roots;
+  std::vector<std::string> uris{};  // of the identity
 
   friend bool operator==(const TlsFileContent&, const TlsFileContent&) = default;
 };
@@ -111,6 +112,7 @@ class ProxyFeed {
     std::uint64_t health = 0;
     std::uint64_t resolver = 0;
     model::Protocol by_default = model::Protocol::Tcp;
+    std::uint64_t gateways = 0;
     friend bool operator==(const ServiceMark&, const ServiceMark&) = default;
   };
   std::unordered_map<std::string, ServiceMark> service_marks_;  // by folded name

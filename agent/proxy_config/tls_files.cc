@@ -50,7 +50,9 @@ struct TlsFiles::Look {
     auto made = net::TlsIdentity::from_pem(chain, key, net::TlsWorld::Outside).context("while reading {} and {}", names.certificate, names.key);
     net::wipe(key);
     if (!made.ok()) return made.error();
-    return TlsFileContent{std::move(hash), std::move(*made), nullptr};
+    TlsFileContent content{std::move(hash), std::move(*made), nullptr};
+    if (const auto parsed = net::read_certificates(chain); parsed.ok()) content.uris = parsed->front().uris;
+    return content;
   }
 
   static Result<TlsFileContent> roots(const TlsFileNames& names, const TlsFileContent* before) {
@@ -102,6 +104,7 @@ void TlsFiles::update(const LocalState& local, const std::set<TlsFileNames>& ext
       for (const auto& [name, files] : ingress.certificates) wanted.insert(*files_of(files));
     }
     if (const auto names = files_of(service.instance.tls)) wanted.insert(*names);
+    if (service.link && !service.link->key_file.empty()) wanted.insert({service.link->cert_file, service.link->key_file});
   }
   if (wanted.empty() && wanted_.empty()) return;
   wanted_ = std::move(wanted);

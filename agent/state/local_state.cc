@@ -3,9 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
 #include "base/schema/message.h"
 #include "base/text/utf8.h"
+#include "model/service/consul_proxy.h"
 
 namespace mesh::agent {
 namespace {
@@ -86,6 +88,12 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
   if (const LocalService* old = services_.find(id); old != nullptr && options.source == Source::File && old->instance == added.instance)
     added.revision = old->revision;
   next.services_.set(id, std::move(added));
+  if (auto sidecar = model::sidecar_of(definition)) {
+    MESH_TRY_STATUS(check_size("service", sidecar->id, *sidecar));
+    const LocalService* before = sidecar_parent(sidecar->id);
+    if (sidecar->port == 0 && before != nullptr) sidecar->port = before->sidecar->port;
+    next.set_sidecar(sidecar->proxy.service_id, *sidecar);
+  }
   *this = std::move(next);
   return {};
 }
@@ -120,7 +128,39 @@ void LocalState::name_checks_of(const model::ServiceInstance& instance) {
   }
 }
 
+void LocalState::set_sidecar(std::string_view service_id, model::ServiceInstance sidecar) {
+  if (sidecar.port == 0) {
+    std::set<std::uint16_t> taken;
+    for (const auto& [id, other] : services_)
+      if (other.sidecar) taken.insert(other.sidecar->port);
+    for (sidecar.port = model::kSidecarPortMin; taken.contains(sidecar.port);) ++sidecar.port;
+  }
+  LocalService service = *services_.find(service_id);
+  service.sidecar = std::make_shared<const model::ServiceInstance>(std::move(sidecar));
+  services_.set(service.instance.id, service);
+}
+
+const LocalService* LocalState::sidecar_parent(std::string_view id) const {
+  const LocalService* parent = services_.find(id.substr(0, id.rfind("-sidecar-proxy")));
+  const bool found = parent != nullptr && parent->sidecar && model::same_name(parent->sidecar->id, id);
+  return found && !services_.contains(id) ? parent : nullptr;
+}
+
+LocalState LocalState::with_services(const std::vector<LocalService>& services, std::uint64_t revision) const {
+  LocalState copy = *this;
+  for (const LocalService& service : services) copy.services_.set(service.instance.id, service);
+  copy.revision_ = revision;
+  return copy;
+}
+
 Status LocalState::remove_service(std::string_view id) {
+  if (const LocalService* parent = sidecar_parent(id)) {
+    LocalService service = *parent;
+    service.sidecar.reset();
+    services_.set(service.instance.id, service);
+    ++revision_;
+    return {};
+  }
   if (!services_.contains(id)) return no_such("service", id);
   remove_checks_of(id, {});
   services_.erase(id);

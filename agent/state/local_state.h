@@ -10,6 +10,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -18,6 +19,7 @@
 
 #include "base/persistent_map.h"
 #include "base/result.h"
+#include "model/routing/gateway_entry.h"
 #include "model/service/check.h"
 #include "model/names.h"
 #include "model/service/node.h"
@@ -40,6 +42,9 @@ struct LocalService {
   // The local_service_address and local_service_port of its sidecar_service; either may be empty.
   std::optional<model::ServiceAddress> sidecar_target{};
   std::string ignored_fields{};  // unknown fields of its registration
+  // Shown by the agent API only. It is not in the catalog, because nothing listens on its port.
+  std::shared_ptr<const model::ServiceInstance> sidecar{};
+  std::shared_ptr<const model::GatewayBackend> link{};  // set for an external instance at its gateway
 
   // The instance with the address and main port at which this agent connects to the application.
   [[nodiscard]] model::ServiceInstance dialled() const;
@@ -84,6 +89,12 @@ class LocalState {
   Status add_service(const model::ServiceDefinition& definition, const AddServiceOptions& options);
   // With its checks. NotFound.
   Status remove_service(std::string_view id);
+  // Assigns a port if the sidecar has none. REQUIRES such a service.
+  void set_sidecar(std::string_view service_id, model::ServiceInstance sidecar);
+  // The service whose sidecar has this ID. Null if there is none, or if a service has the ID itself.
+  [[nodiscard]] const LocalService* sidecar_parent(std::string_view id) const;
+  // A copy with these services added or replaced, for the proxy (agent/proxy_config/gateway_view.h).
+  [[nodiscard]] LocalState with_services(const std::vector<LocalService>& services, std::uint64_t revision) const;
 
   // Those that `row`, the catalog's of this node, has as withdrawn after they were registered. Their ids.
   std::vector<std::string> remove_withdrawn(const model::Node& row);

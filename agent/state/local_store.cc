@@ -49,6 +49,7 @@ class Restorer {
     for (const LocalRecord& record : stored_.records)
       if (record.service) add_service(*record.service, record);
     for (const LocalRecord& record : stored_.records) {
+      if (record.service && record.sidecar) add_sidecar(record);
       if (record.check && record.from_api) add_check(*record.check);
       if (record.check && is_young(*record.check, age_)) set_status(record);
     }
@@ -67,6 +68,11 @@ class Restorer {
     const bool runs = !model::check_type(check).empty();  // else it keeps something out of service
     note("check", check.check_id,
          runs ? local_.add_check(check, Source::Api) : local_.begin_maintenance(check.service_id, check.notes));
+  }
+
+  void add_sidecar(const LocalRecord& record) {
+    const LocalService* parent = local_.services().find(record.service->id);
+    if (parent != nullptr && parent->source == Source::Api) local_.set_sidecar(record.service->id, *record.sidecar);
   }
 
   // A check that is another one now, or gone, starts anew.
@@ -109,6 +115,7 @@ Bytes encode_local_store(const LocalState& local, WallTime saved_at) {
     if (service.source != Source::Api) continue;
     LocalRecord record;
     record.service = service.instance;
+    if (service.sidecar) record.sidecar = *service.sidecar;
     record.registered_at = service.registered_at;
     record.sidecar_target = service.sidecar_target;
     record.ignored_fields = service.ignored_fields;

@@ -40,7 +40,8 @@ inline constexpr Duration kStoredStatusAgeMax = minutes(5);     // of a check th
   F(4, model::CheckStatus, status, "Status", "of the check")                                             \
   F(5, std::string, output, "Output", "of the check")                                                    \
   F(6, std::optional<WallTime>, reported_at, "ReportedAt", "of a TTL check")                             \
-  F(7, WallTime, registered_at, "RegisteredAt", "of the service") \
+  F(7, WallTime, registered_at, "RegisteredAt", "of the service")                                        \
+  F(20, std::optional<model::ServiceInstance>, sidecar, "Sidecar", "of the service") \
   F(120, std::optional<model::ServiceAddress>, sidecar_target, "SidecarTarget", "of the service") \
   F(121, std::string, ignored_fields, "IgnoredFields", "of the service")
 struct LocalRecord {

@@ -21,6 +21,14 @@ model::ServiceInstance wanted_instance(const model::ServiceInstance& local, cons
   return wanted;
 }
 
+// The servers drop ServiceProxy::json in a mixed cluster; writing it again would never end.
+bool same_instance(const model::ServiceInstance& wanted, const model::ServiceInstance& present) {
+  if (wanted.proxy.json.empty() || !present.proxy.json.empty()) return same_row(wanted, present);
+  model::ServiceInstance trimmed = wanted;
+  trimmed.proxy.json.clear();
+  return same_row(trimmed, present);
+}
+
 bool differs_in_output_only(const model::Check& wanted, const model::Check& present) {
   model::Check same = present;
   same.output = wanted.output;
@@ -72,7 +80,7 @@ class Differ {
       if (full()) return;
       const model::ServiceInstance* present = catalog_.instance(local_.node().id, id);
       const model::ServiceInstance wanted = wanted_instance(service.instance, service.revision > synced_ ? nullptr : present);
-      if (present != nullptr && same_row(wanted, *present)) continue;
+      if (present != nullptr && same_instance(wanted, *present)) continue;
       bytes_ += encode(wanted).size();
       registration().services.push_back(wanted);
       plan_.outputs_only = false;

@@ -67,7 +67,7 @@ Status name_calls(Client& client, const Self& self, Sight& sight) {
     else if (const std::string service = service_at(address); !service.empty()) name_call(call, service, address.port, self);
   }
   if (open.empty()) return {};
-  MESH_TRY(services, client.get_json("/v1/catalog/services?stale"));
+  MESH_TRY(services, client.get_json("/v1/catalog/services?stale&registered"));
   const JsonMembers& names = services.members();
   for (std::size_t i = 0; i < names.size() && i < kServicesAskedMax; ++i) {
     MESH_TRY(instances, instances_of(client, self, names[i].first));

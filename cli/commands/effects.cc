@@ -22,7 +22,7 @@ Result<model::SubsetHealth> subset_health(Client& client, const std::string& ser
 }
 
 Result<std::vector<std::string>> service_names(Client& client) {
-  MESH_TRY(services, client.get_json("/v1/catalog/services"));
+  MESH_TRY(services, client.get_json("/v1/catalog/services?registered"));
   std::vector<std::string> names;
   for (const auto& [name, tags] : services.members()) names.push_back(name);
   return names;

@@ -48,7 +48,7 @@ std::string canary_line(const model::Catalog& catalog, const std::string& servic
 // Routes may be written before their service runs, so it is no error.
 std::string unknown_line(Invocation& run, const std::string& to) {
   auto client = run.client();
-  const auto services = client.ok() ? (*client)->get_json("/v1/catalog/services") : Result<JsonValue>(client.error());
+  const auto services = client.ok() ? (*client)->get_json("/v1/catalog/services?registered") : Result<JsonValue>(client.error());
   if (!services.ok() || to.find(':') != std::string::npos) return {};
   const bool known = std::any_of(services->members().begin(), services->members().end(), [&](const auto& one) { return model::same_name(one.first, to); });
   return known ? std::string() : fmt::format("no instance of {} is registered; see 'meshctl services list'\n", printable(to));

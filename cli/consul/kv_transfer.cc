@@ -2,6 +2,7 @@
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
 #include "base/text/base64.h"
+#include "base/text/encoding.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "model/kv/kv.h"
@@ -77,7 +78,7 @@ Result<ExportedKey> read_exported_key(const JsonValue& item, const std::string& 
 Result<std::vector<ExportedKey>> read_export(const std::string& path, std::string prefix) {
   if (!prefix.empty() && !prefix.ends_with('/')) prefix += '/';
   MESH_TRY(text, read_input_file(path == "-" ? "/dev/stdin" : path, ByteCount{kKvExportBytesMax}));
-  if (text.starts_with("\xEF\xBB\xBF")) text.erase(0, 3);
+  text = decode_text(text);
   MESH_TRY(json, parse_json(text, kKvExportLimits).context("{}", path));
   if (!json.is_list()) return error(Code::Invalid, "{}: expected the list that 'kv export' prints", path);
   std::vector<ExportedKey> entries;

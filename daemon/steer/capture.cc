@@ -111,6 +111,14 @@ Status remove_nftables_capture(const CapturePlaces& places) {
   return steering.ok() && steering->attached ? Status() : nft_capture_remove();
 }
 
+// With MeshDestinationsOnly, a captured target without an egress policy gets the policy `mesh`.
+CaptureList with_implied_egress(CaptureList list, bool mesh_destinations_only) {
+  for (const CaptureTarget& target : list.targets)
+    if (mesh_destinations_only && std::ranges::count(list.egress, target, &EgressPolicy::target) == 0)
+      list.egress.push_back({.target = target, .egress = Egress::Mesh});
+  return list;
+}
+
 }  // namespace
 
 Status Capture::on(const CaptureTarget& target, const std::vector<net::IpNetwork>& exceptions) {
@@ -189,9 +197,14 @@ Result<CaptureStatus> Capture::status() const {
   return status;
 }
 
+bool Capture::confines(const CaptureList& list) const {
+  return !list.targets.empty() && registered().value_or(agent::Registered{}).mesh_destinations_only;
+}
+
 Result<EgressStatus> Capture::egress_status() const {
   EgressStatus status;
   MESH_TRY(list, read_list());
+  list = with_implied_egress(list, confines(list));
   MESH_TRY(counts, programs_.counts());
   status.in_force = counts.has_value();
   status.blocked_by_nftables = !status.in_force && nft_has_table(kNftEgressTable);
@@ -224,6 +237,7 @@ Status Capture::apply_callers() {
   MESH_TRY(lock, lock_folder(folder_of(places_.list_path)));
   MESH_TRY(list, read_list());
   if (list.empty() || list.to_text() != list_.to_text()) return apply_list(list);
+  list.egress = egress_;
   resolve_users();
   if (mode_ == Mode::Nftables) MESH_TRY_STATUS(apply_nftables(list, std::nullopt));
   if (!needs_programs(list)) return {};
@@ -234,7 +248,9 @@ Status Capture::apply_list(const CaptureList& list) {
   list_ = list;
   users_.merge(saved_.users());
   resolve_users();
-  const Status applied = apply_rules(list);
+  const CaptureList effective = with_implied_egress(list, confines(list));
+  egress_ = effective.egress;
+  const Status applied = apply_rules(effective);
   const Status stored = saved_.save(list, users_);
   return applied.ok() ? stored : applied;
 }
@@ -351,8 +367,8 @@ Result<CaptureList> Capture::read_list() const {
 
 Result<CaptureList> Capture::effective_list() const {
   Result<CaptureList> list = read_list();
-  if (list.ok()) return list;
-  if (auto previous = saved_.list()) return std::move(*previous);
+  if (list.ok()) return with_implied_egress(*list, confines(*list));
+  if (const auto previous = saved_.list()) return with_implied_egress(*previous, confines(*previous));
   return list;
 }
 

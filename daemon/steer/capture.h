@@ -75,7 +75,7 @@ class Capture {
   [[nodiscard]] const std::vector<std::string>& watched_groups() const { return watched_groups_; }
   // As last applied.
   [[nodiscard]] Mode mode() const { return mode_; }
-  [[nodiscard]] const std::vector<EgressPolicy>& egress() const { return list_.egress; }
+  [[nodiscard]] const std::vector<EgressPolicy>& egress() const { return egress_; }
   [[nodiscard]] bool has_rules() const { return !list_.empty(); }
   // Which rules hold after the last apply(), even if it returned an error.
   struct Enforced {
@@ -97,6 +97,7 @@ class Capture {
 
  private:
   [[nodiscard]] Result<CaptureList> read_list() const;
+  [[nodiscard]] bool confines(const CaptureList& list) const;
   [[nodiscard]] Status write_list(const CaptureList& list) const;
   [[nodiscard]] Status change_list(const CaptureList& before, const CaptureList& after);
   [[nodiscard]] Status apply_list(const CaptureList& list);
@@ -115,6 +116,7 @@ class Capture {
   std::string agent_cgroup_;  // as the agent last wrote it
   std::vector<std::string> watched_groups_;
   CaptureList list_;
+  std::vector<EgressPolicy> egress_;  // those of list_, and those implied by the mesh entry
   UserIds users_;
   std::vector<std::string> missing_users_;
   Enforced enforced_;

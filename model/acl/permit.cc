@@ -14,7 +14,7 @@ class Permit {
   // What is replaced counts as much as what is written.
   Status operator()(const RegisterCommand& body) {
     const Node* node = body.node.id.empty() ? catalog_.node_by_name(body.node.name) : catalog_.node(body.node.id);
-    if (node == nullptr || !(body.skip_node_update || is_same(*node, body.node)) || (body.services.empty() && body.checks.empty())) {
+    if (node == nullptr || !(body.skip_node_update || is_same(*node, body.node)) || (body.services.empty() && body.checks.empty()) || !body.node.coordinate.empty()) {
       MESH_TRY_STATUS(write(AclResource::Node, body.node.name));
       if (node != nullptr) MESH_TRY_STATUS(write(AclResource::Node, node->name));
     }
@@ -83,7 +83,7 @@ class Permit {
 
   Status operator()(const ConfigPutCommand& body) {
     Need need = need_of(body.entry.kind, body.entry.name, AclAccess::Write);
-    need.by_rule = enables_tls(body.entry);  // its hosts get into a certificate
+    need.by_rule = enables_tls(body.entry) || directs_keys(body.entry);  // its hosts get into a certificate
     return rights_.require(need);
   }
   Status operator()(const ConfigDeleteCommand& body) { return rights_.require(need_of(body.kind, body.name, AclAccess::Write)); }
@@ -113,6 +113,14 @@ class Permit {
   }
 
  private:
+  // Such an entry decides which hosts receive or use a private key.
+  [[nodiscard]] bool directs_keys(const ConfigEntry& entry) const {
+    for (const GatewayListener& listener : entry.listeners)
+      for (const EntryReference& reference : listener.tls.certificates)
+        if (catalog_.config_entry(ConfigKind::InlineCertificate, reference.name) != nullptr) return true;
+    return entry.kind == ConfigKind::TerminatingGateway || entry.kind == ConfigKind::InlineCertificate;
+  }
+
   static bool is_same(const Node& present, const Node& given) {
     return (given.datacenter.empty() || given.datacenter == present.datacenter) && std::tie(present.name, present.address, present.tagged_addresses, present.meta, present.mesh_port, present.version) ==
            std::tie(given.name, given.address, given.tagged_addresses, given.meta, given.mesh_port, given.version);

@@ -209,14 +209,27 @@ std::vector<const CaRoot*> Catalog::roots() const { return rows_of(roots_); }
 
 std::vector<const Server*> Catalog::servers() const { return rows_of(servers_); }
 
+std::vector<InstanceView> Catalog::server_instances() const {
+  std::vector<InstanceView> out;
+  for (const auto& [key, builtin] : server_instances_) {
+    const Node* host = node(builtin->node_id);
+    if (host == nullptr || instance(host->id, builtin->id) != nullptr) continue;  // a registration wins
+    join_checks(out.emplace_back(InstanceView{.node = host, .instance = builtin.get(), .checks = {}}));
+  }
+  return out;
+}
+
 std::vector<const Grant*> Catalog::grants() const { return rows_of(grants_); }
 
-const ConfigEntry* Catalog::config_entry(ConfigKind kind, std::string_view name) const { return config_.find(config_key(kind, name)); }
+const ConfigEntry* Catalog::config_entry(ConfigKind kind, std::string_view name) const { return config_rows(kind).find(config_key(kind, name)); }
 
-std::shared_ptr<const ConfigEntry> Catalog::share_config_entry(ConfigKind kind, std::string_view name) const { return config_.share(config_key(kind, name)); }
+std::shared_ptr<const ConfigEntry> Catalog::share_config_entry(ConfigKind kind, std::string_view name) const { return config_rows(kind).share(config_key(kind, name)); }
 
 std::vector<const ConfigEntry*> Catalog::config_entries(ConfigKind kind) const {
-  return rows_of(config_, kind == ConfigKind::None ? Bytes() : config_key(kind, {}));
+  if (kind != ConfigKind::None) return rows_of(config_rows(kind), config_key(kind, {}));
+  std::vector<const ConfigEntry*> all = rows_of(config_);
+  std::ranges::copy(rows_of(extended_config_), std::back_inserter(all));
+  return all;
 }
 
 std::vector<const Removal*> Catalog::removals() const { return rows_of(removals_); }
@@ -278,6 +291,7 @@ void Catalog::each_table(Visitor visit) const {
   visit(acl_, kTableAcl);
   visit(queries_, kTableQueries);
   visit(revocations_, kTableRevocations);
+  visit(extended_config_, kTableExtendedConfig);
 }
 
 std::optional<Bytes> Catalog::row(TableId table, ByteView key) const {

@@ -51,6 +51,8 @@
 
 namespace mesh::model {
 
+inline constexpr std::string_view kServerService = "consul";
+
 // An instance with what it is joined with. Checks: the node's first, then its own, each in order of check id.
 struct InstanceView {
   const Node* node = nullptr;
@@ -176,6 +178,8 @@ class Catalog {
   [[nodiscard]] const Server* server(std::uint64_t server_id) const { return servers_.find(server_key(server_id)); }
   [[nodiscard]] const Server* server_on(std::string_view node_id) const;  // linear: a cluster has few
   [[nodiscard]] const RowTable<Server>& server_rows() const { return servers_; }
+  // The servers as instances of kServerService. They are not rows, so the service queries above omit them.
+  [[nodiscard]] std::vector<InstanceView> server_instances() const;
 
   // --- nodes that were removed, while certificates of them may be valid
   [[nodiscard]] std::vector<const Removal*> removals() const;  // in order of node id
@@ -257,6 +261,9 @@ class Catalog {
   template <class Visitor>
   void each_table(Visitor visit) const;  // visit(rows, id), in order of id
   void join_checks(InstanceView& view) const;
+  [[nodiscard]] const RowTable<ConfigEntry>& config_rows(ConfigKind kind) const {
+    return config_table(kind) == kTableConfig ? config_ : extended_config_;
+  }
 
   RowTable<Node> nodes_;
   RowTable<ServiceInstance> instances_;
@@ -272,6 +279,7 @@ class Catalog {
   RowTable<AclObject> acl_;
   RowTable<PreparedQuery> queries_;
   RowTable<Revocation> revocations_;
+  RowTable<ConfigEntry> extended_config_;
 
   // Derived from the rows.
   PersistentMap<std::string, NodeId> node_ids_;  // by folded name
@@ -282,6 +290,7 @@ class Catalog {
   PersistentMap<Bytes, std::shared_ptr<const Check>> by_instance_;  // instance key, 0x00, folded check id
   PersistentMap<std::uint32_t, std::shared_ptr<const Name>> by_address_;
   PersistentMap<Bytes, AclObjectPtr> by_secret_hash_;
+  PersistentMap<Bytes, std::shared_ptr<const ServiceInstance>> server_instances_;  // by server key
   std::size_t acl_bytes_ = 0;
 
   std::uint64_t index_ = 0;

@@ -1,5 +1,6 @@
 // How one row changes a catalog: the row itself, what is derived from it, and the indexes that it moves.
 #include <algorithm>
+#include <charconv>
 #include <set>
 
 #include "base/check.h"
@@ -45,6 +46,18 @@ bool same_listing(const std::shared_ptr<const ServiceTags>& a, const std::shared
   if (a == nullptr || b == nullptr) return a == b;
   return std::equal(a->tags.begin(), a->tags.end(), b->tags.begin(), b->tags.end(),
                     [](const auto& left, const auto& right) { return left.first == right.first; });
+}
+
+std::shared_ptr<const ServiceInstance> server_instance(const Server& server) {
+  auto instance = std::make_shared<ServiceInstance>();
+  instance->node_id = server.node_id;
+  instance->id = instance->name = kServerService;
+  const std::string_view port = std::string_view(server.address).substr(server.address.rfind(':') + 1);
+  std::from_chars(port.data(), port.data() + port.size(), instance->port);
+  instance->weights = {.passing = 1, .warning = 1};
+  instance->create_index = server.create_index;
+  instance->modify_index = server.modify_index;
+  return instance;
 }
 
 }  // namespace
@@ -118,6 +131,8 @@ Status Catalog::change(const RowChange& row, std::uint64_t index) {
       return change_in(queries_, row, index);
     case kTableRevocations.value():
       return change_in(revocations_, row, index);
+    case kTableExtendedConfig.value():
+      return change_in(extended_config_, row, index);
     default:
       return {};
   }
@@ -283,7 +298,11 @@ void Catalog::on_change(const RowTable<CaRoot>::Change&, std::uint64_t index) { 
 
 void Catalog::on_change(const RowTable<Cluster>::Change&, std::uint64_t index) { cluster_index_ = index; }
 
-void Catalog::on_change(const RowTable<Server>::Change&, std::uint64_t index) { servers_index_ = index; }
+void Catalog::on_change(const RowTable<Server>::Change& change, std::uint64_t index) {
+  servers_index_ = index;
+  if (change.before) server_instances_.erase(key_of(*change.before));
+  if (change.after) server_instances_.set(key_of(*change.after), server_instance(*change.after));
+}
 
 void Catalog::on_change(const RowTable<Removal>::Change&, std::uint64_t index) { removals_index_ = index; }
 void Catalog::on_change(const RowTable<Revocation>::Change&, std::uint64_t index) { revocations_index_ = index; }

@@ -20,6 +20,27 @@ bool query_selects(const ServiceQuery& query, const InstanceView& view) {
 
 }  // namespace
 
+std::vector<InstanceView> listed_instances_of(const Catalog& catalog, std::string_view service) {
+  std::vector<InstanceView> views = catalog.instances_of(service);
+  if (same_name(service, kServerService)) std::ranges::move(catalog.server_instances(), std::back_inserter(views));
+  return views;
+}
+
+std::vector<const ServiceInstance*> listed_instances_on(const Catalog& catalog, const NodeId& node_id) {
+  std::vector<const ServiceInstance*> instances = catalog.instances_on(node_id);
+  if (catalog.server_on(node_id) == nullptr) return instances;
+  for (const InstanceView& view : catalog.server_instances())
+    if (view.node->id == node_id) instances.push_back(view.instance);
+  return instances;
+}
+
+std::uint64_t builtin_service_index(const Catalog& catalog, std::string_view service) {
+  if (!same_name(service, kServerService)) return 0;
+  std::uint64_t index = catalog.servers_index();
+  for (const Server* server : catalog.servers()) index = std::max(index, catalog.node_checks_index(server->node_id));
+  return index;
+}
+
 Result<PreparedQuery> find_query(const Catalog& catalog, std::string_view id_or_name) {
   if (id_or_name.size() > kServiceNameMax) return error(Code::NotFound, "Query not found");  // nor has a template to work on it
   if (const PreparedQuery* by_id = catalog.queries().find(id_or_name); by_id != nullptr && !by_id->is_template()) return *by_id;
@@ -37,7 +58,7 @@ std::vector<InstanceView> run_query(const Catalog& catalog, const PreparedQuery&
   const AclObject* token = catalog.token_with(query.token_hash);
   std::optional<Rights> own;
   if (!query.token_hash.empty()) own.emplace(catalog, token == nullptr ? std::string_view() : token->id, now);
-  std::vector<InstanceView> views = selection.connect ? catalog.connect_instances_of(selection.service) : catalog.instances_of(selection.service);
+  std::vector<InstanceView> views = selection.connect ? catalog.connect_instances_of(selection.service) : listed_instances_of(catalog, selection.service);
   for (InstanceView& view : views) {
     std::erase_if(view.checks, [&selection](const Check* check) { return lists_name(selection.ignored_checks, check->check_id); });
     view.status = worst_status(view.checks);

@@ -10,6 +10,12 @@
 
 namespace mesh::model {
 
+// The instances of a service or a node, including those of the built-in service that lists the servers.
+[[nodiscard]] std::vector<InstanceView> listed_instances_of(const Catalog& catalog, std::string_view service);
+[[nodiscard]] std::vector<const ServiceInstance*> listed_instances_on(const Catalog& catalog, const NodeId& node_id);
+// The index of a service's built-in instances and their checks; 0 for an ordinary service.
+[[nodiscard]] std::uint64_t builtin_service_index(const Catalog& catalog, std::string_view service);
+
 // The prepared query of this id or name, else the template with the longest name that begins it, rendered. NotFound.
 [[nodiscard]] Result<PreparedQuery> find_query(const Catalog& catalog, std::string_view id_or_name);
 // The instances that it selects and that its token, if it has one, else the caller may read.

@@ -44,6 +44,7 @@ Status visit_history_row(TableId table, ByteView bytes, const Visitor& visit) {
     case kTableChecks.value(): return visit_decoded<Check>(bytes, visit);
     case kTableIntentions.value(): return visit_decoded<Intention>(bytes, visit);
     case kTableGrants.value(): return visit_decoded<Grant>(bytes, visit);
+    case kTableExtendedConfig.value():
     case kTableConfig.value(): return visit_decoded<ConfigEntry>(bytes, visit);
     case kTableAcl.value(): return visit_decoded<AclObject>(bytes, visit);
     case kTableCluster.value(): return visit_decoded<Cluster>(bytes, visit);
@@ -56,7 +57,7 @@ Status visit_history_row(TableId table, ByteView bytes, const Visitor& visit) {
 
 std::optional<HistoryPart> history_part(TableId table) {
   if (table >= kTableNodes && table <= kTableChecks) return HistoryPart::Catalog;
-  for (const TableId one : {kTableIntentions, kTableGrants, kTableConfig, kTableAcl, kTableCluster, kTableMembers})
+  for (const TableId one : {kTableIntentions, kTableGrants, kTableConfig, kTableExtendedConfig, kTableAcl, kTableCluster, kTableMembers})
     if (table == one) return HistoryPart::Policy;
   return std::nullopt;
 }

@@ -13,7 +13,7 @@ MESH_MESSAGE_TABLE(TableHash, MESH_TABLE_HASH_FIELDS)
 
 std::string_view table_name(TableId table) {
   constexpr std::string_view kNames[] = {"",       "nodes", "instances", "checks", "names", "intentions", "roots",
-                                         "cluster", "servers", "removals", "grants", "config", "acl", "queries", "revocations", "",
+                                         "cluster", "servers", "removals", "grants", "config", "acl", "queries", "revocations", "extended-config",
                                          "kv",     "requests", "clock", "join-tokens", "management-tokens", "sealed-keys",
                                          "members", "leaves", "restore", "sessions", "lock-delays", "history"};
   static_assert(std::size(kNames) == kTableLast.value() + 1);

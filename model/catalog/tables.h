@@ -37,7 +37,8 @@ inline constexpr TableId kTableConfig{11};
 inline constexpr TableId kTableAcl{12};
 inline constexpr TableId kTableQueries{13};
 inline constexpr TableId kTableRevocations{14};
-inline constexpr TableId kTableCatalogKnown = kTableRevocations;  // the last of the catalog that this release knows
+inline constexpr TableId kTableExtendedConfig{15};  // see config_table()
+inline constexpr TableId kTableCatalogKnown = kTableExtendedConfig;  // the last of the catalog that this release knows
 inline constexpr TableId kTableCatalogLast{15};
 inline constexpr TableId kTableKv{16};
 inline constexpr TableId kTableRequests{17};

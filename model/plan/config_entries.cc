@@ -13,7 +13,7 @@ namespace mesh::model {
 namespace {
 
 void put(model::Catalog& catalog, const model::ConfigEntry& entry) {
-  const Status changed = catalog.change({model::kTableConfig, model::config_key(entry.kind, entry.name), encode(entry)}, 1);
+  const Status changed = catalog.change({model::config_table(entry.kind), model::config_key(entry.kind, entry.name), encode(entry)}, 1);
   CHECK(changed.ok(), "{}", changed.error().message);
 }
 
@@ -42,11 +42,15 @@ std::set<std::string> top_fields(std::string_view json) {
 }
 
 EntryChange change_of(const model::ConfigEntry* present, model::ConfigEntry wanted) {
+  // A private key is never printed. It cannot change unless the certificate does.
+  std::string private_key = std::exchange(wanted.private_key, {});
+  if (present != nullptr) wanted.sealed_key = present->sealed_key;
   const PolicyChange::Kind kind = present == nullptr ? PolicyChange::Kind::New : *present == wanted ? PolicyChange::Kind::Same : PolicyChange::Kind::Changed;
   const std::string before = present == nullptr ? "{}" : to_json(*present), after = to_json(wanted);
   std::set<std::string> gone = top_fields(before);
   for (const std::string& field : top_fields(after)) gone.erase(field);
   gone.erase("CanaryStatus");  // maintained by the servers
+  wanted.private_key = std::move(private_key);
   return {{kind, differences(before, after), {gone.begin(), gone.end()}}, std::move(wanted)};
 }
 

@@ -50,10 +50,7 @@ namespace {
 // With what does the same here.
 constexpr std::pair<std::string_view, std::string_view> kOtherKinds[] = {
     {"service-intentions", "manage intentions with /v1/connect/intentions or meshctl intentions"},
-    {"inline-certificate", "this would copy the private key to every agent; list the files on the gateway host, under `certificates:` in `ingress:`"},
     {"file-system-certificate", "list the files on the gateway host, under `certificates:` in `ingress:`"},
-    {"terminating-gateway", "register an external service with its `address:`"},
-    {"mesh", "TLS between hosts has no settings, X-Forwarded-Client-Cert is always sanitized, and `meshctl capture` limits where a unit may connect"},
     {"exported-services", "a mesh has one datacenter, and peering is not supported"},
     {"sameness-group", "a mesh has one datacenter, and peering is not supported"},
 };
@@ -88,11 +85,17 @@ void fields_of_other_kinds(const ConfigEntry& entry, Faults& faults) {
       {"CacheConfig", ConfigKind::JwtProvider, entry.cache_config.has_value()},
       {"Consumers", ConfigKind::JwtProvider, !entry.consumers.empty()},
       {"Listeners", entry.kind == ConfigKind::IngressGateway ? entry.kind : ConfigKind::ApiGateway, !entry.listeners.empty()},
-      {"TLS", ConfigKind::IngressGateway, entry.tls != GatewayTls{}},
+      {"TLS", entry.kind == ConfigKind::Mesh ? entry.kind : ConfigKind::IngressGateway, entry.tls != GatewayTls{}},
       {"Parents", entry.kind == ConfigKind::TcpRoute ? entry.kind : ConfigKind::HttpRoute, !entry.parents.empty()},
       {"Hostnames", ConfigKind::HttpRoute, !entry.hostnames.empty()},
       {"Rules", ConfigKind::HttpRoute, !entry.rules.empty()},
-      {"Services", ConfigKind::TcpRoute, !entry.services.empty()},
+      {"Services", entry.kind == ConfigKind::TerminatingGateway ? entry.kind : ConfigKind::TcpRoute, !entry.services.empty()},
+      {"TransparentProxy", ConfigKind::Mesh, entry.transparent_proxy != TransparentProxy{}},
+      {"HTTP", ConfigKind::Mesh, entry.http != MeshHttp{}},
+      {"AllowEnablingPermissiveMutualTLS", ConfigKind::Mesh, entry.allow_permissive},
+      {"ValidateClusters", ConfigKind::Mesh, entry.validate_clusters},
+      {"Certificate", ConfigKind::InlineCertificate, !entry.certificate.empty()},
+      {"PrivateKey", ConfigKind::InlineCertificate, !entry.private_key.empty() || !entry.sealed_key.empty()},
   };
   for (const auto& [name, kind, given] : fields)
     if (given && kind != entry.kind) faults.add("{} belongs to a {}, not to a {}", name, enum_text(kind), enum_text(entry.kind));
@@ -367,12 +370,15 @@ std::vector<std::string> config_kinds() {
 
 std::string config_name(ConfigKind kind, std::string_view name) { return fmt::format("{}/{}", enum_text(kind), name); }
 
-std::string config_key(ConfigKind kind, std::string_view name) { return static_cast<char>(kind) + fold_name(name); }
+std::string config_key(ConfigKind kind, std::string_view name) {
+  const bool singleton = kind == ConfigKind::Mesh && name.empty();  // Consul's mesh entry has no Name
+  return static_cast<char>(kind) + fold_name(singleton ? kMeshEntryName : name);
+}
 
 std::vector<std::string> config_entry_faults(const ConfigEntry& entry) {
   Faults faults;
   if (entry.kind == ConfigKind::None) faults.add("Kind is missing: use one of {}", fmt::join(config_kinds(), ", "));
-  faults.name("Name", entry.name);
+  if (entry.kind != ConfigKind::Mesh) faults.name("Name", entry.name);
   if (entry.kind == ConfigKind::ProxyDefaults && entry.name != kProxyDefaultsName) faults.add("Name of proxy-defaults must be {}", kProxyDefaultsName);
   faults.meta("Meta", entry.meta);
   fields_of_other_kinds(entry, faults);
@@ -392,6 +398,7 @@ std::vector<std::string> config_entry_faults(const ConfigEntry& entry) {
   if (entry.kind == ConfigKind::ServiceResolver) resolver_faults(entry, faults);
   if (entry.kind == ConfigKind::JwtProvider) jwt_provider_faults(entry, faults);
   gateway_entry_faults(entry, faults);
+  mesh_entry_faults(entry, faults);
   return faults.take();
 }
 

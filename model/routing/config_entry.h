@@ -10,6 +10,9 @@
 //   proxy-defaults     no service, but "global": what one speaks where neither its definition nor its service-defaults say
 //   jwt-provider       no service: who signs the tokens that intentions may ask for, or who has an API key (model/policy/jwt_provider.h)
 //   api-gateway, http-route, tcp-route, ingress-gateway   where clients from outside get in, and to whom (model/routing/gateway_entry.h)
+//   inline-certificate    a certificate for api-gateway listeners (model/routing/inline_certificate.h)
+//   terminating-gateway   routes to instances without an agent (model/routing/terminating_gateway.h)
+//   mesh                  settings for all services (model/routing/mesh_entry.h)
 //
 // The first four are applied in this order; connections that are no HTTP know the resolver only. model/routing/route_chain.h reads them.
 // Plain values; any thread.
@@ -22,6 +25,7 @@
 
 #include "base/schema/message.h"
 #include "base/result.h"
+#include "model/catalog/tables.h"
 #include "model/routing/canary.h"
 #include "model/policy/ext_authz.h"
 #include "model/routing/gateway_entry.h"
@@ -43,7 +47,10 @@ namespace mesh::model {
   E(7, ApiGateway, "api-gateway")             \
   E(8, HttpRoute, "http-route")               \
   E(9, TcpRoute, "tcp-route")                 \
-  E(10, ProxyDefaults, "proxy-defaults")
+  E(10, ProxyDefaults, "proxy-defaults")      \
+  E(11, TerminatingGateway, "terminating-gateway") \
+  E(12, Mesh, "mesh")                         \
+  E(13, InlineCertificate, "inline-certificate")
 MESH_ENUM(ConfigKind, std::uint8_t, MESH_CONFIG_KIND_VALUES)
 
 // Failures on purpose, to see what callers make of them. A percentage is of the route's requests; none: all.
@@ -312,7 +319,14 @@ struct ProxyConfig {
   F(95, ListOf<GatewayBackend>, services, "Services", "of a tcp-route: one", kOmitEmpty)                     \
   F(96, ProxyConfig, config, "Config", "of proxy-defaults", kOmitEmpty)                                      \
   F(99, bool, imported, "Imported", "copied from Consul by a migration", kHidden) \
-  MESH_ROW_FIELDS(F)
+  MESH_ROW_FIELDS(F) \
+  F(120, TransparentProxy, transparent_proxy, "TransparentProxy", "mesh entry only", kOmitEmpty)             \
+  F(121, MeshHttp, http, "HTTP", "mesh entry only", kOmitEmpty)                                              \
+  F(122, bool, allow_permissive, "AllowEnablingPermissiveMutualTLS", "no effect", kOmitEmpty)                \
+  F(123, bool, validate_clusters, "ValidateClusters", "no effect", kOmitEmpty)                               \
+  F(124, std::string, certificate, "Certificate", "inline-certificate only: PEM chain", kOmitEmpty)          \
+  F(125, std::string, private_key, "PrivateKey", "PEM; never stored or returned", kOmitEmpty)                \
+  F(126, Bytes, sealed_key, "SealedKey", "PrivateKey, encrypted with the servers' ca.key", kBytes | kHidden)
 struct ConfigEntry {
   MESH_MESSAGE(ConfigEntry, MESH_CONFIG_ENTRY_FIELDS)
 };
@@ -344,6 +358,11 @@ inline constexpr Duration kPassiveTimeMax = hours(1);
 
 // "service-router/web": for people, and in paths.
 [[nodiscard]] std::string config_name(ConfigKind kind, std::string_view name);
+
+// Release 0.1 cannot decode the later kinds, so they are stored in a table that it skips.
+[[nodiscard]] constexpr TableId config_table(ConfigKind kind) {
+  return kind <= ConfigKind::ProxyDefaults ? kTableConfig : kTableExtendedConfig;
+}
 
 // Key of the row: number of the kind, then the folded name.
 [[nodiscard]] std::string config_key(ConfigKind kind, std::string_view name);

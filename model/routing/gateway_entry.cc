@@ -121,6 +121,8 @@ void rule_faults(const std::string& at, const GatewayRule& rule, Faults& faults)
   filter_faults(at, rule.filters, rule.response_filters, faults);
   for (const GatewayBackend& backend : rule.services) {
     faults.name(at + ".Services.Name", backend.name);
+    if (backend != GatewayBackend{backend.name, backend.weight, backend.filters, backend.response_filters})
+      faults.add("{}.Services: TLS and Host settings are valid only in a terminating-gateway", at);
     filter_faults(at + ".Services", backend.filters, backend.response_filters, faults);
   }
   const bool rewrites = !rule.filters.url_rewrite.path.empty() || std::ranges::any_of(rule.services, [](const GatewayBackend& one) { return !one.filters.url_rewrite.path.empty(); });
@@ -132,9 +134,43 @@ void rule_faults(const std::string& at, const GatewayRule& rule, Faults& faults)
   }
 }
 
+void linked_service_faults(const std::string& at, const GatewayBackend& link, Faults& faults) {
+  if (link.name != kAnyService) faults.name(at + ".Name", link.name);
+  if (link.weight != 0 || link.filters != GatewayFilters{} || link.response_filters != ResponseFilters{})
+    faults.add("{}: Weight and filters are valid only in an http-route", at);
+  if (link.cert_file.empty() != link.key_file.empty()) faults.add("{} needs both CertFile and KeyFile", at);
+  if (link.ca_file.empty() && !(link.cert_file.empty() && link.sni.empty()))
+    faults.add("{}: SNI and CertFile require CAFile; without it the connection is not encrypted", at);
+  if (!link.sni.empty() && !is_dns_name(link.sni)) faults.add("{}.SNI is not a valid host name", at);
+  for (const std::string* path : {&link.ca_file, &link.cert_file, &link.key_file})
+    if (const auto fault = text_fault(*path, kServiceMetaValueMax); !fault.empty())
+      faults.add("{}: a file name {}", at, fault);
+}
+
+void terminating_gateway_faults(const ConfigEntry& entry, Faults& faults) {
+  faults.at_most("Services", entry.services.size(), kLinkedServicesMax);
+  std::set<std::string> names;
+  for (std::size_t i = 0; i < std::min(entry.services.size(), kLinkedServicesMax); ++i) {
+    const GatewayBackend& link = entry.services[i];
+    linked_service_faults(fmt::format("Services[{}]", i), link, faults);
+    if (!names.insert(fold_name(link.name)).second)
+      faults.add("Services: {} is listed twice", link.name.substr(0, 64));
+  }
+}
+
+// The leader parses the certificate and checks the key (server/auth/gateway_key_service.h).
+void inline_certificate_faults(const ConfigEntry& entry, Faults& faults) {
+  if (entry.name.size() > kCertificateNameMax) faults.add("Name exceeds {} bytes", kCertificateNameMax);
+  if (entry.certificate.empty()) faults.add("Certificate is missing");
+  if (entry.certificate.find("PRIVATE KEY") != std::string::npos)
+    faults.add("Certificate contains a private key, which readers could see; move it to PrivateKey");
+}
+
 }  // namespace
 
 void gateway_entry_faults(const ConfigEntry& entry, Faults& faults) {
+  if (entry.kind == ConfigKind::TerminatingGateway) return terminating_gateway_faults(entry, faults);
+  if (entry.kind == ConfigKind::InlineCertificate) return inline_certificate_faults(entry, faults);
   if (entry.kind == ConfigKind::ApiGateway || entry.kind == ConfigKind::IngressGateway) return listener_faults(entry, faults);
   if (entry.kind != ConfigKind::HttpRoute && entry.kind != ConfigKind::TcpRoute) return;
   parent_faults(entry, faults);

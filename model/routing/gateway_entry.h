@@ -11,6 +11,7 @@
 #include "base/schema/message.h"
 #include "model/routing/header_changes.h"
 #include "model/policy/intention.h"
+#include "model/routing/mesh_entry.h"
 #include "model/service/service.h"
 
 namespace mesh::model {
@@ -19,7 +20,7 @@ struct ConfigEntry;
 struct ServiceRoute;
 
 #define MESH_ENTRY_REFERENCE_FIELDS(F)                                                                       \
-  F(1, std::string, kind, "Kind", "api-gateway; of a certificate not looked at", kOmitEmpty)                 \
+  F(1, std::string, kind, "Kind", "api-gateway, or the kind of a certificate", kOmitEmpty)                 \
   F(2, std::string, name, "Name", "", kShorthand)                                                            \
   F(3, std::string, section_name, "SectionName", "the listener; empty: all that speak the route's protocol", kOmitEmpty)
 struct EntryReference {
@@ -28,7 +29,9 @@ struct EntryReference {
 
 #define MESH_GATEWAY_TLS_FIELDS(F)                                                                           \
   F(1, bool, enabled, "Enabled", "of an ingress-gateway: by the host's files, else by a certificate of the mesh's authority", kOmitEmpty) \
-  F(2, ListOf<EntryReference>, certificates, "Certificates", "of an api-gateway: one, whose files the host names", kOmitEmpty)
+  F(2, ListOf<EntryReference>, certificates, "Certificates", "of an api-gateway: one, whose files the host names", kOmitEmpty) \
+  F(20, DirectionalTls, incoming, "Incoming", "mesh entry only", kOmitEmpty)                                 \
+  F(21, DirectionalTls, outgoing, "Outgoing", "mesh entry only", kOmitEmpty)
 struct GatewayTls {
   MESH_MESSAGE(GatewayTls, MESH_GATEWAY_TLS_FIELDS)
 };
@@ -116,7 +119,12 @@ struct ResponseFilters {
   F(1, std::string, name, "Name", "of the service", kShorthand)                                              \
   F(2, std::uint32_t, weight, "Weight", "against those of the others; 0: 1", kOmitEmpty)                     \
   F(3, GatewayFilters, filters, "Filters", "headers after those of the rule, all else instead of what that says", kOmitEmpty) \
-  F(4, ResponseFilters, response_filters, "ResponseFilters", "", kOmitEmpty)
+  F(4, ResponseFilters, response_filters, "ResponseFilters", "", kOmitEmpty)                                 \
+  F(20, std::string, ca_file, "CAFile", "terminating-gateway only, like the rest: enables TLS", kOmitEmpty)  \
+  F(21, std::string, cert_file, "CertFile", "client certificate", kOmitEmpty)                                \
+  F(22, std::string, key_file, "KeyFile", "client key", kOmitEmpty)                                          \
+  F(23, std::string, sni, "SNI", "server name; default: the instance's address", kOmitEmpty)                 \
+  F(24, bool, keep_host, "DisableAutoHostRewrite", "forward the caller's Host header", kOmitEmpty)
 struct GatewayBackend {
   MESH_MESSAGE(GatewayBackend, MESH_GATEWAY_BACKEND_FIELDS)
 };
@@ -132,12 +140,14 @@ struct GatewayRule {
 
 inline constexpr std::size_t kGatewayListenersMax = 64;
 inline constexpr std::size_t kGatewayServicesMax = 64;  // of a listener, or of a rule
+inline constexpr std::size_t kLinkedServicesMax = 1024;  // per terminating gateway
+inline constexpr std::size_t kCertificateNameMax = 128;  // gateways use it as a file name
 inline constexpr std::size_t kGatewayParentsMax = 16;
 inline constexpr std::size_t kGatewayMatchesMax = 16;   // of a rule
 inline constexpr std::size_t kGatewayFiltersMax = 16;   // of headers, each way
 inline constexpr std::size_t kGatewayTlsHostsMax = 24;  // of an ingress-gateway: all stand in one certificate
 
-// Of the four kinds; nothing of others.
+// Validates gateway, route and certificate entries; ignores other kinds.
 void gateway_entry_faults(const ConfigEntry& entry, Faults& faults);
 
 // The rule's matches; one for every request if it has none.

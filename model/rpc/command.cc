@@ -94,8 +94,6 @@ std::uint32_t level_of(const Command& command) {
     case CommandKind::GrantEnd:
     case CommandKind::RootReplace:
     case CommandKind::RootRevoke:
-    case CommandKind::ConfigPut:
-    case CommandKind::ConfigDelete:
     case CommandKind::AclPut:
     case CommandKind::AclDelete:
     case CommandKind::AclMode:
@@ -114,12 +112,19 @@ std::uint32_t level_of(const Command& command) {
     case CommandKind::CertificateRevoke:
     case CommandKind::AgentLevel:
       return 3;
+    case CommandKind::ConfigPut:
+      return config_table(command.config_put->entry.kind) == kTableConfig ? 2 : 3;
+    case CommandKind::ConfigDelete:
+      return config_table(command.config_delete->kind) == kTableConfig ? 2 : 3;
+    case CommandKind::LeafIssued:
+      return command.leaf_issued->on_demand ? 3 : 1;
     case CommandKind::GrantPut:
       return command.grant_put->grant.all_nodes ? 3 : 2;
     case CommandKind::Kv:
       if (command.kv->op == KvOp::DeleteTree) return command.kv->index == 0 ? 1 : 2;
       return command.kv->op == KvOp::Lock || command.kv->op == KvOp::Unlock ? 2 : 1;
     case CommandKind::Register: {
+      if (!command.registration->node.coordinate.empty()) return 3;
       const auto& services = command.registration->services;
       const auto is_new = [](const ServiceInstance& one) {
         return one.timeouts != Timeouts{} || one.limits != ServiceLimits{} || one.proxy_protocol != ProxyProtocol::None ||

@@ -296,7 +296,8 @@ struct AdmitCommand {
 #define MESH_LEAF_ISSUED_FIELDS(F)                                                                           \
   F(1, Leaf, leaf, "Leaf", "what is to be signed")                                                           \
   F(2, Bytes, key_hash, "KeyHash", "SHA-256 of the public key in it", kBytes)                                \
-  F(3, std::string, node_name, "NodeName", "with the node's own: its name from now on; empty: as it is")
+  F(3, std::string, node_name, "NodeName", "with the node's own: its name from now on; empty: as it is") \
+  F(20, bool, on_demand, "OnDemand", "the service need not be registered on the node")
 struct LeafIssuedCommand {
   MESH_MESSAGE(LeafIssuedCommand, MESH_LEAF_ISSUED_FIELDS)
 };

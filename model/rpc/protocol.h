@@ -252,7 +252,8 @@ struct JoinResponse {
   F(1, std::string, service, "Service", "empty: the node's own certificate")                      \
   F(2, Bytes, csr, "CSR", "PKCS#10, DER; its names are ignored, only the key counts", kBytes)     \
   F(3, NodeId, node_id, "NodeID", "asked for by a caller in the server's own process; others are known by their certificate") \
-  F(4, std::string, node_name, "NodeName", "with the node's own: its name, which must be the one it joined with; may be empty")
+  F(4, std::string, node_name, "NodeName", "with the node's own: its name, which must be the one it joined with; may be empty") \
+  F(20, bool, on_demand, "OnDemand", "for an API client with service:write; the service need not be registered")
 struct SignRequest {
   MESH_MESSAGE(SignRequest, MESH_SIGN_REQUEST_FIELDS)
 };

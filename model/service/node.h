@@ -20,11 +20,16 @@ namespace mesh::model {
   F(7, std::uint16_t, mesh_port, "MeshPort", "port of the node's inbound mesh listener; 0: no mesh", kOmitEmpty) \
   F(8, std::string, version, "Version", "of the agent that wrote the row", kOmitEmpty)                       \
   F(9, MapOf<WallTime>, withdrawn, "Withdrawn", "instances that its agent is to give up, by folded id: since", kHidden) \
+  F(20, Bytes, coordinate, "Coordinate", "external nodes only: an encoded gossip::Coordinate", kBytes | kHidden) \
   MESH_ROW_FIELDS(F)
 
 struct Node {
   MESH_MESSAGE(Node, MESH_NODE_FIELDS)
 };
+
+// Rows are keyed by node ID, so a node registered without one gets an ID with this prefix. The API hides it.
+inline constexpr std::string_view kPlaceholderIdPrefix = "00000000-0000-8000-";
+[[nodiscard]] inline bool has_placeholder_id(const Node& node) { return node.id.text().starts_with(kPlaceholderIdPrefix); }
 
 inline constexpr const char* kZoneMeta = "zone";  // pair of `meta`: which hosts are near each other
 inline constexpr const char* kExternalChecksMeta = "external-checks";  // likewise; "true": its agent checks hosts that have none

@@ -336,6 +336,7 @@ std::string_view connect_warning(const ServiceDefinition& definition) {
     return "upstreams with destination_peer, destination_namespace or destination_partition stay closed: "
            "peers, namespaces and admin partitions are not supported";
   if (definition.connect.sidecar) return "no sidecar is registered or needed: the agent carries this service's traffic, and opens the sidecar's upstreams, except those in another datacenter";
+  if (definition.kind == ServiceKind::TerminatingGateway) return {};
   if (definition.kind != ServiceKind::Typical) return "a Consul proxy or gateway is recorded in the catalog only: the agent carries the traffic and does not configure Envoy";
   return definition.connect.native ? "Connect.Native is recorded in the catalog only: the agent terminates mutual TLS and connects to the application without it" : "";
 }

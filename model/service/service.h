@@ -180,12 +180,15 @@ struct ProxyUpstream {
   F(2, std::string, service_id, "DestinationServiceID", "", kOmitEmpty)                     \
   F(3, std::string, address, "LocalServiceAddress", "", kOmitEmpty)                         \
   F(4, std::uint16_t, port, "LocalServicePort", "", kOmitEmpty)                             \
-  F(5, ListOf<ProxyUpstream>, upstreams, "Upstreams", "", kOmitEmpty)
+  F(5, ListOf<ProxyUpstream>, upstreams, "Upstreams", "", kOmitEmpty)                       \
+  F(20, std::string, json, "JSON", "the complete object as registered through the API", kHidden)
 struct ServiceProxy {
   MESH_MESSAGE(ServiceProxy, MESH_SERVICE_PROXY_FIELDS)
 };
 
-#define MESH_SIDECAR_FIELDS(F) F(1, ServiceProxy, proxy, "Proxy", "", kOmitEmpty)
+#define MESH_SIDECAR_FIELDS(F)                                                    \
+  F(1, ServiceProxy, proxy, "Proxy", "", kOmitEmpty)                              \
+  F(20, std::string, json, "JSON", "the complete object as registered through the API", kHidden)
 struct Sidecar {
   MESH_MESSAGE(Sidecar, MESH_SIDECAR_FIELDS)
 };
@@ -223,8 +226,8 @@ MESH_ENUM(ServiceKind, std::uint8_t, MESH_SERVICE_KIND_VALUES)
 #define MESH_SERVICE_MORE_FIELDS(F)                                                                          \
   F(24, ServiceTls, tls, "TLS", "its program is called by TLS", kOmitEmpty)                                  \
   F(25, ServiceHttp, http, "HTTP", "of requests to its ports that speak HTTP", kOmitEmpty)                   \
-  F(26, ServiceKind, kind, "Kind", "of Consul's proxies and gateways; no effect on traffic", kOmitEmpty)     \
-  F(27, ServiceProxy, proxy, "Proxy", "of a connect-proxy; likewise", kOmitEmpty)                            \
+  F(26, ServiceKind, kind, "Kind", "only terminating-gateway has an effect on traffic", kOmitEmpty)     \
+  F(27, ServiceProxy, proxy, "Proxy", "of a connect-proxy; no effect", kOmitEmpty)                            \
   F(28, ServiceConnect, connect, "Connect", "likewise, but for upstreams of a sidecar", kOmitEmpty)
 
 // As written by a person or program; read from YAML and from PUT /v1/agent/service/register.

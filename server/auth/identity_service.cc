@@ -11,6 +11,7 @@
 #include "net/crypto/crypto.h"
 #include "net/crypto/random_uuid.h"
 #include "server/auth/issue.h"
+#include "server/state/agent_levels.h"
 #include "server/state/levels.h"
 #include "server/state/members.h"
 #include "server/membership/server_status.h"
@@ -147,8 +148,9 @@ void IdentityService::sign(const Request<model::SignRequest>& request, net::RpcR
     out.subject.node_id = local ? message.node_id : model::NodeId(request.peer.id);
     out.subject.service = message.service;
     out.node_name = message.node_name;
+    out.on_demand = message.on_demand && level_in_force(state()) >= kExtendedCatalogLevel;
     MESH_TRY_STATUS(check_can_sign());
-    MESH_TRY_STATUS(check_may_have_leaf(state(), out.subject.node_id, out.subject.service));
+    MESH_TRY_STATUS(check_may_have_leaf(state(), out.subject.node_id, out.subject.service, out.on_demand));
     out.subject.kind = state().member(out.subject.node_id)->kind;
     MESH_TRY_STATUS(check_csr(message.csr));
     return out;

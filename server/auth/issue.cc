@@ -46,6 +46,7 @@ Result<model::Command> IdentityService::Issue::make_command(const net::CsrInfo& 
     body.leaf = order.plan.row;
     body.key_hash = request.key_hash;
     body.node_name = wanted_.node_name;
+    body.on_demand = wanted_.on_demand;
     MESH_TRY_STATUS(check_leaf(state, body));
     command = model::make_command(std::move(body));
   } else {

@@ -16,6 +16,7 @@ struct IdentityService::Wanted {
   std::string server_address;  // of a host that becomes a server, and what its release applies
   std::uint32_t command_level = 0;
   bool join = false;  // which of the two calls it was
+  bool on_demand = false;  // see model::SignRequest
 };
 
 class IdentityService::Issue {

@@ -9,6 +9,7 @@
 #include "base/telemetry/log.h"
 #include "gossip/driver_key.h"
 #include "model/cluster/gossip_keys.h"
+#include "net/crypto/crypto.h"
 
 namespace mesh::server {
 
@@ -29,6 +30,19 @@ std::string id_text(std::uint32_t id) { return fmt::format("{:08x}", id); }
 
 bool has(const std::vector<std::uint32_t>& ids, std::uint32_t id) { return std::find(ids.begin(), ids.end(), id) != ids.end(); }
 
+// Consul also accepts 16- and 24-byte keys. They are padded with their hash, so a listing can recover them.
+constexpr std::size_t kShortKeyBytes[] = {16, 24};
+
+Bytes padded_key(const Bytes& key) {
+  return (key + net::sha256("meshd gossip key " + key)).substr(0, model::kGossipKeyBytes);
+}
+
+Bytes key_as_installed(const Bytes& key) {
+  for (const std::size_t size : kShortKeyBytes)
+    if (padded_key(key.substr(0, size)) == key) return key.substr(0, size);
+  return key;
+}
+
 // By the id of one that is there, or as it is.
 Result<Bytes> key_named(const std::string& text, const Bytes& keys) {
   for (Bytes& key : model::split_gossip_keys(keys)) {
@@ -36,7 +50,8 @@ Result<Bytes> key_named(const std::string& text, const Bytes& keys) {
   }
   const Result<Bytes> key = base64_decode(text);
   if (key.ok() && key->size() == model::kGossipKeyBytes) return *key;
-  return error(Code::Invalid, "Key: must be {} bytes in base64 or the ID of an installed key; 'meshctl keyring install' generates a key",
+  if (key.ok() && std::ranges::count(kShortKeyBytes, key->size()) != 0) return padded_key(*key);
+  return error(Code::Invalid, "Key: must be 16, 24 or {} bytes in base64 or the ID of an installed key; 'meshctl keyring install' generates a key",
                model::kGossipKeyBytes);
 }
 
@@ -212,7 +227,7 @@ void KeyringService::answer(Work work) {
     model::KeyringKey& row = response.keys.emplace_back();
     const std::uint32_t id = id_of_key(key);
     row.id = id_text(id);
-    row.key = base64_encode(key);
+    row.key = base64_encode(key_as_installed(key));
     for (const model::KeyringNode& node : response.nodes) {
       const auto told = told_.find(node.id.text());
       if (told == told_.end() || !lives(node.id)) continue;

@@ -30,6 +30,8 @@ bool belongs_in_copy(const model::RowChange& row) {
       const model::AclObject object = decode<model::AclObject>(*row.value).value();
       return object.kind != model::AclKind::Token || object.id == model::kAnonymousAccessor;
     }
+    case model::kTableExtendedConfig.value():
+      return decode<model::ConfigEntry>(*row.value).value().kind != model::ConfigKind::InlineCertificate;
     case model::kTableQueries.value():
       return decode<model::PreparedQuery>(*row.value).value().session.empty();
     default:

@@ -3,6 +3,7 @@
 
 #include "model/names.h"
 #include "server/fsm/apply.h"
+#include "server/state/agent_levels.h"
 #include "server/state/levels.h"
 
 namespace mesh::server {
@@ -16,11 +17,57 @@ const model::NodeId* member_without_row(const Transaction& tx, std::string_view 
   return holds ? id : nullptr;
 }
 
+model::NodeId generate_node_id(Transaction& tx) {
+  std::string id = tx.next_uuid().to_string();
+  if (level_in_force(tx.state()) >= kExtendedCatalogLevel)
+    id.replace(0, model::kPlaceholderIdPrefix.size(), model::kPlaceholderIdPrefix);
+  return model::NodeId(id);
+}
+
+// Only a node without an agent can get a new ID, and never that of a member or of another node.
+bool replaces_id(const Transaction& tx, const model::Node& old, const model::Node& next) {
+  const auto is_agent = [&tx](const model::Node& node) {
+    return !node.version.empty() || tx.state().member(node.id) != nullptr;
+  };
+  if (next.id.empty() || tx.catalog().node(next.id) != nullptr || is_agent(old) || is_agent(next)) return false;
+  const model::Check* health = tx.catalog().check(old.id, model::kSerfHealth);
+  const bool alive = health != nullptr && health->status != model::CheckStatus::Critical;
+  return level_in_force(tx.state()) >= kExtendedCatalogLevel && (has_placeholder_id(old) || !alive);
+}
+
+// Moves the node's rows to the new ID. The old rows go last, so that no service disappears in between.
+void replace_node_id(Transaction& tx, model::Node node, const model::NodeId& id) {
+  const model::Catalog before = tx.catalog();
+  const model::NodeId old_id = std::exchange(node.id, id);
+  const auto copy = [&](model::TableId table, const auto* old, std::string_view row_id) {
+    auto row = *old;
+    row.node_id = id;
+    tx.upsert(table, model::key_on_node(id, row_id), std::move(row), old);
+  };
+  tx.upsert(model::kTableNodes, id.text(), std::move(node), before.node(old_id));
+  for (const model::ServiceInstance* row : before.instances_on(old_id)) copy(model::kTableInstances, row, row->id);
+  for (const model::Check* row : before.checks_on(old_id)) copy(model::kTableChecks, row, row->check_id);
+  erase_node(tx, old_id);
+}
+
+Result<Applied> put_coordinate(Transaction& tx, const model::Node& update) {
+  const model::Catalog before = tx.catalog();
+  const model::Node* existing = before.node_by_name(update.name);
+  if (existing == nullptr) return error(Code::NotFound, "node {} is not registered", update.name);
+  if (!existing->version.empty() || tx.state().member(existing->id) != nullptr)
+    return error(Code::Invalid, "node {} has an agent, which measures its coordinate", update.name);
+  MESH_TRY_STATUS(check_agents_enforce(tx.state(), kExtendedCatalogLevel, "coordinates of external nodes"));
+  model::Node node = *existing;
+  node.coordinate = update.coordinate;
+  tx.upsert(model::kTableNodes, existing->id.text(), std::move(node), existing);
+  return Applied{true, existing->id.text()};
+}
+
 // The id under which the node is registered. Conflict if its name belongs to another node.
 Result<model::NodeId> node_id_of(Transaction& tx, const model::Node& node) {
   const model::Node* named = tx.catalog().node_by_name(node.name);
   const model::NodeId* holder = named != nullptr ? &named->id : member_without_row(tx, node.name);
-  if (node.id.empty()) return holder != nullptr ? *holder : model::NodeId(tx.next_uuid().to_string());
+  if (node.id.empty()) return holder != nullptr ? *holder : generate_node_id(tx);
   if (holder != nullptr && *holder != node.id) return error(Code::Conflict, "the node name {} belongs to node {}", node.name, holder->text());
   return node.id;
 }
@@ -31,6 +78,7 @@ void put_node(Transaction& tx, const model::RegisterCommand& body, const model::
   model::Node node = body.node;
   node.id = id;
   node.withdrawn = existing != nullptr ? existing->withdrawn : MapOf<WallTime>();
+  if (existing != nullptr && node.version.empty()) node.coordinate = existing->coordinate;
   if (node.datacenter.empty() && tx.catalog().cluster() != nullptr)
     node.datacenter = tx.catalog().cluster()->datacenter;
   tx.upsert(model::kTableNodes, id.text(), std::move(node), existing);
@@ -122,7 +170,11 @@ void erase_node(Transaction& tx, const model::NodeId& node_id) {
 }
 
 Result<Applied> apply(Transaction& tx, const model::RegisterCommand& body) {
+  if (!body.node.coordinate.empty()) return put_coordinate(tx, body.node);
   erase_copy_of_member(tx, body.node);
+  const model::Node* named = tx.catalog().node_by_name(body.node.name);
+  if (named != nullptr && !body.skip_node_update && replaces_id(tx, *named, body.node))
+    replace_node_id(tx, *named, body.node.id);
   MESH_TRY(id, node_id_of(tx, body.node));
   put_node(tx, body, id);
   std::set<std::string> services;

@@ -8,6 +8,9 @@ namespace mesh::server {
 Result<Applied> apply(Transaction& tx, const model::ConfigPutCommand& body) {
   const model::Catalog before = tx.catalog();
   model::ConfigEntry next = body.entry;
+  if (next.kind == model::ConfigKind::Mesh) next.name = model::kMeshEntryName;
+  if (model::config_table(next.kind) != model::kTableConfig)
+    MESH_TRY_STATUS(check_agents_enforce(tx.state(), kExtendedCatalogLevel, fmt::format("{} entries", enum_text(next.kind))));
   const Applied done{true, model::config_name(next.kind, next.name)};
   const model::ConfigEntry* existing = before.config_entry(next.kind, next.name);
   next.create_index = existing != nullptr ? existing->create_index : 0;
@@ -24,7 +27,7 @@ Result<Applied> apply(Transaction& tx, const model::ConfigPutCommand& body) {
   for (const model::ConfigEntry* entry : before.config_entries()) bytes += entry == existing ? 0 : encode(*entry).size();
   if (bytes > model::kConfigBytesMax && !by_canary) return error(Code::Overloaded, "the configuration entries have over {} MiB together: delete some", model::kConfigBytesMax >> 20);
   next.updated_by = body.entry.updated_by;
-  tx.upsert(model::kTableConfig, model::config_key(next.kind, next.name), next, existing);
+  tx.upsert(model::config_table(next.kind), model::config_key(next.kind, next.name), next, existing);
   MESH_TRY_STATUS(model::check_chains(tx.catalog()));
   update_mesh_name(tx, next.name);
   return done;
@@ -36,7 +39,7 @@ Result<Applied> apply(Transaction& tx, const model::ConfigDeleteCommand& body) {
   const model::ConfigEntry* existing = before.config_entry(body.kind, body.name);
   if (existing == nullptr) return done;
   if (body.cas && body.index != existing->modify_index) return Applied{false, done.id};
-  tx.erase(model::kTableConfig, model::config_key(body.kind, body.name));
+  tx.erase(model::config_table(body.kind), model::config_key(body.kind, body.name));
   update_mesh_name(tx, body.name);
   const Status left = model::check_chains(tx.catalog());
   return left.ok() ? Result<Applied>(done) : error(Code::Conflict, "{} is still needed: {}", done.id, left.error().message);

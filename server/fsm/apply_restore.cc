@@ -17,7 +17,7 @@ constexpr std::size_t kPieceBytes = 1024 * 1024;  // of the present state at a t
 bool is_restored(model::TableId table) {
   if (MESH_MUTANT(RestoreTakesServers) && table == model::kTableServers) return true;
   return table <= model::kTableIntentions || table == model::kTableConfig || table == model::kTableAcl || table == model::kTableQueries ||
-         table == model::kTableKv || table == model::kTableJoinTokens ||
+         table == model::kTableKv || table == model::kTableJoinTokens || table == model::kTableExtendedConfig ||
          table == model::kTableManagementTokens;
 }
 

@@ -52,6 +52,7 @@ Status check_meta(std::string_view what, const MapOf<std::string>& meta) {
 }
 
 Status check_node(const model::Node& node) {
+  if (node.coordinate.size() > kIdBytesMax) return error(Code::Invalid, "the node's coordinate is too large");
   if (!node.id.empty() && !Uuid::parse(node.id).ok()) return error(Code::Invalid, "the node ID is not a valid UUID");
   MESH_TRY_STATUS(check_name("the node name", node.name));
   MESH_TRY_STATUS(check_text("the node's address", node.address, kAddressBytesMax));

@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "model/rpc/txn.h"
 #include "net/crypto/crypto.h"
+#include "server/auth/gateway_key_service.h"
 #include "server/rpc/policy_change.h"
 #include "server/rpc/validate.h"
 #include "server/state/agent_levels.h"
@@ -61,6 +62,22 @@ void prepare_acl(const State& state, model::AclObject& object) {
   object.imported = false;  // the clone of an imported token belongs to the mesh
 }
 
+// Release 0.1 would drop ServiceProxy::json from its rows, so the catalog omits it in a mixed cluster.
+void trim_for_older_members(const State& state, model::Command& command) {
+  const auto trim = [&state](model::ServiceInstance& instance) {
+    if (instance.proxy.json.empty()) return;
+    if (level_in_force(state) < kExtendedCatalogLevel ||
+        !check_agents_enforce(state, kExtendedCatalogLevel, {}).ok())
+      instance.proxy.json.clear();
+  };
+  if (command.registration) std::ranges::for_each(command.registration->services, trim);
+  if (!command.txn) return;
+  for (model::TxnOp& op : command.txn->ops) {
+    if (op.row.service) trim(*op.row.service);
+    if (op.row.node) op.row.node->coordinate.clear();  // not part of the transaction API
+  }
+}
+
 }  // namespace
 
 void ServiceParts::propose(model::Command command, RaftHost::OnResult on_result) const {
@@ -92,10 +109,16 @@ Status WriteService::prepare(model::ApplyRequest& message) const {
   MESH_TRY_STATUS(check_migration_fence(state, command));
   MESH_TRY_STATUS(kv_limit_.check(state.kv(), command));
   MESH_TRY_STATUS(prepare_rule(state, command));
+  trim_for_older_members(state, command);
+  if (command.config_put)
+    MESH_TRY_STATUS(seal_private_key(parts_.ca, state.catalog(), command.config_put->entry));
   if (command.acl_put) prepare_acl(state, command.acl_put->object);
-  if (command.migrate)
-    for (model::MigrationItem& item : command.migrate->items)
-      if (item.acl && !item.remove) prepare_acl(state, *item.acl);
+  if (!command.migrate) return {};
+  for (model::MigrationItem& item : command.migrate->items) {
+    if (item.remove) continue;
+    if (item.acl) prepare_acl(state, *item.acl);
+    if (item.entry) MESH_TRY_STATUS(seal_private_key(parts_.ca, state.catalog(), *item.entry));
+  }
   return {};
 }
 

@@ -31,6 +31,8 @@ std::string rule_beyond(const State& state, std::uint32_t level, WallTime now) {
     for (const model::ConfigEntry* entry : catalog.config_entries(model::ConfigKind::JwtProvider))
       if (model::has_jwks_cluster(*entry)) return fmt::format("JWKSCluster or UseSNI in {}", entry->name);
   if (level < kRevocationLevel && catalog.revocations().size() != 0) return "certificate revocations";
+  if (level < kExtendedCatalogLevel && !catalog.config_entries(model::ConfigKind::Mesh).empty())
+    return "the mesh entry";
   return {};
 }
 
@@ -53,6 +55,8 @@ Status check_agents_enforce(const State& state, std::uint32_t level, std::string
 
 Status check_restored_rules(const State& state) {
   if (level_in_force(state) < kAgentLevelsSince) return {};
+  if (!state.catalog().config_entries(model::ConfigKind::Mesh).empty())
+    MESH_TRY_STATUS(check_agents_enforce(state, kExtendedCatalogLevel, "the snapshot's mesh entry"));
   for (const model::Intention* rule : state.catalog().intentions())
     if (rule->all_nodes.value_or(false))
       return check_agents_enforce(state, kNodeWildcardLevel, "the snapshot's rules for node/*");

@@ -27,6 +27,8 @@ inline constexpr std::uint32_t kAgentLevelsSince = 3;  // the command level from
 inline constexpr std::uint32_t kNodeWildcardLevel = 3;
 inline constexpr std::uint32_t kRevocationLevel = 3;
 inline constexpr std::uint32_t kJwksClusterLevel = 3;
+// Entries in kTableExtendedConfig, coordinates and IDs of external nodes, Proxy objects, on-demand leaves.
+inline constexpr std::uint32_t kExtendedCatalogLevel = 3;
 
 [[nodiscard]] std::uint32_t agent_level(const State& state, const model::Member& member);
 

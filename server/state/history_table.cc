@@ -29,6 +29,10 @@ HistoryPart part_of(const HistoryEntry& entry) {
 
 bool is_withdrawal(const model::Node* before, const model::Node* now) { return before != nullptr && now != nullptr && before->withdrawn != now->withdrawn; }
 
+bool is_coordinate_update(const model::Node* before, const model::Node* now) {
+  return before != nullptr && now != nullptr && !now->coordinate.empty() && before->coordinate != now->coordinate;
+}
+
 // set_down_since() is the only change to a member that keeps its modify index.
 bool is_downtime_update(const model::Member* before, const model::Member* now) {
   return before != nullptr && now != nullptr && before->modify_index == now->modify_index;
@@ -104,6 +108,7 @@ void record_history(Transaction& tx, const State& before, const std::string& by)
     if (!model::history_part(row.table_id) || entries.size() > kHistoryCommandRowsMax) continue;
     if (row.table_id == model::kTableNodes && is_withdrawal(before.catalog().node(row.key), tx.catalog().node(row.key))) continue;
     if (row.table_id == model::kTableCluster && is_migration_report(before.catalog().cluster(), tx.catalog().cluster())) continue;
+    if (row.table_id == model::kTableNodes && is_coordinate_update(before.catalog().node(row.key), tx.catalog().node(row.key))) continue;
     if (row.table_id == model::kTableChecks && is_output_alone(before.catalog(), tx.catalog(), row.key)) continue;
     if (row.table_id == model::kTableMembers && is_downtime_update(before.member(row.key), tx.state().member(row.key))) continue;
     HistoryEntry entry{tx.index(), tx.time(), by, row.table_id, row.key, row_in(before, row.table_id, row.key), row.value,

@@ -5,6 +5,7 @@
 #include "base/bytes.h"
 #include "model/names.h"
 #include "model/policy/authorize.h"
+#include "model/routing/terminating_gateway.h"
 #include "model/rpc/protocol.h"
 #include "net/crypto/crypto.h"
 #include "server/state/agent_levels.h"
@@ -49,7 +50,7 @@ Status check_own_leaf(const State& state, const model::Member& member, const mod
   return body.node_name.empty() ? Status() : check_name_free(state, body.node_name, member.node_id);
 }
 
-Status check_service(const State& state, const model::Member& member, std::string_view service) {
+Status check_service(const State& state, const model::Member& member, std::string_view service, bool on_demand) {
   if (!model::is_mesh_name(service)) return error(Code::Invalid, "\"{}\" is no name for a service of the mesh", service);
   if (!model::service_allowed(member.services, service)) {
     return error(Code::Denied, "the join token of node {} does not allow service {}", member.name, service);
@@ -58,7 +59,7 @@ Status check_service(const State& state, const model::Member& member, std::strin
   const bool found = std::any_of(placed.begin(), placed.end(), [&](const model::ServiceInstance* instance) {
     return model::same_name(instance->name, service);
   });
-  if (found) return {};
+  if (found || on_demand || model::terminates_service(state.catalog(), member.node_id, service)) return {};
   return error(Code::NotFound, "service {} is not registered on node {}", service, member.name);
 }
 
@@ -162,17 +163,17 @@ Status check_speaks_as_server(const State& state, const net::RpcPeer& peer) {
   return check_key(*member, peer);
 }
 
-Status check_may_have_leaf(const State& state, const model::NodeId& node_id, std::string_view service) {
+Status check_may_have_leaf(const State& state, const model::NodeId& node_id, std::string_view service, bool on_demand) {
   const model::Member* member = state.member(node_id);
   if (member == nullptr) return error(Code::Denied, "node {} is no member of the cluster", node_id.text());
   if (member->revoked_at) {
     return error(Code::Denied, "node {} {}", member->name, model::kRemovedWords);
   }
-  return service.empty() ? Status() : check_service(state, *member, service);
+  return service.empty() ? Status() : check_service(state, *member, service, on_demand);
 }
 
 Status check_leaf(const State& state, const model::LeafIssuedCommand& body) {
-  MESH_TRY_STATUS(check_may_have_leaf(state, body.leaf.node_id, body.leaf.service));
+  MESH_TRY_STATUS(check_may_have_leaf(state, body.leaf.node_id, body.leaf.service, body.on_demand));
   const model::Member& member = *state.member(body.leaf.node_id);
   if (body.leaf.service.empty()) return check_own_leaf(state, member, body);
   return check_agent_level(state, member.name, agent_level(state, member), state.time());

@@ -59,7 +59,8 @@ inline constexpr Duration kLeafLife = hours(7 * 24);
 [[nodiscard]] Status check_leaf(const State& state, const model::LeafIssuedCommand& body);
 
 // The part of check_leaf that needs no key: whether the node may have such a certificate at all.
-[[nodiscard]] Status check_may_have_leaf(const State& state, const model::NodeId& node_id, std::string_view service);
+[[nodiscard]] Status check_may_have_leaf(const State& state, const model::NodeId& node_id, std::string_view service,
+                                         bool on_demand = false);
 
 // The root that signs; null: none.
 [[nodiscard]] const model::CaRoot* active_root(const std::vector<const model::CaRoot*>& roots);

@@ -71,7 +71,7 @@ class Vmagent(Scraper):
 class Prometheus(Scraper):
     """conda-forge's: Debian 12 builds its own without Consul."""
 
-    discovery = {"refresh_interval": "1s"}
+    discovery = {"refresh_interval": "1s", "datacenter": "dc1"}
 
     def version(self):
         """The program does not know it."""

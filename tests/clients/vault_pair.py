@@ -57,6 +57,16 @@ class Vault(Family):
         same(self.call(FIRST, "LIST", "shop")["data"]["keys"], ["db", "deep/"])
         return "written, deleted, listed"
 
+    def signs_the_mesh_ca(self):
+        self.call(FIRST, "POST", "sys/mounts/pki", {"type": "pki", "config": {"max_lease_ttl": "87600h"}})
+        root = self.call(FIRST, "POST", "pki/root/generate/internal", {"common_name": "root", "ttl": "87600h"})
+        request = {"csr": self.meshctl("ca", "request", "mesh.key"), "use_csr_values": True, "ttl": "17520h"}
+        signed = self.call(FIRST, "POST", "pki/root/sign-intermediate", request)["data"]["certificate"]
+        self.meshctl("ca", "rotate", "--certificate", self.write("mesh.crt", signed), "--key", "mesh.key")
+        leaf = self.write("leaf.crt", self.api("GET", "/v1/agent/connect/ca/leaf/web")["CertPEM"])
+        self.run("openssl", "verify", "-CAfile", self.write("root.crt", root["data"]["certificate"]), "-untrusted", "mesh.crt", leaf)
+        return "a service certificate chains to Vault's root"
+
     def standby_takes_over(self):
         self.first.stop(seconds=SECONDS_MAX)
         self.wait_for_roles([SECOND], [])
@@ -64,4 +74,4 @@ class Vault(Family):
         return "it has the lock, the name and the secrets"
 
     def steps(self):
-        return [self.starts, self.keeps_secrets, self.standby_takes_over, self.nothing_refused]
+        return [self.starts, self.keeps_secrets, self.signs_the_mesh_ca, self.standby_takes_over, self.nothing_refused]

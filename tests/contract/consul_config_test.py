@@ -15,7 +15,7 @@ WITHOUT_EFFECT = Text(*[rf"{place}\b.*{key}" for place, key in (
 
 AGENT = [
     get("", "agent/self", {"Config": {"Datacenter": "fra1", "NodeName": "shop-01"}, "Meta": {"rack": "r7", "instance-type": "m5.large", "os": "debian"}}),
-    get("", "agent/services", All(Names("web-1", "admin", "metrics", "db"), {
+    get("", "agent/services", All(Names("web-1", "web-1-sidecar-proxy", "admin", "metrics", "db"), {
         "web-1": {"Service": "web", "Port": 8080, "Tags": ["v2", Text("`shop.example`")], "Meta": {"version": "2.1"}, "Weights": {"Passing": 10}},
         "db": {"Address": "10.0.0.12", "EnableTagOverride": True, "TaggedAddresses": {"wan": {"Port": 15432}}}})),
     soon(get("", "agent/checks", All(Names("web-script", "web-ttl", "service:admin", "service:db", "memory", "db-lag"), {

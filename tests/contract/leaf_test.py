@@ -48,8 +48,8 @@ ISSUING = [
     get("one with an older index gets it at once", LEAF + "web?index=1&wait=10m", SAME),
     story("a service has it as soon as it is registered", put("", "agent/service/register", {"Name": "db", "Port": 81}),
           get("", LEAF + "db", {"SerialNumber": Not("@serial"), "PrivateKeyPEM": Not("@key")}), sound("db")),
-    get("an unknown service has none", LEAF + "none", Text("none is not registered"), 404),
-    story("until it is registered", registered("none"), soon(sound("none"))),
+    story("the service need not be registered", sound("none")),
+    story("and can be registered later", registered("none"), soon(sound("none"))),
 ]
 RIGHTS = [
     token("web", ServiceIdentities=[{"ServiceName": "web"}]),
@@ -60,7 +60,7 @@ RIGHTS = [
 
 
 def elsewhere(server):
-    return [on(server, get("another node has none for it", LEAF + "web", Text("web is not registered"), 404))]
+    return [on(server, get("another node gets a separate key", LEAF + "web", {"PrivateKeyPEM": Not("@key")}))]
 
 
 def rotation(server):

@@ -112,7 +112,7 @@ class Test:
         return [self.a_host_with_three_services, self.before_capture, self.captured, self.intentions_hold,
                 self.one_source_port_twice, self.off_keeps_open_connections, self.a_user_and_an_exception,
                 self.a_unit_that_starts_again, self.an_agent_that_restarts,
-                self.an_agent_that_is_away, self.off_while_no_agent_runs, self.the_agent_itself_is_left_alone, self.an_address_that_is_new, self.out_of_the_mesh, self.off_leaves_nothing]
+                self.an_agent_that_is_away, self.off_while_no_agent_runs, self.the_agent_itself_is_left_alone, self.an_address_that_is_new, self.out_of_the_mesh, self.mesh_destinations_only, self.off_leaves_nothing]
 
     def capture(self, *words):
         return self.a.host.run([self.a.programs.meshctl, "capture", *words, *self.a.steer_place, *self.cgroup_flag])[1]
@@ -296,6 +296,15 @@ class Test:
         expect("called by" in run(call)[1], "billing may not leave the mesh again")
         wait_until("billing reaches orders again", lambda: "called by" in self.call("billing", "orders"))
         return line
+
+    def mesh_destinations_only(self):
+        call = self.client("billing", self.a.host.address, "7005")
+        self.a.http.put("/v1/config", {"Kind": "mesh", "TransparentProxy": {"MeshDestinationsOnly": True}})
+        wait_until("billing is confined", lambda: run(call)[1].strip() == "Connection refused")
+        self.expect_each(self.through_the_mesh)
+        self.a.ctl("config", "delete", "mesh", "mesh")
+        wait_until("billing is released", lambda: "called by" in run(call)[1])
+        return "the mesh entry confines captured applications"
 
     def off_leaves_nothing(self):
         status = json.loads(self.capture("status", "--json"))

@@ -46,12 +46,16 @@ void check_shares(const RouteChain& chain) {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   std::string_view input(reinterpret_cast<const char*>(data), size);
   const std::string_view target = next_piece(input);
+  if (target.starts_with('/')) {
+    const std::string once = normalize_segments(unescape_slashes(target), {.merge_slashes = true});
+    CHECK(once.starts_with('/') && once == normalize_segments(unescape_slashes(once), {.merge_slashes = true}));
+  }
   Catalog catalog;
   while (!input.empty()) {
     const std::string_view row = next_piece(input);
     const auto entry = decode<ConfigEntry>(row);
     if (!entry.ok() || !config_entry_faults(*entry).empty()) return 0;
-    CHECK(catalog.change({kTableConfig, config_key(entry->kind, entry->name), Bytes(row)}, 1).ok());
+    CHECK(catalog.change({config_table(entry->kind), config_key(entry->kind, entry->name), Bytes(row)}, 1).ok());
   }
   if (!check_chains(catalog).ok()) return 0;
   const auto chain = RouteChain::compile(catalog, "a");

@@ -96,6 +96,7 @@ unit_protobuf = executable('unit_protobuf', 'protobuf/protobuf_test.cc',
 test('unit_protobuf', unit_protobuf)
 
 unit_server = executable('unit_server',
+  'server/auth/gateway_key_service_test.cc',
   'server/rpc/authorize_test.cc', 'server/fsm/config_entries_test.cc', 'server/ca/ca_key_test.cc', 'server/ca/ca_service_test.cc', 'server/traffic/canary_duty_test.cc', 'server/traffic/canary_plan_test.cc', 'server/bootstrap/create_cluster_test.cc', 'server/auth/identity_service_test.cc',
   'server/consensus/disk_speed_test.cc', 'server/bootstrap/join_cluster_test.cc', 'server/auth/keyring_service_test.cc', 'server/kv/kv_limit_test.cc', 'server/kv/kv_reads_test.cc',
   'server/auth/late_refusals_test.cc', 'server/ca/leaf_plan_test.cc', 'server/state/levels_test.cc', 'server/fsm/security_rules_test.cc', 'server/state/members_test.cc', 'server/membership/membership_plan_test.cc',

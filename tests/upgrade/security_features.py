@@ -27,7 +27,7 @@ class SecurityFeatures:
         self.upgraded, self.released = mesh.backends
 
     def with_released_agents(self):
-        return [self.new_rules_name_released_hosts, self.default_action,
+        return [self.new_rules_name_released_hosts, self.default_action, self.consul_additions_wait,
                 self.released_host_joins_and_restarts_offline]
 
     def after_the_upgrade(self):
@@ -53,6 +53,18 @@ class SecurityFeatures:
         response = self.released.http.call("PUT", "/v1/config", entry, {"X-Consul-Token": self.mesh.token})
         expect(response[0] == 200, response)
         return error.strip()
+
+    def consul_additions_wait(self):
+        for path, body in (("config", {"Kind": "mesh"}),
+                           ("config", {"Kind": "terminating-gateway", "Name": "egress"}),
+                           ("coordinate/update", {"Node": "external", "Coord": {"Vec": [0] * 8}})):
+            status, _, error = self.server.http.call("PUT", f"/v1/{path}", body)
+            expect(status == 501 and self.released.name in error.decode(), error)
+        self.server.http.put("/v1/agent/service/register", {"Name": "envoy", "Proxy": {"Config": {"a": 1}}})
+        rows = eventually("it is in the catalog", lambda: self.server.http.json("/v1/catalog/service/envoy"))
+        expect(rows[0]["ServiceProxy"] == {}, rows)
+        self.server.http.put("/v1/agent/service/deregister/envoy")
+        return "released agents receive no rows or fields that they cannot store"
 
     def default_action(self):
         for action in ("allow", "deny"):

@@ -35,6 +35,58 @@ void write_config(JsonWriter& out, const AgentView& view) {
   out.end_object();
 }
 
+void write_port(JsonWriter& out, std::string_view key, std::int64_t port) {
+  out.key(key);
+  out.integer(port);
+}
+
+// Writes NAMEAddrs and NAMEPort, which is -1 without a TCP listener.
+void write_listeners(JsonWriter& out, std::string_view name, const std::vector<net::Endpoint>& endpoints) {
+  std::int64_t port = -1;
+  out.key(fmt::format("{}Addrs", name));
+  out.begin_list();
+  for (const net::Endpoint& endpoint : endpoints) {
+    const std::string text = endpoint.to_string();
+    out.string(endpoint.is_unix() ? "unix://" + text.substr(text.find(':') + 1) : "tcp://" + text);
+    if (name == "DNS") out.string("udp://" + text);
+    if (port < 0 && !endpoint.is_unix()) port = endpoint.address().port;
+  }
+  out.end_list();
+  write_port(out, fmt::format("{}Port", name), port);
+}
+
+void write_debug_config(JsonWriter& out, const AgentView& view, const Member& own) {
+  const auto url = [](const std::string& ip, std::int32_t port) {
+    return ip.find(':') == std::string::npos ? fmt::format("tcp://{}:{}", ip, port) : fmt::format("tcp://[{}]:{}", ip, port);
+  };
+  const ListenAddresses listening = view.listening != nullptr ? *view.listening : ListenAddresses{};
+  const model::Node& node = view.local.node();
+  const std::string& bind = listening.bind.empty() ? node.address : listening.bind;
+  out.begin_object();
+  out.key("ConnectEnabled");
+  out.boolean(false);  // so that Nomad places no Envoy here
+  for (const char* unused : {"GRPCPort", "GRPCTLSPort", "SerfPortWAN"}) write_port(out, unused, -1);
+  write_text(out, "Datacenter", view.datacenter);
+  write_text(out, "NodeName", node.name);
+  write_text(out, "NodeID", node.id);
+  write_text(out, "DNSDomain", view.domain + ".");
+  out.key("ServerMode");
+  out.boolean(is_server(view));
+  write_text(out, "BindAddr", bind);
+  write_text(out, "AdvertiseAddrLAN", node.address);
+  write_text(out, "AdvertiseAddrWAN", node.address);
+  write_text(out, "SerfBindAddrLAN", url(bind, own.port));
+  write_text(out, "SerfAdvertiseAddrLAN", url(own.address, own.port));
+  write_port(out, "SerfPortLAN", own.port);
+  write_text(out, "RPCBindAddr", url(bind, listening.rpc_port));
+  write_text(out, "RPCAdvertiseAddr", url(node.address, listening.rpc_port));
+  write_port(out, "ServerPort", listening.rpc_port);
+  write_listeners(out, "HTTP", listening.http);
+  write_listeners(out, "HTTPS", listening.https);
+  write_listeners(out, "DNS", listening.dns);
+  out.end_object();
+}
+
 // Consul writes all of these as text.
 void write_stats(JsonWriter& out, const AgentView& view) {
   out.begin_object();
@@ -77,9 +129,9 @@ Status handlers::agent_self(Reading& reading) {
   out.begin_object();
   out.key("Config");
   write_config(out, view);
-  out.key("DebugConfig");
-  out.raw(R"({"ConnectEnabled":false,"GRPCPort":-1,"GRPCTLSPort":-1})");  // so that Nomad places no Envoy here
   const Member own = own_member(view);
+  out.key("DebugConfig");
+  write_debug_config(out, view, own);
   out.key("Coord");
   own.coordinate ? write_json(out, *own.coordinate) : out.null();
   out.key("Member");
@@ -139,19 +191,25 @@ Status handlers::agent_services(Reading& reading) {
     selection.write(out, id, [&, &row = service.instance](JsonWriter& json) {
       write_local_service(json, row, reading.view().datacenter);
     });
+    if (!service.sidecar || reading.view().local.services().contains(service.sidecar->id)) continue;
+    selection.write(out, service.sidecar->id, [&, &row = *service.sidecar](JsonWriter& json) {
+      write_local_service(json, row, reading.view().datacenter);
+    });
   }
   out.end_object();
   return {};
 }
 
 Status handlers::agent_service(Reading& reading) {
-  const auto found = reading.view().local.services().find(reading.argument(0));
+  const LocalService* parent = reading.view().local.sidecar_parent(reading.argument(0));
+  const auto found = parent != nullptr ? parent : reading.view().local.services().find(reading.argument(0));
   if (found == nullptr) return error(Code::NotFound, "unknown service ID: {}", reading.argument(0));
   MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Service, found->instance.name)));
-  if (!reading.other_than(to_json(found->instance))) return {};
+  const model::ServiceInstance& instance = parent != nullptr ? *parent->sidecar : found->instance;
+  if (!reading.other_than(to_json(instance) + instance.proxy.json)) return {};
   JsonWriter& out = reading.json();
   out.begin_object();
-  write_members(out, found->instance);
+  write_instance_members(out, instance);
   write_text(out, "Datacenter", reading.view().datacenter);
   write_text(out, "ContentHash", content_hash_text(reading.index()));
   out.end_object();

@@ -4,6 +4,7 @@
 #include "agent/http_api/call.h"
 #include "agent/http_api/routes.h"
 #include "base/telemetry/log.h"
+#include "model/service/consul_proxy.h"
 
 namespace mesh::agent {
 namespace {
@@ -66,6 +67,7 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
   if (!definition.ok()) return call->fail(definition.error());
   if (!call->permits(to_write(model::AclResource::Service, definition->name))) return;
   if (const std::string& behind = definition->proxy.service; !behind.empty() && !call->permits(to_write(model::AclResource::Service, behind))) return;
+  model::retain_proxy_json(call->json_body().value(), *definition);
   if (definition->check == model::CheckDefinition{}) definition->check.reset();  // some clients always send one
   if (!may_change(*call, definition->id.empty() ? definition->name : definition->id)) return;
   for (const model::CheckDefinition& check : model::checks_of(*definition))
@@ -86,7 +88,8 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
 }
 
 void handlers::agent_service_deregister(std::unique_ptr<Call> call) {
-  if (!may_change(*call, call->argument(0))) return;
+  const LocalService* parent = call->view().local.sidecar_parent(call->argument(0));
+  if (!may_change(*call, parent != nullptr ? parent->instance.id : call->argument(0))) return;
   AgentControl& control = call->parts().control;
   std::string id = call->argument(0);
   control.deregister_service(std::move(id), answer_with_ok(std::move(call)));

@@ -208,7 +208,7 @@ struct RaftConfiguration {
 };
 
 // Consul's /v1/operator/keyring.
-#define MESH_KEYRING_BODY_FIELDS(F) F(1, std::string, key, "Key", "base64 of 32 bytes")
+#define MESH_KEYRING_BODY_FIELDS(F) F(1, std::string, key, "Key", "base64 of 16, 24 or 32 bytes")
 struct KeyringBody {
   MESH_MESSAGE(KeyringBody, MESH_KEYRING_BODY_FIELDS)
 };

@@ -9,6 +9,7 @@
 #include "base/schema/message_json.h"
 #include "model/catalog/discovery.h"
 #include "model/names.h"
+#include "model/routing/terminating_gateway.h"
 
 namespace mesh::agent {
 namespace {
@@ -24,9 +25,10 @@ void write_tags(JsonWriter& out, const std::string& service, const auto& tags) {
 void write_services_of(Reading& reading, const Selection& selection) {
   const model::Catalog& catalog = reading.catalog();
   std::map<std::string, std::set<std::string>, model::NameLess> services;
+  const bool registered = reading.target().flag("registered");
   for (const model::Node* node : catalog.nodes()) {
     if (!selection.has(*node)) continue;
-    for (const model::ServiceInstance* instance : catalog.instances_on(node->id)) {
+    for (const model::ServiceInstance* instance : registered ? catalog.instances_on(node->id) : listed_instances_on(catalog, node->id)) {
       const model::InstanceView view{.node = node, .instance = instance, .checks = {}};
       if (!reading.shows(*node) || !reading.shows(*instance) || !selection.has_written([&](JsonWriter& json) { write_catalog_service(json, view); })) continue;
       services[instance->name].insert(instance->tags.begin(), instance->tags.end());
@@ -35,15 +37,48 @@ void write_services_of(Reading& reading, const Selection& selection) {
   for (const auto& [name, tags] : services) write_tags(reading.json(), name, tags);
 }
 
-void write_gateway_service(JsonWriter& out, const model::ConfigEntry& gateway, const model::GatewayListener& listener, const model::IngressService& service) {
-  out.begin_object();
-  for (const auto& [key, name] : {std::pair("Gateway", &gateway.name), std::pair("Service", &service.name)}) {
+void write_gateway_pair(JsonWriter& out, const model::ConfigEntry& gateway, const std::string& service) {
+  for (const auto& [key, name] : {std::pair("Gateway", &gateway.name), std::pair("Service", &service)}) {
     out.key(key);
     out.begin_object();
     write_text(out, "Name", *name);
     out.end_object();
   }
   write_text(out, "GatewayKind", enum_text(gateway.kind));
+}
+
+void write_linked_services(Reading& reading, const model::ConfigEntry& gateway) {
+  std::set<std::string, model::NameLess> names;
+  for (const model::GatewayBackend& link : gateway.services) names.insert(link.name);
+  if (names.erase(std::string(model::kAnyService)) != 0)
+    for (const model::Node* node : reading.catalog().nodes())
+      for (const model::ServiceInstance* instance : reading.catalog().instances_on(node->id))
+        if (is_external(*instance)) names.insert(instance->name);
+  JsonWriter& out = reading.json();
+  for (const std::string& name : names) {
+    if (!reading.shows(model::AclResource::Service, name)) continue;
+    const model::GatewayBackend& link = *linked_service(gateway, name);
+    out.begin_object();
+    write_gateway_pair(out, gateway, name);
+    write_text(out, "CAFile", link.ca_file);
+    write_text(out, "CertFile", link.cert_file);
+    write_text(out, "KeyFile", link.key_file);
+    write_text(out, "SNI", link.sni);
+    out.key("FromWildcard");
+    out.boolean(link.name == model::kAnyService);
+    out.end_object();
+  }
+}
+
+std::uint64_t listed_node_index(const model::Catalog& catalog, std::string_view name) {
+  const model::Node* node = catalog.find_node(name);
+  const model::Server* server = node == nullptr ? nullptr : catalog.server_on(node->id);
+  return std::max(catalog.node_index(name), server == nullptr ? 0 : catalog.servers_index());
+}
+
+void write_gateway_service(JsonWriter& out, const model::ConfigEntry& gateway, const model::GatewayListener& listener, const model::IngressService& service) {
+  out.begin_object();
+  write_gateway_pair(out, gateway, service.name);
   write_text(out, "Protocol", enum_text(listener.protocol));
   out.key("Port");
   out.unsigned_integer(listener.port);
@@ -52,15 +87,14 @@ void write_gateway_service(JsonWriter& out, const model::ConfigEntry& gateway, c
 }
 
 using InstancesOf = std::vector<model::InstanceView> (*)(const model::Catalog&, std::string_view service);
-std::vector<model::InstanceView> own_instances(const model::Catalog& catalog, std::string_view service) { return catalog.instances_of(service); }
 std::vector<model::InstanceView> connect_instances(const model::Catalog& catalog, std::string_view service) { return catalog.connect_instances_of(service); }
 
 // Of instances of other services than the one that is asked for.
 std::uint64_t any_instance_index(const model::Catalog& catalog) { return std::max({catalog.instances_index(), catalog.checks_index(), catalog.config_index()}); }
 
 // Those of the service that is asked for. index: of what `write` shows of them.
-Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonWriter&, const model::InstanceView&), InstancesOf find = own_instances) {
-  if (!reading.newer(index)) return {};
+Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonWriter&, const model::InstanceView&), InstancesOf find = model::listed_instances_of) {
+  if (!reading.newer(std::max(index, builtin_service_index(reading.catalog(), reading.argument(0))))) return {};
   MESH_TRY(selection, Selection::of(reading));
   JsonWriter& out = reading.json();
   out.begin_list();
@@ -85,7 +119,7 @@ Status handlers::catalog_nodes(Reading& reading) {
   std::vector<const model::Node*> nodes = reading.catalog().nodes();
   reading.nearness().sort(nodes, [](const model::Node* node) { return std::string_view(node->id); });
   for (const model::Node* node : nodes) {
-    if (reading.shows(*node) && selection.has(*node)) selection.write(out, [&](JsonWriter& json) { write_json(json, *node); });
+    if (reading.shows(*node) && selection.has(*node)) selection.write(out, [&](JsonWriter& json) { write_node(json, *node); });
   }
   out.end_list();
   return {};
@@ -94,7 +128,7 @@ Status handlers::catalog_nodes(Reading& reading) {
 Status handlers::catalog_services(Reading& reading) {
   const bool by_instance = reading.target().query.has("node-meta") || reading.target().query.has("filter");
   const model::Catalog& catalog = reading.catalog();
-  if (!reading.newer(by_instance ? catalog.instances_index() : catalog.services_index())) return {};
+  if (!reading.newer(std::max(by_instance ? catalog.instances_index() : catalog.services_index(), catalog.servers_index()))) return {};
   MESH_TRY(selection, Selection::of(reading));
   JsonWriter& out = reading.json();
   out.begin_object();
@@ -103,6 +137,9 @@ Status handlers::catalog_services(Reading& reading) {
   } else {
     for (const model::ServiceSummary& service : catalog.services())
       if (reading.shows(model::AclResource::Service, service.name)) write_tags(out, service.name, service.tags);
+    const bool builtin = catalog.server_rows().size() != 0 && !catalog.has_service(model::kServerService);
+    if (builtin && !reading.target().flag("registered") && reading.shows(model::AclResource::Service, model::kServerService))
+      write_tags(out, std::string(model::kServerService), ListOf<std::string>());
   }
   out.end_object();
   return {};
@@ -122,10 +159,12 @@ Status handlers::health_ingress(Reading& reading) { return list_instances(readin
 
 Status handlers::catalog_gateway_services(Reading& reading) {
   MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Service, reading.argument(0))));
-  if (!reading.newer(reading.catalog().config_index())) return {};
+  const model::ConfigEntry* terminating = reading.catalog().config_entry(model::ConfigKind::TerminatingGateway, reading.argument(0));
+  if (!reading.newer(std::max(reading.catalog().config_index(), terminating == nullptr ? 0 : reading.catalog().instances_index()))) return {};
   const model::ConfigEntry* gateway = reading.catalog().config_entry(model::ConfigKind::IngressGateway, reading.argument(0));
   JsonWriter& out = reading.json();
   out.begin_list();
+  if (terminating != nullptr) write_linked_services(reading, *terminating);
   for (std::size_t i = 0; gateway != nullptr && i < gateway->listeners.size(); ++i)
     for (const model::IngressService& service : gateway->listeners[i].services)
       if (reading.shows(model::AclResource::Service, service.name)) write_gateway_service(out, *gateway, gateway->listeners[i], service);
@@ -135,7 +174,7 @@ Status handlers::catalog_gateway_services(Reading& reading) {
 
 // An unknown node is null, not an error. A filter is for the services.
 Status handlers::catalog_node(Reading& reading) {
-  if (!reading.newer(reading.catalog().node_index(reading.argument(0)))) return {};
+  if (!reading.newer(listed_node_index(reading.catalog(), reading.argument(0)))) return {};
   MESH_TRY(selection, Selection::of(reading));
   JsonWriter& out = reading.json();
   const model::Node* node = reading.catalog().find_node(reading.argument(0));
@@ -145,11 +184,11 @@ Status handlers::catalog_node(Reading& reading) {
   }
   out.begin_object();
   out.key("Node");
-  write_json(out, *node);
+  write_node(out, *node);
   out.key("Services");
   out.begin_object();
-  for (const model::ServiceInstance* instance : reading.catalog().instances_on(node->id)) {
-    if (reading.shows(*instance)) selection.write(out, instance->id, [&](JsonWriter& json) { write_json(json, *instance); });
+  for (const model::ServiceInstance* instance : listed_instances_on(reading.catalog(), node->id)) {
+    if (reading.shows(*instance)) selection.write(out, instance->id, [&](JsonWriter& json) { write_instance(json, *instance); });
   }
   out.end_object();
   out.end_object();
@@ -157,25 +196,34 @@ Status handlers::catalog_node(Reading& reading) {
 }
 
 Status handlers::catalog_node_services(Reading& reading) {
-  if (!reading.newer(reading.catalog().node_index(reading.argument(0)))) return {};
+  if (!reading.newer(listed_node_index(reading.catalog(), reading.argument(0)))) return {};
   MESH_TRY(selection, Selection::of(reading));
   JsonWriter& out = reading.json();
   const model::Node* node = reading.catalog().find_node(reading.argument(0));
   if (node != nullptr && !reading.shows(*node)) node = nullptr;
   out.begin_object();
   out.key("Node");
-  node != nullptr ? write_json(out, *node) : out.null();
+  node != nullptr ? write_node(out, *node) : out.null();
   out.key("Services");
   out.begin_list();
   if (node != nullptr) {
-    for (const model::ServiceInstance* instance : reading.catalog().instances_on(node->id)) {
-      if (reading.shows(*instance)) selection.write(out, [&](JsonWriter& json) { write_json(json, *instance); });
+    for (const model::ServiceInstance* instance : listed_instances_on(reading.catalog(), node->id)) {
+      if (reading.shows(*instance)) selection.write(out, [&](JsonWriter& json) { write_instance(json, *instance); });
     }
   }
   out.end_list();
   out.end_object();
   return {};
 }
+
+// A mesh has no peers. The index is constant, so that watchers wait instead of polling.
+Status handlers::peering_list(Reading& reading) {
+  if (reading.newer(1)) reading.json().raw("[]");
+  return {};
+}
+
+Status handlers::exported_services(Reading& reading) { return peering_list(reading); }
+Status handlers::imported_services(Reading& reading) { return peering_list(reading); }
 
 Status handlers::operator_usage(Reading& reading) {
   const model::Catalog& catalog = reading.catalog();

@@ -2,7 +2,9 @@
 #include "agent/http_api/v1/bodies.h"
 #include "agent/http_api/call.h"
 #include "agent/http_api/routes.h"
+#include "base/schema/message_tree.h"
 #include "model/names.h"
+#include "model/service/consul_proxy.h"
 
 namespace mesh::agent {
 namespace {
@@ -72,6 +74,11 @@ void write_from(std::unique_ptr<Call> call) {
   auto body = call->body_as<Body>();
   if (!body.ok()) return call->fail(body.error());
   if (const Status known = call->check_datacenter(body->datacenter); !known.ok()) return call->fail(known.error());
+  if constexpr (std::is_same_v<Body, CatalogRegistration>) {
+    const JsonValue json = call->json_body().value();
+    for (const auto& [name, value] : json.members())
+      if (body->service && same_spelling(name, "Service")) model::retain_proxy_json(value, *body->service);
+  }
   auto command = command_of(std::move(body).value(), call->view().datacenter);
   if (!command.ok()) return call->fail(command.error());
   apply(std::move(call), model::make_command(std::move(command).value()));

@@ -1,4 +1,5 @@
 // Handlers of /v1/coordinate/: where gossip places the members.
+#include "agent/http_api/call.h"
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/v1/shapes.h"
@@ -8,9 +9,25 @@
 namespace mesh::agent {
 namespace {
 
-const std::vector<Member>& members_of(const Reading& reading) {
-  static const std::vector<Member> none;
-  return reading.view().members == nullptr ? none : *reading.view().members;
+#define MESH_COORDINATE_UPDATE_FIELDS(F)             \
+  F(1, std::string, node, "Node", "required")        \
+  F(2, gossip::Coordinate, coordinate, "Coord", "required")
+struct CoordinateUpdate {
+  MESH_MESSAGE(CoordinateUpdate, MESH_COORDINATE_UPDATE_FIELDS)
+};
+MESH_MESSAGE_TABLE(CoordinateUpdate, MESH_COORDINATE_UPDATE_FIELDS)
+
+// Includes the external nodes that have a coordinate.
+std::vector<Member> members_of(const Reading& reading) {
+  std::vector<Member> all;
+  if (reading.view().members != nullptr) all = *reading.view().members;
+  for (const model::Node* node : reading.catalog().nodes()) {
+    auto coordinate = external_coordinate(*node);
+    if (!coordinate) continue;
+    all.emplace_back().name = node->name;
+    all.back().coordinate = std::move(coordinate);
+  }
+  return all;
 }
 
 bool is_placed(Reading& reading, const Member& member) {
@@ -50,6 +67,20 @@ Status handlers::coordinate_node(Reading& reading) {
     return {};
   }
   return error(Code::NotFound, "no network coordinate for node {}", reading.argument(0));
+}
+
+void handlers::coordinate_update(std::unique_ptr<Call> call) {
+  const auto body = call->body_as<CoordinateUpdate>();
+  if (!body.ok()) return call->fail(body.error());
+  if (!call->permits(to_write(model::AclResource::Node, body->node))) return;
+  if (!is_sane(body->coordinate))
+    return call->fail(error(Code::Invalid, "Coord: invalid coordinate; Vec needs {} numbers, and all values must be in range",
+                            gossip::kCoordinateDimensions));
+  model::RegisterCommand command;
+  command.node.name = body->node;
+  command.node.coordinate = encode(body->coordinate);
+  apply_and_show(std::move(call), model::make_command(std::move(command)),
+                 [](Call& done, const AgentView&, const model::CommandResult&) { done.ok(); });
 }
 
 // Of the servers, as Consul has it for its pool of all datacenters.

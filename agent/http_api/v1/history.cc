@@ -73,7 +73,7 @@ Result<WallTime> time_asked(const Call& call, std::string_view parameter, WallTi
 }
 
 bool is_undoable(const HistoryEntry& entry, std::string_view kind) {
-  return entry.table_id == model::kTableIntentions || entry.table_id == model::kTableConfig ||
+  return entry.table_id == model::kTableIntentions || entry.table_id == model::kTableConfig || entry.table_id == model::kTableExtendedConfig ||
          (entry.table_id == model::kTableAcl && kind != "token");
 }
 
@@ -192,7 +192,7 @@ Result<model::Command> rollback_of(const model::Catalog& catalog, const HistoryE
     if (is_inactive(rule)) rule.all_nodes = false;
     return model::make_command(model::IntentionUpsertCommand{std::move(rule), by});
   }
-  if (entry.table_id == model::kTableConfig) {
+  if (entry.table_id == model::kTableConfig || entry.table_id == model::kTableExtendedConfig) {
     MESH_TRY(config, rolled_back_row<model::ConfigEntry>(entry, undo));
     if (!exists) return model::make_command(model::ConfigDeleteCommand{.kind = config.kind, .name = config.name, .by = by});
     return model::make_command(model::ConfigPutCommand{.entry = std::move(config), .by = by});

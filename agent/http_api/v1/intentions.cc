@@ -10,6 +10,7 @@
 #include "agent/http_api/v1/shapes.h"
 #include "base/ascii.h"
 #include "base/schema/message_json.h"
+#include "base/uuid.h"
 #include "model/acl/attribution.h"
 #include "model/policy/authorize.h"
 #include "model/names.h"
@@ -155,6 +156,8 @@ Status handlers::intention_exact(Reading& reading) {
 }
 
 Status handlers::intention_by_id(Reading& reading) {
+  if (reading.catalog().intention(reading.argument(0)) == nullptr && !Uuid::parse(reading.argument(0)).ok())
+    return error(Code::Invalid, "failed intention lookup: the ID must be a UUID");
   if (!reading.newer(reading.catalog().intentions_index())) return {};
   return write_found(reading, reading.catalog().intention(reading.argument(0)));
 }

@@ -76,7 +76,7 @@ void Leaves::ask(const std::string& service, Entry& entry) {
   auto csr = net::make_csr(key);
   if (!csr.ok()) return take(entry, csr.error());
   entry.asking = true;
-  servers_.sign({.service = service, .csr = std::move(*csr), .node_id = view_->local.node().id}, loop_.now() + kLeafSignTime,
+  servers_.sign({.service = service, .csr = std::move(*csr), .node_id = view_->local.node().id, .on_demand = true}, loop_.now() + kLeafSignTime,
                 [this, service, key = std::move(key)](const Result<model::SignResponse>& response) mutable {
                   take(entries_.at(service), issued_leaf(service, std::move(key), response));
                   work();

@@ -97,11 +97,16 @@ void handlers::raft_peer_delete(std::unique_ptr<Call> call) {
 void handlers::agent_join(std::unique_ptr<Call> call) {
   const AgentView& view = call->view();
   const std::string ip = ip_of(call->argument(0));
-  const bool joined =
-      view.members != nullptr && std::any_of(view.members->begin(), view.members->end(), [&](const Member& member) {
-        return member.status == MemberStatus::Alive && (member.address == ip || model::same_name(member.name, ip));
-      });
-  if (joined) return call->ok();
+  const auto given = net::Address::parse(call->argument(0));
+  const std::vector<Member> members = view.members != nullptr ? *view.members : std::vector{member_of(view.catalog, view.local.node())};
+  const Member* other_port = nullptr;
+  for (const Member& member : members) {
+    if (member.status != MemberStatus::Alive || (member.address != ip && !model::same_name(member.name, ip))) continue;
+    if (!given.ok() || given->port == member.port) return call->ok();
+    other_port = &member;
+  }
+  if (other_port != nullptr)
+    return call->fail(error(Code::Precondition, "Failed to join {}: {} gossips on port {}", call->argument(0), other_port->name, other_port->port));
   call->fail(error(
       Code::Unsupported,
       "{} is not a member of this mesh; run 'meshctl token join' here and 'meshctl join' on that host",

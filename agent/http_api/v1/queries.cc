@@ -89,7 +89,8 @@ Status handlers::query_execute(Reading& reading) {
   const model::Catalog& catalog = reading.catalog();
   MESH_TRY(query, model::find_query(catalog, reading.argument(0)));
   MESH_TRY(limit, reading.target().number("limit"));
-  if (!reading.newer(std::max(catalog.queries_index(), catalog.service_health_index(query.selection.service)))) return {};
+  if (!reading.newer(std::max({catalog.queries_index(), catalog.service_health_index(query.selection.service),
+                               builtin_service_index(catalog, query.selection.service)}))) return {};
   query.selection.connect = query.selection.connect || reading.target().flag("connect");
   std::vector<model::InstanceView> views = model::run_query(catalog, query, reading.rights(), reading.view().made_at);
   reading.vary();

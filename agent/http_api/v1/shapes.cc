@@ -6,6 +6,7 @@
 #include "base/schema/message_json.h"
 #include "base/version.h"
 #include "model/names.h"
+#include "model/service/consul_proxy.h"
 #include "model/service/selectors.h"
 
 namespace mesh::agent {
@@ -32,10 +33,38 @@ void write_number(JsonWriter& out, std::string_view key, std::int64_t value) {
 
 }  // namespace
 
+void write_node(JsonWriter& out, const model::Node& node) {
+  if (!has_placeholder_id(node)) return write_json(out, node);
+  model::Node shown = node;
+  shown.id = {};
+  write_json(out, shown);
+}
+
+void write_instance(JsonWriter& out, const model::ServiceInstance& instance) {
+  out.begin_object();
+  write_instance_members(out, instance);
+  out.end_object();
+}
+
+void write_instance_members(JsonWriter& out, const model::ServiceInstance& instance) {
+  if (instance.proxy.json.empty()) return write_members(out, instance);
+  model::ServiceInstance rest = instance;
+  rest.proxy = {};
+  write_members(out, rest);
+  out.key("Proxy");
+  model::write_proxy(out, instance.proxy);
+}
+
 void write_check(JsonWriter& out, const model::Check& check, std::string_view node, const model::ServiceInstance* instance) {
   out.begin_object();
   write_text(out, "Node", node);
-  write_members(out, check);
+  if (check.type.empty() && !model::check_type(check.definition).empty()) {
+    model::Check typed = check;
+    typed.type = model::check_type(check.definition);
+    write_members(out, typed);
+  } else {
+    write_members(out, check);
+  }
   out.key("ServiceTags");
   instance == nullptr ? out.raw("[]") : write_texts(out, instance->tags);
   out.end_object();
@@ -43,7 +72,7 @@ void write_check(JsonWriter& out, const model::Check& check, std::string_view no
 
 void write_local_service(JsonWriter& out, const model::ServiceInstance& instance, std::string_view datacenter) {
   out.begin_object();
-  write_members(out, instance);
+  write_instance_members(out, instance);
   write_text(out, "Datacenter", datacenter);
   out.end_object();
 }
@@ -56,9 +85,9 @@ void write_local_check(JsonWriter& out, const LocalState& local, const model::Ch
 void write_health_entry(JsonWriter& out, const model::InstanceView& view) {
   out.begin_object();
   out.key("Node");
-  write_json(out, *view.node);
+  write_node(out, *view.node);
   out.key("Service");
-  write_json(out, *view.instance);
+  write_instance(out, *view.instance);
   out.key("Checks");
   out.begin_list();
   for (const model::Check* check : view.checks) write_check(out, *check, view.node->name, check->service_id.empty() ? nullptr : view.instance);
@@ -70,7 +99,7 @@ void write_catalog_service(JsonWriter& out, const model::InstanceView& view) {
   const model::Node& node = *view.node;
   const model::ServiceInstance& instance = *view.instance;
   out.begin_object();
-  write_text(out, "ID", node.id);
+  write_text(out, "ID", has_placeholder_id(node) ? std::string_view() : std::string_view(node.id));
   write_text(out, "Node", node.name);
   write_text(out, "Address", node.address);
   write_text(out, "Datacenter", node.datacenter);
@@ -99,7 +128,7 @@ void write_catalog_service(JsonWriter& out, const model::InstanceView& view) {
   out.key("ServiceEnableTagOverride");
   out.boolean(instance.enable_tag_override);
   out.key("ServiceProxy");
-  write_json(out, instance.proxy);
+  model::write_proxy(out, instance.proxy);
   out.key("ServiceConnect");
   write_json(out, instance.connect);
   write_text(out, "ServiceOwner", enum_text(instance.owner));

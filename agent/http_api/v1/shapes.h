@@ -24,6 +24,11 @@ inline void write_text(JsonWriter& out, std::string_view key, std::string_view v
   out.string(value);
 }
 
+// Use these instead of write_json(): they hide placeholder node IDs and expand the Proxy object.
+void write_node(JsonWriter& out, const model::Node& node);
+void write_instance(JsonWriter& out, const model::ServiceInstance& instance);
+void write_instance_members(JsonWriter& out, const model::ServiceInstance& instance);
+
 // HealthCheck: the row with the node's name and the tags of its instance; null: it is a check of the node.
 void write_check(JsonWriter& out, const model::Check& check, std::string_view node, const model::ServiceInstance* instance);
 // As agents show what is registered with them.

@@ -6,6 +6,7 @@
 #include "agent/http_api/v1/shapes.h"
 #include "base/ascii.h"
 #include "model/names.h"
+#include "model/service/consul_proxy.h"
 
 namespace mesh::agent {
 namespace {
@@ -22,6 +23,7 @@ Result<model::ServiceInstance> txn_instance(const JsonValue& json, model::TxnVer
   MESH_TRY(definition, from_request_json<model::ServiceDefinition>(json, {.allow_idle = true}));
   const auto faults = verb == model::TxnVerb::Set || verb == model::TxnVerb::Cas ? model::service_definition_faults(definition) : std::vector<std::string>();
   if (!faults.empty()) return error(Code::Invalid, "Service: {}", faults.front());
+  model::retain_proxy_json(json, definition);
   return model::instance_of(definition, {});
 }
 
@@ -87,10 +89,16 @@ void write_txn_row(JsonWriter& out, const model::Catalog& catalog, const model::
   out.begin_object();
   out.key(row.kv ? "KV" : row.service ? "Service" : row.check ? "Check" : "Node");
   if (row.kv) write_json(out, *row.kv);
-  else if (row.service) write_json(out, *row.service);
+  else if (row.service) write_instance(out, *row.service);
   else if (row.check) write_check(out, *row.check, row.node.value_or(model::Node{}).name, instance_checked(catalog, outcome, *row.check));
-  else write_json(out, row.node.value_or(model::Node{}));
+  else write_node(out, row.node.value_or(model::Node{}));
   out.end_object();
+}
+
+// The state machine's messages are replicated and cannot change.
+model::TxnError in_consul_words(model::TxnError failure) {
+  if (failure.what == "invalid session \"\"") failure.what += ": missing session";
+  return failure;
 }
 
 net::HttpResponse txn_response(const Call& call, const model::TxnOutcome& outcome) {
@@ -101,7 +109,7 @@ net::HttpResponse txn_response(const Call& call, const model::TxnOutcome& outcom
     out.null();
     out.key(failed ? "Errors" : "Results");
     out.begin_list();
-    for (const model::TxnError& one : outcome.errors) write_json(out, one);
+    for (const model::TxnError& one : outcome.errors) write_json(out, in_consul_words(one));
     for (const model::TxnRow& row : outcome.rows) write_txn_row(out, call.view().catalog, outcome, row);
     out.end_list();
     out.end_object();

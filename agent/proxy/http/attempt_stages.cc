@@ -49,7 +49,8 @@ net::HttpRequest head_for_application(const StageContext& context) {
   net::HttpRequest head = head_to_forward(context, inbound || context.connection.is_mirror());
   drop_payload_headers(*snapshot.tokens, head.headers);
   if (const TokenUse* tokens = context.call.stages().policy.token_use()) tokens->change(head);
-  if (context.instance->is_told_caller)
+  if (!context.instance->host_header.empty()) head.headers.set("host", context.instance->host_header);
+  if (context.instance->is_told_caller && !context.instance->mesh_http.sanitize_client_cert)
     tell_caller({snapshot.trust_domain, snapshot.datacenter}, context.from.source, context.service(),
                 head.headers);
   return head;
@@ -185,6 +186,45 @@ Step forward_to_agent(StageContext& context) {
   return open_upstream(context, pool, std::move(head));
 }
 
+// Applies the mesh entry's RequestNormalization. Runs before intentions, which must see the final request.
+Step normalize_request(StageContext& context) {
+  const LocalInstance* instance = context.call.local_instance();
+  if (instance == nullptr) return Step::Continue;
+  const model::RequestNormalization& settings = instance->mesh_http.incoming.normalization;
+  if (settings == model::RequestNormalization{}) return Step::Continue;
+  const auto reject = [&context](std::string_view what) {
+    return context.respond(
+        answered_with({.status = 400}, ReasonCode::NoRoute, fmt::format("the mesh entry rejects {}", what)));
+  };
+  net::HttpRequest& head = context.request.head;
+  const auto has_underscore = [](const auto& field) { return field.first.find('_') != std::string::npos; };
+  if (settings.underscore_headers == model::UnderscoreHeaders::Drop) {
+    std::erase_if(head.headers.fields(), has_underscore);
+    // An inbound request's port name points into the headers.
+    if (context.from.direction == Direction::Inbound)
+      context.port = head.headers.get(kPortHeader).value_or("");
+  }
+  if (settings.underscore_headers == model::UnderscoreHeaders::Reject &&
+      std::ranges::any_of(head.headers.fields(), has_underscore))
+    return reject("header names with underscores");
+  if (!head.path().starts_with('/')) return Step::Continue;
+  const bool keep = settings.escaped_slashes <= model::EscapedSlashes::Keep;
+  const std::string path = keep ? std::string(head.path()) : model::unescape_slashes(head.path());
+  const bool unescaped = path != head.path();
+  if (unescaped && settings.escaped_slashes == model::EscapedSlashes::Reject)
+    return reject("escaped slashes in the path");
+  head.target.replace(0, head.path().size(), model::normalize_segments(path, settings));
+  auto normal = model::normal_path(head.path());
+  context.request.path = normal.ok() ? std::move(*normal) : std::string();
+  if (!unescaped || settings.escaped_slashes != model::EscapedSlashes::Redirect) return Step::Continue;
+  if (head.target.starts_with("//") || head.target.starts_with("/\\"))
+    return reject("a redirect to another host");
+  OwnAnswer redirect{.status = 307};
+  redirect.headers.add("location", head.target);
+  return context.respond(
+      answered_with(std::move(redirect), ReasonCode::NoRoute, "the path has escaped slashes"));
+}
+
 Step deliver_locally(StageContext& context) {
   return run_stages(context, resolve_port, limit_rate, forward_to_application);
 }
@@ -286,10 +326,10 @@ Step ExternalAuthStage::resume(StageContext& context) const {
 
 Step HttpStages::on_attempt(StageContext& context) {
   if (context.from.direction == Direction::Inbound)
-    return run_stages(context, read_selection, policy, external_auth, deliver_locally);
+    return run_stages(context, read_selection, normalize_request, policy, external_auth, deliver_locally);
   if (select_instance(context) == Step::Respond) return Step::Respond;
   if (!context.instances.endpoint().local) return forward_to_agent(context);
-  return run_stages(context, policy, external_auth, deliver_locally);
+  return run_stages(context, normalize_request, policy, external_auth, deliver_locally);
 }
 
 Step HttpStages::on_resume(StageContext& context) const {

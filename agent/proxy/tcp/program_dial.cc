@@ -37,6 +37,7 @@ void ProgramDial::connected(Result<std::unique_ptr<net::Stream>> result) {
   if (tls_->roots == nullptr)
     return finish(error(Code::Unauthenticated, "cannot read the CA certificates for {}; see the agent's log", tls_->name));
   net::TlsClientOptions options;
+  options.identity = tls_->identity;
   options.trust = tls_->roots;
   options.server_name = tls_->name;
   options.deadline = deadline_;

@@ -238,7 +238,7 @@ TEST_CASE("intentions are read with the decision of the data plane") {
   EXPECT_EQ(list.items()[0].find("SourceNS")->string(), "default");
   EXPECT_EQ(json_of(at.get("/v1/connect/intentions/exact?source=WEB&destination=db")).find("Action")->string(), "allow");
   EXPECT_EQ(at.get("/v1/connect/intentions/exact?source=api&destination=db").status, 404);
-  EXPECT_EQ(at.get("/v1/connect/intentions/none").status, 404);
+  EXPECT_EQ(at.get("/v1/connect/intentions/11111111-2222-4333-8444-555555555555").status, 404);
   const auto allowed = [&](const std::string& pair) {
     return json_of(at.get("/v1/connect/intentions/check?" + pair)).find("Allowed")->boolean().value();
   };

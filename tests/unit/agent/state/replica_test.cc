@@ -82,9 +82,9 @@ TEST_CASE("tables of a later server are left aside") {
   model::WatchMessage message;
   message.kind = model::WatchKind::Delta;
   message.index = 21;
-  message.rows = {{model::kTableCatalogLast, "key", "value"}};
+  message.rows = {{model::kTableLast + 1, "key", "value"}};
   message.hashes = catalog_of(3, 20).table_hashes();
-  message.hashes.push_back({model::kTableCatalogLast, 99});
+  message.hashes.push_back({model::kTableLast + 1, 99});
   FakeChannel::send(rig.stream(), message);
   EXPECT(rig.replica.connected());
   EXPECT_EQ(rig.replica.catalog().index(), 21);

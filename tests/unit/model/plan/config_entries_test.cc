@@ -70,13 +70,13 @@ routes:
 TEST_CASE("all that is wrong in a file is told at once, with its place") {
   const auto entries = read_policy_file(
       "kind: service-splitter\nname: web\nsplits:\n  - {wieght: 100}\n---\n"
-      "- {kind: service-splitter, name: api, splits: [{weight: 50}]}\n- {kind: terminating-gateway, name: in}\n- {name: web}\n"
+      "- {kind: service-splitter, name: api, splits: [{weight: 50}]}\n- {kind: file-system-certificate, name: in}\n- {name: web}\n"
       "- {kind: service-defaults, name: a}\n- {kind: service-defaults, name: A}\n",
       "f.yaml");
   REQUIRE(!entries.ok());
   const std::string& told = entries.error().message;
   for (const char* part : {"f.yaml:4:6: splits[0].wieght: unknown name (did you mean weight?)", "\nf.yaml:6:3: the weights of Splits add up to 50, not 100",
-                           "\nf.yaml:7:10: unsupported entry kind 'terminating-gateway'", "`address:`", "\nf.yaml:8:3: an entry needs a kind",
+                           "\nf.yaml:7:10: unsupported entry kind 'file-system-certificate'", "`certificates:`", "\nf.yaml:8:3: an entry needs a kind",
                            "\nf.yaml:10:3: service-defaults/A is defined twice"}) {
     CAPTURE(told);
     CAPTURE(part);

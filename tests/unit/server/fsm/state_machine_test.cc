@@ -52,6 +52,7 @@ TEST_CASE("a node name that belongs to another node is refused and changes nothi
   Applier a;
   model::RegisterCommand body = registration("host-a");
   body.node.id = model::NodeId("11111111-0000-4000-8000-000000000000");
+  body.node.version = "1";  // an agent; the ID of an external node can be replaced
   a.run(body);
   body.node.id = model::NodeId("22222222-0000-4000-8000-000000000000");
   const std::uint64_t hash = a.catalog().hash();
@@ -457,7 +458,7 @@ TEST_CASE("a row of a later release or without sense is refused when loading") {
   StateMachine machine;
   machine.begin_load();
   EXPECT(outcome_of(machine.load({99, "k", "v"})) == Code::Unsupported);
-  EXPECT(outcome_of(machine.load({15, "k", "v"})) == Code::Unsupported);
+  EXPECT(outcome_of(machine.load({model::kTableLast.value() + 1, "k", "v"})) == Code::Unsupported);
   EXPECT(outcome_of(machine.load({16, "k", "\x0f"})) == Code::Corrupt);
 }
 

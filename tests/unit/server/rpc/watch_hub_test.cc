@@ -145,12 +145,12 @@ TEST_CASE("an agent of another release resumes by the tables that it holds") {
   }
   SUBCASE("a newer one, with a table that this server does not know and that is empty") {
     auto more = known;
-    more.push_back({model::kTableCatalogLast, 0});
+    more.push_back({model::kTableLast + 1, 0});
     EXPECT_EQ(rig.subscribe(index, more)->kinds(), resumed);
   }
   SUBCASE("a newer one that holds rows of such a table starts anew, to lose them") {
     auto more = known;
-    more.push_back({model::kTableCatalogLast, 1});
+    more.push_back({model::kTableLast + 1, 1});
     EXPECT_EQ(rig.subscribe(index, more)->kinds()[0], WatchKind::SnapshotBegin);
   }
 }

@@ -44,10 +44,10 @@ TEST_CASE("what Consul's clients send along is no matter while it says nothing")
 
 TEST_CASE("other kinds than there are: what to use instead") {
   ApiFixture at;
-  EXPECT_EQ(line(at.get("/v1/config/terminating-gateway")), "200 []");
-  EXPECT(line(at.put("/v1/config", R"({"Kind":"terminating-gateway"})")).find("`address:`") != std::string::npos);
+  EXPECT_EQ(line(at.get("/v1/config/file-system-certificate")), "200 []");
+  EXPECT(line(at.put("/v1/config", R"({"Kind":"file-system-certificate"})")).find("`certificates:`") != std::string::npos);
   EXPECT(line(at.get("/v1/config/nonsense/web")).starts_with("400 unsupported entry kind 'nonsense'; supported kinds: service-defaults"));
-  EXPECT_EQ(at.del("/v1/config/mesh/mesh").status, 400);
+  EXPECT_EQ(at.del("/v1/config/sameness-group/a").status, 400);
   EXPECT_EQ(line(at.put("/v1/config", R"({"Name":"web"})")), "400 Kind: required");
   EXPECT(at.commands.empty());
 }

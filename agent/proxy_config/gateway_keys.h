@@ -1,0 +1,54 @@
+// Fetches the inline certificates that this host's gateways use, with their private keys. They are stored in
+// DATA_DIR/cache/gateway-keys so that a gateway can restart without servers, and deleted when no longer used.
+// Agent loop; files are written on the disk thread.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <string>
+
+#include "agent/proxy_config/gateway_view.h"
+#include "net/loop/blocking_worker.h"
+#include "net/loop/timer.h"
+#include "net/rpc/rpc.h"
+
+namespace mesh::agent {
+
+class GatewayKeys {
+ public:
+  // Lists the stored keys (blocks). on_change follows a fetch; it is never called from update().
+  GatewayKeys(net::Loop& loop, net::RpcChannel& servers, net::BlockingWorker& disk,
+              const std::string& data_dir, UniqueFunction<void()> on_change);
+  GatewayKeys(const GatewayKeys&) = delete;
+  GatewayKeys& operator=(const GatewayKeys&) = delete;
+
+  void update(const AgentView& view);
+  [[nodiscard]] const GatewayKeyFiles& files() const { return files_; }
+
+ private:
+  using Versions = std::map<std::string, std::uint64_t>;  // the entry's modify index, by folded name
+
+  void fetch_next();
+  void store(const Result<Bytes>& response);
+  void finish(const Status& status);
+  void delete_unused();
+  [[nodiscard]] std::string path_of(const std::string& name) const { return folder_ + "/" + name + ".pem"; }
+
+  net::Loop& loop_;
+  net::RpcChannel& servers_;
+  net::BlockingWorker& disk_;
+  std::string folder_;
+  UniqueFunction<void()> on_change_;
+  model::NodeId node_id_;
+  std::array<std::uint64_t, 2> inputs_{};
+  Versions wanted_;
+  Versions fetched_;
+  std::optional<Versions::value_type> in_flight_;
+  std::size_t failures_ = 0;  // consecutive
+  GatewayKeyFiles files_;
+  std::unique_ptr<net::RpcCall> call_;
+  net::Timer timer_;
+  std::shared_ptr<char> alive_ = std::make_shared<char>();
+};
+
+}  // namespace mesh::agent

@@ -1,0 +1,66 @@
+#include "agent/proxy_config/gateway_view.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "model/routing/inline_certificate.h"
+#include "model/routing/terminating_gateway.h"
+#include "net/mesh_range.h"
+
+namespace mesh::agent {
+namespace {
+
+void add_external_instances(const AgentView& view, std::vector<LocalService>& out) {
+  if (view.catalog.config_entries(model::ConfigKind::TerminatingGateway).empty()) return;
+  for (const auto& [external, link] : model::terminated_instances(view.catalog, view.local.node().id)) {
+    if (out.size() == kLocalServicesMax) return;
+    LocalService service{.instance = model::instance_at_gateway(external)};
+    model::ServiceInstance& instance = service.instance;
+    const auto ip = net::IpAddress::parse(instance.address);
+    const bool loops = ip.ok() && net::is_mesh_address(*ip);
+    if (loops || instance.address.empty() || view.local.services().contains(instance.id)) continue;
+    if (!link->ca_file.empty())
+      instance.tls = {.name = link->sni.empty() ? instance.address : link->sni, .ca = link->ca_file};
+    service.link = std::make_shared<const model::GatewayBackend>(*link);
+    out.push_back(std::move(service));
+  }
+}
+
+void add_inline_certificates(const AgentView& view, const GatewayKeyFiles& keys,
+                             std::vector<LocalService>& out) {
+  if (keys.paths.empty()) return;
+  for (const auto& [id, service] : view.local.services()) {
+    const auto entries = model::inline_certificates_of(view.catalog, service.instance);
+    if (entries.empty()) continue;
+    for (model::Ingress& ingress : out.emplace_back(service).instance.ingress)
+      for (const model::ConfigEntry* entry : entries)
+        if (const auto file = keys.paths.find(model::fold_name(entry->name)); file != keys.paths.end())
+          ingress.certificates.emplace(entry->name, model::IngressTls{file->second, file->second});
+  }
+}
+
+bool same_added_service(const LocalService& a, const LocalService& b) {
+  return a.instance == b.instance && (a.link && b.link ? *a.link == *b.link : a.link == b.link);
+}
+
+}  // namespace
+
+AgentViewPtr GatewayView::extend(const AgentViewPtr& view, const GatewayKeyFiles& keys) {
+  const std::array local{view->local.revision(), keys.revision};
+  const std::array catalog{view->catalog.config_index(), view->catalog.instances_index()};
+  const bool local_changed = std::exchange(local_inputs_, local) != local;
+  if (std::exchange(catalog_inputs_, catalog) != catalog || local_changed) {
+    std::vector<LocalService> added;
+    add_external_instances(*view, added);
+    add_inline_certificates(*view, keys, added);
+    if (local_changed || !std::ranges::equal(added, added_, same_added_service)) extended_.reset();
+    added_ = std::move(added);
+  }
+  if (added_.empty()) return view;
+  if (!extended_) extended_ = view->local.with_services(added_, ++revision_);
+  auto copy = std::make_shared<AgentView>(*view);
+  copy->local = *extended_;
+  return copy;
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,149 @@
+#include "model/service/consul_proxy.h"
+
+#include <algorithm>
+
+#include "base/schema/message_json.h"
+#include "base/schema/message_tree.h"
+
+namespace mesh::model {
+namespace {
+
+// The field names in Consul's Proxy object, at any depth.
+constexpr std::string_view kProxyFieldNames[] = {"AccessLogs",
+                                                 "Checks",
+                                                 "Config",
+                                                 "Datacenter",
+                                                 "DestinationName",
+                                                 "DestinationNamespace",
+                                                 "DestinationPartition",
+                                                 "DestinationPeer",
+                                                 "DestinationServiceID",
+                                                 "DestinationServiceName",
+                                                 "DestinationType",
+                                                 "DialedDirectly",
+                                                 "DisableListenerLogs",
+                                                 "Enabled",
+                                                 "Expose",
+                                                 "JSONFormat",
+                                                 "ListenerPort",
+                                                 "LocalBindAddress",
+                                                 "LocalBindPort",
+                                                 "LocalBindSocketMode",
+                                                 "LocalBindSocketPath",
+                                                 "LocalPathPort",
+                                                 "LocalServiceAddress",
+                                                 "LocalServicePort",
+                                                 "LocalServiceSocketPath",
+                                                 "MeshGateway",
+                                                 "Mode",
+                                                 "OutboundListenerPort",
+                                                 "Path",
+                                                 "Paths",
+                                                 "Protocol",
+                                                 "TextFormat",
+                                                 "TransparentProxy",
+                                                 "Type",
+                                                 "Upstreams"};
+
+const JsonValue& member_spelled(const JsonValue& object, std::string_view name) {
+  static const JsonValue none;
+  for (const auto& [key, value] : object.members())
+    if (same_spelling(key, name)) return value;
+  return none;
+}
+
+// Clients decode into typed structures, so one mistyped value would break every reader of the service.
+bool has_proxy_field_type(std::string_view name, const JsonValue& value) {
+  const auto is_one_of = [name](std::initializer_list<std::string_view> names) {
+    return std::ranges::count(names, name) != 0;
+  };
+  if (is_one_of({"AccessLogs", "Config", "Expose", "MeshGateway", "TransparentProxy"}))
+    return value.is_object();
+  if (is_one_of({"Paths", "Upstreams"})) return !value.items().empty();
+  if (is_one_of({"Checks", "DialedDirectly", "DisableListenerLogs", "Enabled"}))
+    return value.boolean() == true;
+  if (name.ends_with("Port")) return value.integer() > 0 && value.integer() <= UINT16_MAX;
+  return !value.string().value_or("").empty();
+}
+
+// Omits unknown and empty fields. The JSON parser bounds the depth.
+JsonValue canonical_proxy(const JsonValue& object) {
+  JsonMembers out;
+  for (const std::string_view name : kProxyFieldNames) {
+    const JsonValue& value = member_spelled(object, name);
+    if (!has_proxy_field_type(name, value)) {
+      const bool is_upstream = member_spelled(object, "DestinationName").is_string();
+      if (name == "DestinationType" && is_upstream) out.emplace_back(name, JsonValue(std::string("service")));
+    } else if (value.is_list()) {
+      JsonList items;
+      std::ranges::transform(value.items(), std::back_inserter(items), canonical_proxy);
+      out.emplace_back(name, JsonValue(std::move(items)));
+    } else {
+      out.emplace_back(name, value.is_object() && name != "Config" ? canonical_proxy(value) : value);
+    }
+  }
+  return JsonValue(std::move(out));
+}
+
+std::string object_text(const JsonValue& object) {
+  std::string text;
+  JsonWriter out(text);
+  if (!object.members().empty()) write_json(out, object);
+  return text;
+}
+
+JsonValue parsed_or_null(std::string_view text) {
+  auto value = parse_json(text);
+  return value.ok() ? std::move(*value) : JsonValue();
+}
+
+}  // namespace
+
+void retain_proxy_json(const JsonValue& service, ServiceDefinition& definition) {
+  definition.proxy.json = object_text(canonical_proxy(member_spelled(service, "Proxy")));
+  if (!definition.connect.sidecar) return;
+  const JsonValue& sidecar = member_spelled(member_spelled(service, "Connect"), "SidecarService");
+  definition.connect.sidecar->json = object_text(sidecar);
+  definition.connect.sidecar->proxy.json = object_text(canonical_proxy(member_spelled(sidecar, "Proxy")));
+}
+
+void write_proxy(JsonWriter& out, const ServiceProxy& proxy) {
+  if (proxy.json.empty()) return write_json(out, proxy);
+  // The typed fields take precedence, because permissions were checked against them.
+  ServiceProxy typed = proxy;
+  typed.upstreams.clear();
+  const JsonValue registered = canonical_proxy(parsed_or_null(proxy.json));
+  out.begin_object();
+  write_members(out, typed);
+  for (const auto& [name, value] : registered.members()) {
+    if (name != "Upstreams" && row_named(ServiceProxy::table(), name) != nullptr) continue;
+    out.key(name);
+    write_json(out, value);
+  }
+  out.end_object();
+}
+
+std::optional<ServiceInstance> sidecar_of(const ServiceDefinition& definition) {
+  if (!definition.connect.sidecar) return std::nullopt;
+  const ServiceInstance parent = instance_of(definition, {});
+  const auto parsed =
+      from_json<ServiceDefinition>(parsed_or_null(definition.connect.sidecar->json), {.allow_idle = true});
+  const ServiceDefinition given = parsed.ok() ? *parsed : ServiceDefinition{};
+  ServiceInstance out;
+  out.kind = ServiceKind::ConnectProxy;
+  out.id = parent.id + "-sidecar-proxy";
+  out.name = given.name.empty() ? parent.name + "-sidecar-proxy" : given.name;
+  out.tags = given.tags.empty() ? parent.tags : given.tags;
+  out.meta = given.meta.empty() ? parent.meta : given.meta;
+  out.address = given.address.empty() ? parent.address : given.address;
+  out.port = given.port;
+  out.weights = given.weights == Weights{} ? parent.weights : given.weights;
+  out.proxy = definition.connect.sidecar->proxy;
+  out.proxy.service = parent.name;
+  out.proxy.service_id = parent.id;
+  if (out.proxy.address.empty()) out.proxy.address = "127.0.0.1";
+  if (out.proxy.port == 0) out.proxy.port = parent.port;
+  return out;
+}
+
+}  // namespace mesh::model

@@ -1,0 +1,22 @@
+// Preserves what API clients register about Envoy proxies, so that they can read it back. Pure; any thread.
+#pragma once
+
+#include <optional>
+
+#include "base/text/json.h"
+#include "model/service/service.h"
+
+namespace mesh::model {
+
+inline constexpr std::uint16_t kSidecarPortMin = 21000;  // as in Consul
+
+// Copies the Proxy and SidecarService objects of `service`, from which the definition was read.
+void retain_proxy_json(const JsonValue& service, ServiceDefinition& definition);
+
+// Writes every registered field, with Consul's spelling and defaults.
+void write_proxy(JsonWriter& out, const ServiceProxy& proxy);
+
+// The instance that Consul would register for the definition's SidecarService. The port is 0 unless given.
+[[nodiscard]] std::optional<ServiceInstance> sidecar_of(const ServiceDefinition& definition);
+
+}  // namespace mesh::model

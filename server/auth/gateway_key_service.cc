@@ -1,0 +1,74 @@
+#include "server/auth/gateway_key_service.h"
+
+#include "base/telemetry/log.h"
+#include "model/names.h"
+#include "net/crypto/crypto.h"
+#include "net/tls/identity.h"
+
+namespace mesh::server {
+namespace {
+
+// The ID is authenticated, so a ciphertext cannot be moved to another entry or replaced with a root's key.
+std::string sealed_key_id(const model::ConfigEntry& entry) {
+  return model::config_name(entry.kind, model::fold_name(entry.name));
+}
+
+Error missing_ca_key() {
+  return error(Code::Precondition, "this server has no ca.key in its data directory");
+}
+
+Result<std::string> open_private_key(const Ca& ca, const model::ConfigEntry& entry) {
+  if (!ca.has_key()) return missing_ca_key();
+  MESH_TRY(sealed, decode<model::SealedKey>(entry.sealed_key));
+  sealed.root_id = sealed_key_id(entry);
+  return ca.open(sealed);
+}
+
+}  // namespace
+
+Status seal_private_key(const Ca& ca, const model::Catalog& catalog, model::ConfigEntry& entry) {
+  if (entry.kind != model::ConfigKind::InlineCertificate) return {};
+  if (!ca.has_key()) return missing_ca_key();
+  const model::ConfigEntry* stored = catalog.config_entry(entry.kind, entry.name);
+  std::string key = std::exchange(entry.private_key, {});
+  if (key.empty()) {
+    const model::ConfigEntry* source = entry.sealed_key.empty() ? stored : &entry;  // a rollback has one
+    if (source == nullptr) return error(Code::Invalid, "PrivateKey is missing");
+    MESH_TRY(opened, open_private_key(ca, *source));
+    key = std::move(opened);
+  }
+  const auto identity = net::TlsIdentity::from_pem(entry.certificate, key, net::TlsWorld::Outside);
+  // A fresh nonce would turn every repeated write into a change.
+  const bool unchanged = stored != nullptr && stored->certificate == entry.certificate;
+  entry.sealed_key = unchanged ? stored->sealed_key : encode(ca.seal(sealed_key_id(entry), key));
+  net::wipe(key);
+  if (identity.ok()) return {};
+  return error(Code::Invalid, "Certificate and PrivateKey are not a usable pair: {}",
+               identity.error().message);
+}
+
+void GatewayKeyService::serve(RpcService& rpc) {
+  rpc.add<model::GatewayKeyRequest>({model::kGatewayKeyPath, Wish::Sign, retry_safe, rpc.leader()}, this,
+                                    &GatewayKeyService::fetch);
+}
+
+Result<model::GatewayKeyResponse> GatewayKeyService::fetch(
+    const Request<model::GatewayKeyRequest>& request) const {
+  if (!parts_.host.serves()) return error(Code::Unavailable, "this server is not the leader");
+  const bool local = request.peer.kind == net::RpcPeer::Kind::Local;
+  const std::string node_id = local ? request.message.node_id.text() : request.peer.id;
+  const model::Member* member = parts_.state().member(node_id);
+  const model::Catalog& catalog = parts_.state().catalog();
+  for (const model::ServiceInstance* gateway : catalog.instances_on(node_id)) {
+    if (member == nullptr || !model::service_allowed(member->services, gateway->name)) continue;
+    for (const model::ConfigEntry* entry : model::inline_certificates_of(catalog, *gateway)) {
+      if (!model::same_name(entry->name, request.message.name)) continue;
+      MESH_TRY(key, open_private_key(parts_.ca, *entry));
+      LOG_INFO("gateway key delivered", {"certificate", entry->name}, {"node", member->name});
+      return model::GatewayKeyResponse{entry->certificate, std::move(key)};
+    }
+  }
+  return error(Code::Denied, "no gateway on this host uses the requested certificate");
+}
+
+}  // namespace mesh::server
