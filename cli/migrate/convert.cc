@@ -10,6 +10,7 @@
 #include "base/uuid.h"
 #include "cli/output.h"
 #include "model/acl/login.h"
+#include "model/config/unsupported_fields.h"
 #include "model/names.h"
 #include "model/policy/authorize.h"
 #include "model/policy/intention_check.h"
@@ -197,7 +198,14 @@ void add_config_entry(const JsonValue& json, Converted& out) {
                       "private keys are not copied; write it with 'meshctl apply'");
   if (!model::config_kind(kind).ok())
     return out.report(MigrationSeverity::Unsupported, name, "the mesh has no entries of this kind");
-  auto entry = read_strictly<model::ConfigEntry>(json_without(json, {"Status"}));
+  std::vector<std::string> ignored;
+  auto entry = from_json<model::ConfigEntry>(json_without(json, {"Status", "Hash"}),
+                                             {.refuse_unknown = true,
+                                              .allow_idle = true,
+                                              .may_ignore = model::is_inert_entry_field,
+                                              .ignored = &ignored});
+  for (const std::string& field : ignored)
+    out.report(MigrationSeverity::Note, name, field + " has no effect");
   if (entry.ok() && kind == "mesh") entry->name = kind;  // Consul omits its fixed name
   const std::string problem = entry.ok()
                                   ? fmt::format("{}", fmt::join(model::config_entry_faults(*entry), "; "))

@@ -39,7 +39,7 @@ DATA = [
     token(103, "expired", ExpirationTime=go_time(1000)),
     (METHOD, {"Name": "nomad", "Type": "jwt", "Config": {"JWKSURL": "http://127.0.0.1:1/jwks"}}),
     (RULE, {"ID": uuid(104), "AuthMethod": "nomad", "BindType": "service", "BindName": "web"}),
-    entry({"Kind": "service-defaults", "Name": "api", "Protocol": "http"}),
+    entry({"Kind": "service-defaults", "Name": "api", "Protocol": "http", "MeshGateway": {"Mode": "local"}}),
     entry({"Kind": "jwt-provider", "Name": "sso", "JSONWebKeySet": {"Local": {"Filename": "/nonexistent"}}}),
     sources("api", allow("web"), {"Name": "*", "Action": "deny"}, JWT=JWT),
     (INTENTION, {"ID": uuid(105), "SourceName": "api", "DestinationName": "db", "Action": "allow"}),
