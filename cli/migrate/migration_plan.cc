@@ -150,8 +150,8 @@ Status check_result(model::Catalog mesh, const std::vector<MigrationItem>& chang
       MESH_TRY_STATUS(change(model::kTableAcl, model::acl_key(item.acl->kind, item.acl->id), *item.acl));
     if (item.query) MESH_TRY_STATUS(change(model::kTableQueries, item.query->id, *item.query));
     if (item.entry)
-      MESH_TRY_STATUS(
-          change(model::kTableConfig, model::config_key(item.entry->kind, item.entry->name), *item.entry));
+      MESH_TRY_STATUS(change(model::config_table(item.entry->kind),
+                             model::config_key(item.entry->kind, item.entry->name), *item.entry));
     entries_change = entries_change || item.entry;
   }
   if (mesh.acl_rows().size() > model::kAclObjectsMax || mesh.acl_bytes() > model::kAclBytesMax)

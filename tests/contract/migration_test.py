@@ -41,6 +41,7 @@ DATA = [
     (RULE, {"ID": uuid(104), "AuthMethod": "nomad", "BindType": "service", "BindName": "web"}),
     entry({"Kind": "service-defaults", "Name": "api", "Protocol": "http", "MeshGateway": {"Mode": "local"}}),
     entry({"Kind": "jwt-provider", "Name": "sso", "JSONWebKeySet": {"Local": {"Filename": "/nonexistent"}}}),
+    entry({"Kind": "mesh", "Meta": {"owner": "ops"}}),
     sources("api", allow("web"), {"Name": "*", "Action": "deny"}, JWT=JWT),
     (INTENTION, {"ID": uuid(105), "SourceName": "api", "DestinationName": "db", "Action": "allow"}),
     (INTENTION, {"SourceName": "old", "DestinationName": "api", "Action": "allow", "JWT": JWT}),
