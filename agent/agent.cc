@@ -49,6 +49,7 @@ Status Agent::start(const std::vector<model::ServiceDefinition>& services, const
   local_ = std::move(configured.state);
   own_checks_ = std::move(configured.check_ids);
   if (disk_) restore();
+  started_ = true;
   leave_out_forbidden();
   local_changed();
   link_.start();
@@ -177,6 +178,16 @@ void Agent::commit_reload(LocalConfig prepared, model::ScriptChecks scripts) {
   leave_out_forbidden();
   if (store_) store_->changed(local_);  // a service of the API may have become one of the configuration
   local_changed();
+}
+
+containers::Rejections Agent::set_containers(const std::vector<model::ServiceDefinition>& services) {
+  const std::uint64_t revision = local_.revision();
+  auto rejections = containers_.apply(services, servers_now(), local_, [this](const auto& service) {
+    return check_allowed(service.name, service.proxy);
+  });
+  if (store_ && local_.revision() != revision) store_->changed(local_);
+  if (started_ && local_.revision() != revision) local_changed();
+  return rejections;
 }
 
 void Agent::check_result(const std::string& check_id, model::CheckStatus status, std::string_view output) {

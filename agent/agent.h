@@ -22,6 +22,7 @@
 #include "agent/state/catalog_link.h"
 #include "agent/checks/external.h"
 #include "agent/checks/runner.h"
+#include "agent/containers/registrations.h"
 #include "agent/control.h"
 #include "agent/state/local_config.h"
 #include "agent/state/local_state.h"
@@ -85,6 +86,10 @@ class Agent {
   void commit_reload(LocalConfig prepared, model::ScriptChecks scripts);
   void set_check_tls(const model::Config::CheckTls& settings);
 
+  // Replaces the services of containers. Call it before start() too, so that they keep their catalog entries
+  // and check results across a restart.
+  containers::Rejections set_containers(const std::vector<model::ServiceDefinition>& services);
+
   [[nodiscard]] AgentViewPtr view() const { return view_; }
   // The servers say that this node is no member any more, and nobody ends this process: on the agent loop, once, with what a
   // person should do.
@@ -142,6 +147,8 @@ class Agent {
   std::unique_ptr<LocalStore> store_;
   std::unique_ptr<CatalogCache> cache_;
   AgentMetrics metrics_;
+  containers::Registrations containers_;
+  bool started_ = false;
   std::vector<std::string> aliases_;       // ids of such checks
   std::vector<std::string> own_checks_;    // of the configuration, outside of its services
   std::string leader_;

@@ -109,12 +109,26 @@ Status AgentPart::open_gossip() {
 }
 
 Status AgentPart::start() {
+  open_containers();
   MESH_TRY_STATUS(agent_->start(options_.config.services, options_.config.checks));
   api_.start();  // now it knows the catalog of the last run: nobody is told that there is none
   if (!options_.membership) return {};
   gossip_->join();
   start_discovery();
   return open_mesh();
+}
+
+void AgentPart::open_containers() {
+  const model::Config& config = options_.config;
+  if (options_.membership) {
+    containers_ = std::make_unique<ContainerPart>(loop_, *agent_, api_, config, [this](auto listeners) {
+      if (mesh_ != nullptr) mesh_->set_container_listeners(std::move(listeners));
+    });
+    return;
+  }
+  for (const model::ServiceDefinition& service : config.services)
+    if (!service.netns.empty())
+      LOG_WARN("service not registered: 'meshd dev' does not support netns", {"service", service.name});
 }
 
 Status AgentPart::open_mesh() {
@@ -129,6 +143,7 @@ Status AgentPart::open_mesh() {
                                .dns = dns_,
                                .on_dns_answers = [this](UniqueFd raw) { api_.answer_steered_through(std::move(raw)); }},
                               *channel_, *agent_->disk(), rng_.fork()));
+  mesh_->set_container_listeners(containers_->listeners());
   mesh_->update(agent_->view());
   return {};
 }
@@ -219,6 +234,7 @@ void AgentPart::commit_reload(PreparedReload prepared) {
   agent_->commit_reload(std::move(prepared.local), config.script_checks);
   agent_->set_check_tls(config.check_tls);
   if (mesh_ != nullptr) mesh_->reload(config);
+  if (containers_ != nullptr) containers_->reload(config);
   // The next reload is compared with these.
   options_.config.dns = config.dns;
   options_.config.tokens = config.tokens;
@@ -262,6 +278,7 @@ DoctorInput AgentPart::doctor_input() {
                    .bind = driver.local().ip,
                    .peers = agent::doctor::select_peers(*input.view, rng_)};
   input.servers = &agent_->servers();
+  input.containers = containers_->findings();
   return input;
 }
 
@@ -280,7 +297,11 @@ agent::Examine AgentPart::examine() {
 agent::Explain AgentPart::probe() {
   return [this](model::ExplainQuestion question, agent::ExamineDone done) {
     loop_.post([this, question = std::move(question), done = std::move(done)]() mutable {
-      doctor_.probe(question, on_api_loop(std::move(done)));
+      auto respond = on_api_loop(std::move(done));
+      doctor_.probe(question, [this, question, next = std::move(respond)](Result<model::Diagnosis> steps) mutable {
+        if (steps.ok() && containers_ != nullptr) containers_->explain(question, steps->findings);
+        next(std::move(steps));
+      });
     });
   };
 }
@@ -347,6 +368,7 @@ agent::Explain AgentPart::explain() {
       Result<model::Diagnosis> steps = not_joined();
       if (mesh_ != nullptr) steps = error(Code::Unavailable, "this agent has no catalog yet");
       if (mesh_ != nullptr && mesh_->snapshot() != nullptr) steps = proxy::explain(*mesh_->snapshot(), question);
+      if (steps.ok() && containers_ != nullptr) containers_->explain(question, steps->findings);
       (void)api_.loop().ref().post([done = std::move(done), steps = std::move(steps)]() mutable { done(std::move(steps)); });
     });
   };
@@ -391,6 +413,7 @@ void AgentPart::on_view(agent::AgentViewPtr view) {
 }
 
 void AgentPart::stop() {
+  containers_.reset();
   mesh_.reset();  // before the sockets that it has handed over
   gossip_keys_.reset();
   discovery_.reset();

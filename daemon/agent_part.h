@@ -16,6 +16,7 @@
 #include "base/rng.h"
 #include "daemon/clone_guard.h"
 #include "daemon/api_loop.h"
+#include "daemon/container_part.h"
 #include "daemon/doctor.h"
 #include "daemon/doctor_run.h"
 #include "agent/membership/gossip_keys.h"
@@ -100,6 +101,7 @@ class AgentPart {
  private:
   Status open_gossip();
   Status open_mesh();
+  void open_containers();
   void servers_told(const std::vector<std::string>& servers);
   void servers_seen(const std::vector<std::string>& servers);
   void tell_servers();
@@ -129,6 +131,7 @@ class AgentPart {
   std::unique_ptr<GossipPart> gossip_;
   std::unique_ptr<GossipKeys> gossip_keys_;
   std::unique_ptr<MeshPart> mesh_;
+  std::unique_ptr<ContainerPart> containers_;  // null unless the host has joined
   dns::Server::SteeredSockets dns_;
   std::vector<std::string> servers_told_;  // by servers, or at the join
   std::vector<std::string> servers_seen_;  // by gossip

@@ -262,6 +262,10 @@ void ApiLoop::answer_steered_through(UniqueFd raw) {
   loop().post([this, raw = std::move(raw)]() mutable { dns_->answer_steered_through(std::move(raw)); });
 }
 
+void ApiLoop::set_container_sockets(dns::Server::ContainerSockets sockets) {
+  loop().post([this, sockets = std::move(sockets)] { dns_->set_container_sockets(sockets); });
+}
+
 void ApiLoop::stop() {
   if (http_ == nullptr) return;
   Mailbox<bool> drained(1);

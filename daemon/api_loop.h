@@ -70,6 +70,7 @@ class ApiLoop {
   // For the questions that meshd-steer brings. REQUIRES open(), before start(); called once.
   [[nodiscard]] Result<dns::Server::SteeredSockets> listen_steered() { return dns_->listen_steered(); }
   void answer_steered_through(UniqueFd raw);
+  void set_container_sockets(dns::Server::ContainerSockets sockets);
 
   // After open().
   [[nodiscard]] std::vector<net::Endpoint> http_endpoints() const { return http_->endpoints(); }

@@ -40,6 +40,7 @@ doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) 
   agent::look_at_host(input.facts);
   doctor::Findings out = agent::findings_of(input.facts);
   if (input.files) doctor::append(out, check_files(*input.files));
+  doctor::append(out, std::move(input.containers));
   doctor::append(out, doctor::health_findings(input.view->local));
   doctor::append(out, doctor::registration_findings(input.view->local));
   if (input.snapshot != nullptr)

@@ -32,6 +32,7 @@ struct DoctorInput {
   agent::ServerClient* servers = nullptr;
   const proxy::Proxy* data_plane = nullptr;
   proxy::ProxySnapshotPtr snapshot{};  // null until the first catalog has arrived
+  agent::doctor::Findings containers{};
 };
 
 class Doctor {

@@ -140,6 +140,11 @@ void MeshPart::update(const agent::AgentViewPtr& view) {
   update_when_due();
 }
 
+void MeshPart::set_container_listeners(std::shared_ptr<const std::vector<proxy::ServiceBind>> listeners) {
+  container_listeners_ = std::move(listeners);
+  publish();
+}
+
 void MeshPart::update_when_due() {
   const MonoTime started = loop_.now();
   if (started < schedule_.next_update()) return update_timer_.start_at(schedule_.next_update());
@@ -193,7 +198,8 @@ void MeshPart::publish() {
                             .tracing = traces_->tracing(),
                             .registered = dev_ ? nullptr : registered_->addresses(),
                             .accounts = callers_->accounts(),
-                            .dev = dev_ ? &*dev_ : nullptr});
+                            .dev = dev_ ? &*dev_ : nullptr,
+                            .containers = container_listeners_});
   publish_timer_.start_at(agent::PublishSchedule::rebuild_time(loop_.now(), now, next->rules->until()));
   if (next == published_) return;
   published_ = next;

@@ -70,6 +70,7 @@ class MeshPart {
   // Binds the listeners and starts the workers. Errors: Proxy::start's.
   Status open(Options options, net::RpcChannel& servers, net::BlockingWorker& disk, Rng rng);
   void update(const agent::AgentViewPtr& view);
+  void set_container_listeners(std::shared_ptr<const std::vector<proxy::ServiceBind>> listeners);
   // The configuration was read again. REQUIRES open().
   void reload(const model::Config& config);
   // First the connections to this host's services end, then those of its programs, all by the deadline. on_drained: on the agent loop.
@@ -144,6 +145,7 @@ class MeshPart {
   std::unique_ptr<agent::TraceExporter> traces_;
   std::optional<agent::DevListeners> dev_;
   agent::ProxyFeed feed_;
+  std::shared_ptr<const std::vector<proxy::ServiceBind>> container_listeners_;
   net::Timer expiry_timer_{loop_, [this] { expire_series(); }};
   net::Timer publish_timer_;  // until a grant is over, or changes have waited long enough
   agent::PublishSchedule schedule_;

@@ -1,6 +1,7 @@
 daemon_args = {'include_directories': root, 'implicit_include_directories': false, 'cpp_pch': '../base/pch/pch.h', 'install': true}
 
 subdir('steer')
+subdir('netns')
 steering_lib = static_library('steering', 'steer/client/egress_log.cc', 'steer/client/steer_client.cc', 'steer/client/steering.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h',
   dependencies: [base, net, steer_protocol])
@@ -15,7 +16,7 @@ daemon_deps = [base, model, net, gossip_driver, agent, agent_drivers, agent_dns,
 daemon_lib = static_library('daemon', 'agent_part.cc', 'commands/agent_verbs.cc', 'api_loop.cc', 'process/burst_memory.cc', 'commands/command_line.cc', 'process/descriptors.cc', 'doctor.cc',
   'doctor_files.cc', 'doctor_run.cc',
   'host_config.cc', 'commands/join.cc', 'process/line_log.cc', 'mesh_part.cc', 'node_process.cc', 'process/notify.cc', 'process/parcel.cc', 'process/process.cc', 'process/process_metrics.cc',
-  'https_files.cc', 'startup.cc',
+  'container_part.cc', 'https_files.cc', 'startup.cc',
   'address_watch.cc', 'clone_guard.cc', 'commands/identity_verbs.cc', 'readiness.cc', 'process/reexec.cc', 'commands/run_agent.cc', 'server_discovery.cc',
   replace_sources,
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h', dependencies: daemon_deps)

@@ -45,7 +45,8 @@ net_loop_lib = static_library('net_loop', 'loop/loop.cc', 'loop/timer_uv.cc', kw
 net_crypto_lib = static_library('net_crypto', crypto_sources, kwargs: net_kwargs)
 net_lib = static_library('net',
   'address.cc', 'host/cgroup_tree.cc', 'socket/connect.cc', 'http/document_fetch.cc', 'http/gunzip.cc', 'http/gzip.cc',
-  'tar.cc', 'socket/handed_stream.cc', 'ip_network.cc', 'socket/kept_sockets.cc', 'socket/listener.cc', 'host/original_destination.cc', 'host/own_address.cc', 'host/port_owner.cc', 'socket/reach.cc', 'loop/readable.cc', 'host/resolv_conf.cc', 'socket/resolver.cc',
+  'tar.cc', 'socket/handed_stream.cc', 'ip_network.cc', 'socket/kept_sockets.cc', 'socket/listener.cc',
+  'socket/namespace_sockets.cc', 'host/original_destination.cc', 'host/own_address.cc', 'host/port_owner.cc', 'socket/reach.cc', 'loop/readable.cc', 'host/resolv_conf.cc', 'socket/resolver.cc',
   'rpc/rpc.cc', 'rpc/rpc_dial.cc', 'rpc/rpc_grpc.cc', 'rpc/rpc_half.cc', 'rpc/rpc_http2_channel.cc', 'rpc/rpc_http2_listener.cc', 'rpc/rpc_local.cc',
   'rpc/rpc_metrics.cc', 'rpc/rpc_redial.cc', 'rpc/rpc_tls.cc',
   'loop/send_batch.cc', 'loop/signal.cc', 'socket/socket_access.cc', 'host/socket_owner.cc', 'socket/sockets.cc', 'socket/stream.cc', 'socket/stream_share.cc', 'socket/tcp_limits.cc',

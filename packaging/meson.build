@@ -4,7 +4,8 @@ fs = import('fs')
 unit_data = configuration_data()
 unit_data.set('sbindir', get_option('prefix') / get_option('sbindir'))
 unit_data.set('common', fs.read('common.service.in').replace('@bindir@', get_option('prefix') / get_option('bindir')))
-foreach unit : ['meshd.service', 'meshd-server.service', 'meshd-steer.service', 'meshd-check.socket', 'meshd-check@.service']
+foreach unit : ['meshd.service', 'meshd-server.service', 'meshd-steer.service', 'meshd-check.socket', 'meshd-check@.service',
+                'meshd-netns.service']
   configure_file(input: unit + '.in', output: unit, configuration: unit_data,
     install: true, install_dir: get_option('prefix') / 'lib/systemd/system')
 endforeach
@@ -12,14 +13,15 @@ configure_file(input: 'meshd-steer-generator.in', output: 'meshd-steer-generator
   install: true, install_dir: get_option('prefix') / 'lib/systemd/system-generators', install_mode: 'rwxr-xr-x')
 install_data('meshd.sysusers', rename: 'meshd.conf', install_dir: get_option('prefix') / 'lib/sysusers.d')
 texts = []
-foreach program : [[meshctl, 'meshctl', '1'], [meshd, 'meshd', '8'], [meshd_steer, 'meshd-steer', '8']]
+foreach program : [[meshctl, 'meshctl', '1'], [meshd, 'meshd', '8'], [meshd_steer, 'meshd-steer', '8'],
+                   [meshd_netns, 'meshd-netns', '8']]
   foreach text : [[program[1] + '.' + program[2], 'man', get_option('mandir') / 'man' + program[2]],
                   [program[1], 'bash', get_option('datadir') / 'bash-completion/completions']]
     texts += custom_target(text[0], output: text[0], command: [program[0], 'completion', '--format', text[1]], capture: true,
       install: true, install_dir: get_option('prefix') / text[2])
   endforeach
 endforeach
-alias_target('installed', meshctl, meshd, meshd_server, meshd_steer, texts)
+alias_target('installed', meshctl, meshd, meshd_server, meshd_steer, meshd_netns, texts)
 # The daemons and ufw look there, whatever the prefix.
 install_emptydir('/etc/meshd/conf.d')
 install_data('firewall/meshd.ufw', rename: 'meshd', install_dir: '/etc/ufw/applications.d')

@@ -1,6 +1,6 @@
 # Suites: 'e2e' tests run the real programs. 'full' tests are slow, so only scripts/test --full and plain meson test run them.
 requires = find_program('requires')
-programs = [meshd, meshd_server, meshctl, meshd_steer]
+programs = [meshd, meshd_server, meshctl, meshd_steer, meshd_netns]
 needs_hosts = ['root', 'namespaces']
 needs_bpf = needs_hosts + ['bpf']
 
@@ -43,6 +43,10 @@ e2e_tests = {
   'clone': {},
   'cluster': {},
   'connections': {},
+  'containers_churn': {'script': 'containers', 'args': [build_root, 'churn'], 'needs': needs_bpf + ['[containers]'],
+    'full': true, 'timeout': 1500, 'priority': 1},
+  'containers_namespaces': {'script': 'containers', 'args': [build_root, 'namespaces']},
+  'containers_podman': {'script': 'containers', 'args': [build_root, 'podman'], 'needs': needs_bpf + ['[containers]'], 'full': true},
   'debug': {'needs': needs_bpf + ['[programs]']},
   'demo': {'args': [build_root, 'root'], 'needs': needs_bpf + ['[demo]'], 'full': true, 'alone': true},
   'demo_unprivileged': {'script': 'demo', 'args': [build_root, 'unprivileged'], 'needs': ['[demo-dev]']},
@@ -92,7 +96,7 @@ endforeach
 foreach name, spec : e2e_tests
   script = files('e2e' / spec.get('script', name) + '_test.py')
   test('e2e_' + name, requires, args: [spec.get('needs', needs_bpf), '--', script, spec.get('args', build_root)],
-    depends: e2e_programs, suite: spec.get('full', false) ? ['e2e', 'full'] : 'e2e', timeout: 300,
+    depends: e2e_programs, suite: spec.get('full', false) ? ['e2e', 'full'] : 'e2e', timeout: spec.get('timeout', 300),
     is_parallel: not spec.get('alone', false), priority: spec.get('priority', 0))
 endforeach
 

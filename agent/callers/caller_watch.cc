@@ -14,6 +14,7 @@ namespace {
 std::vector<ServiceProcess> processes_of(const LocalState& local) {
   std::vector<ServiceProcess> all;
   for (const auto& [id, service] : local.services()) {
+    if (service.in_namespace) continue;  // a host process on the same port must not get its identity
     ServiceProcess one{id, model::fold_name(service.instance.name), service.instance.process, {}};
     if (const auto ip = dial_ip(service.instance.address))
       for (const model::ServicePort& port : service.instance.ports) one.listens.push_back({*ip, port.port});

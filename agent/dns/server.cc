@@ -1,5 +1,6 @@
 #include "agent/dns/server.h"
 
+#include <fcntl.h>
 #include <netinet/in.h>
 
 #include <algorithm>
@@ -73,7 +74,7 @@ Status Server::listen_once(const net::Address& where) {
   const std::size_t index = listeners_.size();
   MESH_TRY(udp, net::UdpSocket::bind(loop_, where, {.receive_buffer_bytes = kUdpReceiveBytes, .dropped = counters_.udp_dropped},
                                      [this, index](const net::Address& from, ByteView packet) {
-                                       on_datagram(index, from, packet);
+                                       on_datagram(listeners_[index].udp, from, packet);
                                      }));
   MESH_TRY(tcp, net::StreamListener::listen(
                     loop_, udp->local(), {},
@@ -95,6 +96,27 @@ Result<Server::SteeredSockets> Server::listen_steered() {
 void Server::answer_steered_through(UniqueFd raw) {
   CHECK(steered_, "nothing is steered here");
   listeners_[*steered_].udp->answer_through(std::move(raw), net::kDnsPort);
+}
+
+void Server::set_container_sockets(const ContainerSockets& sockets) {
+  std::erase_if(containers_, [&](const auto& entry) { return !sockets.contains(entry.first); });
+  for (const auto& [udp, tcp] : sockets) {
+    const Status opened = containers_.contains(udp) ? Status() : listen_in_container(udp, tcp);
+    if (!opened.ok()) LOG_WARN("cannot serve DNS in a container", {"error", opened.error()});
+  }
+}
+
+Status Server::listen_in_container(const net::SharedFd& udp_socket, const net::SharedFd& tcp_socket) {
+  UniqueFd duplicate(fcntl(udp_socket->get(), F_DUPFD_CLOEXEC, 0));
+  if (!duplicate) return io_error("dup", errno);
+  const auto receive = [this, udp_socket](const net::Address& from, ByteView packet) {
+    on_datagram(containers_.at(udp_socket).udp, from, packet);
+  };
+  const auto accept = [this](std::unique_ptr<net::Stream> stream) { on_accept(std::move(stream)); };
+  MESH_TRY(udp, net::UdpSocket::adopt(loop_, std::move(duplicate), {.dropped = counters_.udp_dropped}, receive));
+  MESH_TRY(tcp, net::StreamListener::share(loop_, tcp_socket->get(), accept));
+  containers_.emplace(udp_socket, Listener{std::move(udp), std::move(tcp)});
+  return {};
 }
 
 std::vector<net::Address> Server::addresses() const {
@@ -126,18 +148,21 @@ Status Server::check_recursors(const ForwarderOptions& forwarder, const std::vec
   return {};
 }
 
-void Server::stop_listening() { listeners_.clear(); }
+void Server::stop_listening() {
+  listeners_.clear();
+  containers_.clear();
+}
 
-void Server::on_datagram(std::size_t listener, const net::Address& from, ByteView packet) {
+void Server::on_datagram(const std::shared_ptr<net::UdpSocket>& socket, const net::Address& from, ByteView packet) {
   counters_.udp_queries.add();
   const Client client{.tcp = false, .loopback = from.ip.is_loopback()};
   switch (answer_packet(packet, client)) {
-    case Step::Reply: (void)listeners_[listener].udp->send(from, reply_); return;
+    case Step::Reply: (void)socket->send(from, reply_); return;
     case Step::Silence: return;
     case Step::Forward: break;
   }
-  forward(packet, false, [this, listener, from](Bytes reply) {
-    if (listener < listeners_.size()) (void)listeners_[listener].udp->send(from, reply);
+  forward(packet, false, [weak = std::weak_ptr(socket), from](Bytes reply) {
+    if (const auto open = weak.lock()) (void)open->send(from, reply);
   });
 }
 
@@ -148,6 +173,7 @@ void Server::on_accept(std::unique_ptr<net::Stream> stream) {
   counters_.connections.set(static_cast<double>(sessions_.size()));
   if (sessions_.size() < kTcpConnectionsMax) return;
   for (Listener& open : listeners_) open.tcp->pause();
+  for (auto& [socket, open] : containers_) open.tcp->pause();
 }
 
 void Server::remove(TcpSession* session) {
@@ -156,6 +182,7 @@ void Server::remove(TcpSession* session) {
   loop_.destroy_later(std::move(node.mapped()));
   counters_.connections.set(static_cast<double>(sessions_.size()));
   for (Listener& open : listeners_) open.tcp->resume();
+  for (auto& [socket, open] : containers_) open.tcp->resume();
 }
 
 Step Server::answer_packet(ByteView packet, Client client) {

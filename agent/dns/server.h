@@ -26,6 +26,7 @@
 #include "base/rng.h"
 #include "base/time.h"
 #include "net/address.h"
+#include "net/socket/namespace_sockets.h"
 
 namespace mesh::net {
 class Loop;
@@ -72,6 +73,10 @@ class Server {
   Result<SteeredSockets> listen_steered();
   void answer_steered_through(UniqueFd raw);
 
+  // Replaces the listeners in containers: each bound UDP socket, with its listening TCP socket.
+  using ContainerSockets = std::map<net::SharedFd, net::SharedFd>;
+  void set_container_sockets(const ContainerSockets& sockets);
+
   void set_zone(std::shared_ptr<const Zone> zone) { zone_ = std::move(zone); }
   // `settings.recursion` is replaced by what the forwarder's options say. A recursor at an address of this server is refused
   // with Invalid, nothing changes then; so call it after listen(). Questions in flight at the old recursors are dropped.
@@ -87,7 +92,7 @@ class Server {
  private:
   friend class TcpSession;
   struct Listener {
-    std::unique_ptr<net::UdpSocket> udp;
+    std::shared_ptr<net::UdpSocket> udp;
     std::unique_ptr<net::StreamListener> tcp;
   };
   struct Counters {
@@ -102,7 +107,8 @@ class Server {
   };
 
   Status listen_once(const net::Address& where);
-  void on_datagram(std::size_t listener, const net::Address& from, ByteView packet);
+  Status listen_in_container(const net::SharedFd& udp_socket, const net::SharedFd& tcp_socket);
+  void on_datagram(const std::shared_ptr<net::UdpSocket>& socket, const net::Address& from, ByteView packet);
   void on_accept(std::unique_ptr<net::Stream> stream);
   void remove(TcpSession* session);
   // The answer in reply_ (Step::Reply), or the step to take.
@@ -120,6 +126,7 @@ class Server {
   Counters counters_;
   Bytes reply_;
   std::vector<Listener> listeners_;
+  std::map<net::SharedFd, Listener> containers_;  // by UDP socket
   std::optional<std::size_t> steered_;  // which of them
   std::map<TcpSession*, std::unique_ptr<TcpSession>> sessions_;
   std::unique_ptr<Forwarder> forwarder_;

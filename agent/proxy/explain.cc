@@ -29,6 +29,8 @@ std::string processes_of(const ProxySnapshot& snapshot, const std::string& servi
     if (bind.ingress != nullptr && bind.owner == service) who.push_back(fmt::format("any external client that connects to {}", bind.at.to_string()));
   for (const ServiceBind& bind : *snapshot.binds)
     if (bind.calls_as_owner && bind.owner == service) who.push_back("any client of " + bind.at.to_string());
+  for (const ServiceBind& bind : *snapshot.containers)
+    if (bind.owner == service && bind.to.service.empty()) who.push_back("any process in " + bind.container);
   for (const ProcessRule& rule : snapshot.processes->rules())
     if (rule.service == service) who.push_back(describe(rule));
   return joined(who);

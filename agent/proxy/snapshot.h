@@ -32,6 +32,7 @@
 #include "model/service/service.h"
 #include "net/address.h"
 #include "net/ip_network.h"
+#include "net/socket/namespace_sockets.h"
 #include "net/socket/socket_access.h"
 #include "net/tls/grace.h"
 
@@ -137,6 +138,10 @@ struct ServiceBind {
   net::SocketAccess access{.mode = 0666};    // of a unix socket; may_use_bind() applies as well
   bool calls_as_owner = false;               // `meshd dev`: every local client has the owner's identity
   bool exclusive = false;                    // `meshd dev`: no SO_REUSEPORT; requires a single worker
+  // Set for a listener inside a container's network namespace. Its clients call as the owner, and are
+  // rejected if that is empty. If `to` is empty, the listener receives connections to mesh addresses.
+  net::SharedFd socket{};
+  std::string container{};  // for messages
 
   friend bool operator==(const ServiceBind&, const ServiceBind&) = default;
 };
@@ -179,6 +184,7 @@ struct ProxySnapshot {
   std::shared_ptr<const UpstreamTable> upstreams;
   std::shared_ptr<const LocalInstances> instances;
   std::shared_ptr<const std::vector<ServiceBind>> binds;
+  std::shared_ptr<const std::vector<ServiceBind>> containers = std::make_shared<std::vector<ServiceBind>>();
   std::shared_ptr<const ProcessRules> processes;
   std::shared_ptr<const model::IntentionRules> rules;
   std::shared_ptr<const NodeNames> node_names;

@@ -58,6 +58,7 @@ void Worker::take(ProxySnapshotPtr snapshot) {
     for (HandedConnection& handed : std::exchange(handed_http_, {})) take_over(std::move(handed));
   }
   if (phase_ == Phase::Serving && before->binds != snapshot_->binds) update_binds();
+  if (phase_ != Phase::Closed && before->containers != snapshot_->containers) update_container_listeners();
   if (before->rules != snapshot_->rules || before->instances != snapshot_->instances || before->tokens != snapshot_->tokens) recheck_all();
   if (before->identities->trust != snapshot_->identities->trust || before->removed != snapshot_->removed || before->revoked != snapshot_->revoked)
     recheck_peers(*before);
@@ -260,6 +261,7 @@ void Worker::stop_listening() {
   outbound_ipv6_.reset();
   inbound_.reset();
   binds_.clear();
+  container_listeners_.clear();
   bind_timer_.stop();
 }
 
@@ -276,6 +278,8 @@ void Worker::leave_listeners() {
   for (net::StreamListener* listener : {outbound_.get(), outbound_ipv6_.get(), inbound_.get()})
     if (listener != nullptr) listener->take_waiting();
   for (const auto& [where, bind] : binds_)
+    if (bind.listener != nullptr) bind.listener->take_waiting();
+  for (const auto& [socket, bind] : container_listeners_)
     if (bind.listener != nullptr) bind.listener->take_waiting();
   stop_listening();
 }

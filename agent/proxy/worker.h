@@ -71,6 +71,8 @@ class Worker final : public WorkerContext {
   void update_binds();
   void open_binds();
   void open_bind(Bind& bind);
+  void update_container_listeners();
+  void open_container_listeners();
   void count_panics() const;
   [[nodiscard]] std::vector<Connection*> open_connections() const;
   void recheck_all();
@@ -92,12 +94,14 @@ class Worker final : public WorkerContext {
   std::unique_ptr<net::StreamListener> outbound_ipv6_;  // may be null
   std::unique_ptr<net::StreamListener> inbound_;
   std::map<net::Endpoint, Bind> binds_;
+  std::map<net::SharedFd, Bind> container_listeners_;
   std::unordered_map<Connection*, std::unique_ptr<Connection>> connections_;
   std::vector<HandedConnection> handed_http_;  // until the first snapshot
   bool published_ = false;
   Phase phase_ = Phase::Serving;
   std::size_t from_elsewhere_ = 0;  // of connections_
   net::Timer bind_timer_{loop_, [this] { open_binds(); }};
+  net::Timer container_timer_{loop_, [this] { open_container_listeners(); }};
   net::Timer drain_timer_{loop_, [this] { drain_time_over(); }};
   UniqueFunction<void()> on_drained_;
   MonoTime hand_over_by_{};

@@ -267,7 +267,7 @@ bool same_parts(const proxy::ProxySnapshot& a, const proxy::ProxySnapshot& b) {
          a.routes == b.routes && a.endpoints == b.endpoints && a.chains == b.chains && a.request_limits == b.request_limits && a.cluster_limits == b.cluster_limits && a.authorizers == b.authorizers && a.upstreams == b.upstreams &&
          a.instances == b.instances && a.binds == b.binds && a.processes == b.processes && a.rules == b.rules && a.node_names == b.node_names &&
          a.removed == b.removed && a.revoked == b.revoked && a.identities == b.identities && a.tokens == b.tokens && a.tracing == b.tracing &&
-         a.registered == b.registered;
+         a.registered == b.registered && a.containers == b.containers;
 }
 
 }  // namespace
@@ -306,6 +306,7 @@ proxy::ProxySnapshotPtr ProxyFeed::update(const ProxyFeedInput& input) {
   if (input.identities != nullptr) next.identities = input.identities;
   if (input.tokens != nullptr) next.tokens = input.tokens;
   if (input.registered != nullptr) next.registered = input.registered;
+  if (input.containers != nullptr) next.containers = input.containers;
   next.tracing = input.tracing;
   marks_.catalog = input.catalog.index();
   if (last_ == nullptr || !same_parts(*last_, next)) last_ = std::make_shared<const proxy::ProxySnapshot>(std::move(next));
@@ -475,6 +476,7 @@ void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& ne
   for (const auto& [id, service] : input.local.services()) {
     instances.emplace(id, instance_of(service, input));
     if (service.link) apply_link(service, input, instances.at(id));
+    if (service.in_namespace) continue;  // meshd-netns opens its listeners
     for (const model::Upstream& upstream : service.instance.upstreams)
       if (auto bind = bind_of(service.instance, upstream, input)) binds.push_back(std::move(*bind));
     for (const model::Ingress& one : service.instance.ingress) {

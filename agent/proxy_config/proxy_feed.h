@@ -65,6 +65,7 @@ struct ProxyFeedInput {
   std::shared_ptr<const proxy::RegisteredAddresses> registered = nullptr;  // see registered_feed.h; null: none
   Accounts accounts{};  // see agent/callers/caller_watch.h
   DevListeners* dev = nullptr;  // set only in `meshd dev`
+  std::shared_ptr<const std::vector<proxy::ServiceBind>> containers{};
 };
 
 // Where the programs of a service with this declared address are dialled: the address, loopback without one. Nothing for a

@@ -13,6 +13,7 @@ void remove_unconfigured(LocalState& state, const std::vector<model::ServiceDefi
   const LocalState before = state;
   std::set<std::string, model::NameLess> configured;
   for (const model::ServiceDefinition& service : services) {
+    if (!service.netns.empty()) continue;
     configured.insert(service.id.empty() ? service.name : service.id);
     for (const model::CheckDefinition& check : model::checks_of(service)) {
       const LocalCheck* old = before.checks().find(check.check_id);
@@ -22,7 +23,8 @@ void remove_unconfigured(LocalState& state, const std::vector<model::ServiceDefi
     }
   }
   for (const auto& [id, service] : before.services()) {
-    if (service.source == Source::File && !configured.contains(id)) (void)state.remove_service(id);
+    if (service.source == Source::File && !service.container && !configured.contains(id))
+      (void)state.remove_service(id);
   }
 }
 
@@ -36,6 +38,7 @@ Result<LocalConfig> apply_local_config(const LocalConfig& previous,
   remove_unconfigured(next.state, services);
   const AddServiceOptions options{.source = Source::File, .replace_existing_checks = true, .now = now};
   for (const model::ServiceDefinition& service : services) {
+    if (!service.netns.empty()) continue;  // registered once meshd-netns has attached the namespace
     MESH_TRY_STATUS(next.state.add_service(service, options)
                         .context("while registering service '{}' from the configuration", service.name));
   }

@@ -69,6 +69,8 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
     return error(Code::Invalid, "exposure of {} can be set only in /etc/meshd/conf.d: API clients may not close ports on this host", definition.name);
   if (options.source == Source::Api && !definition.ingress.empty())
     return error(Code::Invalid, "ingress exposes this host to external clients: define '{}' in the configuration (conf.d), not through the API", definition.name);
+  if (options.source == Source::Api && !definition.netns.empty())
+    return error(Code::Invalid, "netns of {} can be set only in /etc/meshd/conf.d", definition.name);
   auto instance = model::instance_of(definition, node_.id);
   const auto checks = model::checks_of(definition);
   if (!services_.contains(instance.id) && services_.size() >= kLocalServicesMax)
@@ -82,7 +84,7 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
   LocalService added = *next.services_.find(id);
   added.ignored_fields = options.ignored_fields;
   added.sidecar_target = options.sidecar_target;
-  if (const auto& sidecar = definition.connect.sidecar)
+  if (const auto& sidecar = definition.connect.sidecar; sidecar && !options.in_namespace)
     added.sidecar_target = model::ServiceAddress{.address = sidecar->proxy.address, .port = sidecar->proxy.port};
   // Reloading an unchanged definition is not a new registration, which would reset overridden tags.
   if (const LocalService* old = services_.find(id); old != nullptr && options.source == Source::File && old->instance == added.instance)
@@ -103,7 +105,8 @@ Status LocalState::put_service(model::ServiceInstance instance, const std::vecto
   const std::string id = instance.id;
   MESH_TRY_STATUS(check_size("service", id, instance));
   const bool anew = services_.contains(id) || (options.source == Source::Api && !options.restored);
-  services_.set(id, LocalService{std::move(instance), options.source, options.now, anew ? revision_ + 1 : 0});
+  services_.set(id, LocalService{std::move(instance), options.source, options.now, anew ? revision_ + 1 : 0,
+                                 options.container, options.in_namespace});
   if (options.replace_existing_checks) {
     std::vector<model::CheckDefinition> kept = checks;
     if (const LocalCheck* maintenance = checks_.find(maintenance_check_id(id))) kept.push_back(maintenance->definition);

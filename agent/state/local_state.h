@@ -39,6 +39,8 @@ struct LocalService {
   Source source = Source::Api;
   WallTime registered_at{};
   std::uint64_t revision = 0;  // of the state that its registration made; 0: it has been there from the start
+  bool container = false;      // reported by meshd-netns
+  bool in_namespace = false;   // a container that does not use the host's network
   // The local_service_address and local_service_port of its sidecar_service; either may be empty.
   std::optional<model::ServiceAddress> sidecar_target{};
   std::string ignored_fields{};  // unknown fields of its registration
@@ -67,6 +69,8 @@ struct AddServiceOptions {
   bool restored = false;                 // it is of an earlier run, as `now` is
   std::string ignored_fields{};
   std::optional<model::ServiceAddress> sidecar_target{};  // of a restored service
+  bool container = false;
+  bool in_namespace = false;
 };
 
 class LocalState {

@@ -92,6 +92,7 @@ void DrainPolicy::publish() {
   auto next = std::make_shared<proxy::ProxySnapshot>(*built_);
   next->instances = before.instances;
   next->binds = before.binds;
+  next->containers = before.containers;
   proxy_.publish(std::move(next));
 }
 

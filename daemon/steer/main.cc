@@ -1,4 +1,4 @@
-// meshd-steer: the one privileged program of the mesh. See README.md here.
+// meshd-steer: the privileged helper that steers traffic. See README.md here.
 #include <pwd.h>
 #include <sys/signalfd.h>
 #include <unistd.h>

@@ -140,6 +140,7 @@ class Checker {
     if (file.traces) traces(*file.traces);
     folder("http_socket", file.http_socket);
     folder("script_socket", file.script_socket);
+    for (const std::string& socket : file.container_engines) folder("container_engines", socket);
     if (file.dns) recursors(*file.dns);
     if (file.dns) dns(*file.dns);
     node_parts(file);
@@ -545,6 +546,7 @@ Config effective_config(const ConfigFile& file) {
   config.traces = effective_traces(file.traces.value_or(ConfigTraces{}));
   config.check_tls = {client_tls_files(file.check_tls), file.check_tls.api_checks.value_or(false)};
   config.services = file.services;
+  config.container_engines = file.container_engines;
   const ConfigSnapshots snapshots = file.snapshots.value_or(ConfigSnapshots{});
   take(config.snapshots.interval, snapshots.interval);
   take(config.snapshots.keep, snapshots.keep);

@@ -222,7 +222,8 @@ struct AgentTokens {
   F(88, ConfigRestart, restart, "Restart", "graceful replacement") \
   F(110, ConfigCheckTls, check_tls, "CheckTLS", "TLS files for health checks", kReloadable) \
   F(120, std::optional<bool>, conf_dir_all_formats, "ConfDirAllFormats", "also load *.yml, *.json and *.hcl", kReloadable) \
-  F(135, ConfigUi, ui, "UI", "the web UI")
+  F(135, ConfigUi, ui, "UI", "the web UI") \
+  F(140, ListOf<std::string>, container_engines, "ContainerEngines", "API sockets of Docker or Podman", kReloadable)
 struct ConfigFile {
   MESH_MESSAGE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
 };
@@ -237,6 +238,7 @@ inline constexpr std::uint32_t kDrainingProcessesMax = 64;
 inline constexpr std::uint32_t kSnapshotsKeptMax = 10'000;
 inline constexpr std::uint32_t kProxyThreadsUsual = 4;
 inline constexpr std::uint32_t kProxyThreadsMax = 64;
+inline constexpr std::size_t kContainerEnginesMax = 8;
 inline constexpr std::uint32_t kBusyPollUsMax = 10'000;
 inline constexpr std::uint32_t kKvMibMax = 768;  // so that a saved state, 1 GiB at most, can come back
 
@@ -323,6 +325,7 @@ struct Config {
   };
   CheckTls check_tls{};
   std::vector<ServiceDefinition> services;
+  std::vector<std::string> container_engines{};
   struct Snapshots {
     Duration interval = hours(1);
     std::uint32_t keep = 24;

@@ -295,6 +295,23 @@ void http_faults(const ServiceDefinition& definition, Faults& faults) {
       faults.add("http.retry_on {} is not an error status; use an HTTP status from 400 to 599 or a gRPC status from 1 to {}", status, kGrpcStatusMax);
 }
 
+void netns_faults(const ServiceDefinition& definition, Faults& faults) {
+  if (definition.netns.empty()) return;
+  if (!definition.netns.starts_with('/') || !text_fault(definition.netns, kServiceAddressMax).empty())
+    faults.add("netns \"{}\" is not a valid absolute path, such as /run/netns/web", shown(definition.netns));
+  if (definition.process != ProcessMatch{})
+    faults.add("process cannot be combined with netns: every process in the namespace calls as the service");
+  if (definition.exposure != Exposure::Open)
+    faults.add("exposure cannot be combined with netns; bind the application to 127.0.0.1 instead");
+  if (!definition.ingress.empty())
+    faults.add("ingress cannot be combined with netns; define the gateway as a separate service");
+  if (!definition.address.empty() && !is_ip(definition.address))
+    faults.add("address \"{}\" must be an IP address if netns is set", shown(definition.address));
+  for (const Upstream& upstream : upstreams_of(definition))
+    if (!upstream.bind.empty() && !upstream.bind.starts_with("127.") && !upstream.bind.starts_with("[::1]:"))
+      faults.add("upstreams: bind \"{}\" must be a loopback address if netns is set", shown(upstream.bind));
+}
+
 void exposure_faults(const ServiceDefinition& definition, Faults& faults) {
   faults.at_most("exposure_except", definition.exposure_except.size(), kExposureExceptMax);
   for (std::size_t i = 0; i < definition.exposure_except.size() && i < kExposureExceptMax; ++i)
@@ -324,6 +341,7 @@ std::vector<std::string> service_definition_faults(const ServiceDefinition& defi
   timeout_faults(definition.timeouts, faults);
   http_faults(definition, faults);
   exposure_faults(definition, faults);
+  netns_faults(definition, faults);
   port_faults(definition, faults);
   faults.meta("meta", definition.meta);
   check_faults(definition, faults);

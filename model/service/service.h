@@ -239,7 +239,8 @@ MESH_ENUM(ServiceKind, std::uint8_t, MESH_SERVICE_KIND_VALUES)
   F(21, std::optional<CheckDefinition>, check, "Check", "one check")                                         \
   F(22, ListOf<CheckDefinition>, checks, "Checks", "further checks")                                         \
   F(23, std::string, token, "Token", "that allows the registration", kOmitEmpty)                             \
-  MESH_SERVICE_MORE_FIELDS(F)
+  MESH_SERVICE_MORE_FIELDS(F) \
+  F(140, std::string, netns, "Netns", "path of its network namespace; configuration files only", kOmitEmpty)
 struct ServiceDefinition {
   MESH_MESSAGE(ServiceDefinition, MESH_SERVICE_DEFINITION_FIELDS)
 };

@@ -1,5 +1,6 @@
 #include "net/socket/connect_error.h"
 #include "net/loop/loop.h"
+#include "net/socket/namespace_sockets.h"
 #include "net/socket/sockets.h"
 #include "net/socket/stream_block.h"
 #include "net/loop/timer.h"
@@ -15,6 +16,8 @@ struct StreamConnect::Operation {
 
   void start(const ConnectOptions& options);
   int connect(const ConnectOptions& options);
+  int connect_in_namespace();
+  int connect_to(const Endpoint& target);
   void connected(int status);
   void timed_out();
   void finish(Result<std::unique_ptr<Stream>> result);
@@ -23,6 +26,7 @@ struct StreamConnect::Operation {
   Endpoint to;
   OnDone on_done;
   Timer timer;
+  std::unique_ptr<Timer> retry;    // while a namespace's socket queue is empty
   Stream::Block* block = nullptr;  // until it becomes a Stream
   std::weak_ptr<Operation> self;
 };
@@ -50,21 +54,42 @@ void StreamConnect::Operation::start(const ConnectOptions& options) {
 
 int StreamConnect::Operation::connect(const ConnectOptions& options) {
   if (to.is_unix() && to.unix_path().size() > kUnixPathBytesMax) return UV_ENAMETOOLONG;
+  if (!to.is_unix() && is_namespace_alias(to.address().ip)) return connect_in_namespace();
   if (options.source && !to.is_unix()) {
     const SocketName source = to_socket_name(Address{*options.source, 0});
     if (const int code = uv_tcp_bind(&block->uv.tcp, source.get(), 0); code != 0) return code;
   }
+  return connect_to(to);
+}
+
+int StreamConnect::Operation::connect_in_namespace() {
+  auto socket = take_namespace_socket(to.address().ip);
+  if (socket.ok()) {
+    if (const int code = uv_tcp_open(&block->uv.tcp, socket->get()); code != 0) return code;
+    (void)socket->release();
+    return connect_to({IpAddress::loopback(), to.address().port});
+  }
+  if (socket.error().code == Code::NotFound) return UV_ENETUNREACH;
+  if (retry == nullptr)
+    retry = std::make_unique<Timer>(loop, [this] {
+      if (const int code = block == nullptr ? 0 : connect_in_namespace(); code != 0) connected(code);
+    });
+  retry->start_after(milliseconds(2));
+  return 0;
+}
+
+int StreamConnect::Operation::connect_to(const Endpoint& target) {
   auto* request = new Request<Operation>{{}, self};
   request->uv.data = request;
   const uv_connect_cb done = [](uv_connect_t* uv, int status) {
     const std::unique_ptr<Request<Operation>> own(static_cast<Request<Operation>*>(uv->data));
     if (auto operation = own->operation.lock()) operation->connected(status);
   };
-  if (to.is_unix()) {
-    uv_pipe_connect(&request->uv, &block->uv.pipe, to.unix_path().c_str(), done);
+  if (target.is_unix()) {
+    uv_pipe_connect(&request->uv, &block->uv.pipe, target.unix_path().c_str(), done);
     return 0;
   }
-  const int code = uv_tcp_connect(&request->uv, &block->uv.tcp, to_socket_name(to).get(), done);
+  const int code = uv_tcp_connect(&request->uv, &block->uv.tcp, to_socket_name(target).get(), done);
   if (code != 0) delete request;
   return code;
 }

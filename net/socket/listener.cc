@@ -1,3 +1,4 @@
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -71,6 +72,15 @@ Result<std::unique_ptr<StreamListener>> StreamListener::listen(Loop& loop, const
   return std::move(why).context("while listening on {}", where.to_string());
 }
 
+Result<std::unique_ptr<StreamListener>> StreamListener::share(Loop& loop, int socket, OnAccept on_accept) {
+  const int duplicate = fcntl(socket, F_DUPFD_CLOEXEC, 0);
+  if (duplicate < 0) return socket_error("dup", errno);
+  std::unique_ptr<StreamListener> listener(new StreamListener(loop, std::move(on_accept)));
+  listener->shared_ = true;
+  if (const int failure = listener->open(duplicate, {}); failure != 0) return socket_error("listen", failure);
+  return listener;
+}
+
 // 0 or an errno value. Takes the descriptor.
 int StreamListener::open(int descriptor, const ListenOptions& options) {
   UniqueFd fd(descriptor);
@@ -107,7 +117,7 @@ int StreamListener::start() {
 StreamListener::~StreamListener() {
   *self_ = nullptr;
   if (block_ == nullptr) return;
-  if (!leaves_bound_sockets()) {
+  if (!shared_ && !leaves_bound_sockets()) {
     if (unix_inode_ != 0 && inode_of(local_.unix_path()) == unix_inode_) ::unlink(local_.unix_path().c_str());
     (void)::shutdown(descriptor(), SHUT_RDWR);  // the service manager may have a copy, in which callers would wait
     count_bound_change();

@@ -25,12 +25,12 @@ Result<UniqueFd> open_packet_socket(const std::string& path) {
 
 }  // namespace
 
-Result<UniqueFd> listen_for_packets(const std::string& path) {
+Result<UniqueFd> listen_for_packets(const std::string& path, mode_t mode) {
   MESH_TRY(fd, open_packet_socket(path));
   const SocketName name = to_socket_name(UnixPath{path});
   ::unlink(path.c_str());
   // bind() gives the file the mode of the socket.
-  if (::fchmod(fd.get(), 0600) != 0 || ::bind(fd.get(), name.get(), name.size) != 0 ||
+  if (::fchmod(fd.get(), mode) != 0 || ::bind(fd.get(), name.get(), name.size) != 0 ||
       ::listen(fd.get(), SOMAXCONN) != 0)
     return socket_error(path, errno);
   return fd;

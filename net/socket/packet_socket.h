@@ -22,8 +22,8 @@ struct Packet {
   UniqueFd attachment;
 };
 
-// Listens at `path`, which only this user and root may open. Replaces an existing socket file.
-[[nodiscard]] Result<UniqueFd> listen_for_packets(const std::string& path);
+// Listens at `path`, which by default only this user and root may open. Replaces an existing socket file.
+[[nodiscard]] Result<UniqueFd> listen_for_packets(const std::string& path, mode_t mode = 0600);
 
 class PacketSocket {
  public:

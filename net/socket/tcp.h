@@ -160,6 +160,8 @@ class StreamListener {
   // Errors: Conflict if taken (names the owner of the port where it can be found), Denied, Invalid, Io.
   static Result<std::unique_ptr<StreamListener>> listen(Loop& loop, const Endpoint& where, const ListenOptions& options,
                                                         OnAccept on_accept);
+  // Accepts on a duplicate of a listening TCP socket, which stays open for its other users.
+  static Result<std::unique_ptr<StreamListener>> share(Loop& loop, int socket, OnAccept on_accept);
   ~StreamListener();  // a unix path that is still ours is removed
   StreamListener(const StreamListener&) = delete;
   StreamListener& operator=(const StreamListener&) = delete;
@@ -189,6 +191,7 @@ class StreamListener {
   Endpoint local_;
   std::uint64_t unix_inode_ = 0;
   int backlog_ = 0;
+  bool shared_ = false;
   bool started_ = false;
   bool paused_ = false;
   bool waiting_ = false;  // libuv holds one accepted connection

@@ -43,16 +43,21 @@ Result<std::unique_ptr<UdpSocket>> UdpSocket::bind(Loop& loop, const Address& wh
                                                    OnDatagram on_datagram) {
   auto fd = bind_socket(where, BindOptions{.type = SOCK_DGRAM, .reuse_port = options.reuse_port});
   if (!fd.ok()) return std::move(fd).error().context("while binding UDP {}", where.to_string());
+  return adopt(loop, std::move(*fd), options, std::move(on_datagram));
+}
+
+Result<std::unique_ptr<UdpSocket>> UdpSocket::adopt(Loop& loop, UniqueFd fd, const UdpOptions& options,
+                                                    OnDatagram on_datagram) {
   if (options.receive_buffer_bytes > 0)
-    setsockopt(fd->get(), SOL_SOCKET, SO_RCVBUF, &options.receive_buffer_bytes, sizeof options.receive_buffer_bytes);
+    setsockopt(fd.get(), SOL_SOCKET, SO_RCVBUF, &options.receive_buffer_bytes, sizeof options.receive_buffer_bytes);
   std::unique_ptr<UdpSocket> socket(new UdpSocket(std::move(on_datagram), options.dropped));
-  socket->local_ = local_endpoint(fd->get()).address();
+  socket->local_ = local_endpoint(fd.get()).address();
   auto* block = new Block{{}, socket.get(), std::make_unique_for_overwrite<char[]>(kBatchMax * kDatagramSlotBytes)};
   socket->block_ = block;
   uv_udp_init_ex(loop.raw(), &block->handle, AF_UNSPEC | UV_UDP_RECVMMSG);
   block->handle.data = block;
-  if (const int code = uv_udp_open(&block->handle, fd->get()); code != 0) return socket_error("open UDP", -code);
-  (void)fd->release();
+  if (const int code = uv_udp_open(&block->handle, fd.get()); code != 0) return socket_error("open UDP", -code);
+  (void)fd.release();
   const int code = uv_udp_recv_start(
       &block->handle,
       [](uv_handle_t* handle, size_t, uv_buf_t* buffer) {

@@ -33,6 +33,9 @@ class UdpSocket {
   // Port 0 takes any free one. An IPv6 socket takes IPv6 only. Errors as StreamListener::listen.
   static Result<std::unique_ptr<UdpSocket>> bind(Loop& loop, const Address& where, const UdpOptions& options,
                                                  OnDatagram on_datagram);
+  // Takes over a socket that is already bound.
+  static Result<std::unique_ptr<UdpSocket>> adopt(Loop& loop, UniqueFd fd, const UdpOptions& options,
+                                                  OnDatagram on_datagram);
   ~UdpSocket();
   UdpSocket(const UdpSocket&) = delete;
   UdpSocket& operator=(const UdpSocket&) = delete;

@@ -46,6 +46,7 @@ class Programs:
         self.meshctl = os.path.join(build, "cli", "meshctl")
         self.steer = os.path.join(build, "daemon", "steer", "meshd-steer")
         self.server = os.path.join(build, "daemon", "meshd-server")
+        self.netns = os.path.join(build, "daemon", "netns", "meshd-netns")
 
     def installed(self, folder):
         """Copies in one folder that every user may enter, as an installation has them."""

@@ -1,9 +1,14 @@
-"""Runs meshd-steer with only the capabilities that its unit grants."""
+"""Runs a privileged helper with only the capabilities that its unit grants."""
 
 import re
 from pathlib import Path
 
-UNIT = Path(__file__).resolve().parents[2] / "packaging" / "meshd-steer.service.in"
-CAPABILITIES = " ".join(re.findall(r"^CapabilityBoundingSet=(.*)", UNIT.read_text(), re.MULTILINE)).split()
-GRANTED = ",".join(["-all", *(name.lower().replace("cap_", "+") for name in CAPABILITIES)])
-AS_UNIT = ["setpriv", "--no-new-privs", "--bounding-set", GRANTED, "--inh-caps", "-all"]
+
+def as_unit(name):
+    unit = Path(__file__).resolve().parents[2] / "packaging" / f"{name}.service.in"
+    capabilities = " ".join(re.findall(r"^CapabilityBoundingSet=(.*)", unit.read_text(), re.MULTILINE))
+    granted = ",".join(["-all", *capabilities.lower().replace("cap_", "+").split()])
+    return ["setpriv", "--no-new-privs", "--bounding-set", granted, "--inh-caps", "-all"]
+
+
+AS_UNIT = as_unit("meshd-steer")

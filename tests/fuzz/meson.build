@@ -8,6 +8,7 @@ fuzz_targets = {
   'command': [server],
   'config': [model],
   'consul_snapshot': [cli],
+  'container_labels': [agent],
   'dns_query': [agent_dns],
   'filter': [base],
   'gossip_packet': [gossip],

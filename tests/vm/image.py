@@ -101,7 +101,7 @@ def make_disk(programs, packaging, files, folder):
     for program in ("/lib/systemd/systemd", "/lib/systemd/systemd-executor"):
         if Path(program).exists():
             install(root, program, "lib/systemd")
-    for program in (programs.meshd, programs.server, programs.steer):
+    for program in (programs.meshd, programs.server, programs.steer, programs.netns):
         install(root, program, "usr/sbin")
     install(root, programs.meshctl, "usr/bin")
     install_units(root, packaging)

@@ -64,8 +64,9 @@ class Test:
 
     def steps(self):
         return [self.steering, self.caller_identity, self.host_facts, self.exposure, self.capture,
-                self.egress, self.other_namespaces, self.daemons_stopped, self.reboot,
-                self.reboot_without_bpf, self.policy_without_bpf, self.steering_without_bpf, self.removal]
+                self.egress, self.other_namespaces, self.declared_namespace, self.daemons_stopped,
+                self.reboot, self.reboot_without_bpf, self.policy_without_bpf, self.steering_without_bpf,
+                self.removal]
 
     def legacy(self, addresses):
         """Each call starts the unit again, in a new control group."""
@@ -125,6 +126,27 @@ class Test:
     def other_namespaces(self):
         self.run("meshctl egress mesh legacy --except ::/0")
         return same(self.run(f"{OUTSIDER} {SHOP} get {UNGUARDED}"), "hello")
+
+    def declared_namespace(self):
+        """The namespace is created after the unit has started, so its mount must propagate."""
+        box, file = "nsenter -n/run/netns/box", "/etc/meshd/conf.d/box.yaml"
+        self.run(f"echo 'services: [{{name: box, port: 81, netns: /run/netns/box}}]' >{file}")
+        self.run("systemctl start meshd-netns && meshctl reload && /usr/bin/ip netns add box")
+        self.run(f"{box} /usr/bin/ip link set lo up && {box} httpd -p 127.0.0.1:81 -h /srv")
+        wait_until("it is denied", lambda: self.run(f"{box} {SHOP} get db.mesh:5432") == "denied", 90, 2)
+        self.run("meshctl intentions allow box db && meshctl intentions allow shop box")
+        both = f"{box} get db.mesh:5432; {SHOP} get box.mesh:81"
+        for command in ("true", "systemctl restart meshd-netns", "systemctl restart meshd-server"):
+            self.run(command)
+            wait_until("it calls and is called", lambda: self.run(both).split() == ["hello"] * 2, 90, 2)
+        status = self.run("cat /proc/$(systemctl show -P MainPID meshd-netns)/status")
+        bind_service, net_admin, sys_admin = 1 << 10, 1 << 12, 1 << 21
+        expect(f"CapEff:\t{bind_service | net_admin | sys_admin:016x}" in status, status)
+        expect("Seccomp:\t2" in status, status)
+        self.run(f"rm {file} && meshctl reload")
+        wait_until("it is detached", lambda: self.run(f"{box} get 127.128.0.1") == "blocked", 60, 2)
+        self.run("systemctl stop meshd-netns")
+        return "denied, allowed, called on its loopback, detached"
 
     def daemons_stopped(self):
         self.run("systemctl stop meshd-server meshd-steer && nft flush ruleset")

@@ -24,6 +24,10 @@ bool all_services_may_call(const ProxySnapshot& snapshot, const std::string& ser
 
 Admission::Identity Admission::identify_process(const CallerFacts& facts, const std::string& service,
                                                 const ServiceBind* bind) const {
+  if (bind != nullptr && !bind->container.empty()) {
+    if (!bind->owner.empty()) return {bind->owner, std::nullopt};
+    return {{}, EndReport{ReasonCode::CallerNotAllowed, bind->container + " is not registered", {}}};
+  }
   if (!facts.foreign && bind != nullptr && bind->calls_as_owner) return {bind->owner, std::nullopt};
   Caller caller = facts.foreign ? Caller{} : caller_of(*snapshot_, facts, cgroups_);
   const auto reject = [&caller](ReasonCode reason, std::string text) {

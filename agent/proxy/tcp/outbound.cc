@@ -13,9 +13,19 @@ namespace mesh::proxy {
 
 using model::ReasonCode;
 
+namespace {
+
+// A long-lived connection must not keep a removed listener open.
+ServiceBind without_socket(ServiceBind bind) {
+  bind.socket.reset();
+  return bind;
+}
+
+}  // namespace
+
 OutboundConnection::OutboundConnection(WorkerContext& worker, std::unique_ptr<net::Stream> client, const ServiceBind* bind)
     : Connection(worker, Direction::Outbound), accepted_(std::move(client)), snapshot_(worker.snapshot()) {
-  if (bind != nullptr) bind_ = std::make_unique<const ServiceBind>(*bind);
+  if (bind != nullptr) bind_ = std::make_unique<const ServiceBind>(without_socket(*bind));
 }
 
 OutboundConnection::~OutboundConnection() = default;
@@ -85,9 +95,10 @@ void OutboundConnection::greeted(IngressGreeting::Outcome outcome) {
 
 std::optional<EndReport> OutboundConnection::find_way(const net::Stream& client) {
   net::Endpoint dialled = client.local();
-  const Route* route = bind_ ? &bind_->to : find_mesh_route(dialled);
+  const bool in_container = bind_ && !bind_->container.empty();
+  const Route* route = bind_ && !bind_->to.service.empty() ? &bind_->to : find_mesh_route(dialled);
   if (route != nullptr) destination_ = route->service;
-  caller_ = worker_.proof().ask(client, dialled);
+  if (!in_container) caller_ = worker_.proof().ask(client, dialled);
   Admission::Identity identity = worker_.admission().identify_process(caller_, destination_, bind_.get());
   source_ = std::move(identity.source);
   if (identity.rejection) return std::move(identity.rejection);

@@ -56,7 +56,8 @@ Trouble load_over_pins(std::string_view what, std::span<const unsigned char> com
   bpf_object__for_each_program(program, object.get()) bpf_program__set_log_buf(program, log.get(), kVerifierLogBytes);
   bpf_map* map = nullptr;
   bpf_object__for_each_map(map, object.get())
-    if (!bpf_map__is_internal(map)) bpf_map__set_pin_path(map, (map_folder + "/" + bpf_map__name(map)).c_str());
+    if (!map_folder.empty() && !bpf_map__is_internal(map))
+      bpf_map__set_pin_path(map, (map_folder + "/" + bpf_map__name(map)).c_str());
   if (const int code = bpf_object__load(object.get()); code != 0) return load_trouble(what, *object, -code, log.get());
   out = std::move(object);
   return {};

@@ -19,7 +19,7 @@ struct CloseBpfObject {
 using BpfObject = std::unique_ptr<bpf_object, CloseBpfObject>;
 
 // Loads it over the maps that are pinned in the folder; makes and pins those that are missing.
-// `what` names it in messages.
+// `what` names it in messages. If the folder name is empty, nothing is pinned.
 [[nodiscard]] Trouble load_over_pins(std::string_view what, std::span<const unsigned char> compiled, const std::string& map_folder, BpfObject& out);
 
 // Fine if it is there. False: errno says why.

@@ -1,4 +1,4 @@
-// The compiled steer.bpf.c and capture.bpf.c, ELF objects; embed.py writes the definitions at build time. Any thread.
+// The compiled *.bpf.c, ELF objects; embed.py writes the definitions at build time. Any thread.
 #pragma once
 
 #include <span>
@@ -9,5 +9,6 @@ namespace mesh::steer {
 [[nodiscard]] std::span<const unsigned char> built_in_capture();
 // For kernels without bpf_set_retval(), where a blocked connect() fails with EPERM.
 [[nodiscard]] std::span<const unsigned char> built_in_capture_eperm();
+[[nodiscard]] std::span<const unsigned char> built_in_netns();
 
 }  // namespace mesh::steer

@@ -1,0 +1,96 @@
+#include "agent/containers/findings.h"
+
+#include <algorithm>
+
+#include "net/host/own_address.h"
+#include "net/socket/namespace_sockets.h"
+
+namespace mesh::agent::containers {
+namespace {
+
+constexpr std::string_view kGuide = "see /usr/share/doc/meshd/docs/containers.md";
+
+model::Finding container_finding(const Container& container) {
+  const doctor::Place place{"containers", container.name};
+  const model::ServiceDefinition& service = container.service;
+  if (!container.failure.empty())
+    return doctor::fault(place, "is not in the mesh: " + container.failure, std::string(kGuide));
+  if (!container.steering_failure.empty())
+    return doctor::warning(place, "cannot call mesh addresses: " + container.steering_failure,
+                           "use upstream listeners, which do not need BPF");
+  std::string text = "calls as " + service.name;
+  if (service.netns.empty()) text += ", on the host's network";
+  if (const auto ip = net::IpAddress::parse(service.address); ip.ok())
+    text +=
+        net::is_namespace_alias(*ip)
+            ? "; is called on its own loopback"
+            : fmt::format("; is called at {}, where direct connections bypass intentions", service.address);
+  if (container.other_resolver) text += "; was started without --dns 127.128.0.53";
+  return doctor::ok(place, std::move(text));
+}
+
+// The address of the service if all of its local instances are outside the host's network, and unattached.
+std::string unattached_address(const LocalState& local, const std::string& name) {
+  std::string address;
+  for (const auto& [id, service] : local.services()) {
+    if (!model::same_name(service.instance.name, name)) continue;
+    const auto ip = net::IpAddress::parse(service.instance.address);
+    if (service.container || !service.instance.ingress.empty() || !ip.ok()) return {};
+    if (ip->is_loopback() || ip->is_any() || net::is_assigned(*ip)) return {};
+    address = service.instance.address;
+  }
+  return address;
+}
+
+}  // namespace
+
+doctor::Findings container_findings(const State& state) {
+  doctor::Findings out;
+  if (!state.config_failure.empty())
+    out.push_back(doctor::fault({"containers", "meshd-netns"}, state.config_failure,
+                                "see 'journalctl -u meshd-netns', then run 'meshctl reload'"));
+  for (const auto& [path, failure] : state.engines)
+    out.push_back(failure.empty() ? doctor::ok({"containers", path}, "the container engine responds")
+                                  : doctor::fault({"containers", path}, "cannot list containers: " + failure,
+                                                  "start the engine's socket, or correct container_engines"));
+  for (const Container& container : state.containers) out.push_back(container_finding(container));
+  return out;
+}
+
+void explain_containers(const State& state, const LocalState& local, const std::string& source,
+                        const std::string& destination, doctor::Findings& findings) {
+  doctor::Findings added;
+  bool source_in_container = false;
+  bool source_steered = false;
+  for (const Container& container : state.containers) {
+    const bool is_source = model::same_name(container.service.name, source);
+    model::Finding finding = container_finding(container);
+    const bool works = finding.level == model::FindingLevel::Ok;
+    source_in_container |= is_source;
+    source_steered |= is_source && works;
+    if (is_source && !works) {
+      added.push_back(std::move(finding));
+    } else if (is_source && container.other_resolver && container.service.upstreams.empty()) {
+      added.push_back(doctor::warning({"containers", container.name},
+                                      "resolves mesh names only if the engine's resolver forwards them",
+                                      "start the container with --dns 127.128.0.53"));
+    } else if (!container.failure.empty() && model::same_name(container.service.name, destination)) {
+      finding.level = model::FindingLevel::Warning;  // other instances may serve
+      added.push_back(std::move(finding));
+    }
+  }
+  if (source_in_container && !source_steered)
+    std::erase_if(findings, [](const model::Finding& finding) { return finding.check == "caller"; });
+  if (const std::string address = unattached_address(local, source); !address.empty()) {
+    std::erase_if(findings, [](const model::Finding& finding) {
+      return finding.check == "caller" && finding.level != model::FindingLevel::Ok;
+    });
+    added.push_back(doctor::fault(
+        {"caller", source},
+        fmt::format("runs at {}, outside this host's network namespace, and cannot call the mesh", address),
+        fmt::format("if it is a container, label it or set netns; {}", kGuide)));
+  }
+  findings.insert(findings.begin(), added.begin(), added.end());
+}
+
+}  // namespace mesh::agent::containers

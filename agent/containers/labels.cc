@@ -1,0 +1,249 @@
+#include "agent/containers/labels.h"
+
+#include <fmt/ranges.h>
+
+#include <algorithm>
+
+#include "agent/checks/target.h"
+#include "base/text/time_text.h"
+#include "model/names.h"
+#include "net/mesh_range.h"
+#include "net/socket/namespace_sockets.h"
+
+namespace mesh::agent::containers {
+namespace {
+
+constexpr std::size_t kShortIdLength = 12;
+constexpr std::size_t kContainerLabelBytesMax = 4096;
+constexpr auto kKnownLabels = std::to_array<std::string_view>(
+    {kServiceLabel, "mesh.port", "mesh.protocol", "mesh.tags", "mesh.upstreams", "mesh.check",
+     "mesh.check.interval", "mesh.network", "mesh.loopback"});
+
+// Trims spaces and omits empty items.
+std::vector<std::string> split_items(std::string_view text, char separator) {
+  std::vector<std::string> items;
+  while (!text.empty()) {
+    const std::string_view item = text.substr(0, text.find(separator));
+    text.remove_prefix(std::min(text.size(), item.size() + 1));
+    if (const auto first = item.find_first_not_of(' '); first != std::string_view::npos)
+      items.emplace_back(item.substr(first, item.find_last_not_of(' ') + 1 - first));
+  }
+  return items;
+}
+
+class LabelReader {
+ public:
+  LabelReader(const JsonValue& details, model::ServiceDefinition& service)
+      : details_(details), service_(service) {}
+
+  Status read(const JsonValue& image, std::string_view cgroups) {
+    MESH_TRY_STATUS(read_name(image));
+    MESH_TRY_STATUS(check_labels());
+    MESH_TRY_STATUS(read_port());
+    MESH_TRY_STATUS(read_upstreams());
+    const bool host_network = text_at(details_, {"HostConfig", "NetworkMode"}) == "host";
+    MESH_TRY_STATUS(host_network ? read_cgroup(cgroups) : read_network());
+    MESH_TRY_STATUS(read_check());
+    service_.tags = split_items(label("mesh.tags"), ',');
+    const auto faults = model::service_definition_faults(service_);
+    if (!faults.empty()) return error(Code::Invalid, "{}", fmt::join(faults, "; "));
+    return {};
+  }
+
+ private:
+  [[nodiscard]] std::string label(std::string_view key) const {
+    return text_at(details_, {"Config", "Labels", key});
+  }
+
+  [[nodiscard]] Error invalid(std::string_view key, std::string_view expected) const {
+    return error(Code::Invalid, "label {}: expected {}, got {}", key, expected,
+                 json_at(details_, {"Config", "Labels", key}).describe());
+  }
+
+  // Containers inherit the labels of their image, whose author must not be able to choose an identity.
+  Status read_name(const JsonValue& image) {
+    if (!model::is_mesh_name(label(kServiceLabel)))
+      return invalid(kServiceLabel, "a service name of letters, digits and hyphens");
+    service_.name = label(kServiceLabel);
+    service_.id = service_.name + "-" + text_at(details_, {"Id"}).substr(0, kShortIdLength);
+    if (text_at(image, {"Config", "Labels", kServiceLabel}) != service_.name) return {};
+    return error(Code::Denied, "its image sets mesh.service; set that label only on the container");
+  }
+
+  [[nodiscard]] Status check_labels() const {
+    for (const auto& [key, value] : json_at(details_, {"Config", "Labels"}).members()) {
+      if (!key.starts_with("mesh.")) continue;
+      if (std::find(kKnownLabels.begin(), kKnownLabels.end(), key) == kKnownLabels.end())
+        return error(Code::Invalid, "unknown label {:?}; the labels are {}",
+                     key.substr(0, model::kDnsLabelMax), fmt::join(kKnownLabels, ", "));
+      if (const auto problem = model::text_fault(label(key), kContainerLabelBytesMax); !problem.empty())
+        return error(Code::Invalid, "label {} {}", key, problem);
+    }
+    return {};
+  }
+
+  Status read_port() {
+    if (!label("mesh.port").empty()) {
+      const auto port = net::parse_port(label("mesh.port"));
+      if (!port.ok() || *port == 0) return invalid("mesh.port", "a port from 1 to 65535");
+      service_.port = *port;
+    }
+    if (label("mesh.protocol").empty()) return {};
+    using model::Protocol;
+    for (const Protocol protocol : {Protocol::Tcp, Protocol::Http, Protocol::Http2, Protocol::Grpc}) {
+      service_.protocol = protocol;
+      if (model::same_name(enum_text(protocol), label("mesh.protocol"))) return {};
+    }
+    return invalid("mesh.protocol", "tcp, http, http2 or grpc");
+  }
+
+  Status read_upstreams() {
+    for (const std::string& item : split_items(label("mesh.upstreams"), ',')) {
+      const auto parts = split_items(item, ':');
+      if (parts.size() != 2 || !net::parse_port(parts[1]).ok())
+        return invalid("mesh.upstreams", "a list such as db:5432,cache:6379");
+      model::Upstream& upstream = service_.upstreams.emplace_back();
+      upstream.name = parts[0];
+      upstream.bind = "127.0.0.1:" + parts[1];
+    }
+    return {};
+  }
+
+  // Requiring the container's ID in the path rules out a shared cgroup and a reused PID.
+  Status read_cgroup(std::string_view cgroups) {
+    constexpr std::string_view kUnified = "0::/";
+    for (const std::string& line : split_items(cgroups, '\n')) {
+      const auto id = line.find(text_at(details_, {"Id"}), kUnified.size());
+      if (!line.starts_with(kUnified) || id == std::string::npos) continue;
+      service_.process.cgroup = line.substr(0, line.find('/', id)).substr(kUnified.size());
+      return {};
+    }
+    return error(Code::Unsupported, "it uses the host's network without a dedicated cgroup v2; use a bridge");
+  }
+
+  Status read_network() {
+    service_.netns = text_at(details_, {"NetworkSettings", "SandboxKey"});
+    if (service_.netns.empty())
+      return error(Code::Unsupported,
+                   "the engine reports no network namespace for it; connect it to a bridge, or label the "
+                   "container whose network it shares");
+    const std::string loopback = model::fold_name(label("mesh.loopback"));
+    if (!loopback.empty() && loopback != "true" && loopback != "false")
+      return invalid("mesh.loopback", "true or false");
+    if (loopback == "true" || service_.port == 0) return {};
+    const std::string wanted = label("mesh.network");
+    for (const auto& [name, network] : json_at(details_, {"NetworkSettings", "Networks"}).members())
+      for (const std::string_view family : {"IPAddress", "GlobalIPv6Address"})
+        if (service_.address.empty() && (wanted.empty() || wanted == name))
+          service_.address = text_at(network, {family});
+    if (service_.address.empty() && !wanted.empty())
+      return invalid("mesh.network", "a network in which the container has an address");
+    return {};
+  }
+
+  Status read_check() {
+    const std::string kind = label("mesh.check");
+    if (kind == "none" || (kind.empty() && service_.port == 0)) return {};
+    if (service_.port == 0) return error(Code::Invalid, "label mesh.check requires mesh.port");
+    MESH_TRY(ip, net::IpAddress::parse(service_.address.empty() ? "127.0.0.1" : service_.address));
+    const std::string target = net::Address{ip, service_.port}.to_string();
+    model::CheckDefinition& check = service_.check.emplace();
+    if (kind.starts_with('/')) {
+      check.http = "http://" + target + kind;
+      check.disable_redirects = true;  // a container must not direct the agent to the host's own ports
+    } else if (kind == "grpc") {
+      check.grpc = target;
+    } else if (kind.empty() || kind == "tcp") {
+      check.tcp = target;
+    } else {
+      return invalid("mesh.check", "tcp, grpc, none or an HTTP path such as /health");
+    }
+    const std::string written = label("mesh.check.interval");
+    const auto interval = parse_duration(written.empty() ? "5s" : written);
+    if (!interval) return invalid("mesh.check.interval", "a duration such as 10s");
+    check.interval = *interval;
+    return {};
+  }
+
+  const JsonValue& details_;
+  model::ServiceDefinition& service_;
+};
+
+Result<bool> names_loopback(const std::string& host) {
+  if (host.empty() || host == "127.0.0.1" || model::same_name(host, "localhost")) return true;
+  const auto ip = net::IpAddress::parse(host);
+  if (!ip.ok() || !(ip->is_loopback() || ip->is_any())) return false;
+  return error(Code::Unsupported, "{} cannot be reached in a network namespace; use 127.0.0.1", host);
+}
+
+// Replaces the HOST:PORT that starts at `begin`, and returns the old text if it did.
+Result<std::string> redirect_authority(std::string& target, std::size_t begin, const net::HostPort& parsed,
+                                       const net::IpAddress& alias) {
+  MESH_TRY(loopback, names_loopback(parsed.host));
+  if (!loopback) return std::string();
+  const std::size_t end = std::min(target.size(), target.find_first_of("/?#", begin));
+  std::string previous = target.substr(begin, end - begin);
+  target.replace(begin, end - begin, net::Address{alias, parsed.port}.to_string());
+  return previous;
+}
+
+Status redirect_check(model::CheckDefinition& check, const net::IpAddress& alias) {
+  for (std::string* target : {&check.tcp, &check.grpc, &check.h2ping, &check.udp}) {
+    if (target->empty()) continue;
+    MESH_TRY(parsed, parse_host_port(target->substr(0, target->find('/'))));
+    MESH_TRY(previous, redirect_authority(*target, 0, parsed, alias));
+    if (target == &check.udp && !previous.empty())
+      return error(Code::Unsupported, "a udp check cannot reach a namespace's loopback; use its address");
+  }
+  if (check.http.empty()) return {};
+  const std::size_t authority = check.http.find("//") + 2;
+  const std::size_t at = check.http.rfind('@', check.http.find_first_of("/?#", authority));
+  const std::size_t host = at == std::string::npos ? authority : at + 1;  // after user:password@
+  MESH_TRY(url, parse_check_url(check.http.substr(0, authority) + check.http.substr(host)));
+  MESH_TRY(previous, redirect_authority(check.http, host, {url.host, url.port}, alias));
+  const auto is_host = [](const auto& header) { return model::same_name(header.first, "Host"); };
+  if (!previous.empty() && std::none_of(check.header.begin(), check.header.end(), is_host))
+    check.header["Host"] = {{previous}};
+  return {};
+}
+
+}  // namespace
+
+const JsonValue& json_at(const JsonValue& root, std::initializer_list<std::string_view> path) {
+  static const JsonValue kNull;
+  const JsonValue* value = &root;
+  for (const std::string_view name : path) {
+    value = value->find(name);
+    if (value == nullptr) return kNull;
+  }
+  return *value;
+}
+
+std::string text_at(const JsonValue& root, std::initializer_list<std::string_view> path) {
+  return std::string(json_at(root, path).string().value_or(""));
+}
+
+Container labelled_container(const JsonValue& details, const JsonValue& image, std::string_view cgroups) {
+  std::string name = text_at(details, {"Name"});
+  if (name.starts_with('/')) name.erase(0, 1);
+  Container container;
+  container.name = "container " + name;
+  container.service.meta["container"] = name;
+  const Status valid = LabelReader(details, container.service).read(image, cgroups);
+  if (!valid.ok()) container.failure = valid.error().message;
+  const JsonList resolvers = json_at(details, {"HostConfig", "Dns"}).items();
+  container.other_resolver = resolvers.empty() || resolvers[0].string() != net::kMeshDnsAddress.to_string();
+  return container;
+}
+
+Result<bool> redirect_loopback(model::ServiceDefinition& service) {
+  const model::ServiceDefinition original = service;
+  const net::IpAddress alias = net::namespace_alias(service.id);
+  MESH_TRY(loopback, names_loopback(service.address));
+  if (loopback && (service.port != 0 || !service.ports.empty())) service.address = alias.to_string();
+  if (service.check) MESH_TRY_STATUS(redirect_check(*service.check, alias));
+  for (model::CheckDefinition& check : service.checks) MESH_TRY_STATUS(redirect_check(check, alias));
+  return service != original;
+}
+
+}  // namespace mesh::agent::containers

@@ -1,0 +1,27 @@
+// Turns what Docker and Podman report about a container into a service definition. No I/O; any thread.
+#pragma once
+
+#include <string_view>
+
+#include "agent/containers/state.h"
+#include "base/text/json.h"
+
+namespace mesh::agent::containers {
+
+inline constexpr std::string_view kServiceLabel = "mesh.service";
+
+// The value at a path of member names, or null.
+[[nodiscard]] const JsonValue& json_at(const JsonValue& root, std::initializer_list<std::string_view> path);
+// Empty unless that value is a string.
+[[nodiscard]] std::string text_at(const JsonValue& root, std::initializer_list<std::string_view> path);
+
+// `details` and `image` are the responses to GET /containers/ID/json and /images/ID/json. `cgroups` is the
+// content of /proc/PID/cgroup. An invalid container has `failure` set.
+[[nodiscard]] Container labelled_container(const JsonValue& details, const JsonValue& image,
+                                           std::string_view cgroups);
+
+// In the definition of a service with `netns`, loopback means the namespace's own. Replaces it with the
+// namespace's alias in the address and the checks, and returns whether the alias is used.
+[[nodiscard]] Result<bool> redirect_loopback(model::ServiceDefinition& service);
+
+}  // namespace mesh::agent::containers

@@ -1,0 +1,39 @@
+#include "agent/containers/registrations.h"
+
+namespace mesh::agent::containers {
+
+Rejections Registrations::apply(const std::vector<model::ServiceDefinition>& services, WallTime now,
+                                LocalState& local, const Authorize& authorize) {
+  Rejections rejections;
+  decltype(registered_) next;
+  for (const model::ServiceDefinition& service : services) {
+    Status status = authorize(service);
+    if (status.ok()) status = add(service, now, local);
+    if (status.ok())
+      next.emplace(service.id, service);
+    else
+      rejections.emplace(service.id, status.error().message);
+  }
+  for (const auto& [id, service] : registered_) {
+    const LocalService* current = local.services().find(id);
+    if (current != nullptr && current->container && !next.contains(id)) (void)local.remove_service(id);
+  }
+  registered_ = std::move(next);
+  return rejections;
+}
+
+Status Registrations::add(const model::ServiceDefinition& service, WallTime now, LocalState& local) const {
+  if (const LocalService* current = local.services().find(service.id)) {
+    if (!current->container)
+      return error(Code::Conflict, "another service on this host has the ID {}; deregister it", service.id);
+    const auto previous = registered_.find(service.id);
+    if (previous != registered_.end() && previous->second == service) return {};
+  }
+  return local.add_service(service, {.source = Source::File,
+                                     .replace_existing_checks = true,
+                                     .now = now,
+                                     .container = true,
+                                     .in_namespace = !service.netns.empty()});
+}
+
+}  // namespace mesh::agent::containers

@@ -1,0 +1,18 @@
+#include "agent/containers/state.h"
+
+namespace mesh::agent::containers {
+
+MESH_MESSAGE_TABLE(Sockets, MESH_CONTAINER_SOCKETS_FIELDS)
+MESH_MESSAGE_TABLE(Container, MESH_CONTAINER_FIELDS)
+MESH_MESSAGE_TABLE(State, MESH_CONTAINER_STATE_FIELDS)
+MESH_MESSAGE_TABLE(PacketHeader, MESH_CONTAINER_PACKET_FIELDS)
+
+Container declared_container(const model::ServiceDefinition& service) {
+  Container container;
+  container.name = "namespace " + service.netns;
+  container.service = service;
+  if (service.id.empty()) container.service.id = service.name;
+  return container;
+}
+
+}  // namespace mesh::agent::containers

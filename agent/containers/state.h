@@ -1,0 +1,57 @@
+// What meshd-netns reports to the agent (docs/internals/formats/netns.md). Plain values; any thread.
+#pragma once
+
+#include <string>
+
+#include "base/schema/message.h"
+#include "model/service/service.h"
+
+namespace mesh::agent::containers {
+
+inline constexpr std::size_t kContainersMax = 1024;
+
+// Descriptors are sent separately and referred to by ID. 0 means none.
+#define MESH_CONTAINER_SOCKETS_FIELDS(F)                                              \
+  F(1, std::uint64_t, listener, "Listener", "receives connections to mesh addresses") \
+  F(2, std::uint64_t, link, "Link", "keeps the BPF program attached")                 \
+  F(3, std::uint64_t, dns_udp, "DnsUdp", "")                                          \
+  F(4, std::uint64_t, dns_tcp, "DnsTcp", "")                                          \
+  F(5, std::uint64_t, queue, "Queue", "see net/socket/namespace_sockets.h")           \
+  F(6, ListOf<std::uint64_t>, upstreams, "Upstreams", "one for each upstream of the service")
+struct Sockets {
+  MESH_MESSAGE(Sockets, MESH_CONTAINER_SOCKETS_FIELDS)
+};
+
+#define MESH_CONTAINER_FIELDS(F)                                                             \
+  F(1, std::string, name, "Name", "container NAME, or namespace PATH")                       \
+  F(2, model::ServiceDefinition, service, "Service", "netns is empty with host networking")  \
+  F(3, std::string, failure, "Failure", "why it is not in the mesh")                         \
+  F(4, std::string, steering_failure, "SteeringFailure", "why it cannot use mesh addresses") \
+  F(5, bool, other_resolver, "OtherResolver", "it was started without --dns 127.128.0.53")   \
+  F(6, Sockets, sockets, "Sockets", "")
+struct Container {
+  MESH_MESSAGE(Container, MESH_CONTAINER_FIELDS)
+};
+
+#define MESH_CONTAINER_STATE_FIELDS(F)                                                         \
+  F(1, ListOf<Container>, containers, "Containers", "")                                        \
+  F(2, MapOf<std::string>, engines, "Engines", "the last error by socket path; empty if none") \
+  F(3, std::string, config_failure, "ConfigFailure", "")
+struct State {
+  MESH_MESSAGE(State, MESH_CONTAINER_STATE_FIELDS)
+};
+
+// The helper's packets carry either a descriptor, or (with ID 0) a memory file that holds the State.
+#define MESH_CONTAINER_PACKET_FIELDS(F) F(1, std::uint64_t, id, "ID", "")
+struct PacketHeader {
+  MESH_MESSAGE(PacketHeader, MESH_CONTAINER_PACKET_FIELDS)
+};
+
+[[nodiscard]] inline std::string helper_socket_path(const std::string& run_dir) {
+  return run_dir + "/netns.sock";
+}
+
+// A service that is declared with `netns`, before it is attached.
+[[nodiscard]] Container declared_container(const model::ServiceDefinition& service);
+
+}  // namespace mesh::agent::containers

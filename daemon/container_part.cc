@@ -1,0 +1,165 @@
+#include "daemon/container_part.h"
+
+#include <algorithm>
+
+#include "base/clock.h"
+#include "base/telemetry/log.h"
+#include "daemon/process/memory_file.h"
+
+namespace mesh::daemon {
+
+using agent::containers::Container;
+
+ContainerPart::ContainerPart(net::Loop& loop, agent::Agent& agent, ApiLoop& api, const model::Config& config,
+                             UniqueFunction<void(Listeners)> on_listeners)
+    : loop_(loop),
+      agent_(agent),
+      api_(api),
+      socket_path_(agent::containers::helper_socket_path(config.run_dir)),
+      on_listeners_(std::move(on_listeners)) {
+  reload(config);
+  const MonoTime deadline = mono_now() + kContainerStateWaitMax;
+  while (helper_ != nullptr) {
+    auto packet = helper_->wait(deadline - mono_now());
+    const Result<bool> complete = packet.ok() ? on_packet(std::move(*packet)) : Result<bool>(packet.error());
+    if (complete.ok() && *complete) break;
+    if (!complete.ok()) disconnect(complete.error());
+  }
+}
+
+void ContainerPart::reload(const model::Config& config) {
+  declared_.clear();
+  for (const model::ServiceDefinition& service : config.services)
+    if (!service.netns.empty()) declared_.push_back(agent::containers::declared_container(service));
+  enabled_ = !declared_.empty() || !config.container_engines.empty();
+  if (helper_ == nullptr) return connect();
+  if (const Status sent = helper_->send({}); !sent.ok()) disconnect(sent.error());
+}
+
+void ContainerPart::connect() {
+  if (!enabled_ || helper_ != nullptr) return;
+  auto socket = net::PacketSocket::connect(socket_path_);
+  if (!socket.ok()) return disconnect(socket.error());
+  helper_ = std::move(*socket);
+  if (!helper_->peer_is_trusted())
+    return disconnect(error(Code::Denied, "{} belongs to another user", socket_path_));
+  if (const Status watched = helper_->watch(loop_, [this] { on_readable(); }); !watched.ok())
+    disconnect(watched.error());
+}
+
+void ContainerPart::disconnect(const Error& reason) {
+  if (helper_failure_.empty() && enabled_) LOG_WARN("meshd-netns is unavailable", {"error", reason});
+  helper_failure_ = reason.message;
+  helper_.reset();
+  received_.clear();
+  reported_.engines.clear();
+  reconnect_timer_.start_after(milliseconds(250));
+  if (!reported_.containers.empty() && expiry_timer_.deadline() == kNever)
+    expiry_timer_.start_after(kNetnsHelperAbsenceMax);
+}
+
+void ContainerPart::on_readable() {
+  for (;;) {
+    auto received = helper_->receive();
+    if (!received.ok()) return disconnect(received.error());
+    auto& packet = *received;
+    if (!packet) return;
+    if (const auto handled = on_packet(std::move(*packet)); !handled.ok()) return disconnect(handled.error());
+  }
+}
+
+Result<bool> ContainerPart::on_packet(net::Packet packet) {
+  MESH_TRY(header, decode<agent::containers::PacketHeader>(packet.bytes));
+  if (header.id != 0) {
+    received_[header.id] = std::make_shared<const UniqueFd>(std::move(packet.attachment));
+    return false;
+  }
+  MESH_TRY(next, decode_memory_file<agent::containers::State>(packet.attachment.get()));
+  helper_failure_.clear();
+  expiry_timer_.stop();
+  apply(std::move(next));
+  received_ = in_use_;
+  return true;
+}
+
+void ContainerPart::apply(agent::containers::State next) {
+  reported_ = std::move(next);
+  std::vector<model::ServiceDefinition> services;
+  for (const Container& container : reported_.containers)
+    if (container.failure.empty()) services.push_back(container.service);
+  const auto previous = std::exchange(rejections_, agent_.set_containers(services));
+  for (const auto& [id, reason] : rejections_)
+    if (!previous.contains(id)) LOG_ERROR("container not registered", {"service", id}, {"why", reason});
+  publish_sockets();
+}
+
+void ContainerPart::publish_sockets() {
+  in_use_.clear();
+  const auto use = [this](std::uint64_t id) {
+    const auto found = received_.find(id);
+    return found == received_.end() ? nullptr : in_use_.insert(*found).first->second;
+  };
+  std::vector<proxy::ServiceBind> binds;
+  dns::Server::ContainerSockets resolvers;
+  std::map<net::IpAddress, net::SharedFd> queues;
+  for (const Container& container : reported_.containers) {
+    if (!container.failure.empty()) continue;
+    const agent::containers::Sockets& sockets = container.sockets;
+    const auto listen = [&](std::uint64_t id, proxy::Route route) {
+      proxy::ServiceBind bind;
+      if (!rejections_.contains(container.service.id)) bind.owner = model::fold_name(container.service.name);
+      bind.to = std::move(route);
+      bind.socket = use(id);
+      bind.container = container.name;
+      if (bind.socket != nullptr) binds.push_back(std::move(bind));
+    };
+    listen(sockets.listener, {});
+    const auto upstreams = model::instance_of(container.service, model::NodeId()).upstreams;
+    for (std::size_t i = 0; i < std::min(upstreams.size(), sockets.upstreams.size()); ++i) {
+      const model::Upstream& upstream = upstreams[i];
+      // A listener for another datacenter gets no route.
+      const bool local = upstream.datacenter.empty() || upstream.datacenter == agent_.view()->datacenter;
+      const std::string name = local ? upstream.name : upstream.name + "." + upstream.datacenter;
+      listen(sockets.upstreams[i], {model::fold_name(name), upstream.port_name});
+    }
+    use(sockets.link);  // steering continues while the helper restarts
+    if (auto udp = use(sockets.dns_udp), tcp = use(sockets.dns_tcp); udp && tcp) resolvers.emplace(udp, tcp);
+    if (auto queue = use(sockets.queue)) queues.emplace(net::namespace_alias(container.service.id), queue);
+  }
+  net::set_namespace_queues(std::move(queues));
+  api_.set_container_sockets(std::move(resolvers));
+  listeners_ = std::make_shared<const std::vector<proxy::ServiceBind>>(std::move(binds));
+  on_listeners_(listeners_);
+}
+
+agent::containers::State ContainerPart::state() const {
+  agent::containers::State all = reported_;
+  for (Container& container : all.containers) {
+    if (!container.failure.empty()) continue;
+    if (const auto found = rejections_.find(container.service.id); found != rejections_.end())
+      container.failure = found->second;
+    else if (!agent_.view()->local.services().contains(container.service.id))
+      container.failure = "it was deregistered; 'meshctl reload' registers it again";
+  }
+  for (const Container& declared : declared_) {
+    const auto same = [&](const Container& other) { return other.service.id == declared.service.id; };
+    if (std::none_of(all.containers.begin(), all.containers.end(), same))
+      all.containers.emplace_back(declared).failure = "meshd-netns has not attached it";
+  }
+  return all;
+}
+
+agent::doctor::Findings ContainerPart::findings() const {
+  agent::doctor::Findings out;
+  if (enabled_ && !helper_failure_.empty())
+    out.push_back(agent::doctor::fault({"containers", "meshd-netns"}, "is unavailable: " + helper_failure_,
+                                       "run 'systemctl enable --now meshd-netns'"));
+  agent::doctor::append(out, agent::containers::container_findings(state()));
+  return out;
+}
+
+void ContainerPart::explain(const model::ExplainQuestion& question, agent::doctor::Findings& steps) const {
+  explain_containers(state(), agent_.view()->local, question.source, question.destination, steps);
+}
+
+}  // namespace mesh::daemon

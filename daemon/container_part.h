@@ -1,0 +1,67 @@
+// The agent's connection to meshd-netns. Registers the containers that the helper reports, and passes their
+// sockets to the proxy and the DNS server. Idle unless the configuration uses containers. Agent loop.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "agent/agent.h"
+#include "agent/containers/findings.h"
+#include "agent/proxy/snapshot.h"
+#include "daemon/api_loop.h"
+#include "model/config/config.h"
+#include "net/socket/packet_socket.h"
+
+namespace mesh::daemon {
+
+inline constexpr Duration kContainerStateWaitMax = seconds(5);
+// Without the helper, the agent would not notice that a container's address has passed to another one.
+inline constexpr Duration kNetnsHelperAbsenceMax = seconds(15);
+
+class ContainerPart {
+ public:
+  using Listeners = std::shared_ptr<const std::vector<proxy::ServiceBind>>;
+
+  // Call before Agent::start(). If the helper is running, this blocks until it has sent its state.
+  ContainerPart(net::Loop& loop, agent::Agent& agent, ApiLoop& api, const model::Config& config,
+                UniqueFunction<void(Listeners)> on_listeners);
+
+  void reload(const model::Config& config);
+
+  [[nodiscard]] const Listeners& listeners() const { return listeners_; }
+  // Includes the agent's own rejections, and declared namespaces that the helper has not reported.
+  [[nodiscard]] agent::containers::State state() const;
+  [[nodiscard]] agent::doctor::Findings findings() const;
+  void explain(const model::ExplainQuestion& question, agent::doctor::Findings& steps) const;
+
+ private:
+  using Descriptors = std::map<std::uint64_t, net::SharedFd>;
+
+  void connect();
+  void disconnect(const Error& reason);
+  void on_readable();
+  // Returns whether the packet completed a state.
+  Result<bool> on_packet(net::Packet packet);
+  void apply(agent::containers::State next);
+  void publish_sockets();
+
+  net::Loop& loop_;
+  agent::Agent& agent_;
+  ApiLoop& api_;
+  std::string socket_path_;
+  UniqueFunction<void(Listeners)> on_listeners_;
+  bool enabled_ = false;
+  std::vector<agent::containers::Container> declared_;
+  std::unique_ptr<net::PacketSocket> helper_;
+  std::string helper_failure_;
+  Descriptors received_;  // on the current connection
+  Descriptors in_use_;
+  agent::containers::State reported_;
+  agent::containers::Rejections rejections_;
+  Listeners listeners_;
+  net::Timer reconnect_timer_{loop_, [this] { connect(); }};
+  net::Timer expiry_timer_{loop_, [this] { apply({}); }};
+};
+
+}  // namespace mesh::daemon

@@ -1,0 +1,158 @@
+#include "daemon/netns/attachment.h"
+
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <linux/nsfs.h>
+#include <net/if.h>
+#include <sched.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
+
+#include <algorithm>
+
+#include "agent/containers/labels.h"
+#include "base/os/descriptor_channel.h"
+#include "base/telemetry/log.h"
+#include "daemon/steer/bpf/namespace_steering.h"
+#include "net/host/resolv_conf.h"
+#include "net/mesh_range.h"
+#include "net/socket/sockets.h"
+
+namespace mesh::netns {
+namespace {
+
+// sk_lookup ignores the listener's own port. An ephemeral one might be the one that the application wants.
+constexpr net::Address kMeshListener{net::kMeshDnsAddress, 1};
+constexpr net::Address kDnsListener{net::kMeshDnsAddress, net::kDnsPort};
+
+bool loopback_is_up(const UniqueFd& socket) {
+  ifreq request{};
+  std::string_view("lo").copy(request.ifr_name, IFNAMSIZ);
+  return ioctl(socket.get(), SIOCGIFFLAGS, &request) == 0 && (request.ifr_flags & IFF_UP) != 0;
+}
+
+bool set_option(const UniqueFd& socket, int name, int value) {
+  return setsockopt(socket.get(), SOL_SOCKET, name, &value, sizeof value) == 0;
+}
+
+}  // namespace
+
+Result<Namespace> Namespace::open(const std::string& path) {
+  UniqueFd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
+  struct stat status {};
+  struct statfs filesystem {};
+  if (!file || fstat(file.get(), &status) != 0 || fstatfs(file.get(), &filesystem) != 0)
+    return io_error(path, errno);
+  if (filesystem.f_type != NSFS_MAGIC || ioctl(file.get(), NS_GET_NSTYPE) != CLONE_NEWNET)
+    return error(Code::Invalid, "{} is not a network namespace", path);
+  return Namespace{std::move(file), status.st_ino};
+}
+
+Attachment::Attachment(Context& context, Namespace target, agent::containers::Container container)
+    : context_(context),
+      target_(std::move(target)),
+      requested_(std::move(container)),
+      attached_(requested_) {}
+
+Status Attachment::open() {
+  if (target_.inode == context_.host.inode)
+    return error(Code::Invalid, "{} is the host's own network namespace", requested_.service.netns);
+  MESH_TRY(uses_loopback, agent::containers::redirect_loopback(attached_.service));
+  MESH_TRY(probe, create_socket(AF_INET, SOCK_DGRAM));
+  if (!loopback_is_up(probe))
+    return error(Code::Precondition, "its loopback interface is down; run 'ip link set lo up' in it");
+  MESH_TRY_STATUS(open_listeners());
+  if (uses_loopback) MESH_TRY_STATUS(open_queue());
+  auto link = steer::steer_namespace(target_.fd, descriptors_.at(attached_.sockets.listener).get());
+  if (link.ok())
+    attached_.sockets.link = add(std::move(*link));
+  else
+    attached_.steering_failure = link.error().message;
+  return {};
+}
+
+Status Attachment::open_listeners() {
+  agent::containers::Sockets& sockets = attached_.sockets;
+  const model::ServiceInstance instance = model::instance_of(attached_.service, model::NodeId());
+  const auto serves = [&](std::uint16_t port) {
+    return std::ranges::any_of(instance.ports, [&](const auto& own) { return own.port == port; });
+  };
+  MESH_TRY_STATUS(listen(kMeshListener, SOCK_STREAM, sockets.listener));
+  if (!serves(net::kDnsPort)) {
+    MESH_TRY_STATUS(listen(kDnsListener, SOCK_DGRAM, sockets.dns_udp));
+    MESH_TRY_STATUS(listen(kDnsListener, SOCK_STREAM, sockets.dns_tcp));
+  }
+  for (const model::Upstream& upstream : instance.upstreams) {
+    std::uint64_t& id = sockets.upstreams.emplace_back();
+    if (upstream.bind.empty()) continue;
+    MESH_TRY(address, net::Address::parse(upstream.bind));
+    // Callers of the service would reach the upstream with the service's identity.
+    if (serves(address.port))
+      return error(Code::Invalid, "upstream {} uses the service's own port {}", upstream.name, address.port);
+    MESH_TRY_STATUS(listen(address, SOCK_STREAM, id));
+  }
+  return {};
+}
+
+// A socket belongs for life to the namespace in which it was created.
+Result<UniqueFd> Attachment::create_socket(int family, int type) const {
+  if (setns(target_.fd.get(), CLONE_NEWNET) != 0) return io_error("entering the namespace", errno);
+  UniqueFd socket(::socket(family, type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  const int failure = errno;
+  const int returned = setns(context_.host.fd.get(), CLONE_NEWNET);
+  CHECK(returned == 0, "cannot return to the host's network namespace");
+  if (!socket) return io_error("socket", failure);
+  return socket;
+}
+
+// Binding to lo keeps neighbors on the bridge out even with route_localnet, and marks the socket for
+// net/socket/kept_sockets.cc. SO_REUSEPORT lets a new helper bind while the agent holds the old sockets.
+Status Attachment::listen(const net::Address& address, int type, std::uint64_t& id) {
+  constexpr int kLoopbackIndex = 1;
+  MESH_TRY(socket, create_socket(address.ip.is_v4() ? AF_INET : AF_INET6, type));
+  const net::SocketName name = net::to_socket_name(address);
+  if (!set_option(socket, SO_BINDTOIFINDEX, kLoopbackIndex) || !set_option(socket, SO_REUSEADDR, 1) ||
+      !set_option(socket, SO_REUSEPORT, 1) || ::bind(socket.get(), name.get(), name.size) != 0 ||
+      (type == SOCK_STREAM && ::listen(socket.get(), SOMAXCONN) != 0)) {
+    const int failure = errno;
+    return io_error("listening on " + address.to_string(), failure);
+  }
+  id = add(std::move(socket));
+  return {};
+}
+
+Status Attachment::open_queue() {
+  std::array<int, 2> ends{};
+  if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends.data()) != 0)
+    return io_error("socketpair", errno);
+  queue_ = UniqueFd(ends[0]);
+  attached_.sockets.queue = add(UniqueFd(ends[1]));
+  MESH_TRY(watch, net::Readable::watch(context_.loop, queue_.get(), [this] { refill_queue(); }));
+  refill_requests_ = std::move(watch);
+  refill_queue();
+  return {};
+}
+
+void Attachment::refill_queue() {
+  char request = 0;
+  for (int i = 0; i < kQueuedSocketsMax; ++i)
+    if (recv(queue_.get(), &request, 1, 0) <= 0) break;
+  int queued = 0;  // one byte per socket
+  if (ioctl(descriptors_.at(attached_.sockets.queue).get(), FIONREAD, &queued) != 0) return;
+  for (; queued < kQueuedSocketsMax; ++queued) {
+    const auto socket = create_socket(AF_INET, SOCK_STREAM);
+    const Status sent =
+        socket.ok() ? send_frame(queue_.get(), "s", std::array{socket->get()}) : Status(socket.error());
+    if (sent.ok()) continue;
+    LOG_WARN("cannot supply a socket to the agent", {"for", attached_.name}, {"error", sent.error()});
+    return;
+  }
+}
+
+std::uint64_t Attachment::add(UniqueFd descriptor) {
+  descriptors_.emplace(++context_.last_id, std::move(descriptor));
+  return context_.last_id;
+}
+
+}  // namespace mesh::netns

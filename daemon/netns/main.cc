@@ -1,0 +1,103 @@
+// meshd-netns: the optional privileged helper for containers. See README.md here.
+#include <unistd.h>
+
+#include <csignal>
+#include <cstdio>
+
+#include "agent/callers/host_view.h"
+#include "base/version.h"
+#include "cli/command.h"
+#include "cli/help.h"
+#include "cli/program.h"
+#include "daemon/netns/helper.h"
+#include "daemon/process/notify.h"
+#include "net/loop/loop.h"
+#include "net/loop/signal.h"
+
+namespace mesh::netns {
+namespace {
+
+const cli::Program& program() {
+  static const cli::Program kProgram = {
+      .name = "meshd-netns",
+      .summary = "connect containers and network namespaces to the mesh",
+      .exit_status = "0 ok, 1 error, 2 usage or configuration error",
+      .common = {{.name = "help", .help = "show this command's help"}},
+      .commands = {{.path = "serve",
+                    .summary = "Attach namespaces and pass their sockets to the agent",
+                    .details = "Follows the engines in container_engines and the services that set netns.\n"
+                               "Rereads the configuration when the agent starts or reloads, and on SIGHUP.\n"
+                               "Requires root with CAP_SYS_ADMIN, CAP_NET_ADMIN and CAP_NET_BIND_SERVICE.",
+                    .flags = {{.name = "config",
+                               .value = "FILE",
+                               .help = "the agent's configuration file (default: /etc/meshd/meshd.yaml)"},
+                              {.name = "conf-dir",
+                               .value = "DIR",
+                               .help = "the agent's drop-in directory (default: /etc/meshd/conf.d)"},
+                              {.name = "user",
+                               .value = "USER",
+                               .help = "name or ID of the agent's user (default: meshd)"}},
+                    .examples = {{"meshd-netns serve", "the command that meshd-netns.service runs"}}},
+                   {.path = "version",
+                    .summary = "Print the version",
+                    .examples = {{"meshd-netns version", "print the version number"}}},
+                   {.path = "completion",
+                    .summary = "Generate bash completion, the man page or a reference",
+                    .flags = {cli::completion_format()},
+                    .examples = {{"meshd-netns completion --format man", "print the man page"}}}},
+      .manual_section = 8};
+  return kProgram;
+}
+
+std::string flag_or(const cli::Parsed& parsed, std::string_view name, const char* fallback) {
+  const auto found = parsed.flags.find(name);
+  return found == parsed.flags.end() ? fallback : found->second.back();
+}
+
+Status serve(const cli::Parsed& parsed) {
+  constexpr const char* kMainFile = "/etc/meshd/meshd.yaml";
+  model::ConfigSources sources;
+  sources.file = flag_or(parsed, "config", access(kMainFile, F_OK) == 0 ? kMainFile : "");
+  sources.directory = flag_or(parsed, "conf-dir", "/etc/meshd/conf.d");
+  const std::string user_name = flag_or(parsed, "user", "meshd");
+  const auto number = agent::numeric_id(user_name);
+  MESH_TRY(user, number ? Result<uid_t>(*number) : agent::find_user(user_name));
+  MESH_TRY(host, Namespace::open("/proc/self/ns/net"));
+
+  (void)std::signal(SIGPIPE, SIG_IGN);
+  net::Loop loop("netns");
+  Helper helper(loop, std::move(host), std::move(sources), user);
+  const net::SignalWatcher terminate(loop, SIGTERM, [&] { loop.stop(); });
+  const net::SignalWatcher interrupt(loop, SIGINT, [&] { loop.stop(); });
+  const net::SignalWatcher hangup(loop, SIGHUP, [&] { helper.reload(); });
+  MESH_TRY_STATUS(helper.start());
+  daemon::Notifier().ready("serving");
+  loop.run();
+  return {};
+}
+
+Status run(const std::vector<std::string>& arguments) {
+  MESH_TRY(parsed, cli::parse(arguments, program()));
+  std::string text;
+  if (parsed.help)
+    text = parsed.command == nullptr ? cli::overview_text(program())
+                                     : cli::command_text(program(), *parsed.command);
+  else if (parsed.command->path == "version")
+    text = fmt::format("meshd-netns {}\n", version());
+  else if (parsed.command->path == "completion")
+    text = cli::completion_text(program(), flag_or(parsed, "format", "bash"));
+  else
+    return serve(parsed);
+  (void)std::fputs(text.c_str(), stdout);
+  return {};
+}
+
+}  // namespace
+}  // namespace mesh::netns
+
+int main(int argc, char** argv) {
+  const mesh::Status status = mesh::netns::run({argv + 1, argv + argc});
+  if (status.ok()) return 0;
+  (void)std::fputs(mesh::cli::failure_line("meshd-netns", status.error()).c_str(), stderr);
+  return status.error().code == mesh::Code::Invalid ? 2 : 1;
+}

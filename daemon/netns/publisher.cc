@@ -1,0 +1,83 @@
+#include "daemon/netns/publisher.h"
+
+#include <sys/socket.h>
+#include <sys/stat.h>
+
+#include "base/telemetry/log.h"
+#include "daemon/process/memory_file.h"
+
+namespace mesh::netns {
+
+Publisher::Publisher(net::Loop& loop, uid_t user, UniqueFunction<void()> on_reload)
+    : loop_(loop), user_(user), on_reload_(std::move(on_reload)) {}
+
+Status Publisher::listen(const std::string& path) {
+  if (net::PacketSocket::connect(path).ok())
+    return error(Code::Conflict, "another meshd-netns is listening on {}; stop it first", path);
+  // accept() checks the user. chmod() would follow a symbolic link that the agent could put at the path.
+  const mode_t mask = umask(0);
+  auto socket = net::listen_for_packets(path, 0666);
+  umask(mask);
+  if (!socket.ok()) return socket.error();
+  listener_ = std::move(*socket);
+  MESH_TRY(watch, net::Readable::watch(loop_, listener_.get(), [this] { accept(); }));
+  connections_ = std::move(watch);
+  return {};
+}
+
+void Publisher::accept() {
+  UniqueFd fd(accept4(listener_.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
+  ucred peer{};
+  socklen_t size = sizeof peer;
+  if (!fd || getsockopt(fd.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0) return;
+  if ((peer.uid != 0 && peer.uid != user_) || clients_.size() >= kNetnsClientsMax) {
+    LOG_WARN("rejected a client", {"uid", peer.uid}, {"allowed_uid", user_}, {"clients", clients_.size()});
+    return;
+  }
+  on_reload_();
+  const auto client = clients_.emplace(clients_.end(), std::move(fd));
+  if (!client->socket.watch(loop_, [this, client] { on_readable(client); }).ok()) clients_.erase(client);
+  flush();
+}
+
+void Publisher::on_readable(std::list<Client>::iterator client) {
+  const auto packet = client->socket.receive();
+  if (!packet.ok()) {
+    clients_.erase(client);
+  } else if (packet->has_value()) {
+    client->up_to_date = false;
+    on_reload_();
+    flush();
+  }
+}
+
+void Publisher::publish(const agent::containers::State& state, std::map<std::uint64_t, int> descriptors) {
+  descriptors_ = std::move(descriptors);
+  Bytes encoded = encode(state);
+  if (state_ == encoded) return;
+  state_ = std::move(encoded);
+  for (Client& client : clients_) client.up_to_date = false;
+  flush();
+}
+
+void Publisher::flush() {
+  for (Client& client : clients_) {
+    if (client.up_to_date || !state_) continue;
+    client.up_to_date = update(client, *state_).ok();
+    if (!client.up_to_date) retry_timer_.start_after(milliseconds(10));
+  }
+}
+
+Status Publisher::update(Client& client, ByteView state) {
+  using agent::containers::PacketHeader;
+  std::erase_if(client.sent, [this](std::uint64_t id) { return !descriptors_.contains(id); });
+  for (const auto& [id, descriptor] : descriptors_) {
+    if (client.sent.contains(id)) continue;
+    MESH_TRY_STATUS(client.socket.send(encode(PacketHeader{id}), descriptor));
+    client.sent.insert(id);
+  }
+  MESH_TRY(file, daemon::write_memory_file(state));
+  return client.socket.send(encode(PacketHeader{}), file.get());
+}
+
+}  // namespace mesh::netns

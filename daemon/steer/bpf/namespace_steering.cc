@@ -1,0 +1,27 @@
+#include "daemon/steer/bpf/namespace_steering.h"
+
+#include <bpf/bpf.h>
+
+#include <cerrno>
+
+#include "daemon/steer/bpf/bpf_object.h"
+#include "daemon/steer/bpf/built_in.h"
+
+namespace mesh::steer {
+
+Result<UniqueFd> steer_namespace(const UniqueFd& network_namespace, int listener) {
+  BpfObject object;
+  if (const Trouble failed = load_over_pins("sk_lookup", built_in_netns(), {}, object); failed.any())
+    return Error{Code::Unsupported, failed.message};
+  const std::uint32_t key = 0;
+  const auto value = static_cast<std::uint64_t>(listener);
+  if (bpf_map_update_elem(bpf_object__find_map_fd_by_name(object.get(), "listener"), &key, &value, BPF_ANY) !=
+      0)
+    return io_error("updating the socket map", errno);
+  const int program = bpf_program__fd(bpf_object__next_program(object.get(), nullptr));
+  const int link = bpf_link_create(program, network_namespace.get(), BPF_SK_LOOKUP, nullptr);
+  if (link < 0) return io_error("attaching sk_lookup", errno);
+  return UniqueFd(link);
+}
+
+}  // namespace mesh::steer

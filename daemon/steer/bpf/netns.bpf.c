@@ -1,0 +1,37 @@
+// Steering inside a container's network namespace: TCP to a mesh address goes to the namespace's listener.
+// Must pass the verifier of kernels from 5.10.
+#include <linux/bpf.h>
+#include <linux/in.h>
+
+#include <bpf/bpf_endian.h>
+#include <bpf/bpf_helpers.h>
+
+#include "daemon/steer/bpf/stack.bpf.h"
+
+#define MESH_NETWORK 0x7f800000u  // 127.128.0.0
+#define MESH_NETMASK 0xffc00000u  // /10
+#define MESH_DNS 0x7f800035u      // 127.128.0.53
+#define FAMILY_IPV4 2
+
+struct {
+  __uint(type, BPF_MAP_TYPE_SOCKMAP);
+  __uint(max_entries, 1);
+  __type(key, __u32);
+  __type(value, __u64);
+} listener SEC(".maps");
+
+SEC("sk_lookup")
+int steer_netns(struct bpf_sk_lookup* packet) {
+  if (packet->family != FAMILY_IPV4 || packet->protocol != IPPROTO_TCP) return SK_PASS;
+  const __u32 address = bpf_ntohl(packet->local_ip4);
+  if ((address & MESH_NETMASK) != MESH_NETWORK) return SK_PASS;
+  if (address == MESH_DNS && packet->local_port == 53) return SK_PASS;  // has an ordinary listener
+  struct bpf_sock* socket = lookup32(&listener, 0);
+  if (!socket) return SK_DROP;
+  // After a restart of the helper, two programs are attached for a moment. The newer one runs last.
+  const long failure = bpf_sk_assign(packet, socket, BPF_SK_LOOKUP_F_REPLACE | BPF_SK_LOOKUP_F_NO_REUSEPORT);
+  bpf_sk_release(socket);
+  return failure ? SK_DROP : SK_PASS;
+}
+
+char program_license[] SEC("license") = "Apache-2.0";

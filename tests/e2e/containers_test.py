@@ -1,0 +1,403 @@
+#!/usr/bin/env python3
+"""containers_test.py BUILD namespaces|podman|churn: containers in a mesh that denies by default.
+
+The agent is unprivileged, and meshd-netns has only the capabilities of its unit.
+"""
+
+import contextlib
+import json
+import os
+import select
+import shutil
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+from container_engine import Podman
+from harness import PYTHON, Daemon, Steps, as_user, expect, run, wait_until
+from hosts import Network
+from manager import Adopted, Manager, become_subreaper
+from mesh import ECHO, MeshHost, Programs, end
+from unit_privileges import as_unit
+
+BURST = """
+import socket
+sockets = [socket.create_connection(("private.mesh", 7000), 30) for _ in range(100)]
+for each in sockets:
+    each.sendall(b"x")
+print(sum(each.recv(1) == b"x" for each in sockets))
+"""
+
+
+def eventually(what, probe):
+    return wait_until(what, probe, 60, 0.1)
+
+
+def fetch(inside, address):
+    done = subprocess.run([*inside, "busybox", "wget", "-Y", "off", "-qO-", f"http://{address}/"],
+                          stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60, check=False)
+    return done.stdout == "hello\n"
+
+
+def descriptors(daemon):
+    return len(os.listdir(f"/proc/{daemon.pid}/fd"))
+
+
+def show_cgroups(host):
+    """`ip netns exec` mounts a new /sys, without the cgroups that identify host-network containers."""
+    inside, script = host.inside, 'mount -t cgroup2 none /sys/fs/cgroup && exec "$@"'
+    host.inside = lambda command, user=None: inside(["sh", "-c", script, "sh", *as_user(user), *command])
+
+
+class Base:
+    def __init__(self, network, cleanup):
+        self.cleanup = cleanup
+        programs = Programs(sys.argv[1]).installed(os.path.join(network.folder, "bin"))
+        programs.netns = shutil.copy(programs.netns, network.folder)
+        self.server = MeshHost(network.hosts[0], programs)
+        self.agent = MeshHost(network.hosts[1], programs, user="nobody")
+        self.remote, self.local = self.server.host.inside([]), self.agent.host.inside([])
+        show_cgroups(self.agent.host)
+        self.manager = Manager(self.agent)
+        self.site = self.server.host.path("site")
+        self.helper = None
+        self.streams = []
+
+    def start_mesh(self):
+        os.mkdir(self.site)
+        Path(self.site, "index.html").write_text("hello\n")
+        self.server.add_service_file("db", "services: [{name: db, port: 80}, {name: echo, port: 7000}]")
+        self.server.host.start(self.httpd("80"), "db")
+        self.server.host.start([PYTHON, "-c", ECHO, "127.0.0.1", "7000"], "echo")
+        self.server.be_first()
+        self.agent.join(self.server.ctl("token", "join", "--services", "web,private,job*").strip())
+        self.agent.start_steer()
+        self.agent.start_daemon("agent")
+        node = f"node/{self.server.name}"
+        for pair in (("web", "db"), ("web", "echo"), (node, "*")):
+            self.server.ctl("intentions", "allow", *pair)
+
+    def httpd(self, address):
+        return ["busybox", "httpd", "-f", "-p", address, "-h", self.site]
+
+    def spawn(self, command, **how):
+        program = Daemon(command, self.agent.host.path("applications.log"), **how)
+        self.cleanup.callback(program.stop, signal.SIGKILL)
+        return program
+
+    def start_helper(self):
+        command = [self.agent.programs.netns, "serve", *self.agent.place, "--user", "nobody"]
+        self.helper = self.agent.host.start([*as_unit("meshd-netns"), *command], "netns")
+
+    def configure(self, **config):
+        self.agent.add_service_file("containers", json.dumps(config))
+        self.agent.ctl("reload")
+
+    def instances(self, service, **query):
+        return [row["Service"] for row in self.server.http.json(f"/v1/health/service/{service}", **query)]
+
+    def reports(self, command, level, *texts):
+        def found():
+            findings = json.loads(self.agent.ctl(*command.split(), "--json", check=False))["Findings"]
+            lines = [f"{each['Where']} {each['What']}" for each in findings if each["Level"] == level]
+            return all(any(text in line for line in lines) for text in texts)
+        eventually(f"{command} reports {texts}", found)
+
+    def verdicts(self):
+        for address in ("db.mesh", "127.0.0.1:5432"):
+            eventually(f"web calls {address}", lambda: fetch(self.web, address))
+            expect(not fetch(self.private, address), f"private reached {address}")
+            expect(not fetch(self.local, address), f"the host reached {address}")
+
+    def separate_identities(self):
+        self.verdicts()
+        self.reports("explain web db", "ok", "is any process in")
+        self.reports("explain private db", "error", "DENIED_BY_DEFAULT")
+        eventually("another host calls web", lambda: fetch(self.remote, "web.mesh:8080"))
+        expect(not fetch(self.private, "web.mesh:8080"), "private reached web")
+        self.server.ctl("intentions", "allow", "private", "web")
+        eventually("private calls web", lambda: fetch(self.private, "web.mesh:8080"))
+
+    def open_streams(self):
+        eventually("private is healthy", lambda: self.instances("private", passing=1))
+        self.streams = [self.spawn([*inside, "busybox", "nc", name, "7000"], stdin=subprocess.PIPE).process
+                        for inside, name in ((self.web, "echo.mesh"), (self.remote, "private.mesh"))]
+        self.echo()
+
+    def echo(self):
+        for stream in self.streams:
+            os.write(stream.stdin.fileno(), b"x")
+            ready = select.select([stream.stdout], [], [], 30)[0]
+            expect(ready and os.read(stream.stdout.fileno(), 1) == b"x", f"{stream.args[-2]} does not echo")
+
+    @contextlib.contextmanager
+    def undisturbed(self):
+        def rows():
+            checks = self.server.http.json("/v1/health/checks/web")
+            return self.instances("web")[0]["CreateIndex"], checks[0]["ModifyIndex"]
+        before = rows()
+        yield
+        self.echo()
+        self.verdicts()
+        eventually("another host calls web", lambda: fetch(self.remote, "web.mesh:8080"))
+        expect(rows() == before, f"the catalog entries changed from {before} to {rows()}")
+
+    def agent_restart(self):
+        with self.undisturbed():
+            self.manager.replace()
+
+    def graceful_replacement(self):
+        with self.undisturbed():
+            old = self.agent.daemon.process
+            pid = json.loads(self.agent.ctl("restart", "--json", timeout=200))["Main"]["PID"]
+            self.agent.daemon.process = Adopted(pid, old.stdout)
+            expect(old.wait(60) == 0, "the replaced process failed")
+
+    def helper_crash(self):
+        with self.undisturbed():
+            self.helper.stop(signal.SIGKILL)
+            expect(fetch(self.web, "db.mesh"), "web cannot call without the helper")
+            self.start_helper()
+            eventually("the agent reconnects",
+                       lambda: "meshd-netns" not in self.agent.ctl("doctor", "--json", check=False))
+
+    def traffic_steps(self):
+        return [self.separate_identities, self.open_streams, self.agent_restart, self.graceful_replacement,
+                self.helper_crash]
+
+
+class Namespaces(Base):
+    def steps(self):
+        return [self.declare, self.attach, *self.traffic_steps(), self.loopback_burst, self.dns_over_tcp,
+                self.identity_stays_inside, self.invalid_declarations, self.unattached_container,
+                self.removal]
+
+    def path(self, name):
+        return f"/run/netns/{self.agent.host.namespace}-{name}"
+
+    def create(self, name):
+        namespace = os.path.basename(self.path(name))
+        run(["ip", "netns", "add", namespace])
+        self.cleanup.callback(run, ["ip", "netns", "del", namespace], check=False)
+        run(["ip", "-n", namespace, "link", "set", "lo", "up"])
+        return [*self.local, "nsenter", f"--net={self.path(name)}"]
+
+    def declare(self):
+        upstreams = [{"name": "db", "bind": "127.0.0.1:5432"}]
+        self.services = [
+            {"name": "web", "netns": self.path("web"), "address": "10.88.0.2", "port": 8080,
+             "upstreams": upstreams, "check": {"http": "http://localhost:8080/", "interval": "2s"}},
+            {"name": "private", "netns": self.path("private"), "port": 7000, "upstreams": upstreams,
+             "check": {"tcp": "127.0.0.1:7000", "interval": "2s"}}]
+        self.configure(services=self.services)
+        self.reports("doctor", "error", "meshd-netns is unavailable")
+        self.reports("explain web db", "error", "has not attached it")
+        self.start_helper()
+        self.reports("doctor", "error", "No such file")
+        expect(not self.instances("web"), "web is registered without a namespace")
+        self.idle_descriptors = descriptors(self.helper)
+
+    def attach(self):
+        self.web, self.private = self.create("web"), self.create("private")
+        run([*self.local, *f"ip link add web type veth peer name web netns {self.path('web')}".split()])
+        for inside, address in ((self.local, "10.88.0.1/24"), (self.web, "10.88.0.2/24")):
+            run([*inside, "sh", "-c", f"ip address add {address} dev web && ip link set web up"])
+        self.spawn([*self.web, *self.httpd("8080")])
+        self.spawn([*self.private, PYTHON, "-c", ECHO, "127.0.0.1", "7000"])
+        self.agent.host.start(self.httpd("8080"), "same-port", user=4242)
+        eventually("web is healthy", lambda: self.instances("web", passing=1))
+
+    def loopback_burst(self):
+        """More connections than the helper keeps sockets ready."""
+        echoed = self.server.host.run([PYTHON, "-c", BURST], timeout=60)[1].strip()
+        expect(echoed == "100", f"{echoed} of 100 connections echoed")
+
+    def dns_over_tcp(self):
+        found = run([*self.web, "dig", "+tcp", "+short", "db.mesh"])[1].split()
+        expect(found and found == self.server.dig("db.mesh"), found)
+
+    def identity_stays_inside(self):
+        expect(not fetch(self.agent.host.inside([], user=4242), "db.mesh"), "a host process calls as web")
+        neighbor = self.create("neighbor")
+        run([*self.web, *f"ip link add side type veth peer name side netns {self.path('neighbor')}".split()])
+        for inside, address in ((self.web, "10.89.0.1/24"), (neighbor, "10.89.0.2/24")):
+            run([*inside, "sh", "-c", f"ip address add {address} dev side && ip link set side up && "
+                                      "echo 1 >/proc/sys/net/ipv4/conf/side/route_localnet"])
+        run([*neighbor, "sh", "-c", "ip address flush dev lo && ip route add 127.0.0.0/8 via 10.89.0.1"])
+        eventually("the neighbor routes to web's loopback", lambda: fetch(neighbor, "127.0.0.1:8080"))
+        for address in (self.server.dig("db.mesh")[0], "127.0.0.1:5432"):
+            status = run([*neighbor, "curl", "-s", "--noproxy", "*", "-m", "1", address], check=False)[0]
+            expect(status != 0, f"a neighbor calls {address} as web")
+        probe = ("import socket, sys; s = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET); "
+                 "s.connect(sys.argv[1]); print(len(s.recv(99)))")
+        out = self.agent.host.run([PYTHON, "-c", probe, self.agent.host.path("run", "netns.sock")], user=4242)
+        expect(out[1].strip() == "0", "the helper serves another user")
+
+    def invalid_declarations(self):
+        forbidden = self.create("forbidden")
+        self.server.ctl("intentions", "allow", "db", "web")
+        self.configure(services=[*self.services, {"name": "db", "netns": self.path("forbidden")},
+                                 {"name": "job1", "netns": self.path("web")},
+                                 {"name": "job2", "netns": f"/run/netns/{self.agent.host.namespace}"},
+                                 {"name": "job3", "netns": self.agent.config}])
+        self.reports("doctor", "error", "join token does not allow", "so it calls as web", "the host's own",
+                     "is not a network namespace")
+        expect(not fetch(forbidden, "web.mesh:8080"), "a namespace calls as a forbidden service")
+        status, _, body = self.agent.http.call("PUT", "/v1/agent/service/register",
+                                               {"Name": "job", "Netns": self.path("forbidden")})
+        expect(status == 400 and b"conf.d" in body, (status, body))
+        self.echo()
+
+    def unattached_container(self):
+        self.configure(services=[*self.services, {"name": "job", "address": "10.88.0.9", "port": 80}])
+        self.reports("explain job db", "error", "cannot call the mesh")
+        self.reports("explain job db --probe", "error", "cannot call the mesh")
+
+    def removal(self):
+        run(["ip", "netns", "del", os.path.basename(self.path("private"))])
+        eventually("private is deregistered", lambda: not self.instances("private"))
+        self.configure(services=[])
+        eventually("web is deregistered", lambda: not self.instances("web"))
+        eventually("its listeners are closed", lambda: "127." not in run([*self.web, "ss", "-Hlntu"])[1])
+        eventually("the helper holds nothing", lambda: descriptors(self.helper) <= self.idle_descriptors)
+
+
+class Labelled(Base):
+    def steps(self):
+        return [self.start_engine, self.start_containers, *self.traffic_steps(), self.loopback_only,
+                self.host_network, self.invalid_labels, self.container_restart, self.engine_outage,
+                self.helper_stopped]
+
+    def start_engine(self):
+        self.engine = Podman(self.agent.host)
+        self.cleanup.callback(self.engine.close)
+        self.engine.serve()
+        self.start_helper()
+        self.configure(container_engines=[self.engine.socket])
+        self.reports("doctor", "ok", "the container engine responds")
+        return self.engine("--version")
+
+    def start_containers(self):
+        self.engine.start("web", {"service": "web", "port": 8080, "protocol": "http", "check": "/index.html",
+                                  "tags": "v1, blue", "upstreams": "db:5432"}, "httpd -f -p 8080")
+        self.engine.start("private", {"service": "private", "port": 7000, "upstreams": "db:5432"},
+                          "nc -ll -p 7000 -e cat")
+        self.web, self.private = self.engine.inside("web"), self.engine.inside("private")
+        web, = eventually("web is healthy", lambda: self.instances("web", passing=1))
+        expect((web["Address"], web["Tags"]) == (self.engine.address("web"), ["v1", "blue"]), web)
+
+    def loopback_only(self):
+        self.engine.start("job", {"service": "job", "port": 80, "loopback": "true", "check": "/"},
+                          "httpd -f -p 127.0.0.1:80", options=[])
+        eventually("another host calls it", lambda: fetch(self.remote, "job.mesh"))
+        expect(not fetch(self.web, self.engine.address("job")), "it is reachable on the bridge")
+        self.reports("explain job db", "warning", "resolves mesh names only if")
+
+    def host_network(self):
+        self.engine.start("host", {"service": "job-host", "port": 81}, "httpd -f -p 81",
+                          options=["--network=host", "--dns=127.128.0.53"])
+        self.server.ctl("intentions", "allow", "job-host", "db")
+        eventually("it calls db", lambda: fetch(self.engine.inside("host"), "db.mesh"))
+        eventually("another host calls it", lambda: fetch(self.remote, "job-host.mesh:81"))
+        expect(not fetch(self.local, "db.mesh"), "the host has the container's identity")
+
+    def invalid_labels(self):
+        self.engine.import_image("localhost/labelled", "mesh.service=web")
+        self.engine.start("inherited", {}, image="localhost/labelled")
+        self.engine.start("overridden", {"service": "job-image"}, image="localhost/labelled")
+        self.engine.start("typo", {"service": "web", "port": "http"})
+        self.engine.start("shared", {"service": "web"}, options=["--network=container:private"])
+        self.reports("doctor", "error", "its image sets mesh.service", "label mesh.port: expected a port",
+                     "container shared is not in the mesh")
+        eventually("the container's own label counts", lambda: self.instances("job-image"))
+        expect(len(self.instances("web")) == 1, self.instances("web"))
+        for name in ("inherited", "typo", "shared"):
+            expect(not fetch(self.engine.inside(name), self.server.dig("db.mesh")[0]), f"{name} calls as web")
+        self.engine("rm", "--force", "inherited", "overridden", "typo", "shared")
+
+    def container_restart(self):
+        self.engine("pause", "web")
+        eventually("its check fails", lambda: not self.instances("web", passing=1))
+        expect(self.instances("web"), "a paused container was deregistered")
+        self.engine("unpause", "web")
+        self.engine("restart", "web")
+        self.verdicts()
+        eventually("another host calls web", lambda: fetch(self.remote, "web.mesh:8080"))
+
+    def engine_outage(self):
+        self.engine.service.stop(signal.SIGKILL)
+        self.reports("doctor", "error", "cannot list containers")
+        self.verdicts()
+        self.engine("stop", "job")
+        eventually("a stopped container is deregistered", lambda: not self.instances("job"))
+        os.chown(self.engine.socket, 4242, 4242)
+        self.reports("doctor", "error", "declare rootless containers")
+        self.engine("start", "job")
+        self.engine.serve()
+        eventually("it is registered again", lambda: fetch(self.remote, "job.mesh"))
+
+    def helper_stopped(self):
+        expect(self.helper.stop(signal.SIGTERM) == 0, self.helper.log_tail())
+        eventually("containers are deregistered", lambda: not self.instances("web"))
+        self.start_helper()
+        self.verdicts()
+
+
+class Churn(Labelled):
+    def steps(self):
+        return [self.start_engine, self.starts_and_stops]
+
+    def cycle(self, number):
+        labels = {"service": "web", "port": 80, "upstreams": "db:5432", "loopback": number % 2 == 0,
+                  "check.interval": "500ms"}
+        self.engine.start("web", labels, "httpd -f -p 80")
+        eventually("it calls db", lambda: fetch(self.engine.inside("web"), "db.mesh"))
+        eventually("it is called", lambda: fetch(self.remote, "web.mesh"))
+        # The kernel deletes this veth pair when the last reference to the container's namespace is gone.
+        pid = self.engine("inspect", "--format={{.State.Pid}}", "web")
+        run([*self.local, *f"ip link add witness{number} type veth peer name witness netns {pid}".split()])
+        self.engine("rm", "--force", "web")
+        eventually("it is deregistered", lambda: not self.instances("web"))
+
+    def starts_and_stops(self):
+        daemons = {"agent": self.agent.daemon, "helper": self.helper}
+        for number in range(200):
+            self.cycle(number)
+            if number == 19:
+                before = {name: (descriptors(each), each.memory_mib("RssAnon"))
+                          for name, each in daemons.items()}
+        # The kernel keeps a namespace until its closed TCP connections have timed out.
+        wait_until("all namespaces are freed", lambda: "witness" not in run([*self.local, "ip", "link"])[1],
+                   240, 1)
+        expect(not self.agent.http.json("/v1/agent/checks"), "checks remain")
+        figures = []
+        for name, daemon in daemons.items():
+            count, memory = before[name]
+            eventually(f"the {name} is back to {count} descriptors", lambda: descriptors(daemon) <= count)
+            figures.append(f"{name}: {count} to {descriptors(daemon)} descriptors, "
+                           f"{memory:.1f} to {daemon.memory_mib('RssAnon'):.1f} MiB")
+        return "; ".join(figures)
+
+
+def main():
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    become_subreaper()
+    steps = Steps()
+    with Network("ctr", 2) as network, contextlib.ExitStack() as cleanup:
+        test = {"namespaces": Namespaces, "podman": Labelled, "churn": Churn}[sys.argv[2]](network, cleanup)
+
+        def stop():
+            cleanup.close()
+            expect(test.helper.stop(signal.SIGTERM) == 0, test.helper.log_tail())
+            return end([test.server, test.agent])
+
+        for step in (test.start_mesh, *test.steps(), stop):
+            steps.daemons = [daemon for daemon in (test.agent.daemon, test.helper) if daemon]
+            if not steps.step(step.__name__.replace("_", " "), step):
+                break
+    steps.finish()
+
+
+if __name__ == "__main__":
+    main()

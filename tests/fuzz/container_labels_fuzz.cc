@@ -1,0 +1,22 @@
+// A container engine's response yields an error or a valid service, and never a script or an ingress.
+#include <cstdint>
+#include <string_view>
+
+#include "agent/containers/labels.h"
+#include "base/check.h"
+
+using namespace mesh;
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  const auto details = parse_json(std::string_view(reinterpret_cast<const char*>(data), size));
+  if (!details.ok()) return 0;
+  auto container = agent::containers::labelled_container(*details, {}, "0::/a/0123456789abcdef/b\n");
+  if (!container.failure.empty()) return 0;
+  model::ServiceDefinition& service = container.service;
+  CHECK(model::service_definition_faults(service).empty() && service.ingress.empty());
+  CHECK(service.netns.empty() != service.process.cgroup.empty());
+  for (const model::CheckDefinition& check : model::checks_of(service)) CHECK(check.args.empty());
+  if (agent::containers::redirect_loopback(service).ok())
+    CHECK(service.address != "127.0.0.1" || service.port == 0);
+  return 0;
+}

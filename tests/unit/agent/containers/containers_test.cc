@@ -1,0 +1,94 @@
+#include "agent/containers/labels.h"
+#include "agent/containers/registrations.h"
+#include "agent/state/local_config.h"
+#include "base/schema/message_json.h"
+#include "net/socket/namespace_sockets.h"
+#include "tests/test.h"
+
+namespace mesh::agent::containers::containers_test {
+
+Container labelled(const std::string& labels, const std::string& mode = "bridge",
+                   std::string_view cgroups = "") {
+  const auto details = parse_json(
+      R"({"Id":"0123456789abcdef","Name":"/one","NetworkSettings":{"SandboxKey":"/run/netns/a","Networks":{)"
+      R"("back":{"IPAddress":"10.0.0.2"},"front":{"IPAddress":"","GlobalIPv6Address":"fd00::2"}}},)"
+      R"("Config":{"Labels":{"mesh.service":"web","mesh.port":"80",)" +
+      labels + R"(}},"HostConfig":{"NetworkMode":")" + mode + R"("}})");
+  return labelled_container(*details, {}, cgroups);
+}
+
+model::ServiceDefinition declared(const std::string& fields) {
+  return *from_json<model::ServiceDefinition>(
+      *parse_json(R"({"ID":"web","Name":"web","Netns":"/run/netns/a",)" + fields + "}"));
+}
+
+TEST_CASE("container labels select the network and the check") {
+  const Container container = labelled(R"("mesh.network":"front","mesh.check":"/up")");
+  REQUIRE_EQ(container.failure, "");
+  EXPECT_EQ(container.service.id, "web-0123456789ab");
+  EXPECT_EQ(model::checks_of(container.service).at(0).http, "http://[fd00::2]:80/up");
+  EXPECT(model::checks_of(container.service).at(0).disable_redirects);
+  EXPECT_EQ(labelled(R"("other":"x")").service.address, "10.0.0.2");
+  EXPECT_FALSE(labelled(R"("mesh.check":"none")").service.check.has_value());
+}
+
+TEST_CASE("an invalid container label is named in the error") {
+  const std::map<std::string, std::string> cases = {
+      {"mesh.service", "node/a"},  {"mesh.port", "65536"},   {"mesh.protocol", "udp"},
+      {"mesh.prot", "80"},         {"mesh.upstreams", "db"}, {"mesh.network", "none"},
+      {"mesh.loopback", "yes"},    {"mesh.tags", "a\\nb"},   {"mesh.check", "http://127.0.0.1/"},
+      {"mesh.check.interval", "5"}};
+  for (const auto& label : cases) {
+    CAPTURE(label.first);
+    const Container container = labelled(fmt::format(R"("{}":"{}")", label.first, label.second));
+    EXPECT_NE(container.failure.find(label.first), std::string::npos);
+  }
+}
+
+TEST_CASE("a container on the host's network needs a dedicated cgroup") {
+  const auto in = [](std::string_view cgroups) { return labelled(R"("a":"b")", "host", cgroups); };
+  EXPECT_EQ(in("1:cpu:/x\n0::/a.slice/docker-0123456789abcdef.scope/init\n").service.process.cgroup,
+            "a.slice/docker-0123456789abcdef.scope");
+  EXPECT_NE(in("1:cpu:/0123456789abcdef\n0::/user.slice\n").failure, "");
+}
+
+TEST_CASE("loopback targets are redirected into the namespace") {
+  auto service = declared(R"("Port":80,"Checks":[{"HTTP":"http://u:p@localhost/a@b"},{"GRPC":":9/x"},)"
+                          R"({"TCP":"10.0.0.2:80"}])");
+  REQUIRE(redirect_loopback(service).value());
+  EXPECT_EQ(service.address, net::namespace_alias("web").to_string());
+  EXPECT_EQ(service.checks[0].http, "http://u:p@[" + service.address + "]:80/a@b");
+  EXPECT_EQ(service.checks[1].grpc, "[" + service.address + "]:9/x");
+  EXPECT_EQ(service.checks[2].tcp, "10.0.0.2:80");
+  for (const char* fields : {R"("Address":"::1")", R"("Check":{"UDP":"localhost:53"})"}) {
+    service = declared(fields);
+    EXPECT_FALSE(redirect_loopback(service).ok());
+  }
+}
+
+TEST_CASE("netns rejects settings that it cannot enforce") {
+  for (const char* fields : {R"("Netns":"web")", R"("Process":{"User":"a"})", R"("Port":1,"Exposure":"mesh")",
+                             R"("Address":"a.example")", R"("Upstreams":[{"Name":"db","Bind":"/run/db"}])"}) {
+    CAPTURE(fields);
+    EXPECT_EQ(model::service_definition_faults(declared(fields)).size(), 1U);
+  }
+}
+
+TEST_CASE("container registrations survive a reload and leave other services alone") {
+  const auto allow = [](const model::ServiceDefinition&) { return Status(); };
+  const auto web = declared(R"("Port":80)");
+  LocalState local{model::Node{}};
+  Registrations registrations;
+  EXPECT(registrations.apply({web}, {}, local, allow).empty());
+  const auto revision = local.revision();
+  local = apply_local_config({local, {}}, {web}, {}, {})->state;
+  EXPECT(registrations.apply({web}, {}, local, allow).empty());
+  EXPECT_EQ(local.revision(), revision);
+
+  REQUIRE(local.add_service(declared(R"("Netns":"")"), {}).ok());
+  EXPECT(registrations.apply({web}, {}, local, allow).contains("web"));
+  EXPECT(registrations.apply({}, {}, local, allow).empty());
+  EXPECT(local.services().contains("web"));
+}
+
+}  // namespace mesh::agent::containers::containers_test
