@@ -14,8 +14,6 @@ Result<model::PolicyFile> policy_file_at(const std::string& path) {
   MESH_TRY(text, read_input_file(path == "-" ? "/dev/stdin" : path, kPolicyFileBytesMax));
   MESH_TRY(file, model::read_policy_file(text, path));
   print_warnings(file.warnings);
-  for (model::ConfigEntry& entry : file.entries)
-    if (entry.kind == model::ConfigKind::Mesh) entry.name = model::kMeshEntryName;
   return file;
 }
 

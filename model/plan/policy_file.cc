@@ -70,6 +70,7 @@ class PolicyReader {
 
   void take(YamlMark mark, model::ConfigEntry entry, std::vector<model::ConfigEntry>& to) {
     for (std::string& fault : model::config_entry_faults(entry)) add(mark, std::move(fault));
+    if (entry.kind == model::ConfigKind::Mesh) entry.name = model::kMeshEntryName;
     if (is_first(mark, model::config_name(entry.kind, entry.name))) to.push_back(std::move(entry));
   }
 
