@@ -76,9 +76,6 @@ rapidjson = dependency('RapidJSON', include_type: 'system')
 re2 = dependency('re2', include_type: 'system')
 yaml_cpp = dependency('yaml-cpp', include_type: 'system')
 xxhash = dependency('libxxhash')
-# Debian ships mbedTLS 2.28 without pkg-config files. Its archives, since net/crypto/p256.h puts itself between their objects.
-mbedtls = declare_dependency(dependencies: [
-  cpp.find_library('mbedtls', static: true), cpp.find_library('mbedx509', static: true), cpp.find_library('mbedcrypto', static: true)])
 rocksdb = dependency('rocksdb', required: false, include_type: 'system')
 if not rocksdb.found()
   rocksdb = cpp.find_library('rocksdb')

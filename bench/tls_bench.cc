@@ -96,12 +96,12 @@ void seal_speed(GcmCode code, const char* name, std::size_t size) {
 }
 
 void record_speed(std::size_t size) {
-  const TrafficKey key{Bytes(kTrafficKeyBytes, 'k'), Bytes(kTrafficSaltBytes, 's'), 1};
+  const TrafficKey key = derive_traffic_key(RecordFormat::Tls13Aes128, Bytes(32, 's'));
   RecordWriter writer(key);
   RecordReader reader(key);
   const Bytes plain(size, 'x');
   Bytes wire(kRecordBytesMax, '\0');
-  Bytes out(kRecordPlainBytesMax, '\0');
+  Bytes out(kRecordOpenBytes, '\0');
   const std::size_t rounds = (256u << 20) / size;
   const double start = cpu_seconds();
   for (std::size_t n = 0; n < rounds; ++n) {

@@ -14,7 +14,6 @@
 #include "daemon/process/seed.h"
 #include "model/config/config_reload.h"
 #include "net/socket/kept_sockets.h"
-#include "net/crypto/p256.h"
 #include "net/socket/sockets.h"
 
 namespace mesh::daemon {
@@ -40,7 +39,7 @@ Status NodeProcess::prepare() {
   const model::Config configured = config_;
   MESH_TRY_STATUS(complete(config_));
   address_.emplace(process_.loop(), configured, config_, [this](const net::IpAddress& next) { follow_address(next); });
-  if (!config_.tls_nettle) (void)net::choose_p256(net::P256Code::Mbedtls);  // before the first key is read
+  set_tls(config_);
   const agent::NodeFiles files(config_.data_dir);
   if (const auto joined = files.state(); joined.ok() && *joined == agent::JoinState::None)  // told before there is no lock
     return error(Code::Precondition, "{} does not belong to a mesh; create one with 'meshctl cluster init', "

@@ -17,32 +17,27 @@ if not llhttp.found()
   llhttp = declare_dependency(link_with: llhttp_lib, compile_args: llhttp_args)
 endif
 
+subdir('mbedtls')
+
 # AES-GCM for bytes: libipsec-mb where the machine's architecture has it, else nettle (net/crypto/gcm.h).
 net_args = []
-net_crypto = [mbedtls, nettle, dependency('hogweed'), dependency('gmp')]
+net_crypto = [nettle, dependency('hogweed'), dependency('gmp')]
 if host_machine.cpu_family() == 'x86_64'
   net_crypto += cpp.find_library('IPSec_MB')
   net_args += '-DMESH_HAVE_IPSEC_MB'
 endif
 
-# P-256 and SHA-256 for mbedTLS by nettle (net/crypto/p256.h): calls between two objects of mbedTLS's archives come to us.
-net_link_args = []
-if get_option('p256') == 'nettle'
-  net_args += '-DMESH_HAVE_NETTLE_P256'
-  foreach function : ['ecp_mul_restartable', 'ecdsa_read_signature', 'sha256_update_ret', 'sha256_finish_ret']
-    net_link_args += '-Wl,--wrap=mbedtls_' + function
-  endforeach
-endif
-
-crypto_sources = files('crypto/crypto.cc', 'crypto/digest.cc', 'crypto/gcm.cc', 'crypto/gcm_ipsec_mb.cc', 'crypto/gcm_nettle.cc', 'crypto/key_set.cc', 'crypto/mbedtls.cc', 'crypto/p256.cc', 'crypto/passphrase_key.cc', 'crypto/sha256.cc', 'crypto/signature.cc',
+crypto_sources = files('crypto/crypto.cc', 'crypto/digest.cc', 'crypto/gcm.cc', 'crypto/gcm_ipsec_mb.cc', 'crypto/gcm_nettle.cc', 'crypto/key_set.cc', 'crypto/mbedtls.cc', 'crypto/p256.cc', 'crypto/passphrase_key.cc', 'crypto/signature.cc',
   'tls/alert.cc', 'tls/certificate.cc', 'tls/client_hello.cc', 'tls/handshake.cc', 'tls/handshake_pool.cc', 'tls/handshake_schedule.cc', 'tls/identity.cc', 'tls/record.cc', 'tls/session.cc',
+  'crypto/chacha20.cc', 'crypto/psa_driver.cc', 'crypto/rsa_sign.cc',
+  'tls/algorithms.cc', 'tls/key_schedule.cc', 'tls/name_constraints.cc', 'tls/version.cc',
   'tls/dial.cc', 'tls/signer.cc', 'tls/given_authority.cc', 'tls/system_roots.cc', 'tls/tickets.cc', 'tls/tls_objects.cc', 'tls/tls_stream.cc')
 
 net_kwargs = {'include_directories': root, 'implicit_include_directories': false, 'override_options': together,
   'cpp_pch': pch, 'cpp_args': net_args, 'dependencies': [base, libuv, liburing, llhttp, nghttp2, dependency('zlib')] + net_crypto}
 # A separate unit, because the simulator links its own loop instead.
 net_loop_lib = static_library('net_loop', 'loop/loop.cc', 'loop/timer_uv.cc', kwargs: net_kwargs)
-net_crypto_lib = static_library('net_crypto', crypto_sources, kwargs: net_kwargs)
+net_crypto_lib = static_library('net_crypto', crypto_sources, kwargs: net_kwargs + {'dependencies': net_kwargs['dependencies'] + [mbedtls]})
 net_lib = static_library('net',
   'address.cc', 'host/cgroup_tree.cc', 'socket/connect.cc', 'http/document_fetch.cc', 'http/gunzip.cc', 'http/gzip.cc',
   'tar.cc', 'socket/handed_stream.cc', 'ip_network.cc', 'socket/kept_sockets.cc', 'socket/listener.cc',
@@ -64,5 +59,5 @@ net_protocols_lib = static_library('net_protocols',
   'http1/message.cc', 'http1/parser.cc', 'http1/writer.cc',
   'http2/callbacks.cc', 'http2/output.cc', 'http2/session.cc',
   kwargs: net_kwargs)
-net = declare_dependency(link_with: [net_lib, net_http_adapters_lib, net_http_lib, net_protocols_lib, net_crypto_lib, net_loop_lib], link_args: net_link_args,
+net = declare_dependency(link_with: [net_lib, net_http_adapters_lib, net_http_lib, net_protocols_lib, net_crypto_lib, net_loop_lib],
   include_directories: root, dependencies: [base, libuv])

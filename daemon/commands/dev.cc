@@ -153,6 +153,7 @@ Status check_loopback(const model::Config& config) {
 Status run_dev(const model::Config& config) {
   MESH_TRY_STATUS(check_loopback(config));
   MESH_TRY_STATUS(set_log(config));
+  set_tls(config);
   const LogWriter log_writer;  // outlives the threads that log
   const auto request_log = request_log_of(config);
   Dev dev(config);

@@ -11,6 +11,7 @@
 #include "cli/fence.h"
 #include "daemon/host_config.h"
 #include "daemon/commands/membership.h"
+#include "daemon/process/process.h"
 #include "model/config/join_source.h"
 #include "model/identity/join_ticket.h"
 
@@ -129,6 +130,7 @@ Status repeat_join(const agent::NodeFiles& files, const model::JoinTicket& ticke
 
 Status run_join(model::Config config, const JoinWish& wish, OpenServerFolder open_folder) {
   const std::string& token_file = wish.token_file;
+  set_tls(config);
   MESH_TRY_STATUS(complete(config));
   if (token_file.empty()) return error(Code::Invalid, "'join' needs --token-file FILE, or - for standard input");
   MESH_TRY(text, token_file == "-" ? read_input() : read_input_file(token_file, kTokenFileBytesMax));

@@ -7,6 +7,8 @@
 #include "base/telemetry/log.h"
 #include "daemon/process/descriptors.h"
 #include "daemon/process/process_metrics.h"
+#include "net/crypto/p256.h"
+#include "net/tls/version.h"
 
 namespace mesh::daemon {
 
@@ -56,6 +58,11 @@ void Process::feed_watchdog() {
   if (!notifier_.watchdog_interval()) return;
   notifier_.watchdog();
   watchdog_.start_after(*notifier_.watchdog_interval());
+}
+
+void set_tls(const model::Config& config) {
+  if (!config.tls_nettle) (void)net::choose_p256(net::P256Code::Mbedtls);
+  net::set_minimum_tls_version(config.tls_min_version == "1.3" ? net::TlsVersion::Tls13 : net::TlsVersion::Tls12);
 }
 
 Status set_log(const model::Config& config) {

@@ -62,6 +62,8 @@ class Process {
 
 // Level, format and contained faults, as configured. Errors: Invalid.
 [[nodiscard]] Status set_log(const model::Config& config);
+// Applies tls.nettle and tls.min_version to the whole process.
+void set_tls(const model::Config& config);
 
 // The host's name up to the first dot.
 [[nodiscard]] std::string host_name();

@@ -284,6 +284,8 @@ class Checker {
   void tls(const ConfigTls& wanted) {
     if (wanted.grace && (*wanted.grace < Duration{} || *wanted.grace > kTlsGraceMax))
       find(at("tls", "grace"), fmt::format("tls.grace: {} is out of range", format_duration(*wanted.grace)), "0s for none, up to 720h");
+    if (wanted.min_version && *wanted.min_version != "1.2" && *wanted.min_version != "1.3")
+      find(at("tls", "min_version"), fmt::format("tls.min_version: '{}' is not supported", *wanted.min_version), "1.2 or 1.3");
   }
 
   void snapshots(const ConfigSnapshots& wanted) {
@@ -520,6 +522,7 @@ Config effective_config(const ConfigFile& file) {
   if (file.server) take(config.lease_reads, file.server->lease_reads);
   if (file.tls) take(config.tls_nettle, file.tls->nettle);
   if (file.tls) take(config.tls_grace, file.tls->grace);
+  if (file.tls) take(config.tls_min_version, file.tls->min_version);
   config.join = file.join;
   take(config.dns, file.dns);
   config.meta = file.meta;

@@ -149,7 +149,8 @@ struct ConfigRestart {
 
 #define MESH_CONFIG_TLS_FIELDS(F) \
   F(1, std::optional<bool>, nettle, "Nettle", "it does the arithmetic of handshakes; default true") \
-  F(2, std::optional<Duration>, grace, "Grace", "for certificates that expired while no server signed; default 0s: none")
+  F(2, std::optional<Duration>, grace, "Grace", "for certificates that expired while no server signed; default 0s: none") \
+  F(3, std::optional<std::string>, min_version, "MinVersion", "1.2 or 1.3; default 1.2")
 struct ConfigTls {
   MESH_MESSAGE(ConfigTls, MESH_CONFIG_TLS_FIELDS)
 };
@@ -286,6 +287,7 @@ struct Config {
   bool lease_reads = true;
   bool tls_nettle = true;
   Duration tls_grace{};
+  std::string tls_min_version = "1.2";
   std::vector<std::string> join;
   ConfigDns dns{};  // as written: its defaults are those of agent/dns/settings.h and forwarder.h
   MapOf<std::string> meta{};

@@ -290,12 +290,7 @@ class ConsulTranslator {
       if (const ConsulSetting* folder = take_https("ca_path"))
         reject(*folder, "concatenate the certificates and set ca_file");
     }
-    if (const ConsulSetting* version = take_https("tls_min_version")) {
-      const std::set<std::string> satisfied = {"",      "tls_auto", "tls10",   "tls11",
-                                               "tls12", "tlsv1_0",  "tlsv1_1", "tlsv1_2"};
-      if (!satisfied.contains(fold_name(version->value.scalar)))
-        reject(*version, "the HTTPS API uses TLS 1.2; allow TLSv1_2 or disable ports.https");
-    }
+    if (const ConsulSetting* version = take_https("tls_min_version")) tls_min_version(*version);
     if (const ConsulSetting* suites = take_https("tls_cipher_suites")) {
       const std::string& list = suites->value.scalar;
       const auto has = [&list](std::string_view key_type) {
@@ -327,6 +322,17 @@ class ConsulTranslator {
     copy(certificate, "check_tls.certificate");
     copy(key, "check_tls.key");
     put(*enabled, "check_tls.api_checks", "true");
+  }
+
+  void tls_min_version(const ConsulSetting& setting) {
+    const std::set<std::string> satisfied = {"",      "tls_auto", "tls10",   "tls11",
+                                             "tls12", "tlsv1_0",  "tlsv1_1", "tlsv1_2"};
+    const std::string version = fold_name(setting.value.scalar);
+    if (satisfied.contains(version)) return;
+    if (version != "tls13" && version != "tlsv1_3") return reject(setting, "use TLSv1_2 or TLSv1_3");
+    put(setting, "tls.min_version", "1.3");
+    writer(setting).warn(setting.mark, setting.written + " applies to all of this agent's TLS connections",
+                         "other agents, gateway clients and health check targets must support TLS 1.3");
   }
 
   void script_checks() {

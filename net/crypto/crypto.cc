@@ -1,15 +1,14 @@
 #include "net/crypto/crypto.h"
 
-#include <mbedtls/ecp.h>
 #include <mbedtls/platform_util.h>
-#include <mbedtls/sha1.h>
-#include <mbedtls/sha256.h>
+#include <nettle/sha1.h>
 #include <sys/random.h>
 
 #include <array>
 #include <cerrno>
 
 #include "base/check.h"
+#include "net/crypto/digest.h"
 #include "net/crypto/gcm.h"
 #include "net/crypto/mbedtls.h"
 
@@ -33,16 +32,17 @@ Bytes random_bytes(std::size_t count) {
 }
 
 Bytes sha256(ByteView data) {
-  Bytes out(kSha256Bytes, '\0');
-  const int code = mbedtls_sha256_ret(mbedtls_bytes(data), data.size(), reinterpret_cast<unsigned char*>(out.data()), 0);
-  CHECK(code == 0, "SHA-256 failed: {}", code);
-  return out;
+  Sha256Digest digest;
+  digest.add(data);
+  return digest.finish();
 }
 
 Bytes sha1(ByteView data) {
-  Bytes out(20, '\0');
-  const int code = mbedtls_sha1_ret(mbedtls_bytes(data), data.size(), reinterpret_cast<unsigned char*>(out.data()));
-  CHECK(code == 0, "SHA-1 failed: {}", code);
+  sha1_ctx state;
+  sha1_init(&state);
+  if (!data.empty()) sha1_update(&state, data.size(), mbedtls_bytes(data));
+  Bytes out(SHA1_DIGEST_SIZE, '\0');
+  sha1_digest(&state, out.size(), reinterpret_cast<std::uint8_t*>(out.data()));
   return out;
 }
 
@@ -93,9 +93,14 @@ Result<Bytes> Aead::open(const Context& context, ByteView sealed) const {
 
 Bytes make_key_pem() {
   PkKey key;
-  int code = mbedtls_pk_setup(key.get(), mbedtls_pk_info_from_type(MBEDTLS_PK_ECKEY));
-  CHECK(code == 0, "out of memory for a key: {}", code);
-  code = mbedtls_ecp_gen_key(MBEDTLS_ECP_DP_SECP256R1, mbedtls_pk_ec(*key.get()), mbedtls_random, nullptr);
+  psa_key_attributes_t attributes = psa_key_attributes_init();
+  psa_set_key_type(&attributes, PSA_KEY_TYPE_ECC_KEY_PAIR(PSA_ECC_FAMILY_SECP_R1));
+  psa_set_key_bits(&attributes, 256);
+  psa_set_key_usage_flags(&attributes, PSA_KEY_USAGE_EXPORT);
+  mbedtls_svc_key_id_t id{};
+  int code = psa_generate_key(&attributes, &id);
+  if (code == 0) code = mbedtls_pk_copy_from_psa(id, key.get());
+  psa_destroy_key(id);
   CHECK(code == 0, "no P-256 key could be made: {}", code);
   std::array<unsigned char, 512> text{};
   code = mbedtls_pk_write_key_pem(key.get(), text.data(), text.size());

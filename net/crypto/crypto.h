@@ -2,7 +2,7 @@
 //
 // Thread: any; values and pure functions. Errors: only where a Result is returned; a kernel without random bytes or a
 // library that cannot hash ends the process, since nobody could go on safely.
-// The code behind it: random bytes from getrandom(2); SHA-256 and SHA-1 from mbedTLS; P-256 as p256.h, AES-GCM as gcm.h says.
+// The code behind it: random bytes from getrandom(2); SHA-256 and SHA-1 from nettle; P-256 as p256.h, AES-GCM as gcm.h says.
 #pragma once
 
 #include <cstddef>

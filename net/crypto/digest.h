@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 
-struct mbedtls_sha256_context;
+struct sha256_ctx;
 
 namespace mesh::net {
 
@@ -18,7 +18,7 @@ class Sha256Digest {
   [[nodiscard]] Bytes finish();  // once
 
  private:
-  std::unique_ptr<mbedtls_sha256_context> context_;
+  std::unique_ptr<sha256_ctx> context_;
 };
 
 }  // namespace mesh::net

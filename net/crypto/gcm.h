@@ -32,12 +32,20 @@ class GcmKey {
   virtual void seal(const Context& context, ByteView in, char* out, char* tag) const = 0;
   // As seal, and compares the tag in constant time. False: it differs, and out holds zeros.
   [[nodiscard]] virtual bool open(const Context& context, ByteView in, ByteView tag, char* out) const = 0;
+  // Seals `in` and one more byte, as TLS 1.3 needs, and writes the tag after them. A long input is not copied.
+  void seal_with_trailer(const Context& context, ByteView in, char trailer, char* out) const;
+
+ private:
+  // Seals `size` bytes and appends the tag. `head` is a multiple of 64 bytes; the rest is in place in `out`.
+  virtual void seal_parts(const Context& context, ByteView head, std::size_t size, char* out) const = 0;
 };
 
 enum class GcmCode : std::uint8_t { Best, IpsecMb, Nettle };
 
 // REQUIRES a key of 16 or 32 bytes. Null if this build or this processor has not what `code` names; Best always works.
 [[nodiscard]] std::unique_ptr<const GcmKey> make_gcm_key(ByteView key, GcmCode code = GcmCode::Best);
+// ChaCha20-Poly1305, which has the same nonce and tag sizes. REQUIRES a key of 32 bytes.
+[[nodiscard]] std::unique_ptr<const GcmKey> make_chacha20_key(ByteView key);
 // What Best means here; for logs and benchmarks.
 [[nodiscard]] const char* gcm_code_name();
 

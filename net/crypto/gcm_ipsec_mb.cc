@@ -17,6 +17,9 @@ struct Functions {
   aes_gcm_pre_t prepare = nullptr;
   aes_gcm_enc_dec_t encrypt = nullptr;
   aes_gcm_enc_dec_t decrypt = nullptr;
+  aes_gcm_init_t begin = nullptr;
+  aes_gcm_enc_dec_update_t encrypt_part = nullptr;
+  aes_gcm_enc_dec_finalize_t finish = nullptr;
 };
 struct Choice {
   Functions aes128;
@@ -31,8 +34,10 @@ Choice choose() {
   IMB_ARCH arch = IMB_ARCH_NONE;
   init_mb_mgr_auto(manager, &arch);
   if (arch >= IMB_ARCH_SSE) {  // below it AES is emulated, slower than nettle and not in constant time
-    choice.aes128 = {manager->gcm128_pre, manager->gcm128_enc, manager->gcm128_dec};
-    choice.aes256 = {manager->gcm256_pre, manager->gcm256_enc, manager->gcm256_dec};
+    choice.aes128 = {manager->gcm128_pre, manager->gcm128_enc, manager->gcm128_dec,
+                     manager->gcm128_init, manager->gcm128_enc_update, manager->gcm128_enc_finalize};
+    choice.aes256 = {manager->gcm256_pre, manager->gcm256_enc, manager->gcm256_dec,
+                     manager->gcm256_init, manager->gcm256_enc_update, manager->gcm256_enc_finalize};
     choice.usable = true;
   }
   free_mb_mgr(manager);
@@ -71,6 +76,15 @@ class IpsecMbKey final : public GcmKey {
   }
 
  private:
+  void seal_parts(const Context& context, ByteView head, std::size_t size, char* out) const override {
+    gcm_context_data state;
+    std::uint8_t* const tail = bytes(out + head.size());
+    functions_.begin(&key_, &state, bytes(context.nonce), bytes(context.additional), context.additional.size());
+    functions_.encrypt_part(&key_, &state, bytes(out), bytes(head), head.size());
+    functions_.encrypt_part(&key_, &state, tail, tail, size - head.size());
+    functions_.finish(&key_, &state, bytes(out + size), kGcmTagBytes);
+  }
+
   const Functions& functions_;
   alignas(64) gcm_key_data key_;
 };

@@ -47,6 +47,14 @@ class NettleKey final : public GcmKey {
   }
 
  private:
+  void seal_parts(const Context& context, ByteView head, std::size_t size, char* out) const override {
+    auto* to = reinterpret_cast<std::uint8_t*>(out);
+    gcm_ctx state = begin(context);
+    gcm_encrypt(&state, &key_, &aes_, cipher_, head.size(), to, nettle_bytes(head));
+    gcm_encrypt(&state, &key_, &aes_, cipher_, size - head.size(), to + head.size(), to + head.size());
+    gcm_digest(&state, &key_, &aes_, cipher_, kGcmTagBytes, to + size);
+  }
+
   [[nodiscard]] gcm_ctx begin(const Context& context) const {
     gcm_ctx state;
     gcm_set_iv(&state, &key_, kGcmNonceBytes, nettle_bytes(context.nonce));

@@ -1,5 +1,6 @@
 #include "net/crypto/key_set.h"
 
+#include "net/crypto/der.h"
 #include "net/crypto/mbedtls.h"
 
 namespace mesh::net {
@@ -29,22 +30,32 @@ SignatureKind signature_kind(JwtAlgorithm algorithm) {
   return SignatureKind::Ed25519;
 }
 
-Bytes bytes_of(const mbedtls_mpi& number, std::size_t size) {
-  Bytes out(size, '\0');
-  CHECK(mbedtls_mpi_write_binary(&number, reinterpret_cast<unsigned char*>(out.data()), size) == 0, "a number of a key is too long");
-  return out;
+// These two read DER that mbedTLS has written, so it is well-formed.
+ByteView subject_public_key(ByteView der) {
+  ByteView info = take_der(der, kDerSequence).value();
+  (void)take_der(info);
+  return take_der(info, MBEDTLS_ASN1_BIT_STRING).value().substr(1);
+}
+
+Bytes take_unsigned(ByteView& der) {
+  const ByteView number = take_der(der, MBEDTLS_ASN1_INTEGER).value();
+  return Bytes(number.substr(number.starts_with('\0') ? 1 : 0));
 }
 
 Result<JsonWebKey> key_in_pem(const std::string& pem) {
   PkKey key;
   const int code = mbedtls_pk_parse_public_key(key.get(), mbedtls_bytes(pem), pem.size() + 1);  // PEM is known by its NUL
   if (code != 0) return mbedtls_error(Code::Invalid, "not a PEM public key", code);
-  if (const mbedtls_rsa_context* rsa = mbedtls_pk_get_type(key.get()) == MBEDTLS_PK_RSA ? mbedtls_pk_rsa(*key.get()) : nullptr)
-    return JsonWebKey{.id = {}, .first = bytes_of(rsa->N, mbedtls_mpi_size(&rsa->N)), .second = bytes_of(rsa->E, mbedtls_mpi_size(&rsa->E))};
-  const mbedtls_ecp_keypair& pair = *mbedtls_pk_ec(*key.get());
-  if (pair.grp.id != MBEDTLS_ECP_DP_SECP256R1 && pair.grp.id != MBEDTLS_ECP_DP_SECP384R1) return error(Code::Invalid, "the key's curve must be P-256 or P-384");
-  const std::size_t size = pair.grp.pbits / 8;
-  return JsonWebKey{.id = {}, .type = pair.grp.id == MBEDTLS_ECP_DP_SECP256R1 ? JwtKeyType::P256 : JwtKeyType::P384, .first = bytes_of(pair.Q.X, size), .second = bytes_of(pair.Q.Y, size)};
+  const std::size_t bits = nist_curve_bits(*key.get());
+  if (!is_rsa(*key.get()) && bits != 256 && bits != 384) return error(Code::Invalid, "the key's curve must be P-256 or P-384");
+  const Bytes der = public_key_der(*key.get());
+  ByteView value = subject_public_key(der);
+  if (bits == 0) {
+    ByteView numbers = take_der(value, kDerSequence).value();
+    return JsonWebKey{.id = {}, .first = take_unsigned(numbers), .second = take_unsigned(numbers)};
+  }
+  return JsonWebKey{.id = {}, .type = bits == 256 ? JwtKeyType::P256 : JwtKeyType::P384,
+                    .first = Bytes(value.substr(1, bits / 8)), .second = Bytes(value.substr(1 + bits / 8))};
 }
 
 }  // namespace

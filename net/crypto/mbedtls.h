@@ -2,6 +2,7 @@
 #pragma once
 
 #include <mbedtls/pk.h>
+#include <psa/crypto.h>
 
 #include <cstddef>
 #include <memory>
@@ -12,10 +13,15 @@
 
 namespace mesh::net {
 
+// Must precede any use of keys, certificates or TLS; PkKey and X509List call it. Thread-safe.
+void init_mbedtls();
+
 // For every parameter pair (f_rng, p_rng): the kernel's generator. No state, so nothing to share or to seed.
 int mbedtls_random(void* unused, unsigned char* out, std::size_t count);
 
-// "what: mbedTLS's text (-0x1234)".
+// Why mbedTLS cannot parse a certificate or key that may well be valid; empty for other errors.
+[[nodiscard]] std::string_view mbedtls_limitation(int mbedtls_code);
+// "what: the limitation, or else mbedTLS's text (-0x1234)".
 [[nodiscard]] Error mbedtls_error(Code code, std::string_view what, int mbedtls_code);
 
 [[nodiscard]] inline const unsigned char* mbedtls_bytes(ByteView view) {
@@ -25,7 +31,10 @@ int mbedtls_random(void* unused, unsigned char* out, std::size_t count);
 // A key pair or a public key. Wiped when it goes.
 class PkKey {
  public:
-  PkKey() { mbedtls_pk_init(&raw_); }
+  PkKey() {
+    init_mbedtls();
+    mbedtls_pk_init(&raw_);
+  }
   ~PkKey() { mbedtls_pk_free(&raw_); }
   PkKey(const PkKey&) = delete;
   PkKey& operator=(const PkKey&) = delete;
@@ -40,12 +49,10 @@ class PkKey {
 [[nodiscard]] Result<std::unique_ptr<PkKey>> parse_private_key(ByteView pem);
 [[nodiscard]] Result<std::unique_ptr<PkKey>> parse_any_private_key(ByteView pem);
 [[nodiscard]] bool is_p256(const mbedtls_pk_context& key);
-// SubjectPublicKeyInfo in DER. REQUIRES is_p256.
+[[nodiscard]] bool is_rsa(const mbedtls_pk_context& key);
+// 256 for P-256, and so on; 0 if the key is not on a NIST curve.
+[[nodiscard]] std::size_t nist_curve_bits(const mbedtls_pk_context& key);
+// SubjectPublicKeyInfo in DER.
 [[nodiscard]] Bytes public_key_der(const mbedtls_pk_context& key);
-// mbedTLS computes a table for the base point at a key's first use and stores it in the key. Done here, before the key is
-// shared by threads, the key is only read afterwards. RSA keys have locks of their own.
-void prepare_for_sharing(mbedtls_pk_context& key, bool is_private);
-// The same for the tables of AES, which mbedTLS makes at their first use in the process, whatever thread that is.
-void prepare_for_threads();
 
 }  // namespace mesh::net

@@ -185,7 +185,7 @@ void ClientCore::maybe_free() {
   busy = false;
   ++complete;
   let_go();
-  if (!parser.keep_alive()) return finish({});
+  if (!parser.keep_alive() || stream->at_record_limit()) return finish({});
   parser.start_next();
   stream->resume_reading();
   if (observer != nullptr) observer->on_free();

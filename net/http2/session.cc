@@ -70,6 +70,14 @@ void Http2Core::start(Bytes early) {
   arm_timer();
 }
 
+// Moves new requests to another connection and lets open streams finish. A client sends its GOAWAY last, because
+// nghttp2 may still have requests queued.
+static void retire(Http2Core& core) {
+  const bool client = core.role == Http2Session::Role::Client;
+  if (client && !std::exchange(core.going_away, true) && core.observer != nullptr) core.observer->on_going_away();
+  if (!core.draining && (!client || core.states.empty())) core.shut_down(kNever);
+}
+
 void Http2Core::on_data(ByteView data) {
   if (over || linger_deadline != kNever) return;
   const auto keep = shared_from_this();
@@ -79,6 +87,7 @@ void Http2Core::on_data(ByteView data) {
   ++depth;
   const auto taken = nghttp2_session_mem_recv(nghttp2, reinterpret_cast<const std::uint8_t*>(data.data()), data.size());
   --depth;
+  if (!over && stream->at_record_limit()) retire(*this);
   if (over) return;
   if (headers_deadline() != kNever) arm_timer();
   const bool piles_up = nghttp2_session_get_outbound_queue_size(nghttp2) > kUnsentFramesMax + kFramesPerStream * states.size();

@@ -92,6 +92,9 @@ class ByteStream {
   [[nodiscard]] virtual bool reset_by_peer() const = 0;
   // The failure was that the other host does not answer any more: by TcpLimits (tcp_limits.h) or the kernel's own.
   [[nodiscard]] virtual bool host_lost() const = 0;
+  // A TLS 1.2 key has protected as many records as it should and cannot be replaced. The stream still works,
+  // but new requests should use another connection.
+  [[nodiscard]] virtual bool at_record_limit() const { return false; }
 
   // Gives the connection to another process, as it is. This stream has failed from here on, and no callback follows.
   [[nodiscard]] virtual HandedStream hand_over() = 0;

@@ -20,14 +20,21 @@ namespace mesh::net {
 class ByteStream;
 class Loop;
 
-inline constexpr std::size_t kTrafficKeyBytes = 16;
-inline constexpr std::size_t kTrafficSaltBytes = 4;
+inline constexpr std::size_t kTrafficKeyBytes = 16;  // AES-128; the other ciphers have 32
+inline constexpr std::size_t kTrafficSaltBytes = 4;  // AES-GCM in TLS 1.2; otherwise the salt is a 12-byte IV
 
-// One direction of TLS (tls/record.h).
-#define MESH_TRAFFIC_KEY_FIELDS(F)                                            \
-  F(1, std::string, key, "Key", "of AES-128-GCM, kTrafficKeyBytes", kBytes)    \
-  F(2, std::string, salt, "Salt", "of its nonces, kTrafficSaltBytes", kBytes)  \
-  F(3, std::uint64_t, sequence, "Sequence", "of the next record, never 0: Finished was that")
+// The state of one direction of a TLS connection (tls/record.h). Release 0.1.0 knows fields 1 to 3 and only
+// AES-128-GCM in TLS 1.2. It rejects everything else by the length of the key or salt.
+#define MESH_TRAFFIC_KEY_FIELDS(F)                                                                         \
+  F(1, std::string, key, "Key", "the cipher's key", kBytes)                                                \
+  F(2, std::string, salt, "Salt", "the fixed part of the nonce", kBytes)                                   \
+  F(3, std::uint64_t, sequence, "Sequence", "of the next record; never 0 in TLS 1.2")                      \
+  F(4, std::uint32_t, format, "Format", "a RecordFormat: protocol version and cipher")                     \
+  F(5, std::string, secret, "Secret", "TLS 1.3: the traffic secret, which yields the next key", kBytes)    \
+  F(6, bool, update_requested, "UpdateRequested", "writing: the peer has requested a KeyUpdate")           \
+  F(7, bool, from_server, "FromServer", "reading TLS 1.3: the peer is the server and may send tickets")    \
+  F(8, std::string, message_header, "MessageHeader", "reading: the start of a fragmented message", kBytes) \
+  F(9, std::uint32_t, ticket_bytes_left, "TicketBytesLeft", "reading: the rest of a fragmented ticket")
 struct TrafficKey {
   MESH_MESSAGE(TrafficKey, MESH_TRAFFIC_KEY_FIELDS)
 };
@@ -56,7 +63,7 @@ struct HandedStream {
   HandedState state{};
 };
 
-// Nothing is read before resume_reading(). Errors: Io, Invalid (keys of another length).
+// Nothing is read before resume_reading(). Errors: Io, Invalid (an unknown key format), Unsupported (below the minimum TLS version).
 [[nodiscard]] Result<std::unique_ptr<ByteStream>> take_over(Loop& loop, HandedStream handed);
 
 }  // namespace mesh::net

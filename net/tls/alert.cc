@@ -28,6 +28,9 @@ std::string_view name_of(Alert alert) {
     case Alert::InternalError: return "internal error";
     case Alert::UserCanceled: return "user canceled";
     case Alert::NoRenegotiation: return "no renegotiation";
+    case Alert::MissingExtension: return "missing extension";
+    case Alert::UnsupportedExtension: return "unsupported extension";
+    case Alert::CertificateRequired: return "certificate required";
     case Alert::UnrecognizedName: return "unrecognized name";
     case Alert::NoApplicationProtocol: return "no application protocol";
   }
@@ -47,6 +50,7 @@ Meaning meaning_of(Alert alert) {
     case Alert::CertificateExpired:
     case Alert::CertificateUnknown:
     case Alert::UnknownCa: return {Code::Unauthenticated, "did not accept our certificate"};
+    case Alert::CertificateRequired: return {Code::Unauthenticated, "requires a client certificate"};
     case Alert::AccessDenied: return {Code::Denied, "rejected the connection"};
     case Alert::UnrecognizedName: return {Code::NotFound, "does not serve the requested name"};
     case Alert::HandshakeFailure: return {Code::Unauthenticated, "aborted the handshake: it may require a certificate"};

@@ -1,4 +1,4 @@
-// TLS alerts (RFC 5246, 7.2): numbers, names, and what an alert of the peer means to us. Any thread.
+// TLS alerts (RFC 8446, 6): numbers, names, and what an alert of the peer means to us. Any thread.
 #pragma once
 
 #include <cstdint>
@@ -31,7 +31,10 @@ enum class Alert : std::uint8_t {
   InternalError = 80,
   UserCanceled = 90,
   NoRenegotiation = 100,
+  MissingExtension = 109,
+  UnsupportedExtension = 110,
   UnrecognizedName = 112,
+  CertificateRequired = 116,
   NoApplicationProtocol = 120,
 };
 

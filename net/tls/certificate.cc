@@ -7,6 +7,8 @@
 #include <array>
 
 #include "net/crypto/crypto.h"
+#include "net/crypto/der.h"
+#include "net/crypto/mbedtls_compat.h"
 #include "net/tls/tls_objects.h"
 
 namespace mesh::net {
@@ -17,7 +19,10 @@ constexpr std::size_t kCsrBytesMax = 4096;
 
 class X509Csr {
  public:
-  X509Csr() { mbedtls_x509_csr_init(&raw_); }
+  X509Csr() {
+    init_mbedtls();
+    mbedtls_x509_csr_init(&raw_);
+  }
   ~X509Csr() { mbedtls_x509_csr_free(&raw_); }
   X509Csr(const X509Csr&) = delete;
   X509Csr& operator=(const X509Csr&) = delete;
@@ -67,12 +72,12 @@ Result<Bytes> make_csr(ByteView key_pem) {
   X509CsrWriter writer;
   mbedtls_x509write_csr_set_md_alg(writer.get(), MBEDTLS_MD_SHA256);
   mbedtls_x509write_csr_set_key(writer.get(), key->get());
-  // mbedTLS 2.28 does not read a request with an empty subject. Nobody looks at this one.
+  // mbedTLS does not read a request with an empty subject. Nobody looks at this one.
   const int named = mbedtls_x509write_csr_set_subject_name(writer.get(), "CN=mesh");
   if (named != 0) return mbedtls_error(Code::Internal, "set the subject of a certificate request", named);
   std::array<unsigned char, kCsrBytesMax> buffer;
   const int size =
-      mbedtls_x509write_csr_der(writer.get(), buffer.data(), buffer.size(), mbedtls_random, nullptr);
+      compat::with_rng(mbedtls_x509write_csr_der, writer.get(), buffer.data(), buffer.size());
   if (size <= 0) return mbedtls_error(Code::Internal, "write a certificate request", size);
   const char* end = reinterpret_cast<const char*>(buffer.data()) + buffer.size();
   return Bytes(end - size, static_cast<std::size_t>(size));
@@ -84,12 +89,12 @@ Result<Bytes> make_authority_csr(ByteView key_pem, const std::string& common_nam
   mbedtls_x509write_csr_set_md_alg(writer.get(), MBEDTLS_MD_SHA256);
   mbedtls_x509write_csr_set_key(writer.get(), key->get());
   constexpr ByteView kOid = MBEDTLS_OID_BASIC_CONSTRAINTS;
-  int code = mbedtls_x509write_csr_set_extension(writer.get(), kOid.data(), kOid.size(), mbedtls_bytes(kIsAuthority),
+  int code = mbedtls_x509write_csr_set_extension(writer.get(), kOid.data(), kOid.size(), 0, mbedtls_bytes(kIsAuthority),
                                                  kIsAuthority.size());
   if (code == 0) code = mbedtls_x509write_csr_set_key_usage(writer.get(), MBEDTLS_X509_KU_KEY_CERT_SIGN | MBEDTLS_X509_KU_CRL_SIGN);
   if (code == 0) code = mbedtls_x509write_csr_set_subject_name(writer.get(), root_name(common_name, *key->get()).c_str());
   std::array<unsigned char, kCsrBytesMax> buffer;
-  if (code == 0) code = mbedtls_x509write_csr_pem(writer.get(), buffer.data(), buffer.size(), mbedtls_random, nullptr);
+  if (code == 0) code = compat::with_rng(mbedtls_x509write_csr_pem, writer.get(), buffer.data(), buffer.size());
   if (code != 0) return mbedtls_error(Code::Internal, "write a certificate request", code);
   return Bytes(reinterpret_cast<const char*>(buffer.data()));
 }
@@ -102,10 +107,11 @@ Result<CsrInfo> read_csr(ByteView der) {
   if (code != 0) return mbedtls_error(Code::Invalid, "read a certificate request", code);
   const mbedtls_x509_csr& raw = *csr.get();
   if (!is_p256(raw.pk)) return error(Code::Unsupported, "the certificate request's key must use curve P-256");
-  if (raw.sig_md != MBEDTLS_MD_SHA256 || raw.sig_pk != MBEDTLS_PK_ECDSA)
+  if (der_view(raw.sig_oid) != MBEDTLS_OID_ECDSA_SHA256)
     return error(Code::Unsupported, "a certificate request is not signed with ECDSA and SHA-256");
   const Bytes hash = sha256(ByteView(reinterpret_cast<const char*>(raw.cri.p), raw.cri.len));
-  code = mbedtls_pk_verify(&csr.get()->pk, MBEDTLS_MD_SHA256, mbedtls_bytes(hash), hash.size(), raw.sig.p, raw.sig.len);
+  const mbedtls_x509_buf& signature = compat::signature_of(raw);
+  code = mbedtls_pk_verify(&csr.get()->pk, MBEDTLS_MD_SHA256, mbedtls_bytes(hash), hash.size(), signature.p, signature.len);
   if (code != 0) return mbedtls_error(Code::Invalid, "check the signature of a certificate request", code);
   CsrInfo info;
   info.public_key = public_key_der(raw.pk);

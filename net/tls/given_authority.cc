@@ -5,6 +5,8 @@
 
 #include <array>
 
+#include "net/crypto/der.h"
+
 namespace mesh::net {
 namespace {
 
@@ -12,26 +14,20 @@ namespace {
 constexpr std::size_t kGivenNameBytesMax = 384;
 constexpr std::size_t kKeyIdentifierBytesMax = 64;
 
-// The extensions that mbedTLS 2.28 does not read itself.
+// The extensions that mbedTLS does not read itself.
 struct OtherExtensions {
-  Bytes key_identifier;
   bool name_constraints = false;
   std::string unknown_critical;  // an OID, in numbers
 };
 
 int on_other_extension(void* context, const mbedtls_x509_crt*, const mbedtls_x509_buf* oid, int critical,
-                       const unsigned char* begin, const unsigned char* end) {
+                       const unsigned char*, const unsigned char*) {
   auto& found = *static_cast<OtherExtensions*>(context);
   const ByteView name(reinterpret_cast<const char*>(oid->p), oid->len);
   // Policies concern only verifiers that ask for one.
   const bool policy = name == MBEDTLS_OID_CERTIFICATE_POLICIES || name == MBEDTLS_OID_POLICY_MAPPINGS ||
                       name == MBEDTLS_OID_INIHIBIT_ANYPOLICY;
-  if (name == MBEDTLS_OID_SUBJECT_KEY_IDENTIFIER) {
-    auto* at = const_cast<unsigned char*>(begin);
-    std::size_t size = 0;
-    if (mbedtls_asn1_get_tag(&at, end, &size, MBEDTLS_ASN1_OCTET_STRING) == 0)
-      found.key_identifier.assign(reinterpret_cast<const char*>(at), size);
-  } else if (name == MBEDTLS_OID_NAME_CONSTRAINTS) {
+  if (name == MBEDTLS_OID_NAME_CONSTRAINTS) {
     found.name_constraints = true;
   } else if (critical != 0 && !policy) {
     std::array<char, 128> text{};
@@ -54,14 +50,16 @@ Result<Bytes> first_certificate(ByteView pem) {
   std::size_t used = 0;
   const int code = mbedtls_pem_read_buffer(&block, "-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----", mbedtls_bytes(text),
                                            nullptr, 0, &used);
-  Bytes der = code == 0 ? Bytes(reinterpret_cast<const char*>(block.buf), block.buflen) : Bytes();
+  std::size_t size = 0;
+  const unsigned char* content = mbedtls_pem_get_buffer(&block, &size);
+  Bytes der = code == 0 ? Bytes(reinterpret_cast<const char*>(content), size) : Bytes();
   mbedtls_pem_free(&block);
   if (code != 0) return error(Code::Invalid, "found no certificate in PEM: 'openssl x509 -inform DER' converts one from DER");
   return der;
 }
 
 Status check_given_uses(const mbedtls_x509_crt& given) {
-  if (given.ca_istrue == 0 || mbedtls_x509_crt_check_key_usage(&given, MBEDTLS_X509_KU_KEY_CERT_SIGN) != 0)
+  if (!is_ca(given) || mbedtls_x509_crt_check_key_usage(&given, MBEDTLS_X509_KU_KEY_CERT_SIGN) != 0)
     return error(Code::Invalid, "this is not a CA certificate: have it issued with basicConstraints CA:TRUE and keyUsage keyCertSign");
   for (const ByteView use : {MBEDTLS_OID_SERVER_AUTH, MBEDTLS_OID_CLIENT_AUTH})
     if (mbedtls_x509_crt_check_extended_key_usage(&given, use.data(), use.size()) != 0)
@@ -85,16 +83,12 @@ Status parse_given_authority(ByteView pem, X509List& into) {
   if (!other.unknown_critical.empty())
     return error(Code::Unsupported, "the certificate has the unsupported critical extension {}: have it issued without that extension",
                  other.unknown_critical);
-  if (given.subject_raw.len > kGivenNameBytesMax || other.key_identifier.size() > kKeyIdentifierBytesMax)
+  if (given.subject_raw.len > kGivenNameBytesMax || given.subject_key_id.len > kKeyIdentifierBytesMax)
     return error(Code::Unsupported, "the certificate's subject is over {} bytes, or its key identifier over {}: use a shorter one",
                  kGivenNameBytesMax, kKeyIdentifierBytesMax);
   return {};
 }
 
-Bytes key_identifier(const mbedtls_x509_crt& certificate) {
-  X509List again;
-  const auto other = parse_with_extensions({reinterpret_cast<const char*>(certificate.raw.p), certificate.raw.len}, again);
-  return other.ok() ? other->key_identifier : Bytes();
-}
+Bytes key_identifier(const mbedtls_x509_crt& certificate) { return Bytes(der_view(certificate.subject_key_id)); }
 
 }  // namespace mesh::net

@@ -69,6 +69,7 @@ class TlsHandshake::Operation final : StreamObserver {
   void submit(Bytes in);
   void stepped(Answer answer, Bytes out);
   void needs_bytes();
+  void reconnect(TlsClientOptions options);
   void succeed(Bytes out);
   void refuse(Error failure, bool alerted);
   void refuse_overloaded();
@@ -81,6 +82,7 @@ class TlsHandshake::Operation final : StreamObserver {
   const std::string remote_;
   OnDone on_done_;
   Timer timer_;
+  std::unique_ptr<StreamConnect> reconnect_;          // at most one per handshake
   std::unique_ptr<TlsServerOptions> server_options_;  // until the client speaks
   std::shared_ptr<PooledHandshake> handshake_;        // from then on
   HandshakePool::Core::Id id_ = 0;                    // likewise
@@ -150,6 +152,9 @@ void TlsHandshake::Operation::stepped(Answer answer, Bytes out) {
   if (answer == Answer::Overloaded) return refuse_overloaded();
   stepping_ = false;
   if (answer == Answer::Done) return succeed(std::move(out));
+  if (answer == Answer::Failed && reconnect_ == nullptr) {
+    if (auto options = handshake_->session->take_retry()) return reconnect(std::move(*options));
+  }
   if (!out.empty()) stream_->write(out);
   if (answer == Answer::Failed) return refuse(handshake_->session->failure(), !out.empty());
   needs_bytes();
@@ -160,6 +165,20 @@ void TlsHandshake::Operation::needs_bytes() {
     timer_.start_at(loop_.now() + time_begun_);
   if (!early_.empty()) return submit(std::exchange(early_, {}));
   stream_->resume_reading();
+}
+
+// The server was rolled back or has raised its minimum version since the last connection.
+void TlsHandshake::Operation::reconnect(TlsClientOptions options) {
+  id_ = 0;
+  handshake_.reset();
+  auto on_connected = [this, options = std::move(options)](Result<std::unique_ptr<Stream>> connected) mutable {
+    if (!connected.ok()) return fail(std::move(connected).error());
+    stream_ = std::move(*connected);
+    stream_->set_observer(this);
+    start_client(std::move(options));
+  };
+  const Endpoint server = std::exchange(stream_, nullptr)->remote();
+  reconnect_ = std::make_unique<StreamConnect>(loop_, server, ConnectOptions{.deadline = timer_.deadline()}, std::move(on_connected));
 }
 
 void TlsHandshake::Operation::succeed(Bytes out) {
@@ -222,6 +241,7 @@ void TlsHandshake::Operation::fail_later(Error failure) {
 
 void TlsHandshake::Operation::fail(Error failure) {
   timer_.stop();
+  reconnect_.reset();
   stream_.reset();
   if (id_ != 0) pool_->leave(std::exchange(id_, 0));
   handshake_.reset();

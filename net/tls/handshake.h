@@ -1,9 +1,12 @@
-// From a connected stream to a TlsStream: TLS 1.2, ECDHE-ECDSA-AES128-GCM-SHA256, P-256 and nothing else; with others than our own
-// (TlsWorld::Outside) ECDHE-RSA, further curves and longer hashes, too, and an end that nothing announces is one.
+// From a connected stream to a TlsStream: TLS 1.3, or TLS 1.2 if the peer has nothing newer. algorithms.h lists
+// what is offered. With peers outside the mesh (TlsWorld::Outside), EOF without close_notify is a normal end.
+//
+// A TLS 1.3 client finishes before the server has checked its certificate. In the mesh, the client waits for the
+// result. An outside server's rejection arrives later, as a failure of the stream.
 //
 // A handshake costs 0.6 ms of CPU, so its arithmetic runs on the threads of a HandshakePool, in steps: the loop brings the bytes
 // that have arrived, a thread works on them and gives back bytes to send. No thread waits for a peer. Taking up a session of before
-// costs a tenth, and the loop does it itself while the pool has time (handshake_pool.h). When more handshakes come than the threads
+// costs a quarter, and the loop does it itself while the pool has time (handshake_pool.h). When more handshakes come than the threads
 // can do, most of those that can be done in time are, and the others fail without having cost anything: handshake_schedule.h has
 // the rules.
 // Whoever asks for many delays itself: at a server the clients of one address (IPv6: a network of 64 bits) that want the same
@@ -88,7 +91,7 @@ struct TlsClientOptions {
   std::shared_ptr<const TrustBundle> trust{};     // whom to believe, or null and
   Bytes pinned_root_key_hash{};                   // the key hash of the root, which the server then has to send
   bool unchecked = false;                         // instead of these: a server from outside, whatever it shows; for health checks
-  std::string server_name{};                      // REQUIRES 1 to kServerNameBytesMax: sent as SNI, must be in the certificate
+  std::string server_name{};                      // REQUIRES 1 to kServerNameBytesMax: sent as SNI unless an IP address, must be in the certificate
   std::string host{};                             // a session with this one may be taken up again; empty: where the stream leads
   std::vector<std::string> alpn{};                // if any, the server must choose one
   TlsVerify verify{};                             // none: chain and name suffice
@@ -96,6 +99,8 @@ struct TlsClientOptions {
   Duration time_begun = Duration::max();          // for the peer and the arithmetic, once it has begun; the deadline holds too
   std::string party{};                            // on whose behalf: handshakes of one party do not hold up those of another
   Grace grace{};                                  // for the server's leaf; not under a pinned root
+  TlsVersion min_version = TlsVersion::Tls12;  // minimum_tls_version() applies too
+  TlsVersion max_version = TlsVersion::Tls13;
 };
 
 enum class ClientCertificate : std::uint8_t {
@@ -115,6 +120,8 @@ struct TlsServerOptions {
   TlsVerify verify{};               // none: the chain suffices
   MonoTime deadline = kNever;       // kNever: kHandshakeTimeMax from now
   Grace grace{};                    // for the client's leaf
+  TlsVersion min_version = TlsVersion::Tls12;  // minimum_tls_version() applies too
+  TlsVersion max_version = TlsVersion::Tls13;
 };
 
 // One handshake. on_done is called once, with a TlsStream that does not read yet, or with an error after which the stream

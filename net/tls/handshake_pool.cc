@@ -4,7 +4,6 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "net/crypto/mbedtls.h"
 
 namespace mesh::net {
 
@@ -34,7 +33,6 @@ typename Map::mapped_type take(Map& map, const typename Map::key_type& key) {
 HandshakePool::Core::Core(const HandshakePoolOptions& options)
     : state_(HandshakeScheduleOptions{options.threads, options.begun_max, options.sessions_max, options.waiting_max}) {
   CHECK(options.threads > 0);
-  prepare_for_threads();
   for (std::size_t n = 0; n < options.threads; ++n) threads_.emplace_back(options.thread_name, [this] { serve(); });
 }
 

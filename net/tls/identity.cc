@@ -18,7 +18,6 @@ Result<std::shared_ptr<const TlsIdentity>> TlsIdentity::from_pem(ByteView chain_
   if (world == TlsWorld::Outside && !is_strong_key(*key->get()))
     return error(Code::Unsupported, "the key must be RSA (2048 to 8192 bits), P-256, P-384 or P-521");
   MESH_TRY(leaf, describe_certificate(*parts->chain.get(), world));
-  prepare_for_sharing(*key->get(), true);
   parts->key = std::move(key);
   std::shared_ptr<TlsIdentity> identity(new TlsIdentity(std::move(parts)));
   identity->leaf_ = std::move(leaf);
@@ -38,7 +37,6 @@ Result<std::shared_ptr<const TrustBundle>> TrustBundle::from_pem(const std::vect
   for (mbedtls_x509_crt* root = parts->roots.get(); root != nullptr; root = root->next) {
     MESH_TRY(info, describe_certificate(*root, world));
     if (!info.authority && world == TlsWorld::Mesh) return error(Code::Precondition, "'{}' is not a CA certificate", info.subject);
-    prepare_for_sharing(root->pk, false);
     roots.push_back(std::move(info));
   }
   std::shared_ptr<TrustBundle> bundle(new TrustBundle(std::move(parts)));

@@ -1,9 +1,8 @@
 #include "net/tls/session.h"
 
-#include <arpa/inet.h>
 #include <mbedtls/oid.h>
-#include <mbedtls/platform_util.h>
 #include <mbedtls/ssl.h>
+#include <mbedtls/version.h>
 
 #include <array>
 #include <vector>
@@ -11,31 +10,20 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "net/crypto/crypto.h"
+#include "net/crypto/mbedtls_compat.h"
+#include "net/tls/algorithms.h"
+#include "net/tls/client_hello.h"
+#include "net/tls/name_constraints.h"
 #include "net/tls/tls_objects.h"
 
 namespace mesh::net {
 
 namespace {
 
-constexpr std::array<int, 2> kSuites{MBEDTLS_TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, 0};
-constexpr std::array<int, 2> kSignatureHashes{MBEDTLS_MD_SHA256, MBEDTLS_MD_NONE};
-constexpr std::array<mbedtls_ecp_group_id, 2> kCurves{MBEDTLS_ECP_DP_SECP256R1, MBEDTLS_ECP_DP_NONE};
-// With others than our own (TlsWorld::Outside). The suites differ in the certificate alone: keys and records are the same.
-constexpr std::array<int, 3> kOutsideSuites{kSuites[0], MBEDTLS_TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, 0};
-constexpr std::array<int, 4> kOutsideHashes{MBEDTLS_MD_SHA256, MBEDTLS_MD_SHA384, MBEDTLS_MD_SHA512, MBEDTLS_MD_NONE};
-constexpr std::array<mbedtls_ecp_group_id, 4> kOutsideCurves{MBEDTLS_ECP_DP_SECP256R1, MBEDTLS_ECP_DP_SECP384R1, MBEDTLS_ECP_DP_SECP521R1, MBEDTLS_ECP_DP_NONE};
-const mbedtls_x509_crt_profile kOutsideProfile{
-    .allowed_mds = MBEDTLS_X509_ID_FLAG(MBEDTLS_MD_SHA256) | MBEDTLS_X509_ID_FLAG(MBEDTLS_MD_SHA384) | MBEDTLS_X509_ID_FLAG(MBEDTLS_MD_SHA512),
-    .allowed_pks = 0xfffffff,
-    .allowed_curves = MBEDTLS_X509_ID_FLAG(MBEDTLS_ECP_DP_SECP256R1) | MBEDTLS_X509_ID_FLAG(MBEDTLS_ECP_DP_SECP384R1) |
-                      MBEDTLS_X509_ID_FLAG(MBEDTLS_ECP_DP_SECP521R1),
-    .rsa_min_bitlen = 2048,
-};
-constexpr std::size_t kKeyBlockBytes = 2 * (kTrafficKeyBytes + kTrafficSaltBytes);
+constexpr std::size_t kAlertRecordBytes = kRecordHeaderBytes + 2;
 
 // The alert in the last of some records, sent before encryption began: its number.
 std::optional<std::uint8_t> last_alert(ByteView records) {
-  constexpr std::size_t kAlertRecordBytes = kRecordHeaderBytes + 2;
   std::optional<std::uint8_t> alert;
   while (records.size() >= kAlertRecordBytes) {
     const std::size_t length = read_be16(records.substr(3));
@@ -59,15 +47,18 @@ class SslSession {
   mbedtls_ssl_session raw_;
 };
 
-ByteView ticket_of(const mbedtls_ssl_session& session) {
-  return {reinterpret_cast<const char*>(session.ticket), session.ticket_len};
+Alert alert_for_certificate(std::uint32_t flags) {
+  if ((flags & MBEDTLS_X509_BADCERT_OTHER) != 0) return Alert::AccessDenied;
+  if ((flags & (MBEDTLS_X509_BADCERT_KEY_USAGE | MBEDTLS_X509_BADCERT_EXT_KEY_USAGE)) != 0) return Alert::UnsupportedCertificate;
+  if ((flags & MBEDTLS_X509_BADCERT_EXPIRED) != 0) return Alert::CertificateExpired;
+  return (flags & MBEDTLS_X509_BADCERT_NOT_TRUSTED) != 0 ? Alert::UnknownCa : Alert::CertificateUnknown;
 }
 
 }  // namespace
 
 TlsSession::~TlsSession() {
-  wipe(write.key);
-  wipe(read.key);
+  wipe(write);
+  wipe(read);
 }
 
 // mbedTLS's context and configuration, and what its callbacks are to know.
@@ -80,11 +71,11 @@ class HandshakeSession::Machine {
   Machine& operator=(const Machine&) = delete;
 
   Progress step(ByteView in, Bytes& out, HandshakeEffort effort);
-  // mbedTLS numbers its states in the order of the messages; an abbreviated handshake (RFC 5077, figure 2) has none of these.
-  [[nodiscard]] bool heavy_next() const { return ssl_.state >= MBEDTLS_SSL_SERVER_CERTIFICATE && ssl_.state <= MBEDTLS_SSL_CERTIFICATE_VERIFY; }
+  [[nodiscard]] std::optional<TlsClientOptions> take_retry();
 
   TlsSession session;
   bool resumed = false;
+  bool heavy_next = false;
   std::optional<Error> failure;
   [[nodiscard]] Bytes rest() const { return in_.substr(in_used_); }
 
@@ -95,11 +86,24 @@ class HandshakeSession::Machine {
   void show(std::shared_ptr<const TlsIdentity> identity);
   void check(int code, const char* what);  // of the setup: keeps the first failure
   Progress run(HandshakeEffort effort);
+  [[nodiscard]] bool enter_state();
+  [[nodiscard]] bool is_heavy() const;
+  [[nodiscard]] bool derive_keys();
   Progress finish();
+  Progress await_acceptance();
   Progress failed(int code);
   [[nodiscard]] bool check_alpn();
   void send_alert(Alert alert);
-  [[nodiscard]] Error explain(int code);
+  void seal_alert(Alert alert);
+  [[nodiscard]] Alert alert_for(int code) const;
+  [[nodiscard]] std::optional<std::uint8_t> peer_alert(int code) const;
+  [[nodiscard]] Error explain(int code) const;
+  [[nodiscard]] Error explain_alert(std::uint8_t alert) const;
+  [[nodiscard]] int state() const { return compat::handshake_state(ssl_); }
+  [[nodiscard]] TlsVersion version() const { return static_cast<TlsVersion>(mbedtls_ssl_get_version_number(&ssl_)); }
+  [[nodiscard]] TlsVersion oldest() const { return std::max(minimum_tls_version(), is_client_ ? client_.min_version : server_.min_version); }
+  [[nodiscard]] bool tls13() const { return version() == TlsVersion::Tls13; }
+  [[nodiscard]] bool caches_sessions() const { return is_client_ && !outside() && shown_ != nullptr && client_.trust != nullptr; }
   [[nodiscard]] Error no_common_protocol() const {
     return error(Code::Unsupported, "this host rejected {}: no common application protocol (ALPN)", peer());
   }
@@ -120,19 +124,20 @@ class HandshakeSession::Machine {
   [[nodiscard]] Bytes seal(const mbedtls_ssl_session& from) const;
   [[nodiscard]] Duration time_left(WallTime now) const;
   void resume(Proven proven);
-  void end_client();
+  void read_ticket(std::size_t record_size);
+  void cache_session();
+  [[nodiscard]] bool read_name_ahead();
   [[nodiscard]] TlsTickets& tickets() const { return *shown_->parts().tickets; }
   [[nodiscard]] std::string kept_as() const { return fmt::format("{} {}", client_.host, client_.server_name); }
 
   std::uint32_t judge_certificate(mbedtls_x509_crt& leaf, std::uint32_t flags);
   std::uint32_t judge_pinned(const mbedtls_x509_crt& leaf) const;
+  std::uint32_t reject_certificate(std::uint32_t flags, const Error& why);
 
   static int on_send(void* self, const unsigned char* data, std::size_t size);
   static int on_receive(void* self, unsigned char* data, std::size_t size);
   static int on_verify(void* self, mbedtls_x509_crt* certificate, int depth, std::uint32_t* flags);
-  static int on_keys(void* self, const unsigned char* master, const unsigned char* block, std::size_t mac_size,
-                     std::size_t key_size, std::size_t iv_size, const unsigned char* client_random,
-                     const unsigned char* server_random, mbedtls_tls_prf_types prf);
+  static int on_client_hello(mbedtls_ssl_context* ssl);
   static int on_server_name(void* self, mbedtls_ssl_context* ssl, const unsigned char* name, std::size_t size);
   static int on_write_ticket(void* self, const mbedtls_ssl_session* from, unsigned char* out, const unsigned char* end,
                              std::size_t* size, std::uint32_t* lifetime);
@@ -151,12 +156,21 @@ class HandshakeSession::Machine {
   Bytes* out_ = nullptr;            // during a step
   std::uint32_t flags_above_ = 0;   // of the certificates above the leaf
   WallTime chain_end_ = WallTime::max();
-  std::optional<Proven> offered_;   // by a client
-  Bytes offered_ticket_;            // likewise
+  std::vector<const mbedtls_x509_crt*> chain_;  // root first; valid while it is being verified
+  std::uint32_t rejected_flags_ = 0;
+  // The session that the client offers. mbedTLS may still decline it, so it proves nothing until finish().
+  std::optional<Proven> offered_;
   std::optional<Error> refusal_;    // by us, told in words
-  std::array<unsigned char, kKeyBlockBytes> keys_{};
-  bool has_keys_ = false;
-  bool has_checked_alpn_ = false;
+  ExportedSecrets secrets_;
+  Bytes last_input_;                // the last kAlertRecordBytes that mbedTLS has read
+  std::uint64_t tickets_sent_ = 0;
+  bool by_address_ = false;         // the client's server name is an IP address
+  bool negotiated_ = false;         // the peer's hello was accepted
+  bool full_ = false;               // the handshake has reached the server's certificate
+  bool awaits_acceptance_ = false;
+  bool wants_ticket_ = false;
+  bool may_retry_ = false;
+  bool has_read_name_ = false;      // in this ClientHello, as below
   bool has_read_ticket_ = false;
 };
 
@@ -167,7 +181,9 @@ HandshakeSession::Machine::Machine(TlsClientOptions options) : is_client_(true),
   configure(MBEDTLS_SSL_IS_CLIENT, client_.alpn);
   configure_client();
   check(mbedtls_ssl_setup(&ssl_, &config_), "set up TLS");
-  if (!failure) check(mbedtls_ssl_set_hostname(&ssl_, client_.server_name.c_str()), "set the server's name");
+  // RFC 6066 forbids an address in SNI. mbedTLS then checks no name, so on_verify() does.
+  by_address_ = !address_bytes(client_.server_name).empty();
+  if (!failure) check(mbedtls_ssl_set_hostname(&ssl_, by_address_ ? nullptr : client_.server_name.c_str()), "set the server's name");
   mbedtls_ssl_set_bio(&ssl_, this, on_send, on_receive, nullptr);
   session.server_name = client_.server_name;
   if (!failure) offer_session();
@@ -183,7 +199,6 @@ HandshakeSession::Machine::Machine(TlsServerOptions options) : is_client_(false)
 HandshakeSession::Machine::~Machine() {
   mbedtls_ssl_free(&ssl_);
   mbedtls_ssl_config_free(&config_);
-  mbedtls_platform_zeroize(keys_.data(), keys_.size());
 }
 
 void HandshakeSession::Machine::check(int code, const char* what) {
@@ -195,18 +210,15 @@ void HandshakeSession::Machine::configure(int endpoint, const std::vector<std::s
   mbedtls_ssl_config_init(&config_);
   check(mbedtls_ssl_config_defaults(&config_, endpoint, MBEDTLS_SSL_TRANSPORT_STREAM, MBEDTLS_SSL_PRESET_DEFAULT),
         "configure TLS");
-  mbedtls_ssl_conf_rng(&config_, mbedtls_random, nullptr);
-  mbedtls_ssl_conf_min_version(&config_, MBEDTLS_SSL_MAJOR_VERSION_3, MBEDTLS_SSL_MINOR_VERSION_3);
-  mbedtls_ssl_conf_max_version(&config_, MBEDTLS_SSL_MAJOR_VERSION_3, MBEDTLS_SSL_MINOR_VERSION_3);
-  const bool ours = !outside();
-  mbedtls_ssl_conf_ciphersuites(&config_, ours ? kSuites.data() : kOutsideSuites.data());
-  mbedtls_ssl_conf_sig_hashes(&config_, ours ? kSignatureHashes.data() : kOutsideHashes.data());
-  mbedtls_ssl_conf_curves(&config_, ours ? kCurves.data() : kOutsideCurves.data());
-  mbedtls_ssl_conf_cert_profile(&config_, ours ? &kCertificateProfile : &kOutsideProfile);
-  session.bare_end = !ours;
-  mbedtls_ssl_conf_renegotiation(&config_, MBEDTLS_SSL_RENEGOTIATION_DISABLED);
+  compat::configure(config_);
+  const TlsVersion newest = is_client_ ? client_.max_version : server_.max_version;
+  mbedtls_ssl_conf_min_tls_version(&config_, static_cast<mbedtls_ssl_protocol_version>(oldest()));
+  mbedtls_ssl_conf_max_tls_version(&config_, static_cast<mbedtls_ssl_protocol_version>(newest));
+  offer_algorithms(config_, outside() ? TlsWorld::Outside : TlsWorld::Mesh);
+  session.bare_end = outside();
   mbedtls_ssl_conf_verify(&config_, on_verify, this);
-  mbedtls_ssl_conf_export_keys_ext_cb(&config_, on_keys, this);
+  mbedtls_ssl_set_user_data_p(&ssl_, this);
+  secrets_.collect_from(ssl_);
   if (alpn.empty()) return;
   for (const std::string& protocol : alpn) alpn_.push_back(protocol.c_str());
   alpn_.push_back(nullptr);
@@ -218,13 +230,13 @@ void HandshakeSession::Machine::configure_client() {
   // Under a pinned root mbedTLS finds nothing to trust, and judge_pinned() decides.
   const X509List& roots = client_.trust != nullptr ? client_.trust->parts().roots : no_roots_;
   mbedtls_ssl_conf_ca_chain(&config_, roots.get(), nullptr);
-  const bool resumes = client_.identity != nullptr && client_.trust != nullptr;
-  mbedtls_ssl_conf_session_tickets(&config_, resumes ? MBEDTLS_SSL_SESSION_TICKETS_ENABLED : MBEDTLS_SSL_SESSION_TICKETS_DISABLED);
   show(client_.identity);
+  mbedtls_ssl_conf_session_tickets(&config_, caches_sessions() ? MBEDTLS_SSL_SESSION_TICKETS_ENABLED : MBEDTLS_SSL_SESSION_TICKETS_DISABLED);
 }
 
 void HandshakeSession::Machine::configure_server() {
   mbedtls_ssl_conf_sni(&config_, on_server_name, this);
+  mbedtls_ssl_conf_cert_cb(&config_, on_client_hello);
   if (outside()) show(server_.select({}));
   if (outside() && server_.trust == nullptr) return mbedtls_ssl_conf_authmode(&config_, MBEDTLS_SSL_VERIFY_NONE);
   const bool required = server_.client_certificate == ClientCertificate::Required;
@@ -238,7 +250,7 @@ void HandshakeSession::Machine::configure_server() {
 void HandshakeSession::Machine::show(std::shared_ptr<const TlsIdentity> identity) {
   shown_ = std::move(identity);
   if (shown_ == nullptr) return;
-  auto* key = const_cast<PkKey&>(*shown_->parts().key).get();  // only read: prepare_for_sharing()
+  auto* key = const_cast<PkKey&>(*shown_->parts().key).get();  // only read
   check(mbedtls_ssl_conf_own_cert(&config_, shown_->parts().chain.get(), key), "set the certificate");
 }
 
@@ -249,26 +261,59 @@ HandshakeSession::Progress HandshakeSession::Machine::step(ByteView in, Bytes& o
   in_.erase(0, std::exchange(in_used_, 0));
   in_ += in;
   out_ = &out;
-  const Progress progress = run(effort);
+  const Progress progress = awaits_acceptance_ ? await_acceptance() : run(effort);
   out_ = nullptr;
   return progress;
 }
 
 HandshakeSession::Progress HandshakeSession::Machine::run(HandshakeEffort effort) {
-  while (ssl_.state != MBEDTLS_SSL_HANDSHAKE_OVER) {
-    if (effort == HandshakeEffort::Light && heavy_next()) return Progress::NeedsBytes;
+  // Not mbedtls_ssl_is_handshake_over(), which is true before a TLS 1.3 server has sent its ticket.
+  while (state() != MBEDTLS_SSL_HANDSHAKE_OVER) {
+    heavy_next = effort == HandshakeEffort::Light && is_heavy();
+    if (heavy_next) return Progress::NeedsBytes;
     const int code = mbedtls_ssl_handshake_step(&ssl_);
     if (code == MBEDTLS_ERR_SSL_WANT_READ) return Progress::NeedsBytes;
-    if (code != 0) return failed(code);
-    if (!check_alpn()) return failed(0);
+    if (code != 0 || !enter_state()) return failed(code);
   }
   return finish();
 }
 
+// Called before mbedTLS handles a state. False rejects the peer.
+bool HandshakeSession::Machine::enter_state() {
+  switch (state()) {
+    case MBEDTLS_SSL_HELLO_RETRY_REQUEST:  // a second ClientHello follows
+      has_read_name_ = has_read_ticket_ = false;
+      offered_.reset();
+      return true;
+    case MBEDTLS_SSL_SERVER_HELLO: return is_client_ || check_alpn();
+    case MBEDTLS_SSL_SERVER_CERTIFICATE: full_ = true; return check_alpn();
+    case MBEDTLS_SSL_SERVER_CHANGE_CIPHER_SPEC:
+    case MBEDTLS_SSL_SERVER_FINISHED: return check_alpn();
+    case MBEDTLS_SSL_TLS1_3_NEW_SESSION_TICKET:
+      // A resumed session keeps its ticket, so it cannot outlive the certificates that were verified for it.
+      if (!full_) mbedtls_ssl_conf_new_session_tickets(&config_, 0);
+      return true;
+    default: return true;
+  }
+}
+
+bool HandshakeSession::Machine::is_heavy() const {
+  switch (state()) {
+    // TLS 1.3 exchanges keys here.
+    case MBEDTLS_SSL_SERVER_HELLO: return !offered_ && (!is_client_ || in_used_ < in_.size());
+    case MBEDTLS_SSL_SERVER_CERTIFICATE:
+    case MBEDTLS_SSL_SERVER_KEY_EXCHANGE:
+    case MBEDTLS_SSL_CLIENT_CERTIFICATE:
+    case MBEDTLS_SSL_CLIENT_KEY_EXCHANGE:
+    case MBEDTLS_SSL_CERTIFICATE_VERIFY:
+    case MBEDTLS_SSL_CLIENT_CERTIFICATE_VERIFY: return full_;
+    default: return false;
+  }
+}
+
 // As soon as the hellos are through: mbedTLS takes "none" for an answer.
 bool HandshakeSession::Machine::check_alpn() {
-  if (has_checked_alpn_ || ssl_.state <= MBEDTLS_SSL_SERVER_HELLO) return true;
-  has_checked_alpn_ = true;
+  if (std::exchange(negotiated_, true)) return true;
   if (alpn_.empty()) return true;
   const char* chosen = mbedtls_ssl_get_alpn_protocol(&ssl_);
   if (chosen != nullptr) {
@@ -281,79 +326,172 @@ bool HandshakeSession::Machine::check_alpn() {
   return false;
 }
 
+bool HandshakeSession::Machine::derive_keys() {
+  if (!secrets_.derive(compat::cipher_suite(ssl_), is_client_ ? session.write : session.read, is_client_ ? session.read : session.write))
+    return false;
+  if (tls13()) session.write.sequence = tickets_sent_;  // they were sealed with the application key
+  return true;
+}
+
 HandshakeSession::Progress HandshakeSession::Machine::finish() {
-  constexpr std::array<unsigned char, 8> kOne{0, 0, 0, 0, 0, 0, 0, 1};
-  // Each side has sent one record, Finished, under these keys. Were it not so, a nonce could be used twice.
-  const bool counted = std::equal(kOne.begin(), kOne.end(), ssl_.cur_out_ctr) &&
-                       std::equal(kOne.begin(), kOne.end(), ssl_.in_ctr);
-  const int suite = ssl_.session->ciphersuite;
-  if (!has_keys_ || !counted || (suite != kSuites[0] && !(outside() && suite == kOutsideSuites[1]))) {
+  // If mbedTLS had sent a record that we have not counted, a nonce would be used twice.
+  if (!derive_keys() || session.write.sequence != compat::write_sequence(ssl_) || !negotiated_ || (!full_ && !offered_)) {
     failure = error(Code::Internal, "mbedTLS left the handshake in an unknown state");
     return Progress::Failed;
   }
-  const auto* block = reinterpret_cast<const char*>(keys_.data());
-  TrafficKey client{Bytes(block, kTrafficKeyBytes), Bytes(block + 2 * kTrafficKeyBytes, kTrafficSaltBytes), 1};
-  TrafficKey server{Bytes(block + kTrafficKeyBytes, kTrafficKeyBytes),
-                    Bytes(block + 2 * kTrafficKeyBytes + kTrafficSaltBytes, kTrafficSaltBytes), 1};
-  if (is_client_) end_client();
-  session.write = is_client_ ? client : server;
-  session.read = is_client_ ? server : client;
-  wipe(client.key);
-  wipe(server.key);
+  if (!full_) resume(std::move(*offered_));
+  if (!is_client_ || resumed || outside()) return Progress::Done;
+  if (offered_) tickets().forget(kept_as());
+  awaits_acceptance_ = tls13();
+  wants_ticket_ = caches_sessions();
+  if (awaits_acceptance_) return await_acceptance();
+  // Offering a TLS 1.2 session ruled out TLS 1.3. The server may have declined it because it was upgraded, so let
+  // the next connection negotiate the version again.
+  if (!offered_) cache_session();
+  return Progress::Done;
+}
+
+// After a full TLS 1.3 handshake, a mesh server sends a ticket if it accepts the client and an alert if it does not.
+HandshakeSession::Progress HandshakeSession::Machine::await_acceptance() {
+  RecordReader reader(session.read);
+  const auto plain = std::make_unique_for_overwrite<char[]>(kRecordOpenBytes);
+  do {
+    const RecordReader::Step record = reader.next(ByteView(in_).substr(in_used_), plain.get());
+    if (record.what == RecordReader::What::More) return Progress::NeedsBytes;
+    if (record.what == RecordReader::What::Failed) {
+      failure = reader.failure();
+      if (reader.alert()) seal_alert(*reader.alert());
+      return Progress::Failed;
+    }
+    if (record.what != RecordReader::What::Nothing) break;  // left for the stream
+    if (wants_ticket_) read_ticket(record.used);
+    in_used_ += record.used;
+    wipe(session.read);
+    session.read = reader.key();
+    session.write.update_requested = record.update_requested;
+  } while (reader.within_message());
   return Progress::Done;
 }
 
 HandshakeSession::Progress HandshakeSession::Machine::failed(int code) {
-  if (offered_) tickets().forget(kept_as());  // the next attempt does not depend on it
-  const std::optional<std::uint8_t> sent = last_alert(*out_);
-  if (refusal_) failure = std::move(*refusal_);
-  else if (sent == static_cast<std::uint8_t>(Alert::NoApplicationProtocol)) failure = no_common_protocol();
-  else failure = explain(code);
-  if (code == MBEDTLS_ERR_SSL_FATAL_ALERT_MESSAGE || sent || ssl_.transform_out != nullptr) return Progress::Failed;
-  const bool unhappy = code == MBEDTLS_ERR_SSL_NO_CLIENT_CERTIFICATE || code == MBEDTLS_ERR_SSL_NO_CIPHER_CHOSEN;
-  send_alert(unhappy ? Alert::HandshakeFailure : Alert::DecodeError);
+  if (is_client_ && offered_) tickets().forget(kept_as());  // the next attempt does not depend on it
+  if (const std::optional<std::uint8_t> received = peer_alert(code)) {
+    const auto alert = static_cast<Alert>(*received);
+    may_retry_ = is_client_ && offered_ && !negotiated_ && (alert == Alert::HandshakeFailure || alert == Alert::ProtocolVersion);
+    failure = explain_alert(*received);
+    return Progress::Failed;
+  }
+  failure = refusal_ ? std::move(*refusal_) : explain(code);
+  if (!is_client_ && tls13() && tickets_sent_ == 0 && derive_keys()) {
+    // mbedTLS seals its alert with the handshake key, but after our Finished the client expects the application key.
+    out_->clear();
+    seal_alert(alert_for(code));
+  } else if (!last_alert(*out_) && !compat::encrypts_output(ssl_)) {
+    send_alert(alert_for(code));
+  }
   return Progress::Failed;
+}
+
+std::optional<TlsClientOptions> HandshakeSession::Machine::take_retry() {
+  return std::exchange(may_retry_, false) ? std::optional(client_) : std::nullopt;
+}
+
+std::optional<std::uint8_t> HandshakeSession::Machine::peer_alert(int code) const {
+  if (code == MBEDTLS_ERR_SSL_FATAL_ALERT_MESSAGE) return compat::received_alert(ssl_);
+  // A TLS 1.3 client may reject a certificate before it starts encrypting, which mbedTLS takes for a corrupt record.
+  if (refusal_ || last_input_.empty() || last_input_ != plain_alert(static_cast<Alert>(last_input_.back()))) return std::nullopt;
+  return static_cast<std::uint8_t>(last_input_.back());
+}
+
+Alert HandshakeSession::Machine::alert_for(int code) const {
+  if (rejected_flags_ != 0) return alert_for_certificate(rejected_flags_);
+  switch (code) {
+    case MBEDTLS_ERR_SSL_NO_CLIENT_CERTIFICATE: return tls13() ? Alert::CertificateRequired : Alert::HandshakeFailure;
+    case MBEDTLS_ERR_SSL_HANDSHAKE_FAILURE: return negotiated_ ? Alert::DecryptError : Alert::HandshakeFailure;
+    case MBEDTLS_ERR_SSL_BAD_PROTOCOL_VERSION: return Alert::ProtocolVersion;
+    case MBEDTLS_ERR_SSL_INVALID_MAC: return Alert::BadRecordMac;
+    default: return mbedtls_limitation(code).empty() ? Alert::DecodeError : Alert::UnsupportedCertificate;
+  }
+}
+
+void HandshakeSession::Machine::seal_alert(Alert alert) {
+  char record[kRecordOverheadBytes + 2];
+  out_->append(record, RecordWriter(session.write).write_alert(kAlertFatal, alert, record));
 }
 
 void HandshakeSession::Machine::send_alert(Alert alert) {
   (void)mbedtls_ssl_send_alert_message(&ssl_, MBEDTLS_SSL_ALERT_LEVEL_FATAL, static_cast<unsigned char>(alert));
 }
 
+Error HandshakeSession::Machine::explain_alert(std::uint8_t alert) const {
+  const bool mismatch = static_cast<Alert>(alert) == Alert::HandshakeFailure;
+  if (!is_client_ || negotiated_ || (!mismatch && static_cast<Alert>(alert) != Alert::ProtocolVersion)) return refused_by_peer(peer(), alert);
+  return error(Code::Unsupported, "the server supports none of our TLS versions or cipher suites{}{}: {}",
+               oldest() == TlsVersion::Tls13 ? " (the configured minimum is TLS 1.3)" : "",
+               mismatch && outside() ? ", or has a type of certificate that mbedTLS does not support, such as Ed25519" : "", alert_text(alert));
+}
+
 // What the callbacks did not put into words already.
-Error HandshakeSession::Machine::explain(int code) {
+Error HandshakeSession::Machine::explain(int code) const {
+  const std::string rejected = fmt::format("this host rejected {}", peer());
   switch (code) {
-    case MBEDTLS_ERR_SSL_FATAL_ALERT_MESSAGE: return refused_by_peer(peer(), ssl_.in_msg[1]);
     case MBEDTLS_ERR_SSL_PEER_CLOSE_NOTIFY: return error(Code::Unavailable, "{} aborted the handshake", peer());
-    case MBEDTLS_ERR_SSL_NO_CLIENT_CERTIFICATE:
-      return error(Code::Unauthenticated, "this host rejected the client: it presented no certificate");
-    case MBEDTLS_ERR_SSL_NO_CIPHER_CHOSEN:
-    case MBEDTLS_ERR_SSL_NO_USABLE_CIPHERSUITE:
-      if (!is_client_ && shown_ == nullptr)
-        return error(Code::NotFound, "this host rejected the client: it sent no server name (SNI)");
-      return error(Code::Unsupported, "this host rejected {}: no common cipher suite", peer());
-    case MBEDTLS_ERR_SSL_BAD_HS_PROTOCOL_VERSION:
-      return error(Code::Unsupported, "this host rejected {}: it does not support TLS 1.2", peer());
+    case MBEDTLS_ERR_SSL_NO_CLIENT_CERTIFICATE: return error(Code::Unauthenticated, "{}: it presented no certificate", rejected);
+    case MBEDTLS_ERR_SSL_NO_APPLICATION_PROTOCOL: return no_common_protocol();
+    case MBEDTLS_ERR_SSL_HANDSHAKE_FAILURE:
+      if (negotiated_ && state() != MBEDTLS_SSL_SERVER_CERTIFICATE) break;
+      return error(Code::Unsupported, "{}: no common cipher suite, curve or signature algorithm", rejected);
+    case MBEDTLS_ERR_SSL_BAD_PROTOCOL_VERSION:
+      return error(Code::Unsupported, "{}: it does not support TLS {}", rejected,
+                   oldest() == TlsVersion::Tls13 ? "1.3, the configured minimum" : "1.2 or 1.3");
+    case MBEDTLS_ERR_SSL_ILLEGAL_PARAMETER:
+      if (state() != MBEDTLS_SSL_SERVER_KEY_EXCHANGE || mbedtls_version_get_number() != 0x03060600) break;
+      return error(Code::Unsupported, "{}: invalid key exchange; an unpatched mbedTLS 3.6.6 rejects RSA-PSS in TLS 1.2, which 3.6.7 fixes", rejected);
     case MBEDTLS_ERR_SSL_ALLOC_FAILED: return mbedtls_error(Code::Internal, "TLS handshake", code);
-    default: return mbedtls_error(Code::Corrupt, fmt::format("this host rejected {}", peer()), code);
+    default: break;
   }
+  return mbedtls_error(mbedtls_limitation(code).empty() ? Code::Corrupt : Code::Unsupported, rejected, code);
 }
 
 // ---- sessions of before ----
 
 void HandshakeSession::Machine::offer_session() {
-  if (shown_ == nullptr || client_.trust == nullptr) return;
+  if (!caches_sessions()) return;
   SslSession before;
   offered_ = revive(tickets().kept(kept_as()), *before.get());
   if (!offered_) return;
-  offered_ticket_ = ticket_of(*before.get());
   check(mbedtls_ssl_set_session(&ssl_, before.get()), "resume a session");
 }
 
-void HandshakeSession::Machine::end_client() {
-  if (!session.peer && offered_) return resume(std::move(*offered_));  // no certificate came: the server took it up
-  // mbedTLS leaves the old ticket in the new session if the server sent none.
-  const ByteView ticket = ticket_of(*ssl_.session);
-  if (!ticket.empty() && ticket != offered_ticket_) tickets().keep(kept_as(), seal(*ssl_.session));
+// Gives mbedTLS a copy of the next record. Its output is discarded, because the write key is ours by now.
+void HandshakeSession::Machine::read_ticket(std::size_t record_size) {
+  Bytes discarded;
+  Bytes* const output = std::exchange(out_, &discarded);
+  Bytes input = std::exchange(in_, in_.substr(in_used_, record_size));
+  const std::size_t used = std::exchange(in_used_, 0);
+  unsigned char unused = 0;
+  int code = mbedtls_ssl_read(&ssl_, &unused, 1);  // only recognizes a ticket; the next call parses it
+  if (code == MBEDTLS_ERR_SSL_WANT_READ) code = mbedtls_ssl_read(&ssl_, &unused, 1);
+  if (code == MBEDTLS_ERR_SSL_RECEIVED_NEW_SESSION_TICKET) cache_session();
+  wants_ticket_ = code == MBEDTLS_ERR_SSL_WANT_READ;  // a context that has failed must not be used again
+  out_ = output;
+  in_ = std::move(input);
+  in_used_ = used;
+}
+
+void HandshakeSession::Machine::cache_session() {
+  SslSession current;
+  if (caches_sessions() && session.peer && mbedtls_ssl_get_session(&ssl_, current.get()) == 0 && !compat::ticket_of(*current.get()).empty())
+    tickets().keep(kept_as(), seal(*current.get()));
+}
+
+// The server name selects the ticket key, but a TLS 1.2 client may send its ticket first, as GnuTLS does.
+bool HandshakeSession::Machine::read_name_ahead() {
+  const Result<ClientHello> hello = read_client_hello(in_);
+  if (!hello.ok() || hello->server_name.empty()) return false;
+  const bool served = on_server_name(this, &ssl_, mbedtls_bytes(hello->server_name), hello->server_name.size()) == 0;
+  has_read_name_ = false;
+  return served;
 }
 
 // None: a full handshake is needed, or would fail.
@@ -363,14 +501,17 @@ std::optional<HandshakeSession::Machine::Proven> HandshakeSession::Machine::revi
   if (!ticket) return std::nullopt;
   const int code = mbedtls_ssl_session_load(&into, mbedtls_bytes(ticket->session), ticket->session.size());
   wipe(ticket->session);
-  if (code != 0 || into.peer_cert == nullptr || now > ticket->not_after) return std::nullopt;
+  if (code != 0 || now > ticket->not_after) return std::nullopt;
+  // A session has no secret for the other version: resuming a TLS 1.3 session in TLS 1.2 would use zeros.
+  const auto made_with = static_cast<TlsVersion>(ticket->version);
+  if (is_client_ ? made_with < oldest() || made_with > client_.max_version : made_with != version()) return std::nullopt;
   const auto& roots = (is_client_ ? client_.trust : server_.trust)->roots();
   const auto is_its = [&](const CertificateInfo& root) { return root.key_hash == ticket->root_key_hash; };
   if (std::none_of(roots.begin(), roots.end(), is_its)) return std::nullopt;
-  Result<CertificateInfo> peer = describe_certificate(*into.peer_cert);
+  CertificateInfo peer = take_ticket_peer(*ticket);
   const TlsVerify& verify = is_client_ ? client_.verify : server_.verify;
-  if (!peer.ok() || (verify && !verify(*peer).ok())) return std::nullopt;
-  return Proven{std::move(*peer), std::move(ticket->root_key_hash)};
+  if (verify && !verify(peer).ok()) return std::nullopt;
+  return Proven{std::move(peer), std::move(ticket->root_key_hash)};
 }
 
 Bytes HandshakeSession::Machine::seal(const mbedtls_ssl_session& from) const {
@@ -380,6 +521,8 @@ Bytes HandshakeSession::Machine::seal(const mbedtls_ssl_session& from) const {
   ticket.session.resize(size);
   const int code = mbedtls_ssl_session_save(&from, reinterpret_cast<unsigned char*>(ticket.session.data()), size, &size);
   CHECK(code == 0, "mbedTLS could not write a session: {}", code);
+  ticket.version = static_cast<std::uint32_t>(version());
+  set_ticket_peer(ticket, *session.peer);
   ticket.root_key_hash = session.peer_root_key_hash;
   const WallTime now = wall_now();
   ticket.not_after = now + time_left(now);
@@ -411,25 +554,26 @@ int HandshakeSession::Machine::on_receive(void* self, unsigned char* data, std::
   const std::size_t count = machine.in_.copy(reinterpret_cast<char*>(data), size, machine.in_used_);
   if (count == 0) return MBEDTLS_ERR_SSL_WANT_READ;
   machine.in_used_ += count;
+  const std::size_t recent = std::min(count, kAlertRecordBytes);
+  Bytes& last = machine.last_input_.append(machine.in_, machine.in_used_ - recent, recent);
+  last.erase(0, last.size() - std::min(last.size(), kAlertRecordBytes));
   return static_cast<int>(count);
 }
 
-int HandshakeSession::Machine::on_keys(void* self, const unsigned char*, const unsigned char* block,
-                                       std::size_t mac_size, std::size_t key_size, std::size_t iv_size,
-                                       const unsigned char*, const unsigned char*, mbedtls_tls_prf_types) {
-  auto& machine = *static_cast<Machine*>(self);
-  if (mac_size != 0 || key_size != kTrafficKeyBytes || iv_size != kTrafficSaltBytes)
-    return MBEDTLS_ERR_SSL_INTERNAL_ERROR;
-  std::copy(block, block + kKeyBlockBytes, machine.keys_.begin());
-  machine.has_keys_ = true;
-  return 0;
+int HandshakeSession::Machine::on_client_hello(mbedtls_ssl_context* ssl) {
+  auto& machine = *static_cast<Machine*>(mbedtls_ssl_get_user_data_p(ssl));
+  if (machine.shown_ != nullptr) return 0;
+  machine.refusal_ = error(Code::NotFound, "this host rejected the client: it sent no server name (SNI)");
+  return MBEDTLS_ERR_SSL_HANDSHAKE_FAILURE;
 }
 
 int HandshakeSession::Machine::on_server_name(void* self, mbedtls_ssl_context* ssl, const unsigned char* name,
                                               std::size_t size) {
   auto& machine = *static_cast<Machine*>(self);
   const std::string_view text(reinterpret_cast<const char*>(name), size);
-  const bool first = machine.session.server_name.empty();  // a second one could change whose ticket was read
+  const std::string& earlier = machine.session.server_name;  // from read_name_ahead(), or before a HelloRetryRequest
+  if (!std::exchange(machine.has_read_name_, true) && !earlier.empty() && text == earlier) return 0;
+  const bool first = earlier.empty();  // a second one could change whose ticket was read
   const bool good = first && size <= kServerNameBytesMax && is_name_text(text);
   if (good) machine.shown_ = machine.server_.select(text);
   if (!good || machine.shown_ == nullptr) {
@@ -438,18 +582,22 @@ int HandshakeSession::Machine::on_server_name(void* self, mbedtls_ssl_context* s
     return -1;  // alert unrecognized_name
   }
   machine.session.server_name = text;
-  auto* key = const_cast<PkKey&>(*machine.shown_->parts().key).get();  // only read: prepare_for_sharing()
+  auto* key = const_cast<PkKey&>(*machine.shown_->parts().key).get();  // only read
   return mbedtls_ssl_set_hs_own_cert(ssl, machine.shown_->parts().chain.get(), key);
 }
 
 int HandshakeSession::Machine::on_write_ticket(void* self, const mbedtls_ssl_session* from, unsigned char* out,
                                                const unsigned char* end, std::size_t* size, std::uint32_t* lifetime) {
-  const auto& machine = *static_cast<Machine*>(self);
-  *size = 0;  // a client takes that for no ticket
+  auto& machine = *static_cast<Machine*>(self);
+  if (out == end) return MBEDTLS_ERR_SSL_BUFFER_TOO_SMALL;
+  ++machine.tickets_sent_;
+  // "No ticket" is an empty one in TLS 1.2. TLS 1.3 forbids that, but a client discards one whose lifetime is 0.
+  *out = 0;
+  *size = machine.tls13() ? 1 : 0;
   *lifetime = 0;
   if (!machine.session.peer || machine.time_left(wall_now()) <= Duration{}) return 0;
   const Bytes ticket = machine.seal(*from);
-  if (ticket.size() > static_cast<std::size_t>(end - out)) return 0;
+  if (ticket.size() + 2 > static_cast<std::size_t>(end - out)) return 0;  // an empty list of extensions follows
   *size = ticket.copy(reinterpret_cast<char*>(out), ticket.size());
   *lifetime = static_cast<std::uint32_t>(machine.time_left(wall_now()) / seconds(1));
   return 0;
@@ -457,22 +605,11 @@ int HandshakeSession::Machine::on_write_ticket(void* self, const mbedtls_ssl_ses
 
 int HandshakeSession::Machine::on_read_ticket(void* self, mbedtls_ssl_session* into, unsigned char* ticket, std::size_t size) {
   auto& machine = *static_cast<Machine*>(self);
-  if (machine.shown_ == nullptr) return MBEDTLS_ERR_SSL_INVALID_MAC;  // no server name before it
   // Only the first is opened: a hello that is full of tickets would hold up a loop.
   if (std::exchange(machine.has_read_ticket_, true)) return MBEDTLS_ERR_SSL_INVALID_MAC;
-  auto proven = machine.revive(ByteView(reinterpret_cast<const char*>(ticket), size), *into);
-  if (!proven) return MBEDTLS_ERR_SSL_INVALID_MAC;
-  machine.resume(std::move(*proven));
-  return 0;
-}
-
-// RFC 5280 section 4.2.1.6, iPAddress, which mbedTLS 2.28 does not compare.
-static bool is_for_address(const mbedtls_x509_crt& certificate, const std::string& name) {
-  char address[sizeof(in6_addr)];
-  const std::size_t size = inet_pton(AF_INET, name.c_str(), address) == 1 ? sizeof(in_addr) : inet_pton(AF_INET6, name.c_str(), address) == 1 ? sizeof address : 0;
-  for (const mbedtls_x509_sequence* one = &certificate.subject_alt_names; one != nullptr && size != 0; one = one->next)
-    if (one->buf.tag == (MBEDTLS_ASN1_CONTEXT_SPECIFIC | MBEDTLS_X509_SAN_IP_ADDRESS) && ByteView(reinterpret_cast<const char*>(one->buf.p), one->buf.len) == ByteView(address, size)) return true;
-  return false;
+  if (machine.shown_ == nullptr && !machine.read_name_ahead()) return MBEDTLS_ERR_SSL_INVALID_MAC;
+  machine.offered_ = machine.revive(ByteView(reinterpret_cast<const char*>(ticket), size), *into);
+  return machine.offered_ ? 0 : MBEDTLS_ERR_SSL_INVALID_MAC;
 }
 
 // Called for each certificate of the peer's chain, the leaf last (depth 0). A flag makes mbedTLS refuse with the alert that
@@ -481,6 +618,7 @@ int HandshakeSession::Machine::on_verify(void* self, mbedtls_x509_crt* certifica
   auto& machine = *static_cast<Machine*>(self);
   const bool pinned = machine.is_client_ && machine.client_.trust == nullptr;
   machine.chain_end_ = std::min(machine.chain_end_, to_wall_time(certificate->valid_to));
+  machine.chain_.push_back(certificate);
   // The first call is for the top of the chain: where all is good, one of our roots.
   Bytes& root = machine.session.peer_root_key_hash;
   if (!pinned && root.empty()) root = key_hash_of_certificate(*certificate);
@@ -491,7 +629,7 @@ int HandshakeSession::Machine::on_verify(void* self, mbedtls_x509_crt* certifica
   }
   const Grace& grace = machine.is_client_ ? machine.client_.grace : machine.server_.grace;
   if (grace.covers(to_wall_time(certificate->valid_to), wall_now())) *flags &= ~std::uint32_t{MBEDTLS_X509_BADCERT_EXPIRED};
-  if (machine.is_client_ && is_for_address(*certificate, machine.client_.server_name)) *flags &= ~std::uint32_t{MBEDTLS_X509_BADCERT_CN_MISMATCH};
+  if (machine.by_address_ && !is_for_address(*certificate, machine.client_.server_name)) *flags |= MBEDTLS_X509_BADCERT_CN_MISMATCH;
   if (pinned)
     *flags = (*flags & MBEDTLS_X509_BADCERT_CN_MISMATCH) | machine.judge_pinned(*certificate);
   else
@@ -506,7 +644,7 @@ int HandshakeSession::Machine::on_verify(void* self, mbedtls_x509_crt* certifica
 std::uint32_t HandshakeSession::Machine::judge_pinned(const mbedtls_x509_crt& leaf) const {
   std::uint32_t verdict = MBEDTLS_X509_BADCERT_NOT_TRUSTED;
   for (const mbedtls_x509_crt* one = leaf.next; one != nullptr; one = one->next) {
-    if (one->ca_istrue == 0 || key_hash_of_certificate(*one) != client_.pinned_root_key_hash) continue;
+    if (!is_ca(*one) || key_hash_of_certificate(*one) != client_.pinned_root_key_hash) continue;
     X509List anchor;
     if (mbedtls_x509_crt_parse_der(anchor.get(), one->raw.p, one->raw.len) != 0) continue;
     const Result<std::uint32_t> flags = check_chain(leaf, anchor, wall_now());
@@ -522,21 +660,24 @@ std::uint32_t HandshakeSession::Machine::judge_certificate(mbedtls_x509_crt& lea
     flags |= MBEDTLS_X509_BADCERT_EXT_KEY_USAGE;
   if (mbedtls_x509_crt_check_key_usage(&leaf, MBEDTLS_X509_KU_DIGITAL_SIGNATURE) != 0)
     flags |= MBEDTLS_X509_BADCERT_KEY_USAGE;
-  if (flags != 0) {
-    refusal_ = error(Code::Unauthenticated, "this host rejected the certificate of {}: {}", peer(),
-                     describe_verdict(flags, leaf));
-    return flags;
-  }
+  if (flags != 0) return reject_certificate(flags, error(Code::Unauthenticated, "{}", describe_verdict(flags, leaf)));
+  if (!outside() && is_signing_certificate(leaf))
+    return reject_certificate(MBEDTLS_X509_BADCERT_KEY_USAGE, error(Code::Unauthenticated, "it is a CA certificate, not a leaf"));
+  if (const Status allowed = check_name_constraints(chain_); !allowed.ok())
+    return reject_certificate(MBEDTLS_X509_BADCERT_CN_MISMATCH, allowed.error());
   Result<CertificateInfo> info = describe_certificate(leaf, outside() ? TlsWorld::Outside : TlsWorld::Mesh);
   const TlsVerify& verify = is_client_ ? client_.verify : server_.verify;
   Status verdict = info.ok() ? Status{} : Status(info.error());
   if (info.ok() && verify) verdict = verify(*info);
-  if (!verdict.ok()) {
-    refusal_ = error(verdict.error().code, "this host rejected the certificate of {}: {}", peer(), verdict.error().message);
-    return MBEDTLS_X509_BADCERT_OTHER;  // alert access_denied
-  }
+  if (!verdict.ok()) return reject_certificate(MBEDTLS_X509_BADCERT_OTHER, verdict.error());  // alert access_denied
   session.peer = std::move(*info);
   return 0;
+}
+
+std::uint32_t HandshakeSession::Machine::reject_certificate(std::uint32_t flags, const Error& why) {
+  refusal_ = error(why.code, "this host rejected the certificate of {}: {}", peer(), why.message);
+  rejected_flags_ = flags;
+  return flags;
 }
 
 // ---- the wrapper ----
@@ -546,10 +687,11 @@ HandshakeSession::HandshakeSession(TlsServerOptions options) : machine_(std::mak
 HandshakeSession::~HandshakeSession() = default;
 
 HandshakeSession::Progress HandshakeSession::step(ByteView in, Bytes& out, HandshakeEffort effort) { return machine_->step(in, out, effort); }
-bool HandshakeSession::heavy_next() const { return machine_->heavy_next(); }
+bool HandshakeSession::heavy_next() const { return machine_->heavy_next; }
 TlsSession HandshakeSession::take_session() { return std::move(machine_->session); }
 Bytes HandshakeSession::take_rest() { return machine_->rest(); }
 bool HandshakeSession::resumed() const { return machine_->resumed; }
 const Error& HandshakeSession::failure() const { return *machine_->failure; }
+std::optional<TlsClientOptions> HandshakeSession::take_retry() { return machine_->take_retry(); }
 
 }  // namespace mesh::net

@@ -40,8 +40,8 @@ struct TlsSession {
 };
 
 enum class HandshakeEffort : std::uint8_t {
-  Light,  // hellos, tickets and Finished: some tens of microseconds, which is all of a session that is taken up again
-  Any,    // certificates, signatures and the key exchange, too
+  Light,  // hellos, tickets, Finished and all of a resumed handshake: about 0.1 ms
+  Any,    // certificates, signatures and a full handshake's key exchange, too
 };
 
 class HandshakeSession {
@@ -57,7 +57,7 @@ class HandshakeSession {
   // A client's first step takes no bytes. Appends to `out` what is to be sent, also (an alert) when it fails.
   // Not to be called again after Done or Failed.
   Progress step(ByteView in, Bytes& out, HandshakeEffort effort = HandshakeEffort::Any);
-  // What comes next is not light. A light step ends there as NeedsBytes; the next one goes on with the bytes that it has left.
+  // The last step was light and returned NeedsBytes because heavy work comes next. The next step needs no new bytes.
   [[nodiscard]] bool heavy_next() const;
 
   // After Done, once each.
@@ -66,6 +66,9 @@ class HandshakeSession {
   [[nodiscard]] bool resumed() const;
   // After Failed.
   [[nodiscard]] const Error& failure() const;
+  // After Failed, once. With a cached session mbedTLS offers only that session's TLS version. If the server rejected
+  // the hello, the session has been forgotten, and a new connection with these options may succeed.
+  [[nodiscard]] std::optional<TlsClientOptions> take_retry();
 
  private:
   class Machine;

@@ -7,6 +7,7 @@
 
 #include "base/text/time_text.h"
 #include "net/crypto/crypto.h"
+#include "net/crypto/mbedtls_compat.h"
 #include "net/tls/certificate.h"
 #include "net/tls/given_authority.h"
 #include "net/tls/tls_objects.h"
@@ -27,7 +28,7 @@ constexpr std::size_t kCertificateTextBytesMax = 24 * 1024;
 constexpr std::size_t kCommonNameBytesMax = 40;
 constexpr std::size_t kNamePartsMax = 16;
 
-// ---- DER, as far as mbedTLS 2.28 has no writer ----
+// ---- DER, as far as mbedTLS has no writer ----
 
 void append_der(Bytes& out, unsigned char tag, ByteView content) {
   CHECK(content.size() < 0x10000);
@@ -86,8 +87,8 @@ class CertificateWriter {
     mbedtls_x509write_crt_set_version(&raw_, MBEDTLS_X509_CRT_VERSION_3);
   }
   ~CertificateWriter() {
-    if (issuer_.used) raw_.issuer = nullptr;
-    if (subject_.used) raw_.subject = nullptr;
+    if (issuer_.used) compat::issuer_of(raw_) = nullptr;
+    if (subject_.used) compat::subject_of(raw_) = nullptr;
     mbedtls_x509write_crt_free(&raw_);
   }
   CertificateWriter(const CertificateWriter&) = delete;
@@ -114,15 +115,12 @@ class CertificateWriter {
     const bool good = !serial.empty() && serial.size() <= kSerialBytesMax && (serial[0] & 0x80) == 0 &&
                       serial.find_first_not_of('\0') != ByteView::npos;
     if (!good) return error(Code::Invalid, "a serial number must be positive and 1 to {} bytes long", kSerialBytesMax);
-    mbedtls_mpi number;
-    mbedtls_mpi_init(&number);
-    if (code_ == 0) code_ = mbedtls_mpi_read_binary(&number, mbedtls_bytes(serial), serial.size());
-    set(mbedtls_x509write_crt_set_serial, &number);
-    mbedtls_mpi_free(&number);
+    serial.remove_prefix(serial.find_first_not_of('\0'));  // DER wants the shortest form
+    set(mbedtls_x509write_crt_set_serial_raw, const_cast<unsigned char*>(mbedtls_bytes(serial)), serial.size());
     return {};
   }
-  Status set_issuer(const mbedtls_x509_name& name) { return issuer_.borrow(name, raw_.issuer); }
-  Status set_subject(const mbedtls_x509_name& name) { return subject_.borrow(name, raw_.subject); }
+  Status set_issuer(const mbedtls_x509_name& name) { return issuer_.borrow(name, compat::issuer_of(raw_)); }
+  Status set_subject(const mbedtls_x509_name& name) { return subject_.borrow(name, compat::subject_of(raw_)); }
   // Empty: the SHA-1 of the key, here and below.
   void set_subject_key_identifier(ByteView identifier) {
     if (identifier.empty()) return set(mbedtls_x509write_crt_set_subject_key_identifier);
@@ -142,7 +140,7 @@ class CertificateWriter {
   Result<Bytes> pem() {
     if (code_ != 0) return mbedtls_error(Code::Internal, "prepare a certificate", code_);
     std::vector<unsigned char> buffer(kCertificateTextBytesMax);
-    const int code = mbedtls_x509write_crt_pem(&raw_, buffer.data(), buffer.size(), mbedtls_random, nullptr);
+    const int code = compat::with_rng(mbedtls_x509write_crt_pem, &raw_, buffer.data(), buffer.size());
     if (code != 0) return mbedtls_error(Code::Internal, "sign a certificate", code);
     return Bytes(reinterpret_cast<const char*>(buffer.data()));
   }
@@ -165,7 +163,7 @@ Status CertificateWriter::BorrowedName::borrow(const mbedtls_x509_name& name, mb
   mbedtls_asn1_named_data* head = nullptr;
   std::size_t count = 0;
   for (const mbedtls_x509_name* part = &name; part != nullptr && part->oid.p != nullptr; part = part->next) {
-    if (count == parts.size() || part->next_merged != 0)
+    if (count == parts.size() || compat::is_multi_valued(*part))
       return error(Code::Unsupported, "the CA's subject has over {} parts, or a multi-valued one: use a simpler one", parts.size());
     parts[count] = *part;
     parts[count].next = head;
@@ -289,10 +287,9 @@ Result<Signer> Signer::from_pem(ByteView certificate_pem, ByteView key_pem) {
   MESH_TRY(key, parse_private_key(key_pem));
   const mbedtls_x509_crt& root = *parts->root.get();
   if (!same_key(root.pk, *key->get())) return error(Code::Precondition, "the key does not match the root certificate");
-  if (root.ca_istrue == 0 || mbedtls_x509_crt_check_key_usage(&root, MBEDTLS_X509_KU_KEY_CERT_SIGN) != 0)
+  if (!is_ca(root) || mbedtls_x509_crt_check_key_usage(&root, MBEDTLS_X509_KU_KEY_CERT_SIGN) != 0)
     return error(Code::Precondition, "the root certificate may not sign certificates");
   MESH_TRY(info, describe_certificate(root));
-  prepare_for_sharing(*key->get(), true);
   parts->key = std::move(key);
   parts->info = std::move(info);
   parts->key_identifier = key_identifier(root);

@@ -4,6 +4,31 @@ namespace mesh::net {
 
 MESH_MESSAGE_TABLE(TlsTicket, MESH_TLS_TICKET_FIELDS)
 
+namespace {
+
+void swap_ticket_peer(TlsTicket& ticket, CertificateInfo& peer) {
+  // Stops compiling when CertificateInfo gains a member. `authority` is false for every mesh peer.
+  auto& [uris, dns_names, serial, not_before, not_after, key_hash, subject, issuer, authority] = peer;
+  std::swap(ticket.uris, uris);
+  std::swap(ticket.dns_names, dns_names);
+  std::swap(ticket.serial, serial);
+  std::swap(ticket.peer_not_before, not_before);
+  std::swap(ticket.peer_not_after, not_after);
+  std::swap(ticket.key_hash, key_hash);
+  std::swap(ticket.subject, subject);
+  std::swap(ticket.issuer, issuer);
+}
+
+}  // namespace
+
+void set_ticket_peer(TlsTicket& ticket, CertificateInfo peer) { swap_ticket_peer(ticket, peer); }
+
+CertificateInfo take_ticket_peer(TlsTicket& ticket) {
+  CertificateInfo peer;
+  swap_ticket_peer(ticket, peer);
+  return peer;
+}
+
 const Aead& TlsTickets::key_at(State& state, WallTime now) {
   const bool good = state.key && now >= state.key_since && now < state.key_since + kTicketKeyTime;
   if (good) return *state.key;

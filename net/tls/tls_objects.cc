@@ -1,5 +1,6 @@
 #include "net/tls/tls_objects.h"
 
+#include <arpa/inet.h>
 #include <mbedtls/oid.h>
 
 #include <algorithm>
@@ -8,12 +9,14 @@
 
 #include "base/text/time_text.h"
 #include "net/crypto/crypto.h"
+#include "net/crypto/der.h"
+#include "net/crypto/mbedtls_compat.h"
 
 namespace mesh::net {
 
 const mbedtls_x509_crt_profile kCertificateProfile{
     .allowed_mds = MBEDTLS_X509_ID_FLAG(MBEDTLS_MD_SHA256),
-    .allowed_pks = MBEDTLS_X509_ID_FLAG(MBEDTLS_PK_ECKEY) | MBEDTLS_X509_ID_FLAG(MBEDTLS_PK_ECDSA),
+    .allowed_pks = compat::kEcdsaOnly,
     .allowed_curves = MBEDTLS_X509_ID_FLAG(MBEDTLS_ECP_DP_SECP256R1),
     .rsa_min_bitlen = 0xffff,
 };
@@ -23,12 +26,8 @@ namespace {
 constexpr unsigned char kTagDnsName = MBEDTLS_ASN1_CONTEXT_SPECIFIC | MBEDTLS_X509_SAN_DNS_NAME;
 constexpr unsigned char kTagUri = MBEDTLS_ASN1_CONTEXT_SPECIFIC | MBEDTLS_X509_SAN_UNIFORM_RESOURCE_IDENTIFIER;
 
-ByteView view(const mbedtls_x509_buf& buffer) {
-  return {reinterpret_cast<const char*>(buffer.p), buffer.len};
-}
-
 std::string serial_text(const mbedtls_x509_buf& serial) {
-  std::string text = to_hex(view(serial));
+  std::string text = to_hex(der_view(serial));
   const std::size_t first = text.find_first_not_of('0');
   return first == std::string::npos ? "0" : text.substr(first);
 }
@@ -52,14 +51,14 @@ Status add_name(ByteView name, std::vector<std::string>& to) {
 }
 
 Status read_names(const mbedtls_x509_crt& certificate, CertificateInfo& info) {
-  if ((certificate.ext_types & MBEDTLS_X509_EXT_SUBJECT_ALT_NAME) == 0) return {};
+  if (mbedtls_x509_crt_has_ext_type(&certificate, MBEDTLS_X509_EXT_SUBJECT_ALT_NAME) == 0) return {};
   std::size_t count = 0;
   for (const mbedtls_x509_sequence* name = &certificate.subject_alt_names; name != nullptr; name = name->next) {
     if (++count > kCertificateNamesMax)
       return error(Code::Invalid, "a certificate has more than {} names", kCertificateNamesMax);
     const auto tag = static_cast<unsigned char>(name->buf.tag);
-    if (tag == kTagUri) MESH_TRY_STATUS(add_name(view(name->buf), info.uris));
-    if (tag == kTagDnsName) MESH_TRY_STATUS(add_name(view(name->buf), info.dns_names));
+    if (tag == kTagUri) MESH_TRY_STATUS(add_name(der_view(name->buf), info.uris));
+    if (tag == kTagDnsName) MESH_TRY_STATUS(add_name(der_view(name->buf), info.dns_names));
   }
   return {};
 }
@@ -96,7 +95,7 @@ Status parse_certificates(ByteView pem, X509List& into, TlsWorld world) {
   return {};
 }
 
-Bytes key_hash_of_certificate(const mbedtls_x509_crt& certificate) { return sha256(view(certificate.pk_raw)); }
+Bytes key_hash_of_certificate(const mbedtls_x509_crt& certificate) { return sha256(der_view(certificate.pk_raw)); }
 
 std::string root_name(const std::string& common_name, const mbedtls_pk_context& key) {
   constexpr std::size_t kKeyHashDigits = 8;
@@ -112,21 +111,44 @@ Result<CertificateInfo> describe_certificate(const mbedtls_x509_crt& certificate
   info.key_hash = key_hash_of_certificate(certificate);
   info.subject = name_text(certificate.subject);
   info.issuer = name_text(certificate.issuer);
-  info.authority = certificate.ca_istrue != 0;
+  info.authority = is_ca(certificate);
   return info;
 }
 
 bool same_key(const mbedtls_pk_context& certified, const mbedtls_pk_context& key) {
   if (is_p256(certified) && is_p256(key)) return public_key_der(certified) == public_key_der(key);
-  return mbedtls_pk_check_pair(&certified, &key) == 0;
+  return compat::with_rng(mbedtls_pk_check_pair, &certified, &key) == 0;
 }
 
 bool is_strong_key(const mbedtls_pk_context& key) {
   const std::size_t bits = mbedtls_pk_get_bitlen(&key);
-  if (mbedtls_pk_can_do(&key, MBEDTLS_PK_RSA) != 0) return bits >= 2048 && bits <= 8192;
-  if (mbedtls_pk_can_do(&key, MBEDTLS_PK_ECKEY) == 0) return false;
-  const mbedtls_ecp_group_id curve = mbedtls_pk_ec(key)->grp.id;
-  return curve == MBEDTLS_ECP_DP_SECP256R1 || curve == MBEDTLS_ECP_DP_SECP384R1 || curve == MBEDTLS_ECP_DP_SECP521R1;
+  return is_rsa(key) ? bits >= 2048 && bits <= 8192 : nist_curve_bits(key) >= 256;
+}
+
+bool is_signing_certificate(const mbedtls_x509_crt& certificate) {
+  if (is_ca(certificate)) return true;
+  if (mbedtls_x509_crt_has_ext_type(&certificate, MBEDTLS_X509_EXT_KEY_USAGE) == 0) return false;
+  return mbedtls_x509_crt_check_key_usage(&certificate, MBEDTLS_X509_KU_KEY_CERT_SIGN) == 0 ||
+         mbedtls_x509_crt_check_key_usage(&certificate, MBEDTLS_X509_KU_CRL_SIGN) == 0;
+}
+
+Bytes address_bytes(const std::string& text) {
+  char address[sizeof(in6_addr)];
+  if (inet_pton(AF_INET, text.c_str(), address) == 1) return Bytes(address, sizeof(in_addr));
+  return inet_pton(AF_INET6, text.c_str(), address) == 1 ? Bytes(address, sizeof address) : Bytes();
+}
+
+bool is_for_address(const mbedtls_x509_crt& certificate, const std::string& text) {
+  constexpr int kTagAddress = MBEDTLS_ASN1_CONTEXT_SPECIFIC | MBEDTLS_X509_SAN_IP_ADDRESS;
+  const Bytes address = address_bytes(text);
+  for (const mbedtls_x509_sequence* name = &certificate.subject_alt_names; name != nullptr; name = name->next) {
+    if (name->buf.tag == kTagAddress && der_view(name->buf) == address) return true;
+    if (name->buf.tag == kTagDnsName && der_view(name->buf) == text) return true;
+  }
+  if (mbedtls_x509_crt_has_ext_type(&certificate, MBEDTLS_X509_EXT_SUBJECT_ALT_NAME) != 0) return false;
+  for (const mbedtls_x509_name* part = &certificate.subject; part != nullptr; part = part->next)
+    if (der_view(part->oid) == MBEDTLS_OID_AT_CN && der_view(part->val) == text) return true;
+  return false;
 }
 
 std::string describe_verdict(std::uint32_t flags, const mbedtls_x509_crt& leaf) {

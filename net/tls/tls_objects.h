@@ -20,7 +20,10 @@ namespace mesh::net {
 // A list of certificates. mbedTLS takes non-const pointers to what it only reads.
 class X509List {
  public:
-  X509List() { mbedtls_x509_crt_init(&raw_); }
+  X509List() {
+    init_mbedtls();
+    mbedtls_x509_crt_init(&raw_);
+  }
   ~X509List() { mbedtls_x509_crt_free(&raw_); }
   X509List(const X509List&) = delete;
   X509List& operator=(const X509List&) = delete;
@@ -52,6 +55,13 @@ Status parse_certificates(ByteView pem, X509List& into, TlsWorld world = TlsWorl
 [[nodiscard]] Result<CertificateInfo> describe_certificate(const mbedtls_x509_crt& certificate, TlsWorld world = TlsWorld::Mesh);
 // Of a certificate, and of a private key.
 [[nodiscard]] bool same_key(const mbedtls_pk_context& certified, const mbedtls_pk_context& key);
+[[nodiscard]] inline bool is_ca(const mbedtls_x509_crt& certificate) { return mbedtls_x509_crt_get_ca_istrue(&certificate) == 1; }
+// Has cA, keyCertSign or cRLSign, none of which a SPIFFE leaf may have (X509-SVID, section 5.2).
+[[nodiscard]] bool is_signing_certificate(const mbedtls_x509_crt& certificate);
+// The 4 or 16 bytes of an IP address; empty if `text` is not one.
+[[nodiscard]] Bytes address_bytes(const std::string& text);
+// Whether the certificate names this IP address: as an iPAddress, or as text where a host name belongs.
+[[nodiscard]] bool is_for_address(const mbedtls_x509_crt& certificate, const std::string& text);
 // Good for TlsWorld::Outside.
 [[nodiscard]] bool is_strong_key(const mbedtls_pk_context& key);
 [[nodiscard]] Bytes key_hash_of_certificate(const mbedtls_x509_crt& certificate);

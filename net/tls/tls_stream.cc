@@ -17,9 +17,9 @@ namespace mesh::net {
 namespace {
 
 constexpr std::size_t kRecordsPerWrite = 4;
-constexpr std::size_t kWriteScratchBytes = kRecordsPerWrite * kRecordBytesMax;
+constexpr std::size_t kWriteScratchBytes = kRecordsPerWrite * kRecordBytesMax + kKeyUpdateRecordBytes;
 // What one read of the socket can turn into, with a record begun by an earlier one.
-constexpr std::size_t kReadScratchBytes = Loop::kReadBufferBytes + kRecordPlainBytesMax;
+constexpr std::size_t kReadScratchBytes = Loop::kReadBufferBytes + kRecordOpenBytes;
 
 // Buffers of the thread, used within one call: two, since what was read is often written elsewhere at once. Each thread
 // that has ever moved TLS bytes holds them; streams hold none.
@@ -268,6 +268,7 @@ std::size_t TlsStream::Parts::open_all(ByteView& input, char* out) {
 // True: the record was used up and more may follow.
 bool TlsStream::Parts::take(const RecordReader::Step& step) {
   using What = RecordReader::What;
+  if (step.update_requested) writer.request_update();
   reader_failed = step.what == What::Failed;
   end_came = step.what == What::End;
   return step.what == What::Data || step.what == What::Nothing;
@@ -321,9 +322,10 @@ bool TlsStream::Parts::write(std::span<const ByteView> pieces) {
   while (gather.left() != 0) {
     char* const out = write_scratch();
     std::size_t size = 0;
-    while (gather.left() != 0 && size + kRecordBytesMax <= kWriteScratchBytes) {
+    while (gather.left() != 0 && size + kKeyUpdateRecordBytes + kRecordBytesMax <= kWriteScratchBytes) {
+      size += writer.update_key_if_due(out + size);
       const std::size_t plain_size = std::min(gather.left(), writer.plain_bytes_max());
-      const ByteView plain = gather.take(plain_size, out + size + kRecordPrefixBytes);
+      const ByteView plain = gather.take(plain_size, out + size + writer.prefix_bytes());
       size += writer.write(RecordType::Data, plain, out + size);
     }
     go_on = send(ByteView(out, size));
@@ -362,6 +364,7 @@ const Bytes& TlsStream::peer_root_key_hash() const { return parts_->handshake().
 const std::string& TlsStream::alpn() const { return parts_->handshake().alpn; }
 const std::string& TlsStream::server_name() const { return parts_->handshake().server_name; }
 void TlsStream::forget_handshake() { parts_->negotiated.reset(); }
+TlsVersion TlsStream::version() const { return parts_->writer.version(); }
 
 void TlsStream::set_observer(StreamObserver* observer) { parts_->observer = observer; }
 void TlsStream::set_options(const StreamOptions& options) { parts_->below->set_options(options); }
@@ -386,6 +389,7 @@ bool TlsStream::above_high_mark() const { return parts_->below->above_high_mark(
 bool TlsStream::failed() const { return parts_->failed || parts_->below->failed(); }
 bool TlsStream::reset_by_peer() const { return parts_->below->reset_by_peer(); }
 bool TlsStream::host_lost() const { return parts_->below->host_lost(); }
+bool TlsStream::at_record_limit() const { return parts_->writer.at_record_limit() || parts_->reader.at_record_limit(); }
 HandedStream TlsStream::hand_over() {
   if (parts_->failed) return {};
   if (!parts_->unsent.empty()) parts_->send({});

@@ -1,4 +1,4 @@
-// TlsStream: the ByteStream that a handshake (handshake.h) gives: TLS 1.2 records by our own code (record.h) over a
+// TlsStream: the ByteStream that a handshake (handshake.h) gives: TLS records by our own code (record.h) over a
 // socket. What ByteStream promises holds; TLS adds:
 //
 // - shutdown_write() sends close_notify, then FIN. Reading goes on, as with plain TCP: RFC 5246 would have the peer close
@@ -8,7 +8,7 @@
 // - The peer's end is on_end() only if its close_notify came; a FIN without one is on_failed(Unavailable, "truncated"), but
 //   from a peer of TlsWorld::Outside.
 // - An alert or a record that is not allowed fails the stream (Unavailable; Corrupt) after our alert was sent.
-//   Renegotiation is refused.
+//   Renegotiation is refused. TLS 1.3 keys are updated automatically.
 // - A reset of the connection below is reset_by_peer(); reset() sends RST, without an alert.
 // - queued_bytes() and the marks count encrypted bytes.
 //
@@ -27,6 +27,7 @@
 #include "net/socket/byte_stream.h"
 #include "net/socket/tcp.h"
 #include "net/tls/certificate.h"
+#include "net/tls/version.h"
 
 namespace mesh::net {
 
@@ -47,6 +48,7 @@ class TlsStream final : public ByteStream {
   [[nodiscard]] const std::string& server_name() const;  // that the client asked for
   // Frees these four, a kilobyte; they may not be asked for afterwards.
   void forget_handshake();
+  [[nodiscard]] TlsVersion version() const;
 
   void set_observer(StreamObserver* observer) override;
   void set_options(const StreamOptions& options) override;
@@ -64,6 +66,7 @@ class TlsStream final : public ByteStream {
   [[nodiscard]] bool failed() const override;
   [[nodiscard]] bool reset_by_peer() const override;
   [[nodiscard]] bool host_lost() const override;
+  [[nodiscard]] bool at_record_limit() const override;
   [[nodiscard]] HandedStream hand_over() override;
   [[nodiscard]] const Endpoint& local() const override;
   [[nodiscard]] const Endpoint& remote() const override;

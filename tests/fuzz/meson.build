@@ -34,6 +34,8 @@ fuzz_targets = {
   'snapshot_file': [model],
   'steer_frame': [steer_protocol],
   'text_forms': [base],
+  'name_constraints': [net, mbedtls],
+  'tls13_record': [net],
   'tls_handshake': [net],
   'tls_record': [net],
   'trace_context': [agent_proxy],

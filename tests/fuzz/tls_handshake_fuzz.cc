@@ -1,5 +1,6 @@
 // A peer's side of a TLS handshake. The first byte chooses who is attacked (bit 0: our client, else our server) and how many
-// bytes come at a time. No input can finish a handshake, since none holds a key or can foresee our random bytes.
+// bytes come at a time; bit 7 also selects a peer outside the mesh.
+// No input can finish a handshake, since none holds a key or can foresee our random bytes.
 #include <cstdint>
 
 #include "base/check.h"
@@ -61,6 +62,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     options.trust = fixture.trust;
     options.server_name = "a.fuzz";
     options.alpn = {"h2"};
+    options.unchecked = data[0] >= 0x80;
     HandshakeSession session(std::move(options));
     attack(session, input, piece);
   } else {
@@ -68,6 +70,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     options.select = [](std::string_view) { return fixture.identity; };
     options.trust = fixture.trust;
     options.alpn = {"h2"};
+    if (data[0] >= 0x80) options.clients = TlsWorld::Outside;
     HandshakeSession session(std::move(options));
     attack(session, input, piece);
   }

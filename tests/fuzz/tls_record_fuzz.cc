@@ -1,4 +1,4 @@
-// Records of TLS after the handshake. The input is a list of operations: good records of any type (the target holds the
+// Records of TLS 1.2 after the handshake. The input is a list of operations: good records of any type (the target holds the
 // keys), changed ones, and raw bytes; they arrive in pieces. What is read must be the data of the good records in front of
 // the first bad one, whatever comes behind.
 #include <cstdint>
@@ -35,7 +35,8 @@ Made make(ByteView input) {
   while (input.size() >= 2) {
     const auto choice = static_cast<std::uint8_t>(input[0]);
     const std::size_t size = std::min<std::size_t>(static_cast<std::uint8_t>(input[1]), input.size() - 2);
-    const ByteView content = input.substr(2, size);
+    Bytes content(input.substr(2, size));
+    if ((choice & 8) != 0 && made.wire.size() < 4 * kRecordBytesMax) content.resize(kRecordPlainBytesMax - size % 4, 'x');
     input.remove_prefix(2 + size);
     if ((choice & 7) == 7) {
       made.wire += content;  // raw

@@ -54,7 +54,7 @@ class RollingUpgrade(Servers):
         features = SecurityFeatures(self)
         return [self.released_mesh, self.start_load, self.first_server,
                 MeshApiFeatures(self).mesh_api_with_released_servers, self.other_servers,
-                self.first_agent, self.compare_data, *FleetFeatures(self).steps(),
+                self.first_agent, self.tls_versions, self.compare_data, *FleetFeatures(self).steps(),
                 MeshApiFeatures(self).relay_with_released_agents,
                 *features.with_released_agents(), self.other_agents, self.compare_data, self.stop_load,
                 *features.after_the_upgrade(), self.restore_and_probe_with_released_agents]
@@ -142,6 +142,14 @@ class RollingUpgrade(Servers):
         error = self.server.http.call("PUT", "/v1/mesh/migration/rows", begin_migration)[2].decode()
         expect("migration from Consul: " + ", ".join(names) in error, error)
         return f"still on the release: {', '.join(names)}"
+
+    def tls_versions(self):
+        name = f"web.dc1.{self.server.http.json('/v1/agent/connect/ca/roots')['TrustDomain']}"
+        for host, version in zip(self.backends, ("TLSv1.3", "TLSv1.2")):
+            command = f"openssl s_client -alpn h2 -servername {name} -connect {host.host.address}:8303"
+            output = self.agent.host.run(["sh", "-c", f"{command} </dev/null"], check=False)[1]
+            expect(f"New, {version}" in output, f"{host.name}: {output}")
+        return "the upgraded backend prefers TLS 1.3, and the released one has TLS 1.2"
 
     def other_agents(self):
         self.switch(self.backends[1], self.new)

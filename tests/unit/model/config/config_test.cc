@@ -148,10 +148,13 @@ TEST_CASE("what a server keeps of saved states, and who votes") {
   EXPECT(load_config({})->lease_reads);
   EXPECT(load_config({})->tls_nettle);
   Folder folder;
-  folder.write("meshd.yaml", "snapshots: {interval: 30m, keep: 3, dir: /backup}\nautopilot: {cleanup_dead_servers: false, server_stabilization_time: 10s, min_quorum: 3, max_trailing_logs: 9, last_contact_threshold: 1s}\nserver: {lease_reads: false}\ntls: {nettle: false}\n");
+  folder.write("meshd.yaml", "snapshots: {interval: 30m, keep: 3, dir: /backup}\nautopilot: {cleanup_dead_servers: false, server_stabilization_time: 10s, min_quorum: 3, max_trailing_logs: 9, last_contact_threshold: 1s}\nserver: {lease_reads: false}\ntls: {nettle: false, min_version: 1.3}\n");
   const Config config = load_config(folder.sources()).value();
   EXPECT_FALSE(config.lease_reads);
   EXPECT_FALSE(config.tls_nettle);
+  EXPECT_EQ(config.tls_min_version, "1.3");
+  folder.write("meshd.yaml", "tls: {min_version: 1.1}\n");
+  EXPECT_FALSE(load_config(folder.sources()).ok());
   EXPECT(config.snapshots == Config::Snapshots{minutes(30), 3, "/backup"});
   EXPECT(config.autopilot == Autopilot{false, seconds(1), 9, 3, seconds(10)});
   folder.write("meshd.yaml", "snapshots:\n  interval: 5s\n  keep: 0\n  dir: backup\n");

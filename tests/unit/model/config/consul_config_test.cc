@@ -161,9 +161,17 @@ TEST_CASE("Consul's merge rules open nothing on an upgraded host until its opera
   EXPECT(upgraded("enable_script_checks = true", "enable_script_checks = false").script_checks == ScriptChecks::Off);
 }
 
+TEST_CASE("Consul's tls_min_version raises tls.min_version where HTTPS is enabled") {
+  const char* https = R"(ports { https = 1 } cert_file = "/c", key_file = "/k")";
+  for (const char* text : {R"(tls { defaults { tls_min_version = "TLSv1_3" } })", R"(tls_min_version = "tls13")"}) {
+    EXPECT_EQ(load({{"a.hcl", text}, {"b.hcl", https}})->tls_min_version, "1.3");
+    EXPECT_EQ(load({{"a.hcl", text}})->tls_min_version, "1.2");  // 0.1.0 accepted this, and its agents need TLS 1.2
+  }
+}
+
 TEST_CASE("Consul's security settings that cannot be enforced are rejected by name") {
   const std::pair<const char*, const char*> cases[] = {
-      {"tls_min_version", R"(tls { defaults { tls_min_version = "TLSv1_3" } })"},
+      {"tls_min_version", R"(tls { defaults { tls_min_version = "TLSv1_4" } })"},
       {"tls_cipher_suites", R"(tls_cipher_suites = "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384")"},
       {"ca_path", R"(verify_incoming = true, ca_path = "/ca")"},
       {"verify_incoming", R"(verify_incoming = "yes")"},

@@ -3,6 +3,9 @@
 
 #include <mbedtls/ecdsa.h>
 #include <mbedtls/sha256.h>
+extern "C" {  // this header lacks the declaration
+#include <mbedtls/psa_util.h>
+}
 
 #include <array>
 #include <string>
@@ -81,7 +84,10 @@ struct Key {
 
 // The rest of the tests use what the process began with.
 struct Chosen {
-  explicit Chosen(P256Code code) { REQUIRE(choose_p256(code)); }
+  explicit Chosen(P256Code code) {
+    init_mbedtls();
+    REQUIRE(choose_p256(code));
+  }
   ~Chosen() { (void)choose_p256(before); }
   Chosen(const Chosen&) = delete;
   Chosen& operator=(const Chosen&) = delete;
@@ -93,41 +99,68 @@ std::vector<P256Code> codes_here() {
   return {P256Code::Mbedtls};
 }
 
-// Coordinates in hex, or mbedTLS's error.
-std::string multiply(P256Code code, const Number& number, const Point& point) {
+constexpr psa_key_type_t kPrivate = PSA_KEY_TYPE_ECC_KEY_PAIR(PSA_ECC_FAMILY_SECP_R1);
+constexpr psa_key_type_t kX25519 = PSA_KEY_TYPE_ECC_KEY_PAIR(PSA_ECC_FAMILY_MONTGOMERY);
+constexpr psa_algorithm_t kEcdsa = PSA_ALG_DETERMINISTIC_ECDSA(PSA_ALG_SHA_256);
+
+// Imports a key and calls operation(id, out, capacity, &size). Returns the output in hex, or the error number.
+std::string with_key(P256Code code, psa_key_type_t type, psa_algorithm_t algorithm, ByteView key, auto operation) {
   const Chosen chosen(code);
-  Key key;
-  Point result;
-  const int error = mbedtls_ecp_mul_restartable(&key.raw.grp, &result.raw, &number.raw, &point.raw, mbedtls_random, nullptr, nullptr);
-  return error == 0 ? result.hex() : std::to_string(error);
+  psa_key_attributes_t attributes = psa_key_attributes_init();
+  psa_set_key_type(&attributes, type);
+  psa_set_key_algorithm(&attributes, algorithm);
+  psa_set_key_usage_flags(&attributes, PSA_KEY_USAGE_DERIVE | PSA_KEY_USAGE_SIGN_HASH);
+  mbedtls_svc_key_id_t id{};
+  unsigned char out[128] = {};
+  std::size_t size = 0;
+  psa_status_t status = psa_import_key(&attributes, mbedtls_bytes(key), key.size(), &id);
+  if (status == PSA_SUCCESS) status = operation(id, out, sizeof out, &size);
+  psa_destroy_key(id);
+  return status == PSA_SUCCESS ? to_hex({reinterpret_cast<const char*>(out), size}) : std::to_string(status);
+}
+
+std::string agree(P256Code code, psa_key_type_t type, ByteView secret, ByteView peer) {
+  return with_key(code, type, PSA_ALG_ECDH, secret, [peer](auto id, auto... out) {
+    return psa_raw_key_agreement(PSA_ALG_ECDH, id, mbedtls_bytes(peer), peer.size(), out...);
+  });
+}
+// Only the x coordinate.
+std::string multiply(P256Code code, const Number& number, const Point& point) {
+  return agree(code, kPrivate, number.bytes(), from_hex("04" + point.hex()));
 }
 std::string multiply_base(P256Code code, const Number& number) {
-  const Chosen chosen(code);
-  Key key;
-  Point result;
-  const int error = mbedtls_ecp_mul_restartable(&key.raw.grp, &result.raw, &number.raw, &key.raw.grp.G, mbedtls_random, nullptr, nullptr);
-  return error == 0 ? result.hex() : std::to_string(error);
+  const std::string point = with_key(code, kPrivate, PSA_ALG_ECDH, number.bytes(), psa_export_public_key);
+  return point.starts_with("04") ? point.substr(2) : point;
 }
 
 int verify(P256Code code, Key& key, ByteView hash, ByteView signature) {
   const Chosen chosen(code);
-  return mbedtls_ecdsa_read_signature(&key.raw, mbedtls_bytes(hash), hash.size(), mbedtls_bytes(signature), signature.size());
+  Point point;
+  REQUIRE(mbedtls_ecp_copy(&point.raw, &key.raw.Q) == 0);
+  const Bytes info = from_hex("3059301306072a8648ce3d020106082a8648ce3d03010703420004" + point.hex());
+  PkKey parsed;
+  REQUIRE(mbedtls_pk_parse_public_key(parsed.get(), mbedtls_bytes(info), info.size()) == 0);
+  return mbedtls_pk_verify(parsed.get(), MBEDTLS_MD_SHA256, mbedtls_bytes(hash), hash.size(), mbedtls_bytes(signature), signature.size());
 }
 
 Bytes sign(P256Code code, Key& key, ByteView hash) {
-  const Chosen chosen(code);
-  unsigned char out[MBEDTLS_ECDSA_MAX_LEN];
-  std::size_t size = 0;
-  REQUIRE(mbedtls_ecdsa_write_signature(&key.raw, MBEDTLS_MD_SHA256, mbedtls_bytes(hash), hash.size(), out, &size, mbedtls_random,
-                                        nullptr) == 0);
-  return Bytes(reinterpret_cast<const char*>(out), size);
+  Number secret;
+  REQUIRE(mbedtls_mpi_copy(&secret.raw, &key.raw.d) == 0);
+  return from_hex(with_key(code, kPrivate, kEcdsa, secret.bytes(), [hash](auto id, unsigned char* out, std::size_t room, std::size_t* size) {
+    REQUIRE(psa_sign_hash(id, kEcdsa, mbedtls_bytes(hash), hash.size(), out, room, size) == PSA_SUCCESS);
+    return mbedtls_ecdsa_raw_to_der(256, out, *size, out, room, size);
+  }));
 }
 
 Bytes der(char tag, ByteView content) {
   REQUIRE(content.size() < 128);
   return Bytes{tag, static_cast<char>(content.size())}.append(content);
 }
-Bytes signature_of(ByteView r, ByteView s) { return der('\x30', der('\x02', r) + der('\x02', s)); }
+Bytes der_integer(ByteView number) {
+  while (number.size() > 1 && number[0] == 0 && (number[1] & 0x80) == 0) number.remove_prefix(1);
+  return der('\x02', number);
+}
+Bytes signature_of(ByteView r, ByteView s) { return der('\x30', der_integer(r) + der_integer(s)); }
 // Positive, so with a zero in front where the first bit is set.
 Bytes signature_of(const Number& r, const Number& s) { return signature_of(r.bytes(33), s.bytes(33)); }
 
@@ -173,28 +206,24 @@ TEST_CASE("signatures are those that NIST and RFC 6979 published") {
 }
 
 TEST_CASE("numbers and points out of range are refused, in mbedTLS's words") {
-  const std::string invalid = std::to_string(MBEDTLS_ERR_ECP_INVALID_KEY);
+  const std::string invalid = std::to_string(PSA_ERROR_INVALID_ARGUMENT);
   const Number one("1");
-  Point at_infinity(kBaseX, kBaseY);
-  REQUIRE(mbedtls_ecp_set_zero(&at_infinity.raw) == 0);
-  Point other_z(kBaseX, kBaseY);
-  REQUIRE(mbedtls_mpi_lset(&other_z.raw.Z, 2) == 0);
   // (0, sqrt b) is a point; p stands for 0.
   const std::string root = "66485c780e2f83d72433bd5d84a06bb6541c2af31dae871728bf856a174f93f4";
   for (const P256Code code : codes_here()) {
     CAPTURE(static_cast<int>(code));
-    for (const char* number : {"0", "-5", kOrder, "ffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632552",
-                               "10000000000000000000000000000000000000000000000000000000000000001"}) {
+    for (const char* number : {"0", kOrder, "ffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632552",
+                               "ffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff"}) {
       CAPTURE(std::string(number));
       EXPECT_EQ(multiply_base(code, Number(number)), invalid);
     }
-    EXPECT_EQ(multiply(code, one, at_infinity), invalid);
-    EXPECT_EQ(multiply(code, one, other_z), invalid);
+    EXPECT_EQ(agree(code, kPrivate, one.bytes(), Bytes(1, '\0')), invalid);
+    EXPECT(agree(code, kPrivate, one.bytes(), from_hex(fmt::format("05{}{}", kBaseX, kBaseY))).starts_with('-'));
     EXPECT_EQ(multiply(code, one, Point(kBaseX, kBaseX)), invalid);  // not on the curve
     EXPECT_EQ(multiply(code, one, Point("0", "0")), invalid);
-    EXPECT_EQ(multiply(code, one, Point("0", root)), std::string(64, '0') + root);
+    EXPECT_EQ(multiply(code, one, Point("0", root)), std::string(64, '0'));
     EXPECT_EQ(multiply(code, one, Point(kPrime, root)), invalid);
-    EXPECT_EQ(multiply(code, one, Point(kBaseX, "-" + std::string(kBaseY))), invalid);
+    EXPECT_EQ(multiply(code, one, Point(kBaseX, kPrime)), invalid);
   }
 }
 
@@ -210,6 +239,18 @@ TEST_CASE("both codes say the same of random numbers and points") {
     const Point point(std::string_view(at).substr(0, 64), std::string_view(at).substr(64));
     const Number second(random_hex(rng, 31));
     REQUIRE_EQ(multiply(P256Code::Nettle, second, point), multiply(P256Code::Mbedtls, second, point));
+  }
+}
+
+TEST_CASE("X25519 matches RFC 7748 and rejects points of small order") {
+  const Bytes secret = from_hex("77076d0a7318a57d3c16c17251b26645df4c2f87ebc0992ab177fba51db92c2a");
+  const Bytes peer = from_hex("de9edb7d7b7dc1b4d35b61c2ece435373f8343c85b78674dadfc7e146f882b4f");
+  for (const P256Code code : codes_here()) {
+    EXPECT_EQ(with_key(code, kX25519, PSA_ALG_ECDH, secret, psa_export_public_key), "8520f0098930a754748b7ddcb43ef75a0dbf3a0d26381af4eba4a98eaa9b4e6a");
+    EXPECT_EQ(agree(code, kX25519, secret, peer), "4a5d9d5ba4ce2de1728e3bf480350f25e07e21c947d19e3376f09b3c1e161742");
+    for (const Bytes& bad : {Bytes(32, '\0'), '\1' + Bytes(31, '\0'), peer.substr(1),
+                             from_hex("e0eb7a7c3b41b8ae1656e3faf19fc46ada098deb9c32b1fd866205165f49b800")})
+      EXPECT(agree(code, kX25519, secret, bad).starts_with('-'));
   }
 }
 
@@ -242,7 +283,9 @@ TEST_CASE("signatures that are almost right are refused") {
   const Case cases[] = {
       {"as it is", good, true},
       {"the other root: s and n - s are both good", signature_of(r.bytes(33), minus(s)), true},
-      {"leading zeros", signature_of(r.bytes(40), s.bytes(36)), true},
+#ifdef MBEDTLS_USE_PSA_CRYPTO  // without it, mbedTLS tolerates this
+      {"leading zeros", der('\x30', der('\x02', r.bytes(40)) + der('\x02', s.bytes(36)))},
+#endif
       {"r is zero", signature_of(zero, s.bytes(33))},
       {"s is zero", signature_of(r.bytes(33), zero)},
       {"both are zero", signature_of(zero, zero)},
@@ -295,7 +338,7 @@ TEST_CASE("both codes say the same of random signatures, whole and damaged") {
   Rng rng(257);
   for (int round = 0; round < 40; ++round) {
     Key key(random_hex(rng, 31));
-    const Bytes hash = sha256(random_hex(rng));
+    const Bytes hash = round == 0 ? Bytes(32, '\xff') : sha256(random_hex(rng));  // the first exceeds the order
     Bytes signature = sign(P256Code::Nettle, key, hash);
     REQUIRE_EQ(signature, sign(P256Code::Mbedtls, key, hash));
     REQUIRE_EQ(verify(P256Code::Nettle, key, hash, signature), 0);
@@ -331,18 +374,21 @@ TEST_CASE("SHA-256 and SHA-224 of a message are mbedTLS's own however it is cut,
   for (std::size_t size = 0; size < 600; ++size) {
     const Bytes message = from_hex(random_hex(rng, size));
     const int is224 = size % 7 == 0 ? 1 : 0;
-    mbedtls_sha256_context context;
-    mbedtls_sha256_init(&context);
-    REQUIRE(mbedtls_sha256_starts_ret(&context, is224) == 0);
+    const Chosen first(codes[rng.below(codes.size())]);
+    psa_hash_operation_t context = psa_hash_operation_init(), copy = psa_hash_operation_init();
+    REQUIRE(psa_hash_setup(&context, is224 != 0 ? PSA_ALG_SHA_224 : PSA_ALG_SHA_256) == 0);
     for (ByteView rest = message; !rest.empty();) {
       const Chosen chosen(codes[rng.below(codes.size())]);
       const ByteView piece = rest.substr(0, rng.below(200));
-      REQUIRE(mbedtls_sha256_update_ret(&context, mbedtls_bytes(piece), piece.size()) == 0);
+      REQUIRE(psa_hash_update(&context, mbedtls_bytes(piece), piece.size()) == 0);
       rest.remove_prefix(piece.size());
     }
     std::array<unsigned char, kSha256Bytes> in_pieces{}, at_once{};
-    REQUIRE(mbedtls_sha256_finish_ret(&context, in_pieces.data()) == 0);
-    REQUIRE(mbedtls_sha256_ret(mbedtls_bytes(message), message.size(), at_once.data(), is224) == 0);  // not wrapped
+    std::size_t written = 0;
+    REQUIRE(psa_hash_clone(&context, &copy) == 0);
+    REQUIRE(psa_hash_abort(&context) == 0);
+    REQUIRE(psa_hash_finish(&copy, in_pieces.data(), is224 != 0 ? 28 : kSha256Bytes, &written) == 0);
+    REQUIRE(mbedtls_sha256(mbedtls_bytes(message), message.size(), at_once.data(), is224) == 0);  // bypasses the driver
     CAPTURE(size);
     REQUIRE(in_pieces == at_once);
   }
@@ -365,20 +411,17 @@ TEST_CASE("openssl makes the same secrets and takes our signatures, and we take 
     const std::string hash_path = files.put("hash", hash), secret_path = files.dir.path() + "/secret";
     run({"pkey", "-in", theirs_path, "-pubout", "-out", files.dir.path() + "/theirs.pub"});
     run({"pkeyutl", "-derive", "-inkey", ours_path, "-peerkey", files.dir.path() + "/theirs.pub", "-out", secret_path});
-    Point shared;
-    mbedtls_ecp_keypair* const mine = mbedtls_pk_ec(*ours->get());
-    REQUIRE(mbedtls_ecp_mul_restartable(&mine->grp, &shared.raw, &mine->d, &mbedtls_pk_ec(*theirs->get())->Q, mbedtls_random, nullptr,
-                                        nullptr) == 0);
-    EXPECT_EQ(shared.hex().substr(0, 64), to_hex(*read_file(secret_path, ByteCount(64))));
+    Point peer;
+    Number secret;
+    REQUIRE(mbedtls_ecp_copy(&peer.raw, &mbedtls_pk_ec(*theirs->get())->Q) == 0);
+    REQUIRE(mbedtls_mpi_copy(&secret.raw, &mbedtls_pk_ec(*ours->get())->d) == 0);
+    Key mine(to_hex(secret.bytes()));
+    EXPECT_EQ(multiply(p256_code(), secret, peer), to_hex(*read_file(secret_path, ByteCount(64))));
     const std::string signature_path = files.dir.path() + "/signature";
     run({"pkeyutl", "-sign", "-inkey", ours_path, "-in", hash_path, "-out", signature_path});
     const Bytes signature = *read_file(signature_path, ByteCount(128));
-    EXPECT_EQ(mbedtls_ecdsa_read_signature(mine, mbedtls_bytes(hash), hash.size(), mbedtls_bytes(signature), signature.size()), 0);
-    unsigned char own[MBEDTLS_ECDSA_MAX_LEN];
-    std::size_t own_size = 0;
-    REQUIRE(mbedtls_ecdsa_write_signature(mine, MBEDTLS_MD_SHA256, mbedtls_bytes(hash), hash.size(), own, &own_size, mbedtls_random,
-                                          nullptr) == 0);
-    const std::string own_path = files.put("own", ByteView(reinterpret_cast<const char*>(own), own_size));
+    EXPECT_EQ(verify(p256_code(), mine, hash, signature), 0);
+    const std::string own_path = files.put("own", sign(p256_code(), mine, hash));
     run({"pkeyutl", "-verify", "-inkey", ours_path, "-in", hash_path, "-sigfile", own_path});
   }
 }

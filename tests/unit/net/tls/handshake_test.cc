@@ -190,7 +190,7 @@ TEST_CASE("a client without a certificate is refused unless that is allowed") {
     REQUIRE(attempt.finish(loop));
     CAPTURE(told(attempt));
     EXPECT(has(attempt.b_failure, "this host rejected the client: it presented no certificate"));
-    EXPECT(has(attempt.a_failure, "it may require a certificate: handshake failure (alert 40)"));
+    EXPECT(has(attempt.a_failure, "requires a client certificate: certificate required (alert 116)"));
     EXPECT_EQ(attempt.b_failure->code, Code::Unauthenticated);
   }
   SUBCASE("allowed") {

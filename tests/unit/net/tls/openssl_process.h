@@ -20,17 +20,17 @@ namespace mesh::net {
 
 class OpensslProcess {
  public:
-  OpensslProcess(Loop& loop, std::vector<std::string> arguments) {
+  OpensslProcess(Loop& loop, std::vector<std::string> arguments, const char* program = "openssl") {
     int ends[2];
     REQUIRE(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) == 0);
     posix_spawn_file_actions_t actions;
     posix_spawn_file_actions_init(&actions);
     for (int fd = 0; fd <= 2; ++fd) posix_spawn_file_actions_adddup2(&actions, ends[1], fd);
-    arguments.insert(arguments.begin(), "openssl");
+    arguments.insert(arguments.begin(), program);
     std::vector<char*> argv;
     for (std::string& argument : arguments) argv.push_back(argument.data());
     argv.push_back(nullptr);
-    const int code = posix_spawnp(&pid_, "openssl", &actions, nullptr, argv.data(), environ);
+    const int code = posix_spawnp(&pid_, program, &actions, nullptr, argv.data(), environ);
     posix_spawn_file_actions_destroy(&actions);
     close(ends[1]);
     INFO("the package openssl is needed (scripts/packages)");

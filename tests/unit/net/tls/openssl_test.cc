@@ -1,4 +1,5 @@
-// TLS against OpenSSL's own client and server.
+// TLS against OpenSSL's own client and server, and against Go's (go_test.sh).
+#include "net/tls/record.h"
 #include "tests/unit/net/tls/openssl_process.h"
 #include "tests/unit/net/tls/tls_fixture.h"
 
@@ -87,7 +88,11 @@ TEST_CASE("openssl s_client is refused with the right alert") {
   std::vector<std::string> arguments{"s_client", "-connect", ours.where, "-CAfile", setup.root};
   std::string alert;
   SUBCASE("no certificate") {
-    arguments.insert(arguments.end(), {"-servername", kServerName});
+    arguments.insert(arguments.end(), {"-servername", kServerName, "-ign_eof"});
+    alert = "SSL alert number 116";
+  }
+  SUBCASE("no certificate in TLS 1.2") {
+    arguments.insert(arguments.end(), {"-servername", kServerName, "-tls1_2"});
     alert = "SSL alert number 40";
   }
   SUBCASE("no server name") {
@@ -98,9 +103,9 @@ TEST_CASE("openssl s_client is refused with the right alert") {
     arguments.insert(arguments.end(), {"-servername", "no.such", "-cert", setup.client_chain, "-key", setup.client_key_path});
     alert = "SSL alert number 112";
   }
-  SUBCASE("TLS 1.3 only") {
-    arguments.insert(arguments.end(), {"-servername", kServerName, "-tls1_3"});
-    alert = "SSL alert number 40";  // its hello says 1.2, its suites are those of 1.3
+  SUBCASE("another TLS 1.3 suite") {
+    arguments.insert(arguments.end(), {"-servername", kServerName, "-tls1_3", "-ciphersuites", "TLS_CHACHA20_POLY1305_SHA256"});
+    alert = "SSL alert number 40";
   }
   SUBCASE("another suite") {
     arguments.insert(arguments.end(), {"-servername", kServerName, "-tls1_2", "-cipher", "ECDHE-ECDSA-CHACHA20-POLY1305"});
@@ -126,11 +131,13 @@ TEST_CASE("openssl s_client takes a session with our server up again") {
                                  setup.client_chain, "-key", setup.client_key_path, again ? "-sess_in" : "-sess_out", session});
     REQUIRE(wait_for(loop, [&] { return ours.stream != nullptr && theirs.said("Verify return code"); }));
     CAPTURE(theirs.at.received);
-    EXPECT_EQ(theirs.said("Reused, TLSv1.2"), again);
+    EXPECT_EQ(theirs.said("Reused, TLSv1.3"), again);
     EXPECT_EQ(ours.pool.resumed_total(), again ? 1 : 0);
     EXPECT_EQ(ours.stream->peer()->uris.at(0), kClientUri);
     theirs.stream->write("question of openssl\n");
     REQUIRE(wait_for(loop, [&] { return ours.at.received == "question of openssl\n"; }));
+    ours.stream->write("after the ticket\n");
+    REQUIRE(wait_for(loop, [&] { return theirs.said("after the ticket"); }));
     EXPECT_EQ(theirs.finish(loop), 0);
     ours.stream.reset();
     ours.at = {};
@@ -217,6 +224,57 @@ TEST_CASE("our client does not believe openssl s_server under another root") {
   OurClient ours(loop, pool, theirs.where, client_options(setup.client(), Authority("other root").trust));
   EXPECT_EQ(ours.stream, nullptr);
   REQUIRE(wait_for(loop, [&] { return theirs.process.said("alert unknown ca"); }));
+}
+
+// Updates our key and requests an update of the peer's, since Go never starts one.
+void expect_echo_after_key_update(Loop& loop, std::unique_ptr<TlsStream> secured) {
+  REQUIRE(secured != nullptr);
+  HandedStream handed = secured->hand_over();
+  HandedTls& tls = *handed.state.tls;
+  const Bytes read_secret = tls.read.secret;
+  char record[kKeyUpdateRecordBytes];
+  handed.state.unsent.append(record, RecordWriter(tls.write).write(RecordType::Handshake, Bytes{24, 0, 0, 1, 1}, record));
+  tls.write = derive_next_traffic_key(RecordFormat::Tls13Aes128, tls.write.secret);
+  tls.write.update_requested = true;  // the stream sends a second one
+  RecordingObserver at;
+  const auto stream = take_over(loop, std::move(handed)).value();
+  stream->set_observer(&at);
+  stream->resume_reading();
+  const Bytes text = random_bytes(200'000);
+  stream->write(text);
+  stream->shutdown_write();
+  REQUIRE(wait_for(loop, [&] { return at.ended; }));
+  EXPECT((at.received == text));
+  EXPECT_NE(stream->hand_over().state.tls->read.secret, read_secret);
+}
+
+TEST_CASE("Go as a client: resumption and KeyUpdate after a fragmented hello" * doctest::skip()) {
+  Loop loop("test");
+  Setup setup;
+  OurServer ours(loop, server_options(setup.server(), setup.authority.trust));
+  OpensslProcess theirs(loop, {setup.client_chain, setup.client_key_path, setup.root, ours.where, kServerName}, "echo_peer");
+  CAPTURE(theirs.at.received);
+  for (int n = 0; n < 2; ++n) {
+    REQUIRE(wait_for(loop, [&] { return ours.stream != nullptr; }));
+    EXPECT_EQ(ours.stream->peer()->uris.at(0), kClientUri);
+    expect_echo_after_key_update(loop, std::move(ours.stream));
+  }
+  EXPECT_EQ(theirs.finish(loop), 0);
+  EXPECT(theirs.said("resumed: false\nresumed: true"));
+}
+
+TEST_CASE("Go as a server: resumption and KeyUpdate after a fragmented hello" * doctest::skip()) {
+  Loop loop("test");
+  Setup setup;
+  OpensslProcess theirs(loop, {setup.server_chain, setup.server_key_path, setup.root}, "echo_peer");
+  CAPTURE(theirs.at.received);
+  REQUIRE(wait_for(loop, [&] { return theirs.said("\n"); }));
+  const Endpoint where = *Endpoint::parse(theirs.at.received.substr(0, theirs.at.received.find('\n')));
+  const TlsClientOptions options = client_options(setup.client(), setup.authority.trust);
+  HandshakePool pool;
+  for (int n = 0; n < 2; ++n) expect_echo_after_key_update(loop, OurClient(loop, pool, where, options).stream);
+  EXPECT_EQ(theirs.finish(loop), 0);
+  EXPECT(theirs.said("resumed: false\nresumed: true"));
 }
 
 }  // namespace mesh::net::openssl_test

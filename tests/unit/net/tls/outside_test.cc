@@ -102,6 +102,89 @@ TEST_CASE("others may end without close_notify, but not within a record") {
   }
 }
 
+// Issues P-256 certificates with any extensions.
+struct OpensslCa {
+  explicit OpensslCa(Loop& on_loop) : loop(on_loop) { root = issue("root", "", "/CN=root", "basicConstraints=CA:TRUE"); }
+  Bytes issue(const std::string& name, const std::string& issuer, const std::string& subject, const std::string& extensions) {
+    const std::string folder = files.dir.path() + "/";
+    key = make_key_pem();
+    std::vector<std::string> words{"req", "-x509", "-subj", subject, "-key", files.put(name + ".key", key), "-out", folder + name,
+                                   "-extensions", "v3", "-config", files.put("config", "[ours]\nO=Ours\n[v3]\n" + extensions)};
+    if (!issuer.empty()) words.insert(words.end(), {"-CA", folder + issuer, "-CAkey", folder + issuer + ".key"});
+    OpensslProcess openssl(loop, words);
+    CAPTURE(openssl.at.received);
+    REQUIRE(openssl.finish(loop) == 0);
+    return *read_file(folder + name, ByteCount(kCertificatePemBytesMax));
+  }
+  // Connects to a server with this chain and the latest key. Returns the client's error, or "accepted".
+  std::string connect(const Bytes& chain, const std::string& name, TlsWorld world = TlsWorld::Outside) {
+    const auto identity = TlsIdentity::from_pem(chain, key, TlsWorld::Outside).value();
+    TlsAttempt attempt(loop, pool, {.trust = *TrustBundle::from_pem({root}, world), .server_name = name},
+                       {.clients = TlsWorld::Outside, .select = [identity](std::string_view) { return identity; }});
+    REQUIRE(attempt.finish(loop));
+    return attempt.a_failure ? attempt.a_failure->message : "accepted";
+  }
+  Loop& loop;
+  HandshakePool pool;
+  OpensslFiles files;
+  Bytes root, key;
+};
+
+TEST_CASE("name constraints are enforced") {
+  struct Case {
+    std::string constraints, names;
+    bool allowed;
+    std::string subject = "/O=ours/CN=db.example.com";
+  };
+  const std::string db = "DNS:db.example.com";
+  const Case cases[] = {
+      {"permitted;DNS:EXAMPLE.com", db, true},
+      {"permitted;DNS:.example.com", "DNS:*.example.com", true},
+      {"permitted;DNS:ample.com", db, false},
+      {"permitted;DNS:example.com", db + ",DNS:example.org", false},
+      {"permitted;DNS:example.org", "", false},
+      {"permitted;DNS:example.com,excluded;DNS:db.example.com", db, false},
+      {"excluded;DNS:db.example.com", "DNS:*.example.com", false},
+      {"permitted;IP:10.0.0.0/255.0.0.0", db + ",IP:10.1.2.3", true},
+      {"permitted;IP:10.0.0.0/255.0.0.0", db + ",IP:11.1.2.3", false},
+      {"permitted;IP:10.0.0.0/255.0.0.0", db + ",DNS:11.1.2.3", false},
+      {"permitted;URI:example.com,permitted;email:example.com", db + ",URI:spiffe://example.com/a,email:a@example.com", true},
+      {"permitted;URI:example.com", db + ",URI:spiffe://a.example.com/a", false},
+      {"permitted;DNS:example.org", "URI:db.example.com", false},
+      {"excluded;email:example.com", db + ",email:a@example.com", false},
+      {"permitted;dirName:ours", db, true},
+      {"permitted;dirName:ours", db, false, "/O=Others"},
+  };
+  Loop loop("test");
+  OpensslCa ca(loop);
+  for (const Case& one : cases) {
+    const Bytes middle = ca.issue("middle", "root", "/CN=middle", "basicConstraints=CA:TRUE\nnameConstraints=" + one.constraints);
+    const Bytes leaf = ca.issue("leaf", "middle", one.subject, one.names.empty() ? "basicConstraints=CA:FALSE" : "subjectAltName=" + one.names);
+    const std::string result = ca.connect(leaf + middle, "db.example.com");
+    INFO(one.constraints, " ", one.names, ": ", result);
+    EXPECT_NE(result.find(one.allowed ? "accepted" : "the name constraints of a CA"), std::string::npos);
+  }
+  const Bytes critical = ca.issue("middle", "root", "/CN=middle", "nameConstraints=critical,permitted;DNS:example.com");
+  EXPECT_NE(TrustBundle::from_pem({critical}, TlsWorld::Outside).error().message.find("critical name constraints"), std::string::npos);
+}
+
+TEST_CASE("a server that is reached by address must have that address in its certificate") {
+  Loop loop("test");
+  OpensslCa ca(loop);
+  const Bytes leaf = ca.issue("leaf", "root", "/CN=10.0.0.2", "subjectAltName=IP:10.0.0.1,IP:fd00::1");
+  for (const char* address : {"10.0.0.1", "fd00:0::1"}) EXPECT_EQ(ca.connect(leaf, address), "accepted");
+  for (const char* address : {"10.0.0.2", "fd00::2"}) EXPECT_NE(ca.connect(leaf, address).find("another name"), std::string::npos);
+}
+
+TEST_CASE("a mesh peer must not present a signing certificate") {
+  Loop loop("test");
+  OpensslCa ca(loop);
+  for (const std::string use : {"basicConstraints=CA:TRUE", "keyUsage=digitalSignature,keyCertSign", "keyUsage=digitalSignature,cRLSign"}) {
+    const Bytes leaf = ca.issue("leaf", "root", "/CN=leaf", use + "\nsubjectAltName=DNS:web");
+    EXPECT_NE(ca.connect(leaf, "web", TlsWorld::Mesh).find("a CA certificate, not a leaf"), std::string::npos);
+  }
+}
+
 TEST_CASE("weak keys and keys of another certificate are refused, and none of it passes for the mesh's own") {
   Loop loop("test");
   const Site site(loop, kRsa), other(loop, kRsa), weak(loop, {"-newkey", "rsa:1024"});

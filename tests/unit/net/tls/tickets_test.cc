@@ -106,6 +106,9 @@ TEST_CASE("a client keeps a bounded number of sessions") {
 
 TEST_CASE("the second connection takes the session up, and both sides know each other as before") {
   Connections connections;
+  SUBCASE("TLS 1.3") {}
+  SUBCASE("a TLS 1.2 server") { connections.server.max_version = TlsVersion::Tls12; }
+  SUBCASE("a TLS 1.2 client") { connections.client.max_version = TlsVersion::Tls12; }
   const auto first = connections.connect();
   connections.expect(1, 0);
   for (std::uint64_t again = 1; again <= 2; ++again) {
@@ -271,8 +274,13 @@ TEST_CASE("a session's time is that of the certificate that ends first") {
 
 TEST_CASE("a ticket without its secret is worth nothing") {
   Connections connections;
+  SUBCASE("TLS 1.3") {}
+  SUBCASE("TLS 1.2") { connections.server.max_version = TlsVersion::Tls12; }
   (void)connections.connect();
-  connections.change_session([](mbedtls_ssl_session& session) { session.master[0] ^= 1; });
+  connections.change_session([](mbedtls_ssl_session& session) {
+    session.master[0] ^= 1;
+    session.resumption_key[0] ^= 1;
+  });
   const auto attempt = connections.connect();
   EXPECT_EQ(attempt->a, nullptr);
   EXPECT_EQ(attempt->b, nullptr);
@@ -284,6 +292,8 @@ TEST_CASE("a ticket without its secret is worth nothing") {
 TEST_CASE("of a hello that is full of tickets one is opened") {
   constexpr std::size_t kSessionTicket = 35;  // RFC 5077, 3.2
   Connections connections;
+  SUBCASE("TLS 1.2") { connections.client.max_version = TlsVersion::Tls12; }
+  SUBCASE("but a TLS 1.3 ticket is worthless in a TLS 1.2 hello") {}
   (void)connections.connect();
   Bytes extensions = name_extension(kServerName);
   connections.change_session([&](const mbedtls_ssl_session& session) {
@@ -296,7 +306,25 @@ TEST_CASE("of a hello that is full of tickets one is opened") {
   };
   Bytes out;
   (void)HandshakeSession(connections.server).step(hello_with(extensions), out, HandshakeEffort::Light);
-  EXPECT_EQ(opened, 1);
+  EXPECT_EQ(opened, connections.client.max_version == TlsVersion::Tls12 ? 1 : 0);
+}
+
+TEST_CASE("a valid ticket that mbedTLS declines gives the client no identity") {
+  Connections connections;
+  connections.server.client_certificate = ClientCertificate::Optional;
+  (void)connections.connect();
+  connections.change_session([](mbedtls_ssl_session& session) { session.ticket_age_add += 600'000; });
+  // Another client offers it.
+  const auto other = connections.authority.identity(kServerUri);
+  connections.change_kept([&](const TlsTicket& kept) {
+    TlsTickets& tickets = *other->parts().tickets;
+    tickets.keep(fmt::format("{} {}", connections.client.host, kServerName), tickets.seal(kept, wall_now()));
+  });
+  connections.client.identity = other;
+  const auto attempt = connections.connect();
+  REQUIRE(attempt->b != nullptr);
+  EXPECT_EQ(attempt->b->peer()->uris.at(0), kServerUri);
+  connections.expect(2, 0);
 }
 
 TEST_CASE("a damaged ticket costs a full handshake") {

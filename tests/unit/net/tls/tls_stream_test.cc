@@ -10,6 +10,8 @@
 
 namespace mesh::net::tls_stream_test {
 
+constexpr std::size_t kRecordPrefixBytes = kRecordHeaderBytes + kRecordNonceBytes;  // made_key() is for TLS 1.2
+
 TrafficKey made_key(char fill) { return {Bytes(kTrafficKeyBytes, fill), Bytes(kTrafficSaltBytes, fill), 1}; }
 
 // A TlsStream over a socket whose other end is in the test's hands: what is written there are the test's own bytes.

@@ -1,0 +1,134 @@
+#!/usr/bin/env python3
+"""Downloads Debian's mbedTLS 3.6 source package into the user's cache and prints the folder.
+
+apt checks the archive's signature. It uses private package lists, so it needs no root.
+"""
+import argparse
+import fcntl
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+SUITES = {"debian13": ["trixie", "trixie-security"], "newest": ["trixie", "trixie-security", "testing"]}
+KEYRING = Path("/usr/share/keyrings/debian-archive-keyring.gpg")
+CACHE_SECONDS = 7 * 24 * 3600
+
+
+class DownloadError(Exception):
+    pass
+
+
+def cache_folder() -> Path:
+    if named := os.environ.get("MESHD_CACHE_DIR"):
+        candidates = [Path(named)]
+    else:
+        user = Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"))
+        candidates = [user / "meshd", Path(__file__).resolve().parents[2] / "build" / "cache"]
+    for candidate in candidates:
+        folder = candidate.resolve() / "mbedtls"
+        try:
+            folder.mkdir(parents=True, exist_ok=True)
+        except OSError:
+            continue
+        if os.access(folder, os.W_OK):
+            return folder
+    raise DownloadError(f"cannot write to {candidates[0]}; set MESHD_CACHE_DIR")
+
+
+def write_apt_config(work: Path, suites: list[str]) -> Path:
+    mirror = os.environ.get("MESHD_DEBIAN_MIRROR", "http://deb.debian.org/debian").rstrip("/")
+    (work / "lists" / "partial").mkdir(parents=True)
+    with open(work / "sources.list", "w") as sources:
+        for suite in suites:
+            archive = f"{mirror}-security" if suite.endswith("-security") else mirror
+            print(f"deb-src [signed-by={KEYRING}] {archive} {suite} main", file=sources)
+    config = work / "apt.conf"
+    config.write_text(
+        f"""
+        #clear APT::Update;
+        #clear APT::Default-Release;
+        Dir::Etc::SourceList "{work}/sources.list";
+        Dir::Etc::SourceParts "-";
+        Dir::State::Lists "{work}/lists";
+        Dir::Cache "{work}";
+        Acquire::AllowInsecureRepositories "false";
+        APT::Get::AllowUnauthenticated "false";
+    """
+    )
+    return config
+
+
+def download(suites: list[str], work: Path) -> Path:
+    if not shutil.which("apt-get") or not KEYRING.exists():
+        raise DownloadError("apt-get and the package debian-archive-keyring are required")
+    config = write_apt_config(work, suites)
+    package = work / "package"
+    package.mkdir()
+
+    def apt(program: str, *arguments: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run(
+            [program, "-c", str(config), *arguments], cwd=package, capture_output=True, text=True
+        )
+
+    # apt skips a suite that it cannot reach or verify. The others may still have the package.
+    update = apt("apt-get", "update")
+    versions = re.findall(
+        r"^Version: (3\.6\.\S+)$", apt("apt-cache", "showsrc", "--only-source", "mbedtls").stdout, re.M
+    )
+    if not versions:
+        raise DownloadError(f"found no version 3.6 in {', '.join(suites)}\n{update.stderr}")
+    newest = versions[0]
+    for version in versions[1:]:
+        if subprocess.run(["dpkg", "--compare-versions", version, "gt", newest]).returncode == 0:
+            newest = version
+    source = apt("apt-get", "source", "--download-only", "--only-source", f"mbedtls={newest}")
+    if source.returncode != 0:
+        raise DownloadError(source.stderr)
+    return package.rename(work / newest)
+
+
+def cached(choice: str, refresh: bool) -> Path:
+    """The cache has one folder per version, which never changes, and one link per choice."""
+    cache = cache_folder()
+    link = cache / choice
+    with open(cache / "lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if link.exists() and not refresh and time.time() - link.lstat().st_mtime < CACHE_SECONDS:
+            return link.resolve()
+        try:
+            with tempfile.TemporaryDirectory(dir=cache) as work:
+                package = download(SUITES[choice], Path(work))
+                if not (cache / package.name).exists():
+                    package.rename(cache / package.name)
+            link.unlink(missing_ok=True)
+            link.symlink_to(package.name)
+        except DownloadError as error:
+            if refresh or not link.exists():
+                raise
+            print(f"using the cached mbedTLS, because checking for updates failed: {error}", file=sys.stderr)
+        return link.resolve()
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("choice", choices=SUITES)
+    parser.add_argument(
+        "--refresh", action="store_true", help="check for a newer version even if the cache is recent"
+    )
+    arguments = parser.parse_args()
+    try:
+        print(cached(arguments.choice, arguments.refresh))
+    except (DownloadError, OSError) as error:
+        sys.exit(
+            f"cannot download mbedTLS: {error}\n"
+            "To build offline, set MESHD_MBEDTLS or -Dmbedtls to the absolute path of a 3.6 tarball."
+        )
+
+
+if __name__ == "__main__":
+    main()
