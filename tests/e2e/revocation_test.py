@@ -27,15 +27,16 @@ context.load_cert_chain(identity)
 context.set_alpn_protocols(["mesh-tcp/1"])
 session = None
 for line in sys.stdin:
-    plain = socket.create_connection((address, 8303), 20)
     offer = session if line == "resume\n" else None
     kind, received = "failed", b""
     try:
+        plain = socket.create_connection((address, 8303), 20)
         with context.wrap_socket(plain, server_hostname=name, session=offer) as tls:
-            kind, session = "resumed" if tls.session_reused else "new", session or tls.session
+            kind = "resumed" if tls.session_reused else "new"
             tls.sendall(b"\x01\x00\x04\x0a\x02db" + b"ping")
             while b"ping" not in received and (data := tls.recv(4096)):
                 received += data
+            session = session or tls.session  # a TLS 1.3 ticket arrives after the handshake
     except OSError:
         pass
     print(kind, "accepted" if b"ping" in received else "rejected", flush=True)
