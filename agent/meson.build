@@ -86,3 +86,4 @@ agent_drivers_lib = static_library('agent_drivers',
 agent_drivers = declare_dependency(link_with: agent_drivers_lib, dependencies: [agent, gossip_driver])
 subdir('dns')
 subdir('http_api')
+subdir('ui')

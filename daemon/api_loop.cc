@@ -4,6 +4,7 @@
 
 #include "agent/callers/host_view.h"
 #include "agent/dns/catalog_zone.h"
+#include "agent/ui/files.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
 #include "base/mailbox.h"
@@ -86,7 +87,8 @@ Status ApiLoop::open(const model::Config& config, std::unique_ptr<net::RpcChanne
                         .access = {.trusted_group = trusted_group(), .domain = config.domain, .tokens = config.tokens, .restrictions = config.http_config,
                                    .ui = config.ui, .ui_url = model::ui_url(config)},
                         .host = std::move(host),
-                        .audit = {.on = audits, .sink = audit_.get()}});
+                        .audit = {.on = audits, .sink = audit_.get()},
+                        .static_files = agent::ui_files()});
   api_->accept_relayed();
   MESH_TRY_STATUS(open_http(config));
   MESH_TRY_STATUS(open_https(config).context("while opening HTTPS (ports.https, https)"));

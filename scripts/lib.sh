@@ -67,6 +67,8 @@ missing_packages() { comm -13 <(installed) <(for section in "$@"; do packages_of
 # another mail or FTP server that the machine has.
 packages() {
   local missing
+  # The web UI needs npm. Debian's package conflicts with other builds of Node.js, which include their own.
+  if [[ " $* " == *" build "* ]] && ! command -v npm >/dev/null; then set -- "$@" npm; fi
   mapfile -t missing < <(missing_packages "$@")
   [ ${#missing[@]} -eq 0 ] && return 0
   command -v apt-get >/dev/null || die "no apt-get here; install by hand: ${missing[*]}"

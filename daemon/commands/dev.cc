@@ -3,6 +3,7 @@
 #include <cstdio>
 #include <optional>
 
+#include "agent/ui/files.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
 #include "base/telemetry/log_writer.h"
@@ -120,8 +121,11 @@ class Dev {
     std::fflush(stdout);
     // Scripts parse stdout, and also stderr if the log is JSON.
     const bool verbose = config_.log_level == "info" || config_.log_level == "debug";
-    if (verbose && config_.log_format == "text" && config_.ports.http != model::kPortOff && !http.empty())
+    if (verbose && config_.log_format == "text" && config_.ports.http != model::kPortOff && !http.empty()) {
+      if (config_.ui.enabled.value_or(true) && !agent::ui_files().empty())
+        std::fputs(fmt::format("\nWeb UI: http://{}/ui/\n", http[0].to_string()).c_str(), stderr);
       std::fputs(fmt::format(kNextSteps, http[0].to_string()).c_str(), stderr);
+    }
   }
 
   model::Config config_;

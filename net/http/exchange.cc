@@ -153,7 +153,8 @@ void HttpExchange::reply(HttpResponse response) {
   const std::size_t size = response.body.size();
   if (connection_ == nullptr || refuse_if_full(size)) return;
   HttpOriginServer& server = connection_->server_;
-  if (accepts_gzip_ && size >= server.limits_.gzip_bytes_min && size <= kGzipBytesMax) {
+  if (accepts_gzip_ && size >= server.limits_.gzip_bytes_min && size <= kGzipBytesMax &&
+      !response.headers.get("Content-Encoding")) {
     response.body = server.gzip_.compress(std::move(response.body));
     response.headers.add("Content-Encoding", "gzip");
     response.headers.add("Vary", "Accept-Encoding");

@@ -1,0 +1,89 @@
+// Queries that several screens share.
+import { useStore } from "../store";
+import { ApiError, site, url, type Params } from "./client";
+import { LINK_PROBLEMS, link } from "./live";
+import { useQuery, type Result } from "./query";
+import type * as T from "./types";
+
+export const CATALOG: T.TableName[] = ["Nodes", "Services", "Checks", "ACL"];
+export const POLICY: T.TableName[] = ["Intentions", "Grants", "Config", "ACL", "Cluster"];
+
+/** Reads the agent's replica, which also works without servers. */
+export const useReplica = <Data>(path: string | false, watch: T.TableName[], params?: Params) =>
+  useQuery<Data>(path && url(path, { ...params, stale: true }), { watch, local: true });
+
+export const useRights = (check?: string) =>
+  useQuery<T.Rights>(url("mesh/rights", { check }), { watch: ["ACL"], every: 30, local: true });
+
+/** Skips a read that would be denied, so that an open tab does not fill the audit log with denials. */
+export function usePermitted<Data>(
+  check: string,
+  ...[path, options]: Parameters<typeof useQuery>
+): Result<Data> {
+  const rights = useRights(check);
+  const verdict = rights.data?.Checks[0];
+  const result = useQuery<Data>((verdict?.Allowed ?? !!rights.error) && path, options);
+  return verdict?.Allowed === false
+    ? { error: new ApiError(403, `This view requires ${permissionText(check)}.`) }
+    : result;
+}
+
+function permissionText(check: string): string {
+  const [resource = "", access = "", ...name] = check.split(":");
+  return `${resource}:${access}${name.length ? ` on "${name.join(":")}"` : ""}`;
+}
+
+/** Why a write is unavailable, or an empty string. */
+export function useWriteBlocker(check?: string): string {
+  const verdict = useRights(check).data?.Checks[0];
+  const problem = LINK_PROBLEMS[useStore(link)];
+  if (problem || verdict?.Allowed !== false) return problem;
+  const rule = /lacks permission ([^;]+)/.exec(verdict.Reason)?.[1];
+  return rule ? `Requires ${rule.replace(/'(.*?)'/, "$1")}` : verdict.Reason;
+}
+
+export const useOperator = <Data>(...args: Parameters<typeof useQuery>) =>
+  usePermitted<Data>("operator:read", ...args);
+
+/** A route that describes one node. Servers relay it unless the node is this agent's. */
+export const nodeUrl = (path: string, node: string, params?: Params) =>
+  url(path, { ...params, node: node !== site.Node && node });
+
+export const useNodeQuery = <Data>(path: string, node: string, every: number, params?: Params) =>
+  usePermitted<Data>(`agent:read:${node}`, nodeUrl(path, node, params), { every, local: node === site.Node });
+
+export const useSummary = (only?: "services" | "nodes") =>
+  useQuery<T.Summary>(url("mesh/summary", { only }), { watch: CATALOG, local: true });
+export const useInstances = (service: string | false) =>
+  useReplica<T.Instance[]>(!!service && `health/service/${encodeURIComponent(service)}`, CATALOG);
+export const useIntentions = () => useReplica<T.Intention[]>("connect/intentions", POLICY);
+export const useEntries = () => useReplica<T.Entry[]>("mesh/config", POLICY);
+export const useTraffic = (params?: Params) =>
+  useQuery<T.Traffic>(url("mesh/traffic/history", params), { every: 5 });
+export const useFlows = (params: Params) =>
+  useOperator<{ Flows: T.Flow[] }>(url("mesh/flows", params), { every: 5 });
+export const useHistory = (params: Params) =>
+  useOperator<T.History>(url("mesh/history", params), { watch: POLICY, every: 10 });
+export const useRollout = (every = 5) => useOperator<T.Rollout>("mesh/rollout", { every });
+export const useAutopilot = () =>
+  useOperator<T.Autopilot>("operator/autopilot/health", { every: 5, accept: 429 });
+export const useAuthority = () => useOperator<T.Authority>("mesh/ca", { watch: ["Roots"], every: 60 });
+export const useCertificates = () =>
+  useOperator<T.Certificates>("mesh/certificates", { watch: ["Roots"], every: 60 });
+
+/** A node that runs `source`, preferably this agent's. Undefined while loading. */
+export function useNodeOf(source: string): string | undefined {
+  const isNode = source.startsWith("node/");
+  const { data, error } = useInstances(!isNode && source);
+  if (isNode) return source.slice("node/".length);
+  if (source && !data && !error) return undefined;
+  const alive = data?.filter((each) =>
+    each.Checks.every((check) => check.ServiceID || check.Status !== "critical"),
+  );
+  const nodes =
+    alive
+      ?.filter((each) => each.Node.Version)
+      .map((each) => each.Node.Node)
+      .sort() ?? [];
+  return nodes.includes(site.Node) ? site.Node : (nodes[0] ?? site.Node);
+}

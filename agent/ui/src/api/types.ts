@@ -1,0 +1,367 @@
+// The fields of API responses that the UI reads. See docs/reference/api.md.
+
+export type Health = "passing" | "warning" | "critical";
+export type TableName =
+  | "Nodes"
+  | "Services"
+  | "Checks"
+  | "Intentions"
+  | "Grants"
+  | "Config"
+  | "ACL"
+  | "Roots"
+  | "Cluster"
+  | "Servers";
+
+export interface Site {
+  Node: string;
+  Datacenter: string;
+  Version: string;
+  DashboardURL: string;
+}
+
+export interface Changes {
+  Hash: string;
+  Connected: boolean;
+  KnownLeader: boolean;
+  Tables: Record<TableName, number>;
+}
+
+export interface Rights {
+  Identity: "token" | "anonymous" | "operator";
+  AccessorID: string;
+  Description: string;
+  ACLMode: string;
+  KeyPrefixes: string[];
+  Checks: { Allowed: boolean; Reason: string }[];
+}
+
+export interface Counts {
+  Name: string;
+  Status: Health;
+  Instances: number;
+  Passing: number;
+  Warning: number;
+  Critical: number;
+}
+
+export interface Check {
+  Node: string;
+  ServiceName: string;
+  ServiceID: string;
+  CheckID: string;
+  Name: string;
+  Status: Health;
+  Output: string;
+}
+
+export interface Summary {
+  Stale: boolean;
+  AgeSeconds: number;
+  Filtered: boolean;
+  Services: (Counts & { Tags: string[] })[];
+  Nodes: (Counts & { Address: string; Server: boolean })[];
+  Failing: Check[];
+  FailingTotal: number;
+}
+
+export interface CatalogNode {
+  ID: string;
+  Node: string;
+  Address: string;
+  Version?: string;
+  Meta: Record<string, string> | null;
+}
+
+export interface Service {
+  ID: string;
+  Service: string;
+  Tags: string[] | null;
+  Address: string;
+  Port: number;
+  Meta: Record<string, string> | null;
+}
+
+export interface Instance {
+  Node: CatalogNode;
+  Service: Service;
+  Checks: Check[];
+}
+
+export interface Member {
+  Name: string;
+  Status: number;
+  Tags: { build?: string };
+}
+
+export interface Rates {
+  Requests: number;
+  Connections: number;
+  Failed: number;
+  Denied: number;
+  Median: number;
+  P99: number;
+  Sent: number;
+  Received: number;
+}
+
+export interface Pair {
+  Source: string;
+  Destination: string;
+}
+
+export interface Traffic {
+  From: string;
+  To: string;
+  StepSeconds: number;
+  Filtered: boolean;
+  Truncated: boolean;
+  Total: Rates;
+  Pairs: (Rates & Pair)[];
+  Services: (Rates & { Destination: string })[];
+  Series: (Rates & { Time: string })[];
+}
+
+export interface Flow extends Pair {
+  Protocol: string;
+  Method?: string;
+  Path?: string;
+  FirstSeen: string;
+  LastSeen: string;
+  Count: number;
+  Refused?: number;
+  Audited?: number;
+  Granted?: number;
+}
+
+export interface Tax {
+  Cpu: number;
+  Connections: number;
+  Pairs: (Pair & {
+    Direction: string;
+    Requests: number;
+    MeshMedian: number;
+    MeshP99: number;
+    ApplicationMedian: number;
+    NetworkMedian: number;
+    CpuPerThousand: number;
+  })[];
+}
+
+export interface TapEvent extends Pair {
+  Time: string;
+  Event: string;
+  Method?: string;
+  Path?: string;
+  Status?: number;
+  Took: string;
+  Reason: string;
+  Endpoint?: string;
+  Lost?: number;
+}
+
+export interface Connection extends Pair {
+  Side: string;
+  Peer: string;
+  From: string;
+  Sent: number;
+  Received: number;
+  Age: string;
+}
+
+export interface Finding {
+  Level: "ok" | "warning" | "error";
+  Check: string;
+  Where: string;
+  What: string;
+  Fix: string;
+}
+
+export interface Diagnosis {
+  Node: string;
+  Findings: Finding[];
+}
+
+export interface HttpMatch {
+  PathExact?: string;
+  PathPrefix?: string;
+  PathRegex?: string;
+  Methods?: string[];
+  Header?: { Name: string }[];
+  QueryParam?: { Name: string }[];
+}
+
+export interface Intention {
+  SourceName: string;
+  DestinationName: string;
+  Action?: string;
+  Audit?: boolean;
+  Permissions?: { Action: string; HTTP?: HttpMatch }[];
+  Description?: string;
+  Meta?: unknown;
+  JWT?: unknown;
+  UpdatedAt: string;
+  ModifyIndex: number;
+}
+
+export interface Grant {
+  ID: string;
+  SourceName: string;
+  DestinationName: string;
+  Why: string;
+  By: string;
+  Until: string;
+  EndedAt?: string;
+}
+
+export interface PreviewRequest {
+  Text?: string;
+  /** Deletes the intentions of this destination that `Text` omits. */
+  Prune?: string;
+  Intentions?: Partial<Intention>[];
+  DeleteIntentions?: Partial<Intention>[];
+  DefaultAction?: string;
+}
+
+export interface Entry {
+  Kind: string;
+  Name: string;
+  ModifyIndex: number;
+}
+
+export interface Preview {
+  Errors: { Line: number; Message: string }[];
+  Changes: (Entry & {
+    Change: string;
+    Lines: string[];
+    Effects: string[];
+    Denied: string;
+    Method: string;
+    Path: string;
+    Body: string;
+  })[];
+  Flows: { Result: string; Flow: Flow }[];
+  FlowsTested: number;
+  FlowsError: string;
+  Warnings: string[];
+}
+
+interface HistoryRow {
+  Status?: string;
+  Description?: string;
+}
+
+export interface HistoryEntry {
+  Index?: number;
+  Time?: string;
+  By?: string;
+  Node?: string;
+  Kind: string;
+  Name: string;
+  Before: HistoryRow | null;
+  After: HistoryRow | null;
+  Lines?: string[];
+  Undoable?: boolean;
+}
+
+export interface History {
+  Start: string;
+  Entries: HistoryEntry[];
+}
+
+export interface Rollout {
+  Nodes: number;
+  Applied: number;
+  Behind: { Name: string }[];
+}
+
+export interface Cluster {
+  ClusterID: string;
+  Domain: string;
+  Term: number;
+  CommitIndex: number;
+  KVBytes: number;
+  KVBytesMax: number;
+  Servers: { Name: string; Address: string; Role: string; Lag: number; Trouble: string }[];
+}
+
+export interface Migration {
+  Phase: string;
+  Source: string;
+  Counts: Record<string, number>;
+  ConsulHosts: number;
+  Problem: string;
+  StartedAt?: string;
+  SyncedAt?: string;
+  CompletedAt?: string;
+}
+
+export interface Autopilot {
+  Healthy: boolean;
+  FailureTolerance: number;
+  Servers: { Name: string; Healthy: boolean }[];
+}
+
+export interface Authority {
+  Roots: { ID: string; Subject: string; State: string; NotAfter: string; Nodes: number; Services: number }[];
+  Behind: { Name: string }[];
+}
+
+export interface Certificates {
+  Certificates: {
+    SerialNumber: string;
+    Node: string;
+    Service: string;
+    ValidBefore: string;
+    RevokedAt?: string;
+  }[];
+  Omitted: number;
+}
+
+export interface Chain {
+  Protocol: string;
+  StartNode: string;
+  Nodes: Record<
+    string,
+    {
+      Routes?: { Definition: { Match?: { HTTP?: HttpMatch } }; NextNode: string }[];
+      Splits?: { Weight: number; NextNode: string }[];
+      Resolver?: { Target: string; Failover?: { Targets: string[] } };
+    }
+  >;
+  Targets: Record<string, { Service: string; ServiceSubset: string; Subset?: { Filter?: string } }>;
+}
+
+export interface Splitter extends Entry {
+  CanaryStatus?: { State: string; Weight: number; History: { At: string; Weight: number; Reason: string }[] };
+}
+
+export interface KeyValue {
+  Key: string;
+  Value: string | null;
+  Flags: string;
+  Session?: string;
+  ModifyIndex: number;
+}
+
+export interface AclLink {
+  ID: string;
+  Name: string;
+}
+
+/** A token, policy or role. */
+export interface AclObject {
+  ID?: string;
+  AccessorID?: string;
+  SecretID?: string;
+  Name?: string;
+  Description?: string;
+  Rules?: string;
+  Policies?: AclLink[];
+  Roles?: AclLink[];
+  ServiceIdentities?: { ServiceName: string }[];
+  NodeIdentities?: { NodeName: string }[];
+  ExpirationTime?: string;
+  ExpirationTTL?: string;
+  ModifyIndex?: number;
+}

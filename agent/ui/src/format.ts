@@ -1,0 +1,92 @@
+import type { Check, Health, HttpMatch, Rates } from "./api/types";
+
+const compact = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+const grouped = new Intl.NumberFormat("en");
+
+export const NONE = "–";
+export const count = (value: number) => grouped.format(value);
+export const number = (value: number) =>
+  value > 0 && value < 0.01 ? "<0.01" : compact.format(Math.round(value * 100) / 100);
+export const plural = (value: number, noun: string) => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
+export const percent = (share: number) => `${number(share * 100)}%`;
+export const rate = (rates: Rates) =>
+  rates.Requests || !rates.Connections
+    ? `${number(rates.Requests)} req/s`
+    : `${number(rates.Connections)} conn/s`;
+
+export function latency(seconds: number): string {
+  if (!seconds) return NONE;
+  if (seconds < 0.001) return `${number(seconds * 1e6)} µs`;
+  return seconds < 1 ? `${number(seconds * 1000)} ms` : `${number(seconds)} s`;
+}
+
+export function bytes(value: number): string {
+  for (const unit of ["B", "KiB", "MiB"]) {
+    if (value < 1000) return `${number(value)} ${unit}`;
+    value /= 1024;
+  }
+  return `${number(value)} GiB`;
+}
+
+export function span(seconds: number): string {
+  if (seconds < 60) return `${Math.max(0, Math.floor(seconds))} s`;
+  if (seconds < 3600) return `${Math.floor(seconds / 60)} min`;
+  if (seconds < 2 * 86400) return `${Math.round(seconds / 3600)} h`;
+  return seconds < 730 * 86400
+    ? `${Math.round(seconds / 86400)} days`
+    : `${Math.round(seconds / 86400 / 365)} years`;
+}
+
+/** Shortens an API duration such as 4.779911ms. */
+export const duration = (text: string) =>
+  text
+    .replace(/(\.\d)\d+/, "$1")
+    .replace("us", "µs")
+    .replace(/[a-zµ]+/g, " $& ")
+    .trim();
+export const timeOfDay = (time: string | number) => new Date(time).toLocaleTimeString("en-GB");
+
+/** A meshctl command that is safe to paste into a shell. Flags without a value are omitted. */
+export function meshctl(
+  command: string,
+  words: (string | undefined)[] = [],
+  flags: Record<string, string | undefined> = {},
+) {
+  const quote = (word: string) => (/^[\w./:@=+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+  const options = Object.entries(flags).flatMap(([name, value]) =>
+    value ? [`--${name}`, quote(value)] : [],
+  );
+  const operands = words.flatMap((word) => (word ? quote(word) : []));
+  const rest = words.some((word) => word?.startsWith("-"))
+    ? [...options, "--", ...operands]
+    : [...operands, ...options];
+  return ["meshctl", command, ...rest].join(" ");
+}
+
+/** Keeps the rows whose text contains every word of the filter. */
+export function search<Row>(rows: Row[], filter: string | undefined, text: (row: Row) => string): Row[] {
+  if (!filter) return rows;
+  const words = filter.toLowerCase().split(/\s+/);
+  return rows.filter((row) => {
+    const lower = text(row).toLowerCase();
+    return words.every((word) => lower.includes(word));
+  });
+}
+
+export const SEVERITY = { critical: 0, error: 0, warning: 1, passing: 2, ok: 2 };
+export const worstFirst = (checks: Check[]) =>
+  checks.toSorted((a, b) => SEVERITY[a.Status] - SEVERITY[b.Status]);
+export const worst = (checks: Check[]): Health => worstFirst(checks)[0]?.Status ?? "passing";
+export const pairs = (map: Record<string, string> | null) =>
+  Object.entries(map ?? {}).map((pair) => pair.join("="));
+
+export function matchText(match: HttpMatch = {}): string {
+  return [
+    match.Methods?.join(", "),
+    match.PathExact ?? match.PathRegex ?? `${match.PathPrefix ?? "/"}*`,
+    ...(match.Header ?? []).map((each) => `[header ${each.Name}]`),
+    ...(match.QueryParam ?? []).map((each) => `[query ${each.Name}]`),
+  ]
+    .join(" ")
+    .trim();
+}

@@ -1,0 +1,39 @@
+import "uplot/dist/uPlot.min.css";
+import "./styles/theme.css";
+import "./styles/layout.css";
+import "./styles/controls.css";
+import "./styles/data.css";
+import "./styles/graph.css";
+import { render } from "preact";
+import { asApiError, json, site } from "./api/client";
+import { connect, watchChanges } from "./api/live";
+import type { Site } from "./api/types";
+import { Empty } from "./components/layout";
+import { route, setParams } from "./router";
+import { App } from "./shell/app";
+import { redeemCode } from "./shell/session";
+
+const root = document.getElementById("app") ?? document.body;
+
+async function start() {
+  try {
+    Object.assign(site, await json<Site>("mesh/ui", { secret: "" }));
+  } catch (error) {
+    render(
+      <Empty icon="warn" title="Cannot connect to the agent">
+        {asApiError(error).message}
+      </Empty>,
+      root,
+    );
+    setTimeout(() => void start(), 3000);
+    return;
+  }
+  await redeemCode();
+  addEventListener("hashchange", () => void redeemCode());
+  if (!route.value.datacenter) setParams({});
+  await connect();
+  void watchChanges();
+  render(<App />, root);
+}
+
+void start();

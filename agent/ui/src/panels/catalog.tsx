@@ -1,0 +1,117 @@
+// Parts that the service and node screens share.
+import type { Check, Counts, Health, Instance } from "../api/types";
+import { Choice, Filter } from "../components/controls";
+import { Dialog, dialog } from "../components/dialog";
+import { Card, Empty } from "../components/layout";
+import { Table, type Column } from "../components/table";
+import { HealthBar, NodeLink, ServiceLink, Status, Tags } from "../components/text";
+import { NONE, SEVERITY, count, pairs, plural, worst, worstFirst } from "../format";
+import { Checks } from "./findings";
+
+export const statusColumn: Column<{ Status: Health }> = {
+  title: "Health",
+  width: 110,
+  value: (row) => SEVERITY[row.Status],
+  cell: (row) => <Status state={row.Status} />,
+};
+export const instancesColumn: Column<Counts> = {
+  title: "Healthy instances",
+  width: 220,
+  value: (row) => row.Instances,
+  cell: (row) => <HealthBar counts={row} />,
+};
+
+export function HealthFilter({ label, rows = [] }: { label: string; rows?: Counts[] }) {
+  const total = (status: Health) => count(rows.filter((row) => row.Status === status).length);
+  return (
+    <div class="toolbar">
+      <Filter label={label} />
+      <Choice
+        param="status"
+        label="Health"
+        options={{
+          "": `All ${count(rows.length)}`,
+          critical: `Critical ${total("critical")}`,
+          warning: `Warning ${total("warning")}`,
+          passing: `Passing ${total("passing")}`,
+        }}
+      />
+    </div>
+  );
+}
+
+export function InstanceTable({ instances, linkTo }: { instances: Instance[]; linkTo: "Node" | "Service" }) {
+  const rows = instances
+    .map((each) => ({ ...each, Status: worst(each.Checks), key: `${each.Service.ID} on ${each.Node.Node}` }))
+    .sort((a, b) => SEVERITY[a.Status] - SEVERITY[b.Status] || (a.key < b.key ? -1 : 1));
+  const showChecks = (row: (typeof rows)[number]) =>
+    dialog.set(
+      <Dialog title={`Checks of ${row.key}`}>
+        <div class="card">
+          <Checks checks={row.Checks} />
+        </div>
+      </Dialog>,
+    );
+  return (
+    <Table
+      label="Instances"
+      rows={rows}
+      rowKey={(row) => row.key}
+      empty={
+        <Empty icon="services" title="No instances">
+          None is registered, or your token lacks service:read or node:read.
+        </Empty>
+      }
+      columns={[
+        statusColumn,
+        linkTo === "Node"
+          ? { title: "Node", value: (row) => row.Node.Node, cell: (row) => <NodeLink name={row.Node.Node} /> }
+          : {
+              title: "Service",
+              value: (row) => row.Service.Service,
+              cell: (row) => <ServiceLink name={row.Service.Service} />,
+            },
+        { title: "Instance ID", value: (row) => row.Service.ID },
+        {
+          title: "Address",
+          value: (row) =>
+            `${(row.Service.Address || row.Node.Address).replace(/.*:.*/, "[$&]")}:${row.Service.Port}`,
+        },
+        {
+          title: "Tags and metadata",
+          width: 280,
+          cell: (row) => <Tags tags={[...(row.Service.Tags ?? []), ...pairs(row.Service.Meta)]} />,
+        },
+        {
+          title: "Checks",
+          width: 110,
+          right: true,
+          cell: (row) =>
+            row.Checks.length ? (
+              <button class="button small" onClick={() => showChecks(row)}>
+                {plural(row.Checks.length, "check")}
+              </button>
+            ) : (
+              NONE
+            ),
+        },
+      ]}
+    />
+  );
+}
+
+export function FailingChecks({ checks }: { checks: Check[] }) {
+  const shown = 10;
+  const failing = [
+    ...new Map(
+      checks
+        .filter((check) => check.Status !== "passing")
+        .map((check) => [`${check.Node}/${check.CheckID}`, check]),
+    ).values(),
+  ];
+  return failing.length ? (
+    <Card title="Failing checks" note={failing.length > shown && `${shown} of ${count(failing.length)}`}>
+      <Checks checks={worstFirst(failing).slice(0, shown)} />
+    </Card>
+  ) : null;
+}

@@ -1,0 +1,60 @@
+import type { ComponentChildren } from "preact";
+import type { Flow, Pair } from "../api/types";
+import { Table, numeric } from "../components/table";
+import { Ago, Status, isConcrete, pairText } from "../components/text";
+import { count } from "../format";
+import { href } from "../router";
+import { pairColumn } from "./rates";
+
+export const requestText = (flow: Flow) =>
+  flow.Method ? `${flow.Method} ${flow.Path ?? ""}` : "TCP connection";
+const verdictOf = (flow: Flow) =>
+  flow.Refused ? "denied" : flow.Granted ? "granted" : flow.Audited ? "audited" : "allowed";
+
+/** Denied flows, except those for which the same call has succeeded since. */
+export function stillDenied(flows: Flow[]): Flow[] {
+  const key = (flow: Flow) => `${pairText(flow)} ${requestText(flow)}`;
+  const byTime = flows.toSorted(
+    (a, b) =>
+      Date.parse(a.LastSeen) - Date.parse(b.LastSeen) || Date.parse(a.FirstSeen) - Date.parse(b.FirstSeen),
+  );
+  return [...new Map(byTime.map((flow) => [key(flow), flow])).values()]
+    .filter((flow) => flow.Refused)
+    .sort((a, b) => b.Count - a.Count);
+}
+
+/** Explain needs a concrete request, so the placeholders of a recorded path get a sample value. */
+export const callOf = (flow: Pair & Partial<Flow>) => ({
+  source: flow.Source,
+  destination: flow.Destination,
+  ...(flow.Method !== "other" && { method: flow.Method, path: flow.Path?.replace(/\{\*?\}|\*$/g, "1") }),
+});
+
+export const ExplainLink = ({ flow }: { flow: Pair }) =>
+  isConcrete(flow.Source) && isConcrete(flow.Destination) ? (
+    <a class="button small" href={href("explain", callOf(flow))}>
+      Explain
+    </a>
+  ) : null;
+
+export const FlowTable = ({ flows, empty }: { flows: Flow[]; empty: ComponentChildren }) => (
+  <Table<Flow>
+    label="Flows"
+    rows={flows.toSorted((a, b) => Number(!a.Refused) - Number(!b.Refused))}
+    empty={empty}
+    columns={[
+      { title: "Verdict", width: 110, value: verdictOf, cell: (flow) => <Status state={verdictOf(flow)} /> },
+      pairColumn,
+      { title: "Request", value: requestText, cell: (flow) => <code>{requestText(flow)}</code> },
+      numeric("Total calls", (flow) => flow.Count, count),
+      {
+        title: "Last seen",
+        width: 110,
+        right: true,
+        value: (flow) => flow.LastSeen,
+        cell: (flow) => <Ago time={flow.LastSeen} />,
+      },
+      { title: "Actions", width: 96, right: true, cell: (flow) => <ExplainLink flow={flow} /> },
+    ]}
+  />
+);

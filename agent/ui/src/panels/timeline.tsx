@@ -1,0 +1,134 @@
+import { useState } from "preact/hooks";
+import { json, url, type Params } from "../api/client";
+import { useHistory } from "../api/reads";
+import type { HistoryEntry } from "../api/types";
+import { Field, WriteButton } from "../components/controls";
+import { FormDialog, dialog } from "../components/dialog";
+import { Card, Empty, Loaded, Notice } from "../components/layout";
+import { Ago, Diff, Status } from "../components/text";
+import { plural } from "../format";
+import { href } from "../router";
+
+const PAGE_SIZE = 100;
+const nameOf = (entry: HistoryEntry) =>
+  (entry.Kind === "token" && (entry.After ?? entry.Before)?.Description) || entry.Name.replace("->", "→");
+const verbOf = (entry: HistoryEntry) => (!entry.Before ? "created" : entry.After ? "changed" : "deleted");
+
+/** Abbreviates accessor IDs. */
+const author = (by: string) => by.replace(/\b([0-9a-f]{8})-[0-9a-f-]{27}/g, "$1");
+
+function UndoDialog({ entry }: { entry: HistoryEntry }) {
+  const [reason, setReason] = useState("");
+  const later = useHistory({ kind: entry.Kind, since: entry.Time, limit: 1000 }).data?.Entries.filter(
+    (each) => each.Name === entry.Name && (each.Index ?? 0) > (entry.Index ?? 0),
+  );
+  const reversed =
+    entry.Lines?.map((line) => line.replace(/^[+-]/, (sign) => (sign === "+" ? "-" : "+"))) ?? [];
+  return (
+    <FormDialog
+      title={`Undo change ${entry.Index ?? ""}`}
+      submit="Undo change"
+      action={() =>
+        json(url("mesh/history/rollback", { change: entry.Index, undo: true, reason }), { method: "POST" })
+      }
+    >
+      <Notice tone="warn">
+        {!!later?.length && `This also discards ${plural(later.length, "later change")} to ${nameOf(entry)}.`}
+      </Notice>
+      <Card
+        title={nameOf(entry)}
+        note={`This ${entry.Kind} will be ${entry.Before ? "restored" : "deleted"}`}
+      >
+        <Diff lines={reversed} />
+      </Card>
+      <Field
+        label="Reason"
+        required
+        placeholder="Recorded in the history"
+        value={reason}
+        onChange={setReason}
+      />
+    </FormDialog>
+  );
+}
+
+function undoPermission({ Kind, Name }: HistoryEntry): string {
+  return Kind === "policy" || Kind === "role" ? "acl:write" : `${Kind}:write:${Name.replace(/.* -> /, "")}`;
+}
+
+function Item({ entry, expanded }: { entry: HistoryEntry; expanded: boolean }) {
+  const [open, setOpen] = useState(expanded);
+  return (
+    <li>
+      <div class="inline">
+        <button class="disclosure" aria-expanded={open} onClick={() => setOpen(!open)}>
+          <span class="subject">
+            <strong>{nameOf(entry)}</strong> <span class="tag">{entry.Kind}</span>{" "}
+            {entry.Kind === "check" && entry.After?.Status && <Status state={entry.After.Status} />}
+          </span>
+          <span class="note" title={entry.By}>
+            {entry.Time ? verbOf(entry) : entry.Node}
+            {entry.By && ` by ${author(entry.By)}`}
+          </span>
+        </button>
+        {entry.Time && (
+          <span class="muted">
+            <Ago time={entry.Time} />
+          </span>
+        )}
+        <span class="undo">
+          {entry.Undoable && (
+            <WriteButton
+              kind="small"
+              needs={undoPermission(entry)}
+              onClick={() => dialog.set(<UndoDialog entry={entry} />)}
+            >
+              Undo…
+            </WriteButton>
+          )}
+        </span>
+      </div>
+      {open &&
+        (entry.Time && entry.Lines?.length ? (
+          <Diff lines={entry.Lines} />
+        ) : (
+          <pre class="output">{JSON.stringify(entry.After ?? entry.Before, null, 2)}</pre>
+        ))}
+    </li>
+  );
+}
+
+/** Shows the newest entry first. With `expand`, modifications start with their diff open. */
+export function Timeline({ entries, expand = false }: { entries: HistoryEntry[]; expand?: boolean }) {
+  const [shown, setShown] = useState(PAGE_SIZE);
+  if (!entries.length) return <Empty icon="history" title="No matching changes" />;
+  return (
+    <ul class="list timeline">
+      {entries
+        .toSorted((a, b) => (b.Index ?? 0) - (a.Index ?? 0))
+        .slice(0, shown)
+        .map((entry) => (
+          <Item
+            key={[entry.Index, entry.Kind, entry.Node, entry.Name].join()}
+            entry={entry}
+            expanded={expand && !!entry.Undoable && verbOf(entry) === "changed"}
+          />
+        ))}
+      {entries.length > shown && (
+        <li>
+          <button class="button" onClick={() => setShown(shown + PAGE_SIZE)}>
+            Show more
+          </button>
+        </li>
+      )}
+    </ul>
+  );
+}
+
+export function HistoryCard({ filter }: { filter: Params }) {
+  return (
+    <Card title="Changes" actions={<a href={href("history", filter)}>Full history</a>}>
+      <Loaded result={useHistory(filter)}>{({ Entries }) => <Timeline entries={Entries} expand />}</Loaded>
+    </Card>
+  );
+}

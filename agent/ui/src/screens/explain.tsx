@@ -1,0 +1,63 @@
+import { useFlows } from "../api/reads";
+import { ParamForm } from "../components/controls";
+import { Card, Empty, Loaded, Page } from "../components/layout";
+import { meshctl } from "../format";
+import { Explanation } from "../panels/findings";
+import { FlowTable } from "../panels/flows";
+import { useParams } from "../router";
+
+function RecentCalls() {
+  return (
+    <Card title="Recent calls" note="Enter a source and destination, or pick a call from the last hour">
+      <Loaded result={useFlows({ since: "1h" })}>
+        {({ Flows }) => <FlowTable flows={Flows} empty={<Empty title="No calls were recorded" />} />}
+      </Loaded>
+    </Card>
+  );
+}
+
+export function ExplainScreen() {
+  const params = useParams();
+  const { source, destination, header, node } = params;
+  const isHttp = params.method ?? params.path ?? header;
+  const method = isHttp && (params.method ?? "GET");
+  const path = isHttp && (params.path ?? "/");
+  return (
+    <Page
+      title="Explain"
+      note="How the mesh routes and authorizes a call"
+      command={meshctl("explain", [source ?? "SOURCE", destination ?? "DESTINATION", method, path], {
+        header,
+        node,
+      })}
+    >
+      <ParamForm
+        submit="Explain"
+        fields={{
+          source: {
+            label: "Source",
+            suggest: "services",
+            required: true,
+            placeholder: "Service or node/NAME",
+          },
+          destination: { label: "Destination", suggest: "services", required: true, placeholder: "Service" },
+          method: {
+            label: "Method",
+            suggest: ["GET", "POST", "PUT", "PATCH", "DELETE"],
+            placeholder: "Optional",
+          },
+          path: { label: "Path", placeholder: "Optional" },
+          header: { label: "Header", placeholder: "NAME:VALUE" },
+          node: { label: "Node", suggest: "nodes", placeholder: "The source's node" },
+        }}
+      />
+      {source && destination ? (
+        <div class="card">
+          <Explanation call={{ source, destination, method, path, header }} node={node} />
+        </div>
+      ) : (
+        <RecentCalls />
+      )}
+    </Page>
+  );
+}

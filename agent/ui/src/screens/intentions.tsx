@@ -1,0 +1,261 @@
+import { useState } from "preact/hooks";
+import { json, url } from "../api/client";
+import { POLICY, useFlows, useOperator, useReplica } from "../api/reads";
+import type { Grant, Intention } from "../api/types";
+import { Choice, Field, Filter, ParamForm, Tabs, WriteButton } from "../components/controls";
+import { FormDialog, dialog } from "../components/dialog";
+import { Card, Empty, Loaded, Notice, Page } from "../components/layout";
+import { Table } from "../components/table";
+import { Ago, Status } from "../components/text";
+import { matchText, meshctl } from "../format";
+import { FlowTable } from "../panels/flows";
+import { IntentionDialog, IntentionTable, endpointColumns, ruleText } from "../panels/intentions";
+import { ReviewDialog, YamlDialog } from "../panels/review";
+import { useParams } from "../router";
+import { clock, useStore } from "../store";
+
+function Rules() {
+  const action = useReplica<{ DefaultAction: string }>("mesh/intentions/default", POLICY).data?.DefaultAction;
+  const opposite = action === "deny" ? "allow" : "deny";
+  return (
+    <>
+      <div class="toolbar">
+        <Filter label="Filter intentions" />
+        <Choice
+          param="action"
+          label="Action"
+          options={{ "": "All", allow: "Allow", deny: "Deny", audit: "Audit" }}
+        />
+        {action && (
+          <>
+            <span class="note right">Default action</span>
+            <Status state={action} />
+            <WriteButton
+              kind="small"
+              needs="intention:write:*"
+              onClick={() =>
+                dialog.set(
+                  <ReviewDialog
+                    title={`Change the default action to ${opposite}`}
+                    draft={{ DefaultAction: opposite }}
+                  />,
+                )
+              }
+            >
+              Change…
+            </WriteButton>
+          </>
+        )}
+      </div>
+      <div class="card">
+        <IntentionTable />
+      </div>
+    </>
+  );
+}
+
+function Audits() {
+  return (
+    <Card title="Audited calls" note="Calls from the last 24 hours that only an audit allowed">
+      <Loaded result={useFlows({ since: "24h" })}>
+        {({ Flows }) => (
+          <FlowTable
+            flows={Flows.filter((flow) => flow.Audited)}
+            empty={
+              <Empty icon="intentions" title="No audited calls">
+                Set an intention to Audit to see what denying it would break.
+              </Empty>
+            }
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function GrantDialog() {
+  const [source, setSource] = useState("");
+  const [destination, setDestination] = useState("");
+  const [lifetime, setLifetime] = useState("1h");
+  const [reason, setReason] = useState("");
+  return (
+    <FormDialog
+      title="Grant temporary access"
+      submit="Grant access"
+      action={() =>
+        json(url("mesh/grants", { source, destination }), {
+          method: "PUT",
+          body: { For: lifetime, Why: reason },
+        })
+      }
+    >
+      <div class="fields">
+        <Field label="Source" required suggest="services" value={source} onChange={setSource} />
+        <Field
+          label="Destination"
+          required
+          suggest="services"
+          value={destination}
+          onChange={setDestination}
+        />
+        <Field label="Duration" required value={lifetime} onChange={setLifetime} />
+      </div>
+      <Field label="Reason" required value={reason} onChange={setReason} />
+    </FormDialog>
+  );
+}
+
+function Grants() {
+  const now = useStore(clock);
+  const state = (grant: Grant) =>
+    grant.EndedAt ? "revoked" : Date.parse(grant.Until) > now ? "active" : "expired";
+  const revoke = (grant: Grant) =>
+    dialog.set(
+      <FormDialog
+        title="Revoke grant"
+        submit="Revoke"
+        danger
+        action={() =>
+          json(url("mesh/grants", { source: grant.SourceName, destination: grant.DestinationName }), {
+            method: "DELETE",
+          })
+        }
+      >
+        <p>Intentions will apply to {ruleText(grant)} again, including its open connections.</p>
+      </FormDialog>,
+    );
+  return (
+    <Card
+      title="Temporary grants"
+      note="A grant overrides intentions until it expires"
+      actions={
+        <WriteButton kind="small" onClick={() => dialog.set(<GrantDialog />)}>
+          New grant
+        </WriteButton>
+      }
+    >
+      <Loaded result={useReplica<Grant[]>("mesh/grants", POLICY)}>
+        {(grants) => (
+          <Table
+            label="Grants"
+            rows={grants}
+            rowKey={(grant) => grant.ID}
+            empty={<Empty icon="history" title="No grants that you can read" />}
+            columns={[
+              { title: "State", width: 110, value: state, cell: (grant) => <Status state={state(grant)} /> },
+              ...endpointColumns,
+              { title: "Reason", value: (grant) => grant.Why },
+              { title: "Granted by", value: (grant) => grant.By },
+              { title: "Ends", width: 110, cell: (grant) => <Ago time={grant.EndedAt ?? grant.Until} /> },
+              {
+                title: "Manage",
+                width: 110,
+                right: true,
+                cell: (grant) =>
+                  state(grant) === "active" && (
+                    <WriteButton
+                      kind="small"
+                      needs={`intention:write:${grant.DestinationName}`}
+                      onClick={() => revoke(grant)}
+                    >
+                      Revoke…
+                    </WriteButton>
+                  ),
+              },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function Suggestions() {
+  const { service, since = "24h" } = useParams();
+  const result = useOperator<{ Intentions: Intention[]; Notes: string[]; Text: string }>(
+    url("mesh/suggest", { service, since }),
+    { every: 30 },
+  );
+  const { data } = result;
+  return (
+    <>
+      <ParamForm
+        submit="Suggest"
+        fields={{
+          service: { label: "Service", suggest: "services", placeholder: "All" },
+          since: { label: "Period", placeholder: "24h" },
+        }}
+      />
+      <Card
+        title="Suggested intentions"
+        note="These allow only the recorded traffic"
+        actions={
+          !!data?.Intentions.length && (
+            <WriteButton
+              kind="small"
+              onClick={() =>
+                dialog.set(<YamlDialog title="Apply suggested intentions" initial={data.Text} />)
+              }
+            >
+              Review and apply…
+            </WriteButton>
+          )
+        }
+      >
+        <Loaded result={result}>
+          {({ Intentions, Notes }) => (
+            <>
+              {Notes.map((note) => (
+                <Notice key={note} tone="neutral">
+                  {note}
+                </Notice>
+              ))}
+              <Table
+                label="Suggestions"
+                rows={Intentions}
+                empty={
+                  <Empty title="Nothing to suggest">No allowed calls were recorded in this period.</Empty>
+                }
+                columns={[
+                  ...endpointColumns,
+                  {
+                    title: "Allows",
+                    value: (rule) =>
+                      rule.Permissions?.map((each) => matchText(each.HTTP)).join("; ") || "All calls",
+                  },
+                ]}
+              />
+            </>
+          )}
+        </Loaded>
+      </Card>
+    </>
+  );
+}
+
+export function IntentionsScreen() {
+  const { tab = "", service, since = "24h" } = useParams();
+  const commands: Partial<Record<string, string>> = {
+    audits: "meshctl flows --since 24h",
+    grants: "meshctl intentions grants",
+    suggestions: meshctl("intentions suggest", [], { service, since }),
+  };
+  return (
+    <Page
+      title="Intentions"
+      note="Which services may call each other"
+      command={commands[tab] ?? "meshctl intentions list"}
+      actions={
+        <WriteButton kind="primary" onClick={() => dialog.set(<IntentionDialog />)}>
+          New intention
+        </WriteButton>
+      }
+    >
+      <Tabs tabs={{ "": "Rules", audits: "Audits", grants: "Grants", suggestions: "Suggestions" }} />
+      {!tab && <Rules />}
+      {tab === "audits" && <Audits />}
+      {tab === "grants" && <Grants />}
+      {tab === "suggestions" && <Suggestions />}
+    </Page>
+  );
+}

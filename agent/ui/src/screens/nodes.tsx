@@ -1,0 +1,211 @@
+import { useMemo } from "preact/hooks";
+import { site } from "../api/client";
+import { useQuery } from "../api/query";
+import { CATALOG, useNodeQuery, useReplica, useSummary } from "../api/reads";
+import type { CatalogNode, Check, Connection, Counts, Diagnosis, Member, Service } from "../api/types";
+import { Filter, Tabs } from "../components/controls";
+import { Card, Empty, Loaded, Page } from "../components/layout";
+import { Table, numeric } from "../components/table";
+import { Facts, NodeLink, Status, Tags, pairText } from "../components/text";
+import { NONE, SEVERITY, bytes, count, duration, meshctl, pairs, plural, search } from "../format";
+import { FailingChecks, HealthFilter, InstanceTable, instancesColumn, statusColumn } from "../panels/catalog";
+import { Findings } from "../panels/findings";
+import { pairColumn } from "../panels/rates";
+import { HistoryCard } from "../panels/timeline";
+import { href, useParams } from "../router";
+
+const GOSSIP_STATES = ["unknown", "alive", "leaving", "left", "failed"];
+const gossipState = (member?: Member) => (member ? (GOSSIP_STATES[member.Status] ?? "unknown") : "no agent");
+
+function useMembers() {
+  const { data } = useQuery<Member[]>("agent/members", { every: 5, local: true });
+  return useMemo(() => data && new Map(data.map((member) => [member.Name, member])), [data]);
+}
+
+export function NodesScreen() {
+  const { q, status } = useParams();
+  const summary = useSummary("nodes");
+  const members = useMembers();
+  const version = (row: Counts) => members?.get(row.Name)?.Tags.build ?? NONE;
+  const gossip = (row: Counts) => gossipState(members?.get(row.Name));
+  return (
+    <Page
+      title="Nodes"
+      note={summary.data?.Filtered && "Limited to what your token can read"}
+      command="meshctl nodes"
+    >
+      <HealthFilter label="Filter by name, address or version" rows={summary.data?.Nodes} />
+      <div class="card">
+        <Loaded result={summary}>
+          {({ Nodes }) => (
+            <Table
+              label="Nodes"
+              rowKey={(row) => row.Name}
+              rows={search(
+                Nodes.filter((row) => !status || row.Status === status),
+                q,
+                (row) => `${row.Name} ${row.Address} ${version(row)}`,
+              )}
+              empty={
+                !Nodes.length && (
+                  <Empty icon="access" title="No nodes that you can read">
+                    Listing nodes requires node:read.
+                  </Empty>
+                )
+              }
+              columns={[
+                statusColumn,
+                {
+                  title: "Node",
+                  value: (row) => row.Name,
+                  cell: (row) => (
+                    <>
+                      <NodeLink name={row.Name} />{" "}
+                      {row.Name === site.Node && <span class="tag">this agent</span>}
+                    </>
+                  ),
+                },
+                { title: "Address", value: (row) => row.Address },
+                instancesColumn,
+                { title: "Role", width: 90, value: (row) => (row.Server ? "Server" : "Client") },
+                {
+                  title: "Gossip",
+                  width: 120,
+                  value: gossip,
+                  cell: (row) => members && <Status state={gossip(row)} />,
+                },
+                { title: "Version", width: 100, value: version },
+              ]}
+            />
+          )}
+        </Loaded>
+      </div>
+    </Page>
+  );
+}
+
+function NodeSummary({ name }: { name: string }) {
+  const result = useReplica<{ Node: CatalogNode | null; Services: Service[] | null } | null>(
+    `catalog/node-services/${encodeURIComponent(name)}`,
+    CATALOG,
+  );
+  const checks = useReplica<Check[]>(`health/node/${encodeURIComponent(name)}`, CATALOG);
+  const members = useMembers();
+  return (
+    <Loaded result={result}>
+      {(data) => {
+        const node = data?.Node;
+        if (!node)
+          return <Empty title="Node not found">It is not registered, or your token lacks node:read.</Empty>;
+        return (
+          <>
+            <div class="card">
+              <Facts
+                facts={{
+                  Gossip: members && <Status state={gossipState(members.get(name))} />,
+                  Address: node.Address,
+                  Version: node.Version,
+                  "Node ID": node.ID || undefined,
+                  Metadata: pairs(node.Meta).length ? <Tags tags={pairs(node.Meta)} /> : undefined,
+                }}
+              />
+            </div>
+            <Loaded result={checks}>
+              {(all) => (
+                <>
+                  <FailingChecks checks={all} />
+                  <Card title="Services">
+                    <InstanceTable
+                      linkTo="Service"
+                      instances={(data.Services ?? []).map((service) => ({
+                        Node: node,
+                        Service: service,
+                        Checks: all.filter((check) => !check.ServiceID || check.ServiceID === service.ID),
+                      }))}
+                    />
+                  </Card>
+                </>
+              )}
+            </Loaded>
+          </>
+        );
+      }}
+    </Loaded>
+  );
+}
+
+function Doctor({ name }: { name: string }) {
+  const result = useNodeQuery<Diagnosis>("mesh/doctor", name, 30);
+  const findings = result.data?.Findings.toSorted((a, b) => SEVERITY[a.Level] - SEVERITY[b.Level]) ?? [];
+  return (
+    <Card
+      title="Findings"
+      note={
+        result.data &&
+        `${plural(findings.filter((each) => each.Level !== "ok").length, "problem")} in ${plural(findings.length, "check")}`
+      }
+    >
+      <Loaded result={result}>{() => <Findings findings={findings} />}</Loaded>
+    </Card>
+  );
+}
+
+function OpenConnections({ name }: { name: string }) {
+  const { q } = useParams();
+  const result = useNodeQuery<{ Total: number; Connections: Connection[] }>("mesh/connections", name, 3);
+  return (
+    <Card
+      title="Open connections"
+      note={result.data && count(result.data.Total)}
+      actions={<Filter label="Filter by service" />}
+    >
+      <Loaded result={result}>
+        {({ Connections }) => (
+          <Table<Connection>
+            label="Connections"
+            rows={search(Connections, q, pairText)}
+            empty={!q && <Empty title="No open connections" />}
+            columns={[
+              pairColumn,
+              {
+                title: "Direction",
+                width: 100,
+                value: (row) => (row.Side === "source" ? "outbound" : "inbound"),
+              },
+              { title: "Peer node", value: (row) => row.Peer || NONE },
+              { title: "Client address", value: (row) => row.From },
+              numeric("Sent", (row) => row.Sent, bytes),
+              numeric("Received", (row) => row.Received, bytes),
+              { title: "Age", width: 110, right: true, cell: (row) => duration(row.Age) },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+export function NodeScreen({ name }: { name: string }) {
+  const { tab = "" } = useParams();
+  return (
+    <Page
+      title={name}
+      command={
+        ["doctor", "connections", "history"].includes(tab)
+          ? meshctl(tab, [], { node: name })
+          : "meshctl nodes"
+      }
+      actions={
+        <a class="button" href={href("traffic", { tab: "tap", node: name })}>
+          Tap
+        </a>
+      }
+    >
+      <Tabs tabs={{ "": "Summary", doctor: "Doctor", connections: "Connections", history: "History" }} />
+      {!tab && <NodeSummary name={name} />}
+      {tab === "doctor" && <Doctor name={name} />}
+      {tab === "connections" && <OpenConnections name={name} />}
+      {tab === "history" && <HistoryCard filter={{ node: name }} />}
+    </Page>
+  );
+}

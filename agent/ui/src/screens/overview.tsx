@@ -1,0 +1,222 @@
+import { useMemo } from "preact/hooks";
+import { link } from "../api/live";
+import type { Result } from "../api/query";
+import {
+  useAuthority,
+  useAutopilot,
+  useCertificates,
+  useFlows,
+  useHistory,
+  useRollout,
+  useSummary,
+  useTraffic,
+} from "../api/reads";
+import type { Authority, Autopilot, Certificates, Counts, Rates, Rollout } from "../api/types";
+import { Period } from "../components/controls";
+import { Icon } from "../components/icon";
+import { Card, Empty, Loaded, Page } from "../components/layout";
+import { Table } from "../components/table";
+import { Ago, PairLinks, ServiceLink, Status, pairText, toneOf, type Tone } from "../components/text";
+import { NONE, count, plural, span, worstFirst } from "../format";
+import { Checks } from "../panels/findings";
+import { ExplainLink, requestText, stillDenied } from "../panels/flows";
+import { HIGH_ERROR_RATE, TrafficCharts, rateColumns } from "../panels/rates";
+import { Timeline } from "../panels/timeline";
+import { href, useParams } from "../router";
+import { useStore } from "../store";
+
+const ITEMS_SHOWN = 6;
+const DAY_SECONDS = 86400;
+type Reading = [tone: Tone, value: string, detail: string];
+
+function Tile<T>({
+  title,
+  to,
+  result,
+  read,
+}: {
+  title: string;
+  to: string;
+  result: Result<T>;
+  read: (data: T) => Reading;
+}) {
+  const missing = !result.error
+    ? "Loading…"
+    : result.error.status === 403
+      ? "Permission required"
+      : "Unavailable";
+  const [tone, value, detail]: Reading =
+    result.data && !result.error ? read(result.data) : ["neutral", NONE, missing];
+  // Cached data cannot vouch for the present.
+  const isStale = useStore(link) !== "live" && tone === "good";
+  return (
+    <a class={`card tile ${tone}`} href={to}>
+      <span class="muted">{title}</span>
+      <strong>{value}</strong>
+      {isStale ? <Status state="last known state" /> : <Status tone={tone} state={detail} />}
+    </a>
+  );
+}
+
+function readHealth(rows: Counts[]): Reading {
+  if (!rows[0]) return ["neutral", "0", "None visible"];
+  const failing = rows.filter((row) => row.Status !== "passing").length;
+  return [
+    toneOf(rows[0].Status),
+    `${count(rows.length - failing)} of ${count(rows.length)}`,
+    failing ? `${count(failing)} with failing checks` : "All healthy",
+  ];
+}
+
+function readQuorum({ Healthy, FailureTolerance, Servers }: Autopilot): Reading {
+  return [
+    !Healthy ? "bad" : FailureTolerance ? "good" : "neutral",
+    `${Servers.filter((server) => server.Healthy).length} of ${Servers.length}`,
+    FailureTolerance ? `Tolerates ${plural(FailureTolerance, "failure")}` : "No redundancy",
+  ];
+}
+
+function readExpiry({ Certificates: all }: Certificates, authority?: Authority): Reading {
+  const remaining = (time: string) => (Date.parse(time) - Date.now()) / 1000;
+  const root = authority?.Roots.find((each) => each.State === "signing");
+  if (root && remaining(root.NotAfter) < 30 * DAY_SECONDS)
+    return ["bad", span(remaining(root.NotAfter)), "The root CA expires"];
+  // A certificate that has been renewed stays in the list until it expires.
+  const newest = new Map<string, number>();
+  for (const each of all) {
+    const holder = `${each.Node}/${each.Service}`;
+    if (!each.RevokedAt) newest.set(holder, Math.max(newest.get(holder) ?? 0, remaining(each.ValidBefore)));
+  }
+  if (!newest.size) return ["neutral", NONE, "None issued"];
+  const first = [...newest.values()].reduce((a, b) => Math.min(a, b));
+  return first < DAY_SECONDS
+    ? ["warn", span(first), "Not yet renewed"]
+    : ["good", span(first), "Renews automatically"];
+}
+
+const readRollout = ({ Applied, Nodes }: Rollout): Reading => [
+  Applied < Nodes ? "warn" : "good",
+  `${count(Applied)} of ${count(Nodes)}`,
+  Applied < Nodes ? `${plural(Nodes - Applied, "node")} behind` : "All nodes current",
+];
+
+const shownOf = (total = 0) => total > ITEMS_SHOWN && `${ITEMS_SHOWN} of ${count(total)}`;
+
+function DeniedCalls({ since }: { since: string }) {
+  const flows = useFlows({ since });
+  const denied = useMemo(() => stillDenied(flows.data?.Flows ?? []), [flows.data]);
+  return (
+    <Card
+      title="Denied calls"
+      note={shownOf(denied.length)}
+      actions={<a href={href("graph", { since })}>View graph</a>}
+    >
+      <Loaded result={flows}>
+        {() =>
+          denied.length ? (
+            <ul class="list">
+              {denied.slice(0, ITEMS_SHOWN).map((flow) => (
+                <li key={pairText(flow) + requestText(flow)} class="inline">
+                  <Icon name="bad" />
+                  <div class="grow">
+                    <PairLinks pair={flow} />
+                    <p class="muted">
+                      <code>{requestText(flow)}</code> · {plural(flow.Count, "call")} ·{" "}
+                      <Ago time={flow.LastSeen} />
+                    </p>
+                  </div>
+                  <ExplainLink flow={flow} />
+                </li>
+              ))}
+            </ul>
+          ) : (
+            <Empty icon="good" title="No calls are being denied" />
+          )
+        }
+      </Loaded>
+    </Card>
+  );
+}
+
+export function OverviewScreen() {
+  const { since = "5m" } = useParams();
+  const summary = useSummary();
+  const traffic = useTraffic({ since });
+  const authority = useAuthority().data;
+  const errors = (rates: Rates) => (rates.Failed >= HIGH_ERROR_RATE ? rates.Failed : 0);
+  const top = traffic.data?.Services.toSorted((a, b) => errors(b) - errors(a)).slice(0, ITEMS_SHOWN) ?? [];
+  return (
+    <Page
+      title="Overview"
+      note={summary.data?.Filtered && "Limited to what your token can read"}
+      command="meshctl health"
+      actions={<Period />}
+    >
+      <div class="tiles">
+        <Tile
+          title="Healthy services"
+          to={href("services")}
+          result={summary}
+          read={(data) => readHealth(data.Services)}
+        />
+        <Tile
+          title="Healthy nodes"
+          to={href("nodes")}
+          result={summary}
+          read={(data) => readHealth(data.Nodes)}
+        />
+        <Tile title="Server quorum" to={href("cluster")} result={useAutopilot()} read={readQuorum} />
+        <Tile title="Policy rollout" to={href("cluster")} result={useRollout()} read={readRollout} />
+        <Tile
+          title="Next certificate expiry"
+          to={href("cluster", { tab: "certificates" })}
+          result={useCertificates()}
+          read={(data) => readExpiry(data, authority)}
+        />
+      </div>
+      <TrafficCharts result={traffic} />
+      <div class="columns">
+        <div class="stack">
+          <Card
+            title="Failing checks"
+            note={shownOf(summary.data?.FailingTotal)}
+            actions={<a href={href("services")}>View services</a>}
+          >
+            <Loaded result={summary}>
+              {({ Failing }) =>
+                Failing.length ? (
+                  <Checks checks={worstFirst(Failing).slice(0, ITEMS_SHOWN)} />
+                ) : (
+                  <Empty icon="good" title="No failing checks" />
+                )
+              }
+            </Loaded>
+          </Card>
+          <DeniedCalls since={since} />
+          {top.length > 0 && (
+            <Card
+              title="Top services"
+              note="By errors, then traffic"
+              actions={<a href={href("traffic", { since })}>View traffic</a>}
+            >
+              <Table
+                label="Top services"
+                rows={top}
+                rowKey={(row) => row.Destination}
+                columns={[
+                  { title: "Service", cell: (row) => <ServiceLink name={row.Destination} /> },
+                  ...rateColumns((row: Rates) => row),
+                ]}
+              />
+            </Card>
+          )}
+        </div>
+        <Card title="Latest policy and route changes" actions={<a href={href("history")}>View history</a>}>
+          <Loaded result={useHistory({ undoable: true, limit: 8 })}>
+            {({ Entries }) => <Timeline entries={Entries} expand />}
+          </Loaded>
+        </Card>
+      </div>
+    </Page>
+  );
+}

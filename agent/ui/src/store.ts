@@ -1,0 +1,36 @@
+import { useLayoutEffect, useState } from "preact/hooks";
+
+/** A value outside the component tree that components can subscribe to. */
+export class Store<T> {
+  readonly listeners = new Set<() => void>();
+
+  constructor(public value: T) {}
+
+  set(value: T) {
+    if (value === this.value) return;
+    this.value = value;
+    for (const listener of [...this.listeners]) listener();
+  }
+
+  subscribe(listener: () => void) {
+    this.listeners.add(listener);
+    return () => {
+      this.listeners.delete(listener);
+    };
+  }
+}
+
+export function useStore<T>(store: Store<T>): T {
+  const [, update] = useState(store.value);
+  useLayoutEffect(() => store.subscribe(() => update(store.value)), [store]);
+  return store.value;
+}
+
+export const visible = new Store(!document.hidden);
+document.addEventListener("visibilitychange", () => visible.set(!document.hidden));
+
+/** The time, updated every second while the tab is visible. */
+export const clock = new Store(Date.now());
+setInterval(() => {
+  if (visible.value) clock.set(Date.now());
+}, 1000);
