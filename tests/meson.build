@@ -107,6 +107,7 @@ test('upgrade_fixtures', requires, args: [needs_bpf, '--', files('upgrade/fixtur
 subdir('contract')
 subdir('clients')
 subdir('docs')
+subdir('ui')
 
 # docs/reference/cli.md is what the command table says: build/.../meshctl completion --format markdown > docs/reference/cli.md
 test('docs_cli', find_program('bash'),

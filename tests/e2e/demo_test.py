@@ -10,7 +10,7 @@ import shutil
 import sys
 import tempfile
 
-from harness import PYTHON, Steps, as_user, expect, run, wait_until
+from harness import PYTHON, Http, Steps, as_user, expect, run, wait_until
 from mesh import Programs
 from transcript import ROOT
 
@@ -25,6 +25,9 @@ def keep_and_stop(command, user):
         expect(all(len(line) <= 100 for line in output.splitlines() if line.startswith("ok")), "a long line")
         used = run([*user, "bash", "-ec", "\n".join(hints)], timeout=60)[1]
         expect(len(re.findall(r"-> web .*GET / .*200", used)) == 5, f"tap shows no traffic:\n{used}")
+        address = re.search(r"http://(\S+)/ui/", used)[1]
+        expect(f"http://{address}/ui/" in output, "the demo does not print the web UI's address")
+        expect(b"<title>meshd" in Http(address).call("GET", "/ui/")[2], "the web UI is not reachable")
     finally:
         run([*user, "bash", "-c", stop])
     wait_until("cleanup", lambda: not os.path.exists(folder), 60)

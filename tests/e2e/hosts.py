@@ -9,6 +9,7 @@ Needs root. A host's programs see its own network, and its /etc/resolv.conf (fil
 namespaces is changed; leaving the block stops every program by pid and removes the namespaces.
 """
 
+import ctypes
 import json
 import os
 import shutil
@@ -55,6 +56,11 @@ class Host:
         """The command as it runs in this host, by default as root. ip execs it: its pid is the program's."""
         own_etc = ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc && exec "$@"', self.own_etc] if self.own_etc else []
         return ["ip", "netns", "exec", self.namespace, *own_etc, *as_user(user), *command]
+
+    def enter(self):
+        """Moves the calling thread, and whatever it starts later, into this host's network."""
+        with open(f"/run/netns/{self.namespace}") as namespace:
+            expect(ctypes.CDLL(None).setns(namespace.fileno(), 0) == 0, f"cannot enter {self.namespace}")
 
     def run(self, command, timeout=30.0, check=True, user=None):
         return run(self.inside(command, user), timeout=timeout, check=check)

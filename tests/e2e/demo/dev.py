@@ -66,6 +66,7 @@ class DevSteps:
         return [f"PATH={shlex.quote(os.path.dirname(self.programs.meshctl))}:$PATH",
                 f"export MESHD_HTTP_ADDR={self.dev.http_address}",
                 f"curl -s {self.upstream}",
+                f"meshctl ui     # the web UI is at http://{self.dev.http_address}/ui/",
                 "meshctl top",
                 "meshctl tap --to web --limit 5",
                 "meshctl explain shop web"]

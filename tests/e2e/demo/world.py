@@ -8,6 +8,7 @@ from harness import expect, wait_until
 from hosts import Load
 from mesh import MeshHost
 from programs import Nginx, PostgreSQL, Redis, find
+from web_ui import forward_api, plant_problems
 
 AGENT_USER = "nobody"  # the agents' user: they need no privilege; packages make a user of their own
 PAGE = "a page that only the two ends may read, from {}"
@@ -98,8 +99,12 @@ class World:
                 out.write(f'#!/bin/sh\nexec {enter} "${{@:-bash}}"\n')
             os.chmod(path, 0o755)
         a = self.a.name
+        plant_problems(self)
+        port = forward_api(self.a.host)
+        link = f"{a} meshctl ui" + ("" if port == 8500 else f" | sed s/:8500/:{port}/")
         return [f"PATH={shlex.quote(os.path.dirname(path))}:$PATH     # in a root shell",
                 f"{a} meshctl members     # {a} to {self.e.name} run a command on that host",
+                f"{link}     # a sign-in link for the web UI at http://127.0.0.1:{port}/ui/",
                 f"{a} curl -s http://web.mesh/",
                 f"{a} meshctl top",
                 f"{a} meshctl tap --to web --limit 5",

@@ -1,0 +1,430 @@
+#!/usr/bin/python3
+"""usage: ui_test.py BUILD GROUP_OR_STEP...
+
+Uses the web UI in Chromium against a real mesh, and verifies the results through the API and meshctl.
+"""
+
+import gzip
+import itertools
+import json
+import re
+import shlex
+import sys
+
+from browser import ActionChains, Browser, Keys
+from harness import Daemon, Http, Steps, expect
+from mesh import end, open_port
+from shop import KEYS, running_shop
+from views import visit_dialogs, visit_views
+
+MARKUP = "<img src=x onerror=alert(1)><b>bold</b>"
+NGINX = """daemon off; pid {folder}/nginx.pid; events {{}}
+http {{ access_log off; server {{ listen 8080; location /x/mesh/ {{
+  proxy_pass http://127.0.0.1:8500/;
+  proxy_set_header Host $http_host;
+  proxy_http_version 1.1;
+  proxy_buffering off;
+}} }} }}
+"""
+
+
+def static_files(shop, page):
+    http = Http("127.0.0.1:8500")
+    for path in ("/", "/ui"):
+        expect(http.call("GET", path)[1].get("location") == "ui/", f"{path} does not redirect")
+    for name in ("", "main.js", "main.css", "icon.svg", "licenses.txt"):
+        _, headers, packed = http.call("GET", f"/ui/{name}", headers={"Accept-Encoding": "gzip"})
+        expect(gzip.decompress(packed) == http.call("GET", f"/ui/{name}")[2], f"{name}: encodings differ")
+        expect("default-src 'none'" in headers["content-security-policy"], f"{name} has no CSP")
+        expect(http.call("GET", f"/ui/{name}", headers={"If-None-Match": headers["etag"]})[0] == 304, name)
+
+
+def find_the_failing_instance(shop, page):
+    page.open("overview", "payments on shop-c", "connection pool exhausted")
+    page.click("payments", row="shop-c")
+    page.see("2 of 3 instances healthy", "10.77.0.13:7005")
+    link = page.find("a", "Dashboard ↗").get_attribute("href")
+    expect(link == "http://grafana.test/d/payments", f"the dashboard link is {link}")
+
+
+def reports_is_allowed(shop):
+    return shop.api.json("/v1/connect/intentions/check", source="reports", destination="orders")["Allowed"]
+
+
+def preview_and_allow(shop, page):
+    explained = json.loads(
+        shop.agent.ctl("explain", "reports", "orders", "GET", "/orders", "--json", check=False))
+    page.see("This call is denied", *(each["What"] for each in explained["Findings"]))
+    page.click("Allow…")
+    page.see("Newly allowed reports → orders, GET /orders")
+    expect(not reports_is_allowed(shop), "the preview changed the policy")
+    page.click("Save")
+    page.see("in effect on 3 of 3 nodes")
+    shop.server.ctl("intentions", "check", "reports", "orders")
+
+
+def allow_the_denied_call(shop, page):
+    page.open("overview")
+    page.click("Explain", row="reports → orders")
+    preview_and_allow(shop, page)
+    page.click("Done")
+    page.see("allowed by intention")
+
+
+def undo_the_route_change(shop, page):
+    page.open("overview")
+    page.click("Undo…", row="(deploy-pipeline)")
+    page.fill("Reason", "too much traffic on v2")
+    page.click("Undo change")
+    page.gone("dialog")
+    page.see("too much traffic on v2")
+    weights = [split["Weight"] for split in shop.api.json("/v1/config/service-splitter/catalog")["Splits"]]
+    expect(weights == [90, 10], f"the weights are {weights}")
+
+
+def register_probe(shop, **fields):
+    shop.api.put("/v1/agent/service/register", {
+        "Name": "probe", "Check": {"CheckID": "probe", "TTL": "1h", "Status": "passing"}, **fields})
+
+
+def live_updates_show_markup_as_text(shop, page):
+    def see_markup():
+        page.see(MARKUP)
+        expect(not page.count("main img, main b"), "markup became elements")
+    page.open("services")
+    register_probe(shop, Tags=[MARKUP])
+    see_markup()
+    page.open("overview", "Failing checks")
+    shop.api.put("/v1/agent/check/update/probe", {"Status": "critical", "Output": MARKUP})
+    see_markup()
+    shop.api.put("/v1/kv/markup", MARKUP)
+    page.open("kv?key=markup", "Modify index")
+    see_markup()
+    page.open("traffic?tab=tap&destination=cart&path=/markup", "Streaming")
+    page.wait("tapping a path with markup", lambda: shop.agent.curl(
+        "http://127.0.0.1:9001/markup/<b>x</b>", user=57000) and "/markup/%3Cb%3Ex" in page.text())
+    shop.api.put("/v1/agent/service/deregister/probe")
+
+
+def every_view_and_its_command(shop, page):
+    commands = {page.run("return document.querySelector('.page-head code').textContent")
+                for _ in visit_views(page)}
+    for command in commands:
+        if not re.search("SOURCE|FROM", command):
+            words = shlex.split(command)[1:]
+            words += ["--for", "1s"] if words[0] in ("tap", "top") else []
+            status, out, errors = shop.server.host.run(
+                [shop.server.programs.meshctl, *words, "--address", shop.server.socket], check=False)
+            expect(status == 0 or (out and not errors), f"{command}: {errors}")
+
+
+def every_view_behind_nginx(shop, page):
+    host = shop.agent.host
+    with open(host.path("nginx.conf"), "w") as out:
+        out.write(NGINX.format(folder=host.folder))
+    host.start(["nginx", "-e", "stderr", "-c", host.path("nginx.conf")], "nginx")
+    page.wait("nginx listens", lambda: open_port(host, 8080))
+    direct, page.base = page.base, "http://proxy.test:8080/x/mesh/ui/"
+    page.driver.get("http://proxy.test:8080/x/mesh/")
+    page.click("Sign in")
+    page.see("not encrypted")
+    expect(not page.count("dialog input"), "a token can be pasted over plain HTTP")
+    page.driver.get(shop.sign_in_link().replace(direct, page.base))
+    page.find("button", "Sign out")
+    visited = [*visit_views(page), *visit_dialogs(page)]
+    page.base = direct
+    return f"{len(visited)} views and dialogs"
+
+
+def graph_stays_still(shop, page):
+    def read(selector, what):
+        return page.run(f"return [...document.querySelectorAll('{selector}')].map((each) => each.{what})")
+    page.open("graph", "req/s")
+    page.wait("drawing all edges", lambda: page.count(".edge") == len(shop.calls))
+    page.click("cart: 2 of 2 healthy")
+    page.click("Zoom in")
+    places, figures = read(".vertex, .viewport", "getAttribute('transform')"), read(".edge", "innerHTML")
+    page.wait("new figures", lambda: read(".edge", "innerHTML") != figures)
+    expect(read(".vertex, .viewport", "getAttribute('transform')") == places, "the graph moved")
+    expect(page.count(".vertex[aria-pressed=true]") == 1, "the selection was lost")
+    page.click("Fit")
+
+
+def allow_from_an_edge_and_undo(shop, page):
+    page.open("graph")
+    page.click("reports → orders: denied")
+    preview_and_allow(shop, page)
+    page.click("Undo…")
+    page.fill("Reason", "a mistake" + Keys.ENTER)
+    page.wait("denying the call again", lambda: not reports_is_allowed(shop))
+
+
+def ten_windows(shop, page):
+    register_probe(shop)
+    first = page.driver.current_window_handle
+    for _ in range(10):
+        page.driver.switch_to.new_window("window")
+        page.open("services?q=probe", "1 of 1 instance")
+    # Otherwise this test would pass as soon as a blocking query timed out and freed a connection.
+    locks = page.driver.execute_async_script("navigator.locks.query().then(arguments[0])")
+    expect(len(locks["held"]) <= 1 and not locks["pending"], f"several windows block: {locks}")
+    shop.api.put("/v1/agent/check/fail/probe")
+    for window in set(page.driver.window_handles) - {first}:
+        page.driver.switch_to.window(window)
+        page.see("0 of 1 instance")
+        page.driver.close()
+    page.driver.switch_to.window(first)
+
+
+def value_of(shop, key):
+    return shop.api.call("GET", f"/v1/kv/{key}?raw")[2]
+
+
+def save(page, button="Save"):
+    page.click(button)
+    page.gone("dialog")
+
+
+def key_conflict(shop, page):
+    page.open("kv?key=release", "2.14.0")
+    page.click("Edit")
+    page.fill("Value", "mine")
+    shop.api.put("/v1/kv/release", b"theirs")
+    page.click("Save")
+    page.see("Conflict", "- theirs", "+ mine")
+    expect(value_of(shop, "release") == b"theirs", "the other edit was overwritten")
+    save(page, "Save anyway")
+    expect(value_of(shop, "release") == b"mine", "the edit was not saved")
+    page.check_console(409)
+
+
+def values_flags_and_locks_survive(shop, page):
+    session = json.loads(shop.api.put("/v1/session/create", {"Name": "indexer"}))["ID"]
+    for number, value in enumerate((KEYS["assets/logo"], b"a\r\nb\n", "\ufeffé😀\n".encode(), b"")):
+        key = f"exact/{number}"
+        shop.api.put(f"/v1/kv/{key}?flags={2**64 - 3}&acquire={session}", value)
+        page.open(f"kv?key={key}", key, "indexer on shop-a")
+        page.click("Edit")
+        save(page)
+        stored = shop.api.json(f"/v1/kv/{key}")[0]
+        expect(value_of(shop, key) == value, f"{value} changed")
+        expect((stored["Flags"], stored["Session"]) == (2**64 - 3, session), stored)
+
+
+def create_search_and_delete_a_key(shop, page):
+    key = "odd/a b?#%+é"
+    page.open("kv")
+    page.click("New key")
+    page.fill("Key", key)
+    page.fill("Value", "created")
+    save(page)
+    page.open("kv", "Select a key")
+    page.fill("Search key names", "b?#")
+    page.click(key)
+    page.see("created")
+    expect(shop.api.json("/v1/kv/odd/?keys") == [key], "the key has another name")
+    page.click("Delete…")
+    save(page, "Delete")
+    expect(shop.api.call("GET", "/v1/kv/odd/?keys")[0] == 404, "the key still exists")
+    page.check_console(404)
+
+
+def entry_errors_and_conflict(shop, page):
+    page.open("config?kind=service-splitter&name=catalog")
+    page.click("Edit")
+    page.fill("YAML", "kind: service-splitter\nname: catalog\nspilts: []")
+    page.see("Line 3")
+    page.fill("YAML", "kind: service-splitter\nname: catalog\nsplits: [{weight: 100, service_subset: v1}]")
+    page.find("button", "Save")
+    shop.split(33, shop.token)
+    page.click("Save")
+    page.see("Conflict", "67", "100")
+    path = "/v1/config/service-splitter/catalog"
+    expect(len(shop.api.json(path)["Splits"]) == 2, "the other edit was overwritten")
+    page.click("Save anyway")
+    page.click("Done")
+    expect(len(shop.api.json(path)["Splits"]) == 1, "the edit was not saved")
+    page.wait("showing the new entry", lambda: "100" in page.run(
+        "return document.querySelector('.source').textContent"))
+    page.click("Delete…")
+    save(page, "Delete")
+    expect(shop.api.call("GET", path)[0] == 404, "the entry still exists")
+    page.check_console(404)
+
+
+def intention_conflict(shop, page):
+    path = "/v1/connect/intentions/exact?source=cart&destination=redis"
+    page.open("intentions")
+    page.click("Edit", row="redis")
+    page.click("Audit")
+    page.find("button", "Save")
+    shop.set_intention("cart", "redis", "allow", Description="their note")
+    page.click("Save")
+    page.see("Conflict", "their note")
+    expect(not shop.api.json(path).get("Audit"), "the other edit was overwritten")
+    page.click("Save anyway")
+    page.click("Done")
+    expect(shop.api.json(path).get("Audit"), "the edit was not saved")
+    page.click("Delete…", row="redis")
+    page.see("Denied cart → redis")
+    page.click("Delete")
+    page.click("Done")
+    expect(shop.api.call("GET", path)[0] == 404, "the intention still exists")
+
+
+def suggestions_and_http_rules(shop, page):
+    page.open("intentions?tab=suggestions&service=payments")
+    for button in ("Review and apply…", "Save", "Done", "Rules"):
+        page.click(button)
+    page.click("Edit", row="POST /charges")
+    page.fill("Description", "card payments")
+    page.click("Save")
+    page.click("Done")
+    rule = shop.api.json("/v1/connect/intentions/exact", source="checkout", destination="payments")
+    expect(rule["Description"] == "card payments" and rule["Permissions"], rule)
+    page.open("explain?source=checkout&destination=payments&method=GET&path=/refunds")
+    for button in ("Allow…", "Save", "Done"):
+        page.click(button)
+    page.open("intentions", "allow GET /refunds*; allow POST /charges")
+    page.click("Edit", row="card payments")
+    page.click("Edit method, path and JWT rules as YAML")
+    page.click("Edit")
+    page.see("No changes yet")
+    page.press(Keys.ESCAPE)
+    page.gone("dialog")
+
+
+def grants_and_the_default_action(shop, page):
+    page.open("intentions?tab=grants")
+    page.click("New grant")
+    for label, text in (("Source", "reports"), ("Destination", "orders"), ("Reason", "export")):
+        page.fill(label, text)
+    save(page, "Grant access")
+    expect(reports_is_allowed(shop), "the grant has no effect")
+    page.click("Revoke…")
+    save(page, "Revoke")
+    expect(not reports_is_allowed(shop), "the grant still applies")
+    for button in ("Rules", "Change…", "Save", "Done"):
+        page.click(button)
+    expect(reports_is_allowed(shop), "the default action did not change")
+
+
+def narrow_token(shop, page):
+    page.open("access?tab=policy")
+    page.click("New policy")
+    page.fill("Name", "search-team")
+    page.fill("Rules", 'node_prefix "" { policy = "read" }')
+    save(page)
+    page.click("search-team")
+    page.fill("Rules", 'service "search" { policy = "write" }\n'
+                       'key_prefix "config/search/" { policy = "write" }')
+    save(page)
+    page.click("Tokens")
+    page.click("New token")
+    page.find("input", "search-team").send_keys(" ")
+    page.click("Save")
+    page.see("Copy the secret")
+    token = re.search(r"[0-9a-f-]{36}", page.text())[0]
+    page.click("Done")
+    sign_out(page)
+    page.sign_in(token)
+    for view, text in (("overview", "requires operator:read"), ("services", "search"), ("graph", "(hidden)"),
+                       ("traffic", "(hidden) → search"), ("services/search", "req/s"),
+                       ("kv", "config/search/")):
+        page.open(view, text)
+        page.gone(".loading")
+        expect(not re.search("payments|checkout|storefront|catalog", page.text()), f"{view}: {page.text()}")
+    for name in ("config/search/", "synonyms", "Edit"):
+        page.click(name)
+    page.fill("Value", "rug,carpet")
+    save(page)
+    expect(value_of(shop, "config/search/synonyms") == b"rug,carpet", "the edit was not saved")
+    page.open("intentions")
+    see_disabled(page, "intention:write")
+    shop.api.call("DELETE", "/v1/acl/token/" + json.loads(Http("127.0.0.1:8500").call(
+        "GET", "/v1/acl/token/self", headers={"X-Consul-Token": token})[2])["AccessorID"])
+    page.open("services", "token was deleted")
+    page.sign_in(shop.token)
+    page.check_console(403)
+
+
+def sign_out(page):
+    page.run("window.signedIn = true")
+    page.click("Sign out")
+    page.wait("reloading", lambda: not page.run("return window.signedIn"))
+
+
+def see_disabled(page, reason):
+    page.wait("disabling a button", lambda: page.count("[aria-disabled=true]"))
+    page.run("document.querySelector('[aria-disabled=true]').focus()")
+    page.wait(f"showing {reason!r}", lambda: reason in page.run(
+        "return document.activeElement.parentNode.innerText"))
+    page.press(Keys.ENTER)
+    expect(not page.count("dialog"), "a disabled button works")
+
+
+def servers_down(shop, page):
+    page.open("services", "payments")
+    shop.server.kill()
+    page.see("cannot reach a cluster leader")
+    page.driver.refresh()
+    page.see("Showing cached data from", "s ago", "2 of 3 instances")
+    page.open("services/payments", "connection pool exhausted")
+    page.open("intentions", "storefront")
+    see_disabled(page, "cannot reach a cluster leader")
+    shop.server.start_daemon("server")
+    page.find("button", "New intention")
+    page.check_console(500)
+
+
+def accessibility(shop, page):
+    views = itertools.chain(visit_views(page), visit_dialogs(page))
+    found = [each for _ in views for each in page.violations()]
+    expect(not found, "\n".join(found))
+
+
+def switch_to_the_keyboard(shop, page):
+    page.keyboard_only = True
+    ActionChains(page.driver).key_down(Keys.CONTROL).send_keys("k").key_up(Keys.CONTROL).perform()
+    page.press("paym")
+    page.see("payments service")
+    page.press(Keys.ENTER)
+    page.see("2 of 3 instances healthy")
+
+
+def sign_in_with_a_link(shop, page):
+    page.driver.get(shop.sign_in_link())
+    page.find("button", "Sign out")
+    expect("code" not in page.driver.current_url, "the code stays in the address bar")
+    expect(not page.driver.get_cookies() and not page.run("return localStorage.length"), "the token persists")
+
+
+GROUPS = {
+    "journeys": [static_files, find_the_failing_instance, undo_the_route_change, key_conflict,
+                 live_updates_show_markup_as_text, allow_the_denied_call],
+    "views": [every_view_and_its_command, every_view_behind_nginx, graph_stays_still,
+              allow_from_an_edge_and_undo, ten_windows, servers_down],
+    "editing": [switch_to_the_keyboard, values_flags_and_locks_survive, create_search_and_delete_a_key,
+                entry_errors_and_conflict, allow_from_an_edge_and_undo, intention_conflict,
+                suggestions_and_http_rules, grants_and_the_default_action, narrow_token],
+    "accessibility": [accessibility],
+}
+
+
+def main():
+    chosen = [step for name in sys.argv[2:] for step in GROUPS.get(name) or [globals()[name]]]
+    steps = Steps(Daemon.complaints)
+    with running_shop(sys.argv[1]) as shop:
+        with Browser() as page:
+            def run(step):
+                outcome = step(shop, page)
+                page.check_console()
+                return outcome
+            for step in [sign_in_with_a_link, *chosen]:
+                steps.step(step.__name__.replace("_", " "), lambda: run(step))
+        steps.step("stop the mesh", lambda: end(shop.hosts))
+    steps.finish()
+
+
+if __name__ == "__main__":
+    main()
