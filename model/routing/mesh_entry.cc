@@ -22,8 +22,6 @@ namespace {
 constexpr std::string_view kMeshCipherSuite = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
 
 void directional_tls_faults(std::string_view field, const DirectionalTls& tls, Faults& faults) {
-  if (tls.min_version == EntryTlsVersion::V13)
-    faults.add("{}.TLSMinVersion TLSv1_3 cannot be enforced by this entry", field);
   if (tls.max_version != EntryTlsVersion::Auto && tls.max_version != EntryTlsVersion::V13)
     faults.add("{}.TLSMaxVersion {} is not supported; agents always use the newest version they share", field,
                enum_text(tls.max_version));

@@ -54,7 +54,7 @@ class Entries:
     def steps(self):
         return [self.start, self.leaves_follow_the_join_token, self.terminating_gateway, self.tls_origination,
                 self.mesh_entry, self.inline_certificate, self.invalid_entries, self.rotation_and_restore,
-                self.restart_without_servers, self.deletion]
+                self.restart_without_servers, self.deletion, self.minimum_tls_version]
 
     def apply(self, *entries, flags=()):
         path = Path(self.outside.path("entries.json"))
@@ -212,6 +212,16 @@ class Entries:
         wait_until("the key is deleted", lambda: not self.hosts_with_key("old"), 30, 0.1)
         eventually("curl: ", lambda: self.call_edge("old"))
         eventually("curl: ", lambda: self.call("http://legacy.mesh:7000/"))
+
+    def minimum_tls_version(self):
+        domain = self.server.http.json("/v1/connect/ca/roots")["TrustDomain"]
+        command = ["sh", "-c", 'exec "$@" </dev/null', "-", "openssl", "s_client", "-tls1_2", "-servername",
+                   f"web.dc1.{domain}", "-connect", f"{self.gateway.host.address}:8303"]
+        eventually("BEGIN CERTIFICATE", lambda: self.outside.run(command, check=False)[1])
+        minimum = {"TLSMinVersion": "TLSv1_3"}
+        self.apply({"Kind": "mesh", "TLS": {"Incoming": minimum, "Outgoing": minimum}})
+        eventually("no peer certificate", lambda: self.outside.run(command, check=False)[1])
+        eventually("200 OK", lambda: self.call("http://web.mesh/"))
 
 
 run_steps("kinds", 4, Entries)

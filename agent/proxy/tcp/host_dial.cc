@@ -32,6 +32,7 @@ HostTarget target_for(const ProxySnapshot& snapshot, const std::string& source, 
   target.trust = snapshot.identities->trust;
   target.grace = snapshot.identities->grace;
   target.revoked = snapshot.revoked;
+  target.tls13_only = snapshot.outgoing_tls13;
   return target;
 }
 
@@ -58,6 +59,7 @@ void HostDial::connected(Result<std::unique_ptr<net::Stream>> result) {
 
 void HostDial::shake_hands(std::unique_ptr<net::Stream> stream) {
   net::TlsClientOptions options;
+  if (target_.tls13_only) options.min_version = net::TlsVersion::Tls13;
   options.identity = target_.identity;
   options.trust = target_.trust;
   options.grace = target_.grace;

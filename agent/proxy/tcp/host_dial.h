@@ -41,6 +41,7 @@ struct HostTarget {
   MonoTime deadline;      // of all of it, the wait of the handshake for its turn included
   std::string party;      // whose handshakes may hold this one up
   Duration attempt_time;  // for the host to answer: connect; handshake, once it has begun
+  bool tls13_only = false;
 };
 
 // To the agent at this address, as this source (model/policy/authorize.h) that calls the service; alpn and times are for who asks.

@@ -33,6 +33,7 @@ void InboundConnection::start() {
   if (snapshot->identities->trust == nullptr)
     return refuse({ReasonCode::NoIdentity, "this node has no certificates yet", {}});
   net::TlsServerOptions options;
+  if (snapshot->incoming_tls13) options.min_version = net::TlsVersion::Tls13;
   options.select = [snapshot](std::string_view server_name) { return select_identity(*snapshot, server_name); };
   options.trust = trust_ = snapshot->identities->trust;
   options.grace = snapshot->identities->grace;
