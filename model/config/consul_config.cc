@@ -109,6 +109,8 @@ constexpr KeyPair kKeysWithoutEffect[] = {
     {"server", kByInit},
     {"start_join_wan", kOneDatacenter},
     {"telemetry", "/metrics is always enabled"},
+    {"tls.defaults.tls_min_version", "set tls.min_version in meshd.yaml"},
+    {"tls.internal_rpc.tls_min_version", "set tls.min_version in meshd.yaml"},
     {"tls.", kAlwaysSecure},
     {"ui", "the web UI is built in; configure it under ui in meshd.yaml"},
     {"verify_", kAlwaysSecure},

@@ -12,6 +12,8 @@ namespace {
 
 using ConsulValues = std::map<std::string, std::string>;
 
+constexpr const char* kHttpsMinVersionKey = "tls.https.tls_min_version";
+
 // The access settings that 0.1.0 read, with the key that each one overwrote.
 constexpr std::pair<std::string_view, std::string_view> kReleasedAccessKeys[] = {
     {"acl.tokens.default", "acl.tokens.default"},
@@ -110,6 +112,7 @@ ConsulValues values_to_keep(const Config& before, const Config& now) {
     if (now.https.ca != before.https.ca) kept["tls.https.ca_file"] = before.https.ca;
   }
   if (now.check_tls.api_checks && !before.check_tls.api_checks) kept["enable_agent_tls_for_checks"] = "false";
+  if (now.tls_min_version != before.tls_min_version) kept[kHttpsMinVersionKey] = "TLSv1_2";
   if (now.script_checks > before.script_checks) {
     kept["enable_script_checks"] = "false";
     kept["enable_local_script_checks"] = before.script_checks == ScriptChecks::Local ? "true" : "false";
@@ -134,6 +137,12 @@ Result<Config> parse_config_without_widening(const ConfigSources& sources, Confi
   texts.consul.push_back(as_consul_file(kept));
   MESH_TRY(config, parse_config(sources, texts));
   for (const auto& entry : kept) {
+    if (entry.first == kHttpsMinVersionKey) {
+      config.without_effect.emplace_back(
+          "tls_min_version has no effect, as in meshd 0.1.0, whose agents need TLS 1.2; "
+          "set tls.min_version to 1.3 in meshd.yaml once every host is upgraded");
+      continue;
+    }
     config.without_effect.push_back(fmt::format(
         "{} keeps the value that meshd 0.1.0 used, because Consul's merge rules could allow more access; {}",
         entry.first, remedy));

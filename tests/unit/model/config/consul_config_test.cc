@@ -169,6 +169,16 @@ TEST_CASE("Consul's tls_min_version raises tls.min_version where HTTPS is enable
   }
 }
 
+TEST_CASE("Consul's tls_min_version does not isolate an upgraded host from 0.1.0 agents") {
+  const char* https = R"(ports { https = 1 } cert_file = "/c", key_file = "/k")";
+  for (const char* text : {R"(tls { https { tls_min_version = "TLSv1_3" } })", R"(tls_min_version = "tls13")"}) {
+    EXPECT_EQ(upgraded(https, text).tls_min_version, "1.2");
+    EXPECT(tells(upgraded(https, text), "set tls.min_version"));
+    EXPECT_EQ(upgraded(https, text, true).tls_min_version, "1.3");
+  }
+  EXPECT(tells(upgraded(R"(tls { internal_rpc { tls_min_version = "TLSv1_3" } })", ""), "set tls.min_version"));
+}
+
 TEST_CASE("Consul's security settings that cannot be enforced are rejected by name") {
   const std::pair<const char*, const char*> cases[] = {
       {"tls_min_version", R"(tls { defaults { tls_min_version = "TLSv1_4" } })"},
