@@ -146,12 +146,12 @@ std::vector<ByteView> constraints_of(const mbedtls_x509_crt& certificate) {
   return found;
 }
 
-std::vector<DerElement> constrained_names(const mbedtls_x509_crt& certificate, bool leaf) {
+std::vector<DerElement> constrained_names(const mbedtls_x509_crt& certificate, bool server) {
   std::vector<DerElement> names;
   for (const auto* name = &certificate.subject_alt_names; name != nullptr && name->buf.p != nullptr;
        name = name->next)
     names.push_back({name->buf.tag, der_view(name->buf)});
-  const bool common_name_is_host = leaf && names.empty();  // mbedTLS then matches it against the server name
+  const bool common_name_is_host = server && names.empty();  // mbedTLS then matches it with the server name
   if (certificate.subject.oid.p != nullptr)
     names.push_back({kDirectoryName, der_view(certificate.subject_raw)});
   for (const auto* part = &certificate.subject; part != nullptr; part = part->next) {
@@ -163,8 +163,8 @@ std::vector<DerElement> constrained_names(const mbedtls_x509_crt& certificate, b
   return names;
 }
 
-Status check_certificate_names(ByteView constraints, const mbedtls_x509_crt& certificate, bool leaf) {
-  std::vector<DerElement> names = constrained_names(certificate, leaf);
+Status check_certificate_names(ByteView constraints, const mbedtls_x509_crt& certificate, bool server) {
+  std::vector<DerElement> names = constrained_names(certificate, server);
   // An address written as a host name also identifies a server (is_for_address).
   std::vector<Bytes> addresses;
   for (const DerElement& name : names)
@@ -207,13 +207,14 @@ Status check_names(ByteView constraints, std::span<const DerElement> names) {
   return {};
 }
 
-Status check_name_constraints(std::span<const mbedtls_x509_crt* const> chain) {
+Status check_name_constraints(std::span<const mbedtls_x509_crt* const> chain, bool leaf_is_server) {
   std::vector<ByteView> inherited;
   for (const mbedtls_x509_crt* certificate : chain) {
     const bool leaf = certificate == chain.back();
     const bool self_issued = der_view(certificate->subject_raw) == der_view(certificate->issuer_raw);
     for (const ByteView constraints : inherited)
-      if (leaf || !self_issued) MESH_TRY_STATUS(check_certificate_names(constraints, *certificate, leaf));
+      if (leaf || !self_issued)
+        MESH_TRY_STATUS(check_certificate_names(constraints, *certificate, leaf && leaf_is_server));
     std::ranges::copy(constraints_of(*certificate), std::back_inserter(inherited));
   }
   return {};

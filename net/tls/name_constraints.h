@@ -17,7 +17,8 @@ inline constexpr std::size_t kNameComparisonsMax = 250'000;  // per certificate 
 // and so is a constrained name of a type other than DNS, IP address, email, URI or directory name.
 Status check_names(ByteView constraints, std::span<const DerElement> names);
 
-// `chain` runs from the root to the leaf. Errors: Unauthenticated.
-Status check_name_constraints(std::span<const mbedtls_x509_crt* const> chain);
+// `chain` runs from the root to the leaf. Only a server's common name can act as a host name.
+// Errors: Unauthenticated.
+Status check_name_constraints(std::span<const mbedtls_x509_crt* const> chain, bool leaf_is_server);
 
 }  // namespace mesh::net

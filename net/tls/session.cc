@@ -663,7 +663,7 @@ std::uint32_t HandshakeSession::Machine::judge_certificate(mbedtls_x509_crt& lea
   if (flags != 0) return reject_certificate(flags, error(Code::Unauthenticated, "{}", describe_verdict(flags, leaf)));
   if (!outside() && is_signing_certificate(leaf))
     return reject_certificate(MBEDTLS_X509_BADCERT_KEY_USAGE, error(Code::Unauthenticated, "it is a CA certificate, not a leaf"));
-  if (const Status allowed = check_name_constraints(chain_); !allowed.ok())
+  if (const Status allowed = check_name_constraints(chain_, is_client_); !allowed.ok())
     return reject_certificate(MBEDTLS_X509_BADCERT_CN_MISMATCH, allowed.error());
   Result<CertificateInfo> info = describe_certificate(leaf, outside() ? TlsWorld::Outside : TlsWorld::Mesh);
   const TlsVerify& verify = is_client_ ? client_.verify : server_.verify;

@@ -168,6 +168,23 @@ TEST_CASE("name constraints are enforced") {
   EXPECT_NE(TrustBundle::from_pem({critical}, TlsWorld::Outside).error().message.find("critical name constraints"), std::string::npos);
 }
 
+TEST_CASE("DNS name constraints apply to a client's DNS names, but not to its common name") {
+  Loop loop("test");
+  OpensslCa ca(loop);
+  const Site site(loop, kP384);
+  const Bytes middle = ca.issue("middle", "root", "/CN=middle", "basicConstraints=CA:TRUE\nnameConstraints=permitted;DNS:example.com");
+  for (const bool allowed : {true, false}) {
+    const Bytes leaf = ca.issue("leaf", "middle", "/CN=deploy", allowed ? "basicConstraints=CA:FALSE" : "subjectAltName=DNS:example.org");
+    TlsClientOptions client = site.client();
+    client.identity = TlsIdentity::from_pem(leaf + middle, ca.key, TlsWorld::Outside).value();
+    TlsServerOptions server = site.server();
+    server.trust = *TrustBundle::from_pem({ca.root}, TlsWorld::Outside);
+    TlsAttempt attempt(loop, ca.pool, client, server);
+    REQUIRE(attempt.finish(loop));
+    EXPECT_EQ(attempt.b != nullptr, allowed);
+  }
+}
+
 TEST_CASE("a server that is reached by address must have that address in its certificate") {
   Loop loop("test");
   OpensslCa ca(loop);
