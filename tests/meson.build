@@ -104,6 +104,8 @@ endforeach
 test('upgrade_fixtures', requires, args: [needs_bpf, '--', files('upgrade/fixtures_test.py'), build_root],
   depends: e2e_programs, suite: 'e2e', timeout: 300)
 
+test('mbedtls_download', find_program('e2e/mbedtls_download_test.py'), suite: 'e2e', timeout: 60)
+
 subdir('contract')
 subdir('clients')
 subdir('docs')

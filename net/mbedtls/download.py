@@ -63,7 +63,11 @@ def write_apt_config(work: Path, suites: list[str]) -> Path:
     return config
 
 
-def download(suites: list[str], work: Path) -> Path:
+def is_newer(version: str, other: str) -> bool:
+    return subprocess.run(["dpkg", "--compare-versions", version, "gt", other]).returncode == 0
+
+
+def download(suites: list[str], work: Path, cached_version: str) -> Path:
     if not shutil.which("apt-get") or not KEYRING.exists():
         raise DownloadError("apt-get and the package debian-archive-keyring are required")
     config = write_apt_config(work, suites)
@@ -76,7 +80,7 @@ def download(suites: list[str], work: Path) -> Path:
         )
 
     # apt skips a suite that it cannot reach or verify. The others may still have the package.
-    update = apt("apt-get", "update")
+    update = apt("apt-get", "update", "--error-on=any")
     versions = re.findall(
         r"^Version: (3\.6\.\S+)$", apt("apt-cache", "showsrc", "--only-source", "mbedtls").stdout, re.M
     )
@@ -84,8 +88,13 @@ def download(suites: list[str], work: Path) -> Path:
         raise DownloadError(f"found no version 3.6 in {', '.join(suites)}\n{update.stderr}")
     newest = versions[0]
     for version in versions[1:]:
-        if subprocess.run(["dpkg", "--compare-versions", version, "gt", newest]).returncode == 0:
+        if is_newer(version, newest):
             newest = version
+    if update.returncode != 0:
+        problem = f"mbedTLS {newest} may lack security fixes, because apt skipped a suite:\n{update.stderr}"
+        if is_newer(cached_version, newest):
+            raise DownloadError(problem)
+        print(problem, file=sys.stderr)
     source = apt("apt-get", "source", "--download-only", "--only-source", f"mbedtls={newest}")
     if source.returncode != 0:
         raise DownloadError(source.stderr)
@@ -102,7 +111,7 @@ def cached(choice: str, refresh: bool) -> Path:
             return link.resolve()
         try:
             with tempfile.TemporaryDirectory(dir=cache) as work:
-                package = download(SUITES[choice], Path(work))
+                package = download(SUITES[choice], Path(work), link.resolve().name if link.exists() else "0")
                 if not (cache / package.name).exists():
                     package.rename(cache / package.name)
             link.unlink(missing_ok=True)
