@@ -1,5 +1,10 @@
 daemon_args = {'include_directories': root, 'implicit_include_directories': false, 'cpp_pch': '../base/pch/pch.h', 'install': true}
 
+# A library of its own, so that a new commit recompiles one line.
+commit_lib = static_library('commit', include_directories: root, implicit_include_directories: false,
+  sources: vcs_tag(input: 'commands/commit.cc.in', output: 'commit.cc', fallback: 'unknown',
+    command: ['sh', '-c', 'git describe --always --dirty --abbrev=12 "--exclude=*"']))
+
 subdir('steer')
 subdir('netns')
 steering_lib = static_library('steering', 'steer/client/egress_log.cc', 'steer/client/steer_client.cc', 'steer/client/steering.cc',
@@ -21,7 +26,7 @@ daemon_lib = static_library('daemon', 'agent_part.cc', 'commands/agent_verbs.cc'
   'address_watch.cc', 'clone_guard.cc', 'commands/identity_verbs.cc', 'readiness.cc', 'process/reexec.cc', 'commands/run_agent.cc', 'server_discovery.cc',
   replace_sources,
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h', dependencies: daemon_deps)
-daemon = declare_dependency(link_with: daemon_lib, dependencies: daemon_deps)
+daemon = declare_dependency(link_with: [daemon_lib, commit_lib], dependencies: daemon_deps)
 
 meshd = executable('meshd', 'meshd_main.cc', dependencies: daemon, install_dir: get_option('sbindir'), kwargs: daemon_args)
 

@@ -54,10 +54,33 @@ finish() {
   exit "$2"
 }
 
-# packages_of SECTION: the names that scripts/packages lists there.
+host_suite=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+host_arch=$(dpkg --print-architecture 2>/dev/null)
+
+# packages_of SECTION [SUITE [ARCH]]: the names that scripts/packages lists there for this host, or for the given platform.
 packages_of() {
-  sed -n "/^\[$1\]/,/^\[/{/^\[/d;s/#.*//;s/[[:space:]]//g;/./p}" "$root/scripts/packages"
+  local suite=${2:-$host_suite} arch=${3:-$host_arch}
+  [ "$suite" = bookworm ] || suite=trixie
+  sed -n "/^\[$1\]/,/^\[/{/^\[/d;s/#.*//;s/@$suite//;s/@$arch//;/@/d;s/[[:space:]]//g;/./p}" "$root/scripts/packages"
 }
+
+mirror() { apt-get indextargets --format "\$(REPO_URI)" "Label: $1" | sed -n 1p; }
+
+# private_apt FOLDER SUITE ARCH: downloads signed package lists into FOLDER, which leaves the host's apt alone.
+# Sets the array `apt` to the options that select them.
+private_apt() {
+  local key='[signed-by=/usr/share/keyrings/debian-archive-keyring.gpg]' main security
+  main=$(mirror Debian) security=$(mirror Debian-Security)
+  [ -n "$main" ] || die "apt has no Debian mirror; run apt-get update"
+  mkdir -p "$1/lists/partial" || return 1
+  echo "deb $key $main $2 main" >"$1/sources.list"
+  [ -z "$security" ] || echo "deb $key $security $2-security main" >>"$1/sources.list"
+  apt=(-o "Dir::Etc::SourceList=$1/sources.list" -o Dir::Etc::SourceParts=- -o "Dir::Cache=$1" -o "Dir::State::Lists=$1/lists"
+    -o Dir::State::status=/dev/null -o "APT::Architecture=$3" -o "APT::Architectures=$3" -o Acquire::Languages=none)
+  apt-get "${apt[@]}" --error-on=any update
+}
+
+project_version() { sed -n "s/^  version: '\(.*\)',/\1/p" "$root/meson.build"; }
 
 installed() { dpkg-query -W -f '${db:Status-Status} ${Package}\n' 2>/dev/null | sed -n 's/^installed //p' | sort -u; }
 
@@ -162,6 +185,7 @@ released_commit=3111cf2a7fa22c7c59c247f8af7e9e5151782be5
 build_previous() {
   local ref=$1 commit tree=build/previous
   shift
+  packages previous >&2
   commit=$(git rev-parse --verify --quiet "$ref^{commit}") || die "$ref is not in this repository; fetch its full history"
   if [ "$(cat $tree/commit 2>/dev/null)" != "$commit" ]; then
     rm -rf $tree && mkdir -p $tree/source

@@ -16,6 +16,7 @@ if get_option('unit_tests')
   subdir('unit')
 endif
 subdir('torture')
+test('release_check', find_program('release/check_test.py'))
 
 steer_agent = executable('steer_agent', 'e2e/steer_agent.cc', include_directories: root, implicit_include_directories: false,
   cpp_pch: pch, dependencies: [base, net, steering])

@@ -11,6 +11,8 @@
 #include "cli/config_files.h"
 #include "cli/help.h"
 #include "cli/program.h"
+#include "daemon/commands/commit.h"
+#include "net/tls/version.h"
 
 namespace mesh::daemon {
 namespace {
@@ -221,7 +223,7 @@ CommandLine read_command_line(int argc, char** argv) {
     print(stdout, parsed->command == nullptr ? cli::overview_text(meshd())
                                              : cli::command_text(meshd(), *parsed->command));
   } else if (parsed->command->path == "version") {
-    print(stdout, fmt::format("meshd {}\n", version()));
+    print(stdout, fmt::format("meshd {} (commit {}, {})\n", version(), build_commit(), net::tls_library_version()));
   } else if (parsed->command->path == "completion") {
     print(stdout, cli::completion_text(meshd(), flag_of(*parsed, "format")));
   } else if (parsed->command->path == "validate") {

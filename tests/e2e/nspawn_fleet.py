@@ -11,11 +11,12 @@ import argparse
 import contextlib
 import glob
 
-from harness import Steps, wait_until
+from harness import Steps, run, wait_until
 from hosts import Network
 from nspawn_host import SystemdHost
 
 SERVER, AGENT, STEER = "meshd-server.service", "meshd.service", "meshd-steer.service"
+ARCH = run(["dpkg", "--print-architecture"])[1].strip()
 
 
 def parse_options():
@@ -38,7 +39,7 @@ class Fleet:
 
     def packages(self, host, revision=1):
         names = ["meshctl", "meshd"] + (["meshd-server"] if host is self.server else [])
-        return [glob.glob(f"{self.options.packages}/{revision}/{name}_*.deb")[0] for name in names]
+        return [glob.glob(f"{self.options.packages}/{revision}/{name}_*_{ARCH}.deb")[0] for name in names]
 
     def boot(self, host):
         # Nothing listens there, so names outside the mesh fail immediately.
@@ -87,5 +88,6 @@ def run_part(name, layers, functions):
         if not all(steps.step(f.__name__.replace("_", " "), lambda: f(fleet)) for f in functions):
             for host in hosts:
                 if host.process and host.leader():
-                    print(f"      journal of {host.name}:\n{host.journal('mesh*', '-n', '30')}", flush=True)
+                    journal = host.run(["journalctl", "-u", "mesh*", "-n", "30"], check=False)[1]
+                    print(f"      journal of {host.name}:\n{journal}", flush=True)
     steps.finish()

@@ -1,0 +1,10 @@
+// Debian 12's static libstdc++ calls arc4random, which glibc has only from 2.36.
+#include <stdint.h>
+#include <stdlib.h>
+#include <sys/random.h>
+
+uint32_t arc4random(void) {
+  uint32_t value = 0;
+  if (getentropy(&value, sizeof value) != 0) abort();
+  return value;
+}
