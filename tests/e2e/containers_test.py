@@ -367,7 +367,7 @@ class Churn(Labelled):
             if number == 19:
                 before = {name: (descriptors(each), each.memory_mib("RssAnon"))
                           for name, each in daemons.items()}
-        # The kernel keeps a namespace until its closed TCP connections have timed out.
+        # Podman's API service holds descriptors of removed namespaces, and closes them in batches.
         wait_until("all namespaces are freed", lambda: "witness" not in run([*self.local, "ip", "link"])[1],
                    240, 1)
         expect(not self.agent.http.json("/v1/agent/checks"), "checks remain")
