@@ -8,6 +8,7 @@
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
 #include "base/mailbox.h"
+#include "daemon/host_config.h"
 #include "net/host/resolv_conf.h"
 
 namespace mesh::daemon {
@@ -89,7 +90,7 @@ Status ApiLoop::open(const model::Config& config, std::unique_ptr<net::RpcChanne
                         .host = std::move(host),
                         .audit = {.on = audits, .sink = audit_.get()},
                         .static_files = agent::ui_files()});
-  api_->accept_relayed();
+  api_->listen_for_relays(allows_remote_diagnostics(config));
   MESH_TRY_STATUS(open_http(config));
   MESH_TRY_STATUS(open_https(config).context("while opening HTTPS (ports.https, https)"));
   return open_dns(config, rng.next());

@@ -9,6 +9,7 @@
 #include <memory>
 
 #include "daemon/process/process.h"
+#include "model/config/host_markers.h"
 #include "model/names.h"
 #include "net/address.h"
 #include "net/host/own_address.h"
@@ -39,6 +40,11 @@ std::string rpc_address(const model::Config& config) {
   const auto ip = net::IpAddress::parse(config.advertise);
   CHECK(ip.ok(), "advertise: {}", config.advertise);
   return net::Address{*ip, static_cast<std::uint16_t>(config.ports.rpc)}.to_string();
+}
+
+bool allows_remote_diagnostics(const model::Config& config) {
+  const bool new_host = access(model::remote_diagnostics_path(config.data_dir).c_str(), F_OK) == 0;
+  return config.http_config.remote_diagnostics.value_or(new_host);
 }
 
 Status give_to_daemon_user(const std::string& folder) {

@@ -18,6 +18,9 @@ namespace mesh::daemon {
 // ADDRESS:PORT that other hosts dial for server RPC.
 [[nodiscard]] std::string rpc_address(const model::Config& config);
 
+// http_config.remote_diagnostics, which defaults to false on a host that joined with release 0.1.0.
+[[nodiscard]] bool allows_remote_diagnostics(const model::Config& config);
+
 // Gives a folder with all it holds to the user "meshd", under which the units run, if this process may do so and the user
 // exists; else nothing is changed. Errors: Io.
 [[nodiscard]] Status give_to_daemon_user(const std::string& folder);

@@ -7,6 +7,7 @@
 #include "agent/proxy/explain.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
+#include "daemon/host_config.h"
 #include "daemon/process/descriptors.h"
 #include "daemon/process/seed.h"
 
@@ -90,6 +91,7 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
   flows_ = std::make_unique<agent::FlowHistory>(agent::FlowHistory::Parts{
       loop_, servers, disk, metrics_, options.config.data_dir, [this](const agent::FlowHistory::OnTaken& take) { proxy_->take_flows(loop_.ref(), take); }});
   traffic_ = std::make_unique<agent::TrafficReports>(loop_, servers, metrics_);
+  if (allows_remote_diagnostics(options.config)) traffic_->start();
   rates_ = std::make_unique<agent::RateReports>(loop_, servers, proxy_->cluster_rates(), metrics_);
   const bool server = options.node.record.kind == model::JoinKind::Server;
   keeper_ = std::make_unique<agent::CertificateKeeper>(

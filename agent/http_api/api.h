@@ -35,8 +35,8 @@ class HttpApi final : public net::HttpHandler {
 
   // A newer view; REQUIRED once before the first request is answered with other than 500. Wakes blocking reads.
   void publish(AgentViewPtr view);
-  // Starts serving requests that other nodes relay through the servers. Call it before publish().
-  void accept_relayed() { relay_target_ = std::make_unique<RelayTarget>(parts_, audit_); }
+  // Serves requests relayed from other nodes, or denies them unless `enabled`. Call it before publish().
+  void listen_for_relays(bool enabled) { relay_target_ = std::make_unique<RelayTarget>(parts_, audit_, enabled); }
   // Before HttpOriginServer::stop(): lets go of whoever waits, so that the drain need not wait for them.
   void release_waiting() {
     reads_.finish_all();

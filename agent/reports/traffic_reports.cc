@@ -65,9 +65,7 @@ TrafficReports::TrafficReports(net::Loop& loop, net::RpcChannel& servers, Metric
       servers_(servers),
       metrics_(metrics),
       sent_(metrics.counter({"meshd_traffic_reports_total", "Traffic reports sent to the leader."})),
-      timer_(loop, [this] { report(); }) {
-  timer_.start_after(model::kTrafficStep);
-}
+      timer_(loop, [this] { report(); }) {}
 
 void TrafficReports::report() {
   timer_.start_after(model::kTrafficStep);

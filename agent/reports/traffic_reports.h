@@ -37,6 +37,8 @@ class TrafficReports {
  public:
   TrafficReports(net::Loop& loop, net::RpcChannel& servers, MetricRegistry& metrics);
 
+  void start() { timer_.start_after(model::kTrafficStep); }
+
  private:
   void report();
   void on_reply(const Result<Bytes>& reply);

@@ -140,7 +140,7 @@ std::vector<Command> top_commands() {
                       "HTTP requests with no response or a server error. Outbound traffic comes from this host's\n"
                       "applications, and inbound traffic from other hosts.",
            .flags = {{.name = "for", .value = "TIME", .help = "sampling interval (default: 2s), or past period with --all (default: 1m)"},
-                     {.name = "all", .help = "show the whole mesh, from the traffic recorded in the last hour"},
+                     {.name = "all", .help = "show the recorded traffic of all hosts with http_config.remote_diagnostics"},
                      remote_node_flag()},
            .examples = {{"meshctl top", "sample two seconds"}, {"watch meshctl top", "refresh continuously"}},
            .run = top},

@@ -15,6 +15,7 @@
 #include "daemon/process/process.h"
 #include "daemon/process/seed.h"
 #include "daemon/server_part.h"
+#include "model/config/host_markers.h"
 #include "net/address.h"
 #include "net/crypto/random_uuid.h"
 #include "server/bootstrap/create_cluster.h"
@@ -108,6 +109,7 @@ class Dev {
                                               .default_allow = true,
                                               .bootstrap_open = true}));
     MESH_TRY_STATUS(write_first_server_files(agent::NodeFiles(config_.data_dir), cluster, options.rpc_address));
+    MESH_TRY_STATUS(write_file_atomic(model::remote_diagnostics_path(config_.data_dir), ""));
     MESH_TRY_STATUS(server_.open(options, [this](const Error& reason) { process_.fail(reason); }));
     return cluster;
   }

@@ -174,7 +174,8 @@ struct ConfigAddresses {
 
 #define MESH_CONFIG_HTTP_FIELDS(F)                                                           \
   F(1, ListOf<std::string>, block_endpoints, "BlockEndpoints", "path prefixes that get 403") \
-  F(2, ListOf<std::string>, allow_write_http_from, "AllowWriteHTTPFrom", "client networks; default: all")
+  F(2, ListOf<std::string>, allow_write_http_from, "AllowWriteHTTPFrom", "client networks; default: all") \
+  F(3, std::optional<bool>, remote_diagnostics, "RemoteDiagnostics", "serve ?node= requests and report traffic")
 struct ConfigHttp {
   MESH_MESSAGE(ConfigHttp, MESH_CONFIG_HTTP_FIELDS)
 };

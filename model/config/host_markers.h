@@ -1,5 +1,5 @@
-// Empty files that joining creates in the data directory. Each enables a way of reading the configuration
-// that an upgrade from release 0.1.0 must not enable by itself. Pure; any thread.
+// Empty files that joining creates in the data directory. Each enables behavior that an upgrade from
+// release 0.1.0 must not enable by itself. Pure; any thread.
 #pragma once
 
 #include <string>
@@ -14,6 +14,11 @@ namespace mesh::model {
 // conf_dir_all_formats defaults to true.
 [[nodiscard]] inline std::string all_formats_path(const std::string& data_dir) {
   return data_dir + "/all-formats";
+}
+
+// http_config.remote_diagnostics defaults to true.
+[[nodiscard]] inline std::string remote_diagnostics_path(const std::string& data_dir) {
+  return data_dir + "/remote-diagnostics";
 }
 
 }  // namespace mesh::model

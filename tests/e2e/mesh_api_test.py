@@ -50,7 +50,7 @@ class MeshApi:
     def steps(self):
         return [self.start, self.summary_and_changes, self.preview_intentions, self.preview_entries,
                 self.history, self.other_nodes, self.sign_in, self.traffic, self.narrow_token,
-                self.concurrent_queries, self.remote_tap, self.servers_down]
+                self.concurrent_queries, self.remote_tap, self.opt_in_and_out, self.servers_down]
 
     def token(self, name, rules):
         request(self.a, "/v1/acl/policy", {"Name": name, "Rules": rules}, "PUT")
@@ -258,6 +258,22 @@ class MeshApi:
             eventually("the tap finishes", lambda: self.call_api() and tap.done())
         expect(tap.result().count("web -> api  GET /  200") == 3, tap.result())
         return "three requests, relayed from another node"
+
+    def opt_in_and_out(self):
+        def restart(settings, status):
+            self.c.add_service_file("remote", settings)
+            self.c.daemon.stop(signal.SIGTERM, 40)
+            self.c.start_daemon("agent")
+            path = f"/v1/mesh/connections?node={self.c.name}"
+            eventually(f"{status} with {settings}", lambda: self.a.http.call("GET", path)[0] == status)
+            request(self.c, path)  # local requests are not affected
+        restart("http_config: {remote_diagnostics: false}", 403)
+        Path(self.c.host.path("data", "remote-diagnostics")).unlink()  # as on a host upgraded from 0.1.0
+        restart("{}", 403)
+        error = rejected(self.a, "connections", "--node", self.c.name)
+        expect("remote_diagnostics: true" in error, error)
+        restart("http_config: {remote_diagnostics: true}", 200)
+        return error.strip()
 
     def servers_down(self):
         self.b.daemon.stop(signal.SIGTERM, 40)

@@ -55,6 +55,7 @@ class RollingUpgrade(Servers):
         return [self.released_mesh, self.start_load, self.first_server,
                 MeshApiFeatures(self).mesh_api_with_released_servers, self.other_servers,
                 self.first_agent, self.tls_versions, self.compare_data, *FleetFeatures(self).steps(),
+                MeshApiFeatures(self).remote_diagnostics_need_opt_in,
                 MeshApiFeatures(self).relay_with_released_agents,
                 *features.with_released_agents(), self.other_agents, self.compare_data, self.stop_load,
                 *features.after_the_upgrade(), self.restore_and_probe_with_released_agents]

@@ -3,8 +3,8 @@
 
 namespace mesh::agent {
 
-RelayTarget::RelayTarget(ApiParts& parts, AuditLog audit)
-    : parts_(parts), audit_(audit), reopen_(parts.loop, [this] { listen(); }) {}
+RelayTarget::RelayTarget(ApiParts& parts, AuditLog audit, bool enabled)
+    : parts_(parts), audit_(audit), enabled_(enabled), reopen_(parts.loop, [this] { listen(); }) {}
 
 // After the agent has lost its server, the stream may be on a dead connection too.
 void RelayTarget::on_view(AgentViewPtr view) {
@@ -68,6 +68,13 @@ Status RelayTarget::serve(const model::RelayRequest& request) {
                     "Permission denied: inspecting node {} from another host needs a token with "
                     "'agent:read', or root on a server",
                     node);
+  }
+  if (allowed.ok() && !enabled_) {
+    allowed =
+        error(Code::Denied,
+              "node {} does not accept requests from other nodes; to allow them, set "
+              "'http_config: {{remote_diagnostics: true}}' in its meshd.yaml and run 'meshctl restart' there",
+              node);
   }
   if (!allowed.ok())
     call->fail(allowed.error());

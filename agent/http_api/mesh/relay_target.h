@@ -12,7 +12,8 @@ inline constexpr Duration kRelayedTapIdleMax = seconds(5);
 
 class RelayTarget final : net::RpcStreamObserver {
  public:
-  RelayTarget(ApiParts& parts, AuditLog audit);
+  // A disabled target still listens, so that callers learn how to enable it.
+  RelayTarget(ApiParts& parts, AuditLog audit, bool enabled);
 
   void on_view(AgentViewPtr view);
 
@@ -35,6 +36,7 @@ class RelayTarget final : net::RpcStreamObserver {
 
   ApiParts& parts_;
   AuditLog audit_;
+  bool enabled_;
   AgentViewPtr view_;
   std::map<std::string, RelayedTap> taps_;  // the proxy limits their number
   std::shared_ptr<net::RpcStream> stream_;  // completions hold it weakly, because IDs belong to one stream
