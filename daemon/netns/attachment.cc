@@ -4,6 +4,7 @@
 #include <linux/magic.h>
 #include <linux/nsfs.h>
 #include <net/if.h>
+#include <netinet/in.h>
 #include <sched.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
@@ -25,6 +26,9 @@ namespace {
 // sk_lookup ignores the listener's own port. An ephemeral one might be the one that the application wants.
 constexpr net::Address kMeshListener{net::kMeshDnsAddress, 1};
 constexpr net::Address kDnsListener{net::kMeshDnsAddress, net::kDnsPort};
+// The listeners drop packets with this TTL. Otherwise a check, a redirect or another service's address could
+// direct the agent to an upstream listener, and so call with the namespace's identity.
+constexpr int kQueuedSocketTtl = 1;
 
 bool loopback_is_up(const UniqueFd& socket) {
   ifreq request{};
@@ -32,8 +36,8 @@ bool loopback_is_up(const UniqueFd& socket) {
   return ioctl(socket.get(), SIOCGIFFLAGS, &request) == 0 && (request.ifr_flags & IFF_UP) != 0;
 }
 
-bool set_option(const UniqueFd& socket, int name, int value) {
-  return setsockopt(socket.get(), SOL_SOCKET, name, &value, sizeof value) == 0;
+bool set_option(const UniqueFd& socket, int name, int value, int level = SOL_SOCKET) {
+  return setsockopt(socket.get(), level, name, &value, sizeof value) == 0;
 }
 
 }  // namespace
@@ -113,6 +117,7 @@ Status Attachment::listen(const net::Address& address, int type, std::uint64_t& 
   MESH_TRY(socket, create_socket(address.ip.is_v4() ? AF_INET : AF_INET6, type));
   const net::SocketName name = net::to_socket_name(address);
   if (!set_option(socket, SO_BINDTOIFINDEX, kLoopbackIndex) || !set_option(socket, SO_REUSEADDR, 1) ||
+      !set_option(socket, IP_MINTTL, kQueuedSocketTtl + 1, IPPROTO_IP) ||
       !set_option(socket, SO_REUSEPORT, 1) || ::bind(socket.get(), name.get(), name.size) != 0 ||
       (type == SOCK_STREAM && ::listen(socket.get(), SOMAXCONN) != 0)) {
     const int failure = errno;
@@ -141,7 +146,9 @@ void Attachment::refill_queue() {
   int queued = 0;  // one byte per socket
   if (ioctl(descriptors_.at(attached_.sockets.queue).get(), FIONREAD, &queued) != 0) return;
   for (; queued < kQueuedSocketsMax; ++queued) {
-    const auto socket = create_socket(AF_INET, SOCK_STREAM);
+    auto socket = create_socket(AF_INET, SOCK_STREAM);
+    if (socket.ok() && !set_option(*socket, IP_TTL, kQueuedSocketTtl, IPPROTO_IP))
+      socket = io_error("setting the TTL", errno);
     const Status sent =
         socket.ok() ? send_frame(queue_.get(), "s", std::array{socket->get()}) : Status(socket.error());
     if (sent.ok()) continue;

@@ -75,6 +75,12 @@ void DrainPolicy::update_token_keys() {
   tls_files_.update(last_.view->local, token_keys_.ca_files());
 }
 
+void DrainPolicy::release_containers() {
+  last_.release_containers();
+  built_.reset();
+  publish();
+}
+
 void DrainPolicy::publish() {
   const proxy::ProxySnapshot& before = *last_.snapshot;
   auto built = feed_.update({.catalog = catalog_,

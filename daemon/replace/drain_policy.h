@@ -25,6 +25,9 @@ class DrainPolicy {
   [[nodiscard]] Status apply(const PolicyUpdate& update);
   // Call this regularly as well, because grants expire.
   void publish();
+  // Call this once the successor serves. After a restart of meshd-netns, listeners left open here would share
+  // their ports with the new ones and receive connections that no process accepts.
+  void release_containers();
   void flush_traces(MonoTime deadline, UniqueFunction<void()> done) {
     traces_.finish(deadline, std::move(done));
   }
@@ -34,7 +37,7 @@ class DrainPolicy {
   void update_token_keys();
 
   proxy::Proxy& proxy_;
-  const PolicyState last_;
+  PolicyState last_;
   model::Catalog catalog_;
   std::shared_ptr<const proxy::Identities> identities_;
   MetricRegistry metrics_;  // not exported

@@ -148,6 +148,8 @@ void Handover::commit(const model::RestartMessage& serving) {
     report({serving.sender, {}});
     return loop_.stop();
   }
+  remains_.policy.release_containers();
+  policy_->release_containers();
   malloc_trim(0);  // return the memory of the agent and the server
   drainer_ = std::make_unique<Drainer>(
       loop_, Drainer::Options{.proxy = *remains_.data_plane->proxy,

@@ -22,6 +22,13 @@ std::uint64_t policy_hash_of(const model::Catalog& catalog) {
 
 }  // namespace
 
+void PolicyState::release_containers() {
+  if (snapshot == nullptr) return;
+  auto copy = std::make_shared<proxy::ProxySnapshot>(*snapshot);
+  copy->containers = std::make_shared<std::vector<proxy::ServiceBind>>();
+  snapshot = std::move(copy);
+}
+
 Status PolicyExport::refresh(const PolicyState& state) {
   if (state.snapshot == nullptr) return error(Code::Unavailable, "the main process has no catalog");
   const model::Catalog& catalog = state.view->catalog;

@@ -15,6 +15,9 @@ namespace mesh::daemon {
 struct PolicyState {
   agent::AgentViewPtr view;
   proxy::ProxySnapshotPtr snapshot;  // null: the agent has no catalog yet
+
+  // Replaces the snapshot with one that does not keep the containers' listeners open.
+  void release_containers();
 };
 
 class PolicyExport {

@@ -113,6 +113,7 @@ void Replacement::release_agent(ApiLoop& api, const model::Config& startup_confi
     handover_->keep(
         {config_, startup_config, last_policy_, mesh_->release_data_plane(), std::move(main_socket_)},
         api.dns_state());
+    last_policy_.release_containers();
   } else {
     cancel();
     if (main_socket_ != nullptr) ::unlink(main_socket_path(config_.run_dir).c_str());

@@ -7,6 +7,7 @@ The agent is unprivileged, and meshd-netns has only the capabilities of its unit
 import contextlib
 import json
 import os
+import re
 import select
 import shutil
 import signal
@@ -27,6 +28,14 @@ sockets = [socket.create_connection(("private.mesh", 7000), 30) for _ in range(1
 for each in sockets:
     each.sendall(b"x")
 print(sum(each.recv(1) == b"x" for each in sockets))
+"""
+
+STALL = """
+import signal, socket, sys
+connection = socket.create_server(("127.0.0.1", 7001)).accept()[0]
+connection.recv(1)
+open(sys.argv[1], "w").close()
+signal.pause()
 """
 
 
@@ -68,6 +77,8 @@ class Base:
         os.mkdir(self.site)
         Path(self.site, "index.html").write_text("hello\n")
         self.server.add_service_file("db", "services: [{name: db, port: 80}, {name: echo, port: 7000}]")
+        self.server.add_service_file("slow", "services: [{name: slow, port: 7001, protocol: http}]")
+        self.slow = self.server.host.start([PYTHON, "-c", STALL, self.server.host.path("stalled")], "slow")
         self.server.host.start(self.httpd("80"), "db")
         self.server.host.start([PYTHON, "-c", ECHO, "127.0.0.1", "7000"], "echo")
         self.server.be_first()
@@ -75,7 +86,7 @@ class Base:
         self.agent.start_steer()
         self.agent.start_daemon("agent")
         node = f"node/{self.server.name}"
-        for pair in (("web", "db"), ("web", "echo"), (node, "*")):
+        for pair in (("web", "db"), ("web", "echo"), ("web", "slow"), (node, "*")):
             self.server.ctl("intentions", "allow", *pair)
 
     def httpd(self, address):
@@ -149,9 +160,20 @@ class Base:
 
     def graceful_replacement(self):
         with self.undisturbed():
+            # A request in flight keeps the old process draining.
+            self.spawn([*self.web, "busybox", "wget", "-Y", "off", "-qO-", "http://slow.mesh:7001/"])
+            eventually("the request arrives", lambda: os.path.exists(self.server.host.path("stalled")))
             old = self.agent.daemon.process
             pid = json.loads(self.agent.ctl("restart", "--json", timeout=200))["Main"]["PID"]
             self.agent.daemon.process = Adopted(pid, old.stdout)
+            sockets = map(str.split, run([*self.web, "busybox", "cat", "/proc/net/tcp"])[1].splitlines())
+            listeners = [f"socket:[{row[9]}]" for row in sockets if row[3] == "0A"]
+
+            def released():
+                held = run(["ls", "-l", f"/proc/{old.pid}/fd"], check=False)[1]
+                return "socket:" in held and not any(listener in held for listener in listeners)
+            eventually("the draining process closes web's listeners", released)
+            self.slow.stop(signal.SIGKILL)
             expect(old.wait(60) == 0, "the replaced process failed")
 
     def helper_crash(self):
@@ -170,8 +192,8 @@ class Base:
 class Namespaces(Base):
     def steps(self):
         return [self.declare, self.attach, *self.traffic_steps(), self.loopback_burst, self.dns_over_tcp,
-                self.identity_stays_inside, self.invalid_declarations, self.unattached_container,
-                self.removal]
+                self.identity_stays_inside, self.agent_cannot_use_upstreams, self.invalid_declarations,
+                self.unattached_container, self.removal]
 
     def path(self, name):
         return f"/run/netns/{self.agent.host.namespace}-{name}"
@@ -233,6 +255,16 @@ class Namespaces(Base):
                  "s.connect(sys.argv[1]); print(len(s.recv(99)))")
         out = self.agent.host.run([PYTHON, "-c", probe, self.agent.host.path("run", "netns.sock")], user=4242)
         expect(out[1].strip() == "0", "the helper serves another user")
+
+    def agent_cannot_use_upstreams(self):
+        """A check or service that points at web's upstream listener must not reach db as web."""
+        def check(name):
+            return self.agent.http.json("/v1/agent/checks")[name]
+        alias = re.search(r"\[100:[0-9a-f:]+\]", check("service:web")["Output"])[0]
+        self.configure(services=[*self.services, {
+            "name": "job", "check": {"http": f"http://{alias}:5432/", "interval": "1s", "timeout": "1s"}}])
+        eventually("the check has run", lambda: alias in check("service:job")["Output"])
+        expect(check("service:job")["Status"] == "critical", check("service:job"))
 
     def invalid_declarations(self):
         forbidden = self.create("forbidden")
