@@ -29,7 +29,10 @@ bool same_instance(const model::ServiceInstance& wanted, const model::ServiceIns
   return same_row(trimmed, present);
 }
 
-bool differs_in_output_only(const model::Check& wanted, const model::Check& present) {
+// Only changes of output can wait. A check starts as critical, so its first failure changes nothing else, yet
+// operators need the reason immediately.
+bool check_update_can_wait(const model::Check& wanted, const model::Check& present) {
+  if (present.output.empty() && wanted.status != model::CheckStatus::Passing) return false;
   model::Check same = present;
   same.output = wanted.output;
   return same_row(wanted, same);
@@ -94,7 +97,7 @@ class Differ {
       if (present != nullptr && same_row(check.row, *present)) continue;
       bytes_ += encode(check.row).size();
       registration().checks.push_back(check.row);
-      if (present == nullptr || !differs_in_output_only(check.row, *present)) plan_.outputs_only = false;
+      if (present == nullptr || !check_update_can_wait(check.row, *present)) plan_.outputs_only = false;
     }
   }
 

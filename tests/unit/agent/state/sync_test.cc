@@ -210,6 +210,22 @@ TEST_CASE("status changes go at once, outputs alone wait their interval") {
   EXPECT_EQ(servers.catalog().check(kNode.text(), "alive")->output, "2");
 }
 
+TEST_CASE("the first output of a failing check is written immediately") {
+  FakeServers servers;
+  LocalState local(node());
+  model::CheckDefinition check;
+  check.check_id = check.name = "alive";
+  check.ttl = seconds(10);
+  REQUIRE(local.add_check(check, Source::Api).ok());
+  Sync sync(local, Rng(1));
+  settle(sync, servers, kStart, sync.on_replica(kStart, servers.catalog()));
+  for (const char* output : {"connection refused", "", "timed out"}) {
+    REQUIRE(local.report_check("alive", model::CheckStatus::Critical, output).ok());
+    settle(sync, servers, kStart, sync.on_local(kStart, local));
+    EXPECT_EQ(servers.catalog().check(kNode.text(), "alive")->output, "connection refused");
+  }
+}
+
 TEST_CASE("a node with many services is registered in bounded pieces") {
   FakeServers servers;
   LocalState local(node());
