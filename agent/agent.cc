@@ -9,12 +9,38 @@
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
+#include "model/config/host_markers.h"
 #include "model/names.h"
 #include "model/identity/token.h"
 
 namespace mesh::agent {
 
 constexpr const char* kRemovedMarker = "/cache/removed";
+
+namespace {
+
+// A sidecar's target can be a listener that 0.1.0 neither exposed nor gave the service's identity. Call this
+// after adding services and before publishing them.
+void drop_legacy_sidecar_targets(const AgentOptions& options, LocalState& local) {
+  if (!options.legacy_sidecars) return;
+  const auto endpoint = [](const model::ServiceInstance& row) {
+    return fmt::format("{}:{}", row.address.empty() ? "127.0.0.1" : row.address, row.port);
+  };
+  std::vector<LocalService> changed;
+  for (const auto& [id, service] : local.services()) {
+    if (!service.sidecar_target) continue;
+    changed.emplace_back(service).sidecar_target.reset();
+    const std::string target = endpoint(service.dialled());
+    if (target == endpoint(service.instance)) continue;
+    const std::string remedy = fmt::format("create {}, restart the agent and repeat any API registration",
+                                           model::consul_rules_path(options.data_dir));
+    LOG_WARN("ignored the sidecar's local service address and port, as meshd 0.1.0 did", {"service", id},
+             {"ignored", target}, {"try", remedy});
+  }
+  local = local.with_services(changed, local.revision());
+}
+
+}  // namespace
 
 Agent::Agent(net::Loop& loop, net::RpcChannel& channel, Rng rng, const AgentOptions& options, OnView on_view)
     : loop_(loop),
@@ -47,6 +73,7 @@ Agent::~Agent() {
 Status Agent::start(const std::vector<model::ServiceDefinition>& services, const std::vector<model::CheckDefinition>& checks) {
   MESH_TRY(configured, apply_local_config({local_, {}}, services, checks, servers_now()));
   local_ = std::move(configured.state);
+  drop_legacy_sidecar_targets(options_, local_);
   own_checks_ = std::move(configured.check_ids);
   if (disk_) restore();
   started_ = true;
@@ -85,6 +112,7 @@ void Agent::restore() {
   if (const auto stored = store_->load(options_.node.id)) {
     for (const std::string& refused : restore_local(*stored, now, local_))
       LOG_WARN("cannot restore a registration from the previous run", {"what", refused});
+    drop_legacy_sidecar_targets(options_, local_);
   }
   if (auto cached = cache_->load()) {
     const Duration age = std::max(Duration{}, now - cached->fresh_at);
@@ -97,11 +125,12 @@ void Agent::register_service(const AgentControl::ServiceRegistration& registrati
   if (Status allowed = check_allowed(registration.definition.name, registration.definition.proxy); !allowed.ok()) return done(std::move(allowed));
   for (const model::CheckDefinition& check : model::checks_of(registration.definition))
     if (Status allowed = check_script(check, Source::Api, options_.scripts); !allowed.ok()) return done(std::move(allowed));
-  registered(local_.add_service(registration.definition, {.source = Source::Api,
-                                                          .replace_existing_checks = registration.replace_existing_checks,
-                                                          .now = servers_now(),
-                                                          .ignored_fields = registration.ignored_fields}),
-             std::move(done));
+  Status added = local_.add_service(registration.definition, {.source = Source::Api,
+                                                              .replace_existing_checks = registration.replace_existing_checks,
+                                                              .now = servers_now(),
+                                                              .ignored_fields = registration.ignored_fields});
+  drop_legacy_sidecar_targets(options_, local_);
+  registered(std::move(added), std::move(done));
 }
 
 void Agent::deregister_service(const std::string& service_id, AgentControl::Done done) {
@@ -172,6 +201,7 @@ void Agent::set_check_tls(const model::Config::CheckTls& settings) {
 
 void Agent::commit_reload(LocalConfig prepared, model::ScriptChecks scripts) {
   local_ = std::move(prepared.state);
+  drop_legacy_sidecar_targets(options_, local_);
   own_checks_ = std::move(prepared.check_ids);
   options_.scripts = scripts;
   checks_.set_scripts(scripts);

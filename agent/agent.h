@@ -54,6 +54,7 @@ struct AgentOptions {
   model::ScriptChecks scripts = model::ScriptChecks::Off;
   std::string script_socket{};  // see CheckRunner
   std::function<Status()> may_leave{};  // its error rejects a leave request; may be empty
+  bool legacy_sidecars = false;         // use only the registered address of a service, as 0.1.0 did
 };
 
 class Agent {

@@ -1,6 +1,7 @@
 #include "daemon/node_process.h"
 
 #include <fmt/ranges.h>
+#include <unistd.h>
 
 #include <csignal>
 #include <utility>
@@ -13,6 +14,7 @@
 #include "daemon/process/process_metrics.h"
 #include "daemon/process/seed.h"
 #include "model/config/config_reload.h"
+#include "model/config/host_markers.h"
 #include "net/socket/kept_sockets.h"
 #include "net/socket/sockets.h"
 
@@ -173,6 +175,7 @@ agent::AgentOptions NodeProcess::agent_options() const {
   options.cluster_id = identity_->record.cluster_id;
   options.services_allowed = identity_->record.services;
   options.may_leave = [this] { return clones_->check_may_leave(); };
+  options.legacy_sidecars = access(model::consul_rules_path(config_.data_dir).c_str(), F_OK) != 0;
   return options;
 }
 

@@ -6,7 +6,7 @@
 
 namespace mesh::model {
 
-// Consul's files follow Consul's rules in full (consul_upgrade.h).
+// Consul's files follow Consul's rules in full (consul_upgrade.h), and so do sidecar targets.
 [[nodiscard]] inline std::string consul_rules_path(const std::string& data_dir) {
   return data_dir + "/consul-rules";
 }

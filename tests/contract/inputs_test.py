@@ -89,9 +89,9 @@ def traffic(server, client):
         curl = ["curl", "-si", "-m5", "--noproxy", "*", "-HSOAPAction: order", f"{client.address}:{port}"]
         return soon(prints(name, curl, Text(*patterns)))
 
-    def register(name, proxy):
+    def register(name, proxy, address=server.address):
         return put("", "agent/service/register", {
-            "Name": name, "Address": server.address, "Port": first, "Protocol": "http",
+            "Name": name, "Address": address, "Port": first, "Protocol": "http",
             "Connect": {"SidecarService": {"Proxy": proxy}}})
 
     upstreams = [{"Name": name, "Bind": f"{client.address}:{port}"}
@@ -103,7 +103,13 @@ def traffic(server, client):
             call("header names keep their case", 21910, "SOAPAction: order", "Host: ", "X-ReplyID: 1",
                  r"(?s)\A(?!.*x-meshd)"),
             does("stop", server.stop), does("start", server.start, "server"),
-            call("local_service_port applies, also after a restart", 21911, f"port {second}")]
+            call("local_service_port applies, also after a restart", 21911, f"port {second}"),
+            story("an upgraded host ignores sidecar targets", does("", server.stop),
+                  does("", os.remove, server.suite.path(server.name, "data", "consul-rules")),
+                  does("", server.start, "server"), soon(logged("", Text("ignored the sidecar's")))),
+            call("so a restored service does not expose loopback", 21910, r"HTTP/1.1 50\d"),
+            register("moved", {"LocalServicePort": second}, "127.0.0.1"),
+            call("and a new one is reached at its registered port", 21911, f"port {first}")]
 
 
 def reloads(host):

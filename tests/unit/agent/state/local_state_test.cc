@@ -127,6 +127,18 @@ TEST_CASE("a check of a service that is not here, or of another service, is refu
   EXPECT_EQ(state.services().find("db")->instance.port, 5432);  // the refused registration left no trace
 }
 
+TEST_CASE("a service in a namespace has no sidecar target on the host") {
+  model::ServiceDefinition definition;
+  definition.name = "web";
+  definition.port = 80;
+  definition.connect.sidecar.emplace();
+  for (const bool in_namespace : {false, true}) {
+    LocalState local{model::Node()};
+    REQUIRE(local.add_service(definition, {.source = Source::File, .in_namespace = in_namespace}).ok());
+    EXPECT_EQ(local.services().find("web")->sidecar_target.has_value(), !in_namespace);
+  }
+}
+
 TEST_CASE("a copy is a version that later changes do not touch") {
   LocalState state(node());
   REQUIRE(state.add_service(service("web", 80), {}).ok());
