@@ -10,6 +10,7 @@ from tree import Finding, includes
 # The folder itself is always allowed. agent/proxy is a layer of its own, called proxy.
 MAY_INCLUDE = {
     "base": [],
+    "packaging": [],
     "model": ["base"],
     "net": ["base"],
     "gossip": ["base"],
