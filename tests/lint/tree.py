@@ -54,6 +54,8 @@ def read_tree(root):
         data = file.read_bytes()
         if b"\0" not in data:
             tree[path] = data.decode("utf-8", "replace")
+        elif path.endswith(".png"):
+            tree[path] = ""  # pages link to images
     return tree
 
 
