@@ -18,6 +18,7 @@ class Permit {
       MESH_TRY_STATUS(write(AclResource::Node, body.node.name));
       if (node != nullptr) MESH_TRY_STATUS(write(AclResource::Node, node->name));
     }
+    if (node == nullptr) node = catalog_.node_by_name(body.node.name);  // a new ID inherits this node's rows
     for (const ServiceInstance& service : body.services) {
       MESH_TRY_STATUS(write(AclResource::Service, service.name));
       if (!service.proxy.service.empty()) MESH_TRY_STATUS(write(AclResource::Service, service.proxy.service));

@@ -42,6 +42,14 @@ NODES = [
             put("", "catalog/register", external("far", ID=node_id)),
             get("", "health/service/db", [{"Node": {"ID": node_id}, "Checks": [{"CheckID": "up"}]}]))
       for node_id in (FIRST_ID, SECOND_ID)],
+    story("a token for the node alone",
+          put("", "acl/policy", {"Name": "no-db", "Rules": 'service "db" { policy = "deny" }'}),
+          put("", "acl/token", {"Policies": [{"Name": "no-db"}]}, {"SecretID": Keep("no_db")})),
+    *[put("a new ID does not bypass service:write", "catalog/register", external("far", ID=node_id, **rows),
+          Text("service:write"), 403, token="@no_db")
+      for node_id in (SECOND_ID, FIRST_ID)
+      for rows in ({"Check": {"CheckID": "up", "ServiceID": "db", "Status": "passing"}},
+                   {"Service": {"ID": "db", "Service": "other"}})],
     put("an agent's ID cannot be replaced", "catalog/register", external("s", ID=FIRST_ID), status=409),
     put("an agent's ID cannot be taken", "catalog/register", external("far", ID="@server_id"), status=409),
     story("external nodes have coordinates", place("x", 1), place("y", 5), place("z", 2),
