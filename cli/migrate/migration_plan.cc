@@ -40,6 +40,7 @@ PresentItems present_items(const model::Catalog& mesh) {
   PresentItems out;
   mesh.acl_rows().each({}, [&out](const Bytes&, model::AclObject object) {
     object.rules.clear();
+    if (object.binding) object.created_at = {};
     out.add(&MigrationItem::acl, std::move(object));
   });
   mesh.queries().each(

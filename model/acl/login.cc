@@ -107,7 +107,9 @@ Result<bool> selector_matches(const AclObject& rule, const JsonValue& mapped) {
     std::erase_if(values, [&](const auto& one) { return one.second.string() == "" && std::ranges::count(names, one.first) == 0; });
     return filter.matches(JsonValue(JsonMembers{{"value", JsonValue(std::move(values))}, {"list", *mapped.find("list")}}));
   };
-  const bool matches = tests_presence ? matches_keeping(compared) && matches_keeping({}) : filter.matches(mapped);
+  bool matches = tests_presence ? matches_keeping(compared) && matches_keeping({}) : filter.matches(mapped);
+  // Release 0.1 treated every mapped claim as present. Its rules have no CreateTime and must not match more now.
+  if (matches && tests_presence && rule.created_at == WallTime()) matches = filter.matches(mapped);
   if (filter.is_spent()) return error(Code::Denied, "the claims are too large for the selector of binding rule {}", rule.id);
   return matches;
 }

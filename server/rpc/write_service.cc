@@ -60,6 +60,11 @@ Status check_migration_fence(const State& state, const model::Command& command) 
 void prepare_acl(const State& state, model::AclObject& object) {
   object.rules = model::rules_of(object, datacenter_of(state)).value();
   object.imported = false;  // the clone of an imported token belongs to the mesh
+  if (!object.binding) return;
+  // CreateTime distinguishes a binding rule from one that release 0.1 stored (model/acl/login.cc).
+  if (const auto stored = state.catalog().acl_object(object.kind, object.id))
+    object.created_at = stored->created_at;
+  if (object.created_at == WallTime()) object.created_at = std::chrono::floor<CommandTimeStep>(wall_now());
 }
 
 // Release 0.1 would drop ServiceProxy::json from its rows, so the catalog omits it in a mixed cluster.

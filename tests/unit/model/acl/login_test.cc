@@ -25,9 +25,10 @@ struct Site {
 };
 
 TEST_CASE("a selector can test whether a claim is present, as Nomad's rules do") {
-  const auto matches = [](std::string selector, std::string_view claims) {
+  const auto matches = [](std::string selector, std::string_view claims, WallTime created = WallTime(hours(1))) {
     Site site;
-    site.rule({.selector = std::move(selector), .name = "web"});
+    site.put({.kind = AclKind::BindingRule, .id = "1", .created_at = created, .auth_method = "ci",
+              .binding = BindingRule{.selector = std::move(selector), .name = "web"}});
     return site.bound(claims).starts_with('{');
   };
   constexpr std::string_view kProject = R"({"project":"shop"})";
@@ -38,6 +39,10 @@ TEST_CASE("a selector can test whether a claim is present, as Nomad's rules do")
   EXPECT(matches(R"(value.team == "")", kProject));
   EXPECT(!matches(R"("project" in value and value.team != "")", kProject));
   EXPECT(!matches(R"("team" in value and value.team != "red")", kProject));
+  // Rules that release 0.1 stored can only match less.
+  EXPECT(matches(R"("project" in value)", kProject, WallTime()));
+  EXPECT(!matches(R"("team" in value)", kProject, WallTime()));
+  EXPECT(!matches(R"("team" not in value)", kProject, WallTime()));
 }
 
 TEST_CASE("binding rules give what their selectors let through, with the claims filled in") {
