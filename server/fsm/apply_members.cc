@@ -15,6 +15,24 @@ constexpr Duration kTokenShown = hours(24) * 30;  // after its end
 // Behind a removal every certificate of the node has run out: a leaf's life, and a day for the leader's clock.
 constexpr Duration kRemovalKept = kLeafLife + hours(24);
 
+// Release 0.1 discards a catalog cache that has these fields. Neither affects traffic or access.
+void clear_extended_fields(Transaction& tx) {
+  const model::Catalog before = tx.catalog();
+  for (const model::Node* node : before.nodes()) {
+    if (!node->coordinate.empty()) {
+      model::Node plain = *node;
+      plain.coordinate.clear();
+      tx.upsert(model::kTableNodes, node->id.text(), std::move(plain), node);
+    }
+    for (const model::ServiceInstance* row : before.instances_on(node->id)) {
+      if (row->proxy.json.empty()) continue;
+      model::ServiceInstance plain = *row;
+      plain.proxy.json.clear();
+      tx.upsert(model::kTableInstances, model::key_on_node(node->id, row->id), std::move(plain), row);
+    }
+  }
+}
+
 void prune_leaves(Transaction& tx) {
   for (std::size_t i = 0; i < kLeavesPrunedMax; ++i) {
     const Bytes* key = tx.state().oldest_leaf_key();
@@ -197,6 +215,7 @@ void set_agent_level(Transaction& tx, const model::NodeId& node_id, std::uint32_
   model::Member member = *existing;
   member.agent_level = level;
   tx.upsert(model::kTableMembers, node_id.text(), std::move(member), existing.get());
+  if (level < kExtendedCatalogLevel) clear_extended_fields(tx);
   if (level >= kNodeWildcardLevel) return;
   // Release 0.1 discards a catalog cache in which a row had an unknown field, and expired grants stay on
   // record.

@@ -127,6 +127,9 @@ class RollingUpgrade(Servers):
             for words in (("default", "allow", "--yes"), ("deny", "node/*", "web")):
                 error = rejected(self.server, "intentions", *words)
                 expect("command level 3" in error, error)
+            update = {"Node": "external", "Coord": {"Vec": [0] * 8}}
+            response = self.server.http.call("PUT", "/v1/coordinate/update", update)
+            expect(response[0] == 501, response)
         return "upgraded, rolled back and upgraded again; new commands are rejected under either leader"
 
     def other_servers(self):

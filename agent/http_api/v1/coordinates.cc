@@ -79,7 +79,13 @@ void handlers::coordinate_update(std::unique_ptr<Call> call) {
   model::RegisterCommand command;
   command.node.name = body->node;
   command.node.coordinate = encode(body->coordinate);
-  apply_and_show(std::move(call), model::make_command(std::move(command)),
+  model::Command update = model::make_command(std::move(command));
+  // A leader of release 0.1 would skip the coordinate and overwrite the node with an empty one.
+  const model::Cluster* cluster = call->view().catalog.cluster();
+  if (cluster == nullptr) return call->fail(error(Code::Unavailable, "this agent has no catalog yet"));
+  if (cluster->level < model::level_of(update))
+    return call->fail(error(Code::Unsupported, "cannot store a coordinate until every server is upgraded"));
+  apply_and_show(std::move(call), std::move(update),
                  [](Call& done, const AgentView&, const model::CommandResult&) { done.ok(); });
 }
 
