@@ -170,6 +170,22 @@ void add_legacy_intention(JsonValue json, Converted& out) {
                 read_strictly<model::Intention>(json_without(json, {"DefaultAddr", "DefaultPort"})), out);
 }
 
+// Consul ranks `* -> default/*` above `web -> */*`. Without namespaces, their order would be reversed.
+void check_namespace_precedence(const JsonList& intentions, Converted& out) {
+  const auto is_catch_all = [](const JsonValue& rule) {
+    return string_at(rule, "SourceName") == "*" && string_at(rule, "DestinationName") == "*" &&
+           string_at(rule, "DestinationNS") != "*";
+  };
+  const auto catch_all = std::find_if(intentions.begin(), intentions.end(), is_catch_all);
+  if (catch_all == intentions.end()) return;
+  for (const JsonValue& rule : intentions)
+    if (string_at(rule, "DestinationNS") == "*" &&
+        string_at(rule, "Action") != string_at(*catch_all, "Action"))
+      out.report(MigrationSeverity::Blocker,
+                 fmt::format("intention {} -> */*", string_at(rule, "SourceName")),
+                 "* -> * overrides it in Consul, but would not in the mesh; delete it");
+}
+
 Result<model::Intention> convert_source(const JsonValue& entry_json, const JsonValue& json) {
   MESH_TRY(entry, read_strictly<model::ServiceIntentions>(entry_json));
   MESH_TRY(source, read_strictly<model::IntentionSource>(json));
@@ -266,6 +282,7 @@ void convert_rules(const ConsulData& data, WallTime now, Converted& out) {
     if (const auto list = data.acl.find(kind); list != data.acl.end())
       for (const JsonValue& json : list->second) add_acl(data, kind, json, now, out);
   for (const JsonValue& json : data.intentions) add_legacy_intention(json, out);
+  check_namespace_precedence(data.intentions, out);
   for (const JsonValue& json : data.entries) add_config_entry(json, out);
   for (const JsonValue& json : data.queries) add_prepared_query(json, out);
 }

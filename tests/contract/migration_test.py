@@ -70,6 +70,10 @@ BLOCKERS = {
     "query of this name": (QUERY, {"ID": uuid(114), "Name": "own", "Service": {"Service": "db"}}),
     "not a known resource": (POLICY, {"ID": uuid(113), "Name": "new", "Rules": 'future = "deny"'}),
 }
+OVERRIDDEN = [
+    (INTENTION, {"SourceName": "web", "DestinationNS": "*", "DestinationName": "*", "Action": "allow"}),
+    (INTENTION, {"SourceName": "*", "DestinationNS": "default", "DestinationName": "*", "Action": "deny"}),
+]
 CORRUPT = {
     "not a Consul snapshot": b"", "truncated": snapshot(DATA)[:-5],
     "checksum": snapshot(DATA, unsigned_tail=b"\x63\0"),
@@ -116,6 +120,7 @@ with Suite() as suite:
           for why, record in BLOCKERS.items()],
         *[migrate(f"unsupported: {why}", "import", snapshot([*DATA, record]), Text(why), 1)
           for why, record in UNSUPPORTED.items()],
+        migrate("an overridden allow stays inactive", "import", snapshot(OVERRIDDEN), Text("overrides"), 1),
         migrate("plan", "plan", snapshot(DATA), Text("together: api, web", "session records: 1", "Ready")),
         ctl("a file saved by Consul", f"migrate plan --json {SAVED_BY_CONSUL}",
             {"Counts": {"key": 1, "token": 2, "policy": 1, "intention": 1, "entry": 2, "node": 1}}),
@@ -130,7 +135,8 @@ with Suite() as suite:
         *[get("the JWT requirement survives", f"connect/intentions/exact?source={source}&destination=api",
               {"JWT": JWT}) for source in ("web", "old")],
         connects("api", True), connects("batch", True), connects("shop", False), connects("node/new", False),
-        get("", f"connect/intentions/{uuid(105)}"), get("", f"acl/binding-rule/{uuid(104)}", token="master"),
+        get("", f"connect/intentions/{uuid(105)}"),
+        get("", f"acl/binding-rule/{uuid(104)}", {"CreateTime": str}, token="master"),
         get("", "acl/token/self", {"AccessorID": uuid(102), "ExpirationTime": Text("^2100")}, token="app"),
         *[get(f"{name} token", "kv/app/a", status=403, token=name) for name in ("expired", "legacy", "odd")],
         put("", "kv/app/a", "x", **FENCED), delete("", "kv/?recurse", **FENCED),
