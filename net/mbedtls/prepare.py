@@ -63,7 +63,7 @@ DISPATCH = {
 def insert_after(path: Path, pattern: str, addition: str) -> None:
     text, count = re.subn(
         pattern,
-        lambda match: f"{match[0]}\n{addition} /* added by meshd */\n",
+        f"\\g<0>\n{addition} /* added by meshd */\n",
         path.read_text(encoding="utf-8"),
         flags=re.M,
     )
