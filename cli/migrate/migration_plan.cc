@@ -6,6 +6,7 @@
 #include <set>
 
 #include "base/text/utf8.h"
+#include "cli/migrate/acl_case.h"
 #include "cli/migrate/mirror.h"
 #include "model/names.h"
 #include "model/routing/route_chain.h"
@@ -242,6 +243,7 @@ MigrationPlan plan_migration(const ConsulData& data, const model::Catalog& mesh,
   convert_rules(data, now, wanted);
   convert_nodes(data, mesh, wanted);
   check_default_policies(data, mesh, wanted);
+  check_acl_case(data, mesh, wanted);
   PresentItems present = present_items(mesh);
   const std::string anonymous = fmt::format("token {}", model::kAnonymousAccessor);
   for (const auto& [name, item] : wanted.items) {

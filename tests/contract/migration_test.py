@@ -89,6 +89,15 @@ def migrate(name, words, content, want=str, status=0):
                  ctl("", f"migrate {words} {path}", want, status))
 
 
+def rule_case(want, status, *rules):
+    """Plans a token that has one policy for each rule."""
+    policies = [(POLICY, {"ID": uuid(200 + n), "Name": f"case{n}",
+                          "Rules": '{} "{}" {{ policy = "{}" }}'.format(*rule.split())})
+                for n, rule in enumerate(rules)]
+    holder = token(199, "case", Policies=[{"ID": policy["ID"]} for _, policy in policies])
+    return migrate(", ".join(rules), "plan", snapshot([*DATA, *policies, holder]), Text(want), status)
+
+
 def connects(source, allowed):
     return get("", f"connect/intentions/check?source={source}&destination=db", {"Allowed": allowed})
 
@@ -121,6 +130,14 @@ with Suite() as suite:
         *[migrate(f"unsupported: {why}", "import", snapshot([*DATA, record]), Text(why), 1)
           for why, record in UNSUPPORTED.items()],
         migrate("an overridden allow stays inactive", "import", snapshot(OVERRIDDEN), Text("overrides"), 1),
+        rule_case('write access to "db"', 1, "service DB write"),
+        rule_case('read access to "mainframe"', 1, "node_prefix Main read"),
+        rule_case('write access to "new"', 1, "session New write"),
+        rule_case('write access to "pay-1"', 1, "service Pay-1 write", "service_prefix pay deny"),
+        rule_case('write access to "Pay"', 1, "service pay write", "service Pay deny"),
+        rule_case('will also match "pay"', 0, "service Pay write"),
+        rule_case("in any other case", 0, "service db write"),
+        rule_case("Ready", 0, "service DB deny", "key App write", "key app deny"),
         migrate("plan", "plan", snapshot(DATA), Text("together: api, web", "session records: 1", "Ready")),
         ctl("a file saved by Consul", f"migrate plan --json {SAVED_BY_CONSUL}",
             {"Counts": {"key": 1, "token": 2, "policy": 1, "intention": 1, "entry": 2, "node": 1}}),
