@@ -108,6 +108,9 @@ Status show_mesh_traffic(Invocation& run) {
   for (const model::TrafficRates& row : history.pairs)
     traffic.pairs.push_back({"outbound", row.source, row.destination, row.connections, row.refused, row.requests,
                              row.failed, row.median, row.p99, row.sent, row.received});
+  if (traffic.pairs.empty() && !run.json())
+    print_warnings({"no traffic to show; hosts report traffic only with http_config.remote_diagnostics, which is "
+                    "off by default on hosts upgraded from 0.1.0"});
   return show_traffic(run, traffic);
 }
 

@@ -41,8 +41,9 @@ void OverviewService::on_role() {
   if (std::exchange(term_, term) == term) return;
   elected_wall_ = wall_now();
   elected_ = parts_.loop.now();
-  table_ = term == 0 ? nullptr : std::make_shared<model::TrafficTable>(now());
-  queued_ = {};
+  table_ = term == 0 ? nullptr : std::make_shared<FairTrafficTable>(now());
+  queued_.clear();
+  queued_pairs_ = 0;
 }
 
 net::BlockingWorker& OverviewService::worker() {
@@ -85,11 +86,14 @@ Result<model::TrafficReportResponse> OverviewService::report(Request<model::Traf
   if (pairs.size() > model::kTrafficReportPairsMax)
     return error(Code::Invalid, "too many pairs in one report ({}, limit {})", pairs.size(),
                  model::kTrafficReportPairsMax);
-  if (queued_.pairs.size() >= kTrafficQueuedPairsMax)
+  std::vector<model::PairCounts>& own = queued_[request.caller.node_id].pairs;
+  if (queued_pairs_ + own.size() >= kTrafficQueuedPairsMax)  // a member may queue as much as it leaves free
     return error(Code::Overloaded, "too many traffic reports are queued");
   for (model::PairCounts& pair : pairs) {
     pair.counts.resize(model::TrafficColumn::End);
-    if (may_report_pair(request.caller, pair)) queued_.pairs.push_back(pair);
+    if (!may_report_pair(request.caller, pair)) continue;
+    own.push_back(pair);
+    ++queued_pairs_;
   }
   flush();
   // Align the agent with this server's steps, and spread the agents over half of the window.
@@ -101,10 +105,11 @@ Result<model::TrafficReportResponse> OverviewService::report(Request<model::Traf
 }
 
 void OverviewService::flush() {
-  if (flushing_ || queued_.pairs.empty()) return;
+  if (flushing_ || queued_.empty()) return;
   flushing_ = true;
-  auto job = [table = table_, batch = std::exchange(queued_, {}), time = now()] {
-    table->add(batch, time);
+  queued_pairs_ = 0;
+  auto job = [table = table_, batch = std::exchange(queued_, {}), time = now()]() mutable {
+    for (auto& [member, counts] : batch) table->add(member, std::move(counts), time);
     return true;
   };
   worker().run(std::move(job), [this](bool) {

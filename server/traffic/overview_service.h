@@ -8,6 +8,7 @@
 #include "model/telemetry/traffic_history.h"
 #include "net/loop/blocking_worker.h"
 #include "server/rpc/service_parts.h"
+#include "server/traffic/fair_traffic_table.h"
 
 namespace mesh::server {
 
@@ -35,8 +36,9 @@ class OverviewService final : public Service {
   std::uint64_t term_ = 0;  // 0 unless this server is the leader
   WallTime elected_wall_{};
   MonoTime elected_{};
-  std::shared_ptr<model::TrafficTable> table_;
-  model::TrafficReport queued_;
+  std::shared_ptr<FairTrafficTable> table_;
+  std::map<std::string, model::TrafficReport> queued_;  // by member
+  std::size_t queued_pairs_ = 0;
   bool flushing_ = false;
   FairQuota reads_{kOverviewReadsMax};
   std::multimap<FairQuota::Slot, net::RpcReply> replies_;  // a client's slots compare equal

@@ -377,6 +377,10 @@ def servers_down(shop, page):
     page.check_console(500)
 
 
+def empty_graph_names_the_setting(shop, page):
+    page.open("graph?service=idle", "No traffic in this period", "http_config.remote_diagnostics")
+
+
 def accessibility(shop, page):
     views = itertools.chain(visit_views(page), visit_dialogs(page))
     found = [each for _ in views for each in page.violations()]
@@ -403,7 +407,7 @@ GROUPS = {
     "journeys": [static_files, find_the_failing_instance, undo_the_route_change, key_conflict,
                  live_updates_show_markup_as_text, allow_the_denied_call],
     "views": [every_view_and_its_command, every_view_behind_nginx, graph_stays_still,
-              allow_from_an_edge_and_undo, ten_windows, servers_down],
+              empty_graph_names_the_setting, allow_from_an_edge_and_undo, ten_windows, servers_down],
     "editing": [switch_to_the_keyboard, values_flags_and_locks_survive, create_search_and_delete_a_key,
                 entry_errors_and_conflict, allow_from_an_edge_and_undo, intention_conflict,
                 suggestions_and_http_rules, grants_and_the_default_action, narrow_token],

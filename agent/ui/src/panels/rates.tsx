@@ -46,10 +46,12 @@ export const NoTraffic = ({ filtered }: { filtered?: boolean }) =>
   filtered ? (
     <Empty icon="access" title="No traffic that you can read">
       Traffic requires service:read, and either operator:read or read access to the service's intentions.
+      Hosts report traffic only with http_config.remote_diagnostics.
     </Empty>
   ) : (
     <Empty icon="traffic" title="No traffic in this period">
-      Calls through the mesh appear within 30 seconds. A leader election resets the figures.
+      Calls through the mesh appear within 30 seconds. A leader election resets the figures. Hosts report
+      traffic only with http_config.remote_diagnostics, which is off by default on hosts upgraded from 0.1.0.
     </Empty>
   );
 
@@ -67,7 +69,7 @@ export function TrafficCharts({ result }: { result: Result<Traffic> }) {
       {() => (
         <>
           <Notice tone="warn">
-            {data.Truncated && "Some service pairs are missing because the leader's traffic table is full."}
+            {data.Truncated && "Some service pairs are missing because a traffic history limit was reached."}
           </Notice>
           <div class="charts">
             {CHARTS.map((spec) => (
