@@ -45,11 +45,16 @@ void add_services(const DoctorSources& from, agent::DoctorFacts& to) {
   for (const auto& [id, service] : from.view.local.services()) {
     const model::ServiceInstance target = service.dialled();
     const auto ip = dialled(from.config, target);
-    if (!ip) continue;
+    // As in the proxy, a default sidecar target falls back to the registered address.
+    const auto fallback = target.address.empty() ? dialled(from.config, service.instance) : ip;
+    if (!ip || !fallback) continue;
+    const auto add = [&, &name = id](std::uint16_t port) {
+      to.services.push_back({.id = name, .where = {*ip, port}});
+      if (*fallback != *ip) to.services.push_back({.id = name, .where = {*fallback, port}});
+    };
     for (const model::ServicePort& port : target.ports)
-      if (port.port != 0) to.services.push_back({.id = id, .where = {*ip, port.port}});
-    if (service.instance.ports.empty() && service.instance.port != 0)
-      to.services.push_back({.id = id, .where = {*ip, service.instance.port}});
+      if (port.port != 0) add(port.port);
+    if (service.instance.ports.empty() && service.instance.port != 0) add(service.instance.port);
   }
 }
 

@@ -36,8 +36,21 @@ class ReportSections {
   agent::ExamineDone done_;
 };
 
+// Consecutive facts about one service port are alternative addresses. A listener on either is enough.
+std::vector<agent::ServiceFact> merge_fallback_addresses(const std::vector<agent::ServiceFact>& facts) {
+  std::vector<agent::ServiceFact> merged;
+  for (const agent::ServiceFact& fact : facts) {
+    if (merged.empty() || merged.back().id != fact.id || merged.back().where.port != fact.where.port)
+      merged.push_back(fact);
+    else if (fact.listens && !merged.back().listens)
+      merged.back() = fact;
+  }
+  return merged;
+}
+
 doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) {
   agent::look_at_host(input.facts);
+  input.facts.services = merge_fallback_addresses(input.facts.services);
   doctor::Findings out = agent::findings_of(input.facts);
   if (input.files) doctor::append(out, check_files(*input.files));
   doctor::append(out, std::move(input.containers));

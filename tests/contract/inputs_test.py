@@ -4,6 +4,7 @@
 import http.server
 import json
 import os
+import socket
 
 from cases import MESHCTL, Agent, Case, Suite, ctl, dig, does, get, logged, on, put, run, soon, story, write
 from loopback_site import PORTS, Host, own_address
@@ -112,6 +113,21 @@ def traffic(server, client):
             call("and a new one is reached at its registered port", 21911, f"port {first}")]
 
 
+def diagnostics(host):
+    listener = socket.create_server((host.address, 21912))
+    service = {"Name": "bound", "Address": host.address, "Port": 21912, "Connect": {"SidecarService": {}}}
+    missing = r"no application listens on \S+:21912"
+    doctor = [MESHCTL, "doctor", "--json"]
+    return [put("", "agent/service/register", service),
+            soon(prints("doctor accepts a sidecar's application on its registered address", doctor,
+                        Text(f"listens on {host.address}:21912", rf"(?s)\A(?!.*{missing})"))),
+            does("the application exits", listener.close),
+            soon(prints("doctor reports it", doctor, Text(missing))),
+            put("", "agent/service/deregister/bound"),
+            prints("an empty top --all names the setting", [MESHCTL, "top", "--all"],
+                   Text("http_config.remote_diagnostics"))]
+
+
 def reloads(host):
     def load(tags, more=""):
         text = f'service {{ name = "t", tags = {json.dumps(tags)}, enable_tag_override = true }}\n{more}'
@@ -146,7 +162,7 @@ def many_instances(host):
 with Suite() as suite:
     extra = own_address(3)
     server = Host(suite, "a", 1, client=[own_address(1), extra]).be_first("allow")
-    suite.run(server.socket, drop_ins(server) + commands(suite))
+    suite.run(server.socket, drop_ins(server) + commands(suite) + diagnostics(server))
     client = Host(suite, "b", 2).join(server)
     suite.run(server.socket, traffic(server, client))
     suite.run(Agent(server.daemon, f"{extra}:{PORTS['http']}", f"{extra}:{PORTS['dns']}", suite.kept),
