@@ -141,8 +141,14 @@ Status Attachment::open_queue() {
 
 void Attachment::refill_queue() {
   char request = 0;
-  for (int i = 0; i < kQueuedSocketsMax; ++i)
-    if (recv(queue_.get(), &request, 1, 0) <= 0) break;
+  for (int i = 0; i < kQueuedSocketsMax; ++i) {
+    const ssize_t received = recv(queue_.get(), &request, 1, 0);
+    if (received < 0) break;
+    if (received > 0) continue;
+    LOG_WARN("the agent shut down a socket queue; attaching again", {"for", attached_.name});
+    refill_requests_.reset();  // the queue would stay readable forever
+    return;
+  }
   int queued = 0;  // one byte per socket
   if (ioctl(descriptors_.at(attached_.sockets.queue).get(), FIONREAD, &queued) != 0) return;
   for (; queued < kQueuedSocketsMax; ++queued) {

@@ -36,6 +36,8 @@ class Attachment {
   [[nodiscard]] Status open();
 
   [[nodiscard]] bool matches(const agent::containers::Container& other) const { return other == requested_; }
+  // True once the agent has shut down the socket queue. The attachment must then be replaced.
+  [[nodiscard]] bool broken() const { return queue_ && refill_requests_ == nullptr; }
   [[nodiscard]] const agent::containers::Container& attached() const { return attached_; }
   [[nodiscard]] const std::map<std::uint64_t, UniqueFd>& descriptors() const { return descriptors_; }
 

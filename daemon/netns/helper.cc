@@ -89,7 +89,7 @@ Status Helper::attach(Container& container, Attachments& previous) {
   if (attachments_.size() >= agent::containers::kContainersMax)
     return error(Code::Overloaded, "this host has reached the limit of {} namespaces", attachments_.size());
   std::unique_ptr<Attachment> attachment = std::move(previous[inode]);
-  if (attachment == nullptr || !attachment->matches(container)) {
+  if (attachment == nullptr || attachment->broken() || !attachment->matches(container)) {
     attachment = std::make_unique<Attachment>(context_, std::move(target), container);
     MESH_TRY_STATUS(attachment->open());
   }

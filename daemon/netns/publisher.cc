@@ -3,6 +3,7 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 
+#include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "daemon/process/memory_file.h"
 
@@ -34,10 +35,9 @@ void Publisher::accept() {
     LOG_WARN("rejected a client", {"uid", peer.uid}, {"allowed_uid", user_}, {"clients", clients_.size()});
     return;
   }
-  on_reload_();
   const auto client = clients_.emplace(clients_.end(), std::move(fd));
   if (!client->socket.watch(loop_, [this, client] { on_readable(client); }).ok()) clients_.erase(client);
-  flush();
+  request_reload();
 }
 
 void Publisher::on_readable(std::list<Client>::iterator client) {
@@ -46,9 +46,19 @@ void Publisher::on_readable(std::list<Client>::iterator client) {
     clients_.erase(client);
   } else if (packet->has_value()) {
     client->up_to_date = false;
-    on_reload_();
-    flush();
+    request_reload();
   }
+}
+
+void Publisher::request_reload() {
+  if (!std::exchange(reload_pending_, true)) reload_timer_.start_at(next_reload_);
+}
+
+void Publisher::reload() {
+  on_reload_();
+  reload_pending_ = false;
+  next_reload_ = mono_now() + kNetnsReloadIntervalMin;
+  flush();
 }
 
 void Publisher::publish(const agent::containers::State& state, std::map<std::uint64_t, int> descriptors) {
@@ -61,6 +71,7 @@ void Publisher::publish(const agent::containers::State& state, std::map<std::uin
 }
 
 void Publisher::flush() {
+  if (reload_pending_) return;  // an agent must not receive a state that predates its configuration
   for (Client& client : clients_) {
     if (client.up_to_date || !state_) continue;
     client.up_to_date = update(client, *state_).ok();

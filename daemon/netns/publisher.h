@@ -16,10 +16,11 @@
 namespace mesh::netns {
 
 inline constexpr std::size_t kNetnsClientsMax = 8;
+inline constexpr Duration kNetnsReloadIntervalMin = milliseconds(250);
 
 class Publisher {
  public:
-  // on_reload runs when an agent connects or has reloaded its configuration.
+  // on_reload runs when an agent connects or has reloaded its configuration. Rapid requests share one run.
   Publisher(net::Loop& loop, uid_t user, UniqueFunction<void()> on_reload);
 
   [[nodiscard]] Status listen(const std::string& path);
@@ -36,6 +37,8 @@ class Publisher {
 
   void accept();
   void on_readable(std::list<Client>::iterator client);
+  void request_reload();
+  void reload();
   void flush();
   Status update(Client& client, ByteView state);
 
@@ -47,6 +50,9 @@ class Publisher {
   std::list<Client> clients_;
   std::optional<Bytes> state_;
   std::map<std::uint64_t, int> descriptors_;
+  bool reload_pending_ = false;
+  MonoTime next_reload_{};
+  net::Timer reload_timer_{loop_, [this] { reload(); }};
   net::Timer retry_timer_{loop_, [this] { flush(); }};
 };
 

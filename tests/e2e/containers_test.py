@@ -11,8 +11,11 @@ import re
 import select
 import shutil
 import signal
+import socket
+import stat
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 from container_engine import Podman
@@ -193,7 +196,7 @@ class Namespaces(Base):
     def steps(self):
         return [self.declare, self.attach, *self.traffic_steps(), self.loopback_burst, self.dns_over_tcp,
                 self.identity_stays_inside, self.agent_cannot_use_upstreams, self.invalid_declarations,
-                self.unattached_container, self.removal]
+                self.unattached_container, self.reload_rate, self.queue_shutdown, self.removal]
 
     def path(self, name):
         return f"/run/netns/{self.agent.host.namespace}-{name}"
@@ -285,6 +288,37 @@ class Namespaces(Base):
         self.configure(services=[*self.services, {"name": "job", "address": "10.88.0.9", "port": 80}])
         self.reports("explain job db", "error", "cannot call the mesh")
         self.reports("explain job db --probe", "error", "cannot call the mesh")
+
+    def connect_to_helper(self):
+        client = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        client.settimeout(30)
+        client.connect(self.agent.host.path("run", "netns.sock"))
+        return client
+
+    def reload_rate(self):
+        started = time.monotonic()
+        for _ in range(5):
+            with self.connect_to_helper() as client:
+                expect(client.recv(99), "the helper sent nothing")
+        expect(time.monotonic() - started >= 0.99, "five reloads were less than 250 ms apart")
+
+    def queue_shutdown(self):
+        queues = 0
+        with self.connect_to_helper() as client:
+            while True:
+                fd, = socket.recv_fds(client, 99, 1)[1]
+                with open(fd, "rb", buffering=0):
+                    if "memfd:" in os.readlink(f"/proc/self/fd/{fd}"):  # the state comes last
+                        break
+                    if stat.S_ISSOCK(os.fstat(fd).st_mode):
+                        with socket.socket(fileno=os.dup(fd)) as shared:
+                            if shared.family == socket.AF_UNIX:
+                                shared.shutdown(socket.SHUT_RDWR)
+                                queues += 1
+            expect(queues, "the helper sent no queue")
+            expect(client.recv(99), "the helper did not replace the queues")
+        eventually("private accepts connections again", lambda: self.server.host.run(
+            [PYTHON, "-c", BURST], timeout=60, check=False)[1].strip() == "100")
 
     def removal(self):
         run(["ip", "netns", "del", os.path.basename(self.path("private"))])
