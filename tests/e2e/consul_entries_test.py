@@ -216,7 +216,8 @@ class Entries:
     def minimum_tls_version(self):
         domain = self.server.http.json("/v1/connect/ca/roots")["TrustDomain"]
         command = ["sh", "-c", 'exec "$@" </dev/null', "-", "openssl", "s_client", "-tls1_2", "-servername",
-                   f"web.dc1.{domain}", "-connect", f"{self.gateway.host.address}:8303", "-alpn", "mesh-tcp/1"]
+                   f"web.dc1.{domain}", "-connect", f"{self.gateway.host.address}:8303",
+                   "-alpn", "mesh-tcp/1"]
         eventually("BEGIN CERTIFICATE", lambda: self.outside.run(command, check=False)[1])
         minimum = {"TLSMinVersion": "TLSv1_3"}
         self.apply({"Kind": "mesh", "TLS": {"Incoming": minimum, "Outgoing": minimum}})
