@@ -100,7 +100,7 @@ Result<model::Config> load_config(const model::ConfigSources& sources) {
 }
 
 Result<std::vector<std::string>> consul_files(const std::string& path) {
-  struct stat what {};
+  struct stat what{};
   if (stat(path.c_str(), &what) != 0) return io_error(fmt::format("while reading {}", path), errno);
   return S_ISDIR(what.st_mode) ? config_files_in(path, {".hcl", ".json"}) : std::vector{path};
 }

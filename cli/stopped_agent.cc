@@ -15,7 +15,7 @@ StoppedAgent diagnose_stopped_agent(const std::string& data_dir) {
     return access(fmt::format("{}/{}", data_dir, name).c_str(), F_OK) == 0;
   };
   const std::string join = "'meshctl join --token-file FILE' with a new join token";
-  struct stat info {};
+  struct stat info{};
   if (const std::string record = data_dir + "/node.json"; stat(record.c_str(), &info) != 0) {
     if (errno == EACCES) return {data_dir + " is not readable by this user", "run 'meshctl doctor' as root"};
     if (exists("server.json")) return {record + " is missing", "restore it from a backup of this host"};

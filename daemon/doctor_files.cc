@@ -47,8 +47,8 @@ Status check_listeners(const FileCheck& check, const model::Config& next) {
   const model::Config& running = check.running;
   struct Listener {
     std::string_view key;
-    std::int32_t model::Config::Ports::*port;
-    std::string model::Config::*address;
+    std::int32_t model::Config::Ports::* port;
+    std::string model::Config::* address;
   };
   using model::Config;
   for (const auto& [key, port, address] : {Listener{"http", &Config::Ports::http, &Config::client},

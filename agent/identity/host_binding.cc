@@ -90,7 +90,7 @@ Status write_binding(const NodeFiles& files, const HostBinding& binding) {
   const std::string path = files.binding_path();
   MESH_TRY_STATUS(write_file_atomic(path, to_json(binding) + "\n"));
   // Root may write the file for a daemon that runs as another user.
-  struct stat folder {};
+  struct stat folder{};
   if (geteuid() == 0 && stat(files.data_dir().c_str(), &folder) == 0 &&
       lchown(path.c_str(), folder.st_uid, folder.st_gid) != 0)
     return io_error(fmt::format("while changing the owner of {}", path), errno);

@@ -111,8 +111,7 @@ void ServerLookup::source_done(const std::string& label, const Status& status) {
   pending_.erase(std::find(pending_.begin(), pending_.end(), label));
   if (!status.ok()) {
     std::string reason = status.error().message.substr(0, kDiscoveryErrorBytesMax);
-    std::replace_if(
-        reason.begin(), reason.end(), [](unsigned char c) { return c < ' ' || c > '~'; }, ' ');
+    std::replace_if(reason.begin(), reason.end(), [](unsigned char c) { return c < ' ' || c > '~'; }, ' ');
     found_.errors.push_back(fmt::format("{}: {}", label, reason));
   }
   if (pending_.empty()) timer_.start_after({});

@@ -19,8 +19,8 @@ constexpr ByteCount kSocketTableBytesMax{64 << 20};
 
 // Owned by the process's user, or by root: systemd changes the owner when it starts meshd-steer.
 bool is_trusted_socket(const std::string& path, const std::string& pid) {
-  struct stat file {};
-  struct stat process {};
+  struct stat file{};
+  struct stat process{};
   return lstat(path.c_str(), &file) == 0 && stat(("/proc/" + pid).c_str(), &process) == 0 &&
          (file.st_uid == process.st_uid || file.st_uid == 0);
 }

@@ -92,7 +92,7 @@ Result<std::string> read_recent_log(const std::string& file) {
     return journal.substr(0, journal.rfind('\n') + 1);
   }
   const UniqueFd fd(open(file.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
-  struct stat info {};
+  struct stat info{};
   if (!fd || fstat(fd.get(), &info) != 0) return io_error("open " + file, errno);
   if (!S_ISREG(info.st_mode)) return error(Code::Invalid, "{} is not a regular file", file);
   const off_t offset = std::max<off_t>(info.st_size - static_cast<off_t>(kBundleLogBytesMax), 0);

@@ -17,7 +17,7 @@ class BatchWriter {
   BatchWriter(Client& mesh, std::size_t total) : mesh_(mesh), total_(total) {}
 
   template <class T>
-  Status add(std::vector<T> model::MigrateCommand::*list, const T& value, std::size_t bytes) {
+  Status add(std::vector<T> model::MigrateCommand::* list, const T& value, std::size_t bytes) {
     if (bytes_ + bytes > kMigrationBatchBytes || batch_.items.size() == model::kMigrationItemsMax ||
         count_ == model::kMigrationKeysMax) {
       MESH_TRY_STATUS(flush());

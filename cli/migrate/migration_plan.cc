@@ -22,7 +22,7 @@ struct PresentItems {
   std::set<std::string> imported;
 
   template <class Row>
-  void add(std::optional<Row> MigrationItem::*member, Row row) {
+  void add(std::optional<Row> MigrationItem::* member, Row row) {
     const bool copy = std::exchange(row.imported, false);
     row.create_index = row.modify_index = 0;
     MigrationItem item;

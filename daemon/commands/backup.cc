@@ -89,8 +89,8 @@ Result<VerifiedBackup> read_backup(const cli::Parsed& parsed) {
 // The backup is renamed into place, which would replace a device or destroy the only copy of the passphrase.
 Status check_destination(const cli::Parsed& parsed) {
   const std::string& path = parsed.arguments.front();
-  struct stat destination {};
-  struct stat passphrase {};
+  struct stat destination{};
+  struct stat passphrase{};
   if (lstat(path.c_str(), &destination) != 0) return {};
   if (!S_ISREG(destination.st_mode))
     return error(Code::Invalid, "{} is not a regular file; specify a file name for the backup", path);

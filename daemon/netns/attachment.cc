@@ -44,8 +44,8 @@ bool set_option(const UniqueFd& socket, int name, int value, int level = SOL_SOC
 
 Result<Namespace> Namespace::open(const std::string& path) {
   UniqueFd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
-  struct stat status {};
-  struct statfs filesystem {};
+  struct stat status{};
+  struct statfs filesystem{};
   if (!file || fstat(file.get(), &status) != 0 || fstatfs(file.get(), &filesystem) != 0)
     return io_error(path, errno);
   if (filesystem.f_type != NSFS_MAGIC || ioctl(file.get(), NS_GET_NSTYPE) != CLONE_NEWNET)

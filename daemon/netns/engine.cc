@@ -37,7 +37,7 @@ Engine::Engine(net::Loop& loop, std::string socket_path, UniqueFunction<void()> 
 }
 
 void Engine::subscribe() {
-  struct stat status {};
+  struct stat status{};
   if (::stat(socket_path_.c_str(), &status) != 0) return fail(io_error(socket_path_, errno));
   if (status.st_uid != 0)
     return fail(error(Code::Denied, "root does not own the socket; declare rootless containers with netns"));

@@ -32,7 +32,7 @@ Handover::Handover(Process& process, net::HandshakePool& pool, std::unique_ptr<n
       client_(std::move(client)) {
   for (const int number : {SIGINT, SIGTERM, SIGUSR2})
     signals_.push_back(std::make_unique<net::SignalWatcher>(loop_, number, [this] { terminate(); }));
-  struct sigaction hangup {};
+  struct sigaction hangup{};
   if (sigaction(SIGHUP, nullptr, &hangup) == 0 && hangup.sa_handler != SIG_IGN)
     signals_.push_back(
         std::make_unique<net::SignalWatcher>(loop_, SIGHUP, [this] { reload_requested_ = true; }));

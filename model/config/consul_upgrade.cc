@@ -93,7 +93,7 @@ ConfigText as_consul_file(const ConsulValues& values) {
 
 ConsulValues values_to_keep(const Config& before, const Config& now) {
   ConsulValues kept;
-  const auto listener = [&](const std::string& name, std::int32_t Config::Ports::*port, auto address) {
+  const auto listener = [&](const std::string& name, std::int32_t Config::Ports::* port, auto address) {
     if (now.ports.*port == kPortOff) return;
     const std::string was = (before.*address)();
     const std::string is = (now.*address)();

@@ -14,6 +14,7 @@ from pathlib import Path
 
 RELEASE = "3111cf2a"
 SKIPPED = 77
+PROGRAMS = {"clang-format": "clang-format-19"}
 CXX_FLAGS = ["-std=c++20", "-w", "-D_FILE_OFFSET_BITS=64", "-include", "base/pch/pch.h"]
 
 
@@ -92,7 +93,7 @@ def over_files(*command):
 
 
 LINTERS = {
-    "clang-format": ("c++", over_files("clang-format", "--dry-run", "--Werror")),
+    "clang-format": ("c++", over_files(PROGRAMS["clang-format"], "--dry-run", "--Werror")),
     "clang-tidy": ("c++", clang_tidy),
     "flake8": ("python", over_files("flake8")),
     "mypy": ("python", mypy),
@@ -107,7 +108,8 @@ def main():
     parser.add_argument("--build", type=Path, help="a meson build folder, for clang-tidy")
     parser.add_argument("linters", nargs="+", choices=LINTERS)
     options = parser.parse_args()
-    if missing := [name for name in ["git", *options.linters] if not shutil.which(name)]:
+    programs = [PROGRAMS.get(name, name) for name in ["git", *options.linters]]
+    if missing := [name for name in programs if not shutil.which(name)]:
         print(f"skipped: this test needs {', '.join(missing)}")
         return SKIPPED
     try:

@@ -18,9 +18,7 @@ using Query = model::TransferRequest;    // a name and a token
 using Answer = model::TransferResponse;  // a name
 
 template <class... Args>
-constexpr bool kDeclarable = requires(Args... args) {
-  Method<Query>{"", args...};
-};
+constexpr bool kDeclarable = requires(Args... args) { Method<Query>{"", args...}; };
 static_assert(kDeclarable<Wish, RetrySafety, Destination&>);
 static_assert(!kDeclarable<RetrySafety, Destination&>);
 static_assert(!std::is_default_constructible_v<Permission<Query>>);
