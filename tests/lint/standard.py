@@ -76,11 +76,12 @@ def tidy_units(root, files, build):
 
 def clang_tidy(root, files, build, scratch):
     only_new = json.dumps([{"name": f"/{path}"} for path in files])
+    includes = [f"-isystem{build.resolve()}/net/mbedtls/source/include"] if build else []
     for number, (defines, unit) in enumerate(tidy_units(root, files, build)):
         source = scratch / f"unit{number}.cc"
         source.write_text("".join(f'#include "{path}"\n' for path in unit))
         yield ["clang-tidy", "--quiet", "--config-file=.clang-tidy", f"--line-filter={only_new}", source,
-               "--", f"-I{root}", *CXX_FLAGS, *defines]
+               "--", f"-I{root}", *includes, *CXX_FLAGS, *defines]
 
 
 def mypy(root, files, build, scratch):
