@@ -112,7 +112,7 @@ def every_view_and_its_command(shop, page):
     for command in commands:
         if not re.search("SOURCE|FROM", command):
             words = shlex.split(command)[1:]
-            words += ["--for", "1s"] if words[0] in ("tap", "top") else []
+            words += ["--for", "1s"] if words[0] == "tap" else ["--timeout", "25s"]
             status, out, errors = shop.server.host.run(
                 [shop.server.programs.meshctl, *words, "--address", shop.server.socket], check=False)
             expect(status == 0 or (out and not errors), f"{command}: {errors}")
@@ -157,6 +157,32 @@ def allow_from_an_edge_and_undo(shop, page):
     page.click("Undo…")
     page.fill("Reason", "a mistake" + Keys.ENTER)
     page.wait("denying the call again", lambda: not reports_is_allowed(shop))
+
+
+def long_lists_scroll_and_sort(shop, page):
+    for first in range(0, 1000, 100):
+        shop.api.put("/v1/txn", [{"KV": {"Verb": "set", "Key": f"many/key-{n:03}"}}
+                                 for n in range(first, first + 100)])
+    page.open("kv?prefix=many/", "key-000")
+    expect(page.count("tr") < 60, "rows outside the view are rendered")
+    page.click("Name")
+    page.click("Name")
+    page.driver.refresh()
+    page.see("key-999 key-998")
+    page.run("document.querySelector('.table').scrollTop = 1e6")
+    page.see("key-001 key-000")
+    page.fill("Search key names", "key-50")
+    page.see("key-509", "key-500")
+
+
+def routes_and_canary(shop, page):
+    page.open("services/catalog?tab=routing")
+    shop.api.put("/v1/config", {"Kind": "service-router", "Name": "catalog", "Routes": [
+        {"Match": {"HTTP": {"PathPrefix": "/beta/"}}, "Destination": {"ServiceSubset": "v2"}}]})
+    shop.api.put("/v1/config", {
+        "Kind": "service-splitter", "Name": "catalog", "Canary": {"ServiceSubset": "v2", "Interval": "1h"},
+        "Splits": [{"Weight": 100, "ServiceSubset": "v1"}, {"Weight": 0, "ServiceSubset": "v2"}]})
+    page.see("/beta/* → catalog v2", "95% catalog v1", "Receives 5% of requests")
 
 
 def ten_windows(shop, page):
@@ -232,7 +258,7 @@ def create_search_and_delete_a_key(shop, page):
 def entry_errors_and_conflict(shop, page):
     page.open("config?kind=service-splitter&name=catalog")
     page.click("Edit")
-    page.fill("YAML", "kind: service-splitter\nname: catalog\nspilts: []")
+    page.fill("YAML", "kind: service-splitter\nname: catalog\nsplits: [{weight: heavy}]")
     page.see("Line 3")
     page.fill("YAML", "kind: service-splitter\nname: catalog\nsplits: [{weight: 100, service_subset: v1}]")
     page.find("button", "Save")
@@ -257,6 +283,8 @@ def intention_conflict(shop, page):
     page.open("intentions")
     page.click("Edit", row="redis")
     page.click("Audit")
+    page.fill("Description", "my note")
+    page.see("my note", "its calls still succeed")
     page.find("button", "Save")
     shop.set_intention("cart", "redis", "allow", Description="their note")
     page.click("Save")
@@ -407,7 +435,8 @@ GROUPS = {
     "journeys": [static_files, find_the_failing_instance, undo_the_route_change, key_conflict,
                  live_updates_show_markup_as_text, allow_the_denied_call],
     "views": [every_view_and_its_command, every_view_behind_nginx, graph_stays_still,
-              empty_graph_names_the_setting, allow_from_an_edge_and_undo, ten_windows, servers_down],
+              allow_from_an_edge_and_undo, long_lists_scroll_and_sort, routes_and_canary, ten_windows,
+              empty_graph_names_the_setting, servers_down],
     "editing": [switch_to_the_keyboard, values_flags_and_locks_survive, create_search_and_delete_a_key,
                 entry_errors_and_conflict, allow_from_an_edge_and_undo, intention_conflict,
                 suggestions_and_http_rules, grants_and_the_default_action, narrow_token],

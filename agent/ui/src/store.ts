@@ -22,7 +22,10 @@ export class Store<T> {
 
 export function useStore<T>(store: Store<T>): T {
   const [, update] = useState(store.value);
-  useLayoutEffect(() => store.subscribe(() => update(store.value)), [store]);
+  useLayoutEffect(() => {
+    update(store.value);
+    return store.subscribe(() => update(store.value));
+  }, [store]);
   return store.value;
 }
 

@@ -74,7 +74,7 @@ function Rows<Row>({ label, rows, columns, rowKey }: Props<Row>) {
       <th
         key={title}
         class={right ? "right" : ""}
-        style={{ width: width && `${width}px` }}
+        style={{ width: width && `calc(${width}px * var(--stretch, 1))` }}
         aria-sort={order === title ? "ascending" : order === `-${title}` ? "descending" : undefined}
       >
         {value ? (

@@ -24,7 +24,6 @@ interface Props {
 }
 
 const FITTED = { x: 0, y: 0, zoom: 1 };
-const LABELED_EDGES_MAX = 40;
 const PAN_KEYS: Partial<Record<string, [number, number]>> = {
   ArrowLeft: [60, 0],
   ArrowRight: [-60, 0],
@@ -104,6 +103,9 @@ export function GraphCanvas({ edges, health, selected, find, onSelect }: Props) 
   });
   type Drawn = (typeof drawn)[number];
 
+  // In a dense graph, edges pass behind nodes unless they need attention.
+  const isRaised = (edge: Drawn) => layout.dense && (edge.marked || edge.tone !== "neutral");
+
   const drawWire = ({ id, tone, marked, path, thickness }: Drawn) => (
     <g key={id} class={`wire ${tone} ${marked ? "marked" : ""}`} onClick={() => onSelect(id)}>
       <path class="hit" d={path} />
@@ -112,7 +114,7 @@ export function GraphCanvas({ edges, health, selected, find, onSelect }: Props) 
   );
 
   function drawLabel({ id, tone, text, marked, label }: Drawn) {
-    const quiet = !marked && tone === "neutral" && (edges.length > LABELED_EDGES_MAX || !!selected || !!find);
+    const quiet = !marked && tone === "neutral" && (layout.dense || !!selected || !!find);
     const half = text.length * 2.8 + 6;
     return (
       <g
@@ -130,6 +132,13 @@ export function GraphCanvas({ edges, health, selected, find, onSelect }: Props) 
     );
   }
 
+  const neighbors = new Set(
+    edges
+      .map((edge) => [edge.Source, edge.Destination])
+      .filter((_, i) => drawn[i]?.marked)
+      .flat(),
+  );
+
   function drawNode([name, { x, y }]: [string, { x: number; y: number }]) {
     const counts = health.get(name);
     const tone = toneOf(counts?.Status ?? "");
@@ -141,7 +150,7 @@ export function GraphCanvas({ edges, health, selected, find, onSelect }: Props) 
     return (
       <g
         key={name}
-        class={`vertex ${tone} ${isMarked(name) ? "marked" : ""}`}
+        class={`vertex ${tone} ${isMarked(name) ? "marked" : neighbors.has(name) ? "neighbor" : ""}`}
         transform={`translate(${x - layout.nodeWidth / 2} ${y - NODE_HEIGHT / 2})`}
         {...button(name)}
       >
@@ -162,7 +171,7 @@ export function GraphCanvas({ edges, health, selected, find, onSelect }: Props) 
 
   const [width, height] = [Math.max(layout.width, 900), Math.max(layout.height, 420)];
   return (
-    <div class={`canvas ${selected || find ? "focused" : ""}`}>
+    <div class={`canvas ${selected || find ? "focused" : ""} ${layout.dense ? "dense" : ""}`}>
       <svg
         ref={svg}
         role="group"
@@ -191,9 +200,10 @@ export function GraphCanvas({ edges, health, selected, find, onSelect }: Props) 
           class="viewport"
           transform={`translate(${view.x} ${view.y}) scale(${view.zoom}) translate(${-layout.width / 2} ${-layout.height / 2})`}
         >
-          {drawn.map(drawWire)}
-          {drawn.map(drawLabel)}
+          {drawn.filter((edge) => !isRaised(edge)).map(drawWire)}
           {[...layout.nodes].map(drawNode)}
+          <g pointer-events="none">{drawn.filter(isRaised).map(drawWire)}</g>
+          {drawn.map(drawLabel)}
         </g>
       </svg>
       <div class="legend">

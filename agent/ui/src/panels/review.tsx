@@ -110,6 +110,10 @@ function Impact({ preview }: { preview: Preview }) {
       title="Effect on access"
       note={`${count(preview.Flows.length)} of ${plural(preview.FlowsTested, "flow")} from the last 24 hours affected`}
     >
+      <Notice tone="neutral">
+        {preview.Changes.some((change) => change.Lines.some((line) => /Audit: true$/.test(line))) &&
+          "The preview counts an audit as a denial. While the audit is in effect, its calls still succeed."}
+      </Notice>
       {preview.Flows.length > 0 && (
         <Table
           label="Affected flows"

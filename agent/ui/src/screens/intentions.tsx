@@ -217,7 +217,7 @@ function Suggestions() {
                   <Empty title="Nothing to suggest">No allowed calls were recorded in this period.</Empty>
                 }
                 columns={[
-                  ...endpointColumns,
+                  ...endpointColumns.map((column) => ({ ...column, width: 220 })),
                   {
                     title: "Allows",
                     value: (rule) =>

@@ -64,7 +64,7 @@ function Top() {
 }
 
 export function TrafficScreen() {
-  const { tab, source, destination, method, path, status, service, node: chosen } = useParams();
+  const { tab, since = "5m", source, destination, method, path, status, service, node: chosen } = useParams();
   const fallback = useNodeOf(destination ?? source ?? "");
   const node = chosen ?? fallback;
   const nodeField = { label: "Node", suggest: "nodes", placeholder: fallback } as const;
@@ -74,7 +74,7 @@ export function TrafficScreen() {
       ? meshctl("tap", [], { node, from: source, to: destination, method, path, status })
       : tab
         ? meshctl("tax", [], { node, service })
-        : "meshctl top";
+        : meshctl("top --all", [], { for: since });
   return (
     <Page title="Traffic" command={command} actions={!tab && <Period />}>
       <Tabs tabs={{ "": "Top", tap: "Tap", overhead: "Overhead" }} />
