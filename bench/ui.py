@@ -55,6 +55,8 @@ def churn(shop: Shop, stop: threading.Event) -> None:
         status = "passing" if step // 20 % 2 else "critical"
         shop.api.put("/v1/txn", [set_check(step % 20 * 10 + n, status) for n in range(10)])
         step += 1
+        if time.monotonic() - start - step / 10 > 30:
+            raise RuntimeError("the catalog changes are 30 s behind schedule, so the load is too light")
 
 
 def timed(page: Browser, action: str, condition: str) -> float:

@@ -46,13 +46,22 @@ export const duration = (text: string) =>
     .trim();
 export const timeOfDay = (time: string | number) => new Date(time).toLocaleTimeString("en-GB");
 
+/** Service and node names are case-insensitive. */
+export const sameName = (a: string, b: string) => a.toLowerCase() === b.toLowerCase();
+
+function quote(word: string): string {
+  if (/^[\w./:@=+-]+$/.test(word)) return word;
+  // A terminal acts on pasted control characters even inside quotes.
+  const escape = (char: string) => `'$'${encodeURIComponent(char).replaceAll("%", "\\x")}''`;
+  return `'${word.replaceAll("'", "'\\''").replace(/\p{Cc}/gu, escape)}'`;
+}
+
 /** A meshctl command that is safe to paste into a shell. Flags without a value are omitted. */
 export function meshctl(
   command: string,
   words: (string | undefined)[] = [],
   flags: Record<string, string | undefined> = {},
 ) {
-  const quote = (word: string) => (/^[\w./:@=+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
   const options = Object.entries(flags).flatMap(([name, value]) =>
     value ? [`--${name}`, quote(value)] : [],
   );

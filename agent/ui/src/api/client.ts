@@ -38,6 +38,8 @@ export function url(path: string, params: Params = {}): string {
   return pairs.length ? `${path}?${pairs.join("&")}` : path;
 }
 
+export const TIMEOUT_MS = 30_000;
+
 interface RequestOptions {
   method?: string;
   body?: string | object;
@@ -49,7 +51,10 @@ interface RequestOptions {
 
 /** `path` is relative to /v1/. */
 export async function request(path: string, options: RequestOptions = {}): Promise<Response> {
-  const { method, body, signal = AbortSignal.timeout(30_000), secret = token.value } = options;
+  const { method, body, signal = AbortSignal.timeout(TIMEOUT_MS), secret = token.value } = options;
+  // Names come from links, and the browser would resolve these segments to a different route.
+  if (/^[^?]*\/\.\.?([/?]|$)/.test(path))
+    throw new ApiError(400, 'A browser cannot open the names "." and "..".');
   const headers = new Headers(secret ? { "X-Consul-Token": secret } : {});
   const response = await fetch(`../v1/${path}`, {
     method,

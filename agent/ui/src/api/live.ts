@@ -1,7 +1,7 @@
 // Watches the agent for changes. Browsers allow six connections per origin across all tabs, so only the tab
 // that holds a lock uses a blocking query. Other visible tabs poll, and hidden tabs pause.
 import { Store, visible } from "../store";
-import { json, token, url } from "./client";
+import { TIMEOUT_MS, asApiError, json, token, url } from "./client";
 import type { Changes } from "./types";
 
 export const link = new Store<"live" | "no-leader" | "offline">("live");
@@ -21,7 +21,8 @@ let pending: AbortController | undefined;
 /** Returns the time to wait before the next poll. */
 async function poll(block: boolean): Promise<number> {
   const controller = (pending = new AbortController());
-  const timeout = setTimeout(() => controller.abort(), 30_000);
+  const timeout = setTimeout(() => controller.abort(), TIMEOUT_MS);
+  const secret = token.value;
   try {
     const changes = await json<Changes>(url("mesh/changes", block ? { hash, wait: "20s" } : {}), {
       signal: controller.signal,
@@ -30,9 +31,11 @@ async function poll(block: boolean): Promise<number> {
     link.set(changes.Connected && changes.KnownLeader ? "live" : "no-leader");
     tables.set(changes.Tables);
     return block ? PAUSE_MS : POLL_MS;
-  } catch {
+  } catch (error) {
     hash = "";
-    if (controller.signal.reason !== "restart") link.set("offline");
+    // An expired session or a full queue of blocking queries is not an outage.
+    const isTransient = secret !== token.value || asApiError(error).status === 429;
+    if (controller.signal.reason !== "restart" && !isTransient) link.set("offline");
     return POLL_MS;
   } finally {
     clearTimeout(timeout);

@@ -1,7 +1,7 @@
 // Live reads. Components that read the same path share one query, which is dropped with its last reader.
 import { useLayoutEffect, useState } from "preact/hooks";
 import { Store, clock, useStore, visible } from "../store";
-import { ApiError, asApiError, json, token } from "./client";
+import { ApiError, TIMEOUT_MS, asApiError, json, token } from "./client";
 import { LINK_PROBLEMS, link, tables } from "./live";
 import type { TableName } from "./types";
 
@@ -24,6 +24,7 @@ interface Options {
 
 const REFRESH_MS_MIN = 500;
 const RETRY_SECONDS = 5;
+const ACL_POLL_SECONDS = 30;
 const queries = new Map<string, Query>();
 let writes = 0;
 
@@ -31,6 +32,7 @@ class Query extends Store<Result<unknown>> {
   private version = "";
   private finished = 0;
   private busy = false;
+  private pending?: AbortController;
 
   constructor(
     private readonly path: string,
@@ -39,24 +41,40 @@ class Query extends Store<Result<unknown>> {
     super({});
   }
 
+  /** Discards the data and cancels the read in flight, which frees its connection. */
+  reset() {
+    this.pending?.abort();
+    this.pending = undefined;
+    this.version = "";
+    this.set({});
+  }
+
   /** Refreshes the data if it may be out of date. */
   async update() {
     if (this.busy || !this.listeners.size || !visible.value) return;
-    const { watch = [], every = Infinity, local, accept } = this.options;
-    const version = [token.value, link.value, writes, ...watch.map((name) => tables.value[name])].join();
+    const { watch = [], local, accept } = this.options;
+    // Without acl:read, changes to the token's permissions are not announced.
+    const every =
+      this.options.every ?? (watch.includes("ACL") && !tables.value.ACL ? ACL_POLL_SECONDS : Infinity);
+    const version = [link.value, writes, ...watch.map((name) => tables.value[name])].join();
     const interval = this.value.error && this.value.error.status !== 403 ? RETRY_SECONDS : every;
     const start = Date.now();
     if (version === this.version && start - this.finished < interval * 1000) return;
     this.version = version;
     this.busy = true;
+    const controller = (this.pending = new AbortController());
+    const timeout = setTimeout(() => controller.abort(), TIMEOUT_MS);
+    let result: Result<unknown>;
     try {
       // Such a request would occupy one of the browser's connections until it timed out.
       if (!local && link.value !== "live") throw new ApiError(500, LINK_PROBLEMS[link.value]);
-      this.set({ data: await json(this.path, { accept }), time: Date.now() });
+      result = { data: await json(this.path, { accept, signal: controller.signal }), time: Date.now() };
     } catch (thrown) {
       const error = asApiError(thrown);
-      this.set(error.status === 403 || error.status === 404 ? { error } : { ...this.value, error });
+      result = error.status === 403 || error.status === 404 ? { error } : { ...this.value, error };
     }
+    clearTimeout(timeout);
+    if (this.pending === controller) this.set(result);
     this.finished = Date.now();
     // Slow reads are repeated less often.
     const pause = Math.min(Math.max(REFRESH_MS_MIN, 2 * (this.finished - start)), RETRY_SECONDS * 1000);
@@ -70,9 +88,13 @@ class Query extends Store<Result<unknown>> {
 function updateAll() {
   for (const [path, query] of queries) {
     if (query.listeners.size) void query.update();
-    else queries.delete(path);
+    else {
+      query.reset();
+      queries.delete(path);
+    }
   }
 }
+token.subscribe(() => queries.forEach((query) => query.reset()));
 for (const store of [tables, link, token, visible, clock]) store.subscribe(updateAll);
 
 const idle = new Store<Result<unknown>>({});

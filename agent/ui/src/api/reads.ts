@@ -61,7 +61,7 @@ export const useEntries = () => useReplica<T.Entry[]>("mesh/config", POLICY);
 export const useTraffic = (params?: Params) =>
   useQuery<T.Traffic>(url("mesh/traffic/history", params), { every: 5 });
 export const useFlows = (params: Params) =>
-  useOperator<{ Flows: T.Flow[] }>(url("mesh/flows", params), { every: 5 });
+  useOperator<{ Flows: T.Flow[]; LeftOut?: number }>(url("mesh/flows", params), { every: 5 });
 export const useHistory = (params: Params) =>
   useOperator<T.History>(url("mesh/history", params), { watch: POLICY, every: 10 });
 export const useRollout = (every = 5) => useOperator<T.Rollout>("mesh/rollout", { every });

@@ -361,6 +361,7 @@ export interface AclObject {
   Roles?: AclLink[];
   ServiceIdentities?: { ServiceName: string }[];
   NodeIdentities?: { NodeName: string }[];
+  TemplatedPolicies?: { TemplateName: string; TemplateVariables?: { Name?: string } }[];
   ExpirationTime?: string;
   ExpirationTTL?: string;
   ModifyIndex?: number;

@@ -66,7 +66,9 @@ interface FormDialogProps {
 export function FormDialog({ title, submit, danger, needs, action, children }: FormDialogProps) {
   const { busy, error, run } = useAction();
   async function save() {
-    if ((await action()) !== "stay") closeDialog();
+    // The user may have opened another dialog by the time a slow write finishes.
+    const opened = dialog.value;
+    if ((await action()) !== "stay" && dialog.value === opened) closeDialog();
   }
   return (
     <Dialog title={title}>

@@ -1,8 +1,9 @@
 import type { ComponentChildren } from "preact";
 import type { Flow, Pair } from "../api/types";
+import { Notice } from "../components/layout";
 import { Table, numeric } from "../components/table";
 import { Ago, Status, isConcrete, pairText } from "../components/text";
-import { count } from "../format";
+import { count, plural } from "../format";
 import { href } from "../router";
 import { pairColumn } from "./rates";
 
@@ -36,6 +37,12 @@ export const ExplainLink = ({ flow }: { flow: Pair }) =>
       Explain
     </a>
   ) : null;
+
+export const OmittedFlows = ({ total = 0 }: { total?: number }) => (
+  <Notice tone="warn">
+    {total > 0 && `This list may be incomplete: the response omits ${plural(total, "flow")}.`}
+  </Notice>
+);
 
 export const FlowTable = ({ flows, empty }: { flows: Flow[]; empty: ComponentChildren }) => (
   <Table<Flow>

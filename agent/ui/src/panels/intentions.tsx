@@ -6,7 +6,7 @@ import { Dialog, dialog } from "../components/dialog";
 import { Empty, Loaded, Notice } from "../components/layout";
 import { Table, type Column } from "../components/table";
 import { Ago, ServiceLink, Status } from "../components/text";
-import { matchText, search } from "../format";
+import { matchText, sameName, search } from "../format";
 import { href, useParams } from "../router";
 import { Review, ReviewButtons, ReviewDialog, useReview } from "./review";
 
@@ -39,7 +39,7 @@ export function IntentionDialog(props: {
   const snapshot = useRef(data);
   snapshot.current ??= data;
   const stored = snapshot.current?.find(
-    (rule) => rule.SourceName === source && rule.DestinationName === destination,
+    (rule) => sameName(rule.SourceName, source) && sameName(rule.DestinationName, destination),
   );
   const action = chosenAction ?? (stored ? actionOf(stored) : "allow");
   const description = typedDescription ?? stored?.Description ?? "";
@@ -60,10 +60,11 @@ export function IntentionDialog(props: {
     JWT: action === "deny" && !usesHttpRules ? undefined : stored?.JWT,
     ...(usesHttpRules ? { Permissions: [...added, ...(stored?.Permissions ?? [])] } : { Action: action }),
   };
-  const review = useReview(
-    !!(data && source && destination) && { Intentions: [rule] },
-    stored && { Kind: "intention", Name: `${source} -> ${destination}`, ModifyIndex: stored.ModifyIndex },
-  );
+  const review = useReview(!!(data && source && destination) && { Intentions: [rule] }, {
+    Kind: "intention",
+    Name: `${source} -> ${destination}`,
+    ModifyIndex: stored?.ModifyIndex ?? 0,
+  });
 
   return (
     <Dialog title={stored ? "Edit intention" : "New intention"}>
@@ -127,7 +128,7 @@ export function IntentionDialog(props: {
         onChange={setDescription}
       />
       {stored && (
-        <a href={href("config", { kind: "service-intentions", name: destination })}>
+        <a href={href("config", { kind: "service-intentions", name: stored.DestinationName })}>
           Edit method, path and JWT rules as YAML
         </a>
       )}
@@ -198,7 +199,8 @@ export function IntentionTable({ service }: { service?: string }) {
   const { q, action } = useParams();
   const wanted = (rule: Intention) =>
     (!action || actionOf(rule) === action) &&
-    (!service || [rule.SourceName, rule.DestinationName].some((name) => name === service || name === "*"));
+    (!service ||
+      [rule.SourceName, rule.DestinationName].some((name) => sameName(name, service) || name === "*"));
   return (
     <Loaded result={useIntentions()}>
       {(rules) => (

@@ -16,12 +16,12 @@ import { requestText } from "./flows";
 import { Timeline } from "./timeline";
 
 const TYPING_PAUSE_MS = 300;
-const entryKey = (entry: Entry) => `${entry.Kind}/${entry.Name}`;
+const entryKey = (entry: Entry) => `${entry.Kind}/${entry.Name}`.toLowerCase();
 
 /** Whether someone added this intention to a service-intentions entry after it was loaded. */
 const isAddedSource = (change: Entry, loaded?: Entry) =>
   loaded?.Kind === "service-intentions" &&
-  change.Name.endsWith(` -> ${loaded.Name}`) &&
+  entryKey(change).endsWith(` -> ${loaded.Name.toLowerCase()}`) &&
   change.ModifyIndex > loaded.ModifyIndex;
 
 /** `loaded` is the stored version that the draft is based on. */
@@ -60,6 +60,7 @@ export function useReview(draft: PreviewRequest | false, loaded?: Entry) {
   const { busy, error, run } = useAction();
 
   async function save() {
+    const opened = dialog.value;
     try {
       for (const [done, change] of changes.entries()) {
         const written = await json(change.Path.replace(/^\/v1\//, ""), {
@@ -70,7 +71,7 @@ export function useReview(draft: PreviewRequest | false, loaded?: Entry) {
         if (done) throw new Error(`Saved ${done} of ${changes.length} changes. The preview shows the rest.`);
         return;
       }
-      dialog.set(<SavedDialog changes={changes} />);
+      if (dialog.value === opened) dialog.set(<SavedDialog changes={changes} />);
     } finally {
       setAttempt(attempt + 1);
     }

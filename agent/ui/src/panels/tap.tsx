@@ -1,8 +1,8 @@
 import { useEffect, useState } from "preact/hooks";
-import { asApiError, jsonLines, type Params } from "../api/client";
+import { asApiError, jsonLines, token, type Params } from "../api/client";
 import { nodeUrl, useRights } from "../api/reads";
 import type { TapEvent } from "../api/types";
-import { Card, Empty, Notice } from "../components/layout";
+import { Card, Empty, Loaded, Notice } from "../components/layout";
 import { Table } from "../components/table";
 import { Status } from "../components/text";
 import { count, duration, plural, timeOfDay } from "../format";
@@ -24,21 +24,24 @@ export function Tap({ node, filter }: { node: string; filter: Params }) {
   const [events, setEvents] = useState<TapEvent[]>([]);
   const [paused, setPaused] = useState(false);
   const [problem, setProblem] = useState("");
-  const verdict = useRights(`tap:read:${node}`).data?.Checks[0];
+  const secret = useStore(token);
+  const rights = useRights(`tap:read:${node}`);
+  const verdict = rights.data?.Checks[0];
   const running = useStore(visible) && !paused && verdict?.Allowed;
 
   useEffect(() => {
     setEvents([]);
     setPaused(false);
-  }, [path]);
+  }, [path, secret]);
   useEffect(() => {
     if (!running) return;
     const controller = new AbortController();
     let batch: TapEvent[] = [];
-    const timer = setInterval(() => {
+    function flush() {
       const fresh = batch.splice(0).reverse();
       if (fresh.length) setEvents((old) => [...fresh, ...old].slice(0, EVENTS_MAX));
-    }, REDRAW_MS);
+    }
+    const timer = setInterval(flush, REDRAW_MS);
     async function read() {
       for await (const lines of jsonLines<TapEvent>(path, controller.signal))
         batch = [...batch, ...lines].slice(-EVENTS_MAX);
@@ -47,6 +50,7 @@ export function Tap({ node, filter }: { node: string; filter: Params }) {
     setProblem("");
     read().catch((error: unknown) => {
       if (controller.signal.aborted) return;
+      flush();
       setProblem(asApiError(error).message);
       setPaused(true);
     });
@@ -56,12 +60,16 @@ export function Tap({ node, filter }: { node: string; filter: Params }) {
     };
   }, [path, running]);
 
-  if (verdict?.Allowed === false)
+  if (!verdict?.Allowed)
     return (
       <div class="card">
-        <Empty icon="access" title="Permission denied">
-          {verdict.Reason}
-        </Empty>
+        <Loaded result={rights}>
+          {() => (
+            <Empty icon="access" title="Permission denied">
+              {verdict?.Reason}
+            </Empty>
+          )}
+        </Loaded>
       </div>
     );
   const lost = events.reduce((sum, event) => sum + (event.Lost ?? 0), 0);

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import { json, url, type Params } from "../api/client";
 import { useHistory } from "../api/reads";
-import type { HistoryEntry } from "../api/types";
+import type { History, HistoryEntry } from "../api/types";
 import { Field, WriteButton } from "../components/controls";
 import { FormDialog, dialog } from "../components/dialog";
 import { Card, Empty, Loaded, Notice } from "../components/layout";
@@ -19,21 +19,26 @@ const author = (by: string) => by.replace(/\b([0-9a-f]{8})-[0-9a-f-]{27}/g, "$1"
 
 function UndoDialog({ entry }: { entry: HistoryEntry }) {
   const [reason, setReason] = useState("");
-  const later = useHistory({ kind: entry.Kind, since: entry.Time, limit: 1000 }).data?.Entries.filter(
-    (each) => each.Name === entry.Name && (each.Index ?? 0) > (entry.Index ?? 0),
-  );
+  const filter = { kind: entry.Kind, since: entry.Time, limit: 1000 };
+  const laterIn = (history?: History) =>
+    (history?.Entries ?? []).filter(
+      (each) => each.Name === entry.Name && (each.Index ?? 0) > (entry.Index ?? 0),
+    );
+  const later = laterIn(useHistory(filter).data);
+  async function undo() {
+    // A rollback has no compare-and-set. Reading first catches all but simultaneous edits.
+    const latest = laterIn(await json<History>(url("mesh/history", filter)));
+    if (latest.some((each) => !later.some((seen) => seen.Index === each.Index)))
+      throw new Error(`This ${entry.Kind} has changed again. Review the warning before you undo.`);
+    await json(url("mesh/history/rollback", { change: entry.Index, undo: true, reason }), { method: "POST" });
+  }
   const reversed =
     entry.Lines?.map((line) => line.replace(/^[+-]/, (sign) => (sign === "+" ? "-" : "+"))) ?? [];
   return (
-    <FormDialog
-      title={`Undo change ${entry.Index ?? ""}`}
-      submit="Undo change"
-      action={() =>
-        json(url("mesh/history/rollback", { change: entry.Index, undo: true, reason }), { method: "POST" })
-      }
-    >
+    <FormDialog title={`Undo change ${entry.Index ?? ""}`} submit="Undo change" action={undo}>
       <Notice tone="warn">
-        {!!later?.length && `This also discards ${plural(later.length, "later change")} to ${nameOf(entry)}.`}
+        {later.length > 0 &&
+          `This also discards ${plural(later.length, "later change")} to ${nameOf(entry)}.`}
       </Notice>
       <Card
         title={nameOf(entry)}

@@ -24,6 +24,9 @@ const grantsOf = (object: AclObject) =>
     object.Roles?.map((each) => `role: ${each.Name}`),
     object.ServiceIdentities?.map((each) => `service: ${each.ServiceName}`),
     object.NodeIdentities?.map((each) => `node: ${each.NodeName}`),
+    object.TemplatedPolicies?.map((each) =>
+      [each.TemplateName, each.TemplateVariables?.Name].filter(Boolean).join(": "),
+    ),
   ].flatMap((names) => names ?? []);
 const summarize = (object: AclObject) =>
   [object.Name, object.Description, object.Rules, ...grantsOf(object)].filter(Boolean).join("\n");

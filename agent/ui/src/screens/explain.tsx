@@ -3,13 +3,15 @@ import { ParamForm } from "../components/controls";
 import { Card, Empty, Loaded, Page } from "../components/layout";
 import { meshctl } from "../format";
 import { Explanation } from "../panels/findings";
-import { FlowTable } from "../panels/flows";
+import { FlowTable, OmittedFlows } from "../panels/flows";
 import { useParams } from "../router";
 
 function RecentCalls() {
+  const flows = useFlows({ since: "1h" });
   return (
     <Card title="Recent calls" note="Enter a source and destination, or pick a call from the last hour">
-      <Loaded result={useFlows({ since: "1h" })}>
+      <OmittedFlows total={flows.data?.LeftOut} />
+      <Loaded result={flows}>
         {({ Flows }) => <FlowTable flows={Flows} empty={<Empty title="No calls were recorded" />} />}
       </Loaded>
     </Card>

@@ -7,7 +7,7 @@ import { Card, Empty, Loaded, NoMatches, Notice, Page } from "../components/layo
 import { Facts, HealthBar, ServiceLink, isConcrete, pairText } from "../components/text";
 import { count, latency, meshctl, percent, rate, search } from "../format";
 import { Checks, Explanation } from "../panels/findings";
-import { ExplainLink, FlowTable, callOf, stillDenied } from "../panels/flows";
+import { ExplainLink, FlowTable, OmittedFlows, callOf, stillDenied } from "../panels/flows";
 import { GraphCanvas, type Edge } from "../panels/graph-canvas";
 import { NoTraffic } from "../panels/rates";
 import { href, hrefWith, setParams, useParams } from "../router";
@@ -168,6 +168,7 @@ export function GraphScreen() {
         )}
       </div>
       <Card title="Flows" note={selected}>
+        <OmittedFlows total={flows.data?.LeftOut} />
         <Loaded result={flows}>
           {({ Flows }) => (
             <FlowTable

@@ -8,7 +8,7 @@ import { Card, Empty, Loaded, Notice, Page } from "../components/layout";
 import { Table } from "../components/table";
 import { Ago, Status } from "../components/text";
 import { matchText, meshctl } from "../format";
-import { FlowTable } from "../panels/flows";
+import { FlowTable, OmittedFlows } from "../panels/flows";
 import { IntentionDialog, IntentionTable, endpointColumns, ruleText } from "../panels/intentions";
 import { ReviewDialog, YamlDialog } from "../panels/review";
 import { useParams } from "../router";
@@ -55,9 +55,11 @@ function Rules() {
 }
 
 function Audits() {
+  const flows = useFlows({ since: "24h" });
   return (
     <Card title="Audited calls" note="Calls from the last 24 hours that only an audit allowed">
-      <Loaded result={useFlows({ since: "24h" })}>
+      <OmittedFlows total={flows.data?.LeftOut} />
+      <Loaded result={flows}>
         {({ Flows }) => (
           <FlowTable
             flows={Flows.filter((flow) => flow.Audited)}

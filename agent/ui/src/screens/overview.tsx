@@ -19,7 +19,7 @@ import { Table } from "../components/table";
 import { Ago, PairLinks, ServiceLink, Status, pairText, toneOf, type Tone } from "../components/text";
 import { NONE, count, plural, span, worstFirst } from "../format";
 import { Checks } from "../panels/findings";
-import { ExplainLink, requestText, stillDenied } from "../panels/flows";
+import { ExplainLink, OmittedFlows, requestText, stillDenied } from "../panels/flows";
 import { HIGH_ERROR_RATE, TrafficCharts, rateColumns } from "../panels/rates";
 import { Timeline } from "../panels/timeline";
 import { href, useParams } from "../router";
@@ -76,7 +76,7 @@ function readQuorum({ Healthy, FailureTolerance, Servers }: Autopilot): Reading 
   ];
 }
 
-function readExpiry({ Certificates: all }: Certificates, authority?: Authority): Reading {
+function readExpiry({ Certificates: all, Omitted }: Certificates, authority?: Authority): Reading {
   const remaining = (time: string) => (Date.parse(time) - Date.now()) / 1000;
   const root = authority?.Roots.find((each) => each.State === "signing");
   if (root && remaining(root.NotAfter) < 30 * DAY_SECONDS)
@@ -89,6 +89,7 @@ function readExpiry({ Certificates: all }: Certificates, authority?: Authority):
   }
   if (!newest.size) return ["neutral", NONE, "None issued"];
   const first = [...newest.values()].reduce((a, b) => Math.min(a, b));
+  if (Omitted && first >= DAY_SECONDS) return ["neutral", span(first), `${count(Omitted)} not checked`];
   return first < DAY_SECONDS
     ? ["warn", span(first), "Not yet renewed"]
     : ["good", span(first), "Renews automatically"];
@@ -111,6 +112,7 @@ function DeniedCalls({ since }: { since: string }) {
       note={shownOf(denied.length)}
       actions={<a href={href("graph", { since })}>View graph</a>}
     >
+      <OmittedFlows total={flows.data?.LeftOut} />
       <Loaded result={flows}>
         {() =>
           denied.length ? (
@@ -183,11 +185,13 @@ export function OverviewScreen() {
             actions={<a href={href("services")}>View services</a>}
           >
             <Loaded result={summary}>
-              {({ Failing }) =>
+              {({ Failing, Filtered }) =>
                 Failing.length ? (
                   <Checks checks={worstFirst(Failing).slice(0, ITEMS_SHOWN)} />
                 ) : (
-                  <Empty icon="good" title="No failing checks" />
+                  <Empty icon={Filtered ? "access" : "good"} title="No failing checks">
+                    {Filtered && "Checks that your token cannot read may be failing."}
+                  </Empty>
                 )
               }
             </Loaded>

@@ -48,7 +48,8 @@ function Outage({ problem }: { problem: string }) {
 
 function Content() {
   const { datacenter, screen, name } = useStore(route);
-  const [error] = useErrorBoundary((thrown) => console.error(thrown)) as [unknown, unknown];
+  const [error, resetError] = useErrorBoundary((thrown) => console.error(thrown)) as [unknown, () => void];
+  useLayoutEffect(() => route.subscribe(resetError), [resetError]);
   const found = SCREENS.find((each) => each.id === screen);
   if (error)
     return (
