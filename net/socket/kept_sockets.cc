@@ -36,10 +36,10 @@ int option(int descriptor, int name) {
 }
 
 bool is_bound(int descriptor) {
-  // Only listeners in other network namespaces are bound to a device. A successor gets those from
-  // meshd-netns, and must not mistake one for a host socket with the same address.
-  if (option(descriptor, SO_BINDTOIFINDEX) > 0) return false;
   const int type = option(descriptor, SO_TYPE);
+  // Apart from the raw socket for DNS responses, only listeners in other network namespaces are bound to a device.
+  // A successor gets those from meshd-netns, and must not mistake one for a host socket with the same address.
+  if (type != SOCK_RAW && option(descriptor, SO_BINDTOIFINDEX) > 0) return false;
   if (type == SOCK_STREAM) return option(descriptor, SO_ACCEPTCONN) == 1;
   if (type != SOCK_DGRAM && type != SOCK_RAW) return false;
   sockaddr_storage peer{};
