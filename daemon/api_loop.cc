@@ -61,6 +61,14 @@ std::optional<gid_t> trusted_group() {
   return group.ok() ? std::optional(*group) : std::nullopt;
 }
 
+// The configured port may be 0. The first TCP listener is the one that the URL refers to.
+std::string bound_ui_url(model::Config config, const std::vector<net::Endpoint>& listeners) {
+  const auto first = std::find_if(listeners.begin(), listeners.end(), [](const auto& one) { return !one.is_unix(); });
+  auto& port = config.ports.http == model::kPortOff ? config.ports.https : config.ports.http;
+  if (first != listeners.end()) port = first->address().port;
+  return model::ui_url(config);
+}
+
 Result<net::Address> recursor(const std::string& text) {
   if (auto address = net::Address::parse(text); address.ok()) return address;
   MESH_TRY(ip, net::IpAddress::parse(text).context("dns.recursors"));
@@ -86,13 +94,14 @@ Status ApiLoop::open(const model::Config& config, std::unique_ptr<net::RpcChanne
       loop(), *control_, *servers_, rng.fork(),
       agent::ApiOptions{.metrics = &metrics_,
                         .access = {.trusted_group = trusted_group(), .domain = config.domain, .tokens = config.tokens, .restrictions = config.http_config,
-                                   .ui = config.ui, .ui_url = model::ui_url(config)},
+                                   .ui = config.ui},
                         .host = std::move(host),
                         .audit = {.on = audits, .sink = audit_.get()},
                         .static_files = agent::ui_files()});
   api_->listen_for_relays(allows_remote_diagnostics(config));
   MESH_TRY_STATUS(open_http(config));
   MESH_TRY_STATUS(open_https(config).context("while opening HTTPS (ports.https, https)"));
+  api_->set_ui_url(bound_ui_url(config, http_->endpoints()));
   return open_dns(config, rng.next());
 }
 

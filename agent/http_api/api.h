@@ -37,6 +37,7 @@ class HttpApi final : public net::HttpHandler {
   void publish(AgentViewPtr view);
   // Serves requests relayed from other nodes, or denies them unless `enabled`. Call it before publish().
   void listen_for_relays(bool enabled) { relay_target_ = std::make_unique<RelayTarget>(parts_, audit_, enabled); }
+  void set_ui_url(std::string url) { parts_.access.ui_url = std::move(url); }
   // Before HttpOriginServer::stop(): lets go of whoever waits, so that the drain need not wait for them.
   void release_waiting() {
     reads_.finish_all();
