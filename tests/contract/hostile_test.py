@@ -3,6 +3,7 @@
 
 import contextlib
 import time
+import uuid
 
 from cases import Case, Suite, ask, b64, ctl, get, on, post, put, soon, story
 from issuer import Key
@@ -48,7 +49,7 @@ THINGS = story(
     "there are tokens, hosts and keys",
     *[case for name, rules in TOKENS.items() for case in (put("", "acl/policy", {"Name": name, "Rules": rules}),
                                                           put("", "acl/token", {"Policies": [{"Name": name}]}, {"SecretID": Keep(name)}))],
-    *[case for host, name in (("nas", "web"), ("m1", "db")) for case in (put("", "catalog/register", {"Node": host, "Address": "10.0.0.9", "Service": {"Service": name}}),
+    *[case for host, name in (("nas", "web"), ("m1", "db")) for case in (put("", "catalog/register", {"ID": str(uuid.uuid4()), "Node": host, "Address": "10.0.0.9", "Service": {"Service": name}}),
                                                                          get("", f"catalog/node/{host}?consistent", {"Node": {"ID": Keep(host)}}))],
     put("", "catalog/register", {**OWN, "Service": {"ID": "pay-1", "Service": "pay"}, "Check": {"CheckID": "paid", "ServiceID": "pay-1"}}),
     put("", "agent/service/register", {"Name": "web"}), soon(get("", "catalog/service/web", Has({"Node": "s"}))), put("", "txn", [key("set", "k/open"), key("set", "k/secret")]))

@@ -180,7 +180,7 @@ class Test:
         broken = Path(self.host.path("meshd-steer"))
         program = Path(self.a.programs.steer).read_bytes()
         start = program.index(b"\x7fELF\x02", 1)
-        broken.write_bytes(program[:start] + program[start:].replace(call_sk_release, clear_r0, 1))
+        broken.write_bytes(program[:start] + program[start:].replace(call_sk_release, clear_r0))
         broken.chmod(0o755)
         self.a.programs.steer = str(broken)
         run(["mount", "-t", "bpf", "bpf", self.host.path("bpf")])

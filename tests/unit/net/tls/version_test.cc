@@ -104,7 +104,7 @@ struct AgedConnections final : HttpServerObserver, HttpStreamObserver {
   }
   void on_request(std::unique_ptr<HttpStream> stream, HttpRequest, bool) override {
     stream->set_observer(this);
-    stream->answer({.status = 204}, true);
+    stream->answer({.status = 204, .headers = {}, .body = {}}, true);
     served.push_back(std::move(stream));
   }
   void on_closed(const Status&) override {}
