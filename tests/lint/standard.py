@@ -76,7 +76,10 @@ def tidy_units(root, files, build):
 
 def clang_tidy(root, files, build, scratch):
     only_new = json.dumps([{"name": f"/{path}"} for path in files])
-    includes = [f"-isystem{build.resolve()}/net/mbedtls/source/include"] if build else []
+    mbedtls = build and build.resolve() / "net/mbedtls/source/include"
+    includes = []
+    if mbedtls and mbedtls.exists():
+        includes = [f"-isystem{mbedtls}", "-DMBEDTLS_CONFIG_FILE=<net/mbedtls/config.h>"]
     for number, (defines, unit) in enumerate(tidy_units(root, files, build)):
         source = scratch / f"unit{number}.cc"
         source.write_text("".join(f'#include "{path}"\n' for path in unit))

@@ -142,6 +142,7 @@ TEST_CASE("a token without rights changes nothing and learns nothing, by any rou
       const std::string name = target.substr(from, target.find('/', from) - from);
       target.replace(from, name.size(), arguments.contains(name) ? arguments.at(name) : "web");
     }
+    if (target == "/v1/connect/intentions/web") target = "/v1/connect/intentions/00000000-0000-4000-8000-000000000001";
     CAPTURE(target);
     MapOf<std::string> fields{{"Name", "web"}, {"Node", "host-a"}, {"Target", "web"}, {"ClientCertURI", "u"},
                               {"DestinationName", "db"}, {"Action", "allow"}, {"Status", "passing"}};
