@@ -107,7 +107,8 @@ def traffic(server, client):
             call("local_service_port applies, also after a restart", 21911, f"port {second}"),
             story("an upgraded host ignores sidecar targets", does("", server.stop),
                   does("", os.remove, server.suite.path(server.name, "data", "consul-rules")),
-                  does("", server.start, "server"), soon(logged("", Text("ignored the sidecar's")))),
+                  does("", server.start, "server"),
+                  does("", lambda: soon(logged("", Text("ignored the sidecar's")))(server.socket))),
             call("so a restored service does not expose loopback", 21910, r"HTTP/1.1 50\d"),
             register("moved", {"LocalServicePort": second}, "127.0.0.1"),
             call("and a new one is reached at its registered port", 21911, f"port {first}")]
