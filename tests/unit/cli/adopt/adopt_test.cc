@@ -13,8 +13,9 @@ bool has(std::string_view text, std::string_view part) { return text.find(part) 
 
 net::Address at(const char* text) { return net::Address::parse(text).value(); }
 
-constexpr std::uint64_t kShop = 7;
-constexpr std::uint64_t kOther = 8;
+// Other cgroup IDs in these tests are the inode numbers of temporary folders, which can be small.
+constexpr std::uint64_t kShop = UINT64_MAX - 1;
+constexpr std::uint64_t kOther = UINT64_MAX - 2;
 
 net::SocketEntry listener(const char* where, std::uint64_t cgroup) {
   return {.local = at(where), .remote = {}, .listening = true, .facts = {.inode = 100, .cgroup_id = cgroup}};
