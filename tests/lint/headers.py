@@ -129,10 +129,10 @@ def _precompile(root, command, folder):
     return ["-I", folder, "-include", "pch.h"] if made.returncode == 0 else []
 
 
-def check(tree, root, cache=None, compiler=None):
+def check(tree, root, cache=None, compiler=None, flags=()):
     compiler = compiler or shlex.split(os.environ.get("CXX", "g++").replace("ccache ", ""))
     version = subprocess.run(compiler + ["-dumpfullversion"], capture_output=True, text=True).stdout.strip()
-    command = compiler + [f"-DMESH_LINT_COMPILER=\"{version}\"", f"-I{root}"] + _package_flags() + FLAGS
+    command = compiler + [f"-DMESH_LINT_COMPILER=\"{version}\"", f"-I{root}"] + [*flags] + _package_flags() + FLAGS
     if cache:
         Path(cache).mkdir(parents=True, exist_ok=True)
     findings = [finding for header in tree.headers() for finding in _leaning(tree, header)]

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Holds the tree to its rules: layers, limits, calls, texts, unity, patterns, docs, headers.
 
-usage: lint.py [--root DIR] [--cache DIR] [--sizes] [RULE...]
+usage: lint.py [--root DIR] [--cache DIR] [--build DIR] [--sizes] [RULE...]
 
 Without a rule all are checked. Prints PATH:LINE: RULE: MESSAGE per finding and a last line with the counts; exit status 1 if
 anything was found. --sizes prints the sizes of files and functions instead.
@@ -16,6 +16,7 @@ import headers
 import layers
 import limits
 import patterns
+import standard
 import texts
 import unity
 from tree import read_tree
@@ -28,6 +29,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--root", default=Path(__file__).resolve().parents[2])
     parser.add_argument("--cache", help="where headers that compiled are remembered")
+    parser.add_argument("--build", type=Path, help="a meson build folder, for the mbedTLS headers")
     parser.add_argument("--sizes", action="store_true")
     parser.add_argument("rules", nargs="*", metavar="RULE", choices=[*RULES, "headers", []])
     options = parser.parse_args()
@@ -37,7 +39,7 @@ def main():
         return 0
     findings = []
     for rule in options.rules or [*RULES, "headers"]:
-        findings += headers.check(tree, options.root, options.cache) if rule == "headers" else RULES[rule](tree)
+        findings += headers.check(tree, options.root, options.cache, flags=standard.mbedtls_flags(options.build)) if rule == "headers" else RULES[rule](tree)
     for finding in findings:
         print(finding)
     print(f"{len(tree)} files, {len(findings)} findings")

@@ -1,7 +1,7 @@
 python = import('python').find_installation('python3')
 lint = files('lint.py')
 foreach rule : ['layers', 'limits', 'calls', 'texts', 'unity', 'patterns', 'docs', 'headers']
-  test('lint_' + rule, python, args: [lint, '--cache', meson.current_build_dir() / 'headers', rule],
+  test('lint_' + rule, python, args: [lint, '--cache', meson.current_build_dir() / 'headers', '--build', meson.project_build_root(), rule],
     suite: rule == 'headers' ? ['lint', 'full'] : 'lint', timeout: 600)
 endforeach
 test('lint_finds_bad_examples', python, args: files('test_lint.py'), suite: 'lint', timeout: 120)

@@ -74,17 +74,21 @@ def tidy_units(root, files, build):
     return [(defines, unit) for (_, defines), unit in units.items()]
 
 
+def mbedtls_flags(build):
+    """Empty if the build uses the system's mbedTLS."""
+    headers = build and build.resolve() / "net/mbedtls/source/include"
+    if not headers or not headers.exists():
+        return []
+    return [f"-isystem{headers}", "-DMBEDTLS_CONFIG_FILE=<net/mbedtls/config.h>"]
+
+
 def clang_tidy(root, files, build, scratch):
     only_new = json.dumps([{"name": f"/{path}"} for path in files])
-    mbedtls = build and build.resolve() / "net/mbedtls/source/include"
-    includes = []
-    if mbedtls and mbedtls.exists():
-        includes = [f"-isystem{mbedtls}", "-DMBEDTLS_CONFIG_FILE=<net/mbedtls/config.h>"]
     for number, (defines, unit) in enumerate(tidy_units(root, files, build)):
         source = scratch / f"unit{number}.cc"
         source.write_text("".join(f'#include "{path}"\n' for path in unit))
         yield ["clang-tidy", "--quiet", "--config-file=.clang-tidy", f"--line-filter={only_new}", source,
-               "--", f"-I{root}", *includes, *CXX_FLAGS, *defines]
+               "--", f"-I{root}", *mbedtls_flags(build), *CXX_FLAGS, *defines]
 
 
 def mypy(root, files, build, scratch):
