@@ -113,7 +113,8 @@ void TlsHandshake::Operation::enter(HandshakeSide side, Options options, Bytes i
   };
   handshake_ = std::make_shared<PooledHandshake>(
       PooledHandshake{.options = std::move(options), .in = std::move(in), .on_answer = std::move(on_answer)});
-  id_ = pool_->begin({.side = side, .deadline = timer_.deadline(), .time_begun = time_begun_, .party = std::move(party_), .origin = std::move(origin_)}, handshake_);
+  id_ = pool_->begin({.side = side, .deadline = timer_.deadline(), .time_begun = time_begun_, .party = std::move(party_), .origin = std::move(origin_),
+                      .peer = side == HandshakeSide::Client ? remote_ : std::string()}, handshake_);
   if (id_ == 0) fail_later(error(Code::Cancelled, "TLS has been shut down"));
 }
 

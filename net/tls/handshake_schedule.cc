@@ -23,7 +23,9 @@ HandshakeSchedule::Entered HandshakeSchedule::enter(const Entry& entry, MonoTime
   }
   const Parties::pointer party = &*parties_[side].try_emplace(entry.party).first;
   if (!entry.origin.empty()) party->second.standing = standing_of(entry.origin);
-  handshakes_.emplace(entered.id, Handshake{.entry = entry, .party = party, .entered = now});
+  PeerQueue& queue = party->second.peers[entry.peer];
+  handshakes_.emplace(entered.id, Handshake{.entry = entry, .party = party, .queue = &queue, .entered = now});
+  queue.waiting.insert(entered.id);
   party->second.waiting.insert(entered.id);
   ++waiting_[side];
   return entered;
@@ -65,6 +67,7 @@ std::optional<HandshakeSchedule::Id> HandshakeSchedule::pick_ready(Pick& pick, M
       drop(id, pick);
       continue;
     }
+    handshake.queue->last_response = now;
     take_ready(handshake);
     run(handshake);
     return id;
@@ -102,6 +105,8 @@ void HandshakeSchedule::begin(Id id, Handshake& handshake, MonoTime now) {
   const std::size_t side = index(handshake.entry.side);
   handshake.party->second.waiting.erase(id);
   --waiting_[side];
+  handshake.queue->waiting.erase(id);
+  if (handshake.queue->begun++ == 0) handshake.queue->last_response = now;
   ++handshake.party->second.begun;
   ++begun_[side];
   last_begin_[side] = now;
@@ -166,10 +171,18 @@ std::optional<HandshakeSchedule::Id> HandshakeSchedule::next_waiting(HandshakeSi
       pick.again = std::min(pick.again, party.standing->rests_until);
       continue;
     }
-    const bool alone = party.served < served;
-    served = party.served;
-    oldest = alone ? *party.waiting.begin() : std::min(oldest, *party.waiting.begin());
-    newest = alone ? *party.waiting.rbegin() : std::max(newest, *party.waiting.rbegin());
+    for (const auto& [peer, queue] : party.peers) {
+      if (queue.waiting.empty()) continue;
+      const MonoTime unresponsive_at = queue.last_response + kHandshakeWaitLong;
+      if (!peer.empty() && queue.begun >= kHandshakesPerPeer && now < unresponsive_at) {
+        pick.again = std::min(pick.again, unresponsive_at);
+        continue;
+      }
+      const bool alone = party.served < served;
+      served = party.served;
+      oldest = alone ? *queue.waiting.begin() : std::min(oldest, *queue.waiting.begin());
+      newest = alone ? *queue.waiting.rbegin() : std::max(newest, *queue.waiting.rbegin());
+    }
   }
   if (oldest == 0) return std::nullopt;
   const bool long_wait = now - handshakes_.at(oldest).entered >= kHandshakeWaitLong;
@@ -250,13 +263,16 @@ void HandshakeSchedule::forget(Handshakes::iterator which) {
   Party& party = handshake.party->second;
   if (handshake.state == State::Waiting) {
     party.waiting.erase(id);
+    handshake.queue->waiting.erase(id);
     --waiting_[side];
   } else {
     --party.begun;
+    --handshake.queue->begun;
     --begun_[side];
   }
   if (handshake.state == State::Ready) take_ready(handshake);
   if (handshake.state == State::AtPeer) at_peer_[side].erase({handshake.at_peer_since, id});
+  if (handshake.queue->waiting.empty() && handshake.queue->begun == 0) party.peers.erase(handshake.entry.peer);
   if (party.waiting.empty() && party.begun == 0) parties_[side].erase(handshake.entry.party);
   handshakes_.erase(which);
 }

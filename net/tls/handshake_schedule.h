@@ -21,6 +21,9 @@
 // - When sessions_max are under way and others wait, the one whose peer has been silent for longest is refused, if that is
 //   more than kHandshakePeerSlow; at once, if its party has more under way than any other and than the one that waits: silent
 //   peers do not lock out the others.
+// - A party has at most kHandshakesPerPeer client handshakes in flight to one server. The server cannot tell this host's callers
+//   apart before the handshake ends, so a flood has to queue here. The limit is lifted when the server has not responded for
+//   kHandshakeWaitLong, so that the queued handshakes time out and fail over.
 // - An unproven origin, one that has not brought a handshake to its end, begins only as many as take one part in kUnprovenRestFactor
 //   of a thread's time, after a credit of kUnprovenCredit. So where a certificate is required, who has none cannot take the CPU from
 //   the threads that carry bytes.
@@ -46,6 +49,7 @@ enum class HandshakeSide : std::uint8_t { Client, Server };
 
 inline constexpr Duration kHandshakeWaitLong = milliseconds(500);
 inline constexpr Duration kHandshakePeerSlow = seconds(1);
+inline constexpr std::size_t kHandshakesPerPeer = 32;
 inline constexpr int kHandshakeSparePace = 4;
 inline constexpr Duration kHandshakeCostFirst = milliseconds(8);  // of a thread's time, until one has been measured
 inline constexpr int kUnprovenRestFactor = 50;
@@ -69,6 +73,7 @@ class HandshakeSchedule {
     Duration time_begun = Duration::max();  // from its begin on; the deadline holds as well
     std::string party{};                    // for whom; those of one side are told apart by it
     std::string origin{};                   // the host that asks, the same for all of a party; empty: not limited
+    std::string peer{};                     // the server of a client handshake; empty: no per-peer limit
   };
   struct Entered {
     Id id = 0;
@@ -107,7 +112,13 @@ class HandshakeSchedule {
     bool proven = false;
     MonoTime rests_until = MonoTime::min();  // none of its handshakes begins before
   };
+  struct PeerQueue {
+    std::set<Id> waiting{};
+    std::size_t begun = 0;
+    MonoTime last_response{};  // or the start of the first handshake in flight
+  };
   struct Party {
+    std::map<std::string, PeerQueue> peers{};
     std::shared_ptr<Standing> standing{};  // of its origin; null: it has none
     std::set<Id> waiting{};               // ids grow, so the first is the oldest
     std::map<std::uint64_t, Id> ready{};  // by number
@@ -118,6 +129,7 @@ class HandshakeSchedule {
   struct Handshake {
     Entry entry;
     Parties::pointer party = nullptr;
+    PeerQueue* queue = nullptr;
     State state = State::Waiting;
     MonoTime entered{};
     MonoTime begun{};

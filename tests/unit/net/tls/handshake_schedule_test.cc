@@ -289,4 +289,29 @@ TEST_CASE("time_begun counts from the begin on and ends no later than the deadli
   EXPECT_EQ(f.pick(700), forever);
 }
 
+TEST_CASE("one caller's flood queues at the client, not at the server") {
+  Fixture f;
+  const auto enter = [&](const char* party, const char* peer) {
+    return f.schedule.enter({.side = kClient, .party = party, .peer = peer}, at(0)).id;
+  };
+  const Id first = enter("flood", "a");
+  f.run(first, 0, 0);
+  for (std::size_t n = 1; n < kHandshakesPerPeer; ++n) f.run(enter("flood", "a"), 0, 0);
+  const Id queued = enter("flood", "a");
+  const Id last = enter("flood", "a");
+  EXPECT_EQ(f.pick(1), 0u);
+  f.run(enter("web", "a"), 2);
+  f.run(enter("flood", "b"), 3);
+
+  f.schedule.ready(first);
+  EXPECT_EQ(f.pick(100), first);
+  f.schedule.ran(first, Step::Done, milliseconds(1), at(101));
+  f.run(queued, 101);
+
+  // A server that stops responding no longer holds the queue back.
+  EXPECT_EQ(f.pick(599), 0u);
+  EXPECT_EQ(f.last.again, at(600));
+  EXPECT_EQ(f.pick(600), last);
+}
+
 }  // namespace mesh::net::handshake_schedule_test
