@@ -135,7 +135,7 @@ def main() -> None:
     except (DownloadError, OSError) as error:
         sys.exit(
             f"cannot download mbedTLS: {error}\n"
-            "To build offline, set MESHD_MBEDTLS or -Dmbedtls to the absolute path of a 3.6 tarball."
+            "To build offline, set MBEDTLS_SOURCE or -Dmbedtls to the absolute path of a 3.6 tarball."
         )
 
 

@@ -1,7 +1,7 @@
 # Defines the dependency `mbedtls`, for net_crypto_lib and its tests only. See README.md.
 mbedtls_source = get_option('mbedtls')
 if mbedtls_source == ''
-  mbedtls_source = run_command('sh', '-c', 'printf %s "${MESHD_MBEDTLS:-newest}"', check: true).stdout()
+  mbedtls_source = run_command('sh', '-c', 'printf %s "${MBEDTLS_SOURCE:-newest}"', check: true).stdout()
 endif
 
 if mbedtls_source == 'system'

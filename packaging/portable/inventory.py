@@ -71,7 +71,7 @@ def standard_library(folder: Path) -> Component:
 def mbedtls(build: Path) -> Component:
     source = json.loads((build / "net/mbedtls/source.json").read_text())
     if tuple(map(int, source["version"].split("."))) < MBEDTLS_MIN:
-        sys.exit(f"mbedTLS {source['version']} lacks security fixes; set MESHD_MBEDTLS to a tarball of "
+        sys.exit(f"mbedTLS {source['version']} lacks security fixes; set MBEDTLS_SOURCE to a tarball of "
                  f"{'.'.join(map(str, MBEDTLS_MIN))} or later")
     component = from_debian("mbedtls", source.get("debian_version") or source["version"],
                             Path(source["license_file"]), source["sha256"])
