@@ -114,11 +114,11 @@ class Permit {
   }
 
  private:
-  // Such an entry decides which hosts receive or use a private key.
-  [[nodiscard]] bool directs_keys(const ConfigEntry& entry) const {
+  // Such an entry decides which hosts receive or use a private key, even if the key is written later.
+  static bool directs_keys(const ConfigEntry& entry) {
     for (const GatewayListener& listener : entry.listeners)
       for (const EntryReference& reference : listener.tls.certificates)
-        if (catalog_.config_entry(ConfigKind::InlineCertificate, reference.name) != nullptr) return true;
+        if (reference.kind == enum_text(ConfigKind::InlineCertificate)) return true;
     return entry.kind == ConfigKind::TerminatingGateway || entry.kind == ConfigKind::InlineCertificate;
   }
 

@@ -28,7 +28,8 @@ std::vector<const ConfigEntry*> inline_certificates_of(const Catalog& catalog,
   std::vector<const ConfigEntry*> out;
   for (const GatewayListener& listener : entry->listeners) {
     for (const EntryReference& reference : listener.tls.certificates) {
-      if (!reference.kind.empty() && reference.kind != enum_text(ConfigKind::InlineCertificate)) continue;
+      // A reference without a kind means the host's files, and may have been written without a token.
+      if (reference.kind != enum_text(ConfigKind::InlineCertificate)) continue;
       const ConfigEntry* certificate = catalog.config_entry(ConfigKind::InlineCertificate, reference.name);
       if (certificate != nullptr && lacks_certificate_file(gateway, reference.name))
         out.push_back(certificate);

@@ -29,6 +29,11 @@ def place(name, x):
                  put("", "coordinate/update", {"Node": name, "Coord": coordinate(x)}))
 
 
+def gateway(kind):
+    listener = {"Name": "tls", "Port": 443, "TLS": {"Certificates": [{"Kind": kind, "Name": "later"}]}}
+    return {"Kind": "api-gateway", "Name": "edge", "Listeners": [listener]}
+
+
 NODES = [
     get("agents have Consul's tagged addresses and segment", "catalog/nodes?filter=Node==s",
         [{"ID": Keep("server_id"), "Address": Keep("ip"), "Meta": {"consul-network-segment": ""},
@@ -117,6 +122,10 @@ ERRORS = [
     put("an invalid TTL", REGISTER, {"Name": "a", "Check": {"TTL": "nope"}}, Text("invalid duration"), 400),
     put("in allow mode an unknown token is anonymous", "kv/a", "1", True, token="unknown"),
     get("except where a rule is required", "acl/tokens", Text("ACL not found"), 403, token="unknown"),
+    put("naming a future inline certificate requires a rule", "config", gateway("inline-certificate"),
+        Text("mesh:write"), 403, token="anonymous"),
+    put("naming the host's files does not", "config", gateway(""), True, token="anonymous"),
+    put("a gateway may precede its certificate", "config", gateway("inline-certificate"), True),
     *[story(f"a deleted {kind} is 'ACL not found'", put("", f"acl/{kind}", body, {key: Keep("id")}),
             delete("", f"acl/{kind}/@id"), get("", f"acl/{kind}/@id", Text("ACL not found"), 404))
       for kind, body, key in (("policy", {"Name": "p"}, "ID"), ("token", {}, "AccessorID"))],

@@ -160,11 +160,14 @@ class Entries:
         expect(not self.hosts_with_key("old"), "an unused key is stored in plain text")
         listener = {"Name": "tls", "Port": 9443, "Protocol": "http",
                     "TLS": {"Certificates": [{"Kind": "inline-certificate", "Name": "shop"}]}}
-        self.apply({"Kind": "api-gateway", "Name": "edge", "Listeners": [listener]},
+        from_files = {"Name": "files", "Port": 9444, "TLS": {"Certificates": [{"Name": "later"}]}}
+        self.apply({**self.certificate("client"), "Name": "later"},
+                   {"Kind": "api-gateway", "Name": "edge", "Listeners": [from_files, listener]},
                    {"Kind": "http-route", "Name": "all", "Parents": ["edge"],
                     "Rules": [{"Services": ["web"]}]})
         eventually("from 127.", lambda: self.call_edge("old"))
         expect(self.hosts_with_key("old") == [self.gateway], "the key reached another host")
+        expect(not self.hosts_with_key("client"), "a reference without a kind received an inline key")
         for path in ("config/inline-certificate", "config/inline-certificate/shop", "mesh/history"):
             shown += str(self.server.http.json(f"/v1/{path}"))
         expect("BEGIN CERTIFICATE" in shown and "PRIVATE" not in shown and "Sealed" not in shown, shown)

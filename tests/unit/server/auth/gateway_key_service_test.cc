@@ -20,8 +20,10 @@ TEST_CASE("an inline key goes only to a host whose gateway uses it") {
          .certificate = joined->certificate,
          .private_key = f.rig.key});
   const model::GatewayListener listener{
-      .name = "tls", .port = 443, .tls = {.certificates = {{.name = "shop"}}}};
-  put({.kind = model::ConfigKind::ApiGateway, .name = "edge", .listeners = {listener}});
+      .name = "tls", .port = 443, .tls = {.certificates = {{.kind = "inline-certificate", .name = "shop"}}}};
+  const model::GatewayListener from_files{
+      .name = "files", .port = 444, .tls = {.certificates = {{.name = "unused"}}}};
+  put({.kind = model::ConfigKind::ApiGateway, .name = "edge", .listeners = {listener, from_files}});
 
   const auto declare = [&](std::string_view node, std::string name, const model::Ingress& ingress) {
     model::RegisterCommand body = registration(std::move(name), "edge");
