@@ -112,7 +112,11 @@ Status Server::listen_in_container(const net::SharedFd& udp_socket, const net::S
   const auto receive = [this, udp_socket](const net::Address& from, ByteView packet) {
     on_datagram(containers_.at(udp_socket).udp, from, packet);
   };
-  const auto accept = [this](std::unique_ptr<net::Stream> stream) { on_accept(std::move(stream)); };
+  const auto client = std::to_string(tcp_socket->get());
+  const auto accept = [this, client](std::unique_ptr<net::Stream> stream) {
+    if (auto slot = container_quota_.acquire(client)) return on_accept(std::move(stream), std::move(slot));
+    counters_.notes.with({"too many connections from a container"}).add();
+  };
   MESH_TRY(udp, net::UdpSocket::adopt(loop_, std::move(duplicate), {.dropped = counters_.udp_dropped}, receive));
   MESH_TRY(tcp, net::StreamListener::share(loop_, tcp_socket->get(), accept));
   containers_.emplace(udp_socket, Listener{std::move(udp), std::move(tcp)});
@@ -166,8 +170,8 @@ void Server::on_datagram(const std::shared_ptr<net::UdpSocket>& socket, const ne
   });
 }
 
-void Server::on_accept(std::unique_ptr<net::Stream> stream) {
-  auto session = std::make_unique<TcpSession>(loop_, *this, std::move(stream));
+void Server::on_accept(std::unique_ptr<net::Stream> stream, FairQuota::Slot slot) {
+  auto session = std::make_unique<TcpSession>(loop_, *this, std::move(stream), std::move(slot));
   TcpSession* key = session.get();
   sessions_.emplace(key, std::move(session));
   counters_.connections.set(static_cast<double>(sessions_.size()));

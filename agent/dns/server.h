@@ -20,6 +20,7 @@
 #include "agent/dns/settings.h"
 #include "agent/dns/zone.h"
 #include "base/bytes.h"
+#include "base/fair_quota.h"
 #include "base/os/fd.h"
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
@@ -38,6 +39,7 @@ class UdpSocket;
 namespace mesh::dns {
 
 inline constexpr std::size_t kTcpConnectionsMax = 256;       // more wait in the kernel's queue
+inline constexpr std::size_t kContainerTcpConnectionsMax = 128;  // of those, shared fairly by containers
 inline constexpr std::size_t kTcpQueryBytesMax = 4096;       // a longer one ends the connection
 inline constexpr std::size_t kTcpForwardsMax = 32;           // per connection; then it is not read
 inline constexpr Duration kTcpIdleMax = seconds(10);         // without a complete query
@@ -109,7 +111,7 @@ class Server {
   Status listen_once(const net::Address& where);
   Status listen_in_container(const net::SharedFd& udp_socket, const net::SharedFd& tcp_socket);
   void on_datagram(const std::shared_ptr<net::UdpSocket>& socket, const net::Address& from, ByteView packet);
-  void on_accept(std::unique_ptr<net::Stream> stream);
+  void on_accept(std::unique_ptr<net::Stream> stream, FairQuota::Slot slot = nullptr);
   void remove(TcpSession* session);
   // The answer in reply_ (Step::Reply), or the step to take.
   Step answer_packet(ByteView packet, Client client);
@@ -127,6 +129,7 @@ class Server {
   Bytes reply_;
   std::vector<Listener> listeners_;
   std::map<net::SharedFd, Listener> containers_;  // by UDP socket
+  FairQuota container_quota_{kContainerTcpConnectionsMax};
   std::optional<std::size_t> steered_;  // which of them
   std::map<TcpSession*, std::unique_ptr<TcpSession>> sessions_;
   std::unique_ptr<Forwarder> forwarder_;

@@ -12,9 +12,11 @@ bool is_loopback(const net::Endpoint& endpoint) { return !endpoint.is_unix() && 
 
 }  // namespace
 
-TcpSession::TcpSession(net::Loop& loop, Server& server, std::unique_ptr<net::Stream> stream)
+TcpSession::TcpSession(net::Loop& loop, Server& server, std::unique_ptr<net::Stream> stream,
+                       FairQuota::Slot slot)
     : server_(server),
       stream_(std::move(stream)),
+      slot_(std::move(slot)),
       idle_(loop, [this] { on_idle(); }),
       self_(std::make_shared<TcpSession*>(this)) {
   stream_->set_observer(this);

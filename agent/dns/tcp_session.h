@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "base/bytes.h"
+#include "base/fair_quota.h"
 #include "net/socket/tcp.h"
 #include "net/loop/timer.h"
 
@@ -15,7 +16,7 @@ class Server;
 // Owned by the server, on its loop. Ends itself through Server::remove.
 class TcpSession final : private net::StreamObserver {
  public:
-  TcpSession(net::Loop& loop, Server& server, std::unique_ptr<net::Stream> stream);
+  TcpSession(net::Loop& loop, Server& server, std::unique_ptr<net::Stream> stream, FairQuota::Slot slot);
   ~TcpSession() override;
 
  private:
@@ -35,6 +36,7 @@ class TcpSession final : private net::StreamObserver {
 
   Server& server_;
   std::unique_ptr<net::Stream> stream_;
+  FairQuota::Slot slot_;  // null unless the client is a container
   net::Timer idle_;
   Bytes input_;
   std::size_t forwards_ = 0;

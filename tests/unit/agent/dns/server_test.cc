@@ -1,5 +1,9 @@
 #include "agent/dns/server.h"
 
+#include <netinet/in.h>
+#include <unistd.h>
+
+#include <deque>
 #include <functional>
 #include <set>
 
@@ -128,6 +132,42 @@ TEST_CASE("a question over UDP is answered from the zone in force") {
   client.socket->send(at.to, make_query({.name = "web.service.mesh", .id = 10}));
   REQUIRE(at.wait([&] { return client.replies.size() == 2; }));
   EXPECT_EQ(describe_reply(client.replies[1]), "NOERROR aa | web.service.mesh. 0 A 10.0.0.2 | - | -");
+}
+
+TEST_CASE("a container cannot take the TCP connections of the host or of another container") {
+  Fixture at;
+  Server::ContainerSockets sockets;
+  const auto attach = [&] {
+    const UdpClient udp(at.loop);
+    const auto tcp = std::make_shared<const UniqueFd>(socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0));
+    sockaddr_in address{};
+    address.sin_family = AF_INET;
+    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    socklen_t size = sizeof address;
+    REQUIRE(::bind(tcp->get(), reinterpret_cast<sockaddr*>(&address), size) == 0);
+    REQUIRE(::listen(tcp->get(), SOMAXCONN) == 0);
+    REQUIRE(::getsockname(tcp->get(), reinterpret_cast<sockaddr*>(&address), &size) == 0);
+    sockets.emplace(std::make_shared<const UniqueFd>(dup(udp.socket->descriptor())), tcp);
+    return net::Address{net::IpAddress::loopback(), ntohs(address.sin_port)};
+  };
+  const net::Address busy = attach();
+  const net::Address quiet = attach();
+  at.server.set_container_sockets(sockets);
+  std::deque<TcpClient> clients;
+  const auto is_served = [&](const net::Address& to) {
+    TcpClient& client = clients.emplace_back(at.loop, to);
+    REQUIRE(at.wait([&] { return client.stream != nullptr; }));
+    if (!client.ended) client.stream->write(framed(make_query({.name = "web.service.mesh", .id = 1})));
+    REQUIRE(at.wait([&] { return client.ended || !client.replies().empty(); }));
+    return !client.ended;
+  };
+  for (std::size_t i = 0; i < kContainerTcpConnectionsMax / 2; ++i) REQUIRE(is_served(busy));
+  EXPECT_FALSE(is_served(busy));
+  EXPECT(is_served(quiet));
+  EXPECT(is_served(at.to));
+  clients.clear();
+  REQUIRE(at.wait([&] { return at.server.tcp_connections() == 0; }));
+  EXPECT(is_served(busy));
 }
 
 TEST_CASE("pipelined questions on one TCP connection are all answered, however the bytes arrive") {
