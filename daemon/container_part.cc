@@ -155,6 +155,7 @@ agent::doctor::Findings ContainerPart::findings() const {
     out.push_back(agent::doctor::fault({"containers", "meshd-netns"}, "is unavailable: " + helper_failure_,
                                        "run 'systemctl enable --now meshd-netns'"));
   agent::doctor::append(out, agent::containers::container_findings(state()));
+  agent::doctor::append(out, agent::containers::unguarded_address_findings(agent_.view()->local));
   return out;
 }
 

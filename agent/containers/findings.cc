@@ -57,6 +57,23 @@ doctor::Findings container_findings(const State& state) {
   return out;
 }
 
+// Not an error: the guard does cover a floating address, or a public one that NAT maps to this host.
+doctor::Findings unguarded_address_findings(const LocalState& local) {
+  doctor::Findings out;
+  for (const auto& [id, service] : local.services()) {
+    const model::ServiceInstance& instance = service.instance;
+    if (instance.exposure == model::Exposure::Open || instance.address == local.node().address) continue;
+    const auto ip = net::IpAddress::parse(instance.address);
+    if (!ip.ok() || ip->is_loopback() || ip->is_any() || net::is_assigned(*ip)) continue;
+    out.push_back(
+        doctor::warning({"exposure", id},
+                        fmt::format("exposure: {} does not cover {}, which is not an address of this host",
+                                    enum_text(instance.exposure), instance.address),
+                        fmt::format("if it is a container, use mesh.loopback; {}", kGuide)));
+  }
+  return out;
+}
+
 void explain_containers(const State& state, const LocalState& local, const std::string& source,
                         const std::string& destination, doctor::Findings& findings) {
   doctor::Findings added;

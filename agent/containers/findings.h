@@ -9,6 +9,9 @@ namespace mesh::agent::containers {
 
 [[nodiscard]] doctor::Findings container_findings(const State& state);
 
+// Warns of services with `exposure` at an address that the host does not have, such as a container's.
+[[nodiscard]] doctor::Findings unguarded_address_findings(const LocalState& local);
+
 // Corrects the proxy's explanation, which knows only of attached namespaces and of processes on the host.
 void explain_containers(const State& state, const LocalState& local, const std::string& source,
                         const std::string& destination, doctor::Findings& findings);

@@ -44,7 +44,7 @@ class LabelReader {
     const bool host_network = text_at(details_, {"HostConfig", "NetworkMode"}) == "host";
     MESH_TRY_STATUS(host_network ? read_cgroup(cgroups) : read_network());
     MESH_TRY_STATUS(read_check());
-    service_.tags = split_items(label("mesh.tags"), ',');
+    MESH_TRY_STATUS(read_tags(image));
     const auto faults = model::service_definition_faults(service_);
     if (!faults.empty()) return error(Code::Invalid, "{}", fmt::join(faults, "; "));
     return {};
@@ -70,9 +70,23 @@ class LabelReader {
     return error(Code::Denied, "its image sets mesh.service; set that label only on the container");
   }
 
+  // Tags select traffic, as in primary.db.service.mesh, so an image must not choose them either.
+  Status read_tags(const JsonValue& image) {
+    const std::string tags = label("mesh.tags");
+    if (!tags.empty() && tags == text_at(image, {"Config", "Labels", "mesh.tags"}))
+      return error(Code::Denied,
+                   "its image sets mesh.tags; give the container a different value, which may be empty");
+    service_.tags = split_items(tags, ',');
+    return {};
+  }
+
   [[nodiscard]] Status check_labels() const {
     for (const auto& [key, value] : json_at(details_, {"Config", "Labels"}).members()) {
       if (!key.starts_with("mesh.")) continue;
+      if (key == "mesh.exposure")
+        return error(Code::Unsupported,
+                     "label mesh.exposure cannot be enforced for a container; bind the application to "
+                     "127.0.0.1 and set mesh.loopback=true instead");
       if (std::find(kKnownLabels.begin(), kKnownLabels.end(), key) == kKnownLabels.end())
         return error(Code::Invalid, "unknown label {:?}; the labels are {}",
                      key.substr(0, model::kDnsLabelMax), fmt::join(kKnownLabels, ", "));

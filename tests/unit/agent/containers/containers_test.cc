@@ -8,13 +8,13 @@
 namespace mesh::agent::containers::containers_test {
 
 Container labelled(const std::string& labels, const std::string& mode = "bridge",
-                   std::string_view cgroups = "") {
+                   std::string_view cgroups = "", const JsonValue& image = {}) {
   const auto details = parse_json(
       R"({"Id":"0123456789abcdef","Name":"/one","NetworkSettings":{"SandboxKey":"/run/netns/a","Networks":{)"
       R"("back":{"IPAddress":"10.0.0.2"},"front":{"IPAddress":"","GlobalIPv6Address":"fd00::2"}}},)"
       R"("Config":{"Labels":{"mesh.service":"web","mesh.port":"80",)" +
       labels + R"(}},"HostConfig":{"NetworkMode":")" + mode + R"("}})");
-  return labelled_container(*details, {}, cgroups);
+  return labelled_container(*details, image, cgroups);
 }
 
 model::ServiceDefinition declared(const std::string& fields) {
@@ -43,6 +43,20 @@ TEST_CASE("an invalid container label is named in the error") {
     const Container container = labelled(fmt::format(R"("{}":"{}")", label.first, label.second));
     EXPECT_NE(container.failure.find(label.first), std::string::npos);
   }
+}
+
+TEST_CASE("an image cannot choose a container's tags") {
+  const auto image = *parse_json(R"({"Config":{"Labels":{"mesh.tags":"primary","mesh.port":"80"}}})");
+  const auto tagged = [&](const std::string& tags) {
+    return labelled(R"("mesh.tags":")" + tags + '"', "bridge", "", image);
+  };
+  EXPECT(tagged("primary").failure.starts_with("its image sets mesh.tags"));
+  EXPECT(tagged("replica").service.tags == std::vector<std::string>{"replica"});
+  EXPECT_EQ(tagged("").failure, "");
+}
+
+TEST_CASE("a container that requests an exposure is rejected") {
+  EXPECT(labelled(R"("mesh.exposure":"mesh")").failure.starts_with("label mesh.exposure cannot be enforced"));
 }
 
 TEST_CASE("a container on the host's network needs a dedicated cgroup") {
