@@ -143,6 +143,13 @@ Status ConsulReader::read_nodes() {
   for (const JsonValue& check : checks.body.items())
     if (const auto node = data_.nodes.find(string_at(check, "Node")); node != data_.nodes.end())
       node->second.checks.push_back(check);
+  // An agent that left during these reads has no checks, and would pass for a healthy external node.
+  if (std::ranges::none_of(data_.nodes, [](const auto& node) { return node.second.checks.empty(); }))
+    return {};
+  MESH_TRY(remaining, consul_.get("catalog/nodes"));
+  std::set<std::string> names;
+  for (const JsonValue& listed : remaining.body.items()) names.insert(string_at(listed, "Node"));
+  std::erase_if(data_.nodes, [&names](const auto& node) { return !names.contains(node.first); });
   return {};
 }
 

@@ -16,6 +16,7 @@
 #include "model/policy/intention_check.h"
 #include "model/policy/service_intentions.h"
 #include "net/crypto/crypto.h"
+#include "net/tls/identity.h"
 
 namespace mesh::cli {
 
@@ -133,6 +134,11 @@ void add_acl(const ConsulData& data, AclKind kind, const JsonValue& json, WallTi
                       fmt::format("{} {}", enum_text(kind), name.empty() ? id : name),
                       object.error().message);
   }
+  constexpr std::size_t kStrongSecretLength = 22;  // 128 bits in base64
+  if (kind == AclKind::Token && !anonymous && !object->has_expired(now) &&
+      string_at(json, "SecretID").size() < kStrongSecretLength)
+    out.report(MigrationSeverity::Note, "token " + id,
+               "its secret is weak, and every agent holds its hash; replace the token");
   // In an open Consul the anonymous token needs no policy, and copying it would disable DNS in a closed mesh.
   const bool unrestricted = anonymous && data.policy && !data.policy->api_denies &&
                             object->policies.empty() && object->roles.empty();
@@ -209,9 +215,14 @@ void add_config_entry(const JsonValue& json, Converted& out) {
   if (kind == model::kServiceIntentions) return add_service_intentions(json, out);
   if (kind == "bound-api-gateway") return;  // Consul derives it from the other entries
   const std::string name = fmt::format("entry {}/{}", kind, string_at(json, "Name"));
-  if (kind == "inline-certificate")
-    return out.report(MigrationSeverity::Unsupported, name,
-                      "private keys are not copied; write it with 'meshctl apply'");
+  if (kind == enum_text(model::ConfigKind::InlineCertificate)) {
+    // The leader would reject the whole batch for one unusable pair.
+    const auto pair = net::TlsIdentity::from_pem(string_at(json, "Certificate"),
+                                                 string_at(json, "PrivateKey"), net::TlsWorld::Outside);
+    if (!pair.ok())
+      return out.report(MigrationSeverity::Unsupported, name,
+                        "Certificate and PrivateKey are not a usable pair: " + pair.error().message);
+  }
   if (!model::config_kind(kind).ok())
     return out.report(MigrationSeverity::Unsupported, name, "the mesh has no entries of this kind");
   std::vector<std::string> ignored;

@@ -1,6 +1,8 @@
 // Converts Consul's objects to ours and reports what cannot be converted. No I/O.
 #pragma once
 
+#include <set>
+
 #include "cli/migrate/consul_data.h"
 #include "model/catalog/catalog.h"
 #include "model/rpc/command.h"
@@ -28,6 +30,7 @@ using MigrationItems = std::map<std::string, model::MigrationItem>;  // by item_
 struct Converted {
   MigrationItems items;
   std::vector<MigrationFinding> findings;
+  std::set<std::string> hosts_to_move;  // their services depend on a live Consul agent or on a hold
 
   void add(model::MigrationItem item);
   void report(MigrationSeverity severity, std::string object, std::string message);

@@ -101,7 +101,7 @@ void Importer::summarize(const ConsulData& data) {
   summary_ = {.phase = model::MigrationPhase::Copying, .source = data.source, .source_index = data.key_index};
   summary_.counts["key"] = keys_.count;
   for (const auto& [name, item] : plan_.wanted.items) ++summary_.counts[name.substr(0, name.find(' '))];
-  summary_.consul_hosts = hosts_to_move(plan_.wanted.items).size();
+  summary_.consul_hosts = plan_.wanted.hosts_to_move.size();
   if (const MigrationFinding* blocker = plan_.wanted.first(MigrationSeverity::Blocker))
     summary_.problem = printable(cut_text(
         fmt::format("rules are not being copied: {}: {}", blocker->object, blocker->message), kProblemBytes));

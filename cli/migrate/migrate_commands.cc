@@ -121,7 +121,7 @@ void MigrateRun::show(std::size_t changes, std::string_view conclusion,
   const Converted& wanted = importer_.plan().wanted;
   const MigrateOutput output{importer_.summary().counts,
                              changes,
-                             hosts_to_move(wanted.items),
+                             {wanted.hosts_to_move.begin(), wanted.hosts_to_move.end()},
                              wanted.findings,
                              {differences.begin(), differences.end()}};
   if (run_.json()) return run_.print(to_json(output) + "\n");
@@ -295,7 +295,7 @@ Status MigrateRun::check_consul_is_idle() const {
       return error(Code::Precondition,
                    "session {} still holds the lock {} in Consul; stop its application first",
                    printable(entry.session), printable(key));
-  const auto hosts = hosts_to_move(importer_.plan().wanted.items);
+  const auto& hosts = importer_.plan().wanted.hosts_to_move;
   if (hosts.empty() || run_.has("abandon-hosts")) return check_findings();
   return error(Code::Precondition,
                "these hosts still have services in Consul: {}; move them, or pass --abandon-hosts to drop "

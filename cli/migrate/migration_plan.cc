@@ -56,6 +56,7 @@ PresentItems present_items(const model::Catalog& mesh) {
   for (const model::ConfigEntry* stored : mesh.config_entries()) {
     model::ConfigEntry entry = *stored;
     entry.updated_by.clear();
+    entry.sealed_key.clear();
     out.add(&MigrationItem::entry, std::move(entry));
   }
   for (const model::Node* node : mesh.nodes())
@@ -66,6 +67,7 @@ PresentItems present_items(const model::Catalog& mesh) {
 bool same_item(MigrationItem wanted, const MigrationItem& present) {
   if (wanted.node) wanted.node->node.id = {};
   if (wanted.intention) wanted.intention->id = present.intention->id;
+  if (wanted.entry) wanted.entry->private_key.clear();  // it cannot change unless the certificate does
   return wanted == present;
 }
 

@@ -212,10 +212,18 @@ RegisterCommand copy_for_consul(const model::Catalog& mesh, const model::Node& n
   return body;
 }
 
+std::string held_host(const std::string& hold) { return hold.substr(0, hold.rfind(kHoldSuffix)); }
+
+bool awaits_move(const RegisterCommand& body) {
+  if (body.services.empty() || migration_origin(body.node) == model::kFromConsulCatalog) return false;
+  const model::Check* alive = check_in(body, model::kSerfHealth);
+  return alive == nullptr || alive->status != model::CheckStatus::Critical;
+}
+
 // A hold ends when it expires, or when Consul shows that the host serves everything through the mesh's agent.
 bool hold_has_ended(const ConsulData& data, RegisterCommand hold, WallTime now) {
   if (parse_time(hold.node.meta[kHoldUntilMeta]).value_or(now) <= now) return true;
-  const std::string host = hold.node.name.substr(0, hold.node.name.rfind(kHoldSuffix));
+  const std::string host = held_host(hold.node.name);
   const RegisterCommand moved = node_in_consul(data, host + std::string(kMeshCopySuffix));
   return std::all_of(hold.services.begin(), hold.services.end(),
                      [&](const auto& one) { return health_in(moved, one.id) >= health_in(hold, one.id); });
@@ -257,6 +265,7 @@ void convert_nodes(const ConsulData& data, const model::Catalog& mesh, Converted
         continue;
       body->node.name += "-consul";
     }
+    if (awaits_move(*body)) out.hosts_to_move.insert(origin == model::kFromHold ? held_host(name) : name);
     out.add({.node = std::move(*body)});
   }
 }
@@ -300,19 +309,6 @@ Result<Hold> hold_node(const ConsulData& data, const std::string& name, WallTime
   Hold hold{std::move(body), {}};
   if (!hold.node.services.empty()) update_in_consul(present, hold.node, hold.writes);
   return hold;
-}
-
-std::vector<std::string> hosts_to_move(const MigrationItems& items) {
-  std::vector<std::string> hosts;
-  for (const auto& [name, item] : items) {
-    if (!item.node || item.node->services.empty() ||
-        migration_origin(item.node->node) == model::kFromConsulCatalog)
-      continue;
-    const model::Check* alive = check_in(*item.node, model::kSerfHealth);
-    if (alive == nullptr || alive->status != model::CheckStatus::Critical)
-      hosts.push_back(item.node->node.name);
-  }
-  return hosts;
 }
 
 }  // namespace mesh::cli

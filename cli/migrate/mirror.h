@@ -31,7 +31,4 @@ struct Hold {
 };
 [[nodiscard]] Result<Hold> hold_node(const ConsulData& data, const std::string& name, WallTime until);
 
-// Hosts whose services depend on a live Consul agent or on a hold.
-[[nodiscard]] std::vector<std::string> hosts_to_move(const MigrationItems& items);
-
 }  // namespace mesh::cli

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """`meshctl migrate` from snapshot files. tests/clients/consul_migration.py covers a running Consul."""
 
+import http.server
+import json
 import pathlib
 import re
 
@@ -8,7 +10,8 @@ from cases import Suite, b64, blocks, ctl, delete, does, get, on, post, put, sto
 from consul_snapshot import (INTENTION, METHOD, NODE, POLICY, QUERY, RULE, SESSION, TOKEN, entry, go_time,
                              key, snapshot)
 from loopback_site import Host
-from patterns import All, Has, Keep, Text
+from patterns import ABSENT, All, Has, Keep, Text
+from targets import certificate, serve
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SAVED_BY_CONSUL = ROOT / "tests/fuzz/corpus/consul_snapshot/consul-1.7.3"
@@ -83,6 +86,39 @@ CORRUPT = {
 }
 
 
+class MovingConsul(http.server.BaseHTTPRequestHandler):
+    """Host a is held, `new` is in both systems, and `gone` leaves between the reads of nodes and checks."""
+
+    nodes = {"a": {}, "a-moving": {"meshd-migration": "hold"}, "new": {}, "gone": {}}
+
+    def do_GET(self):
+        path = self.path.removeprefix("/v1/").split("?")[0]
+        if path == "health/state/any":
+            self.nodes.pop("gone", None)
+        responses = {
+            "agent/self": {"Config": {"Server": True},
+                           "DebugConfig": {"RaftProtocol": 3, "ACLsEnabled": False}},
+            "catalog/nodes": [{"Node": name} for name in self.nodes],
+            "health/state/any": [{"Node": name, "CheckID": "serfHealth", "Status": "passing"}
+                                 for name in ("a", "new")],
+            **{f"catalog/node/{name}": {"Node": {"Node": name, "Address": "127.0.0.9", "Meta": meta},
+                                        "Services": {"db": {"Service": "db"}}}
+               for name, meta in self.nodes.items()}}
+        self.send_response(200)
+        self.send_header("X-Consul-Index", "1")
+        self.end_headers()
+        self.wfile.write(json.dumps(responses.get(path, [])).encode())
+
+    def log_message(self, *_):
+        pass
+
+
+def inline_certificate(name, **more):
+    chain, private_key = (pathlib.Path(path).read_text() for path in certificate(suite, name))
+    return entry({"Kind": "inline-certificate", "Name": name, "Certificate": chain, "PrivateKey": private_key,
+                  **more})
+
+
 def migrate(name, words, content, want=str, status=0):
     path = pathlib.Path(suite.path("consul.snap"))
     return story(name, does("save", path.write_bytes, content),
@@ -114,7 +150,12 @@ def restart(_):
 with Suite() as suite:
     new = Host(suite, "new", 1).be_first("allow")
     FENCED = {"want": Text("migrate cutover"), "status": 500}
+    DATA.append(inline_certificate("shop"))
+    DELETED_LATER.append(inline_certificate("retired"))
+    UNSUPPORTED["usable pair"] = inline_certificate("broken", PrivateKey="junk")
     suite.run(new.socket, [
+        ctl("each host counts once", f"migrate plan --json --consul {serve(MovingConsul)}",
+            {"HostsToMove": ["a", "new"], "Counts": {"node": 3}}),
         migrate("an open mesh would widen access", "plan", snapshot(DATA), status=1),
         migrate("so would deny * alone", "import", snapshot([sources("db", {"Name": "*", "Action": "deny"})]),
                 Text(r"node/\*"), 1),
@@ -139,6 +180,8 @@ with Suite() as suite:
         rule_case("in any other case", 0, "service db write"),
         rule_case("Ready", 0, "service DB deny", "key App write", "key app deny"),
         migrate("plan", "plan", snapshot(DATA), Text("together: api, web", "session records: 1", "Ready")),
+        migrate("only weak secrets get a note", "plan", snapshot([*DATA, token(120, uuid(121))]),
+                Text(f"{uuid(101)}: its secret is weak", rf"(?s)\A(?!.*{uuid(120)})")),
         ctl("a file saved by Consul", f"migrate plan --json {SAVED_BY_CONSUL}",
             {"Counts": {"key": 1, "token": 2, "policy": 1, "intention": 1, "entry": 2, "node": 1}}),
         story("nothing was written", get("", "mesh/migration", {"Phase": "none"}),
@@ -164,6 +207,8 @@ with Suite() as suite:
           for path in ("kv/app/a?", "kv/?keys&", "catalog/services?", "session/list?")],
         migrate("verify finds differences", "verify", snapshot(DATA), status=1),
         blocks("a second import deletes", "kv/app/?keys", [migrate("", "import", snapshot(DATA))], [str] * 3),
+        get("certificates are copied and deleted", "config/inline-certificate",
+            [{"Name": "shop", "Certificate": Text("BEGIN"), "PrivateKey": ABSENT}]),
         get("revoked token", "kv/app/a", status=403, token="revoked"), connects("batch", False),
         get("the mesh's own objects stay", "connect/intentions", Has({"DestinationName": "vault"}),
             token="@root"),
