@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
+#include "base/text/encoding.h"
 #include "base/text/time_text.h"
 #include "net/crypto/crypto.h"
 #include "net/tls/identity.h"
@@ -76,7 +77,8 @@ Result<Bytes> TlsFiles::read_roots(const std::string& path) {
   std::size_t count = 0;
   for (std::filesystem::directory_iterator entry(path, failure), end; !failure && entry != end; entry.increment(failure)) {
     const auto text = read_file(entry->path(), kFileBytesMax);  // keys in the directory may be unreadable
-    if (text.ok() && text->find("-----BEGIN CERTIFICATE") != Bytes::npos) all += *text + '\n';
+    const Bytes pem = text.ok() ? decode_text(*text) : Bytes();
+    if (pem.find("-----BEGIN CERTIFICATE") != Bytes::npos) all += pem + '\n';
     if (++count > net::kOutsideListMax || all.size() > net::kOutsidePemBytesMax)
       return error(Code::Overloaded, "{} has more than {} files or {} bytes of certificates", path, net::kOutsideListMax, net::kOutsidePemBytesMax);
   }

@@ -76,6 +76,9 @@ const FieldRow* row_named(const MessageTable& table, std::string_view name) {
 }
 
 std::string unknown_name_hint(const MessageTable& table, std::string_view name, bool snake_case) {
+  const auto dot = name.find('.');
+  if (dot != std::string_view::npos && row_named(table, name.substr(0, dot)) != nullptr)
+    return fmt::format("nest the key under {} instead of using a dot", name.substr(0, dot));
   std::vector<std::string> names;
   for (const FieldRow& row : table.rows) {
     if (row.has(kHidden) || row.has(kOutput)) continue;

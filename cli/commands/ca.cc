@@ -3,6 +3,8 @@
 
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
+#include "base/text/encoding.h"
+#include "base/text/secret_text.h"
 #include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
@@ -57,8 +59,8 @@ Status rotate_root(Invocation& run) {
   MESH_TRY(certificate, read_file(run.flag("certificate"), kAuthorityFileBytesMax));
   MESH_TRY(key, read_file(run.flag("key"), kAuthorityFileBytesMax));
   model::CaRequest request;
-  request.certificate = std::move(certificate);
-  request.key = std::move(key);
+  request.certificate = decode_text(certificate);
+  request.key = decode_secret_text(key);
   return ask(run, net::HttpMethod::Put, std::string(kCaPath), to_json(request));
 }
 

@@ -5,6 +5,7 @@
 #include "base/text/encoding.h"
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
+#include "cli/migrate/consul_data.h"
 #include "model/kv/kv.h"
 #include "model/names.h"
 #include "model/rpc/txn.h"
@@ -64,8 +65,14 @@ Status export_keys(Invocation& run) {
   return {};
 }
 
+// Tools that store numbers as doubles quote 64-bit flags.
+JsonValue unquote_flags(const JsonValue& item) {
+  const auto flags = parse_json(string_at(item, "flags"));
+  return flags.ok() ? json_with(item, "flags", *flags) : item;
+}
+
 Result<ExportedKey> read_exported_key(const JsonValue& item, const std::string& prefix) {
-  MESH_TRY(entry, from_json<ExportedKey>(item, {.refuse_unknown = true, .allow_idle = true}));
+  MESH_TRY(entry, from_json<ExportedKey>(unquote_flags(item), {.refuse_unknown = true, .allow_idle = true}));
   if (entry.key.empty()) return error(Code::Invalid, "key is missing");
   entry.key.insert(0, prefix);
   if (const std::string fault = model::text_fault(entry.key, model::kKvKeyMax); !fault.empty())

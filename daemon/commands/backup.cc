@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
+#include "base/text/secret_text.h"
 #include "base/text/time_text.h"
 #include "cli/client.h"
 #include "cli/invocation.h"
@@ -177,7 +178,7 @@ Status prepare_same_cluster(VerifiedBackup& backup, const cli::Parsed& parsed) {
                  format_time(wall_now()), format_time(backup.manifest.created_at));
   if (const std::string path = flag_of(parsed, "gossip-key-file"); !path.empty()) {
     MESH_TRY(contents, read_input_file(path, kSecretFileBytesMax));
-    std::optional<Bytes> keys = agent::parse_gossip_key_file(contents);
+    std::optional<Bytes> keys = agent::parse_gossip_key_file(decode_secret_text(contents));
     if (!keys)
       return error(Code::Invalid,
                    "{} is not a gossip key file; copy gossip.key from an agent's data directory", path);

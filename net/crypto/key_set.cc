@@ -2,6 +2,7 @@
 
 #include "net/crypto/der.h"
 #include "net/crypto/mbedtls.h"
+#include "net/crypto/pem.h"
 
 namespace mesh::net {
 
@@ -42,7 +43,8 @@ Bytes take_unsigned(ByteView& der) {
   return Bytes(number.substr(number.starts_with('\0') ? 1 : 0));
 }
 
-Result<JsonWebKey> key_in_pem(const std::string& pem) {
+Result<JsonWebKey> key_in_pem(const std::string& text) {
+  const Bytes pem = normalize_pem(text);
   PkKey key;
   const int code = mbedtls_pk_parse_public_key(key.get(), mbedtls_bytes(pem), pem.size() + 1);  // PEM is known by its NUL
   if (code != 0) return mbedtls_error(Code::Invalid, "not a PEM public key", code);

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "net/crypto/crypto.h"
 #include "net/crypto/mbedtls_compat.h"
+#include "net/crypto/pem.h"
 
 #ifdef MBEDTLS_PSA_CRYPTO_EXTERNAL_RNG
 psa_status_t mbedtls_psa_external_get_random(mbedtls_psa_external_random_context_t*, uint8_t* output, size_t output_size,
@@ -70,7 +71,7 @@ std::size_t nist_curve_bits(const mbedtls_pk_context& key) {
 
 Result<std::unique_ptr<PkKey>> parse_any_private_key(ByteView pem) {
   auto key = std::make_unique<PkKey>();
-  Bytes text(pem);  // mbedTLS wants the zero behind it to be counted
+  Bytes text = normalize_pem(pem);  // mbedTLS wants the zero behind it to be counted
   const int code = compat::with_rng(mbedtls_pk_parse_key, key->get(), mbedtls_bytes(text), text.size() + 1, nullptr, std::size_t{0});
   wipe(text);
   if (code != 0) return mbedtls_error(Code::Invalid, "read a private key", code);

@@ -6,6 +6,7 @@
 #include <array>
 
 #include "net/crypto/der.h"
+#include "net/crypto/pem.h"
 
 namespace mesh::net {
 namespace {
@@ -44,7 +45,7 @@ Result<OtherExtensions> parse_with_extensions(ByteView der, X509List& into) {
 }
 
 Result<Bytes> first_certificate(ByteView pem) {
-  const Bytes text(pem);  // mbedTLS wants a zero behind it
+  const Bytes text = normalize_pem(pem);  // mbedTLS wants a zero behind it
   mbedtls_pem_context block;
   mbedtls_pem_init(&block);
   std::size_t used = 0;

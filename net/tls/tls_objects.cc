@@ -11,6 +11,7 @@
 #include "net/crypto/crypto.h"
 #include "net/crypto/der.h"
 #include "net/crypto/mbedtls_compat.h"
+#include "net/crypto/pem.h"
 
 namespace mesh::net {
 
@@ -83,7 +84,7 @@ Status parse_certificates(ByteView pem, X509List& into, TlsWorld world) {
   const std::size_t bytes_max = mesh ? kCertificatePemBytesMax : kOutsidePemBytesMax;
   const std::size_t count_max = mesh ? kCertificateChainMax : kOutsideListMax;
   if (pem.size() > bytes_max) return error(Code::Invalid, "certificates of {} bytes exceed the limit of {}", pem.size(), bytes_max);
-  const Bytes text(pem);  // mbedTLS wants the zero behind it to be counted
+  const Bytes text = normalize_pem(pem);  // mbedTLS wants the zero behind it to be counted
   const int code = mbedtls_x509_crt_parse(into.get(), mbedtls_bytes(text), text.size() + 1);
   if (code < 0) return mbedtls_error(Code::Invalid, "read certificates in PEM", code);
   if (code > 0 && mesh) return error(Code::Invalid, "cannot parse {} of the PEM certificates", code);

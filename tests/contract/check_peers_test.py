@@ -63,6 +63,8 @@ with Suite() as suite:
                          f"sleep 60 & echo $! > {suite.path('pids')}; wait"]
     rows = [
         (check("mutual TLS", http=mutual), "passing", "200"),
+        (check("TLS 1.3 only", http=f"https://{targets.serve(targets.Web, pair, tls13_only=True)}/200"),
+         "passing", "200"),
         (check("gRPC", grpc=h2, grpc_use_tls=True), "passing", ""),
         (check("h2ping", h2ping=h2), "passing", ""),
         (check("TCP", tcp=web, tcp_use_tls=True), "passing", ""),
@@ -99,7 +101,17 @@ with Suite() as suite:
     os.mkdir(suite.path("cas"))
     shutil.copy(root[0], suite.path("cas"))
     files = {"cert_file": pair[0], "key_file": pair[1]}
+
+    def saved_as(encoding, newline):
+        paths = {}
+        for key, original in {"ca_file": root[0], **files}.items():
+            paths[key] = suite.path(f"{key}.{encoding}")
+            Path(paths[key]).write_bytes(Path(original).read_text().replace("\n", newline).encode(encoding))
+        return paths
+
     for name, status, url, settings in (
+            ("PEM in UTF-16 with CR", "passing", mutual, saved_as("utf-16", "\r")),
+            ("PEM with a BOM and whitespace", "passing", mutual, saved_as("utf-8-sig", " \t\r\n\r\n  ")),
             ("Consul's ca_file", "passing", mutual, {"ca_file": root[0], **files}),
             ("Consul's ca_path", "passing", mutual,
              {"tls": {"internal_rpc": {"ca_path": suite.path("cas"), **files}}}),

@@ -30,6 +30,10 @@ def keys():
         ctl("export returns the same entries", "kv export app/ --json", ENTRIES),
         story("import under a prefix", ctl("", f"kv import {file('one', ENTRIES[5:6])} --prefix copy"),
               get("", "kv/copy/app/n001?raw", "1")),
+        story("a byte order mark, CRLF and quoted flags",
+              ctl("", "kv import " + write(suite.path("edited"),
+                                           f'\ufeff[{{"key": "q", "flags": "{2**64 - 1}"}}] \r\n')),
+              get("", "kv/q", [{"Flags": 2**64 - 1}])),
     ]
 
 

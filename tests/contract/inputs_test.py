@@ -61,7 +61,9 @@ def commands(suite):
     both = write(suite.path("d.yaml"), "zone: z\nservices: [{name: d}]\n"
                                        "checks: [{name: replica, service_id: d, ttl: 1m}]")
     entry = {"Kind": "service-defaults", "Name": "e", "Protocol": "http", "MeshGateway": {"Mode": "local"}}
+    dotted = write(suite.path("dotted.yaml"), "tls.min_version: '1.3'")
     return [
+        prints("a dotted key gets a hint", [MESHCTL, "validate", dotted], Text("nest the key under tls")),
         prints("register reports agent settings", [MESHCTL, "services", "register", both],
                Text("d.yaml:1:1: zone has no effect")),
         get("and registers top-level checks", "agent/checks", {"replica": {"ServiceID": "d"}}),
@@ -85,6 +87,7 @@ def commands(suite):
 
 def traffic(server, client):
     first, second = (int(serve(Application).split(":")[1]) for _ in range(2))
+    aside = serve(Application, address=own_address(3)).split(":")
 
     def call(name, port, *patterns):
         curl = ["curl", "-si", "-m5", "--noproxy", "*", "-HSOAPAction: order", f"{client.address}:{port}"]
@@ -96,11 +99,13 @@ def traffic(server, client):
             "Connect": {"SidecarService": {"Proxy": proxy}}})
 
     upstreams = [{"Name": name, "Bind": f"{client.address}:{port}"}
-                 for name, port in (("db", 21910), ("moved", 21911))]
+                 for name, port in (("db", 21910), ("moved", 21911), ("aside", 21913))]
     caller = {"Name": "web", "Upstreams": upstreams, "Process": {"User": str(os.getuid())}}
     return [register("db", {}), register("moved", {"LocalServicePort": second}),
+            register("aside", {"LocalServiceAddress": aside[0], "LocalServicePort": int(aside[1])}),
             on(client.socket, put("", "agent/service/register", caller)),
             call("a sidecar's application is on loopback", 21910, f"port {first}"),
+            call("or at local_service_address", 21913, f"port {aside[1]}"),
             call("header names keep their case", 21910, "SOAPAction: order", "Host: ", "X-ReplyID: 1",
                  r"(?s)\A(?!.*x-meshd)"),
             does("stop", server.stop), does("start", server.start, "server"),
@@ -125,6 +130,11 @@ def diagnostics(host):
             does("the application exits", listener.close),
             soon(prints("doctor reports it", doctor, Text(missing))),
             put("", "agent/service/deregister/bound"),
+            story("doctor warns of an exposure at a container's address",
+                  does("", conf_d, host, "boxed.yaml",
+                       "services: [{name: boxed, address: 192.0.2.7, port: 21914, exposure: mesh}]"),
+                  put("", "agent/reload"), prints("", doctor, Text("mesh does not cover 192.0.2.7")),
+                  does("", conf_d, host, "boxed.yaml", "services: []"), put("", "agent/reload")),
             prints("an empty top --all names the setting", [MESHCTL, "top", "--all"],
                    Text("http_config.remote_diagnostics"))]
 

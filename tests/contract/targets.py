@@ -40,13 +40,15 @@ class Server(socketserver.ThreadingTCPServer):
         """Checks hang up when they know enough."""
 
 
-def serve(handler, pair=None, kind=Server, client_ca=None):
+def serve(handler, pair=None, kind=Server, client_ca=None, address="127.0.0.1", tls13_only=False):
     """Returns HOST:PORT. pair: certificate and key. client_ca: requires client certificates from this CA."""
-    server = kind(("127.0.0.1", 0), handler)
+    server = kind((address, 0), handler)
     if pair:
         server.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         server.tls.load_cert_chain(*pair)
         server.tls.set_alpn_protocols(["h2"] if handler is Http2 else ["http/1.1"])
+    if tls13_only:
+        server.tls.minimum_version = ssl.TLSVersion.TLSv1_3
     if client_ca:
         server.tls.verify_mode = ssl.CERT_REQUIRED
         server.tls.load_verify_locations(client_ca)

@@ -188,7 +188,10 @@ class Backup(Servers):
         self.new[0].ctl("keyring", "rotate", timeout=120)
         for host in (*self.new, self.late):
             wipe(host)
-        key_file = self.web.host.path("data", "gossip.key")
+        key_file = self.spare.host.path("copied.key")
+        with open(self.web.host.path("data", "gossip.key")) as original:
+            with open(key_file, "w", encoding="utf-8-sig", newline="\r\n") as copy:
+                copy.write(original.read())
         self.backup(self.spare, "restore", "--force", "--gossip-key-file", key_file)
         return self.start_restored(self.spare)
 
