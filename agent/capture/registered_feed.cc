@@ -1,5 +1,6 @@
 #include "agent/capture/registered_feed.h"
 
+#include <algorithm>
 #include <map>
 #include <utility>
 
@@ -23,7 +24,9 @@ bool can_be_led(const net::IpAddress& ip) { return !ip.is_loopback() && !ip.is_a
 }  // namespace
 
 bool RegisteredFeed::update(const model::Catalog& catalog) {
-  if (std::exchange(catalog_hash_, catalog.hash()) == catalog.hash()) return false;
+  // Addresses do not depend on health, which changes far more often.
+  const std::uint64_t latest = std::max(catalog.instances_index(), catalog.mesh_names_index());
+  if (std::exchange(index_, latest) == latest) return false;
   std::unordered_map<std::string, Service> next;
   bool changed = false;
   for (const model::Name* name : catalog.mesh_names()) {

@@ -38,7 +38,7 @@ class RegisteredFeed {
   static std::vector<Claim> claims_of(const model::Catalog& catalog, const model::Name& name);
   [[nodiscard]] proxy::RegisteredAddresses settle(const model::Catalog& catalog);
 
-  std::optional<std::uint64_t> catalog_hash_;  // of the last one: views come every second, changes do not
+  std::optional<std::uint64_t> index_;  // of the last node, instance or mesh name change
   std::unordered_map<std::string, Service> services_;
   std::shared_ptr<const proxy::RegisteredAddresses> addresses_ = std::make_shared<const proxy::RegisteredAddresses>();
 };
