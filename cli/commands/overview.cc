@@ -12,7 +12,8 @@ template <class Counts>
 std::string counts_table(const char* heading, const std::vector<Counts>& rows) {
   Table table({heading, "STATUS", "INSTANCES", "PASSING", "WARNING", "CRITICAL"});
   for (const Counts& row : rows) {
-    table.add({row.name, std::string(enum_text(row.status)), std::to_string(row.instances),
+    const std::optional<model::CheckStatus> status = row.status;
+    table.add({row.name, status ? std::string(enum_text(*status)) : "unknown", std::to_string(row.instances),
                std::to_string(row.passing), std::to_string(row.warning), std::to_string(row.critical)});
   }
   return table.text();

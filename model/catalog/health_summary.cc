@@ -60,16 +60,18 @@ HealthSummary summarize_health(const Catalog& catalog, const SummaryRequest& req
   }
   for (ServiceSummary& service : catalog.services()) {
     if (!rights.shows(to_read(AclResource::Service, service.name))) continue;
-    ServiceCounts row{service.name, std::move(service.tags), CheckStatus::Passing};
+    ServiceCounts row{service.name, std::move(service.tags), std::nullopt};
     for (const InstanceView& instance : catalog.instances_of(service.name)) {
+      if (!rights.shows(to_read(AclResource::Node, instance.node->name))) continue;
       count_instance(row, instance.status);
-      row.status = std::min(row.status, instance.status);
+      row.status = std::min(row.status.value_or(instance.status), instance.status);
       const auto node = node_rows.find(instance.node);
       if (node != node_rows.end()) count_instance(summary.nodes[node->second], instance.status);
     }
     if (!request.omit_services) summary.services.push_back(std::move(row));
   }
-  std::ranges::stable_sort(summary.services, {}, &ServiceCounts::status);
+  std::ranges::stable_sort(summary.services, {},
+                           [](const ServiceCounts& row) { return std::pair(!row.status, row.status); });
   std::ranges::stable_sort(summary.nodes, {}, [](const NodeCounts& row) {
     return std::tuple(row.status, row.critical == 0, row.warning == 0);
   });

@@ -17,13 +17,13 @@ struct SummaryRequest {
   MESH_MESSAGE(SummaryRequest, MESH_SUMMARY_REQUEST_FIELDS)
 };
 
-#define MESH_SERVICE_COUNTS_FIELDS(F)             \
-  F(1, std::string, name, "Name", "")             \
-  F(2, ListOf<std::string>, tags, "Tags", "")     \
-  F(3, CheckStatus, status, "Status", "")         \
-  F(4, std::uint32_t, instances, "Instances", "") \
-  F(5, std::uint32_t, passing, "Passing", "")     \
-  F(6, std::uint32_t, warning, "Warning", "")     \
+#define MESH_SERVICE_COUNTS_FIELDS(F)                                                    \
+  F(1, std::string, name, "Name", "")                                                    \
+  F(2, ListOf<std::string>, tags, "Tags", "")                                            \
+  F(3, std::optional<CheckStatus>, status, "Status", "none if ACLs hide every instance") \
+  F(4, std::uint32_t, instances, "Instances", "")                                        \
+  F(5, std::uint32_t, passing, "Passing", "")                                            \
+  F(6, std::uint32_t, warning, "Warning", "")                                            \
   F(7, std::uint32_t, critical, "Critical", "")
 struct ServiceCounts {
   MESH_MESSAGE(ServiceCounts, MESH_SERVICE_COUNTS_FIELDS)
