@@ -132,7 +132,7 @@ class PolicyPreview {
     if (!affected_.empty()) test_flows();
     for (const std::string& pair : tokens_gone(stored_, rules))
       response_.warnings.push_back(pair + ": a token is no longer required");
-    for (const model::Intention& rule : to_write(rules, stored_)) {
+    for (const model::Intention& rule : to_write(rules, inherited())) {
       if (is_inactive(rule)) response_.warnings.push_back(inactive_rule_text(rule));
       const model::PolicyChange change = model::change_of(rule, stored_);
       add_intention(rule, change.word(), change.lines);
@@ -145,6 +145,18 @@ class PolicyPreview {
       add_intention(*rule, "deleted", std::move(lines));
     }
     return {};
+  }
+
+  // The stored rules that fill in omitted fields. A rule in Intentions or for the pruned destination is
+  // complete, so an empty description clears the stored one.
+  [[nodiscard]] std::vector<model::Intention> inherited() const {
+    std::set<std::string> complete;
+    for (const model::Intention& rule : request_.intentions) complete.insert(folded_pair(&rule));
+    std::vector<model::Intention> rules = stored_;
+    for (model::Intention& rule : rules)
+      if (model::same_name(rule.destination, request_.prune) || complete.contains(folded_pair(&rule)))
+        rule.description.clear();
+    return rules;
   }
 
   // Assigns each changed flow to the edited rule that would decide it, or to the deleted one that did.
