@@ -131,11 +131,25 @@ Error with_level_hint(const Call& call, std::uint32_t level, const Error& failur
   return error(Code::Unsupported, "this needs command level {}; upgrade every server first (see 'meshctl cluster status')", level);
 }
 
+// A leader of release 0.1 would skip these cas fields and write unconditionally.
+Status check_cas_level(const model::Catalog& catalog, const model::Command& command) {
+  const auto any_cas = [](const auto&... body) { return ((body && body->cas) || ...); };
+  if (!any_cas(command.intention_upsert, command.intention_delete, command.acl_put, command.acl_delete))
+    return {};
+  const model::Cluster* cluster = catalog.cluster();
+  if (cluster == nullptr) return error(Code::Unavailable, "this agent has not received the catalog yet");
+  if (cluster->level >= command.level) return {};
+  return error(Code::Unsupported, "cas needs command level {}, but the cluster uses {}; upgrade every server",
+               command.level, cluster->level);
+}
+
 }  // namespace
 
 void apply_then(std::unique_ptr<Call> call, model::Command command, Then then) {
   if (const Status here = call->check_datacenter(); !here.ok()) return call->fail(here.error());
   if (const Status may = model::permit(call->rights(), call->view().catalog, command); !may.ok()) return call->fail(may.error());
+  if (const Status known = check_cas_level(call->view().catalog, command); !known.ok())
+    return call->fail(known.error());
   if (!command.kv && command.by.empty()) command.by = user_of(*call);
   (void)call->take_body();  // the command has it
   ServerClient& servers = call->parts().servers;

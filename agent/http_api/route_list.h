@@ -161,35 +161,36 @@
   ACT(Rows, Get, "/v1/acl/token/self", acl_token_self, "", "Returns the request's token")                              \
   READ(Shared, AclRead, Get, "/v1/acl/token/:id", acl_token, "expanded", "Returns a token")                            \
   ACT(AclWrite, Put, "/v1/acl/token", acl_token_put, "dc", "Creates a token; only this response contains its secret")  \
-  ACT(AclWrite, Put, "/v1/acl/token/:id", acl_token_put, "dc",                                                         \
+  ACT(AclWrite, Put, "/v1/acl/token/:id", acl_token_put, "dc cas",                                                     \
       "Replaces a token's description, policies, roles and identities")                                                \
   ACT(AclWrite, Put, "/v1/acl/token/:id/clone", acl_token_clone, "dc", "Creates a token with the same permissions")    \
-  ACT(AclWrite, Delete, "/v1/acl/token/:id", acl_token_delete, "dc", "Deletes a token")                                \
+  ACT(AclWrite, Delete, "/v1/acl/token/:id", acl_token_delete, "dc cas", "Deletes a token")                            \
   READ(Shared, AclRead, Get, "/v1/acl/policies", acl_policies, "", "Lists policies")                                   \
   READ(Shared, AclRead, Get, "/v1/acl/policy/name/*name", acl_policy_named, "", "Returns a policy by name")            \
   READ(Shared, AclRead, Get, "/v1/acl/policy/:id", acl_policy, "", "Returns a policy by ID")                           \
   ACT(AclWrite, Put, "/v1/acl/policy", acl_policy_put, "dc", "Creates a policy")                                       \
-  ACT(AclWrite, Put, "/v1/acl/policy/:id", acl_policy_put, "dc", "Replaces a policy")                                  \
-  ACT(AclWrite, Delete, "/v1/acl/policy/:id", acl_policy_delete, "dc",                                                 \
+  ACT(AclWrite, Put, "/v1/acl/policy/:id", acl_policy_put, "dc cas", "Replaces a policy")                              \
+  ACT(AclWrite, Delete, "/v1/acl/policy/:id", acl_policy_delete, "dc cas",                                             \
       "Deletes a policy, which revokes its permissions")                                                               \
   READ(Shared, AclRead, Get, "/v1/acl/roles", acl_roles, "policy", "Lists roles")                                      \
   READ(Shared, AclRead, Get, "/v1/acl/role/name/*name", acl_role_named, "", "Returns a role by name")                  \
   READ(Shared, AclRead, Get, "/v1/acl/role/:id", acl_role, "", "Returns a role by ID")                                 \
   ACT(AclWrite, Put, "/v1/acl/role", acl_role_put, "dc", "Creates a role")                                             \
-  ACT(AclWrite, Put, "/v1/acl/role/:id", acl_role_put, "dc", "Replaces a role")                                        \
-  ACT(AclWrite, Delete, "/v1/acl/role/:id", acl_role_delete, "dc", "Deletes a role, which revokes its permissions")    \
+  ACT(AclWrite, Put, "/v1/acl/role/:id", acl_role_put, "dc cas", "Replaces a role")                                    \
+  ACT(AclWrite, Delete, "/v1/acl/role/:id", acl_role_delete, "dc cas",                                                 \
+      "Deletes a role, which revokes its permissions")                                                                 \
   READ(Shared, AclRead, Get, "/v1/acl/auth-methods", acl_auth_methods, "",                                             \
       "Lists auth methods")                                                                                            \
   READ(Shared, AclRead, Get, "/v1/acl/auth-method/:name", acl_auth_method, "", "Returns an auth method")               \
   ACT(AclWrite, Put, "/v1/acl/auth-method", acl_auth_method_put, "dc", "Creates an auth method")                       \
-  ACT(AclWrite, Put, "/v1/acl/auth-method/:name", acl_auth_method_put, "dc", "Replaces an auth method")                \
-  ACT(AclWrite, Delete, "/v1/acl/auth-method/:name", acl_auth_method_delete, "dc",                                     \
+  ACT(AclWrite, Put, "/v1/acl/auth-method/:name", acl_auth_method_put, "dc cas", "Replaces an auth method")            \
+  ACT(AclWrite, Delete, "/v1/acl/auth-method/:name", acl_auth_method_delete, "dc cas",                                 \
       "Deletes an auth method with its binding rules and tokens")                                                      \
   READ(Shared, AclRead, Get, "/v1/acl/binding-rules", acl_binding_rules, "authmethod", "Lists binding rules")          \
   READ(Shared, AclRead, Get, "/v1/acl/binding-rule/:id", acl_binding_rule, "", "Returns a binding rule")               \
   ACT(AclWrite, Put, "/v1/acl/binding-rule", acl_binding_rule_put, "dc", "Creates a binding rule")                     \
-  ACT(AclWrite, Put, "/v1/acl/binding-rule/:id", acl_binding_rule_put, "dc", "Replaces a binding rule")                \
-  ACT(AclWrite, Delete, "/v1/acl/binding-rule/:id", acl_binding_rule_delete, "dc", "Deletes a binding rule")           \
+  ACT(AclWrite, Put, "/v1/acl/binding-rule/:id", acl_binding_rule_put, "dc cas", "Replaces a binding rule")            \
+  ACT(AclWrite, Delete, "/v1/acl/binding-rule/:id", acl_binding_rule_delete, "dc cas", "Deletes a binding rule")       \
   ACT(Free, Post, "/v1/acl/login", acl_login, "dc", "Exchanges the `BearerToken` of an `AuthMethod` for an ACL token") \
   ACT(Named, Post, "/v1/acl/logout", acl_logout, "dc", "Deletes the request's token if a login created it")            \
   READ(Own, AclRead, Get, "/v1/acl/templated-policies", acl_templates, "", "Lists templated policies")                 \
@@ -310,7 +311,7 @@
       "Returns the state at a past time")                                                                              \
   ACT(OperatorRead, Get, "/v1/mesh/history/diff", history_diff, "from to service node kind",                           \
       "Lists the rows that differ between two times")                                                                  \
-  ACT(OperatorRead, Post, "/v1/mesh/history/rollback", history_rollback, "change undo reason",                         \
+  ACT(OperatorRead, Post, "/v1/mesh/history/rollback", history_rollback, "change undo reason cas",                     \
       "Restores an intention, entry, policy or role to its state after a change; requires write access to it")         \
   ACT(AgentRead, Get, "/v1/mesh/explain", mesh_explain, "source destination method path header node",                  \
       "Explains step by step how the proxy would route and authorize a connection or request")                         \

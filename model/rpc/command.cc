@@ -94,14 +94,16 @@ std::uint32_t level_of(const Command& command) {
     case CommandKind::GrantEnd:
     case CommandKind::RootReplace:
     case CommandKind::RootRevoke:
-    case CommandKind::AclPut:
-    case CommandKind::AclDelete:
     case CommandKind::AclMode:
     case CommandKind::Txn:
     case CommandKind::QueryPut:
     case CommandKind::QueryDelete:
     case CommandKind::AutopilotPut:
       return 2;
+    case CommandKind::AclPut:
+      return command.acl_put->cas ? 3 : 2;
+    case CommandKind::AclDelete:
+      return command.acl_delete->cas ? 3 : 2;
     case CommandKind::IntentionDelete:
       return command.intention_delete->cas ? 3 : 1;
     case CommandKind::IntentionUpsert:

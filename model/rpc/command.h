@@ -447,7 +447,8 @@ struct ConfigDeleteCommand {
   F(1, AclObject, object, "Object", "the leader fills in its rules")    \
   F(2, bool, replace, "Replace", "one that is there")                   \
   F(3, Duration, life, "Life", "of a new token, instead of its expiry") \
-  F(4, bool, bootstrap, "Bootstrap", "needs no rights; Denied unless it is the first token ever")
+  F(4, bool, bootstrap, "Bootstrap", "needs no rights; Denied unless it is the first token ever") \
+  F(35, std::optional<std::uint64_t>, cas, "CAS", "required ModifyIndex; 0: must not exist", kOmitEmpty)
 struct AclPutCommand {
   MESH_MESSAGE(AclPutCommand, MESH_ACL_PUT_FIELDS)
 };
@@ -455,7 +456,8 @@ struct AclPutCommand {
 // What is not there is no error; links to it lead nowhere from now on. Invalid: it is built in.
 #define MESH_ACL_DELETE_FIELDS(F) \
   F(1, AclKind, kind, "Kind", "") \
-  F(2, std::string, id, "ID", "")
+  F(2, std::string, id, "ID", "") \
+  F(35, std::optional<std::uint64_t>, cas, "CAS", "required ModifyIndex; 0: must not exist", kOmitEmpty)
 struct AclDeleteCommand {
   MESH_MESSAGE(AclDeleteCommand, MESH_ACL_DELETE_FIELDS)
 };

@@ -70,9 +70,15 @@ Status check_acl_place(const model::Catalog& catalog, const model::AclPutCommand
   return check_not_built_in(object.kind, object.id);
 }
 
+bool acl_cas_matches(const model::AclObjectPtr& stored, std::optional<std::uint64_t> cas) {
+  return !cas || *cas == (stored == nullptr ? 0 : stored->modify_index);
+}
+
 }  // namespace
 
 Result<Applied> apply(Transaction& tx, const model::AclPutCommand& body) {
+  if (!acl_cas_matches(tx.catalog().acl_object(body.object.kind, body.object.id), body.cas))
+    return Applied{false, {}};
   drop_expired_tokens(tx);
   model::AclObject object = body.object;
   const model::AclObjectPtr existing = tx.catalog().acl_object(object.kind, object.id);
@@ -93,6 +99,7 @@ Result<Applied> apply(Transaction& tx, const model::AclPutCommand& body) {
 Result<Applied> apply(Transaction& tx, const model::AclDeleteCommand& body) {
   MESH_TRY_STATUS(check_not_built_in(body.kind, body.id));
   const model::AclObjectPtr gone = tx.catalog().acl_object(body.kind, body.id);
+  if (!acl_cas_matches(gone, body.cas)) return Applied{false, {}};
   if (gone != nullptr) tx.erase(model::kTableAcl, model::acl_key(body.kind, body.id));
   if (gone != nullptr && gone->method) erase_of_method(tx, gone->name);
   return Applied{true, body.id};

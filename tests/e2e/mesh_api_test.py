@@ -50,6 +50,7 @@ class MeshApi:
     def steps(self):
         return [self.start, self.summary_and_changes, self.preview_intentions, self.preview_entries,
                 self.history, self.other_nodes, self.sign_in, self.traffic, self.narrow_token,
+                self.summary_omits_hidden_nodes, self.clear_description, self.conditional_writes,
                 self.concurrent_queries, self.remote_tap, self.opt_in_and_out, self.servers_down]
 
     def token(self, name, rules):
@@ -242,6 +243,69 @@ class MeshApi:
         expect([check["Allowed"] for check in checks["Checks"]] == [True, False], checks)
         request(self.c, "rights?check=key", status=400)
         return checks["Checks"][1]["Reason"]
+
+    def summary_omits_hidden_nodes(self):
+        self.a.http.put("/v1/catalog/register", {
+            "Node": "spare", "Address": "127.0.0.1", "Service": {"Service": "vault", "Port": 5432}})
+        for node, expected in (("spare", ["passing", 1, 1, 0]), (self.c.name, ["critical", 2, 1, 1]),
+                               ("absent", [None, 0, 0, 0])):
+            token, _ = self.token(node, f'service "vault" {{ policy = "read" }}\n'
+                                        f'node "{node}" {{ policy = "read" }}')
+            for path in ("summary", "summary?only=services"):
+                row, = request(self.c, path, token=token)["Services"]
+                counts = [row.get(key) for key in ("Status", "Instances", "Passing", "Critical")]
+                expect(counts == expected, row)
+        secret = Path(self.c.host.path("secret"))
+        secret.write_text(token)
+        table = self.c.ctl("summary", "--secret-file", str(secret))
+        expect(table.split()[-6:] == ["vault", "unknown", "0", "0", "0", "0"], table)
+        return "only instances on readable nodes count"
+
+    def clear_description(self):
+        path = "/v1/connect/intentions/exact?source=web&destination=notes"
+        text = "kind: service-intentions\nname: notes\nsources: [{name: web, action: allow}]"
+        for draft, expected in (({"Intentions": [intention("web", "notes")]}, ""),
+                                ({"Text": text, "Prune": "notes"}, ""), ({"Text": text}, "old")):
+            request(self.a, path, {"Action": "allow", "Description": "old"}, "PUT")
+            request(self.a, path)  # waits for the agent's replica
+            change, = request(self.a, "preview", draft)["Changes"]
+            expect(json.loads(change["Body"]).get("Description", "") == expected, change)
+        return "a complete rule clears it, and a file for meshctl apply keeps it"
+
+    def conditional_writes(self):
+        def undo(change, cas):
+            return request(self.a, f"history/rollback?change={change}&undo&reason=test&cas={cas}", {})
+
+        def check_undo(path, write_path, body):
+            created = request(self.a, path)["ModifyIndex"]
+            request(self.a, write_path, body, "PUT")
+            stored = request(self.a, path)
+            changed = stored["ModifyIndex"]
+            expect([undo(created, created), undo(changed, created), undo(changed, 0)] == [False] * 3, path)
+            expect(request(self.a, path) == stored, f"an outdated undo changed {path}")
+            deleted = undo(created, undo(changed, changed)["Index"])["Index"]
+            request(self.a, path, status=404)
+            expect(undo(deleted, 0)["Index"] == request(self.a, path)["ModifyIndex"], path)
+
+        path = "/v1/connect/intentions/exact?source=web&destination=cas"
+        request(self.a, path, {"Action": "allow"}, "PUT")
+        check_undo(path, path, {"Action": "deny"})
+        entry = {"Kind": "service-defaults", "Name": "cas"}
+        request(self.a, "/v1/config", entry, "PUT")
+        check_undo("/v1/config/service-defaults/cas", "/v1/config", {**entry, "Protocol": "http"})
+        for kind, body in (("policy", {"Name": "cas"}), ("role", {"Name": "cas"}), ("token", {})):
+            new = request(self.a, f"/v1/acl/{kind}", body, "PUT")
+            path = f"/v1/acl/{kind}/{new.get('AccessorID') or new['ID']}"
+            if kind != "token":
+                check_undo(path, path, {**body, "Description": "edited"})
+            once = f"{path}?cas={request(self.a, path)['ModifyIndex']}"
+            stored = request(self.a, once, {**body, "Description": "first"}, "PUT")
+            expect(request(self.a, once, body, "PUT") is False, f"an outdated {kind} was saved")
+            expect(request(self.a, once, method="DELETE") is False, f"a changed {kind} was deleted")
+            request(self.a, f"{path}?cas=", method="DELETE", status=400)
+            expect(request(self.a, path) == stored, f"the {kind} changed")
+            expect(request(self.a, f"{path}?cas={stored['ModifyIndex']}", method="DELETE") is True, kind)
+        return "an outdated undo, ACL edit or ACL deletion changes nothing"
 
     def concurrent_queries(self):
         fields = {"summary": "Failing", "traffic/history": "Series", "suggest": "Notes",

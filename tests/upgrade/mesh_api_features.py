@@ -15,7 +15,10 @@ class MeshApiFeatures:
         path = "/v1/connect/intentions/exact?source=one&destination=other&cas=0"
         status, _, body = self.server.http.call("PUT", path, {"Action": "allow"})
         expect(status == 501 and b"command level 3" in body, body)
-        return "the summary works, and cas on an intention is rejected"
+        anonymous = "/v1/acl/token/00000000-0000-0000-0000-000000000002?cas=1"
+        status, _, body = self.server.http.call("PUT", anonymous, {})
+        expect(status == 501 and b"command level 3" in body, body)
+        return "the summary works, and cas on an intention or token is rejected"
 
     def relay(self, route, method="GET"):
         return self.server.http.call(method, f"/v1/mesh/{route}?node={self.upgraded.name}")[::2]

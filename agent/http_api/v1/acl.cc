@@ -144,6 +144,7 @@ Status check_acl_write(const Call& call, const model::AclPutCommand& command, Du
 
 ShowWritten show_written_acl(AclKind kind, std::string secret) {
   return [kind, secret = std::move(secret)](Call& call, const AgentView& view, const model::CommandResult& result) {
+    if (!result.applied) return call.reply_bool(false);
     const model::AclObjectPtr written = view.catalog.acl_object(kind, result.id);
     if (written == nullptr) return call.fail(no_such_acl(kind));
     call.reply(call.json([&](JsonWriter& out) { write_acl(out, view.catalog, *written, secret.empty() ? kHiddenSecret : std::string_view(secret)); }));
@@ -192,7 +193,8 @@ Result<model::AclPutCommand> acl_put_of(const Call& call, AclKind kind) {
     if (object.method && object.method->type.empty()) object.method->type = present->method->type;
     if (object.binding && object.auth_method.empty()) object.auth_method = present->auth_method;
   }
-  return model::AclPutCommand{.object = std::move(object), .replace = true};
+  MESH_TRY(cas, call.target().number("cas"));
+  return model::AclPutCommand{.object = std::move(object), .replace = true, .cas = cas};
 }
 
 void put_acl(std::unique_ptr<Call> call, AclKind kind) {
@@ -201,12 +203,14 @@ void put_acl(std::unique_ptr<Call> call, AclKind kind) {
 }
 
 void confirm_acl_write(std::unique_ptr<Call> call, model::Command command) {
-  apply_and_show(std::move(call), std::move(command), [](Call& done, const AgentView&, const model::CommandResult&) { done.reply_bool(true); });
+  apply_and_show(std::move(call), std::move(command), [](Call& done, const AgentView&, const model::CommandResult& result) { done.reply_bool(result.applied); });
 }
 
 void delete_acl(std::unique_ptr<Call> call, AclKind kind) {
   const std::string id = id_in_path(*call, kind);
-  id.empty() ? call->reply_bool(true) : confirm_acl_write(std::move(call), model::make_command(model::AclDeleteCommand{kind, id}));
+  const auto cas = call->target().number("cas");
+  if (!cas.ok()) return call->fail(cas.error());
+  id.empty() ? call->reply_bool(true) : confirm_acl_write(std::move(call), model::make_command(model::AclDeleteCommand{kind, id, *cas}));
 }
 
 void write_template(JsonWriter& out, const model::AclTemplate& one) {

@@ -183,25 +183,26 @@ Result<M> rolled_back_row(const HistoryEntry& entry, bool undo) {
 }
 
 // What makes the row what it was after the change or, with `undo`, before.
-Result<model::Command> rollback_of(const model::Catalog& catalog, const HistoryEntry& entry, bool undo, const std::string& by) {
+Result<model::Command> rollback_of(const model::Catalog& catalog, const HistoryEntry& entry, bool undo, const std::string& by,
+                                   std::optional<std::uint64_t> cas) {
   const bool exists = (undo ? entry.before : entry.after).has_value();
   if (entry.table_id == model::kTableIntentions) {
     MESH_TRY(rule, rolled_back_row<model::Intention>(entry, undo));
-    if (!exists) return model::make_command(model::IntentionDeleteCommand{.source = rule.source, .destination = rule.destination, .by = by});
+    if (!exists) return model::make_command(model::IntentionDeleteCommand{.source = rule.source, .destination = rule.destination, .by = by, .cas = cas});
     if (catalog.intention(rule.id) == nullptr) rule.id.clear();
     if (is_inactive(rule)) rule.all_nodes = false;
-    return model::make_command(model::IntentionUpsertCommand{std::move(rule), by});
+    return model::make_command(model::IntentionUpsertCommand{.intention = std::move(rule), .by = by, .cas = cas});
   }
   if (entry.table_id == model::kTableConfig || entry.table_id == model::kTableExtendedConfig) {
     MESH_TRY(config, rolled_back_row<model::ConfigEntry>(entry, undo));
-    if (!exists) return model::make_command(model::ConfigDeleteCommand{.kind = config.kind, .name = config.name, .by = by});
-    return model::make_command(model::ConfigPutCommand{.entry = std::move(config), .by = by});
+    if (!exists) return model::make_command(model::ConfigDeleteCommand{.kind = config.kind, .name = config.name, .cas = cas.has_value(), .index = cas.value_or(0), .by = by});
+    return model::make_command(model::ConfigPutCommand{.entry = std::move(config), .cas = cas.has_value(), .index = cas.value_or(0), .by = by});
   }
   const auto object = entry.table_id == model::kTableAcl ? rolled_back_row<model::AclObject>(entry, undo) : model::AclObject{};
   if (!object.ok() || object->kind == model::AclKind::Token)
     return error(Code::Invalid, "change {} cannot be rolled back; only intentions, configuration entries, policies and roles can", entry.index);
-  if (!exists) return model::make_command(model::AclDeleteCommand{object->kind, object->id});
-  return model::make_command(model::AclPutCommand{.object = *object, .replace = catalog.acl_object(object->kind, object->id) != nullptr});
+  if (!exists) return model::make_command(model::AclDeleteCommand{object->kind, object->id, cas});
+  return model::make_command(model::AclPutCommand{.object = *object, .replace = catalog.acl_object(object->kind, object->id) != nullptr, .cas = cas});
 }
 
 void roll_back(std::unique_ptr<Call> call, const History& history, std::uint64_t index, const std::string& why) {
@@ -209,10 +210,13 @@ void roll_back(std::unique_ptr<Call> call, const History& history, std::uint64_t
   if (entry == history.entries.rend() || !subject_wanted(*call, *entry)) return call->fail(error(Code::NotFound, "the history has no change {}", index));
   const bool undo = call->target().flag("undo");
   const std::string by = fmt::format("{}, {} {} for \"{}\",", user_of(*call), undo ? "undoing" : "going back to", index, why);
-  auto command = rollback_of(call->view().catalog, *entry, undo, by);
+  const auto cas = call->target().number("cas");
+  if (!cas.ok()) return call->fail(cas.error());
+  auto command = rollback_of(call->view().catalog, *entry, undo, by, *cas);
   if (!command.ok()) return call->fail(command.error());
   command->by = by;
   apply_and_show(std::move(call), std::move(*command), [](Call& done, const AgentView&, const model::CommandResult& result) {
+    if (!result.applied) return done.reply_bool(false);
     done.reply_json(fmt::format(R"({{"Index":{}}})", result.index));
   });
 }
