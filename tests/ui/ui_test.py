@@ -4,9 +4,11 @@
 Uses the web UI in Chromium against a real mesh, and verifies the results through the API and meshctl.
 """
 
+import contextlib
 import gzip
 import itertools
 import json
+import os
 import re
 import shlex
 import sys
@@ -26,6 +28,17 @@ http {{ access_log off; server {{ listen 8080; location /x/mesh/ {{
   proxy_buffering off;
 }} }} }}
 """
+HOLD_NEXT_WRITE = """
+const send = fetch;
+window.releaseWrite = null;
+window.fetch = async (path, options) => {
+  if (options.method) {
+    window.fetch = send;
+    await new Promise((resolve) => window.releaseWrite = resolve);
+  }
+  return send(path, options);
+};
+"""
 
 
 def static_files(shop, page):
@@ -37,6 +50,21 @@ def static_files(shop, page):
         expect(gzip.decompress(packed) == http.call("GET", f"/ui/{name}")[2], f"{name}: encodings differ")
         expect("default-src 'none'" in headers["content-security-policy"], f"{name} has no CSP")
         expect(http.call("GET", f"/ui/{name}", headers={"If-None-Match": headers["etag"]})[0] == 304, name)
+
+
+def unused_files_take_no_heap(shop, page):
+    """Searches the memory of an agent that has not served the UI."""
+    packed = Http("127.0.0.1:8500").call("GET", "/ui/main.js", headers={"Accept-Encoding": "gzip"})[2]
+    samples, found = (packed[100:200], gzip.decompress(packed)[100:200]), []
+    process = f"/proc/{shop.hosts[2].daemon.process.pid}"
+    with open(f"{process}/maps") as maps, open(f"{process}/mem", "rb", buffering=0) as memory:
+        for span, mode, *_ in map(str.split, maps):
+            start, stop = (int(address, 16) for address in span.split("-"))
+            if mode[0] == "r" and stop - start < 2**28:  # larger mappings are a sanitizer's shadow memory
+                with contextlib.suppress(OSError, OverflowError):  # kernel pages cannot be read
+                    content = os.pread(memory.fileno(), stop - start, start)
+                    found += [mode for sample in samples if sample in content]
+    expect(found in (["r--p"], ["r-xp"]), f"expected one read-only copy of the script, found {found}")
 
 
 def find_the_failing_instance(shop, page):
@@ -202,6 +230,28 @@ def ten_windows(shop, page):
     page.driver.switch_to.window(first)
 
 
+def many_taps(shop, page):
+    first, windows = page.driver.current_window_handle, []
+    for _ in range(7):
+        page.driver.switch_to.new_window("window")
+        windows.append(page.driver.current_window_handle)
+        sign_in_with_a_link(shop, page)
+        page.open("traffic?tab=tap&destination=cart", "GET /cart")
+
+    def see_streaming(*numbers):
+        for number, window in enumerate(windows):
+            page.driver.switch_to.window(window)
+            page.see("Streaming" if number in numbers else "can run 3 taps at a time")
+    see_streaming(4, 5, 6)
+    page.driver.switch_to.window(windows[0])
+    page.click("Resume")
+    see_streaming(0, 5, 6)
+    for window in windows:
+        page.driver.switch_to.window(window)
+        page.driver.close()
+    page.driver.switch_to.window(first)
+
+
 def value_of(shop, key):
     return shop.api.call("GET", f"/v1/kv/{key}?raw")[2]
 
@@ -300,6 +350,48 @@ def intention_conflict(shop, page):
     expect(shop.api.call("GET", path)[0] == 404, "the intention still exists")
 
 
+def clear_a_description(shop, page):
+    shop.set_intention("checkout", "cart", "allow", Description="obsolete note", Meta={"team": "shop"})
+    page.open("intentions")
+    page.click("Edit", row="obsolete note")
+    page.fill("Description", Keys.DELETE)
+    page.click("Save")
+    page.click("Done")
+    rule = shop.api.json("/v1/connect/intentions/exact", source="checkout", destination="cart")
+    expect(not rule.get("Description") and rule["Meta"] == {"team": "shop"}, rule)
+
+
+def simultaneous_acl_edits_and_undo(shop, page):
+    path = "/v1/acl/policy/" + json.loads(shop.api.put("/v1/acl/policy", {"Name": "shared"}))["ID"]
+
+    def lose_race(button, name, *texts):
+        """Renames the policy between the page's last read and its write."""
+        page.run(HOLD_NEXT_WRITE)
+        page.click(button)
+        page.wait("starting the write", lambda: page.run("return !!window.releaseWrite"))
+        shop.api.put(path, {"Name": name})
+        page.run("releaseWrite()")
+        page.see(*texts)
+        expect(shop.api.json(path)["Name"] == name, f"{button} overwrote the other edit")
+    page.open("access?tab=policy")
+    page.click("shared")
+    page.fill("Name", "mine")
+    lose_race("Save", "theirs", "Conflict", "- theirs", "+ mine")
+    save(page, "Save anyway")
+    page.click("Delete…", row="mine")
+    lose_race("Delete", "in-use", "Someone else changed this policy")
+    page.open("history?kind=policy")
+    page.click("Undo…", row="in-use")
+    page.fill("Reason", "wrong name")
+    lose_race("Undo change", "renamed", "has changed again", "discards 1 later change")
+    save(page, "Undo change")
+    expect(shop.api.json(path)["Name"] == "mine", "the change was not undone")
+    page.open("access?tab=policy")
+    page.click("Delete…", row="mine")
+    save(page, "Delete")
+    expect(shop.api.call("GET", path)[0] == 404, "the policy still exists")
+
+
 def suggestions_and_http_rules(shop, page):
     page.open("intentions?tab=suggestions&service=payments")
     for button in ("Review and apply…", "Save", "Done", "Rules"):
@@ -356,7 +448,8 @@ def narrow_token(shop, page):
     page.click("Done")
     sign_out(page)
     page.sign_in(token)
-    for view, text in (("overview", "requires operator:read"), ("services", "search"), ("graph", "(hidden)"),
+    for view, text in (("overview", "requires operator:read"), ("graph", "(hidden)"),
+                       ("services", "Unknown search Requires node:read"),
                        ("traffic", "(hidden) → search"), ("services/search", "req/s"),
                        ("kv", "config/search/")):
         page.open(view, text)
@@ -436,10 +529,11 @@ GROUPS = {
                  live_updates_show_markup_as_text, allow_the_denied_call],
     "views": [every_view_and_its_command, every_view_behind_nginx, graph_stays_still,
               allow_from_an_edge_and_undo, long_lists_scroll_and_sort, routes_and_canary, ten_windows,
-              empty_graph_names_the_setting, servers_down],
+              many_taps, unused_files_take_no_heap, empty_graph_names_the_setting, servers_down],
     "editing": [switch_to_the_keyboard, values_flags_and_locks_survive, create_search_and_delete_a_key,
                 entry_errors_and_conflict, allow_from_an_edge_and_undo, intention_conflict,
-                suggestions_and_http_rules, grants_and_the_default_action, narrow_token],
+                clear_a_description, simultaneous_acl_edits_and_undo, suggestions_and_http_rules,
+                grants_and_the_default_action, narrow_token],
     "accessibility": [accessibility],
 }
 

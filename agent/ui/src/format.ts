@@ -82,7 +82,7 @@ export function search<Row>(rows: Row[], filter: string | undefined, text: (row:
   });
 }
 
-export const SEVERITY = { critical: 0, error: 0, warning: 1, passing: 2, ok: 2 };
+export const SEVERITY = { critical: 0, error: 0, warning: 1, passing: 2, ok: 2, unknown: 3 };
 export const worstFirst = (checks: Check[]) =>
   checks.toSorted((a, b) => SEVERITY[a.Status] - SEVERITY[b.Status]);
 export const worst = (checks: Check[]): Health => worstFirst(checks)[0]?.Status ?? "passing";

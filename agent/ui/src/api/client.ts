@@ -82,6 +82,16 @@ export async function json<T>(path: string, options?: RequestOptions): Promise<T
   return JSON.parse(path.startsWith("kv/") ? text.replace(/"Flags":\s*(\d+)/g, '"Flags":"$1"') : text) as T;
 }
 
+/**
+ * Writes an object whose ModifyIndex is still `cas`, and otherwise returns false. The write is unconditional
+ * until all servers are upgraded, so callers also check for a conflict first.
+ */
+export const compareAndSet = <T>(path: string, params: Params & { cas?: number }, options: RequestOptions) =>
+  json<T | false>(url(path, params), options).catch((error: unknown) => {
+    if (asApiError(error).status !== 501) throw error;
+    return json<T>(url(path, { ...params, cas: undefined }), options);
+  });
+
 /** Reads a stream of JSON lines until it ends or is aborted. */
 export async function* jsonLines<T>(path: string, signal: AbortSignal): AsyncGenerator<T[]> {
   const reader = (await request(path, { signal })).body?.pipeThrough(new TextDecoderStream()).getReader();

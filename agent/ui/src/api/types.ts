@@ -38,7 +38,8 @@ export interface Rights {
 
 export interface Counts {
   Name: string;
-  Status: Health;
+  /** Absent if the token cannot read the node of any instance. */
+  Status?: Health;
   Instances: number;
   Passing: number;
   Warning: number;
@@ -247,6 +248,8 @@ export interface Preview {
 }
 
 interface HistoryRow {
+  ID?: string;
+  ModifyIndex?: number;
   Status?: string;
   Description?: string;
 }

@@ -8,17 +8,17 @@ import { HealthBar, NodeLink, ServiceLink, Status, Tags } from "../components/te
 import { NONE, SEVERITY, count, pairs, plural, worst, worstFirst } from "../format";
 import { Checks } from "./findings";
 
-export const statusColumn: Column<{ Status: Health }> = {
+export const statusColumn: Column<Pick<Counts, "Status">> = {
   title: "Health",
   width: 110,
-  value: (row) => SEVERITY[row.Status],
-  cell: (row) => <Status state={row.Status} />,
+  value: (row) => SEVERITY[row.Status ?? "unknown"],
+  cell: (row) => <Status state={row.Status ?? "unknown"} />,
 };
 export const instancesColumn: Column<Counts> = {
   title: "Healthy instances",
   width: 220,
   value: (row) => row.Instances,
-  cell: (row) => <HealthBar counts={row} />,
+  cell: (row) => (row.Status ? <HealthBar counts={row} /> : <span class="muted">Requires node:read</span>),
 };
 
 export function HealthFilter({ label, rows = [] }: { label: string; rows?: Counts[] }) {

@@ -142,7 +142,7 @@ export function GraphCanvas({ edges, health, selected, find, onSelect }: Props) 
   function drawNode([name, { x, y }]: [string, { x: number; y: number }]) {
     const counts = health.get(name);
     const tone = toneOf(counts?.Status ?? "");
-    const text = counts
+    const text = counts?.Status
       ? `${counts.Passing} of ${counts.Instances} healthy`
       : name.startsWith("node/")
         ? "host processes"

@@ -121,12 +121,7 @@ export function IntentionDialog(props: {
       <Notice tone="warn">
         {hasHttpRules && !usesHttpRules && "This replaces the intention's HTTP rules."}
       </Notice>
-      <Field
-        label="Description"
-        placeholder={stored?.Description || "Optional"}
-        value={description}
-        onChange={setDescription}
-      />
+      <Field label="Description" placeholder="Optional" value={description} onChange={setDescription} />
       {stored && (
         <a href={href("config", { kind: "service-intentions", name: stored.DestinationName })}>
           Edit method, path and JWT rules as YAML

@@ -1,6 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { asApiError, jsonLines, token, type Params } from "../api/client";
 import { nodeUrl, useRights } from "../api/reads";
+import { STREAMS_MAX, registerStream } from "../api/streams";
 import type { TapEvent } from "../api/types";
 import { Card, Empty, Loaded, Notice } from "../components/layout";
 import { Table } from "../components/table";
@@ -47,13 +48,18 @@ export function Tap({ node, filter }: { node: string; filter: Params }) {
         batch = [...batch, ...lines].slice(-EVENTS_MAX);
       throw new Error("The agent closed the stream.");
     }
-    setProblem("");
-    read().catch((error: unknown) => {
+    function pause(reason: string) {
       if (controller.signal.aborted) return;
+      controller.abort();
       flush();
-      setProblem(asApiError(error).message);
+      setProblem(reason);
       setPaused(true);
-    });
+    }
+    setProblem("");
+    registerStream(controller.signal, () =>
+      pause(`A browser can run ${STREAMS_MAX} taps at a time, so this one was paused for a newer one.`),
+    );
+    read().catch((error: unknown) => pause(asApiError(error).message));
     return () => {
       controller.abort();
       clearInterval(timer);

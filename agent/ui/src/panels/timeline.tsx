@@ -1,12 +1,12 @@
 import { useState } from "preact/hooks";
-import { json, url, type Params } from "../api/client";
+import { compareAndSet, json, url, type Params } from "../api/client";
 import { useHistory } from "../api/reads";
 import type { History, HistoryEntry } from "../api/types";
 import { Field, WriteButton } from "../components/controls";
 import { FormDialog, dialog } from "../components/dialog";
 import { Card, Empty, Loaded, Notice } from "../components/layout";
 import { Ago, Diff, Status } from "../components/text";
-import { plural } from "../format";
+import { plural, sameName } from "../format";
 import { href } from "../router";
 
 const PAGE_SIZE = 100;
@@ -17,20 +17,30 @@ const verbOf = (entry: HistoryEntry) => (!entry.Before ? "created" : entry.After
 /** Abbreviates accessor IDs. */
 const author = (by: string) => by.replace(/\b([0-9a-f]{8})-[0-9a-f-]{27}/g, "$1");
 
+/** A policy or role keeps its ID when it is renamed, and a recreated intention keeps its name. */
+function isSameObject(a: HistoryEntry, b: HistoryEntry): boolean {
+  const id = (a.After ?? a.Before)?.ID;
+  if (id && id === (b.After ?? b.Before)?.ID) return true;
+  return a.Kind !== "policy" && a.Kind !== "role" && sameName(a.Name, b.Name);
+}
+
 function UndoDialog({ entry }: { entry: HistoryEntry }) {
   const [reason, setReason] = useState("");
   const filter = { kind: entry.Kind, since: entry.Time, limit: 1000 };
   const laterIn = (history?: History) =>
     (history?.Entries ?? []).filter(
-      (each) => each.Name === entry.Name && (each.Index ?? 0) > (entry.Index ?? 0),
+      (each) => isSameObject(entry, each) && (each.Index ?? 0) > (entry.Index ?? 0),
     );
   const later = laterIn(useHistory(filter).data);
   async function undo() {
-    // A rollback has no compare-and-set. Reading first catches all but simultaneous edits.
-    const latest = laterIn(await json<History>(url("mesh/history", filter)));
-    if (latest.some((each) => !later.some((seen) => seen.Index === each.Index)))
+    const seen = later.at(-1) ?? entry;
+    const latest = laterIn(await json<History>(url("mesh/history", filter))).at(-1) ?? entry;
+    const params = { change: entry.Index, undo: true, reason, cas: seen.After?.ModifyIndex ?? 0 };
+    if (
+      latest.Index !== seen.Index ||
+      !(await compareAndSet("mesh/history/rollback", params, { method: "POST" }))
+    )
       throw new Error(`This ${entry.Kind} has changed again. Review the warning before you undo.`);
-    await json(url("mesh/history/rollback", { change: entry.Index, undo: true, reason }), { method: "POST" });
   }
   const reversed =
     entry.Lines?.map((line) => line.replace(/^[+-]/, (sign) => (sign === "+" ? "-" : "+"))) ?? [];

@@ -1,6 +1,6 @@
 // ACL tokens, policies and roles.
 import { useState } from "preact/hooks";
-import { json } from "../api/client";
+import { compareAndSet, json } from "../api/client";
 import { usePermitted, useRights } from "../api/reads";
 import type { AclLink, AclObject } from "../api/types";
 import { Copy, Editor, Field, Filter, Tabs, WriteButton } from "../components/controls";
@@ -87,13 +87,14 @@ function AclDialog({ kind, loaded }: { kind: Kind; loaded: AclObject }) {
 
   async function save() {
     const path = id ? `acl/${kind}/${id}` : `acl/${kind}`;
-    // These routes have no compare-and-set. Reading first catches all but simultaneous edits.
-    const stored = id ? await json<AclObject>(path) : loaded;
-    if (stored.ModifyIndex !== (theirs ?? loaded).ModifyIndex) {
-      setTheirs(stored);
+    const cas = (theirs ?? loaded).ModifyIndex;
+    const isCurrent = !id || (await json<AclObject>(path)).ModifyIndex === cas;
+    const written = isCurrent && (await compareAndSet<AclObject>(path, { cas }, { method: "PUT", body }));
+    if (!written) {
+      setTheirs(await json<AclObject>(path));
       return "stay";
     }
-    const { SecretID } = await json<AclObject>(path, { method: "PUT", body });
+    const { SecretID } = written;
     if (id || !SecretID) return;
     dialog.set(
       <Dialog title="Token created">
@@ -154,6 +155,14 @@ function AclDialog({ kind, loaded }: { kind: Kind; loaded: AclObject }) {
   );
 }
 
+async function deleteUnchanged(kind: Kind, object: AclObject) {
+  const path = `acl/${kind}/${idOf(object)}`;
+  const cas = object.ModifyIndex;
+  const isCurrent = (await json<AclObject>(path)).ModifyIndex === cas;
+  if (!isCurrent || !(await compareAndSet(path, { cas }, { method: "DELETE" })))
+    throw new Error(`Someone else changed this ${kind}. Cancel and review it before you delete it.`);
+}
+
 export function AccessScreen() {
   const { tab, q } = useParams();
   const kind = tab === "policy" || tab === "role" ? tab : "token";
@@ -165,7 +174,7 @@ export function AccessScreen() {
         title={`Delete ${kind} ${labelOf(object)}`}
         submit="Delete"
         danger
-        action={() => json(`acl/${kind}/${idOf(object)}`, { method: "DELETE" })}
+        action={() => deleteUnchanged(kind, object)}
       >
         <p>Clients that use this {kind} lose its permissions immediately.</p>
         <Notice tone="warn">

@@ -58,8 +58,10 @@ function Tile<T>({
   );
 }
 
-function readHealth(rows: Counts[]): Reading {
-  if (!rows[0]) return ["neutral", "0", "None visible"];
+function readHealth(all: Counts[]): Reading {
+  const rows = all.filter((row) => row.Status);
+  if (!rows[0]?.Status)
+    return ["neutral", count(all.length), all.length ? "Requires node:read" : "None visible"];
   const failing = rows.filter((row) => row.Status !== "passing").length;
   return [
     toneOf(rows[0].Status),
