@@ -43,6 +43,7 @@ class Timing(NamedTuple):
 
 
 class LargeShop(Shop):  # type: ignore
+    check_interval = "15s"
     services = SERVICES | {f"app-{n}": ("abc"[n % 3], "http", 5, 0) for n in range(90)}
     calls = CALLS + [(f"app-{caller}", f"app-{n}", "GET", "/", 0.1)
                      for n in range(1, 90) for caller in {n // 3, random.Random(n).randrange(n // 3 + 1)}]

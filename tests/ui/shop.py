@@ -34,6 +34,7 @@ KEYS = {"config/checkout/limits.json": b'{\n  "max_items": 50,\n  "currency": "E
 
 class Shop:
     services, calls = SERVICES, CALLS
+    check_interval = "2s"
 
     def __init__(self, network, programs):
         self.hosts = [MeshHost(host, programs) for host in network.hosts]
@@ -72,8 +73,8 @@ class Shop:
             services.append({
                 "name": name, "port": port, "protocol": protocol, "meta": {"version": version},
                 "tags": [f"v{version}", "storage" if protocol == "tcp" else "shop"],
-                "checks": [{"http": f"http://127.0.0.1:{port}/health", "interval": "2s", "timeout": "10s",
-                            "status": "warning"}],
+                "checks": [{"http": f"http://127.0.0.1:{port}/health", "interval": self.check_interval,
+                            "timeout": "10s", "status": "warning"}],
                 "upstreams": [{"name": call[1], "bind": f"127.0.0.1:{bind}"} for bind, call in calls]})
             plans.append({"uid": 50000 + port, "server": [port, latency, errors, (name, letter) != FAILING],
                           "calls": [[bind, *call[2:]] for bind, call in calls if letter == hosts[-1]]})
