@@ -113,6 +113,7 @@ void Connection::start_relay(std::unique_ptr<net::ByteStream> source, std::uniqu
                              const model::Timeouts& timeouts) {
   for (const net::ByteStream* leg : {source.get(), destination.get()})
     net::limit_tcp(leg->descriptor(), leg->remote(), {.user_timeout = timeouts.tcp_user, .keepalive = timeouts.tcp_keepalive});
+  has_tcp_limits_ = timeouts.tcp_user > Duration{} || timeouts.tcp_keepalive > Duration{};
   make_relay(std::move(source), std::move(destination), timeouts.idle, timeouts.half_close);
   relay_->start(start);
 }
@@ -121,12 +122,22 @@ void Connection::make_relay(std::unique_ptr<net::ByteStream> source, std::unique
                             Duration half_close) {
   const PairHandles handles = worker_.metrics().pair(direction_, source_, destination_);
   const RelayOptions options{idle, half_close, handles.sent_bytes, handles.received_bytes, worker_.share_of(party_)};
-  relay_ = std::make_unique<Relay>(std::move(source), std::move(destination), options,
-                                   [this](ReasonCode reason) { finish({reason, {}, {}}); });
+  relay_ = std::make_unique<Relay>(std::move(source), std::move(destination), options, [this](ReasonCode reason) {
+    if (reason == ReasonCode::Connected && lease_) return_to_pool();
+    finish({reason, {}, {}});
+  });
   if (relay_->has_limit()) {
     const MonoTime now = worker_.loop().now();
     worker_.rounds().join(*this, now + relay_->visit(now));
   }
+}
+
+void Connection::return_to_pool() {
+  auto leg = direction_ == Direction::Inbound ? relay_->take_source() : relay_->take_destination();
+  std::unique_ptr<net::TlsStream> stream(static_cast<net::TlsStream*>(leg.release()));
+  if (!stream->end_stream()) return;
+  if (has_tcp_limits_) net::clear_tcp_limits(stream->descriptor());
+  worker_.tcp_pool().put(direction_, {std::move(stream), {source_, destination_}, std::move(*peer_), *lease_});
 }
 
 void Connection::serve_http(const std::string& port, std::unique_ptr<net::ByteStream> client, Bytes early) {

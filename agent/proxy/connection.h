@@ -18,6 +18,7 @@
 #include "agent/proxy/telemetry/metrics.h"
 #include "agent/proxy/auth/admission.h"
 #include "agent/proxy/tcp/relay.h"
+#include "agent/proxy/tcp/tcp_pool.h"
 #include "agent/proxy/rounds.h"
 #include "agent/proxy/snapshot.h"
 #include "base/schema/message.h"
@@ -109,6 +110,7 @@ class Connection : private Rounds::Visited {
   BreakerPlace upstream_place_;  // as a connection, or as the request that ended its HTTP
   InstanceUse use_;              // outbound, while bytes flow
   std::shared_ptr<const Outsider> outsider_;  // null: it has come by no ingress
+  std::optional<PoolLease> lease_;            // set if the leg to the other agent is mesh-tcp/2
 
  private:
   class Resting;
@@ -116,6 +118,7 @@ class Connection : private Rounds::Visited {
   Duration rest_if_silent();
   void wake(ByteView first);
   void end_rest();
+  void return_to_pool();
   void start_relay(std::unique_ptr<net::ByteStream> source, std::unique_ptr<net::ByteStream> destination, const RelayStart& start, const model::Timeouts& timeouts);
   [[nodiscard]] model::Decision authorize_now() const;
   void make_relay(std::unique_ptr<net::ByteStream> source, std::unique_ptr<net::ByteStream> destination, Duration idle, Duration half_close);
@@ -134,6 +137,7 @@ class Connection : private Rounds::Visited {
   std::unique_ptr<const AllowedRequest> request_;  // after which the two speak another protocol than HTTP; null: they never spoke it
   AdmissionState admission_;
   bool finished_ = false;
+  bool has_tcp_limits_ = false;
   std::uint32_t requests_seen_ = 0;  // at the last visit
   std::unique_ptr<Relay> relay_;
   std::unique_ptr<HttpCalls> http_;

@@ -71,6 +71,7 @@ struct ProxyLimits {
   Duration dial_time = seconds(1);        // a program on this host
   Duration outside_dial_time = seconds(4);  // one on a machine without an agent, or called by TLS: with its handshake
   Duration bind_retry = seconds(5);       // an upstream's or ingress's address that could not be opened
+  Duration pool_idle_timeout = seconds(15);  // of a TCP connection between agents that carries no stream
 };
 
 struct ProxyOptions {

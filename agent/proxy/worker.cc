@@ -50,6 +50,7 @@ Result<std::uint16_t> Worker::listen_ipv6(std::uint16_t port) {
 
 void Worker::take(ProxySnapshotPtr snapshot) {
   const ProxySnapshotPtr before = std::exchange(snapshot_, std::move(snapshot));
+  tcp_pool().update(*before, *snapshot_);
   if (!published_ && phase_ == Phase::Serving) {
     published_ = true;
     outbound_->resume();
@@ -194,6 +195,12 @@ void Worker::accept_inbound(std::unique_ptr<net::Stream> stream) {
   add(std::make_unique<InboundConnection>(*this, std::move(stream), host));
 }
 
+void Worker::accept_pooled(PooledConnection connection, ByteView data) {
+  if (full(Direction::Inbound, connection.stream->remote())) return;
+  const std::string host = host_of(connection.stream->remote());
+  add(std::make_unique<InboundConnection>(*this, std::move(connection), data, host));
+}
+
 // Registered before anything is decided, so that no change of policy can slip between decision and registration.
 void Worker::add(std::unique_ptr<Connection> connection) {
   Connection* const started = connection.get();
@@ -225,6 +232,7 @@ void Worker::list(const ConnectionQuery& query, model::LiveConnections& found) c
 void Worker::stop_serving(MonoTime deadline, UniqueFunction<void()> on_drained) {
   phase_ = Phase::CallingOnly;
   inbound_.reset();
+  tcp_pool().close();
   std::erase_if(binds_, [](const auto& entry) { return entry.second.what.ingress != nullptr; });
   begin_drain(deadline, std::move(on_drained));
 }
@@ -260,6 +268,7 @@ void Worker::stop_listening() {
   outbound_.reset();
   outbound_ipv6_.reset();
   inbound_.reset();
+  tcp_pool().close();
   binds_.clear();
   container_listeners_.clear();
   bind_timer_.stop();

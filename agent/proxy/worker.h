@@ -60,6 +60,7 @@ class Worker final : public WorkerContext {
 
   void accept_outbound(std::unique_ptr<net::Stream> stream, const ServiceBind* bind);
   void accept_inbound(std::unique_ptr<net::Stream> stream);
+  void accept_pooled(PooledConnection connection, ByteView data) override;
   void add(std::unique_ptr<Connection> connection);
   [[nodiscard]] bool full(Direction direction, const net::Endpoint& from);
   void stop_listening();

@@ -15,6 +15,7 @@
 #include "agent/proxy/limits/refusals.h"
 #include "agent/proxy/proxy.h"
 #include "agent/proxy/rounds.h"
+#include "agent/proxy/tcp/tcp_pool.h"
 #include "agent/proxy/telemetry/canary_tally.h"
 #include "agent/proxy/telemetry/taps.h"
 
@@ -64,6 +65,7 @@ class WorkerContext {
   [[nodiscard]] Rounds& rounds() { return rounds_; }
   [[nodiscard]] Refusals& refusals() { return refusals_; }
   [[nodiscard]] HttpPools& http() { return http_; }
+  [[nodiscard]] TcpPool& tcp_pool() { return tcp_pool_; }
   [[nodiscard]] Mirrors& mirrors() { return mirrors_; }
   [[nodiscard]] RecentFailures& failures() { return budgets_.failures; }
   [[nodiscard]] RequestRates& request_rates() { return budgets_.request_rates; }
@@ -103,6 +105,8 @@ class WorkerContext {
   ProxySnapshotPtr snapshot_ = std::make_shared<const ProxySnapshot>();
 
  private:
+  virtual void accept_pooled(PooledConnection connection, ByteView data) = 0;
+
   net::HandshakePool& pool_;
   std::unique_ptr<net::HandshakePool> outside_pool_;  // created on first use
   const CallerProof& proof_;
@@ -118,6 +122,11 @@ class WorkerContext {
                        {limits().connections_per_service_max, limits().outbound_pending_max}};
   EndpointSelector selector_{snapshot_, rng_, limits().candidates, limits().attempts_max};
   HttpPools http_{*this};
+  TcpPool tcp_pool_{
+      loop_,
+      {std::min(kPooledConnectionsMax, limits().connections_max / 64), limits().pool_idle_timeout},
+      metrics_.families(),
+      [this](PooledConnection connection, ByteView data) { accept_pooled(std::move(connection), data); }};
   PartyShares shares_{budgets_.queue};
   Places inbound_pending_;
   Places ingress_pending_;

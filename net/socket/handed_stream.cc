@@ -23,6 +23,7 @@ Result<std::unique_ptr<ByteStream>> take_over(Loop& loop, HandedStream handed) {
   session.write = std::move(tls.write);
   session.read = std::move(tls.read);
   session.ended = tls.ended;
+  session.end_marker = tls.end_marker;
   session.bare_end = tls.bare_end;
   return std::unique_ptr<ByteStream>(std::make_unique<TlsStream>(std::move(socket), std::move(session), std::move(tls.unopened)));
 }

@@ -44,7 +44,8 @@ struct TrafficKey {
   F(2, TrafficKey, read, "Read", "")                                                        \
   F(3, std::string, unopened, "Unopened", "encrypted bytes that were read already", kBytes) \
   F(4, bool, ended, "Ended", "the peer's end came and was not told yet") \
-  F(5, bool, bare_end, "BareEnd", "an end without close_notify is one")
+  F(5, bool, bare_end, "BareEnd", "an end without close_notify is one") \
+  F(6, bool, end_marker, "EndMarker", "an empty data record ends the peer's stream")
 struct HandedTls {
   MESH_MESSAGE(HandedTls, MESH_HANDED_TLS_FIELDS)
 };

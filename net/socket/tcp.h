@@ -60,6 +60,8 @@ class Stream final : public ByteStream {
   bool write_shared(SharedBytes data) override;
   void shutdown_write() override;
   void reset() override;
+  // Sends batched output now. Whatever is still queued afterwards is followed by on_sent().
+  void flush_batch();
 
   [[nodiscard]] std::size_t queued_bytes() const override { return queued_bytes_ + (batched_ == nullptr ? 0 : batched_->bytes().size()); }
   [[nodiscard]] bool above_high_mark() const override {
@@ -95,7 +97,6 @@ class Stream final : public ByteStream {
   std::size_t send_now(std::span<const ByteView> pieces);
   std::size_t on_send_result(std::ptrdiff_t result);
   void on_batch_sent(int result);
-  void flush_batch();
   [[nodiscard]] bool may_send() const { return queued_bytes_ == 0 && !failed_ && !write_failure_; }
   bool queue_rest(std::span<const ByteView> pieces, std::size_t sent);
   bool queue_whole(Bytes owned, SharedBytes shared, std::size_t sent);

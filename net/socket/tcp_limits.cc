@@ -34,6 +34,12 @@ void limit_tcp(int descriptor, const Endpoint& remote, const TcpLimits& limits) 
   if (timed) set_option(descriptor, TCP_USER_TIMEOUT, to_millis(limits.user_timeout));
 }
 
+void clear_tcp_limits(int descriptor) {
+  set_option(descriptor, TCP_KEEPIDLE, to_seconds(kKeepAlive));
+  const int none = 0;
+  (void)setsockopt(descriptor, IPPROTO_TCP, TCP_USER_TIMEOUT, &none, sizeof none);
+}
+
 void set_on_close(int descriptor, OnClose what) {
   const linger option{.l_onoff = what == OnClose::Reset ? 1 : 0, .l_linger = 0};
   (void)setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &option, sizeof option);

@@ -17,6 +17,8 @@ struct TcpLimits {
 // A peer on a loopback address is left alone: its packets are not lost, but the timeout would also end it for reading slowly.
 // One to three system calls.
 void limit_tcp(int descriptor, const Endpoint& remote, const TcpLimits& limits);
+// Undoes the settings that a later limit_tcp() would not replace.
+void clear_tcp_limits(int descriptor);
 
 // How the peer learns that the last descriptor of a socket was closed, which the death of the process does too.
 enum class OnClose : std::uint8_t { End, Reset };

@@ -199,7 +199,11 @@ RecordReader::Step RecordReader::take(RecordType type, ByteView plain, std::size
     return fail(Alert::UnexpectedMessage, error(Code::Corrupt, "another record interrupts a handshake message"));
   switch (type) {
     case RecordType::Data:
-      if (plain.empty()) return idle(used);
+      if (plain.empty()) {
+        Step step = idle(used);
+        step.empty_data = step.what == What::Nothing;
+        return step;
+      }
       idle_records_ = 0;
       return {.what = What::Data, .used = used, .plain = plain.size()};
     case RecordType::Alert: return take_alert(plain, used);

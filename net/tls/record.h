@@ -133,6 +133,7 @@ class RecordReader : public RecordKey {
     std::size_t plain = 0;  // bytes written to out
     std::size_t whole = 0;  // More: size of the record, as far as input tells (kRecordHeaderBytes: not yet)
     bool update_requested = false;  // Nothing: the caller must call RecordWriter::request_update()
+    bool empty_data = false;        // Nothing: a data record without content
   };
 
   explicit RecordReader(const TrafficKey& key);

@@ -37,6 +37,7 @@ struct TlsSession {
   bool dialled = false;   // by our side; not told of one that was handed over
   bool ended = false;     // of one that was handed over: its peer's end came already
   bool bare_end = false;  // an end without close_notify is one: others than our own often send none
+  bool end_marker = false;  // handed over after TlsStream::begin_stream()
 };
 
 enum class HandshakeEffort : std::uint8_t {

@@ -99,7 +99,8 @@ struct TlsStream::Parts final : StreamObserver {
                                   std::move(session.server_name)}),
         dialled(session.dialled),
         bare_end(session.bare_end),
-        end_came(session.ended) {
+        end_came(session.ended),
+        reads_marker(session.end_marker) {
     below->set_observer(this);
     if (!unsent.empty()) schedule_pump();
   }
@@ -115,6 +116,7 @@ struct TlsStream::Parts final : StreamObserver {
     if (observer != nullptr) observer->on_writable();
   }
   void on_sent() override {
+    if (marker_queued && below->queued_bytes() == 0) schedule_pump();
     if (observer != nullptr) observer->on_sent();
   }
   void on_write_closed() override {
@@ -145,6 +147,7 @@ struct TlsStream::Parts final : StreamObserver {
   bool send(ByteView records);
   void write_alert(std::uint8_t level, Alert alert);
   void shut_down();
+  void write_marker();
   [[nodiscard]] bool writable() const { return !failed && !write_ended && !below->failed(); }
 
   std::unique_ptr<Stream> below;
@@ -160,11 +163,15 @@ struct TlsStream::Parts final : StreamObserver {
   bool reading = false;
   bool started = false;     // the handshake's rest has been read
   const bool bare_end;      // an end without it counts
-  bool end_came = false;    // close_notify
+  bool end_came = false;    // close_notify or the end marker
   bool end_told = false;
   bool reader_failed = false;
   bool write_ended = false;
   bool failed = false;
+  bool reads_marker;
+  bool writes_marker = false;  // not after a handover, which ends the connection's reuse
+  bool marker_came = false;
+  bool marker_queued = false;  // on_write_closed() is still due
 };
 
 // ---- reading ----
@@ -196,6 +203,11 @@ void TlsStream::Parts::pump() {
   if (failed) return;
   if (!unsent.empty()) send({});
   if (writer.exhausted()) return fail(error(Code::Overloaded, "too many records under one key"), std::nullopt);
+  if (marker_queued && below->queued_bytes() == 0) {
+    marker_queued = false;
+    if (reading && (end_came || !started)) schedule_pump();
+    return on_write_closed();
+  }
   if (!reading) return;
   if (end_came) return deliver_end();
   if (!std::exchange(started, true)) {
@@ -206,7 +218,7 @@ void TlsStream::Parts::pump() {
     if (destroyed) return;
     gone = nullptr;
   }
-  if (reading && !failed && !end_came) below->resume_reading();
+  if (reading && started && !failed && !end_came) below->resume_reading();
 }
 
 // All whole records of `input` become one on_data; the front of an unfinished one is kept.
@@ -215,6 +227,7 @@ void TlsStream::Parts::feed(ByteView input) {
   char* out = read_scratch();
   std::size_t plain = open_partial(input, out);
   plain += open_all(input, out + plain);
+  if (marker_came) backlog.assign(input);  // read after end_stream()
   bool destroyed = false;
   bool* const outer = std::exchange(gone, &destroyed);
   if (plain != 0) observer->on_data(ByteView(out, plain));
@@ -270,7 +283,9 @@ bool TlsStream::Parts::take(const RecordReader::Step& step) {
   using What = RecordReader::What;
   if (step.update_requested) writer.request_update();
   reader_failed = step.what == What::Failed;
-  end_came = step.what == What::End;
+  marker_came = reads_marker && step.empty_data;
+  end_came = marker_came || step.what == What::End;
+  if (step.what == What::End) writes_marker = false;
   return step.what == What::Data || step.what == What::Nothing;
 }
 
@@ -280,10 +295,10 @@ void TlsStream::Parts::keep(ByteView rest, std::size_t whole) {
 }
 
 void TlsStream::Parts::deliver_end() {
-  free_bytes(backlog);
+  if (!writes_marker) free_bytes(backlog);
   reading = false;
   end_told = true;
-  if (write_ended) below->shutdown_write();
+  if (write_ended && !writes_marker) below->shutdown_write();
   observer->on_end();
 }
 
@@ -344,8 +359,19 @@ void TlsStream::Parts::write_alert(std::uint8_t level, Alert alert) {
   send(ByteView(record, writer.write_alert(level, alert, record)));
 }
 
+void TlsStream::Parts::write_marker() {
+  char records[kKeyUpdateRecordBytes + kRecordOverheadBytes];
+  std::size_t size = writer.update_key_if_due(records);
+  size += writer.write(RecordType::Data, "", records + size);
+  send(ByteView(records, size));
+  below->flush_batch();
+  write_ended = marker_queued = true;
+  schedule_pump();
+}
+
 void TlsStream::Parts::shut_down() {
   if (!writable()) return;
+  if (writes_marker) return write_marker();
   const bool socket_ends = !dialled || end_came;
   if (socket_ends) hold_for_end(below->descriptor());
   write_alert(kAlertWarning, Alert::CloseNotify);
@@ -365,6 +391,20 @@ const std::string& TlsStream::alpn() const { return parts_->handshake().alpn; }
 const std::string& TlsStream::server_name() const { return parts_->handshake().server_name; }
 void TlsStream::forget_handshake() { parts_->negotiated.reset(); }
 TlsVersion TlsStream::version() const { return parts_->writer.version(); }
+
+void TlsStream::begin_stream() {
+  parts_->reads_marker = true;
+  parts_->writes_marker = !parts_->end_came;
+}
+
+bool TlsStream::end_stream() {
+  Parts& p = *parts_;
+  if (!p.writes_marker || !p.write_ended || !p.end_told || !p.marker_came || failed() || queued_bytes() != 0) return false;
+  p.reads_marker = p.writes_marker = p.marker_came = p.marker_queued = false;
+  p.end_came = p.end_told = p.write_ended = false;
+  p.started = p.backlog.empty();
+  return true;
+}
 
 void TlsStream::set_observer(StreamObserver* observer) { parts_->observer = observer; }
 void TlsStream::set_options(const StreamOptions& options) { parts_->below->set_options(options); }
@@ -396,7 +436,8 @@ HandedStream TlsStream::hand_over() {
   HandedStream handed = parts_->below->hand_over();
   parts_->failed = true;
   parts_->reading = false;
-  handed.state.tls = HandedTls{parts_->writer.key(), parts_->reader.key(), parts_->backlog, parts_->end_came && !parts_->end_told, parts_->bare_end};
+  handed.state.tls = HandedTls{parts_->writer.key(), parts_->reader.key(), parts_->backlog, parts_->end_came && !parts_->end_told, parts_->bare_end,
+                               parts_->reads_marker};
   handed.state.write_ended = parts_->write_ended;  // the next process does not wait for the peer's end
   return handed;
 }

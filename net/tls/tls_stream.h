@@ -50,6 +50,13 @@ class TlsStream final : public ByteStream {
   void forget_handshake();
   [[nodiscard]] TlsVersion version() const;
 
+  // For protocols that carry several streams in sequence. Until end_stream(), an empty data record (the end marker)
+  // takes the place of close_notify and FIN in both directions. close_notify from the peer still ends its direction.
+  void begin_stream();
+  // True if both directions ended with a marker and all output is with the kernel. The connection is then open in
+  // both directions again, with reading paused.
+  [[nodiscard]] bool end_stream();
+
   void set_observer(StreamObserver* observer) override;
   void set_options(const StreamOptions& options) override;
   void resume_reading() override;

@@ -1,5 +1,7 @@
 #include "agent/proxy/tcp/host_dial.h"
 
+#include "agent/proxy/tcp/preface.h"
+#include "agent/proxy/tcp/tcp_pool.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "model/identity/spiffe.h"
@@ -65,6 +67,7 @@ void HostDial::shake_hands(std::unique_ptr<net::Stream> stream) {
   options.grace = target_.grace;
   options.server_name = model::service_sni(target_.service, target_.datacenter, target_.trust_domain);
   options.alpn = {target_.alpn};
+  if (target_.offer_pooling) options.alpn.emplace(options.alpn.begin(), kMeshTcpPooledAlpn);
   options.verify = [domain = model::ClusterName{target_.trust_domain, target_.datacenter},
                     service = target_.service](const net::CertificateInfo& certificate) {
     return check_called(certificate.uris, domain, service);
@@ -82,7 +85,8 @@ void HostDial::secured(Result<std::unique_ptr<net::TlsStream>> result) {
   handshake_.reset();
   if (!result.ok())
     return finish(DialFailure{handshake_reason(result.error()), result.error().message, {}, true, !begun && result.error().code == Code::Overloaded});
-  if ((*result)->alpn() != target_.alpn)
+  const bool pooled = target_.offer_pooling && (*result)->alpn() == kMeshTcpPooledAlpn;
+  if (!pooled && (*result)->alpn() != target_.alpn)
     return finish(DialFailure{ReasonCode::HandshakeFailed, fmt::format("the destination agent does not support {}", target_.alpn), {}, true});
   const net::CertificateInfo* certificate = (*result)->peer();
   if (certificate == nullptr) return finish(DialFailure{ReasonCode::PeerUntrusted, "the destination agent presented no certificate", {}, true});
@@ -91,8 +95,9 @@ void HostDial::secured(Result<std::unique_ptr<net::TlsStream>> result) {
   Peer peer = peer_of(*certificate, (*result)->peer_root_key_hash(), {target_.trust_domain, target_.datacenter});
   if (is_revoked(peer, target_.revoked.get()))  // before any application data is sent
     return finish(DialFailure{ReasonCode::PeerUntrusted, fmt::format("certificate {} was revoked", peer.serial), {}, true});
+  const auto reusable_until = pooled ? std::optional(reuse_deadline(**result)) : std::nullopt;
   (*result)->forget_handshake();
-  finish(SecuredHost{std::move(*result), std::move(peer), connect_time_});
+  finish(SecuredHost{std::move(*result), std::move(peer), connect_time_, reusable_until});
 }
 
 void HostDial::finish(std::variant<SecuredHost, DialFailure> result) {

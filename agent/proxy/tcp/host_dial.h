@@ -4,6 +4,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <variant>
 
@@ -42,6 +43,7 @@ struct HostTarget {
   std::string party;      // whose handshakes may hold this one up
   Duration attempt_time;  // for the host to answer: connect; handshake, once it has begun
   bool tls13_only = false;
+  bool offer_pooling = false;  // offers mesh-tcp/2 in addition to alpn
 };
 
 // To the agent at this address, as this source (model/policy/authorize.h) that calls the service; alpn and times are for who asks.
@@ -51,6 +53,7 @@ struct SecuredHost {
   std::unique_ptr<net::TlsStream> stream;
   Peer peer;
   Duration connect_time;  // without the handshake, which is mostly this host's own work
+  std::optional<MonoTime> reusable_until{};  // set if the host chose mesh-tcp/2
 };
 
 class HostDial {

@@ -26,9 +26,17 @@ std::shared_ptr<const net::TlsIdentity> select_identity(const ProxySnapshot& sna
 InboundConnection::InboundConnection(WorkerContext& worker, std::unique_ptr<net::Stream> accepted, std::string host)
     : Connection(worker, Direction::Inbound), accepted_(std::move(accepted)), pending_host_(std::move(host)) {}
 
+InboundConnection::InboundConnection(WorkerContext& worker, PooledConnection pooled, ByteView data, std::string host)
+    : Connection(worker, Direction::Inbound),
+      pooled_(std::make_unique<PooledConnection>(std::move(pooled))),
+      early_(data),
+      pending_host_(std::move(host)) {}
+
 InboundConnection::~InboundConnection() = default;
 
 void InboundConnection::start() {
+  if (pooled_) return start_pooled();
+  lease_ = PoolLease{.generation = worker_.tcp_pool().generation()};
   const ProxySnapshotPtr snapshot = worker_.snapshot();
   if (snapshot->identities->trust == nullptr)
     return refuse({ReasonCode::NoIdentity, "this node has no certificates yet", {}});
@@ -37,7 +45,7 @@ void InboundConnection::start() {
   options.select = [snapshot](std::string_view server_name) { return select_identity(*snapshot, server_name); };
   options.trust = trust_ = snapshot->identities->trust;
   options.grace = snapshot->identities->grace;
-  options.alpn = {std::string(kMeshTcpAlpn), std::string(kMeshHttpAlpn), std::string(kMeshUpgradeAlpn)};
+  options.alpn = {std::string(kMeshTcpPooledAlpn), std::string(kMeshTcpAlpn), std::string(kMeshHttpAlpn), std::string(kMeshUpgradeAlpn)};
   options.verify = [snapshot](const net::CertificateInfo& certificate) {
     return check_caller(certificate.uris, {snapshot->trust_domain, snapshot->datacenter});
   };
@@ -64,8 +72,9 @@ void InboundConnection::read_peer() {
   const ProxySnapshot& snapshot = *worker_.snapshot();
   const net::CertificateInfo* peer = stream_->peer();
   const bool http = stream_->alpn() == kMeshHttpAlpn || stream_->alpn() == kMeshUpgradeAlpn;
-  if (peer == nullptr || (!http && stream_->alpn() != kMeshTcpAlpn))
-    return cut({ReasonCode::HandshakeFailed, "the peer sent no certificate, or negotiated neither mesh-tcp/1 nor HTTP", {}});
+  const bool pooled = stream_->alpn() == kMeshTcpPooledAlpn;
+  if (peer == nullptr || (!http && !pooled && stream_->alpn() != kMeshTcpAlpn))
+    return cut({ReasonCode::HandshakeFailed, "the peer sent no certificate, or negotiated neither mesh-tcp nor HTTP", {}});
   auto party = worker_.admission().identify_peer(peer->uris, stream_->server_name());
   if (!party.ok()) return cut({ReasonCode::PeerUntrusted, party.error().message, {}});
   source_ = std::move(party->caller);
@@ -75,21 +84,40 @@ void InboundConnection::read_peer() {
     worker_.metrics().families().graced.add();
     LOG_WARN("accepted an expired certificate (tls.grace)", {"source", source_}, {"serial", peer->serial});
   }
+  if (pooled) lease_->expires = reuse_deadline(*stream_);
+  else lease_.reset();
   stream_->forget_handshake();
   trust_.reset();
-  timer_ = std::make_unique<net::Timer>(worker_.loop(), [this] { time_over(); });
-  timer_->start_after(worker_.limits().preface_time);
+  if (!http) return await_preface(party->service, {});
   const Status place = admit(source_, party->service);
-  if (!place.ok() && !http) return refuse({ReasonCode::Overloaded, place.error().message, {}});
-  if (!http) return stream_->resume_reading();
-  timer_->stop();
   no_longer_pending();
   if (place.ok()) return serve_http({}, std::move(stream_));
   CHECK(admit(source_, party->service, true).ok());
   refuse_http({ReasonCode::Overloaded, place.error().message, {}}, std::move(stream_));
 }
 
+void InboundConnection::start_pooled() {
+  const std::unique_ptr<PooledConnection> pooled = std::move(pooled_);
+  const ProxySnapshot& snapshot = *worker_.snapshot();
+  stream_ = std::move(pooled->stream);
+  stream_->set_observer(this);
+  lease_ = pooled->lease;
+  source_ = std::move(pooled->party.caller);
+  // The node may have been named or renamed since the handshake.
+  if (model::is_node_source(source_)) source_ = model::node_source(node_name(snapshot, pooled->peer.node_id));
+  if (auto fault = take_peer(*snapshot.identities->trust, std::move(pooled->peer))) return cut(std::move(*fault));
+  await_preface(pooled->party.service, std::exchange(early_, {}));
+}
+
 // ---- the preface ----
+
+void InboundConnection::await_preface(const std::string& service, ByteView data) {
+  timer_ = std::make_unique<net::Timer>(worker_.loop(), [this] { time_over(); });
+  timer_->start_after(worker_.limits().preface_time);
+  if (const Status place = admit(source_, service); !place.ok()) return refuse({ReasonCode::Overloaded, place.error().message, {}});
+  stream_->resume_reading();
+  if (!data.empty()) on_data(data);
+}
 
 void InboundConnection::on_data(ByteView data) {
   if (refusing_) return;  // read and dropped, so that the status is not lost to a reset
@@ -137,6 +165,7 @@ void InboundConnection::dialled(Result<std::unique_ptr<net::ByteStream>> result)
   if (!result.ok()) return refuse({dial_reason(result.error()), result.error().message, {}});
   if (stream_->failed()) return cut({ReasonCode::ResetBySource, {}, {}});
   timer_.reset();
+  if (lease_) stream_->begin_stream();
   answer({});
   const Bytes early = std::move(early_);
   relay(std::move(stream_), std::move(*result), {.for_destination = early, .source_ended = peer_ended_}, timeouts_);

@@ -24,6 +24,8 @@ class InboundConnection final : public Connection, net::StreamObserver {
  public:
   // host: for which the connection is counted while it is pending.
   InboundConnection(WorkerContext& worker, std::unique_ptr<net::Stream> accepted, std::string host);
+  // The next stream of a pooled connection. data: the start of its preface.
+  InboundConnection(WorkerContext& worker, PooledConnection pooled, ByteView data, std::string host);
   ~InboundConnection() override;
 
   void start() override;
@@ -31,6 +33,8 @@ class InboundConnection final : public Connection, net::StreamObserver {
  private:
   void secured(Result<std::unique_ptr<net::TlsStream>> result);
   void read_peer();
+  void start_pooled();
+  void await_preface(const std::string& service, ByteView data);
   void on_data(ByteView data) override;
   void on_end() override;
   void on_failed(const Error& error) override;
@@ -45,6 +49,7 @@ class InboundConnection final : public Connection, net::StreamObserver {
   void release() override;
 
   std::unique_ptr<net::Stream> accepted_;
+  std::unique_ptr<PooledConnection> pooled_;  // until start()
   std::shared_ptr<const net::TrustBundle> trust_;  // of the time of the accept
   std::unique_ptr<net::TlsHandshake> handshake_;
   std::unique_ptr<net::TlsStream> stream_;

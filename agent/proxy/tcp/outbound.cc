@@ -159,6 +159,7 @@ void OutboundConnection::try_remote(const MeshEndpoint& endpoint, bool is_last) 
   leave_local();
   HostTarget target = target_for(*worker_.snapshot(), source_, destination_, endpoint.mesh);
   target.alpn = kMeshTcpAlpn;
+  target.offer_pooling = true;
   target.deadline = tries_->deadline;
   // The time of one attempt leaves room for others; the last one may use up what there is.
   target.attempt_time = is_last ? Duration::max() : worker_.limits().attempt_time;
@@ -167,7 +168,7 @@ void OutboundConnection::try_remote(const MeshEndpoint& endpoint, bool is_last) 
     return refuse({ReasonCode::NoIdentity, fmt::format("{} has no certificate yet", source_), {}});
   Preface preface{endpoint.instance_id, tries_->attempts.port(), {}, {}};
   if (!client_->remote().is_unix()) preface.source_address = client_->remote().to_string();
-  dial_ = std::make_unique<RemoteDial>(worker_.loop(), worker_.pool(), std::move(target), preface, *this);
+  dial_ = std::make_unique<RemoteDial>(worker_, source_, std::move(target), preface, *this);
   if (!client_ended_ && early_.size() < kEarlyBytesMax) client_->resume_reading();
 }
 
@@ -216,9 +217,11 @@ void OutboundConnection::on_failed(const Error& error) { cut({ReasonCode::ResetB
 
 void OutboundConnection::on_dial_done(std::unique_ptr<net::ByteStream> stream, ByteView rest) {
   const bool remote = dial_ != nullptr;
+  const bool early_sent = remote && !dial_->reused();
   attempt_succeeded(remote ? dial_->answer_time() : worker_.loop().now() - tries_->began);
   client_->pause_reading();
   if (remote) {
+    lease_ = dial_->lease();
     auto fault = take_peer(dial_->trust(), dial_->peer());
     worker_.loop().destroy_later(std::move(dial_));
     if (fault) return cut(std::move(*fault));
@@ -232,7 +235,7 @@ void OutboundConnection::on_dial_done(std::unique_ptr<net::ByteStream> stream, B
   tries_.reset();
   const Bytes early = std::exchange(early_, Bytes());
   RelayStart start{.for_source = rest, .source_ended = client_ended_};
-  if (remote) start.destination_has = early.size();
+  if (early_sent) start.destination_has = early.size();
   else start.for_destination = early;  // read for another host, which refused or was not reached; and what tells of the caller
   relay(std::move(client_), std::move(stream), start, timeouts);
 }

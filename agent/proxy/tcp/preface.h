@@ -18,6 +18,8 @@
 namespace mesh::proxy {
 
 inline constexpr std::string_view kMeshTcpAlpn = "mesh-tcp/1";
+inline constexpr std::string_view kMeshTcpPooledAlpn = "mesh-tcp/2";
+inline constexpr ByteView kReadyForStream = "R";  // mesh-tcp/2: sent by the destination between streams
 inline constexpr std::uint8_t kPrefaceVersion = 1;
 inline constexpr std::size_t kPrefaceHeadBytes = 3;  // version, length
 inline constexpr std::size_t kPrefaceMessageBytesMax = 4096;

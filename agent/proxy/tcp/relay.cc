@@ -203,10 +203,10 @@ void Relay::reset_and_end(model::ReasonCode reason) {
 }
 
 void Relay::end(model::ReasonCode reason) {
-  source_.stream.reset();
-  destination_.stream.reset();
   OnEnd fn = std::exchange(on_end_, nullptr);
   if (fn) fn(reason);
+  source_.stream.reset();
+  destination_.stream.reset();
 }
 
 }  // namespace mesh::proxy

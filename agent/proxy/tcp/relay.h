@@ -11,7 +11,7 @@
 // a host does not answer its keepalive probes. Limits that a service sets are kept by visit(), which somebody calls now and
 // then: no byte that is moved costs a look at a clock or a timer.
 //
-// Thread: the loop of both streams. on_end is called once, never from inside start(); the streams are gone by then, and the
+// Thread: the loop of both streams. on_end is called once, never from inside start(); the streams are closed when it returns, and the
 // relay may be destroyed with destroy_later() from there.
 #pragma once
 
@@ -90,6 +90,9 @@ class Relay {
   [[nodiscard]] std::optional<std::pair<UniqueFd, UniqueFd>> hand_over(RelayState& state);
   // Of a WebSocket: its client is asked to close it (going_away.h). Any other connection goes on.
   void go_away();
+  // Only from on_end(Connected): takes a leg, which is then not closed.
+  [[nodiscard]] std::unique_ptr<net::ByteStream> take_source() { return std::move(source_.stream); }
+  [[nodiscard]] std::unique_ptr<net::ByteStream> take_destination() { return std::move(destination_.stream); }
   // Resets both legs; on_end is not called.
   void reset();
   // Ends the connection (on_end) if it has been silent for too long. Returns the time until the next visit, so that a limit is

@@ -1,5 +1,6 @@
 #include "agent/proxy/tcp/remote_dial.h"
 
+#include "agent/proxy/worker_context.h"
 #include "net/loop/loop.h"
 #include "net/tls/tls_stream.h"
 
@@ -7,16 +8,38 @@ namespace mesh::proxy {
 
 using model::ReasonCode;
 
-RemoteDial::RemoteDial(net::Loop& loop, net::HandshakePool& pool, HostTarget target, const Preface& preface, DialObserver& observer)
-    : loop_(loop),
+RemoteDial::RemoteDial(WorkerContext& worker, const std::string& source, HostTarget target, const Preface& preface, DialObserver& observer)
+    : worker_(worker),
+      loop_(worker.loop()),
+      generation_(worker.tcp_pool().generation()),
       target_(std::move(target)),
       preface_(encode_preface(preface)),
       observer_(&observer),
-      status_timer_(loop, [this] { fail({ReasonCode::HostTimeout, "timed out waiting for the destination agent's status", {}}); }) {
-  dial_ = std::make_unique<HostDial>(loop, pool, target_, [this](std::variant<SecuredHost, DialFailure> result) { secured(std::move(result)); });
+      status_timer_(loop_, [this] { status_timed_out(); }) {
+  std::optional<PooledConnection> pooled = worker.tcp_pool().take({source, target_.service}, net::Endpoint(target_.host));
+  if (!pooled) {
+    connect();
+    return;
+  }
+  reused_ = true;
+  stream_ = std::move(pooled->stream);
+  peer_ = std::move(pooled->peer);
+  lease_ = pooled->lease;
+  send_preface({}, std::min(target_.deadline, loop_.now() + worker.limits().attempt_time));
 }
 
 RemoteDial::~RemoteDial() = default;
+
+// Also replaces a pooled connection that turned out to be closed. That does not count against the instance.
+void RemoteDial::connect() {
+  if (stream_) stream_->reset();
+  stream_.reset();
+  lease_.reset();
+  reused_ = false;
+  reader_ = {};
+  status_timer_.stop();
+  dial_ = std::make_unique<HostDial>(loop_, worker_.pool(), target_, [this](std::variant<SecuredHost, DialFailure> result) { secured(std::move(result)); });
+}
 
 void RemoteDial::secured(std::variant<SecuredHost, DialFailure> result) {
   loop_.destroy_later(std::move(dial_));
@@ -25,17 +48,24 @@ void RemoteDial::secured(std::variant<SecuredHost, DialFailure> result) {
   stream_ = std::move(host.stream);
   peer_ = std::move(host.peer);
   answer_time_ = host.connect_time;
+  if (host.reusable_until) lease_ = PoolLease{generation_, *host.reusable_until};
+  const ByteView early = observer_->early_bytes();
+  send_preface(early, early.empty() ? attempt_deadline(target_, loop_.now()) : target_.deadline);
+}
+
+void RemoteDial::send_preface(ByteView early, MonoTime deadline) {
   stream_->set_observer(this);
-  const ByteView pieces[] = {preface_, observer_->early_bytes()};
-  has_early_ = !pieces[1].empty();
+  if (lease_) stream_->begin_stream();
+  const ByteView pieces[] = {preface_, early};
+  has_early_ = !early.empty();
   stream_->write(pieces);
   asked_at_ = loop_.now();
-  status_timer_.start_at(has_early_ ? target_.deadline : attempt_deadline(target_, asked_at_));
+  status_timer_.start_at(deadline);
   stream_->resume_reading();
 }
 
 void RemoteDial::write_early(ByteView data) {
-  if (stream_ == nullptr) return;
+  if (stream_ == nullptr || reused_) return;
   stream_->write(data);
   has_early_ = true;
   status_timer_.start_at(target_.deadline);  // giving up early would not save the connection any more
@@ -58,9 +88,22 @@ void RemoteDial::on_data(ByteView data) {
   std::exchange(observer_, nullptr)->on_dial_done(std::move(stream_), data);
 }
 
-void RemoteDial::on_end() { fail({ReasonCode::ProtocolError, "the destination agent closed the connection before sending a status", {}}); }
+void RemoteDial::on_end() {
+  if (reused_) return connect();
+  fail({ReasonCode::ProtocolError, "the destination agent closed the connection before sending a status", {}});
+}
 
-void RemoteDial::on_failed(const Error& error) { fail({ReasonCode::HostUnreachable, error.message, {}}); }
+void RemoteDial::on_failed(const Error& error) {
+  if (reused_) return connect();
+  fail({ReasonCode::HostUnreachable, error.message, {}});
+}
+
+// The last attempt has time left for a new connection. Earlier ones move on to another instance.
+void RemoteDial::status_timed_out() {
+  if (reused_) worker_.tcp_pool().discard(net::Endpoint(target_.host));
+  if (reused_ && loop_.now() < attempt_deadline(target_, asked_at_)) return connect();
+  fail({ReasonCode::HostTimeout, "timed out waiting for the destination agent's status", {}});
+}
 
 // ---- the end ----
 

@@ -72,6 +72,10 @@ ProxyMetrics::ProxyMetrics(MetricRegistry& registry)
                                .help = "Inbound connections accepted with an expired certificate (tls.grace)."})),
       http_rests(registry.counter({.name = "meshd_proxy_http_rests_total",
                                    .help = "Times the HTTP state of an idle HTTP/1.1 connection was freed."})),
+      pooled(registry.gauge({.name = "meshd_proxy_pooled_connections",
+                             .help = "Idle TCP connections to and from other agents, kept for reuse."})),
+      reused(registry.counter({.name = "meshd_proxy_reused_connections_total",
+                               .help = "Outbound TCP attempts that took a pooled connection."})),
       attempt_failures(registry.counters(expiring(
           "meshd_proxy_attempt_failures_total",
           "Failed connection or HTTP request attempts to an instance.",

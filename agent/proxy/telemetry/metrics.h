@@ -42,6 +42,8 @@ struct ProxyMetrics {
   CounterFamily handshake_failures;  // direction, reason
   Counter graced;                    // callers whose certificate has expired
   Counter http_rests;
+  Gauge pooled;
+  Counter reused;
   CounterFamily attempt_failures;    // destination, reason
   CounterFamily ejections;           // destination, cause
   HistogramFamily setup_seconds;     // direction: from accept to relay

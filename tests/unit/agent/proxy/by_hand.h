@@ -10,16 +10,16 @@ namespace mesh::proxy {
 // Another agent, made by hand: TLS to the mesh port of a host.
 struct ByHand {
   ByHand(TwoHosts& on, std::shared_ptr<const net::TlsIdentity> identity, const std::string& server_name,
-         net::TlsVerify verify = {})
+         net::TlsVerify verify = {}, std::string_view alpn = kMeshTcpAlpn)
       : two(on),
         connect(on.loop, on.b.proxy->inbound_address(), {.deadline = on.loop.now() + net::kTestPatience},
-                [this, identity, server_name, verify](Result<std::unique_ptr<net::Stream>> result) {
+                [this, identity, server_name, verify, alpn](Result<std::unique_ptr<net::Stream>> result) {
                   REQUIRE(result.ok());
                   net::TlsClientOptions options;
                   options.identity = identity;
                   options.trust = two.a.ids.trust;
                   options.server_name = server_name;
-                  options.alpn = {std::string(kMeshTcpAlpn)};
+                  options.alpn = {std::string(alpn)};
                   options.verify = verify;
                   handshake = std::make_unique<net::TlsHandshake>(
                       two.pool, std::move(*result), std::move(options),

@@ -54,6 +54,40 @@ TEST_CASE("bytes on their way, an end that came and the keys go from process to 
   EXPECT(b.host.conserved());
 }
 
+TEST_CASE("a stream on a reused connection survives a restart of either agent at any stage") {
+  for (int stage = 0; stage < 6; ++stage) {
+    CAPTURE(stage);
+    TwoHosts two;
+    CallingProgram first(two.loop, two.a.mesh_address());
+    first.stream->shutdown_write();
+    REQUIRE(two.until([&] { return two.program.calls.size() == 1; }));
+    two.program.calls[0]->stream->shutdown_write();
+    REQUIRE(two.until([&] { return two.a.closed("outbound", "CONNECTED") + two.b.closed("inbound", "CONNECTED") == 2; }));
+    net::settle(two.loop, 5);
+
+    CallingProgram caller(two.loop, two.a.mesh_address());
+    caller.write("request");
+    REQUIRE(two.until([&] { return two.program.received() == "request"; }));
+    EXPECT_EQ(two.a.metric("meshd_proxy_reused_connections_total"), 1);
+    Program::Call& server = *two.program.calls[1];
+    server.stream->write("response");
+    if (stage % 3 != 0) {
+      (stage % 3 == 1 ? caller.stream : server.stream)->shutdown_write();
+      REQUIRE(two.until([&] { return caller.seen.ended || server.seen.ended; }));
+    }
+    Host& restarted = stage < 3 ? two.a : two.b;
+    Host& other = stage < 3 ? two.b : two.a;
+    Successor successor(two, restarted, stage < 3 ? 31 : 32);
+    successor.host.publish();
+    caller.stream->shutdown_write();
+    server.stream->shutdown_write();
+    REQUIRE(two.until([&] { return caller.seen.ended && server.seen.ended; }));
+    EXPECT_EQ(caller.seen.received, "response");
+    REQUIRE(two.until([&] { return successor.host.metric("meshd_proxy_closed_total", {"CONNECTED"}) == 1; }));
+    REQUIRE(two.until([&] { return other.metric("meshd_proxy_closed_total", {"CONNECTED"}) == 2 && other.metric("meshd_proxy_pooled_connections") == 0; }));
+  }
+}
+
 TEST_CASE("what was handed over is held to the policy and the roots of now") {
   for (const bool other_root : {false, true}) {
     TwoHosts two;

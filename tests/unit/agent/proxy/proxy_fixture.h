@@ -44,7 +44,7 @@ struct TestAuthority {
     REQUIRE(csr.ok());
     const auto info = net::read_csr(*csr);
     REQUIRE(info.ok());
-    const auto leaf = signer->sign_leaf({info->public_key, uri, std::move(names), Bytes(1, static_cast<char>(++serial)), validity()});
+    const auto leaf = signer->sign_leaf({info->public_key, uri, std::move(names), Bytes(1, static_cast<char>(++serial)), leaf_validity});
     REQUIRE(leaf.ok());
     auto identity = net::TlsIdentity::from_pem(*leaf, key);
     REQUIRE(identity.ok());
@@ -62,6 +62,7 @@ struct TestAuthority {
   Bytes root_pem;
   std::unique_ptr<net::Signer> signer;
   int serial = 0;
+  net::Validity leaf_validity = validity();
 };
 
 inline std::shared_ptr<const net::TrustBundle> trust_in(const std::vector<std::string>& roots) {
