@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Benchmarks of whole daemons on hosts of tests/e2e/hosts.py, each beside its peer in the same run. Called by scripts/bench.
 
-    mesh_bench.py BUILD-FOLDER tcp|workers|databases|http|rules|connections|burst|neighbour|writes|reads|idle|failover|servers|transfer
+    mesh_bench.py BUILD-FOLDER tcp|connect|workers|databases|http|rules|connections|burst|neighbour|writes|reads|idle|failover|servers|transfer
 """
 
 import json
@@ -19,6 +19,7 @@ from dataplane import burst, connections, tcp, workers  # noqa: E402
 from hosts import Network  # noqa: E402
 from mesh import MeshHost, Programs  # noqa: E402
 from neighbour import neighbour  # noqa: E402
+from new_connections import connect  # noqa: E402
 from peers import Etcd, HaproxyPair  # noqa: E402
 from servers import failover, servers, transfer  # noqa: E402
 from stores import databases  # noqa: E402
@@ -137,7 +138,7 @@ def anonymous_mib(pid):
         return next(int(line.split()[1]) for line in status if line.startswith("RssAnon:")) / 1024
 
 
-CASES = (tcp, workers, databases, http, rules, connections, burst, neighbour, writes, reads, idle, failover, servers, transfer)
+CASES = (tcp, connect, workers, databases, http, rules, connections, burst, neighbour, writes, reads, idle, failover, servers, transfer)
 
 
 def main():

@@ -22,6 +22,9 @@ http {{ access_log off; sendfile on; tcp_nodelay on; keepalive_requests 10000000
 HAPROXY = """global
   nbthread 1
   maxconn 9500
+  # TLS 1.2 resumes sessions without a key exchange.
+  ssl-default-server-options ssl-max-ver TLSv1.2
+  ssl-default-server-ciphers ECDHE-ECDSA-AES128-GCM-SHA256
 defaults
   mode {mode}
   http-reuse always
@@ -147,6 +150,8 @@ stream {{ server {{ {server} }} }}"""
         HaproxyPair.make_certificates(tls)
         self.daemons = [
             self.start(far, f"listen {at} ssl; ssl_certificate {tls}/leaf.crt; ssl_certificate_key {tls}/leaf.key; "
+                            # Unlike a ticket, the built-in cache does not parse the client certificate again.
+                            "ssl_protocols TLSv1.2; ssl_ciphers ECDHE-ECDSA-AES128-GCM-SHA256; ssl_session_cache builtin; ssl_session_tickets off; "
                             f"ssl_client_certificate {tls}/root.crt; ssl_verify_client on; proxy_pass 127.0.0.1:{port};"),
             self.start(near, f"listen 127.0.0.1:{self.port}; proxy_pass {at}; proxy_ssl on; proxy_ssl_certificate {tls}/leaf.crt; "
                              f"proxy_ssl_certificate_key {tls}/leaf.key; proxy_ssl_trusted_certificate {tls}/root.crt; "

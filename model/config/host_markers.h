@@ -1,5 +1,5 @@
 // Empty files that joining creates in the data directory. Each enables behavior that an upgrade from
-// release 0.1.0 must not enable by itself. Pure; any thread.
+// release 0.1.0 must not enable automatically. Pure; any thread.
 #pragma once
 
 #include <string>

@@ -1,0 +1,40 @@
+"""New TCP connections per second between two hosts, compared with nginx and HAProxy."""
+import statistics
+
+from cases import Case, cpu_per_100k, get, loader, rate, two_hosts
+from dataplane import SERVICE
+from harness import wait_until
+from hosts import Network
+from mesh import Programs
+from peers import HaproxyPair, Nginx, NginxStreamPair
+from table import print_table
+
+ROUNDS = 5
+
+
+def connect(build: str) -> None:
+    with Network("bench", 2) as network:
+        a, b = two_hosts(network, Programs(build), SERVICE, threads=1)
+        Nginx(b.host, 8080, {"small": 1024})
+        for host in (a.host, b.host):  # so that searching for a free port does not limit any path
+            host.run(["sh", "-c", "echo 1000 >/proc/sys/net/ipv4/tcp_max_tw_buckets"])
+        haproxy, nginx = HaproxyPair(a.host, b.host, 8080), NginxStreamPair(a.host, b.host, 8080)
+        wait_until("web.mesh responds", lambda: a.curl("http://web.mesh/small", check=False)[0] == 0, 20)
+        peers = [Case("HAProxy", "127.0.0.1", haproxy.port, haproxy.daemons),
+                 Case("nginx stream", "127.0.0.1", nginx.port, nginx.daemons)]
+        mesh = Case("meshd", a.dig("web.mesh")[0], 80, (a.daemon, b.daemon))
+        cases = [Case("Direct", b.host.address, 8080), *peers, mesh]
+        load = loader(build, a.host)
+        for _ in range(ROUNDS):
+            for case in cases:
+                case.measure(load, "many", get("/small"), "--connections", 8, "--seconds", 2, "--close")
+                case.measure(load, "one", get("/small"), "--connections", 1, "--seconds", 1, "--close")
+        print_table(f"One request per connection, median of {ROUNDS} rounds",
+                    ["Path", "Connections/s, 8 clients", "CPU (µs)", "p50 / p99, 1 client (µs)", "Failed"],
+                    [[case.name, f"{case.median('many', rate):,.0f}",
+                      f"{10 * case.median('many', cpu_per_100k):.0f}", case.times("one"), case.failures()]
+                     for case in cases])
+        ratios = [rate(mesh.results["many"][n]) / max(rate(peer.results["many"][n]) for peer in peers)
+                  for n in range(ROUNDS)]
+        print(f"\nRatio to the best peer: {statistics.median(ratios):.2f} "
+              f"({min(ratios):.2f} to {max(ratios):.2f})")
