@@ -151,7 +151,7 @@ class Entries:
 
     def only_who_has_agreed(self):
         got = self.ask("https://new.test:8443/", "--insecure", at=self.b)
-        expect("Couldn't connect" in got, got)
+        expect("Failed to connect" in got, got)
         self.a.ctl("apply", "-f", self.file("{kind: api-gateway, name: door, listeners: [{name: mesh, port: 8303, protocol: http}]}"))
         wait_until("the mesh port stays the agent's", lambda: "cannot open gateway listener" in self.a.daemon.log_tail(), 20)
         return f"{self.b.name} has a service of that name, and no open port; no entry takes a port that a host has for something else"
@@ -183,7 +183,7 @@ class Entries:
         expect(self.a.ctl("config", "delete", "api-gateway", "door", check=False) == "", "a gateway is gone that has routes")
         for entry in (("http-route", "site"), ("tcp-route", "bytes"), ("api-gateway", "door")):
             self.a.ctl("config", "delete", *entry)
-        wait_until("its ports are closed", lambda: all("Couldn't connect" in self.ask(f"http://any.test:{port}/") for port in (9000, 9080, 9443)), 20)
+        wait_until("its ports are closed", lambda: all("Failed to connect" in self.ask(f"http://any.test:{port}/") for port in (9000, 9080, 9443)), 20)
         return "its ports are closed"
 
 

@@ -9,6 +9,7 @@ import os
 import signal
 import ssl
 import sys
+import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import expect  # noqa: E402
@@ -266,7 +267,9 @@ class Gateway:
         wait_until("the certificate that came late", lambda: self.call(self.c, self.a.host.address, 8445, name, certificate) == "db got ping")
         request = self.c.path("late.csr")
         self.c.run(["openssl", "req", "-new", "-key", key, "-subj", "/CN=test", "-addext", f"subjectAltName=DNS:{name}", "-out", request])
-        self.c.run(["openssl", "x509", "-req", "-in", request, "-signkey", key, "-days", "-1", "-copy_extensions", "copy", "-out", certificate])
+        self.c.run(["openssl", "x509", "-req", "-in", request, "-signkey", key, "-days", "0", "-copy_extensions", "copy", "-out", f"{certificate}.new"])
+        time.sleep(1.1)  # its one second of validity
+        os.replace(f"{certificate}.new", certificate)
         line = self.wait_logged(self.a, "expired on", f"{name}.crt")
         got = self.call(self.c, self.a.host.address, 8445, name, certificate)
         expect("certificate has expired" in got, f"a client got {got}")

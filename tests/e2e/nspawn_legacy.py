@@ -15,7 +15,7 @@ AGENT = "meshd.service"
 WEB_PORT, PLAIN_PORT = 8080, 8098  # on the first host: a service, and a program that is none
 USER = "games"  # whose cron job it is
 PROGRAMS = "programs of the control groups"
-REFUSED = "Couldn't connect to server"  # as curl says it
+REFUSED = "Failed to connect"  # as curl says it
 
 # Says who called: the agent, if the call came through the mesh.
 WHO_CALLS = """

@@ -48,10 +48,8 @@ def redis_declared_as_http(lab):
 
 @case("applications")
 def http2_declared_as_http1(lab):
-    config = Path(lab.b.host.path("nginx.conf"))
-    config.write_text(f"daemon off; master_process off; pid {config}.pid; events {{}} "
-                      "http { access_log off; server { listen 127.0.0.1:8082 http2; return 200; } }")
-    lab.start_app(["nginx", "-e", "stderr", "-c", config], 8082)
+    server = "require('http2').createServer((_, response) => response.end()).listen(8082, '127.0.0.1')"
+    lab.start_app(["node", "-e", server], 8082)
     lab.define(lab.b, "name: modern, port: 8082, protocol: http")
     lab.allow("modern")
     redeclare(lab, "name: modern, port: 8082", lab.doctor(lab.b, "protocol", "speaks only HTTP/2"))
