@@ -76,8 +76,13 @@ class PythonConsul(Family):
         return "a service whose tags others may change can still change them itself"
 
     def reports(self):
-        """This version says them by GET, which Consul refuses since 1.0."""
+        """Before 1.0, the library sends these changes as GET requests, which Consul rejects."""
         self.register("job", 1, 8080)
+        if not self.library.__version__.startswith("0."):
+            same(self.client.agent.check.ttl_fail("service:job-1"), True)
+            same(self.client.agent.checks()["service:job-1"]["Status"], "critical")
+            same(self.client.agent.service.deregister("job-1"), True)
+            return "a TTL check fails, and its service is deregistered"
         same([self.client.agent.check.ttl_fail("service:job-1"), self.client.agent.service.deregister("job-1")], [False, False])
         same(self.client.agent.checks()["service:job-1"]["Status"], "passing")
         return "changes by GET are refused and do nothing, as with Consul"

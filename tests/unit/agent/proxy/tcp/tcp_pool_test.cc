@@ -155,7 +155,7 @@ TEST_CASE("a change of trust at either agent closes pooled connections") {
     if (variant % 3 == 1) host.next.removed = std::make_shared<const RemovedNodes>(RemovedNodes{peer});
     if (variant % 3 == 2)
       host.next.revoked =
-          std::make_shared<const RevokedCertificates>(RevokedCertificates{{"03", "04"}, {peer}});
+          std::make_shared<const RevokedCertificates>(RevokedCertificates{{"3", "4"}, {peer}});
     host.publish();
     REQUIRE(site.until([&] { return pooled(site.a) + pooled(site.b) == 0; }));
     site.expect_rejected();
@@ -256,6 +256,7 @@ TEST_CASE("bytes after the end of a stream never reach an application") {
   peer.stream->write("stray bytes");
   peer.stream->shutdown_write();
   REQUIRE(site.until([&] { return site.b.closed("inbound", "PROTOCOL_ERROR") == 1; }));
+  REQUIRE(site.until([&] { return site.program.calls[0]->seen.ended; }));
   EXPECT_EQ(site.program.received(), "last");
   EXPECT_EQ(site.program.calls.size(), 1u);
 }
