@@ -14,6 +14,7 @@ namespace {
 std::size_t share_of(std::size_t limit, std::size_t workers) { return (limit + workers - 1) / workers; }
 
 ProxyLimits limits_of_worker(ProxyLimits limits, std::size_t workers) {
+  limits.pooled_max = share_of(std::min(limits.pooled_max, limits.connections_max / 16), workers);
   limits.inbound_pending_max = share_of(limits.inbound_pending_max, workers);
   limits.outbound_pending_max = share_of(limits.outbound_pending_max, workers);
   return limits;

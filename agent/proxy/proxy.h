@@ -54,6 +54,7 @@ inline constexpr std::size_t kConnectionsPerServiceMax = 16'384;  // of one prox
 inline constexpr std::size_t kQueuedBytesMax = 256 * 1024 * 1024;  // of one proxy, that wait for slow readers
 inline constexpr std::size_t kInboundPendingMax = 4'096;          // of one proxy, not past their preface
 inline constexpr std::size_t kOutboundPendingMax = 2'048;         // of one proxy, being set up; fewer than another host lets be
+inline constexpr std::size_t kPooledConnectionsMax = 1'024;       // of one proxy, idle between agents
 inline constexpr std::size_t kConnectionsListedMax = 10'000;      // in one answer
 
 struct ProxyLimits {
@@ -71,6 +72,8 @@ struct ProxyLimits {
   Duration dial_time = seconds(1);        // a program on this host
   Duration outside_dial_time = seconds(4);  // one on a machine without an agent, or called by TLS: with its handshake
   Duration bind_retry = seconds(5);       // an upstream's or ingress's address that could not be opened
+  std::size_t pooled_max = kPooledConnectionsMax;
+  Duration pool_status_timeout = milliseconds(500);  // then a new connection replaces the pooled one
   Duration pool_idle_timeout = seconds(15);  // of a TCP connection between agents that carries no stream
 };
 

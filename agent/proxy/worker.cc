@@ -196,9 +196,8 @@ void Worker::accept_inbound(std::unique_ptr<net::Stream> stream) {
 }
 
 void Worker::accept_pooled(PooledConnection connection, ByteView data) {
-  if (full(Direction::Inbound, connection.stream->remote())) return;
-  const std::string host = host_of(connection.stream->remote());
-  add(std::make_unique<InboundConnection>(*this, std::move(connection), data, host));
+  metrics_.accepted(Direction::Inbound);  // the caller is known, so its own budget applies instead of its host's
+  add(std::make_unique<InboundConnection>(*this, std::move(connection), data));
 }
 
 // Registered before anything is decided, so that no change of policy can slip between decision and registration.

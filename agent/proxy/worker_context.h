@@ -124,7 +124,7 @@ class WorkerContext {
   HttpPools http_{*this};
   TcpPool tcp_pool_{
       loop_,
-      {std::min(kPooledConnectionsMax, limits().connections_max / 64), limits().pool_idle_timeout},
+      {limits().pooled_max, limits().pool_idle_timeout},
       metrics_.families(),
       [this](PooledConnection connection, ByteView data) { accept_pooled(std::move(connection), data); }};
   PartyShares shares_{budgets_.queue};

@@ -15,7 +15,7 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import expect, run, wait_until  # noqa: E402
 from mesh import MeshHost, run_steps  # noqa: E402
-from proxy_counts import proxy_counts  # noqa: E402
+from proxy_counts import proxy_counts, proxy_metric, unpooled_descriptors  # noqa: E402
 
 PROGRAM = os.path.join(os.path.dirname(os.path.abspath(__file__)), "connections.py")
 DESCRIPTORS = 262144  # as our unit files have it
@@ -76,7 +76,7 @@ class Connections:
     # ---- what is left ----
 
     def descriptors(self, host):
-        return len(os.listdir(f"/proc/{host.daemon.pid}/fd"))
+        return unpooled_descriptors(host)
 
     def warm(self):
         """The first connections leave what stays for good: certificates' sessions, handles of metrics, buffers of threads."""
@@ -84,6 +84,7 @@ class Connections:
             self.sequence(at, 200)
             self.hold(at, 200, lambda: None)
         self.settled()
+        expect(proxy_metric(self.a, "reused_connections_total") > 0, "no connection between the agents was reused")
         self.before = {host: (self.descriptors(host), host.daemon.memory_mib()) for host in self.hosts}
         return ", ".join(f"{host.name}: {count} descriptors, {memory:.0f} MiB" for host, (count, memory) in self.before.items())
 
@@ -102,13 +103,16 @@ class Connections:
     def nothing_left(self, what, made):
         """made: calls something that makes connections; what: (host, direction) -> how many each shall have had."""
         earlier = self.settled()
+        replaced_before = proxy_metric(self.a, "reuse_failures_total")
         result = made()
         now = self.settled()
+        replaced = proxy_metric(self.a, "reuse_failures_total") - replaced_before
         for where, count in now.items():
             new = count.accepted - earlier[where].accepted
-            expect(new == what.get(where, 0), f"{where[0].name}, {where[1]}: {new} connections, not {what.get(where, 0)}")
+            abandoned = replaced if where[1] == "inbound" else 0  # on a busy machine, reuse can time out
+            expect(0 <= new - what.get(where, 0) <= abandoned, f"{where[0].name}, {where[1]}: {new} connections, not {what.get(where, 0)}")
             odd = {reason: number - earlier[where].closed.get(reason, 0) for reason, number in count.closed.items() if reason != "CONNECTED"}
-            expect(not any(odd.values()), f"{where[0].name}, {where[1]}: {odd}")
+            expect(sum(odd.values()) <= abandoned, f"{where[0].name}, {where[1]}: {odd}")
         return f"{result}; {self.as_before()}"
 
     def as_before(self):

@@ -20,6 +20,7 @@ from cases import Case, get, loader, rate  # noqa: E402
 from harness import expect, wait_until  # noqa: E402
 from mesh import MeshHost, run_steps  # noqa: E402
 from peers import Nginx  # noqa: E402
+from proxy_counts import unpooled_descriptors  # noqa: E402
 
 SERVICE = "services: [{name: web, port: 8080}]\n"
 SHARE = 0.5             # of what the machine carries at most
@@ -148,7 +149,7 @@ class Endurance:
                 next_rotation += ROTATE_SECONDS
             if now >= next_sample:
                 for host, taken in samples.items():
-                    taken.append((host.daemon.memory_mib("RssAnon"), len(os.listdir(f"/proc/{host.daemon.pid}/fd"))))
+                    taken.append((host.daemon.memory_mib("RssAnon"), unpooled_descriptors(host)))
                 next_sample += SAMPLE_SECONDS
             time.sleep(0.2)
         for load in loads:

@@ -1,6 +1,7 @@
 """What an agent's metrics say of the data plane's connections."""
 
 import dataclasses
+import os
 import re
 
 
@@ -25,3 +26,13 @@ def proxy_counts(mesh_host):
         else:
             count.closed[labels["reason"]] = count.closed.get(labels["reason"], 0) + number
     return counts
+
+
+def proxy_metric(mesh_host, name):
+    text = mesh_host.host.run(["curl", "-sS", "http://127.0.0.1:8500/metrics"])[1]
+    return int(float(re.search(rf"^meshd_proxy_{name} (\S+)$", text, re.MULTILINE).group(1)))
+
+
+def unpooled_descriptors(mesh_host):
+    """Too high, never too low, if pooled connections time out during the call."""
+    return len(os.listdir(f"/proc/{mesh_host.daemon.pid}/fd")) - proxy_metric(mesh_host, "pooled_connections")

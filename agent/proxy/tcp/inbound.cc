@@ -26,11 +26,10 @@ std::shared_ptr<const net::TlsIdentity> select_identity(const ProxySnapshot& sna
 InboundConnection::InboundConnection(WorkerContext& worker, std::unique_ptr<net::Stream> accepted, std::string host)
     : Connection(worker, Direction::Inbound), accepted_(std::move(accepted)), pending_host_(std::move(host)) {}
 
-InboundConnection::InboundConnection(WorkerContext& worker, PooledConnection pooled, ByteView data, std::string host)
+InboundConnection::InboundConnection(WorkerContext& worker, PooledConnection pooled, ByteView data)
     : Connection(worker, Direction::Inbound),
       pooled_(std::make_unique<PooledConnection>(std::move(pooled))),
-      early_(data),
-      pending_host_(std::move(host)) {}
+      early_(data) {}
 
 InboundConnection::~InboundConnection() = default;
 

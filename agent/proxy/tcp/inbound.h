@@ -25,7 +25,7 @@ class InboundConnection final : public Connection, net::StreamObserver {
   // host: for which the connection is counted while it is pending.
   InboundConnection(WorkerContext& worker, std::unique_ptr<net::Stream> accepted, std::string host);
   // The next stream of a pooled connection. data: the start of its preface.
-  InboundConnection(WorkerContext& worker, PooledConnection pooled, ByteView data, std::string host);
+  InboundConnection(WorkerContext& worker, PooledConnection pooled, ByteView data);
   ~InboundConnection() override;
 
   void start() override;

@@ -2,6 +2,7 @@
 
 #include "agent/proxy/worker_context.h"
 #include "net/loop/loop.h"
+#include "net/socket/tcp_limits.h"
 #include "net/tls/tls_stream.h"
 
 namespace mesh::proxy {
@@ -25,14 +26,17 @@ RemoteDial::RemoteDial(WorkerContext& worker, const std::string& source, HostTar
   stream_ = std::move(pooled->stream);
   peer_ = std::move(pooled->peer);
   lease_ = pooled->lease;
-  send_preface({}, std::min(target_.deadline, loop_.now() + worker.limits().attempt_time));
+  send_preface({}, std::min(target_.deadline, loop_.now() + worker.limits().pool_status_timeout));
 }
 
 RemoteDial::~RemoteDial() = default;
 
-// Also replaces a pooled connection that turned out to be closed. That does not count against the instance.
+// Also replaces a pooled connection that is closed or does not respond. That does not count against the instance.
 void RemoteDial::connect() {
-  if (stream_) stream_->reset();
+  if (reused_) {
+    worker_.metrics().families().reuse_failures.add();
+    stream_->reset();
+  }
   stream_.reset();
   lease_.reset();
   reused_ = false;
@@ -98,10 +102,10 @@ void RemoteDial::on_failed(const Error& error) {
   fail({ReasonCode::HostUnreachable, error.message, {}});
 }
 
-// The last attempt has time left for a new connection. Earlier ones move on to another instance.
+// Only a new connection can tell a dead host from lost NAT state or a slow application.
 void RemoteDial::status_timed_out() {
-  if (reused_) worker_.tcp_pool().discard(net::Endpoint(target_.host));
-  if (reused_ && loop_.now() < attempt_deadline(target_, asked_at_)) return connect();
+  if (reused_ && !net::is_delivered(stream_->descriptor())) worker_.tcp_pool().discard(net::Endpoint(target_.host));
+  if (reused_ && loop_.now() < target_.deadline) return connect();
   fail({ReasonCode::HostTimeout, "timed out waiting for the destination agent's status", {}});
 }
 

@@ -19,7 +19,6 @@
 
 namespace mesh::proxy {
 
-inline constexpr std::size_t kPooledConnectionsMax = 1'024;  // per worker
 inline constexpr Duration kPooledConnectionAgeMax = minutes(10);
 
 // How long the result of a handshake may be used for new streams.

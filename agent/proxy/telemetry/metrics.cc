@@ -73,9 +73,11 @@ ProxyMetrics::ProxyMetrics(MetricRegistry& registry)
       http_rests(registry.counter({.name = "meshd_proxy_http_rests_total",
                                    .help = "Times the HTTP state of an idle HTTP/1.1 connection was freed."})),
       pooled(registry.gauge({.name = "meshd_proxy_pooled_connections",
-                             .help = "Idle TCP connections to and from other agents, kept for reuse."})),
+                             .help = "Idle pooled TCP connections to and from other agents."})),
       reused(registry.counter({.name = "meshd_proxy_reused_connections_total",
-                               .help = "Outbound TCP attempts that took a pooled connection."})),
+                               .help = "Outbound TCP attempts that reused a pooled connection."})),
+      reuse_failures(registry.counter({.name = "meshd_proxy_reuse_failures_total",
+                                       .help = "Pooled TCP connections that were replaced because they failed or timed out on reuse."})),
       attempt_failures(registry.counters(expiring(
           "meshd_proxy_attempt_failures_total",
           "Failed connection or HTTP request attempts to an instance.",

@@ -44,6 +44,7 @@ struct ProxyMetrics {
   Counter http_rests;
   Gauge pooled;
   Counter reused;
+  Counter reuse_failures;
   CounterFamily attempt_failures;    // destination, reason
   CounterFamily ejections;           // destination, cause
   HistogramFamily setup_seconds;     // direction: from accept to relay

@@ -57,7 +57,7 @@ TEST_CASE("bytes on their way, an end that came and the keys go from process to 
 TEST_CASE("a stream on a reused connection survives a restart of either agent at any stage") {
   for (int stage = 0; stage < 6; ++stage) {
     CAPTURE(stage);
-    TwoHosts two;
+    TwoHosts two({.pool_status_timeout = hours(1)});
     CallingProgram first(two.loop, two.a.mesh_address());
     first.stream->shutdown_write();
     REQUIRE(two.until([&] { return two.program.calls.size() == 1; }));

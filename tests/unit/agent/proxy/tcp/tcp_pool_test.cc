@@ -11,7 +11,7 @@ using model::IntentionAction;
 double pooled(const Host& host) { return host.metric("meshd_proxy_pooled_connections"); }
 
 struct Site : TwoHosts {
-  using TwoHosts::TwoHosts;
+  explicit Site(const ProxyLimits& limits = {.pool_status_timeout = hours(1)}) : TwoHosts(limits) {}
 
   // One complete stream, which must deliver exactly these bytes.
   void exchange(ByteView request = "request", ByteView response = "response", bool client_first = true) {
@@ -180,13 +180,14 @@ TEST_CASE("a connection with an expired certificate is not reused") {
 
 TEST_CASE("a dead pooled connection is replaced without loss, replay or blame") {
   for (const bool resets : {true, false}) {
-    Site site({.attempt_time = milliseconds(100)});
+    Site site({.pool_status_timeout = resets ? Duration(hours(1)) : milliseconds(50)});
     Middlebox middlebox(site);
     site.exchange("first");
     middlebox.forget(resets);
     site.exchange("second");
     EXPECT_EQ(site.reused(), 1);
     EXPECT_EQ(site.program.received(), "firstsecond");
+    EXPECT_EQ(site.a.metric("meshd_proxy_reuse_failures_total"), 1);
     EXPECT_EQ(site.a.metric("meshd_proxy_attempt_failures_total"), 0);
   }
 }
@@ -228,7 +229,7 @@ TEST_CASE("idle connections time out") {
 }
 
 TEST_CASE("the pool's size is limited") {
-  Site site({.connections_max = 128});
+  Site site({.pooled_max = 2});
   std::list<CallingProgram> clients;
   for (int n = 0; n < 5; ++n) clients.emplace_back(site.loop, site.a.mesh_address()).stream->shutdown_write();
   REQUIRE(site.until([&] { return site.program.calls.size() == 5; }));
