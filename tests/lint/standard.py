@@ -15,6 +15,7 @@ from pathlib import Path
 RELEASE = "3111cf2a"
 SKIPPED = 77
 PROGRAMS = {"clang-format": "clang-format-19"}
+TIDY_UNITS = ["tests/fuzz/", "tests/", "bench/", "packaging/"]  # everything else is one more unit
 CXX_FLAGS = ["-std=c++20", "-w", "-D_FILE_OFFSET_BITS=64", "-include", "base/pch/pch.h"]
 
 
@@ -47,31 +48,29 @@ def language(path):
     return None
 
 
-def tidy_units(root, files, build):
-    """Groups the files by build target. One run per group parses their shared headers only once."""
-    targets = json.loads((build / "meson-info/intro-targets.json").read_text()) if build else []
-    left = {path for path in files if not path.endswith((".c", ".bpf.h"))}
-    headers = {path for path in left if path.endswith(".h")}
-    left -= headers
+def tidy_units(files):
+    """Most of a run's time goes to shared headers, so the files are checked in a few large units.
+
+    As in a unity build, file-local names must be unique in their namespace.
+    """
     units = collections.defaultdict(list)
-    for target in targets:
-        for part in target["target_sources"]:
-            sources = {str(source) for source in part.get("sources", [])}
-            for unity in (path for path in part.get("generated_sources", []) if "-unity" in path):
-                included = re.findall(r"#include ?<(.*)>", Path(unity).read_text())
-                sources |= {str(Path(path).resolve()) for path in included}
-            if part.get("language") != "cpp":
-                continue
-            defines = tuple(word for word in part["parameters"] if word.startswith("-D"))
-            for path in sorted(path for path in left if str(root / path) in sources):
-                units[target["id"], defines].append(path)
-                left.remove(path)
-    for path in sorted(left):
-        units[path, ()].append(path)
-    text = "".join((root / path).read_text() for unit in units.values() for path in unit)
-    for header in sorted(path for path in headers if f'#include "{path}"' not in text):
-        units["headers", ()].append(header)
-    return [(defines, unit) for (_, defines), unit in units.items()]
+    for path in files:
+        if path.endswith((".c", ".bpf.h")):
+            continue
+        units[next((folder for folder in TIDY_UNITS if path.startswith(folder)), "")].append(path)
+    return list(units.values())
+
+
+def build_defines(build):
+    targets = json.loads((build / "meson-info/intro-targets.json").read_text()) if build else []
+    return sorted({word for target in targets for part in target["target_sources"]
+                   if part.get("language") == "cpp" for word in part["parameters"] if word.startswith("-D")})
+
+
+def include_in_unit(number, path):
+    """Renames the entry points, since a unit can hold several programs."""
+    return (f"#define main(...) main{number}(__VA_ARGS__)\n#define LLVMFuzzerTestOneInput fuzz{number}\n"
+            f'#include "{path}"\n#undef main\n#undef LLVMFuzzerTestOneInput\n')
 
 
 def mbedtls_flags(build):
@@ -84,11 +83,11 @@ def mbedtls_flags(build):
 
 def clang_tidy(root, files, build, scratch):
     only_new = json.dumps([{"name": f"/{path}"} for path in files])
-    for number, (defines, unit) in enumerate(tidy_units(root, files, build)):
+    for number, unit in enumerate(tidy_units(files)):
         source = scratch / f"unit{number}.cc"
-        source.write_text("".join(f'#include "{path}"\n' for path in unit))
+        source.write_text("".join(include_in_unit(*each) for each in enumerate(unit)))
         yield ["clang-tidy", "--quiet", "--config-file=.clang-tidy", f"--line-filter={only_new}", source,
-               "--", f"-I{root}", *mbedtls_flags(build), *CXX_FLAGS, *defines]
+               "--", f"-I{root}", *mbedtls_flags(build), *CXX_FLAGS, *build_defines(build)]
 
 
 def mypy(root, files, build, scratch):
