@@ -4,6 +4,10 @@ programs = [meshd, meshd_server, meshctl, meshd_steer, meshd_netns]
 needs_hosts = ['root', 'namespaces']
 needs_bpf = needs_hosts + ['bpf']
 
+if meson.is_cross_build()
+  together += ['optimization=0']  # these tests run once, so compiling them is what takes time
+endif
+
 subdir('sim')
 subdir('fuzz')
 subdir('lint')
