@@ -219,3 +219,14 @@ fuzz_one() {
   tail -n 30 "$folder/log"
   return 1
 }
+
+# unpack_kernel FOLDER SUITE ARCH [PACKAGE...]: unpacks Debian's cloud kernel and the packages into that absolute path.
+unpack_kernel() (
+  download=$1.download
+  rm -rf "$download"
+  private_apt "$download" "$2" "$3" && cd "$download" &&
+    image=$(apt-cache "${apt[@]}" depends "linux-image-cloud-$3" | grep -o 'linux-image-[0-9].*') &&
+    apt-get "${apt[@]}" download "$image" "${@:4}" || exit 1
+  for package in ./*.deb; do dpkg-deb -x "$package" tree || exit 1; done
+  mv tree "$1" && rm -rf "$download"
+)

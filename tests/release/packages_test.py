@@ -1,4 +1,4 @@
-"""A part of scripts/platforms. Arguments: the release folder, and a conda environment with glibc 2.34."""
+"""A part of scripts/platforms. Arguments: the release, a conda prefix with glibc 2.34, an arm64 kernel."""
 
 import contextlib
 import json
@@ -12,7 +12,7 @@ from harness import Steps, expect, run, wait_until  # noqa: E402
 from hosts import Network  # noqa: E402
 
 ROOT = Path(__file__).resolve().parents[2]
-DIST, CONDA = map(Path, sys.argv[1:])
+DIST, CONDA, ARM64 = map(Path, sys.argv[1:])
 RELEASED = [DIST / line.split()[1] for line in (DIST / "SHA256SUMS").read_text().splitlines()]
 SERVICES = {"services": [{"name": "api", "port": 8080, "protocol": "http"},
                          {"name": "web", "upstreams": [{"name": "api", "bind": "127.0.0.1:9080"}]}]}
@@ -45,21 +45,21 @@ def contents(arch, cpu):
         return f"{len(components)} components"
 
 
-def carry_a_request(launcher, prefix):
-    """Returns the version. `launcher` runs a program, which sees the packages' files under `prefix`."""
+def carry_a_request(launcher):
+    """Returns the version. `launcher` runs a program in the unpacked packages."""
     with Network("release", 1) as network:
-        host, server = network.hosts[0], f"{prefix}/usr/sbin/meshd-server"
+        host, server = network.hosts[0], "/usr/sbin/meshd-server"
 
         def get(url):
             return host.run(["curl", "-s", "--compressed", url], check=False)[1]
         host.start([sys.executable, str(ROOT / "examples/app.py"), "api", "8080"], "api")
-        host.start([*launcher, server, "dev", "--services", f"{prefix}/services.yaml"], "meshd")
+        host.start([*launcher, server, "dev", "--services", "/services.yaml"], "meshd")
         wait_until("a proxied response", lambda: "hello from api" in get("127.0.0.1:9080"), 90, 0.2)
         expect("<script" in get("127.0.0.1:8500/ui/"), "the web UI is missing")
-        host.run([*launcher, f"{prefix}/usr/bin/meshctl", "intentions", "deny", "web", "api"], timeout=60)
+        host.run([*launcher, "/usr/bin/meshctl", "intentions", "deny", "web", "api"], timeout=60)
         wait_until("a denial", lambda: "DENIED_BY_INTENTION" in get("127.0.0.1:9080"), 30, 0.2)
         for program in ("meshd-steer", "meshd"):
-            version = host.run([*launcher, f"{prefix}/usr/sbin/{program}", "version"], timeout=60)[1].strip()
+            version = host.run([*launcher, f"/usr/sbin/{program}", "version"], timeout=60)[1].strip()
         expect("commit " in version and "mbedTLS 3.6" in version, version)
         return version
 
@@ -76,12 +76,27 @@ def oldest_glibc():
         launcher = ["unshare", "--mount", "sh", "-c", enter, str(tree)]
         banner = run([*launcher, "/lib64/libc.so.6"])[1]
         expect("version 2.34" in banner, banner)
-        return carry_a_request(launcher, "")
+        return carry_a_request(launcher)
 
 
 def arm64():
+    """Boots a whole system, because qemu's user mode lacks the sock_diag calls that identify callers."""
     with unpacked_rpms("aarch64") as tree:
-        return carry_a_request(["qemu-aarch64", "-L", "/usr/aarch64-linux-gnu"], tree)
+        shutil.copytree(ARM64 / "bin", tree / "bin")
+        (tree / "lib").mkdir()
+        for name in ("ld-linux-aarch64.so.1", "libc.so.6", "libm.so.6", "libresolv.so.2", "libgcc_s.so.1"):
+            shutil.copy(f"/usr/aarch64-linux-gnu/lib/{name}", tree / "lib")
+        for module in ARM64.glob("lib/modules/*/kernel/net/ipv4/*_diag.ko"):
+            shutil.copy(module, tree)
+        shutil.copy(ROOT / "tests/release/arm64_init", tree / "init")
+        run(["sh", "-c", 'cd "$0" && find . ! -name initrd | cpio -oH newc >initrd', str(tree)], timeout=60)
+        kernel = next(ARM64.glob("boot/vmlinuz-*"))
+        machine = "-M virt -cpu neoverse-n1 -m 2048 -nic none -display none -serial stdio -no-reboot".split()
+        output = run(["qemu-system-aarch64", *machine, "-kernel", str(kernel), "-initrd", f"{tree}/initrd",
+                      "-append", "quiet panic=-1"], timeout=600)[1]
+        for text in ("hello from api", "text/html", "403 Forbidden", "mbedTLS 3.6"):
+            expect(text in output, f"the guest did not print {text!r}:\n{output}")
+        return f"allowed, then denied, on {kernel.name}"
 
 
 steps = Steps()
