@@ -32,8 +32,8 @@ def connect(build: str) -> None:
         print_table(f"One request per connection, median of {ROUNDS} rounds",
                     ["Path", "Connections/s, 8 clients", "CPU (µs)", "p50 / p99, 1 client (µs)", "Failed"],
                     [[case.name, f"{case.median('many', rate):,.0f}",
-                      f"{10 * case.median('many', cpu_per_100k):.0f}", case.times("one"), case.failures()]
-                     for case in cases])
+                      f"{10 * case.median('many', cpu_per_100k):.0f}", case.times("one"),
+                      str(case.failures())] for case in cases])
         ratios = [rate(mesh.results["many"][n]) / max(rate(peer.results["many"][n]) for peer in peers)
                   for n in range(ROUNDS)]
         print(f"\nRatio to the best peer: {statistics.median(ratios):.2f} "

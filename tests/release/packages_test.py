@@ -8,6 +8,7 @@ import tempfile
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
+from arm64_guest import run_in_guest  # noqa: E402
 from harness import Steps, expect, run, wait_until  # noqa: E402
 from hosts import Network  # noqa: E402
 
@@ -79,24 +80,29 @@ def oldest_glibc():
         return carry_a_request(launcher)
 
 
+ARM64_REQUESTS = """
+expect() {
+  for _ in $(seq 120); do
+    wget -qS -O- --header 'Accept-Encoding: gzip' "http://127.0.0.1:$2" 2>&1 | grep -a "$1" && return
+    sleep 1
+  done
+  false
+}
+echo 'hello from api' >/tmp/index.html
+httpd -p 127.0.0.1:8080 -h /tmp
+meshd-server dev --services /services.yaml &
+expect 'hello from api' 9080/
+expect text/html 8500/ui/
+meshctl intentions deny web api
+expect '403 Forbidden' 9080/
+meshd version | grep 'mbedTLS 3.6'
+"""
+
+
 def arm64():
-    """Boots a whole system, because qemu's user mode lacks the sock_diag calls that identify callers."""
     with unpacked_rpms("aarch64") as tree:
-        shutil.copytree(ARM64 / "bin", tree / "bin")
-        (tree / "lib").mkdir()
-        for name in ("ld-linux-aarch64.so.1", "libc.so.6", "libm.so.6", "libresolv.so.2", "libgcc_s.so.1"):
-            shutil.copy(f"/usr/aarch64-linux-gnu/lib/{name}", tree / "lib")
-        for module in ARM64.glob("lib/modules/*/kernel/net/ipv4/*_diag.ko"):
-            shutil.copy(module, tree)
-        shutil.copy(ROOT / "tests/release/arm64_init", tree / "init")
-        run(["sh", "-c", 'cd "$0" && find . ! -name initrd | cpio -oH newc >initrd', str(tree)], timeout=60)
-        kernel = next(ARM64.glob("boot/vmlinuz-*"))
-        machine = "-M virt -cpu neoverse-n1 -m 2048 -nic none -display none -serial stdio -no-reboot".split()
-        output = run(["qemu-system-aarch64", *machine, "-kernel", str(kernel), "-initrd", f"{tree}/initrd",
-                      "-append", "quiet panic=-1"], timeout=600)[1]
-        for text in ("hello from api", "text/html", "403 Forbidden", "mbedTLS 3.6"):
-            expect(text in output, f"the guest did not print {text!r}:\n{output}")
-        return f"allowed, then denied, on {kernel.name}"
+        expect(*run_in_guest(ARM64, tree, ARM64_REQUESTS))
+        return "allowed, then denied"
 
 
 steps = Steps()
