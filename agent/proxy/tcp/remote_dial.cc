@@ -49,6 +49,9 @@ void RemoteDial::secured(std::variant<SecuredHost, DialFailure> result) {
   loop_.destroy_later(std::move(dial_));
   if (auto* failure = std::get_if<DialFailure>(&result)) return fail(std::move(*failure));
   auto& host = std::get<SecuredHost>(result);
+  // Check the peer now, because the client's first bytes are sent with the preface.
+  const auto removed = removed_roots(target_.trust.get(), worker_.snapshot()->identities->trust.get());
+  if (auto fault = worker_.admission().recheck_peer(host.peer, removed)) return fail({fault->reason, std::move(fault->text), {}});
   stream_ = std::move(host.stream);
   peer_ = std::move(host.peer);
   answer_time_ = host.connect_time;
