@@ -49,7 +49,7 @@ const RouteChain::Rule& rule(const GatewayPort& port, std::string host, std::str
 
 template <class... Request>
 std::string sent(const GatewayPort& port, Request... request) {
-  const RouteChain::Rule& found = rule(port, request...);
+  const RouteChain::Rule found = rule(port, request...);
   return answers_itself(found.route->destination) ? std::to_string(found.route->destination.direct_response.status) : describe_ways(found);
 }
 
@@ -144,7 +144,7 @@ TEST_CASE("a rule shares its requests by weight, then by the splitters of its se
       response_filters: {headers: [{remove: [server]}]}
       services: [{name: a, weight: 3, filters: {headers: [{add: {by: backend}}]}}, {name: b, filters: {url_rewrite: {path: /v2/}}}]
 )");
-  const RouteChain::Rule& found = rule(all[0], "h", "/api/x");
+  const RouteChain::Rule found = rule(all[0], "h", "/api/x");
   EXPECT_EQ(describe_ways(found), "60 % to a; 15 % to c; 25 % to b; /api/ becomes /");
   EXPECT_EQ(found.shares.back().draws_end, RouteChain::kDraws);
   Headers headers{{"By", "client"}};
