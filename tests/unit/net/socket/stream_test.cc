@@ -127,16 +127,16 @@ TEST_CASE("a peer that takes some bytes, but too few, fails the stream with Time
   StreamPair pair(loop);
   OneRead slow(*pair.b);
   pair.b->set_observer(&slow);
-  pair.a->set_options(StreamOptions{.write_stall_max = milliseconds(20), .write_bytes_min = 1u << 30});
   pair.a->write(Bytes(60 << 20, 'x'));
   Timer read_on(loop, [&] {
     pair.b->resume_reading();
     read_on.start_after(milliseconds(1));
   });
   read_on.start_after(Duration::zero());
+  REQUIRE(wait_for(loop, [&] { return slow.bytes > 0; }));
+  pair.a->set_options(StreamOptions{.write_stall_max = milliseconds(20), .write_bytes_min = 1u << 30});
   REQUIRE(wait_for(loop, [&] { return pair.at_a.failure.has_value(); }));
   EXPECT_EQ(pair.at_a.failure->code, Code::Timeout);
-  EXPECT_GT(slow.bytes, 0u);
 }
 
 TEST_CASE("a reset is told apart from an end") {
