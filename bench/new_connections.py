@@ -3,7 +3,7 @@ import statistics
 
 from cases import Case, cpu_per_100k, get, loader, rate, two_hosts
 from dataplane import SERVICE
-from harness import wait_until
+from harness import expect, wait_until
 from hosts import Network
 from mesh import Programs
 from peers import HaproxyPair, Nginx, NginxStreamPair
@@ -29,11 +29,12 @@ def connect(build: str) -> None:
             for case in cases:
                 case.measure(load, "many", get("/small"), "--connections", 8, "--seconds", 2, "--close")
                 case.measure(load, "one", get("/small"), "--connections", 1, "--seconds", 1, "--close")
+                expect(case.failures() == 0, f"{case.failures()} requests through {case.name} failed")
         print_table(f"One request per connection, median of {ROUNDS} rounds",
-                    ["Path", "Connections/s, 8 clients", "CPU (µs)", "p50 / p99, 1 client (µs)", "Failed"],
+                    ["Path", "Connections/s, 8 clients", "CPU (µs)", "p50 / p99, 1 client (µs)"],
                     [[case.name, f"{case.median('many', rate):,.0f}",
-                      f"{10 * case.median('many', cpu_per_100k):.0f}", case.times("one"),
-                      str(case.failures())] for case in cases])
+                      f"{10 * case.median('many', cpu_per_100k):.0f}", case.times("one")]
+                     for case in cases])
         ratios = [rate(mesh.results["many"][n]) / max(rate(peer.results["many"][n]) for peer in peers)
                   for n in range(ROUNDS)]
         print(f"\nRatio to the best peer: {statistics.median(ratios):.2f} "
