@@ -23,6 +23,13 @@ const find = (root) => [...root.querySelectorAll(selector)].find((each) =>
   && each.ariaDisabled !== 'true' && (!row || each.closest('tr, li')?.textContent.includes(row)));
 return find(scope) ?? (scope.open ? null : find(document));
 """
+# A status update can disable a button between finding and activating it.
+WATCH_CLICK = """
+const element = arguments[0];
+window.clickIgnored = false;
+element.addEventListener('click', () => window.clickIgnored = element.ariaDisabled === 'true',
+                         {capture: true, once: true});
+"""
 AXE = """
 axe.run({runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa'], preload: false,
          resultTypes: ['violations']}).then(({violations}) => arguments[0](
@@ -101,6 +108,7 @@ class Browser:
         def activate():
             element = self.find("a, button, [role=button]", name, row)
             try:
+                self.run(WATCH_CLICK, element)
                 if self.keyboard_only:
                     self.tab_to(element)
                     self.press(Keys.ENTER)
@@ -108,7 +116,7 @@ class Browser:
                     element.click()
             except StaleElementReferenceException:  # a live update replaced it
                 return False
-            return True
+            return not self.run("return window.clickIgnored")
         wait_until(f"activating {name!r}", activate, 45)
 
     def fill(self, label, text):
