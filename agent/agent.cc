@@ -48,7 +48,7 @@ Agent::Agent(net::Loop& loop, net::RpcChannel& channel, Rng rng, const AgentOpti
       on_view_(std::move(on_view)),
       local_(options.node),
       servers_(loop, channel, rng.fork()),
-      link_({loop, channel, servers_}, rng.fork(), local_, [this] { catalog_changed(); }),
+      link_({loop, channel, servers_, options.shared_catalog}, rng.fork(), local_, [this] { catalog_changed(); }),
       checks_(loop, rng.fork(),
               {.on_result = [this](const std::string& id, model::CheckStatus status,
                                    std::string_view output) { check_result(id, status, output); },
@@ -393,7 +393,8 @@ void Agent::publish() {
                                                     .made_at = servers_now(),
                                                     .kv_bytes = kv_bytes_,
                                                     .kv_bytes_max = kv_bytes_max_,
-                                                    .listening = listening_});
+                                                    .listening = listening_,
+                                                    .demand = link_.demand()});
   view_ = std::move(next);
   on_view_(view_);
 }

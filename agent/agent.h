@@ -55,6 +55,7 @@ struct AgentOptions {
   std::string script_socket{};  // see CheckRunner
   std::function<Status()> may_leave{};  // its error rejects a leave request; may be empty
   bool legacy_sidecars = false;         // use only the registered address of a service, as 0.1.0 did
+  std::shared_ptr<const Monitor<model::Catalog>> shared_catalog{};  // of the server in this process, if any
 };
 
 class Agent {

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 
+#include "agent/state/demand.h"
 #include "agent/state/local_state.h"
 #include "agent/membership/member.h"
 #include "agent/membership/user_events.h"
@@ -37,6 +38,17 @@ struct AgentView {
   WallTime made_at{};  // by the servers' clock, as far as it is known
   std::uint64_t kv_bytes = 0, kv_bytes_max = 0;  // what keys take at the servers, and may take; 0: not known
   std::shared_ptr<const ListenAddresses> listening = nullptr;  // null until the listeners are open
+  std::shared_ptr<CatalogDemand> demand = nullptr;  // null if nothing can be loaded
+
+  // Records the use of a topic, and returns whether this view has it. If not, it is being loaded.
+  bool use(const model::Topic& topic) const {
+    if (demand != nullptr) demand->use(topic);
+    return catalog.holds(topic);
+  }
+  // Call this before waiting for a view of that index.
+  void await_index(std::uint64_t index) const {
+    if (demand != nullptr && index > catalog.index()) demand->await_index(index);
+  }
 };
 using AgentViewPtr = std::shared_ptr<const AgentView>;
 

@@ -99,6 +99,11 @@
   M(WatchDeltaDropped, "mesh: who subscribes again lacks the first changes since then") \
   M(WatchNotResumed, "mesh: a watch stream that was full is not resumed when it has room") \
   M(WatchServerBehind, "mesh: an agent takes an older catalog from a server that is behind") \
+  M(TopicMissesNodeChange, "mesh: a node's change does not reach the subscribers of its services") \
+  M(TopicResumedBlindly, "mesh: a resumed topic is kept without comparing its hash") \
+  M(TopicRowsLeak, "mesh: an agent keeps rows that have left its topics") \
+  M(TopicDropsSharedRows, "mesh: dropping a topic removes rows that another topic needs") \
+  M(TopicAssumedLoaded, "mesh: a service that is not loaded is reported as having no instances") \
   M(SnapshotMerged, "mesh: a catalog that comes anew does not take away what it lacks") \
   M(SyncForgetsRemovals, "mesh: anti-entropy leaves in the catalog what runs no more") \
   M(SyncRestsForEver, "mesh: anti-entropy does not look at what others write") \

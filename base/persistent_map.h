@@ -82,6 +82,15 @@ class PersistentMap {
 
   void clear() { entries_.clear(); }
 
+  // Calls visit(key, const V* before, const V* after); see PersistentSet.
+  template <class Visitor>
+  void each_difference(const PersistentMap& older, Visitor visit) const {
+    entries_.each_difference(older.entries_, [&](const Entry* before, const Entry* after) {
+      visit((after != nullptr ? after : before)->key(), before == nullptr ? nullptr : &before->pair.second,
+            after == nullptr ? nullptr : &after->pair.second);
+    });
+  }
+
   // As PersistentSet has them.
   [[nodiscard]] bool same_version(const PersistentMap& other) const { return entries_.same_version(other.entries_); }
   void check_shape() const { entries_.check_shape(); }

@@ -143,6 +143,30 @@ class PersistentSet {
   // True if both are the same version of the same set: a cheap, sufficient test of equality.
   [[nodiscard]] bool same_version(const PersistentSet& other) const { return tree_.root() == other.tree_.root(); }
 
+  // Calls visit(before, after) in key order for each record that the versions do not share; one of the two
+  // may be null. Shared subtrees are skipped, so the cost follows the number of changes.
+  template <class Visitor>
+  void each_difference(const PersistentSet& older, Visitor visit) const {
+    for (Iterator from = older.begin(), to = begin(); from != end() || to != end();) {
+      const T* before = from == end() ? nullptr : &*from;
+      const T* after = to == end() ? nullptr : &*to;
+      if (before == after) {
+        from.cursor_.advance_with(to.cursor_);
+        continue;
+      }
+      if (before != nullptr && after != nullptr) {
+        if (Compare{}((before->*Key)(), (after->*Key)())) {
+          after = nullptr;
+        } else if (Compare{}((after->*Key)(), (before->*Key)())) {
+          before = nullptr;
+        }
+      }
+      visit(before, after);
+      if (before != nullptr) ++from;
+      if (after != nullptr) ++to;
+    }
+  }
+
   // CHECKs order, fill and depth of the whole tree. Linear: for tests.
   void check_shape() const {
     const T* previous = nullptr;

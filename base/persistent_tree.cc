@@ -231,6 +231,16 @@ void Cursor::advance() {
   settle();
 }
 
+void Cursor::advance_with(Cursor& other) {
+  if (top().node != other.top().node) {
+    advance();
+    return other.advance();
+  }
+  for (; depth_ > 0 && other.depth_ > 0 && top().node == other.top().node; --other.depth_) --depth_;
+  settle();
+  other.settle();
+}
+
 Tree::Tree() = default;
 Tree::Tree(const Tree& other) = default;
 Tree::Tree(Tree&& other) noexcept = default;

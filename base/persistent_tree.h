@@ -78,6 +78,8 @@ class Cursor {
  public:
   [[nodiscard]] Item& item() const { return *top().node->items[top().at]; }
   void advance();
+  // For two cursors at the same item of different versions: advances both past the largest shared subtree.
+  void advance_with(Cursor& other);
   friend bool operator==(const Cursor& a, const Cursor& b) {
     if (a.depth_ != b.depth_) return false;
     return a.depth_ == 0 || (a.top().node == b.top().node && a.top().at == b.top().at);

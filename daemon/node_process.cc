@@ -190,6 +190,7 @@ Status NodeProcess::open(AgentPart::Connect connect, Hooks hooks) {
                                                    std::move(hooks.on_member_event),
                                                    [this](const Error& why) { process_.fail(why); }, std::move(hooks.describe_link),
                                                    std::move(handed_), &*clones_, [this] { return address_->lost_address(); }});
+  options.agent.shared_catalog = std::move(hooks.shared_catalog);
   options.read_config = read_config_;
   options.reload = [this] { return reload(); };
   return agent_.open(std::move(options), std::move(connect), rng_.fork());

@@ -41,6 +41,7 @@ class NodeProcess {
     UniqueFunction<void(const std::vector<std::string>&)> on_servers;
     UniqueFunction<void(const gossip::MemberEvent&)> on_member_event = {};
     UniqueFunction<std::string()> describe_link;
+    std::shared_ptr<const Monitor<model::Catalog>> shared_catalog{};
   };
   // REQUIRES prepare().
   Status open(AgentPart::Connect connect, Hooks hooks);

@@ -16,7 +16,8 @@ constexpr Duration kStopMax = seconds(5);
 
 }  // namespace
 
-Status ServerPart::open(const server::ServerOptions& options, UniqueFunction<void(const Error&)> on_fatal) {
+Status ServerPart::open(server::ServerOptions options, UniqueFunction<void(const Error&)> on_fatal) {
+  options.shared_catalog = catalog_;
   MESH_TRY(opened, server::Server::open(loop(), options, std::move(on_fatal)));
   server_ = std::move(opened);
   local_ = std::make_unique<net::LocalRpcListener>(loop(), server_->rpc());

@@ -30,7 +30,7 @@ class ServerPart {
 
   // Blocks while the stores are read. on_fatal: on the raft loop; a store failed for good and the process should end.
   // Errors: Server::open's.
-  Status open(const server::ServerOptions& options, UniqueFunction<void(const Error&)> on_fatal);
+  Status open(server::ServerOptions options, UniqueFunction<void(const Error&)> on_fatal);
   // Opens the RPC port for other hosts. REQUIRES open(), before start(). Errors: RpcTlsListener::listen's.
   Status listen(const model::Config& config, const agent::NodeRecord& record, net::HandshakePool& pool);
   // Under which certificate the RPC port serves, and other servers are dialled, from now on. Any thread, between open() and
@@ -48,11 +48,14 @@ class ServerPart {
   [[nodiscard]] server::Server& server() { return *server_; }
   // A channel for callers of this process on client_loop.
   [[nodiscard]] std::unique_ptr<net::RpcChannel> connect(net::Loop& client_loop) const;
+  // For the agent of this process, which holds no copy of its own.
+  [[nodiscard]] std::shared_ptr<const Monitor<model::Catalog>> shared_catalog() const { return catalog_; }
 
  private:
   [[nodiscard]] net::TlsServerOptions tls_options(const model::ClusterName& cluster) const;
 
   MetricRegistry& metrics_;
+  std::shared_ptr<Monitor<model::Catalog>> catalog_ = std::make_shared<Monitor<model::Catalog>>();
   LoopThread thread_;
   std::unique_ptr<server::Server> server_;
   std::unique_ptr<net::LocalRpcListener> local_;

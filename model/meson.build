@@ -87,5 +87,10 @@ model_lib = static_library('model',
   'plan/intention_file.cc',
   'plan/policy_file.cc',
   'plan/short_form.cc',
+  'catalog/address_index.cc',
+  'catalog/catalog_loader.cc',
+  'catalog/catalog_topics.cc',
+  'catalog/topic.cc',
+  'catalog/topic_changes.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h', dependencies: [base])
 model = declare_dependency(link_with: model_lib, include_directories: root, dependencies: [base])

@@ -126,6 +126,7 @@ void Server::make_services(const ServerOptions& options) {
   auto& reads = add_service<ReadService>([this](const std::string& node_id) {
     if (on_stream_end_) on_stream_end_(node_id);
   });
+  reads.watches().share_with(options.shared_catalog);
   auto& membership = add_service<MembershipDuty>(options.membership, options.keeps_membership);
   add_service<WriteService>(options.kv_bytes_max, reads.watches(), membership);
   cluster_ = &add_service<ClusterService>(options.membership.autopilot, options.kv_bytes_max);

@@ -13,6 +13,7 @@
 
 #include "base/os/file.h"
 #include "base/function.h"
+#include "base/monitor.h"
 #include "base/result.h"
 #include "model/rpc/command.h"
 #include "net/loop/loop.h"
@@ -56,6 +57,7 @@ struct ServerOptions {
   MembershipOptions membership{};      // which servers vote; the leader's count
   std::uint64_t kv_bytes_max = kKvBytesMax;  // the leader's counts
   bool keeps_membership = true;        // false: Raft's configuration is changed by hand only (tests)
+  std::shared_ptr<Monitor<model::Catalog>> shared_catalog{};  // see WatchHub::share_with
 };
 
 class Server final : private RaftHostObserver, private StateObserver {

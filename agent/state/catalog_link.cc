@@ -1,5 +1,6 @@
 #include "agent/state/catalog_link.h"
 
+#include "agent/state/required_topics.h"
 #include "base/telemetry/log.h"
 #include "net/loop/loop.h"
 
@@ -10,14 +11,62 @@ CatalogLink::CatalogLink(Parts parts, Rng rng, const LocalState& local, UniqueFu
       on_change_(std::move(on_change)),
       sync_(local, rng.fork()),
       replica_(parts.loop, parts.channel, rng.fork(), local.node().id.text(), [this] { replica_changed(); }),
+      local_(local),
+      expiry_(parts.loop, [this] { expire_topics(); }),
       timer_(parts.loop, [this] {
         send(sync_.on_tick(parts_.loop.now()));
         on_change_();
-      }) {}
+      }) {
+  if (parts.shared_catalog != nullptr) {
+    replica_.share(parts.shared_catalog);
+    return;
+  }
+  replica_.set_topic_source([this] { return wanted_topics(); });
+  demand_ = std::make_shared<CatalogDemand>([this, loop = parts.loop.ref(), alive = std::weak_ptr(alive_)] {
+    loop.post([this, alive] {
+      if (!alive.expired()) take_demand();
+    });
+  });
+  expiry_.start_after(kTopicExpiryInterval);
+}
 
-void CatalogLink::set_local(const LocalState& local) { send(sync_.on_local(parts_.loop.now(), local)); }
+void CatalogLink::restore(model::Catalog catalog, MonoTime fresh_at) {
+  for (const model::Topic& topic : catalog.topics()) used_.add({&topic, 1}, parts_.loop.now());
+  replica_.restore(std::move(catalog), fresh_at);
+}
+
+model::TopicSet CatalogLink::wanted_topics() const {
+  model::TopicSet topics = required_topics(replica_.catalog(), local_, used_.topics()).value_or(model::TopicSet());
+  std::erase_if(topics, [](const model::Topic& topic) { return !topic.is_valid(); });
+  if (topics.size() > model::kTopicsMax) topics.clear();
+  return topics;
+}
+
+void CatalogLink::take_demand() {
+  const CatalogDemand::Requests requests = demand_->take();
+  if (used_.add(requests.topics, parts_.loop.now())) replica_.topics_changed();
+  if (used_.is_over_limit()) expire_topics();
+  replica_.await_index(requests.index);
+}
+
+void CatalogLink::expire_topics() {
+  if (used_.trim(replica_.catalog(), parts_.loop.now())) replica_.topics_changed();
+  demand_->reset_reported();
+  expiry_.start_after(kTopicExpiryInterval);
+}
+
+void CatalogLink::set_local(const LocalState& local) {
+  local_ = local;
+  replica_.topics_changed();
+  send(sync_.on_local(parts_.loop.now(), local));
+}
 
 void CatalogLink::replica_changed() {
+  std::uint64_t hash = 0;
+  for (const model::TableId table : {model::kTableNames, model::kTableServers, model::kTableConfig, model::kTableExtendedConfig,
+                                     model::kTableQueries, model::kTableNodeNames})
+    hash += replica_.catalog().table_hash(table);
+  if (std::exchange(common_hash_, hash) != hash) replica_.topics_changed();
   send(sync_.on_replica(parts_.loop.now(), replica_.catalog()));
   on_change_();
 }
@@ -37,6 +86,7 @@ void CatalogLink::send(std::vector<model::Command> commands) {
 
 void CatalogLink::written(Result<model::CommandResult> result) {
   if (!result.ok()) LOG_WARN("this node's state could not be written to the catalog", {"why", result.error()});
+  if (result.ok()) replica_.await_index(result->index);
   send(sync_.on_done(parts_.loop.now(), result.ok() ? Result<std::uint64_t>(result->index) : std::move(result).error()));
   on_change_();
 }

@@ -8,10 +8,12 @@
 #include <string>
 #include <vector>
 
+#include "agent/state/demand.h"
 #include "agent/state/local_state.h"
 #include "agent/state/replica.h"
 #include "agent/rpc/server_client.h"
 #include "agent/state/sync.h"
+#include "agent/state/used_topics.h"
 #include "base/function.h"
 #include "base/rng.h"
 #include "net/loop/timer.h"
@@ -19,6 +21,7 @@
 namespace mesh::agent {
 
 inline constexpr Duration kSyncWriteTimeout = seconds(10);
+inline constexpr Duration kTopicExpiryInterval = minutes(1);
 
 class CatalogLink {
  public:
@@ -26,13 +29,14 @@ class CatalogLink {
     net::Loop& loop;
     net::RpcChannel& channel;
     ServerClient& servers;
+    std::shared_ptr<const Monitor<model::Catalog>> shared_catalog{};  // see Replica::share
   };
   CatalogLink(Parts parts, Rng rng, const LocalState& local, UniqueFunction<void()> on_change);
   CatalogLink(const CatalogLink&) = delete;
   CatalogLink& operator=(const CatalogLink&) = delete;
 
   // See Replica.
-  void restore(model::Catalog catalog, MonoTime fresh_at) { replica_.restore(std::move(catalog), fresh_at); }
+  void restore(model::Catalog catalog, MonoTime fresh_at);
   void start() { replica_.start(); }
 
   // What runs here from now on.
@@ -42,8 +46,12 @@ class CatalogLink {
 
   [[nodiscard]] const Replica& replica() const { return replica_; }
   [[nodiscard]] const Sync& sync() const { return sync_; }
+  [[nodiscard]] const std::shared_ptr<CatalogDemand>& demand() const { return demand_; }  // null with a shared catalog
 
  private:
+  [[nodiscard]] model::TopicSet wanted_topics() const;
+  void take_demand();
+  void expire_topics();
   void replica_changed();
   void send(std::vector<model::Command> commands);
   void written(Result<model::CommandResult> result);
@@ -53,6 +61,12 @@ class CatalogLink {
   Sync sync_;
   Replica replica_;
   bool leaving_ = false;
+  LocalState local_;
+  UsedTopics used_;
+  std::uint64_t common_hash_ = 0;  // of the tables on which required_topics() depends
+  std::shared_ptr<CatalogDemand> demand_;
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>();  // views keep demand_ beyond our end
+  net::Timer expiry_;
   net::Timer timer_;
 };
 

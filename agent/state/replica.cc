@@ -4,9 +4,20 @@
 
 #include "base/telemetry/log.h"
 #include "base/mutant.h"
+#include "model/catalog/topic_changes.h"
 #include "net/loop/loop.h"
 
 namespace mesh::agent {
+namespace {
+
+Status verify_replica(const model::Catalog& catalog, const model::WatchMessage& message) {
+  const auto matches = [&](const model::TopicHash& sent) { return catalog.holds(sent.topic) && catalog.topic_hash(sent.topic) == sent.hash; };
+  const bool same_topics = message.kind != model::WatchKind::SnapshotEnd || message.topic_hashes.size() == catalog.topic_count();
+  if (same_topics && catalog.agrees_with(message.hashes) && std::ranges::all_of(message.topic_hashes, matches)) return {};
+  return error(Code::Corrupt, "the catalog replica differs from the server's catalog at index {}", message.index);
+}
+
+}  // namespace
 
 Replica::Replica(net::Loop& loop, net::RpcChannel& channel, Rng rng, std::string node_id,
                  UniqueFunction<void()> on_change)
@@ -15,6 +26,7 @@ Replica::Replica(net::Loop& loop, net::RpcChannel& channel, Rng rng, std::string
       rng_(std::move(rng)),
       node_id_(std::move(node_id)),
       on_change_(std::move(on_change)),
+      update_(loop, [this] { send_topics(); }),
       retry_(loop, [this] { subscribe(); }),
       silence_(loop, [this] {
         drop_stream(error(Code::Timeout, "no message from the server for {} s",
@@ -25,6 +37,7 @@ Replica::~Replica() = default;
 
 void Replica::restore(model::Catalog catalog, MonoTime fresh_at) {
   catalog_ = std::move(catalog);
+  restored_index_ = catalog_.index();
   fresh_at_ = fresh_at;
   ready_ = true;
 }
@@ -41,11 +54,50 @@ void Replica::subscribe() {
   if (ready_ && !distrust_) {
     request.known_index = catalog_.index();
     request.known_hashes = catalog_.table_hashes();
+    for (const model::Topic& topic : catalog_.topics()) request.known_topics.push_back({topic, catalog_.topic_hash(topic)});
   }
-  snapshot_rows_.clear();
-  snapshot_bytes_ = 0;
+  request.shares_catalog = shared_ != nullptr;
+  if (wanted_topics_) sent_topics_ = wanted_topics_();
+  request.topics.assign(sent_topics_.begin(), sent_topics_.end());
+  topics_stale_ = false;
+  loading_ = true;
+  sent_index_ = 0;
   stream_ = channel_.open({model::kWatchPath}, encode(request), *this);
   silence_.start_after(kReplicaSilenceMax);
+}
+
+void Replica::topics_changed() {
+  topics_stale_ = static_cast<bool>(wanted_topics_);
+  schedule_update();
+}
+
+// A server that ignored our topics closes the stream when it starts to use them.
+void Replica::schedule_update() {
+  if (topics_stale_ && connected_ && !loading_ && (catalog_.is_partial() || sent_topics_.empty()))
+    update_.start_at(std::max(next_update_, loop_.now()));
+}
+
+void Replica::send_topics() {
+  topics_stale_ = false;
+  model::TopicSet topics = wanted_topics_();
+  next_update_ = loop_.now() + kTopicUpdatePause * static_cast<int>(topics.empty() ? model::kTopicsMax : topics.size());
+  if (topics == sent_topics_) return;
+  if (topics.empty() || sent_topics_.empty()) return subscribe();
+  sent_topics_ = std::move(topics);
+  loading_ = true;
+  (void)stream_->send(std::make_shared<const Bytes>(encode(model::WatchUpdate{{sent_topics_.begin(), sent_topics_.end()}, 0})));
+}
+
+void Replica::await_index(std::uint64_t index) {
+  awaited_index_ = std::max(awaited_index_, index);
+  send_awaited_index();
+}
+
+// One request is in flight at a time.
+void Replica::send_awaited_index() {
+  if (!connected_ || !catalog_.is_partial() || awaited_index_ <= catalog_.index() || sent_index_ > catalog_.index()) return;
+  sent_index_ = awaited_index_;
+  (void)stream_->send(std::make_shared<const Bytes>(encode(model::WatchUpdate{{}, sent_index_})));
 }
 
 void Replica::on_message(ByteView bytes) {
@@ -60,65 +112,64 @@ Status Replica::take(model::WatchMessage message) {
   const bool complete = message.kind != model::WatchKind::SnapshotBegin && message.kind != model::WatchKind::SnapshotRows;
   switch (message.kind) {
     case model::WatchKind::SnapshotBegin:
-      snapshot_rows_.clear();
+      snapshot_.emplace(MESH_MUTANT(WatchServerBehind) ? model::Catalog() : catalog_, message.index, message.kept_tables);
       snapshot_bytes_ = 0;
       break;
-    case model::WatchKind::SnapshotRows: {
-      std::size_t bytes = 0;
-      for (const auto& row : message.rows) bytes += row.key.size() + (row.value ? row.value->size() : 0);
-      MESH_TRY_STATUS(take_snapshot_rows(std::move(message), bytes));
-      break;
-    }
+    case model::WatchKind::SnapshotRows: MESH_TRY_STATUS(take_snapshot_rows(message)); break;
     case model::WatchKind::SnapshotEnd: MESH_TRY_STATUS(take_snapshot_end(message)); break;
     case model::WatchKind::Delta: MESH_TRY_STATUS(take_delta(std::move(message))); break;
-    case model::WatchKind::Heartbeat:
-      MESH_TRY_STATUS(check_hash(message));
-      if (message.index >= catalog_.index()) catalog_.advance(message.index);
-      break;
+    case model::WatchKind::Heartbeat: MESH_TRY_STATUS(take_heartbeat(message)); break;
   }
   if (!complete) return {};
   connected_ = true;
+  loading_ = loading_ && catalog_.is_partial();  // a complete replica resumes without a snapshot
   backoff_ = kReplicaRetryMin;
   fresh_at_ = loop_.now() - leader_contact;
+  schedule_update();
+  send_awaited_index();
   on_change_();
   return {};
 }
 
-Status Replica::take_delta(model::WatchMessage message) {
-  model::ChangeSet changes;
-  changes.index = message.index;
-  changes.rows = std::move(message.rows);
-  MESH_TRY(next, catalog_.with_changes(changes));
-  catalog_ = std::move(next);
-  return check_hash(message);
+Status Replica::take_heartbeat(const model::WatchMessage& message) {
+  const std::uint64_t index = std::max(message.index, catalog_.index());
+  if (shared_ == nullptr) {
+    MESH_TRY_STATUS(verify_replica(catalog_, message));
+  } else {
+    catalog_ = shared_->read([](const model::Catalog& current) { return current; });
+    catalog_.raise_index_floor(restored_index_);
+    ready_ = true;
+  }
+  if (index > catalog_.index()) catalog_.advance(index);
+  return {};
 }
 
-Status Replica::take_snapshot_rows(model::WatchMessage message, std::size_t bytes) {
-  snapshot_bytes_ += bytes;
+Status Replica::take_delta(model::WatchMessage message) {
+  MESH_TRY(next, apply_delta(catalog_, {message.index, std::move(message.rows)}));
+  MESH_TRY_STATUS(verify_replica(next, message));
+  catalog_ = std::move(next);
+  return {};
+}
+
+Status Replica::take_snapshot_rows(const model::WatchMessage& message) {
+  if (!snapshot_) return error(Code::Corrupt, "rows arrived outside a snapshot");
+  for (const auto& row : message.rows) snapshot_bytes_ += row.key.size() + (row.value ? row.value->size() : 0);
   if (snapshot_bytes_ > kReplicaBytesMax) {
     backoff_ = kReplicaRetryMax;
     return error(Code::Overloaded, "the catalog exceeds the agent's limit of {} MiB", kReplicaBytesMax >> 20);
   }
-  std::move(message.rows.begin(), message.rows.end(), std::back_inserter(snapshot_rows_));
-  return {};
+  return snapshot_->add(message.rows);
 }
 
 Status Replica::take_snapshot_end(const model::WatchMessage& message) {
-  if (MESH_MUTANT(WatchServerBehind)) catalog_ = model::Catalog();
-  MESH_TRY(next, MESH_MUTANT(SnapshotMerged) ? catalog_.with_changes({message.index, snapshot_rows_})
-                                             : catalog_.with_snapshot(message.index, snapshot_rows_));
+  if (!snapshot_) return error(Code::Corrupt, "a snapshot ended that had not begun");
+  MESH_TRY(next, std::exchange(snapshot_, std::nullopt)->finish());
+  MESH_TRY_STATUS(verify_replica(next, message));
   catalog_ = std::move(next);
-  snapshot_rows_.clear();
-  snapshot_rows_.shrink_to_fit();
-  MESH_TRY_STATUS(check_hash(message));
   distrust_ = false;
+  loading_ = false;
   ready_ = true;
   return {};
-}
-
-Status Replica::check_hash(const model::WatchMessage& message) const {
-  if (catalog_.agrees_with(message.hashes)) return {};
-  return error(Code::Corrupt, "the catalog replica differs from the server's catalog at index {}", message.index);
 }
 
 void Replica::on_end(Status status) {
@@ -133,6 +184,8 @@ void Replica::drop_stream(const Error& why) {
   }
   if (why.code == Code::Corrupt) distrust_ = true;
   silence_.stop();
+  update_.stop();
+  snapshot_.reset();
   stream_.reset();
   retry_.start_after(rng_.between(backoff_ / 2, backoff_));
   backoff_ = std::min(backoff_ * 2, unreached ? kReplicaUnreachedRetryMax : kReplicaRetryMax);

@@ -12,12 +12,13 @@
 
 #include <cstdint>
 #include <memory>
-#include <vector>
+#include <optional>
 
 #include "base/function.h"
+#include "base/monitor.h"
 #include "base/rng.h"
 #include "base/time.h"
-#include "model/catalog/catalog.h"
+#include "model/catalog/catalog_loader.h"
 #include "model/rpc/protocol.h"
 #include "net/rpc/rpc.h"
 #include "net/loop/timer.h"
@@ -33,6 +34,8 @@ inline constexpr Duration kReplicaRetryMax = seconds(10);
 inline constexpr Duration kReplicaUnreachedRetryMax = milliseconds(500);
 inline constexpr Duration kReplicaSilenceMax = seconds(10);  // servers send a heartbeat every second
 inline constexpr std::size_t kReplicaBytesMax = std::size_t{256} << 20;
+// A change of subscriptions costs the server time for every topic, so changes are spaced accordingly.
+inline constexpr Duration kTopicUpdatePause = microseconds(100);
 
 class Replica final : private net::RpcStreamObserver {
  public:
@@ -43,8 +46,17 @@ class Replica final : private net::RpcStreamObserver {
 
   // What was known before the process began, current at fresh_at: ready() and readable at once. Before start().
   void restore(model::Catalog catalog, MonoTime fresh_at);
+  // Takes each version from the server in this process instead of building a copy. Before start().
+  void share(std::shared_ptr<const Monitor<model::Catalog>> source) { shared_ = std::move(source); }
+  // Lets servers send only these topics; none means the complete catalog. Before start().
+  void set_topic_source(UniqueFunction<model::TopicSet()> source) { wanted_topics_ = std::move(source); }
   // Subscribes; once.
   void start();
+
+  // The topic source may now give another result.
+  void topics_changed();
+  // See CatalogDemand::await_index.
+  void await_index(std::uint64_t index);
 
   [[nodiscard]] const model::Catalog& catalog() const { return catalog_; }
   [[nodiscard]] bool ready() const { return ready_; }          // has been whole once
@@ -58,9 +70,12 @@ class Replica final : private net::RpcStreamObserver {
   void on_end(Status status) override;
   [[nodiscard]] Status take(model::WatchMessage message);
   [[nodiscard]] Status take_delta(model::WatchMessage message);
-  [[nodiscard]] Status take_snapshot_rows(model::WatchMessage message, std::size_t bytes);
+  [[nodiscard]] Status take_snapshot_rows(const model::WatchMessage& message);
   [[nodiscard]] Status take_snapshot_end(const model::WatchMessage& message);
-  [[nodiscard]] Status check_hash(const model::WatchMessage& message) const;
+  [[nodiscard]] Status take_heartbeat(const model::WatchMessage& message);
+  void schedule_update();
+  void send_topics();
+  void send_awaited_index();
   void drop_stream(const Error& why);
 
   net::Loop& loop_;
@@ -69,7 +84,16 @@ class Replica final : private net::RpcStreamObserver {
   std::string node_id_;
   UniqueFunction<void()> on_change_;
   model::Catalog catalog_;
-  std::vector<model::RowChange> snapshot_rows_;
+  std::shared_ptr<const Monitor<model::Catalog>> shared_;
+  std::uint64_t restored_index_ = 0;
+  UniqueFunction<model::TopicSet()> wanted_topics_;
+  model::TopicSet sent_topics_;
+  bool topics_stale_ = false;
+  bool loading_ = false;  // the server has yet to respond to sent_topics_
+  MonoTime next_update_{};
+  std::uint64_t awaited_index_ = 0;
+  std::uint64_t sent_index_ = 0;
+  std::optional<model::CatalogLoader> snapshot_;
   std::size_t snapshot_bytes_ = 0;
   bool ready_ = false;
   bool connected_ = false;
@@ -77,6 +101,7 @@ class Replica final : private net::RpcStreamObserver {
   MonoTime fresh_at_{};
   Duration backoff_ = kReplicaRetryMin;
   MonoTime told_at_{};  // of the last warning
+  net::Timer update_;
   net::Timer retry_;
   net::Timer silence_;
   std::unique_ptr<net::RpcStream> stream_;

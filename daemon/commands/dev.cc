@@ -76,6 +76,7 @@ class Dev {
     MESH_TRY(cluster, start_server());
     AgentPart::Options options{config_, agent_options(config_, cluster)};
     options.config.node = options.agent.node.name;
+    options.agent.shared_catalog = server_.shared_catalog();
     return agent_.open(std::move(options), [this](net::Loop& loop) { return server_.connect(loop); }, rng_.fork());
   }
 

@@ -39,15 +39,17 @@ std::uint64_t Catalog::hash() const { return std::accumulate(hashes_.begin(), ha
 
 std::vector<TableHash> Catalog::table_hashes() const {
   std::vector<TableHash> out;
-  for (TableId id = kTableNodes; id <= kTableCatalogKnown; id = id + 1) out.push_back({id, hashes_[id.value()]});
+  for (const TableDescriptor& table : table_descriptors())
+    if (is_catalog_table(table.id) || table_hash(table.id) != 0) out.push_back({table.id, table_hash(table.id)});
   return out;
 }
 
 bool Catalog::agrees_with(const std::vector<TableHash>& theirs) const {
-  for (TableId id = kTableNodes; id <= kTableCatalogKnown; id = id + 1) {
-    if (hash_in(theirs, id) != hashes_[id.value()]) return false;
-  }
-  return true;
+  return std::ranges::all_of(table_descriptors(), [&](const TableDescriptor& table) {
+    if (table.id == kTableAddresses && !holds(Topic::addresses())) return true;
+    const bool by_topic = is_partial() && (table.audience == Audience::Subscribers || table.id == kTableTopics);
+    return by_topic || hash_in(theirs, table.id) == table_hash(table.id);
+  });
 }
 
 // --- nodes
@@ -275,38 +277,52 @@ std::uint64_t Catalog::service_health_index(std::string_view name) const {
 
 // --- rows
 
-template <class Visitor>
-void Catalog::each_table(Visitor visit) const {
-  visit(nodes_, kTableNodes);
-  visit(instances_, kTableInstances);
-  visit(checks_, kTableChecks);
-  visit(names_, kTableNames);
-  visit(intentions_, kTableIntentions);
-  visit(roots_, kTableRoots);
-  visit(cluster_, kTableCluster);
-  visit(servers_, kTableServers);
-  visit(removals_, kTableRemovals);
-  visit(grants_, kTableGrants);
-  visit(config_, kTableConfig);
-  visit(acl_, kTableAcl);
-  visit(queries_, kTableQueries);
-  visit(revocations_, kTableRevocations);
-  visit(extended_config_, kTableExtendedConfig);
-}
-
 std::optional<Bytes> Catalog::row(TableId table, ByteView key) const {
   std::optional<Bytes> out;
-  each_table([&](const auto& rows, TableId id) {
-    if (const auto* found = id == table ? rows.find(key) : nullptr) out = encode(*found);
+  each_table([&](auto rows, TableId id) {
+    if (const auto* found = id == table ? (this->*rows).find(key) : nullptr) out = encode(*found);
   });
   return out;
 }
 
+void Catalog::append_rows(RowCursor& cursor, std::size_t bytes_max, std::vector<RowChange>& out, TableId last) const {
+  each_table([&](auto rows, TableId id) {
+    if (id <= last) model::next_rows(this->*rows, id, cursor, bytes_max, out);
+  });
+}
+
 std::vector<RowChange> Catalog::next_rows(RowCursor& cursor, std::size_t bytes_max) const {
   std::vector<RowChange> out;
-  if (cursor.done) return out;
-  each_table([&](const auto& rows, TableId id) { model::next_rows(rows, id, cursor, bytes_max, out); });
-  cursor.done = cursor.table > kTableCatalogKnown;
+  for (; !cursor.done && cursor.table <= kTableLast; cursor.table = cursor.table + 1) {
+    append_rows(cursor, bytes_max, out);
+    if (descriptor_of(cursor.table).audience != Audience::Servers) return out;
+  }
+  cursor.done = true;
+  return out;
+}
+
+void Catalog::each_key(TableId table, const std::function<void(const Bytes&)>& visit) const {
+  each_table([&](auto rows, TableId id) {
+    if (id != table) return;
+    for (const auto& [key, stored] : (this->*rows).rows()) visit(key);
+  });
+}
+
+std::vector<Bytes> Catalog::keys_changed_since(const Catalog& older, TableId table) const {
+  std::vector<Bytes> out;
+  each_table([&](auto rows, TableId id) {
+    if (id != table || table_hash(id) == older.table_hash(id)) return;
+    (this->*rows).rows().each_difference((older.*rows).rows(), [&](const Bytes& key, auto before, auto after) {
+      if (before == nullptr || after == nullptr || before->hash != after->hash) out.push_back(key);
+    });
+  });
+  return out;
+}
+
+std::vector<RowChange> Catalog::changes_since(const Catalog& older) const {
+  std::vector<RowChange> out;
+  for (const TableDescriptor& table : table_descriptors())
+    for (const Bytes& key : keys_changed_since(older, table.id)) out.push_back({table.id, key, row(table.id, key)});
   return out;
 }
 

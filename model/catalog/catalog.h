@@ -17,15 +17,21 @@
 // so a wait on a service ends when its last instance goes. Objects loaded by the first snapshot have that
 // snapshot's index.
 //
-// To add a table: its rows in tables.h, a Rows<> member, a case in change() and a query here.
+// A partial catalog holds only the nodes, instances and checks of its topics. Check service_presence() or
+// node_presence() before taking a missing row to mean that it does not exist, and send listings to a server.
+// Loading a topic changes rows without advancing index().
+//
+// To add a table: its descriptor in tables.h, a RowTable<> member, a line in each_table() and a query here.
 #pragma once
 
 #include <algorithm>
 #include <array>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -47,7 +53,9 @@
 #include "model/catalog/row_table.h"
 #include "model/cluster/server.h"
 #include "model/service/service.h"
+#include "model/catalog/settings.h"
 #include "model/catalog/tables.h"
+#include "model/catalog/topic.h"
 
 namespace mesh::model {
 
@@ -98,17 +106,47 @@ class Catalog {
 
   [[nodiscard]] std::uint64_t index() const { return index_; }  // the last change or snapshot that it reflects
   [[nodiscard]] std::uint64_t hash() const;                     // sum of row_hash over its rows
-  // Of every table that this release knows, in order of id, those without rows too.
+  [[nodiscard]] std::uint64_t table_hash(TableId table) const { return hashes_.at(table.value()); }
+  // Of every catalog table, in order of id, those without rows too; and of derived tables that have rows.
   [[nodiscard]] std::vector<TableHash> table_hashes() const;
   // Whether each table that this release knows has the rows that `theirs` tells; a table that is not in it has none
-  // there. Tables of another release are left aside.
+  // there. Tables of another release are left aside, as are those that a partial catalog does not hold whole.
   [[nodiscard]] bool agrees_with(const std::vector<TableHash>& theirs) const;
   // Says that all rows so far came from one snapshot of `index`; for those who load row by row with change().
   void loaded_at(std::uint64_t index) { base_index_ = index_ = index; }
   // Says that nothing changed up to `index` (a heartbeat). REQUIRES index >= this->index().
   void advance(std::uint64_t index);
 
+  // Keeps the indexes of queries from falling below those of a catalog that this one replaces.
+  void raise_index_floor(std::uint64_t index) { base_index_ = std::max(base_index_, index); }
+
+  // --- subscriptions
+  [[nodiscard]] ClusterSettings settings() const;
+  [[nodiscard]] bool is_partial() const { return topics_.size() != 0; }
+  // Whether all rows of the topic are here. An invalid topic has none, so it is always held.
+  [[nodiscard]] bool holds(const Topic& topic) const;
+  [[nodiscard]] Presence service_presence(std::string_view name) const;
+  [[nodiscard]] Presence node_presence(std::string_view id_or_name) const;  // with its instances and checks
+  [[nodiscard]] TopicSet topics() const;
+  [[nodiscard]] std::size_t topic_count() const { return topics_.size(); }
+  [[nodiscard]] std::uint64_t topic_hash(const Topic& topic) const;
+  [[nodiscard]] const RowTable<PackedAddresses>& address_rows() const { return addresses_; }  // by node ID
+  [[nodiscard]] const RowTable<NodeName>& node_name_rows() const { return node_names_; }      // by node ID
+  // Walks the IDs of the nodes on which a topic has rows. Both the start and the end are the empty string.
+  [[nodiscard]] std::string next_node_in(const Topic& topic, std::string_view after) const;
+  using RowHashes = std::map<std::pair<TableId, Bytes>, std::uint64_t>;
+  [[nodiscard]] RowHashes topic_rows(const Topic& topic, std::string_view node_id) const;
+
+  // --- differences; between versions of one catalog, the cost follows what changed
+  [[nodiscard]] std::vector<RowChange> changes_since(const Catalog& older) const;
+  [[nodiscard]] std::vector<Bytes> keys_changed_since(const Catalog& older, TableId table) const;
+  // Lower-case names whose instances_of() or topic may differ. If is_partial() differs, any presence may too.
+  [[nodiscard]] std::set<std::string> services_changed_since(const Catalog& older) const;
+
   // --- nodes
+  // These two and node_count() know every node, even in a partial catalog. Empty: there is no such node.
+  [[nodiscard]] std::string_view node_name_of(std::string_view id) const;
+  [[nodiscard]] std::string_view node_id_of(std::string_view id_or_name) const;
   [[nodiscard]] const Node* node(std::string_view id) const;
   [[nodiscard]] const Node* node_by_name(std::string_view name) const;
   [[nodiscard]] const Node* find_node(std::string_view id_or_name) const;
@@ -116,7 +154,7 @@ class Catalog {
   // In order of service id; `id` of the node.
   [[nodiscard]] std::vector<const ServiceInstance*> instances_on(std::string_view node_id) const;
   [[nodiscard]] std::vector<const Check*> checks_on(std::string_view node_id) const;
-  [[nodiscard]] std::size_t node_count() const { return nodes_.size(); }
+  [[nodiscard]] std::size_t node_count() const { return is_partial() ? node_names_.size() : nodes_.size(); }
 
   // --- services
   [[nodiscard]] std::vector<ServiceSummary> services() const;  // in order of folded name
@@ -215,6 +253,9 @@ class Catalog {
   using RowCursor = model::RowCursor;
   // The next rows in table and key order, at least one and about bytes_max of values; empty at the end.
   [[nodiscard]] std::vector<RowChange> next_rows(RowCursor& cursor, std::size_t bytes_max) const;
+  // Like next_rows(), but stops at the first table that is not the catalog's, or after `last`.
+  void append_rows(RowCursor& cursor, std::size_t bytes_max, std::vector<RowChange>& out, TableId last = kTableLast) const;
+  void each_key(TableId table, const std::function<void(const Bytes&)>& visit) const;
 
  private:
   // Of one service that has instances, by folded name.
@@ -222,6 +263,7 @@ class Catalog {
     std::shared_ptr<const ServiceTags> tags;
     std::uint64_t index = 0;
     std::uint64_t health_index = 0;
+    std::uint64_t hash = 0;  // the sum over its instances of their row hash and joined_hash()
   };
   struct NodeState {
     std::uint64_t index = 0;
@@ -244,22 +286,46 @@ class Catalog {
   void on_change(const RowTable<ConfigEntry>::Change& change, std::uint64_t index);
   void on_change(const RowTable<AclObject>::Change& change, std::uint64_t index);
   void on_change(const RowTable<PreparedQuery>::Change& change, std::uint64_t index);
+  void on_change(const RowTable<Topic>::Change& change, std::uint64_t index);
+  void on_node_name(const Bytes& id, const RowTable<NodeName>::Change& change, std::uint64_t index);
 
-  void drop_instance(const ServiceInstance& instance, std::uint64_t index);
-  void add_instance(const ServiceInstance& instance, std::uint64_t index);
+  void add_check_rows(std::string_view node_id, std::string_view service_id, RowHashes& out) const;
+  [[nodiscard]] std::uint64_t joined_hash(const ServiceInstance& row) const;  // of its node and checks
+  void drop_instance(const ServiceInstance& instance, std::uint64_t index, std::uint64_t own_hash);
+  void add_instance(const ServiceInstance& instance, std::uint64_t index, std::uint64_t own_hash);
   [[nodiscard]] std::shared_ptr<const ServiceTags> listing(
       const std::shared_ptr<const ServiceInstance>& instance) const;
   void touch_node(const NodeId& id, std::uint64_t index, std::uint64_t NodeState::*which);
-  void touch_services_on(const NodeId& id, std::uint64_t index, bool rows_too);
-  void touch_checked(const Check& check, std::uint64_t index);
-  void touch_health(std::string_view service, std::uint64_t index);
+  void touch_services_on(const NodeId& id, std::uint64_t index, bool rows_too, std::uint64_t hash_added);
+  void touch_checked(const Check& check, std::uint64_t index, std::uint64_t hash_added);
+  void touch_service(std::string_view service, std::uint64_t index, bool rows_too, std::uint64_t hash_added);
 
   [[nodiscard]] const NodeState* node_state(std::string_view name_or_id) const;
   [[nodiscard]] std::uint64_t floor(std::uint64_t index) const;
   template <class Visitor>
   void each_instance_of(std::string_view service, Visitor visit) const;
   template <class Visitor>
-  void each_table(Visitor visit) const;  // visit(rows, id), in order of id
+  static void each_table(Visitor visit) {  // visit(member, id), in order of id
+    visit(&Catalog::nodes_, kTableNodes);
+    visit(&Catalog::instances_, kTableInstances);
+    visit(&Catalog::checks_, kTableChecks);
+    visit(&Catalog::names_, kTableNames);
+    visit(&Catalog::intentions_, kTableIntentions);
+    visit(&Catalog::roots_, kTableRoots);
+    visit(&Catalog::cluster_, kTableCluster);
+    visit(&Catalog::servers_, kTableServers);
+    visit(&Catalog::removals_, kTableRemovals);
+    visit(&Catalog::grants_, kTableGrants);
+    visit(&Catalog::config_, kTableConfig);
+    visit(&Catalog::acl_, kTableAcl);
+    visit(&Catalog::queries_, kTableQueries);
+    visit(&Catalog::revocations_, kTableRevocations);
+    visit(&Catalog::extended_config_, kTableExtendedConfig);
+    visit(&Catalog::settings_, kTableSettings);
+    visit(&Catalog::node_names_, kTableNodeNames);
+    visit(&Catalog::addresses_, kTableAddresses);
+    visit(&Catalog::topics_, kTableTopics);
+  }
   void join_checks(InstanceView& view) const;
   [[nodiscard]] const RowTable<ConfigEntry>& config_rows(ConfigKind kind) const {
     return config_table(kind) == kTableConfig ? config_ : extended_config_;
@@ -280,9 +346,14 @@ class Catalog {
   RowTable<PreparedQuery> queries_;
   RowTable<Revocation> revocations_;
   RowTable<ConfigEntry> extended_config_;
+  RowTable<ClusterSettings> settings_;
+  RowTable<NodeName> node_names_;
+  RowTable<PackedAddresses> addresses_;
+  RowTable<Topic> topics_;
 
   // Derived from the rows.
   PersistentMap<std::string, NodeId> node_ids_;  // by folded name
+  PersistentMap<std::string, std::string> listed_node_ids_;  // of node_names_, by folded name
   PersistentMap<std::string, NodeState> node_states_;
   PersistentMap<std::string, ServiceState> services_;
   PersistentMap<Bytes, std::shared_ptr<const ServiceInstance>>
@@ -295,7 +366,7 @@ class Catalog {
 
   std::uint64_t index_ = 0;
   std::uint64_t base_index_ = 0;  // of the first snapshot: the least that any index is
-  std::array<std::uint64_t, kTableCatalogKnown.value() + 1> hashes_{};  // by table id
+  std::array<std::uint64_t, kTableLast.value() + 1> hashes_{};  // by table id
   std::uint64_t nodes_index_ = 0;
   std::uint64_t nodes_gone_index_ = 0;
   std::uint64_t services_index_ = 0;

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "model/catalog/catalog.h"
+#include "model/catalog/catalog_loader.h"
 #include "model/names.h"
 
 namespace mesh::model {
@@ -25,6 +26,8 @@ Bytes key_of(const Grant& row) { return row.id; }
 Bytes key_of(const ConfigEntry& row) { return config_key(row.kind, row.name); }
 Bytes key_of(const AclObject& row) { return acl_key(row.kind, row.id); }
 Bytes key_of(const PreparedQuery& row) { return row.id; }
+Bytes key_of(const ClusterSettings&) { return {}; }
+Bytes key_of(const Topic& row) { return row.key; }
 
 Bytes service_key(const ServiceInstance& row) {
   Bytes key = fold_name(row.name);
@@ -73,27 +76,9 @@ Result<Catalog> Catalog::with_changes(const ChangeSet& changes) const {
 }
 
 Result<Catalog> Catalog::with_snapshot(std::uint64_t index, std::span<const RowChange> rows) const {
-  if (index < index_)
-    return error(Code::Precondition, "a snapshot of index {} after index {}", index, index_);
-  Catalog next = *this;
-  std::set<std::pair<TableId, ByteView>> kept;
-  for (const RowChange& row : rows) {
-    if (!row.value) return error(Code::Corrupt, "a row without a value in a snapshot");
-    kept.emplace(row.table_id, row.key);
-    MESH_TRY_STATUS(next.change(row, index));
-  }
-  RowCursor cursor;
-  constexpr std::size_t kAtOnce = 1 << 20;
-  for (auto old = next_rows(cursor, kAtOnce); !old.empty(); old = next_rows(cursor, kAtOnce)) {
-    for (RowChange& row : old) {
-      if (kept.contains({row.table_id, row.key})) continue;
-      row.value.reset();
-      MESH_TRY_STATUS(next.change(row, index));
-    }
-  }
-  if (index_ == 0) next.base_index_ = index;
-  next.index_ = index;
-  return next;
+  CatalogLoader loader(*this, index);
+  MESH_TRY_STATUS(loader.add(rows));
+  return loader.finish();
 }
 
 void Catalog::advance(std::uint64_t index) {
@@ -102,47 +87,23 @@ void Catalog::advance(std::uint64_t index) {
 }
 
 Status Catalog::change(const RowChange& row, std::uint64_t index) {
-  switch (row.table_id.value()) {
-    case kTableNodes.value():
-      return change_in(nodes_, row, index);
-    case kTableInstances.value():
-      return change_in(instances_, row, index);
-    case kTableChecks.value():
-      return change_in(checks_, row, index);
-    case kTableNames.value():
-      return change_in(names_, row, index);
-    case kTableIntentions.value():
-      return change_in(intentions_, row, index);
-    case kTableRoots.value():
-      return change_in(roots_, row, index);
-    case kTableCluster.value():
-      return change_in(cluster_, row, index);
-    case kTableServers.value():
-      return change_in(servers_, row, index);
-    case kTableRemovals.value():
-      return change_in(removals_, row, index);
-    case kTableGrants.value():
-      return change_in(grants_, row, index);
-    case kTableConfig.value():
-      return change_in(config_, row, index);
-    case kTableAcl.value():
-      return change_in(acl_, row, index);
-    case kTableQueries.value():
-      return change_in(queries_, row, index);
-    case kTableRevocations.value():
-      return change_in(revocations_, row, index);
-    case kTableExtendedConfig.value():
-      return change_in(extended_config_, row, index);
-    default:
-      return {};
-  }
+  Status status;
+  each_table([&](auto rows, TableId id) {
+    if (id == row.table_id) status = this->change_in(this->*rows, row, index);
+  });
+  return status;
 }
 
 template <class T>
 Status Catalog::change_in(RowTable<T>& table, const RowChange& row, std::uint64_t index) {
   MESH_TRY(prepared, RowTable<T>::prepare(row).context("while reading a row of {}", T::table().name));
-  if (prepared.value && key_of(*prepared.value) != row.key) {
-    return error(Code::Corrupt, "a row of {} does not belong to its key", T::table().name);
+  if constexpr (!std::is_same_v<T, NodeName> && !std::is_same_v<T, PackedAddresses>) {
+    if (prepared.value && key_of(*prepared.value) != row.key) {
+      return error(Code::Corrupt, "a row of {} does not belong to its key", T::table().name);
+    }
+  }
+  if constexpr (std::is_same_v<T, Topic>) {
+    if (prepared.value && !prepared.value->is_valid()) return error(Code::Corrupt, "invalid subscription topic");
   }
   if constexpr (std::is_same_v<T, Name>) {
     if (prepared.value && !mesh_address_value(prepared.value->address)) {
@@ -152,7 +113,11 @@ Status Catalog::change_in(RowTable<T>& table, const RowChange& row, std::uint64_
   const auto change = table.put(row.key, std::move(prepared));
   if (change.same || (!change.before && !change.after)) return {};
   hashes_[row.table_id.value()] += change.hash_added;
-  on_change(change, index);
+  if constexpr (std::is_same_v<T, NodeName>) {
+    on_node_name(row.key, change, index);
+  } else if constexpr (!std::is_same_v<T, ClusterSettings> && !std::is_same_v<T, PackedAddresses>) {
+    on_change(change, index);
+  }
   return {};
 }
 
@@ -174,7 +139,7 @@ void Catalog::on_change(const RowTable<Node>::Change& change, std::uint64_t inde
     node_states_.erase(std::string_view(id));
     nodes_gone_index_ = index;
   }
-  touch_services_on(id, index, true);
+  touch_services_on(id, index, true, change.hash_added);
 }
 
 void Catalog::touch_node(const NodeId& id, std::uint64_t index, std::uint64_t NodeState::*which) {
@@ -186,16 +151,30 @@ void Catalog::touch_node(const NodeId& id, std::uint64_t index, std::uint64_t No
 }
 
 // The node's row (rows_too) or its own checks changed: that shows in every service on it.
-void Catalog::touch_services_on(const NodeId& id, std::uint64_t index, bool rows_too) {
-  for (const ServiceInstance* instance : instances_on(id)) {
-    const std::string folded = fold_name(instance->name);
-    const ServiceState* state = services_.find(folded);
-    if (state == nullptr) continue;
-    ServiceState next = *state;
-    if (rows_too) next.index = index;
-    next.health_index = index;
-    services_.set(folded, std::move(next));
+void Catalog::touch_services_on(const NodeId& id, std::uint64_t index, bool rows_too, std::uint64_t hash_added) {
+  for (const ServiceInstance* instance : instances_on(id)) touch_service(instance->name, index, rows_too, hash_added);
+}
+
+void Catalog::on_node_name(const Bytes& id, const RowTable<NodeName>::Change& change, std::uint64_t index) {
+  if (change.before) {
+    const std::string folded = fold_name(change.before->name);
+    const std::string* owner = listed_node_ids_.find(folded);
+    if (owner != nullptr && *owner == id) listed_node_ids_.erase(folded);
+    nodes_gone_index_ = index;
   }
+  if (change.after) listed_node_ids_.set(fold_name(change.after->name), id);
+  nodes_index_ = index;
+}
+
+// Rows may have been deleted while the topic was not loaded, so its indexes start here.
+void Catalog::on_change(const RowTable<Topic>::Change& change, std::uint64_t index) {
+  if (!is_partial()) raise_index_floor(index);
+  if (!change.after) return;
+  const std::string name(change.after->name());
+  if (change.after->is_node() && node_states_.contains(name)) node_states_.set(name, {index, index});
+  if (!change.after->is_service()) return;
+  touch_service(name, index, true, 0);
+  if (!has_service(name)) services_gone_index_ = index;
 }
 
 // --- instances
@@ -207,8 +186,8 @@ void Catalog::on_change(const RowTable<ServiceInstance>::Change& change, std::ui
   if (change.before) by_service_.erase(service_key(*change.before));
   if (change.after) by_service_.set(service_key(*change.after), change.after);
   // First in, then out: a service whose only instance is replaced does not go away in between.
-  if (change.after) add_instance(*change.after, index);
-  if (change.before) drop_instance(*change.before, index);
+  if (change.after) add_instance(*change.after, index, change.hash_after);
+  if (change.before) drop_instance(*change.before, index, change.hash_before);
   if (!same_listing(old_listing, listing(change.before)) ||
       !same_listing(new_listing, listing(change.after))) {
     services_index_ = index;
@@ -223,17 +202,17 @@ std::shared_ptr<const ServiceTags> Catalog::listing(
   return state == nullptr ? nullptr : state->tags;
 }
 
-void Catalog::add_instance(const ServiceInstance& instance, std::uint64_t index) {
+void Catalog::add_instance(const ServiceInstance& instance, std::uint64_t index, std::uint64_t own_hash) {
   const std::string folded = fold_name(instance.name);
   const ServiceState* state = services_.find(folded);
   auto tags = std::make_shared<ServiceTags>(state == nullptr ? ServiceTags{} : *state->tags);
   if (state == nullptr) tags->name = instance.name;
   ++tags->instances;
   for (const std::string& tag : distinct_tags(instance)) ++tags->tags[tag];
-  services_.set(folded, {std::move(tags), index, index});
+  services_.set(folded, {std::move(tags), index, index, (state == nullptr ? 0 : state->hash) + own_hash + joined_hash(instance)});
 }
 
-void Catalog::drop_instance(const ServiceInstance& instance, std::uint64_t index) {
+void Catalog::drop_instance(const ServiceInstance& instance, std::uint64_t index, std::uint64_t own_hash) {
   const std::string folded = fold_name(instance.name);
   const ServiceState* state = services_.find(folded);
   CHECK(state != nullptr && state->tags->instances > 0, "an instance of the unknown service {}",
@@ -248,7 +227,7 @@ void Catalog::drop_instance(const ServiceInstance& instance, std::uint64_t index
     services_.erase(folded);
     services_gone_index_ = index;
   } else {
-    services_.set(folded, {std::move(tags), index, index});
+    services_.set(folded, {std::move(tags), index, index, state->hash - own_hash - joined_hash(instance)});
   }
 }
 
@@ -258,23 +237,25 @@ void Catalog::on_change(const RowTable<Check>::Change& change, std::uint64_t ind
   checks_index_ = index;
   if (change.before) by_instance_.erase(checked_key(*change.before));
   if (change.after) by_instance_.set(checked_key(*change.after), change.after);
-  if (change.before) touch_checked(*change.before, index);
-  if (change.after) touch_checked(*change.after, index);
+  if (change.before) touch_checked(*change.before, index, -change.hash_before);
+  if (change.after) touch_checked(*change.after, index, change.hash_after);
 }
 
-void Catalog::touch_checked(const Check& check, std::uint64_t index) {
+void Catalog::touch_checked(const Check& check, std::uint64_t index, std::uint64_t hash_added) {
   touch_node(check.node_id, index, &NodeState::checks_index);
-  if (check.service_id.empty()) return touch_services_on(check.node_id, index, false);
+  if (check.service_id.empty()) return touch_services_on(check.node_id, index, false, hash_added);
   const ServiceInstance* checked = instance(check.node_id, check.service_id);
-  if (checked != nullptr) touch_health(checked->name, index);
+  if (checked != nullptr) touch_service(checked->name, index, false, hash_added);
 }
 
-void Catalog::touch_health(std::string_view service, std::uint64_t index) {
+void Catalog::touch_service(std::string_view service, std::uint64_t index, bool rows_too, std::uint64_t hash_added) {
   const std::string folded = fold_name(service);
   const ServiceState* state = services_.find(folded);
   if (state == nullptr) return;
   ServiceState next = *state;
+  if (rows_too) next.index = index;
   next.health_index = index;
+  next.hash += hash_added;
   services_.set(folded, std::move(next));
 }
 

@@ -30,6 +30,8 @@ class RowTable {
     std::shared_ptr<const T> after;
     std::uint64_t hash_added = 0;  // modulo 2^64
     bool same = false;
+    std::uint64_t hash_before = 0;
+    std::uint64_t hash_after = 0;
   };
 
   // The row as it would be stored; a deletion gives an empty one. Code::Corrupt for a value that does not
@@ -43,10 +45,11 @@ class RowTable {
 
   // Stores or, if it is empty, erases. A row that is stored already stays as it is (same).
   Change put(ByteView key, Row row) {
-    Change out{nullptr, row.value, row.hash, false};
+    Change out{nullptr, row.value, row.hash, false, 0, row.hash};
     if (const Row* found = rows_.find(key)) {
       out.before = found->value;
       out.hash_added -= found->hash;
+      out.hash_before = found->hash;
       out.same = row.value != nullptr && found->hash == row.hash && *found->value == *row.value;
     }
     if (out.same) return out;
@@ -65,6 +68,16 @@ class RowTable {
   [[nodiscard]] std::shared_ptr<const T> share(ByteView key) const {
     const Row* row = rows_.find(key);
     return row == nullptr ? nullptr : row->value;
+  }
+  // 0 for a missing row.
+  [[nodiscard]] std::uint64_t hash_of(ByteView key) const {
+    const Row* row = rows_.find(key);
+    return row == nullptr ? 0 : row->hash;
+  }
+  [[nodiscard]] std::uint64_t hash_under(ByteView prefix) const {
+    std::uint64_t sum = 0;
+    for (auto it = rows_.lower_bound(prefix); it != rows_.end() && it->first.starts_with(prefix); ++it) sum += it->second.hash;
+    return sum;
   }
   [[nodiscard]] const PersistentMap<Bytes, Row>& rows() const { return rows_; }
   [[nodiscard]] std::size_t size() const { return rows_.size(); }

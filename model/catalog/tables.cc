@@ -11,14 +11,54 @@ MESH_MESSAGE_TABLE(RowChange, MESH_ROW_CHANGE_FIELDS)
 MESH_MESSAGE_TABLE(ChangeSet, MESH_CHANGE_SET_FIELDS)
 MESH_MESSAGE_TABLE(TableHash, MESH_TABLE_HASH_FIELDS)
 
-std::string_view table_name(TableId table) {
-  constexpr std::string_view kNames[] = {"",       "nodes", "instances", "checks", "names", "intentions", "roots",
-                                         "cluster", "servers", "removals", "grants", "config", "acl", "queries", "revocations", "extended-config",
-                                         "kv",     "requests", "clock", "join-tokens", "management-tokens", "sealed-keys",
-                                         "members", "leaves", "restore", "sessions", "lock-delays", "history"};
-  static_assert(std::size(kNames) == kTableLast.value() + 1);
-  return table <= kTableLast ? kNames[table.value()] : std::string_view();
+std::span<const TableDescriptor> table_descriptors() {
+  static constexpr TableDescriptor kAll[] = {
+      {kTableNodes, "nodes", Audience::Subscribers, OnRestore::Replace},
+      {kTableInstances, "instances", Audience::Subscribers, OnRestore::Replace},
+      {kTableChecks, "checks", Audience::Subscribers, OnRestore::Replace},
+      {kTableNames, "names", Audience::Agents, OnRestore::Replace},
+      {kTableIntentions, "intentions", Audience::Agents, OnRestore::Replace},
+      {kTableRoots, "roots", Audience::Agents, OnRestore::Keep},
+      {kTableCluster, "cluster", Audience::Agents, OnRestore::Keep},
+      {kTableServers, "servers", Audience::Agents, OnRestore::Keep},
+      {kTableRemovals, "removals", Audience::Agents, OnRestore::Keep},
+      {kTableGrants, "grants", Audience::Agents, OnRestore::Keep},
+      {kTableConfig, "config", Audience::Agents, OnRestore::Replace},
+      {kTableAcl, "acl", Audience::Agents, OnRestore::Replace},
+      {kTableQueries, "queries", Audience::Agents, OnRestore::Replace},
+      {kTableRevocations, "revocations", Audience::Agents, OnRestore::Keep},
+      {kTableExtendedConfig, "extended-config", Audience::Agents, OnRestore::Replace},
+      {kTableKv, "kv", Audience::Servers, OnRestore::Replace},
+      {kTableRequests, "requests", Audience::Servers, OnRestore::Keep},
+      {kTableClock, "clock", Audience::Servers, OnRestore::Keep},
+      {kTableJoinTokens, "join-tokens", Audience::Servers, OnRestore::Replace},
+      {kTableManagementTokens, "management-tokens", Audience::Servers, OnRestore::Replace},
+      {kTableSealedKeys, "sealed-keys", Audience::Servers, OnRestore::Keep},
+      {kTableMembers, "members", Audience::Servers, OnRestore::Keep},
+      {kTableLeaves, "leaves", Audience::Servers, OnRestore::Keep},
+      {kTableRestore, "restore", Audience::Servers, OnRestore::Keep},
+      {kTableSessions, "sessions", Audience::Servers, OnRestore::Keep},
+      {kTableLockDelays, "lock-delays", Audience::Servers, OnRestore::Keep},
+      {kTableHistory, "history", Audience::Servers, OnRestore::Keep},
+      {kTableSettings, "settings", Audience::Agents, OnRestore::Keep},
+      {kTableNodeNames, "node-names", Audience::Derived, OnRestore::Keep},
+      {kTableAddresses, "addresses", Audience::Derived, OnRestore::Keep},
+      {kTableTopics, "topics", Audience::Derived, OnRestore::Keep},
+  };
+  static_assert(std::size(kAll) == kTableLast.value());
+  return kAll;
 }
+
+TableDescriptor descriptor_of(TableId table) {
+  return table >= kTableNodes && table <= kTableLast ? table_descriptors()[table.value() - 1] : TableDescriptor{};
+}
+
+bool is_catalog_table(TableId table) {
+  const Audience audience = descriptor_of(table).audience;
+  return audience == Audience::Agents || audience == Audience::Subscribers;
+}
+
+std::string_view table_name(TableId table) { return descriptor_of(table).name; }
 
 std::uint64_t hash_in(const std::vector<TableHash>& hashes, TableId table) {
   for (const TableHash& entry : hashes) {

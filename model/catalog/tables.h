@@ -3,12 +3,13 @@
 // state hash (docs/internals/formats/state.md has the list of tables, keys and values).
 //
 // Glossary: row = (table, key, value bytes); the key is a function of the value. catalog table = one that
-// agents replicate (ids 1..15). To add a table: an id here, its key below if it has more than one part, and
-// the page above. Values; any thread.
+// agents replicate. To add a table: an id and a descriptor here, its key below if it has more than one part,
+// and the page above. Values; any thread.
 #pragma once
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -38,8 +39,6 @@ inline constexpr TableId kTableAcl{12};
 inline constexpr TableId kTableQueries{13};
 inline constexpr TableId kTableRevocations{14};
 inline constexpr TableId kTableExtendedConfig{15};  // see config_table()
-inline constexpr TableId kTableCatalogKnown = kTableExtendedConfig;  // the last of the catalog that this release knows
-inline constexpr TableId kTableCatalogLast{15};
 inline constexpr TableId kTableKv{16};
 inline constexpr TableId kTableRequests{17};
 inline constexpr TableId kTableClock{18};  // one row, with an empty key
@@ -52,9 +51,31 @@ inline constexpr TableId kTableRestore{24};  // what a restore under way has sta
 inline constexpr TableId kTableSessions{25};
 inline constexpr TableId kTableLockDelays{26};
 inline constexpr TableId kTableHistory{27};
-inline constexpr TableId kTableLast = kTableHistory;  // that this release knows
+inline constexpr TableId kTableSettings{28};  // one row, with an empty key
+inline constexpr TableId kTableNodeNames{29};
+inline constexpr TableId kTableAddresses{30};
+inline constexpr TableId kTableTopics{31};
+inline constexpr TableId kTableLast = kTableTopics;  // that this release knows
 
-[[nodiscard]] constexpr bool is_catalog_table(TableId table) { return table <= kTableCatalogLast; }
+enum class Audience : std::uint8_t {
+  Servers,
+  Agents,       // every agent holds every row
+  Subscribers,  // a partial catalog holds the rows of its topics; keys begin with a node ID
+  Derived,      // only in partial catalogs; servers compute the rows and do not store them
+};
+// Tables that describe the cluster's present members and sessions survive a restore.
+enum class OnRestore : std::uint8_t { Keep, Replace };
+struct TableDescriptor {
+  TableId id{};
+  std::string_view name{};
+  Audience audience = Audience::Servers;
+  OnRestore on_restore = OnRestore::Keep;
+};
+[[nodiscard]] std::span<const TableDescriptor> table_descriptors();  // in order of ID
+[[nodiscard]] TableDescriptor descriptor_of(TableId table);          // the default for an unknown table
+
+// Whether a complete catalog has the table.
+[[nodiscard]] bool is_catalog_table(TableId table);
 
 // "kv", for people; "" for one that this release does not know.
 [[nodiscard]] std::string_view table_name(TableId table);
@@ -92,6 +113,7 @@ struct TableHash {
 // Keys of two parts: node id, 0x00, folded service or check id (fold_name). The first part alone, with its
 // 0x00, is the prefix of all rows of a node.
 [[nodiscard]] Bytes key_on_node(std::string_view node_id, std::string_view id);
+[[nodiscard]] inline std::string_view node_of_key(ByteView key) { return key.substr(0, key.find('\0')); }
 
 // Key of a leaf: when it expires, 8 bytes big-endian, then its serial; so the rows are in order of expiry.
 [[nodiscard]] Bytes leaf_key(WallTime not_after, std::string_view serial);

@@ -16,6 +16,7 @@
 #include "model/kv/kv.h"
 #include "model/kv/session.h"
 #include "model/catalog/tables.h"
+#include "model/catalog/topic.h"
 #include "model/identity/token.h"
 
 namespace mesh::model {
@@ -184,9 +185,20 @@ struct TransferResponse {
   F(1, std::uint32_t, version, "Version", "1")                                                    \
   F(2, std::string, node_id, "NodeID", "of the subscriber, for logs")                             \
   F(3, std::uint64_t, known_index, "KnownIndex", "what the replica holds; 0: nothing")            \
-  F(5, ListOf<TableHash>, known_hashes, "KnownHashes", "of every table that the replica holds")
+  F(5, ListOf<TableHash>, known_hashes, "KnownHashes", "of every table that the replica holds") \
+  F(6, ListOf<Topic>, topics, "Topics", "what the agent needs; empty: the complete catalog")      \
+  F(7, ListOf<TopicHash>, known_topics, "KnownTopics", "of a partial replica")                    \
+  F(8, bool, shares_catalog, "SharesCatalog", "the agent is in the server's process and needs only heartbeats")
 struct WatchRequest {
   MESH_MESSAGE(WatchRequest, MESH_WATCH_REQUEST_FIELDS)
+};
+
+// From the agent, on the stream of a partial replica.
+#define MESH_WATCH_UPDATE_FIELDS(F)                                                               \
+  F(1, ListOf<Topic>, topics, "Topics", "replaces the subscriptions, unless empty")               \
+  F(2, std::uint64_t, index, "Index", "send a message as soon as this index is applied")
+struct WatchUpdate {
+  MESH_MESSAGE(WatchUpdate, MESH_WATCH_UPDATE_FIELDS)
 };
 
 #define MESH_WATCH_KIND_VALUES(E) \
@@ -200,7 +212,9 @@ MESH_ENUM(WatchKind, std::uint8_t, MESH_WATCH_KIND_VALUES)
   F(2, std::uint64_t, index, "Index", "the catalog is that of this index after the message")      \
   F(3, ListOf<RowChange>, rows, "Rows", "of SnapshotRows and Delta")                              \
   F(5, Duration, leader_contact, "LeaderContact", "how old the server's knowledge of the leader's commit is") \
-  F(6, ListOf<TableHash>, hashes, "Hashes", "of the server's tables after the message; not of SnapshotBegin and SnapshotRows")
+  F(6, ListOf<TableHash>, hashes, "Hashes", "of the server's tables after the message; not of SnapshotBegin and SnapshotRows") \
+  F(7, ListOf<TopicHash>, topic_hashes, "TopicHashes", "of the topics that a Delta affects; SnapshotEnd has all") \
+  F(8, ListOf<TableHash>, kept_tables, "KeptTables", "of SnapshotBegin: tables that the snapshot does not replace")
 struct WatchMessage {
   MESH_MESSAGE(WatchMessage, MESH_WATCH_MESSAGE_FIELDS)
 };

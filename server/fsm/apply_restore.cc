@@ -16,9 +16,7 @@ constexpr std::size_t kPieceBytes = 1024 * 1024;  // of the present state at a t
 // What a restore brings back. The rest says who is in the mesh now, and stays.
 bool is_restored(model::TableId table) {
   if (MESH_MUTANT(RestoreTakesServers) && table == model::kTableServers) return true;
-  return table <= model::kTableIntentions || table == model::kTableConfig || table == model::kTableAcl || table == model::kTableQueries ||
-         table == model::kTableKv || table == model::kTableJoinTokens || table == model::kTableExtendedConfig ||
-         table == model::kTableManagementTokens;
+  return model::descriptor_of(table).on_restore == model::OnRestore::Replace;
 }
 
 auto place_of(const model::RowChange& row) { return std::tie(row.table_id, row.key); }

@@ -11,6 +11,8 @@ namespace mesh::server {
 
 namespace {
 
+constexpr DecodeLimits kWatchUpdateLimits{.size_max = std::size_t{2} << 20, .memory_max = std::size_t{2} << 20};
+
 net::SharedBytes shared(const model::WatchMessage& message) {
   return std::make_shared<const Bytes>(encode(message));
 }
@@ -21,41 +23,42 @@ std::uint64_t generation_of(const model::Catalog& catalog) {
 
 }  // namespace
 
-// One stream: first a snapshot piece by piece (if it needs one), then what is queued.
+// One stream, with its queue of messages and snapshots.
 class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
  public:
-  Subscriber(WatchHub& hub, std::string node_id, std::unique_ptr<net::RpcServerStream> stream)
-      : hub_(hub), node_id_(std::move(node_id)), stream_(std::move(stream)) {
+  Subscriber(WatchHub& hub, const model::WatchRequest& request, Feed kind, std::unique_ptr<net::RpcServerStream> stream)
+      : id(++hub.last_id_), feed(kind), has_topics(!request.topics.empty()), node_id(request.node_id), hub_(hub), stream_(std::move(stream)) {
     stream_->set_observer(this);
   }
-  ~Subscriber() override { stream_->set_observer(nullptr); }
+  ~Subscriber() override { stop_observing(); }
+  void stop_observing() { stream_->set_observer(nullptr); }
 
-  void begin_snapshot(const model::Catalog& catalog) {
-    snapshot_ = std::make_unique<Snapshot>(Snapshot{catalog, {}});
-    model::WatchMessage begin;
-    begin.kind = model::WatchKind::SnapshotBegin;
-    begin.index = catalog.index();
-    writable_ = stream_->send(shared(begin));
+  // False from both: too much is waiting.
+  [[nodiscard]] bool push(WatchSnapshot::Plan plan) {
+    ++snapshots_;
+    queue_.push_back({nullptr, std::make_unique<WatchSnapshot>(std::move(plan), hub_.source_.applied_index())});
+    pump();
+    return snapshots_ <= kQueueSnapshotsMax;
   }
-
-  // False: too much is waiting.
   [[nodiscard]] bool push(net::SharedBytes message) {
     queued_bytes_ += message->size();
-    queue_.push_back(std::move(message));
+    queue_.insert(MESH_MUTANT(WatchDeltaFirst) && snapshots_ != 0 ? queue_.begin() : queue_.end(), {std::move(message), nullptr});
     pump();
-    return queue_.size() <= hub_.limits_.queue_deltas && queued_bytes_ <= hub_.limits_.queue_bytes;
+    return queue_.size() - snapshots_ <= hub_.limits_.queue_deltas && queued_bytes_ <= hub_.limits_.queue_bytes;
   }
 
-  void pump() {
-    while (writable_ && (snapshot_ != nullptr || !queue_.empty())) {
-      const bool piece = MESH_MUTANT(WatchDeltaFirst) ? queue_.empty() : snapshot_ != nullptr;
-      writable_ = stream_->send(piece ? next_piece() : pop());
-    }
+  void resume() {
+    paused_ = false;
+    pump();
   }
-
   void end(Error why) { stream_->end(std::move(why)); }
-  [[nodiscard]] const std::string& node_id() const { return node_id_; }
 
+  void on_message(ByteView message) override {
+    const Status status = hub_.update(*this, message);
+    if (status.ok()) return;
+    end(status.error());
+    hub_.remove(*this);
+  }
   void on_writable() override {
     if (MESH_MUTANT(WatchNotResumed)) return;
     writable_ = true;
@@ -63,44 +66,60 @@ class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
   }
   void on_closed() override { hub_.closed(*this); }
 
+  const StreamId id;
+  const Feed feed;
+  const bool has_topics;
+  const std::string node_id;
+
  private:
-  struct Snapshot {
-    model::Catalog catalog;
-    model::Catalog::RowCursor cursor;
+  struct Item {
+    net::SharedBytes message;
+    std::unique_ptr<WatchSnapshot> snapshot;
   };
 
-  net::SharedBytes next_piece() {
-    model::WatchMessage message;
-    message.index = snapshot_->catalog.index();
-    message.rows = snapshot_->catalog.next_rows(snapshot_->cursor, hub_.limits_.snapshot_piece_bytes);
-    message.kind = model::WatchKind::SnapshotRows;
-    if (message.rows.empty()) {
-      message.kind = model::WatchKind::SnapshotEnd;
-      message.hashes = snapshot_->catalog.table_hashes();
-      message.leader_contact = hub_.source_.leader_contact();
-      snapshot_.reset();
+  void pump() {
+    while (writable_ && !paused_ && !queue_.empty()) {
+      const bool piece = queue_.front().snapshot != nullptr;
+      if (piece && hub_.burst_bytes_ >= hub_.limits_.snapshot_burst_bytes) {
+        paused_ = true;
+        hub_.paused_.push_back(id);
+      } else {
+        writable_ = stream_->send(piece ? next_piece() : pop());
+      }
     }
-    return shared(message);
+  }
+
+  net::SharedBytes next_piece() {
+    model::WatchMessage message = queue_.front().snapshot->next(hub_.limits_.snapshot_piece_bytes);
+    if (message.kind == model::WatchKind::SnapshotEnd) {
+      message.leader_contact = hub_.source_.leader_contact();
+      queue_.pop_front();
+      --snapshots_;
+    }
+    net::SharedBytes bytes = shared(message);
+    hub_.burst_bytes_ += bytes->size();
+    if (hub_.burst_bytes_ >= hub_.limits_.snapshot_burst_bytes) hub_.burst_timer_.start_after(kSnapshotPause);
+    return bytes;
   }
 
   net::SharedBytes pop() {
-    net::SharedBytes message = std::move(queue_.front());
+    net::SharedBytes message = std::move(queue_.front().message);
     queue_.pop_front();
     queued_bytes_ -= message->size();
     return message;
   }
 
   WatchHub& hub_;
-  std::string node_id_;
   std::unique_ptr<net::RpcServerStream> stream_;
-  std::unique_ptr<Snapshot> snapshot_;
-  std::deque<net::SharedBytes> queue_;
+  std::deque<Item> queue_;
   std::size_t queued_bytes_ = 0;
+  std::size_t snapshots_ = 0;
   bool writable_ = true;
+  bool paused_ = false;
 };
 
 WatchHub::WatchHub(net::Loop& loop, Source source, MetricRegistry* metrics)
-    : loop_(loop), source_(std::move(source)), timer_(loop, [this] { on_timer(); }) {
+    : loop_(loop), source_(std::move(source)), timer_(loop, [this] { on_timer(); }), burst_timer_(loop, [this] { resume_snapshots(); }) {
   if (metrics != nullptr) {
     streams_ = metrics->gauge({"meshd_watch_streams", "Agents watching the catalog on this server"});
     cut_off_ = metrics->counter({"meshd_watch_cut_off_total", "Watch streams closed because the agent was too slow"});
@@ -109,17 +128,39 @@ WatchHub::WatchHub(net::Loop& loop, Source source, MetricRegistry* metrics)
 }
 
 WatchHub::~WatchHub() {
-  for (auto& subscriber : subscribers_) subscriber->end(error(Code::Unavailable, "the server is stopping"));
+  for (auto& [id, subscriber] : subscribers_) subscriber->end(error(Code::Unavailable, "the server is stopping"));
 }
 
 // --- changes
 
-void WatchHub::on_loaded(const model::Catalog& catalog) {
-  while (!subscribers_.empty()) {
-    subscribers_.front()->end(error(Code::Unavailable, "the server's state was replaced: subscribe again"));
-    remove(*subscribers_.front());
-  }
+void WatchHub::share_with(std::shared_ptr<Monitor<model::Catalog>> slot) {
+  shared_ = std::move(slot);
+  set_catalog(catalog_);
+}
+
+void WatchHub::set_catalog(const model::Catalog& catalog) {
   catalog_ = catalog;
+  if (shared_ == nullptr) return;
+  shared_->change([&](model::Catalog& slot) {
+    if (catalog.index() >= slot.index()) slot = catalog;  // the agent keeps its catalog if the server loses its state
+  });
+}
+
+void WatchHub::update_mode() {
+  const model::Replication setting = catalog_.settings().replication;
+  const bool large = catalog_.instance_count() > limits_.subscriptions_threshold / (router_ ? 2 : 1);
+  const bool wanted = setting == model::Replication::Subscriptions || (setting == model::Replication::Auto && large);
+  if (wanted == router_.has_value()) return;
+  end_if([](const Subscriber& each) { return each.has_topics; }, error(Code::Unavailable, "the replication mode changed: subscribe again"));
+  router_.reset();
+  if (wanted) router_.emplace(catalog_);
+}
+
+void WatchHub::on_loaded(const model::Catalog& catalog) {
+  end_if([](const Subscriber&) { return true; }, error(Code::Unavailable, "the server's state was replaced: subscribe again"));
+  set_catalog(catalog);
+  router_.reset();
+  update_mode();
   announced_ = changed_at_ = catalog.index();
   history_.clear();
   history_bytes_ = 0;
@@ -130,28 +171,44 @@ void WatchHub::on_loaded(const model::Catalog& catalog) {
 void WatchHub::on_changes(const model::ChangeSet& changes, const model::Catalog& catalog) {
   // A saved state came back: as large a change as the catalog.
   if (generation_of(catalog_) != 0 && generation_of(catalog) != generation_of(catalog_)) return on_loaded(catalog);
-  catalog_ = catalog;
   model::WatchMessage message;
   for (const model::RowChange& row : changes.rows) {
     if (model::is_catalog_table(row.table_id)) message.rows.push_back(row);
   }
-  if (message.rows.empty()) return;
+  if (message.rows.empty()) return release_waiting(changes.index);
+  set_catalog(catalog);
   message.kind = model::WatchKind::Delta;
   message.index = changes.index;
   message.hashes = catalog.table_hashes();
   message.leader_contact = source_.leader_contact();
   Delta delta{changes.index, message.hashes, shared(message)};
   announced_ = changed_at_ = changes.index;
-  std::vector<Subscriber*> slow;
-  for (auto& subscriber : subscribers_) {
-    if (!subscriber->push(delta.bytes)) slow.push_back(subscriber.get());
-  }
+  TopicRouter::Deliveries deliveries = router_ ? router_->route(message, catalog) : TopicRouter::Deliveries();
+  for (const StreamId id : complete_)
+    deliveries.emplace_back(id, subscribers_.at(id)->feed == Feed::Complete ? delta.bytes : heartbeat(Feed::Heartbeats, changes.index));
   keep(std::move(delta));
-  for (Subscriber* subscriber : slow) {
+  deliver(deliveries);
+  release_waiting(changes.index);
+  update_mode();
+}
+
+void WatchHub::deliver(const TopicRouter::Deliveries& deliveries) {
+  for (const auto& [id, message] : deliveries) {
+    Subscriber& subscriber = *subscribers_.at(id);
+    if (subscriber.push(message)) continue;
     cut_off_.add();
-    LOG_WARN("closed a watch stream because the agent is too slow", {"node", subscriber->node_id()});
-    subscriber->end(error(Code::Overloaded, "too many changes are waiting: subscribe again"));
-    remove(*subscriber);
+    LOG_WARN("closed a watch stream because the agent is too slow", {"node", subscriber.node_id});
+    subscriber.end(error(Code::Overloaded, "too many changes are waiting: subscribe again"));
+    remove(subscriber);
+  }
+}
+
+void WatchHub::resume_snapshots() {
+  burst_bytes_ = 0;
+  while (!paused_.empty() && burst_bytes_ < limits_.snapshot_burst_bytes) {
+    const auto next = subscribers_.find(paused_.front());
+    paused_.pop_front();
+    if (next != subscribers_.end()) next->second->resume();
   }
 }
 
@@ -174,31 +231,44 @@ void WatchHub::keep(Delta delta) {
 
 // --- heartbeats
 
-net::SharedBytes WatchHub::heartbeat() const {
+net::SharedBytes WatchHub::heartbeat(Feed feed, std::uint64_t index) const {
   model::WatchMessage message;
   message.kind = model::WatchKind::Heartbeat;
-  message.index = source_.applied_index();
-  message.hashes = catalog_.table_hashes();
+  message.index = index;
+  if (feed != Feed::Heartbeats) message.hashes = feed == Feed::Topics ? router_->table_hashes() : catalog_.table_hashes();
   message.leader_contact = source_.leader_contact();
   return shared(message);
 }
 
 void WatchHub::on_timer() {
-  send_heartbeats();
+  send_heartbeats(true);
   timer_.start_after(kHeartbeatInterval);
 }
 
 void WatchHub::announce(std::uint64_t index) {
-  if (announced_ < index) send_heartbeats();
+  if (announced_ < index) send_heartbeats(false);
 }
 
 // A heartbeat that would overfill a queue is not worth cutting its subscriber off: the next delta decides
 // that.
-void WatchHub::send_heartbeats() {
+void WatchHub::send_heartbeats(bool to_partial) {
   announced_ = std::max(announced_, source_.applied_index());
-  if (subscribers_.empty()) return;
-  const net::SharedBytes bytes = heartbeat();
-  for (auto& subscriber : subscribers_) (void)subscriber->push(bytes);
+  net::SharedBytes bytes = heartbeat(Feed::Complete, source_.applied_index());
+  for (const StreamId id : complete_) (void)subscribers_.at(id)->push(bytes);
+  if (!to_partial || !router_) return;
+  bytes = heartbeat(Feed::Topics, source_.applied_index());
+  for (auto& [id, subscriber] : subscribers_)
+    if (subscriber->feed == Feed::Topics) (void)subscriber->push(bytes);
+}
+
+void WatchHub::release_waiting(std::uint64_t index) {
+  TopicRouter::Deliveries due;
+  std::erase_if(waiting_, [&](const auto& entry) {
+    if (entry.second > index) return false;
+    due.emplace_back(entry.first, heartbeat(Feed::Topics, index));
+    return true;
+  });
+  deliver(due);
 }
 
 // --- subscriptions
@@ -216,54 +286,79 @@ bool WatchHub::can_resume(const model::WatchRequest& request) const {
          });
 }
 
-void WatchHub::subscribe(const model::WatchRequest& request, std::unique_ptr<net::RpcServerStream> stream) {
+Status WatchHub::check(const model::WatchRequest& request) const {
   if (request.version != model::kWatchVersion) {
-    return stream->end(error(Code::Unsupported, "unsupported watch protocol version {}; this server supports version {}", request.version, model::kWatchVersion));
+    return error(Code::Unsupported, "unsupported watch protocol version {}; this server supports version {}", request.version, model::kWatchVersion);
   }
-  if (subscribers_.size() >= kSubscribersMax) {
-    return stream->end(error(Code::Overloaded, "too many watch streams (limit {})", kSubscribersMax));
-  }
+  if (subscribers_.size() >= kSubscribersMax) return error(Code::Overloaded, "too many watch streams (limit {})", kSubscribersMax);
   if (request.known_index > source_.applied_index() && !MESH_MUTANT(WatchServerBehind)) {
-    return stream->end(error(Code::Unavailable, "this server is at index {}, behind the agent at {}", source_.applied_index(), request.known_index));
+    return error(Code::Unavailable, "this server is at index {}, behind the agent at {}", source_.applied_index(), request.known_index);
   }
-  auto owned = std::make_unique<Subscriber>(*this, request.node_id, std::move(stream));
+  std::vector<model::Topic> known;
+  for (const model::TopicHash& held : request.known_topics) known.push_back(held.topic);
+  MESH_TRY_STATUS(check_topics(known));
+  return check_topics(request.topics);
+}
+
+void WatchHub::subscribe(const model::WatchRequest& request, std::unique_ptr<net::RpcServerStream> stream) {
+  if (Status valid = check(request); !valid.ok()) return stream->end(std::move(valid));
+  const Feed feed = request.shares_catalog ? Feed::Heartbeats : router_ && !request.topics.empty() ? Feed::Topics : Feed::Complete;
+  auto owned = std::make_unique<Subscriber>(*this, request, feed, std::move(stream));
   Subscriber& subscriber = *owned;
-  subscribers_.push_back(std::move(owned));
+  subscribers_.emplace(subscriber.id, std::move(owned));
   streams_.set(static_cast<double>(subscribers_.size()));
-  if (!can_resume(request)) {
-    subscriber.begin_snapshot(catalog_);
-  } else {
+  if (feed == Feed::Topics) return (void)subscriber.push(router_->add(subscriber.id, request));
+  complete_.insert(subscriber.id);
+  if (feed == Feed::Complete && !can_resume(request)) {
+    (void)subscriber.push(WatchSnapshot::complete(catalog_));
+  } else if (feed == Feed::Complete) {
     const std::uint64_t known = request.known_index + (MESH_MUTANT(WatchDeltaDropped) ? 10 : 0);
     for (const Delta& delta : history_) {
       if (delta.index > known) (void)subscriber.push(delta.bytes);
     }
   }
-  (void)subscriber.push(heartbeat());
+  (void)subscriber.push(heartbeat(feed, source_.applied_index()));
+}
+
+Status WatchHub::update(Subscriber& subscriber, ByteView bytes) {
+  if (subscriber.feed != Feed::Topics) return {};
+  MESH_TRY(request, decode<model::WatchUpdate>(bytes, kWatchUpdateLimits));
+  MESH_TRY_STATUS(check_topics(request.topics));
+  bool room = true;
+  if (!request.topics.empty()) room = subscriber.push(router_->set_topics(subscriber.id, std::move(request.topics)));
+  if (request.index > source_.applied_index()) {
+    waiting_[subscriber.id] = request.index;
+  } else if (request.index != 0) {
+    room = room && subscriber.push(heartbeat(Feed::Topics, source_.applied_index()));
+  }
+  return room ? Status() : error(Code::Overloaded, "too many requests are waiting: subscribe again");
+}
+
+void WatchHub::end_if(const std::function<bool(const Subscriber&)>& matches, const Error& why) {
+  for (auto it = subscribers_.begin(); it != subscribers_.end();) {
+    Subscriber& subscriber = *(it++)->second;
+    if (!matches(subscriber)) continue;
+    subscriber.end(why);
+    remove(subscriber);
+  }
 }
 
 void WatchHub::drop(std::string_view node_id) {
-  std::vector<Subscriber*> gone;
-  for (auto& subscriber : subscribers_) {
-    if (subscriber->node_id() == node_id) gone.push_back(subscriber.get());
-  }
-  for (Subscriber* subscriber : gone) {
-    subscriber->end(error(Code::Denied, "this node was removed from the cluster"));
-    remove(*subscriber);
-  }
+  end_if([&](const Subscriber& each) { return each.node_id == node_id; }, error(Code::Denied, "this node was removed from the cluster"));
 }
 
 void WatchHub::closed(Subscriber& subscriber) {
-  if (source_.on_stream_end) source_.on_stream_end(subscriber.node_id());
+  if (source_.on_stream_end) source_.on_stream_end(subscriber.node_id);
   remove(subscriber);
 }
 
 void WatchHub::remove(Subscriber& subscriber) {
-  for (auto it = subscribers_.begin(); it != subscribers_.end(); ++it) {
-    if (it->get() != &subscriber) continue;
-    loop_.destroy_later(std::move(*it));
-    subscribers_.erase(it);
-    return streams_.set(static_cast<double>(subscribers_.size()));
-  }
+  subscriber.stop_observing();
+  complete_.erase(subscriber.id);
+  waiting_.erase(subscriber.id);
+  if (router_) router_->remove(subscriber.id);
+  loop_.destroy_later(std::move(subscribers_.extract(subscriber.id).mapped()));
+  streams_.set(static_cast<double>(subscribers_.size()));
 }
 
 }  // namespace mesh::server

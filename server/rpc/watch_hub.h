@@ -1,6 +1,7 @@
 // WatchHub: the watch streams of all subscribed agents (docs/internals/formats/watch.md). Each change of the catalog is
 // encoded once and its bytes are shared by all subscribers; a snapshot is made in pieces, as each stream
-// drains, from the immutable version of the time of the subscription.
+// drains, from the immutable version of the time of the subscription. In a large cluster, agents that name
+// their topics get only those (topic_router.h).
 //
 // Thread: the raft loop. Ownership: the hub owns the streams; the loop outlives it; destroying it ends all
 // streams. Limits: kSubscribersMax streams; a subscriber with more than kQueueDeltasMax messages or
@@ -11,10 +12,12 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
-#include <list>
+#include <map>
 #include <memory>
+#include <optional>
 #include <vector>
 
+#include "base/monitor.h"
 #include "base/telemetry/metrics.h"
 #include "base/time.h"
 #include "model/catalog/catalog.h"
@@ -22,6 +25,7 @@
 #include "net/loop/loop.h"
 #include "net/rpc/rpc.h"
 #include "net/loop/timer.h"
+#include "server/rpc/topic_router.h"
 
 namespace mesh::server {
 
@@ -32,6 +36,10 @@ class WatchHub {
   static constexpr std::size_t kQueueBytesMax = std::size_t{8} << 20;
   static constexpr std::size_t kHistoryBytesMax = std::size_t{8} << 20;
   static constexpr std::size_t kSnapshotPieceBytes = std::size_t{256} << 10;
+  static constexpr std::size_t kQueueSnapshotsMax = 4;
+  // Snapshots for all streams together pause after this many bytes, so that they cannot delay Raft.
+  static constexpr std::size_t kSnapshotBurstBytes = std::size_t{512} << 10;
+  static constexpr Duration kSnapshotPause = milliseconds(1);
   static constexpr Duration kHeartbeatInterval = seconds(1);
 
   struct Limits {
@@ -39,6 +47,8 @@ class WatchHub {
     std::size_t queue_bytes = kQueueBytesMax;
     std::size_t history_bytes = kHistoryBytesMax;
     std::size_t snapshot_piece_bytes = kSnapshotPieceBytes;
+    std::size_t snapshot_burst_bytes = kSnapshotBurstBytes;
+    std::size_t subscriptions_threshold = model::kSubscriptionsThreshold;
   };
 
   // What heartbeats tell, and who hears that a subscriber's side ended its stream (it may be gone).
@@ -56,6 +66,9 @@ class WatchHub {
   // Smaller ones, for tests: what they bound works at any size. Before the first subscription.
   void set_limits(const Limits& limits) { limits_ = limits; }
 
+  // Keeps the current catalog in `slot` for the agent in this process, which then needs no rows.
+  void share_with(std::shared_ptr<Monitor<model::Catalog>> slot);
+
   // The whole catalog was replaced: every stream ends (Unavailable) and its agent subscribes again.
   void on_loaded(const model::Catalog& catalog);
   // `changes` led to `catalog`. Rows of other tables are left out. A new generation of the cluster is as on_loaded.
@@ -68,7 +81,8 @@ class WatchHub {
   // Ends the streams of this node with Denied: it is no member any more.
   void drop(std::string_view node_id);
 
-  // Sees to it that every subscriber is told soon that its catalog is that of `index` or later.
+  // Sees to it that every complete replica is told soon that its catalog is that of `index` or later.
+  // Partial replicas ask for the index that they need.
   void announce(std::uint64_t index);
 
   // The index of the last change of the catalog: a replica that has reached it lacks nothing so far.
@@ -77,6 +91,8 @@ class WatchHub {
 
  private:
   class Subscriber;
+  using StreamId = TopicRouter::StreamId;
+  enum class Feed : std::uint8_t { Complete, Topics, Heartbeats };
   struct Delta {
     std::uint64_t index;
     std::vector<model::TableHash> hashes;  // after it
@@ -84,9 +100,17 @@ class WatchHub {
   };
 
   [[nodiscard]] static std::size_t memory_of(const Delta& delta);
-  [[nodiscard]] net::SharedBytes heartbeat() const;
+  [[nodiscard]] net::SharedBytes heartbeat(Feed feed, std::uint64_t index) const;
   void on_timer();
-  void send_heartbeats();
+  void send_heartbeats(bool to_partial);
+  void set_catalog(const model::Catalog& catalog);
+  void update_mode();
+  void deliver(const TopicRouter::Deliveries& deliveries);
+  void release_waiting(std::uint64_t index);
+  void resume_snapshots();
+  [[nodiscard]] Status check(const model::WatchRequest& request) const;
+  [[nodiscard]] Status update(Subscriber& subscriber, ByteView bytes);
+  void end_if(const std::function<bool(const Subscriber&)>& matches, const Error& why);
   void keep(Delta delta);
   [[nodiscard]] bool can_resume(const model::WatchRequest& request) const;
   void closed(Subscriber& subscriber);
@@ -103,10 +127,18 @@ class WatchHub {
   std::size_t history_bytes_ = 0;
   std::uint64_t history_from_ = 0;       // history_ holds every change behind this index
   std::vector<model::TableHash> history_from_hashes_;  // at that index
-  std::list<std::unique_ptr<Subscriber>> subscribers_;
+  std::map<StreamId, std::unique_ptr<Subscriber>> subscribers_;
+  StreamId last_id_ = 0;
+  std::set<StreamId> complete_;                  // the streams that hear of every change
+  std::optional<TopicRouter> router_;            // has the others; present while subscriptions are on
+  std::map<StreamId, std::uint64_t> waiting_;    // for an index that is not applied yet
+  std::deque<StreamId> paused_;                  // in a snapshot, until the next burst
+  std::size_t burst_bytes_ = 0;
+  std::shared_ptr<Monitor<model::Catalog>> shared_;
   Gauge streams_;
   Counter cut_off_;
   net::Timer timer_;
+  net::Timer burst_timer_;
 };
 
 }  // namespace mesh::server

@@ -35,7 +35,7 @@ Result<typename model::RowTable<T>::Row> read_row(const model::RowChange& row) {
 }  // namespace
 
 Status State::change(const model::RowChange& row, std::uint64_t index) {
-  if (row.table_id <= model::kTableCatalogKnown) return change_catalog(row, index);
+  if (model::is_catalog_table(row.table_id)) return change_catalog(row, index);
   switch (row.table_id.value()) {
     case model::kTableKv.value():
       return kv_.change(row, index);
@@ -109,11 +109,7 @@ const Bytes* State::oldest_leaf_key() const {
 std::vector<model::RowChange> State::next_rows(model::RowCursor& cursor, std::size_t bytes_max) const {
   std::vector<model::RowChange> out;
   if (cursor.done) return out;
-  if (cursor.table <= model::kTableCatalogKnown) {
-    out = catalog_.next_rows(cursor, bytes_max);
-    if (!cursor.done) return out;
-    cursor = {model::kTableKv, {}, false};
-  }
+  catalog_.append_rows(cursor, bytes_max, out);
   kv_.next_rows(cursor, bytes_max, out);
   requests_.next_rows(cursor, bytes_max, out);
   model::next_rows(clock_, model::kTableClock, cursor, bytes_max, out);
@@ -126,6 +122,7 @@ std::vector<model::RowChange> State::next_rows(model::RowCursor& cursor, std::si
   model::next_rows(sessions_.rows(), model::kTableSessions, cursor, bytes_max, out);
   model::next_rows(lock_delays_, model::kTableLockDelays, cursor, bytes_max, out);
   model::next_rows(history_.rows(), model::kTableHistory, cursor, bytes_max, out);
+  catalog_.append_rows(cursor, bytes_max, out);
   cursor.done = cursor.table > model::kTableLast;
   return out;
 }

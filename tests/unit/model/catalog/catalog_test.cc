@@ -201,7 +201,7 @@ TEST_CASE("bad rows and old indexes are refused and change nothing") {
   name.service = "web";
   name.address = "nowhere";
   EXPECT(outcome_of(s.catalog.with_changes({s.index + 1, {row_of(name)}})) == Code::Corrupt);
-  const Result<Catalog> later = s.catalog.with_changes({s.index + 1, {{TableId(kTableCatalogKnown.value() + 1), "k", Bytes("v")}}});
+  const Result<Catalog> later = s.catalog.with_changes({s.index + 1, {{TableId(kTableLast.value() + 1), "k", Bytes("v")}}});
   REQUIRE(later.ok());
   EXPECT_EQ(later->hash(), s.catalog.hash());
 }

@@ -1,0 +1,169 @@
+#include "server/rpc/topic_router.h"
+
+#include "base/check.h"
+#include "base/mutant.h"
+#include "model/catalog/address_index.h"
+#include "model/catalog/topic_changes.h"
+
+namespace mesh::server {
+
+Status check_topics(std::span<const model::Topic> topics) {
+  if (topics.size() > model::kTopicsMax)
+    return error(Code::Invalid, "too many subscriptions (limit {})", model::kTopicsMax);
+  if (!std::ranges::all_of(topics, &model::Topic::is_valid))
+    return error(Code::Invalid, "invalid subscription topic");
+  return {};
+}
+
+TopicRouter::TopicRouter(const model::Catalog& catalog) : catalog_(catalog) { derive_all(); }
+
+void TopicRouter::derive_all() {
+  catalog_.each_key(model::kTableNodes, [this](const Bytes& id) { derive(id); });
+}
+
+void TopicRouter::derive(std::string_view node_id) {
+  model::RowChange name{model::kTableNodeNames, Bytes(node_id), std::nullopt};
+  model::RowChange addresses{model::kTableAddresses, Bytes(node_id), std::nullopt};
+  if (const model::Node* node = catalog_.node(node_id)) {
+    name.value = encode(model::NodeName{node->name});
+    if (derives_addresses_)
+      addresses.value = encode(model::PackedAddresses{encode(addresses_on(catalog_, node_id))});
+  }
+  const bool stored = derived_.change(name, 0).ok() && derived_.change(addresses, 0).ok();
+  CHECK(stored, "a derived row does not decode");
+}
+
+std::vector<model::TableHash> TopicRouter::table_hashes() const {
+  std::vector<model::TableHash> out;
+  for (const model::TableDescriptor& table : model::table_descriptors()) {
+    const std::uint64_t hash =
+        (table.audience == model::Audience::Agents ? catalog_ : derived_).table_hash(table.id);
+    if (hash != 0) out.push_back({table.id, hash});
+  }
+  return out;
+}
+
+WatchSnapshot::Plan TopicRouter::add(StreamId stream, const model::WatchRequest& request) {
+  const model::TopicSet& topics = topics_[stream] = {request.topics.begin(), request.topics.end()};
+  const bool with_addresses = topics.contains(model::Topic::addresses());
+  if (with_addresses && !std::exchange(derives_addresses_, true)) derive_all();
+  WatchSnapshot::Plan plan{.catalog = catalog_, .derived = derived_, .hashes = table_hashes()};
+  plan_tables(request, with_addresses, plan);
+
+  std::map<model::Topic, std::uint64_t> known;
+  for (const model::TopicHash& held : request.known_topics) {
+    known[held.topic] = held.hash;
+    if (!topics.contains(held.topic)) plan.removed.push_back(held.topic);
+  }
+  for (const model::Topic& topic : topics) {
+    streams_[topic].insert(stream);
+    const std::uint64_t hash = catalog_.topic_hash(topic);
+    plan.topic_hashes.push_back({topic, hash});
+    const auto held = known.find(topic);
+    if (held == known.end() || (held->second != hash && !MESH_MUTANT(TopicResumedBlindly)))
+      plan.added.push_back(topic);
+  }
+  return plan;
+}
+
+void TopicRouter::plan_tables(const model::WatchRequest& request, bool with_addresses,
+                              WatchSnapshot::Plan& plan) const {
+  for (const model::TableDescriptor& table : model::table_descriptors()) {
+    if (table.audience == model::Audience::Servers || (table.id == model::kTableAddresses && !with_addresses))
+      continue;
+    if (table.audience == model::Audience::Subscribers || table.id == model::kTableTopics) {
+      if (!request.known_topics.empty()) plan.kept.push_back({table.id, 0});
+      continue;
+    }
+    const std::uint64_t hash = hash_in(plan.hashes, table.id);
+    if (hash != 0 && hash == hash_in(request.known_hashes, table.id)) {
+      plan.kept.push_back({table.id, hash});
+    } else {
+      plan.tables.push_back(table.id);
+    }
+  }
+}
+
+// The snapshot is queued behind every delta so far, so by then the agent has its present topics up to date.
+WatchSnapshot::Plan TopicRouter::set_topics(StreamId stream, std::vector<model::Topic> topics) {
+  const model::TopicSet& present = topics_.at(stream);
+  model::WatchRequest request;
+  request.topics = std::move(topics);
+  for (const model::TableHash& table : table_hashes())
+    if (table.table_id != model::kTableAddresses || present.contains(model::Topic::addresses()))
+      request.known_hashes.push_back(table);
+  for (const model::Topic& topic : present)
+    request.known_topics.push_back({topic, catalog_.topic_hash(topic)});
+  remove(stream);
+  return add(stream, request);
+}
+
+void TopicRouter::remove(StreamId stream) {
+  const auto removed = topics_.extract(stream);
+  if (removed.empty()) return;
+  for (const model::Topic& topic : removed.mapped()) {
+    const auto found = streams_.find(topic);
+    found->second.erase(stream);
+    if (found->second.empty()) streams_.erase(found);
+  }
+}
+
+TopicRouter::Deliveries TopicRouter::route(const model::WatchMessage& delta, const model::Catalog& catalog) {
+  const model::Catalog before = std::exchange(catalog_, catalog);
+  const model::Catalog derived_before = derived_;
+  model::WatchMessage common;
+  common.kind = delta.kind;
+  common.index = delta.index;
+  common.leader_contact = delta.leader_contact;
+  std::set<std::string_view> nodes;
+  for (const model::RowChange& row : delta.rows) {
+    if (descriptor_of(row.table_id).audience == model::Audience::Agents) {
+      common.rows.push_back(row);
+    } else if (row.table_id != model::kTableChecks) {
+      nodes.insert(model::node_of_key(row.key));
+    }
+  }
+  for (const std::string_view node_id : nodes) derive(node_id);
+  if (topics_.empty()) return {};
+  common.hashes = table_hashes();
+
+  model::WatchMessage addresses;
+  for (model::RowChange& row : derived_.changes_since(derived_before))
+    (row.table_id == model::kTableAddresses ? addresses : common).rows.push_back(std::move(row));
+  Shares shares;
+  if (!addresses.rows.empty() && streams_.contains(model::Topic::addresses()))
+    shares[model::Topic::addresses()] = encode(addresses);
+  for (const auto& [topic, affected] : model::affected_topics({before, catalog_}, delta.rows)) {
+    if (!streams_.contains(topic)) continue;
+    model::WatchMessage share;
+    share.rows = topic_delta({before, catalog_}, topic, affected);
+    share.topic_hashes = {{topic, catalog_.topic_hash(topic)}};
+    shares[topic] = encode(share);
+  }
+  return combine(common, shares);
+}
+
+// Concatenated protobuf messages decode as one, with their lists appended.
+TopicRouter::Deliveries TopicRouter::combine(const model::WatchMessage& common, const Shares& shares) const {
+  std::map<StreamId, std::vector<const Bytes*>> recipients;
+  if (!common.rows.empty())
+    for (const auto& [stream, topics] : topics_) recipients.try_emplace(recipients.end(), stream);
+  for (const auto& [topic, share] : shares)
+    for (const StreamId stream : streams_.at(topic)) recipients[stream].push_back(&share);
+
+  const Bytes head = encode(common);
+  std::map<std::vector<const Bytes*>, net::SharedBytes> messages;
+  Deliveries out;
+  for (const auto& [stream, parts] : recipients) {
+    net::SharedBytes& message = messages[parts];
+    if (message == nullptr) {
+      Bytes bytes = head;
+      for (const Bytes* part : parts) bytes += *part;
+      message = std::make_shared<const Bytes>(std::move(bytes));
+    }
+    out.emplace_back(stream, message);
+  }
+  return out;
+}
+
+}  // namespace mesh::server

@@ -1,0 +1,63 @@
+#include "server/rpc/watch_snapshot.h"
+
+namespace mesh::server {
+
+WatchSnapshot::Plan WatchSnapshot::complete(const model::Catalog& catalog) {
+  Plan plan{.catalog = catalog, .hashes = catalog.table_hashes()};
+  for (const model::TableHash& table : plan.hashes) plan.tables.push_back(table.table_id);
+  return plan;
+}
+
+model::WatchMessage WatchSnapshot::next(std::size_t bytes_max) {
+  model::WatchMessage message;
+  message.index = index_;
+  if (!std::exchange(begun_, true)) {
+    message.kind = model::WatchKind::SnapshotBegin;
+    message.kept_tables = std::move(plan_.kept);
+    return message;
+  }
+  add_table_rows(bytes_max, message.rows);
+  if (message.rows.empty()) add_topic_rows(bytes_max, message.rows);
+  message.kind = model::WatchKind::SnapshotRows;
+  if (message.rows.empty()) {
+    message.kind = model::WatchKind::SnapshotEnd;
+    message.hashes = std::move(plan_.hashes);
+    message.topic_hashes = std::move(plan_.topic_hashes);
+  }
+  return message;
+}
+
+void WatchSnapshot::add_table_rows(std::size_t bytes_max, std::vector<model::RowChange>& out) {
+  for (; !plan_.tables.empty(); plan_.tables.pop_front()) {
+    const model::TableId table = plan_.tables.front();
+    cursor_.table = table;
+    (is_catalog_table(table) ? plan_.catalog : plan_.derived).append_rows(cursor_, bytes_max, out, table);
+    if (cursor_.table == table) return;
+  }
+}
+
+void WatchSnapshot::add_topic_rows(std::size_t bytes_max, std::vector<model::RowChange>& out) {
+  for (std::size_t bytes = 0; bytes < bytes_max && !plan_.added.empty();) {
+    const model::Topic& topic = plan_.added.back();
+    if (node_rows_.empty()) {
+      node_id_ = plan_.catalog.next_node_in(topic, node_id_);
+      if (!node_id_.empty()) {
+        node_rows_ = plan_.catalog.topic_rows(topic, node_id_);
+        continue;
+      }
+      out.push_back({model::kTableTopics, topic.key, encode(topic)});
+      plan_.added.pop_back();
+    } else {
+      const auto& [table, key] = node_rows_.begin()->first;
+      out.push_back({table, key, plan_.catalog.row(table, key)});
+      node_rows_.erase(node_rows_.begin());
+    }
+    bytes += out.back().value->size();
+  }
+  // Removals go last, so that the agent's catalog never appears to have no topics.
+  if (!plan_.added.empty()) return;
+  for (const model::Topic& topic : std::exchange(plan_.removed, {}))
+    out.push_back({model::kTableTopics, topic.key, std::nullopt});
+}
+
+}  // namespace mesh::server
