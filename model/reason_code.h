@@ -22,6 +22,7 @@ namespace mesh::model {
   E(11, NoHealthyInstance, "NO_HEALTHY_INSTANCE")                                                            \
   E(12, InstanceUnknown, "INSTANCE_UNKNOWN")                                                                 \
   E(13, PortUnknown, "PORT_UNKNOWN")                                                                         \
+  E(14, ServiceNotLoaded, "SERVICE_NOT_LOADED")                                                              \
   E(20, DeniedByIntention, "DENIED_BY_INTENTION")                                                            \
   E(21, DeniedByDefault, "DENIED_BY_DEFAULT")                                                                \
   E(22, CallerNotAllowed, "CALLER_NOT_ALLOWED")                                                              \

@@ -151,6 +151,7 @@ class Catalog {
   [[nodiscard]] const Node* node_by_name(std::string_view name) const;
   [[nodiscard]] const Node* find_node(std::string_view id_or_name) const;
   [[nodiscard]] std::vector<const Node*> nodes() const;  // in order of name
+  [[nodiscard]] const RowTable<Node>& node_rows() const { return nodes_; }  // by ID
   // In order of service id; `id` of the node.
   [[nodiscard]] std::vector<const ServiceInstance*> instances_on(std::string_view node_id) const;
   [[nodiscard]] std::vector<const Check*> checks_on(std::string_view node_id) const;

@@ -255,6 +255,21 @@ void change(std::vector<std::pair<std::string, std::string>>& headers, const Hea
   }
 }
 
+void RouteChain::collect_services(std::set<std::string>& services) const {
+  const auto add = [&services](const std::vector<RouteTarget>& list) {
+    for (const RouteTarget& target : list)
+      if (target.datacenter.empty()) services.insert(target.service);
+  };
+  add(opaque_);
+  for (const Rule& rule : rules_) {
+    for (const Share& share : rule.shares) {
+      add(share.way->targets);
+      if (share.way->mirror) add(share.way->mirror->targets);
+    }
+  }
+  for (const Site& site : sites_) site.chain->collect_services(services);
+}
+
 RouteChain::RouteChain(std::vector<Rule> rules, std::vector<HashPolicy> sticky_by, std::vector<Site> sites)
     : rules_(std::move(rules)), sticky_by_(std::move(sticky_by)), sites_(std::move(sites)) {
   for (const Site& site : sites_) {

@@ -12,6 +12,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -116,6 +117,8 @@ class RouteChain {
 
   [[nodiscard]] const std::vector<Rule>& rules() const { return rules_; }  // the last one matches every request
   [[nodiscard]] const std::vector<Site>& sites() const { return sites_; }
+  // Adds every service in this datacenter that may get traffic, including failover and mirror targets.
+  void collect_services(std::set<std::string>& services) const;
 
  private:
   std::vector<Rule> rules_;

@@ -27,13 +27,23 @@ bool is_external(const ServiceInstance& instance) {
   return instance.owner != Owner::Agent && instance.kind == ServiceKind::Typical && !instance.connect.native;
 }
 
+std::vector<std::string> terminating_gateway_names(const Catalog& catalog, std::string_view service) {
+  std::vector<std::string> names;
+  for (const ConfigEntry* entry : catalog.config_entries(ConfigKind::TerminatingGateway))
+    if (linked_service(*entry, service) != nullptr) names.push_back(fold_name(entry->name));
+  return names;
+}
+
+bool has_external_instances(const Catalog& catalog, std::string_view service) {
+  return std::ranges::any_of(catalog.instances_of(service),
+                             [](const InstanceView& view) { return is_external(*view.instance); });
+}
+
 std::vector<InstanceView> terminating_gateways_of(const Catalog& catalog, std::string_view service) {
   std::vector<InstanceView> gateways;
-  for (const ConfigEntry* entry : catalog.config_entries(ConfigKind::TerminatingGateway)) {
-    if (linked_service(*entry, service) == nullptr) continue;
-    for (InstanceView& view : catalog.instances_of(entry->name))
+  for (const std::string& name : terminating_gateway_names(catalog, service))
+    for (InstanceView& view : catalog.instances_of(name))
       if (is_terminating_gateway(*view.instance)) gateways.push_back(std::move(view));
-  }
   return gateways;
 }
 
@@ -64,8 +74,7 @@ std::vector<TerminatedInstance> terminated_instances(const Catalog& catalog, con
 bool terminates_service(const Catalog& catalog, const NodeId& node_id, std::string_view service) {
   return std::ranges::any_of(terminating_gateways_of(catalog, service),
                              [&](const InstanceView& view) { return view.node->id == node_id; }) &&
-         std::ranges::any_of(catalog.instances_of(service),
-                             [](const InstanceView& view) { return is_external(*view.instance); });
+         has_external_instances(catalog, service);
 }
 
 ServiceInstance instance_at_gateway(const InstanceView& external) {

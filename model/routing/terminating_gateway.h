@@ -15,6 +15,10 @@ namespace mesh::model {
 [[nodiscard]] const GatewayBackend* linked_service(const ConfigEntry& gateway, std::string_view service);
 [[nodiscard]] bool is_external(const ServiceInstance& instance);
 
+// The folded names of the gateways whose entries link this service.
+[[nodiscard]] std::vector<std::string> terminating_gateway_names(const Catalog& catalog,
+                                                                 std::string_view service);
+[[nodiscard]] bool has_external_instances(const Catalog& catalog, std::string_view service);
 // The gateway instances that serve this service, and an index that grows when they change.
 [[nodiscard]] std::vector<InstanceView> terminating_gateways_of(const Catalog& catalog,
                                                                 std::string_view service);
