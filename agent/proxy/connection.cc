@@ -137,7 +137,7 @@ void Connection::return_to_pool() {
   std::unique_ptr<net::TlsStream> stream(static_cast<net::TlsStream*>(leg.release()));
   if (!stream->end_stream()) return;
   if (has_tcp_limits_) net::clear_tcp_limits(stream->descriptor());
-  worker_.tcp_pool().put(direction_, {std::move(stream), {source_, destination_}, std::move(*peer_), *lease_});
+  worker_.tcp_pool().put(direction_, {std::move(stream), {source_, destination_}, std::move(*peer_), *lease_}, relay_->ready_sent());
 }
 
 void Connection::serve_http(const std::string& port, std::unique_ptr<net::ByteStream> client, Bytes early) {

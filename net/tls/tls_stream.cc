@@ -147,7 +147,7 @@ struct TlsStream::Parts final : StreamObserver {
   bool send(ByteView records);
   void write_alert(std::uint8_t level, Alert alert);
   void shut_down();
-  void write_marker();
+  void write_marker(ByteView next = {});
   [[nodiscard]] bool writable() const { return !failed && !write_ended && !below->failed(); }
 
   std::unique_ptr<Stream> below;
@@ -359,10 +359,14 @@ void TlsStream::Parts::write_alert(std::uint8_t level, Alert alert) {
   send(ByteView(record, writer.write_alert(level, alert, record)));
 }
 
-void TlsStream::Parts::write_marker() {
-  char records[kKeyUpdateRecordBytes + kRecordOverheadBytes];
+void TlsStream::Parts::write_marker(ByteView next) {
+  char* const records = write_scratch();
   std::size_t size = writer.update_key_if_due(records);
   size += writer.write(RecordType::Data, "", records + size);
+  if (!next.empty()) {
+    size += writer.update_key_if_due(records + size);
+    size += writer.write(RecordType::Data, next, records + size);
+  }
   send(ByteView(records, size));
   below->flush_batch();
   write_ended = marker_queued = true;
@@ -397,8 +401,15 @@ void TlsStream::begin_stream() {
   parts_->writes_marker = !parts_->end_came;
 }
 
+bool TlsStream::shutdown_write_and_send(ByteView next) {
+  if (!parts_->writable() || !parts_->writes_marker) return false;
+  parts_->write_marker(next);
+  return true;
+}
+
 bool TlsStream::end_stream() {
   Parts& p = *parts_;
+  p.below->flush_batch();
   if (!p.writes_marker || !p.write_ended || !p.end_told || !p.marker_came || failed() || queued_bytes() != 0) return false;
   p.reads_marker = p.writes_marker = p.marker_came = p.marker_queued = false;
   p.end_came = p.end_told = p.write_ended = false;

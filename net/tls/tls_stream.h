@@ -53,6 +53,9 @@ class TlsStream final : public ByteStream {
   // For protocols that carry several streams in sequence. Until end_stream(), an empty data record (the end marker)
   // takes the place of close_notify and FIN in both directions. close_notify from the peer still ends its direction.
   void begin_stream();
+  // Like shutdown_write(), but sends `next` after the end marker in the same write. The peer reads it after its
+  // end_stream(). Returns false and does nothing if no marker can be sent. `next` must fit in one record.
+  [[nodiscard]] bool shutdown_write_and_send(ByteView next);
   // True if both directions ended with a marker and all output is with the kernel. The connection is then open in
   // both directions again, with reading paused.
   [[nodiscard]] bool end_stream();

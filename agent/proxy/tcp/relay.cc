@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "agent/proxy/tcp/preface.h"
 #include "net/socket/tcp_limits.h"
+#include "net/tls/tls_stream.h"
 
 namespace mesh::proxy {
 
@@ -29,6 +31,7 @@ Relay::Relay(std::unique_ptr<net::ByteStream> source, std::unique_ptr<net::ByteS
   destination_.stream->set_options(leg_options(options.share));
   source_.counter = options.to_destination;
   destination_.counter = options.to_source;
+  pools_source_ = options.pools_source;
 }
 
 Relay::~Relay() = default;
@@ -83,6 +86,13 @@ bool Relay::write(Leg& to, ByteView data) {
   return passing.data.empty() || to.stream->write(pieces);
 }
 
+// If the end marker is all that remains of the stream, the ready byte shares its packet.
+void Relay::shutdown_write(Leg& to) {
+  if (pools_source_ && &to == &source_ && source_.ended && destination_.flushed())
+    ready_sent_ = static_cast<net::TlsStream&>(*to.stream).shutdown_write_and_send(kReadyForStream);
+  if (!ready_sent_) to.stream->shutdown_write();
+}
+
 void Relay::go_away() {
   if (going_away_ == nullptr || !on_end_ || destination_.ended) return;
   if (const ByteView close = going_away_->leave(); !close.empty()) source_.stream->write(close);
@@ -125,7 +135,7 @@ void Relay::Leg::count(std::size_t read) {
 
 void Relay::Leg::on_end() {
   ended = true;
-  other->stream->shutdown_write();
+  relay->shutdown_write(*other);
   relay->watch_ended_leg();
   relay->check_end();
 }

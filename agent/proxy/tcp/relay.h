@@ -45,6 +45,7 @@ struct RelayOptions {
   Counter to_destination{};  // bytes
   Counter to_source{};
   std::shared_ptr<net::StreamShare> share{};  // of the loop
+  bool pools_source = false;                  // the source is a TlsStream that will return to the TcpPool
 };
 
 // What was read from the legs before the relay got them.
@@ -93,6 +94,8 @@ class Relay {
   // Only from on_end(Connected): takes a leg, which is then not closed.
   [[nodiscard]] std::unique_ptr<net::ByteStream> take_source() { return std::move(source_.stream); }
   [[nodiscard]] std::unique_ptr<net::ByteStream> take_destination() { return std::move(destination_.stream); }
+  // The source was sent kReadyForStream together with its end marker.
+  [[nodiscard]] bool ready_sent() const { return ready_sent_; }
   // Resets both legs; on_end is not called.
   void reset();
   // Ends the connection (on_end) if it has been silent for too long. Returns the time until the next visit, so that a limit is
@@ -140,6 +143,7 @@ class Relay {
   [[nodiscard]] std::optional<model::ReasonCode> silent_for(Duration time) const;
   void read_on();
   bool write(Leg& to, ByteView data);
+  void shutdown_write(Leg& to);
   void check_end();
   void watch_ended_leg();
   void look_at_ended_leg();
@@ -156,6 +160,8 @@ class Relay {
   std::unique_ptr<net::Timer> ended_leg_timer_;  // while one direction has ended
   std::unique_ptr<GoingAway> going_away_;        // of a WebSocket
   OnEnd on_end_;
+  bool pools_source_ = false;
+  bool ready_sent_ = false;
 };
 
 }  // namespace mesh::proxy

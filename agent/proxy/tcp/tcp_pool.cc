@@ -46,7 +46,7 @@ bool TcpPool::is_valid(const PoolLease& lease) const {
 }
 
 // The source waits for the destination even without a valid lease, to avoid TIME_WAIT; see drop().
-void TcpPool::put(Direction direction, PooledConnection connection) {
+void TcpPool::put(Direction direction, PooledConnection connection, bool ready_sent) {
   const bool inbound = direction == Direction::Inbound;
   if (options_.connections_max == 0 || (inbound && !is_valid(connection.lease))) return;
   if (entries_.size() >= options_.connections_max) drop(entries_.front());
@@ -57,7 +57,7 @@ void TcpPool::put(Direction direction, PooledConnection connection) {
   if (timer_.deadline() == kNever) timer_.start_at(entry.idle_until);
   stream.set_options({.write_stall_max = kRelayStallMax});  // releases the last stream's share
   stream.set_observer(&entry);
-  if (inbound) stream.write(kReadyForStream);
+  if (inbound && !ready_sent) stream.write(kReadyForStream);
   stream.resume_reading();
 }
 

@@ -52,7 +52,11 @@ class TcpPool {
   TcpPool& operator=(const TcpPool&) = delete;
 
   // Keeps or closes a connection after TlsStream::end_stream(). A full pool closes its oldest.
-  void put(Direction direction, PooledConnection connection);
+  // An inbound connection is reported ready, unless ready_sent says that the relay has done so.
+  void put(Direction direction, PooledConnection connection, bool ready_sent);
+  [[nodiscard]] bool accepts(const PoolLease& lease) const {
+    return options_.connections_max != 0 && is_valid(lease);
+  }
   // The most recently used outbound connection that the destination has reported ready.
   [[nodiscard]] std::optional<PooledConnection> take(const Party& party, const net::Endpoint& host);
   // Closes the ready outbound connections to a host that did not respond on one of them.
