@@ -80,7 +80,7 @@ std::shared_ptr<const model::ServiceHttp> http_of(const std::vector<model::Insta
   for (const model::InstanceView& view : instances)
     if (view.instance->http != model::ServiceHttp{} && (last == nullptr || view.instance->modify_index > last->modify_index)) last = view.instance;
   if (last == nullptr) return nullptr;
-  auto http = std::make_shared<model::ServiceHttp>(last->http);
+  auto http = std::make_shared<model::ServiceHttp>(*last->http);
   if ((http->retries != 0 || http->allow_overrides) && http->retry_on.empty()) http->retry_on = model::default_retry_on();
   return http;
 }
@@ -158,12 +158,12 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   if (!row.ports.empty()) instance.main_port = row.ports.front().name;
   if (row.tls != model::ServiceTls{}) {
     const TlsFileContent* roots = content_of(files_of(row.tls), input);
-    instance.tls = proxy::OutsideServer{row.tls.name, roots == nullptr ? nullptr : roots->roots};
+    instance.tls = proxy::OutsideServer{row.tls->name, roots == nullptr ? nullptr : roots->roots};
   }
   const model::ConfigEntry* defaults = input.catalog.config_entry(model::ConfigKind::ServiceDefaults, row.name);
   instance.has_request_limits = defaults != nullptr && defaults->rate_limits != model::RateLimits{};
   instance.has_authorizer = defaults != nullptr && ext_authz_of(*defaults) != nullptr;
-  instance.is_told_caller = row.http.client_cert_header;
+  instance.is_told_caller = row.http->client_cert_header;
   if (const model::ConfigEntry* settings = input.catalog.config_entry(model::ConfigKind::Mesh, {})) instance.mesh_http = settings->http;
   std::vector<net::IpAddress> ips = addresses_of(row.address, input.names.get());
   // Without local_service_address, an application that listens only on its registered address works too.

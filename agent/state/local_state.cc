@@ -94,7 +94,7 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
     MESH_TRY_STATUS(check_size("service", sidecar->id, *sidecar));
     const LocalService* before = sidecar_parent(sidecar->id);
     if (sidecar->port == 0 && before != nullptr) sidecar->port = before->sidecar->port;
-    next.set_sidecar(sidecar->proxy.service_id, *sidecar);
+    next.set_sidecar(sidecar->proxy->service_id, *sidecar);
   }
   *this = std::move(next);
   return {};

@@ -30,8 +30,8 @@ model::ServiceDefinition definition_of(const model::ServiceInstance& instance) {
   definition.id = instance.id;
   definition.name = instance.name;
 #define MESH_COPY_FIELD(number, type, member, ...) definition.member = instance.member;
-  MESH_SERVICE_SHARED_FIELDS(MESH_COPY_FIELD)
-  MESH_SERVICE_MORE_FIELDS(MESH_COPY_FIELD)
+  MESH_SERVICE_SHARED_FIELDS(MESH_COPY_FIELD, Inline)
+  MESH_SERVICE_MORE_FIELDS(MESH_COPY_FIELD, Inline)
 #undef MESH_COPY_FIELD
   return definition;
 }

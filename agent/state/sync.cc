@@ -23,9 +23,9 @@ model::ServiceInstance wanted_instance(const model::ServiceInstance& local, cons
 
 // The servers drop ServiceProxy::json in a mixed cluster; writing it again would never end.
 bool same_instance(const model::ServiceInstance& wanted, const model::ServiceInstance& present) {
-  if (wanted.proxy.json.empty() || !present.proxy.json.empty()) return same_row(wanted, present);
+  if (wanted.proxy->json.empty() || !present.proxy->json.empty()) return same_row(wanted, present);
   model::ServiceInstance trimmed = wanted;
-  trimmed.proxy.json.clear();
+  trimmed.proxy.edit().json.clear();
   return same_row(trimmed, present);
 }
 

@@ -167,7 +167,7 @@ class Decoder {
   }
 
   Result<void*> add(const FieldRow& row, void* member, std::string_view key) {
-    if (row.shape != FieldShape::One) {
+    if (row.shape != FieldShape::One || row.read_boxed != nullptr) {
       if (row.element->size > memory_left_) return over_memory();
       memory_left_ -= row.element->size;
     }

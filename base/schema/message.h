@@ -19,6 +19,7 @@
 // declared by MESH_ENUM, Strong<> integers, Duration and WallTime (nanoseconds on the wire), other messages (a type may
 // contain itself through ListOf), and of each of these std::optional<T>, ListOf<T> = std::vector<T> (not of bool) and
 // MapOf<T> = std::map<std::string, T> (sorted, so bytes are deterministic). std::string is text unless kBytes is set.
+// Boxed<M> stores a message member out of line without changing any of its forms.
 //
 // Glossary: element = a value of the innermost type; shape = how many of them a member holds.
 // To add a field: append one line to the list. To add a kind of value: FieldKind, ElementOf<> below, then every switch
@@ -39,6 +40,7 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
+#include "base/schema/boxed.h"
 #include "base/strong.h"
 #include "base/strong_text.h"
 #include "base/time.h"
@@ -106,13 +108,16 @@ struct FieldRow {
   std::string_view json;
   std::string_view doc;
   void* (*member)(void* message);
+  const void* (*read_boxed)(const void* message);  // null unless the member is Boxed
   const ElementType* element;
   const ContainerOps* container;  // null for FieldShape::One
 
   [[nodiscard]] bool has(FieldFlags flag) const { return (flags & flag) != 0; }
-  // The address of the member inside a message of the row's type.
+  // The address of the member inside a message of the row's type. The first form allocates a Boxed member.
   [[nodiscard]] void* in(void* message) const { return member(message); }
-  [[nodiscard]] const void* in(const void* message) const { return member(const_cast<void*>(message)); }
+  [[nodiscard]] const void* in(const void* message) const {
+    return read_boxed != nullptr ? read_boxed(message) : member(const_cast<void*>(message));
+  }
 };
 
 struct MessageTable {
@@ -341,18 +346,32 @@ struct ShapeOf<std::map<std::string, T>> {
   static constexpr const ContainerOps* kOps = &kTable;
 };
 
+template <class T>
+struct ShapeOf<Boxed<T>> : ShapeOf<T> {};
+
 template <class P>
 struct MemberPointer;
 template <class M, class T>
 struct MemberPointer<T M::*> {
-  using Owner = M;
   using Type = T;
+};
+
+template <auto Pointer, class = decltype(Pointer)>
+struct MemberAccess;
+template <auto Pointer, class M, class T>
+struct MemberAccess<Pointer, T M::*> {
+  static void* write(void* message) { return &(static_cast<M*>(message)->*Pointer); }
+  static constexpr std::nullptr_t read_boxed = nullptr;
+};
+template <auto Pointer, class M, class T>
+struct MemberAccess<Pointer, Boxed<T> M::*> {
+  static void* write(void* message) { return &(static_cast<M*>(message)->*Pointer).edit(); }
+  static const void* read_boxed(const void* message) { return &*(static_cast<const M*>(message)->*Pointer); }
 };
 
 template <auto Pointer>
 consteval FieldRow row(std::uint32_t number, std::string_view name, std::string_view json, std::string_view doc,
                        FieldFlags flags = 0) {
-  using Owner = typename MemberPointer<decltype(Pointer)>::Owner;
   using Shape = ShapeOf<typename MemberPointer<decltype(Pointer)>::Type>;
   const ElementType* element = &kElement<typename Shape::Element>;
   return {.number = number,
@@ -362,7 +381,8 @@ consteval FieldRow row(std::uint32_t number, std::string_view name, std::string_
           .name = name,
           .json = json,
           .doc = doc,
-          .member = [](void* message) -> void* { return &(static_cast<Owner*>(message)->*Pointer); },
+          .member = MemberAccess<Pointer>::write,
+          .read_boxed = MemberAccess<Pointer>::read_boxed,
           .element = element,
           .container = Shape::kOps};
 }

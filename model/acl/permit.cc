@@ -21,7 +21,7 @@ class Permit {
     if (node == nullptr) node = catalog_.node_by_name(body.node.name);  // a new ID inherits this node's rows
     for (const ServiceInstance& service : body.services) {
       MESH_TRY_STATUS(write(AclResource::Service, service.name));
-      if (!service.proxy.service.empty()) MESH_TRY_STATUS(write(AclResource::Service, service.proxy.service));
+      if (!service.proxy->service.empty()) MESH_TRY_STATUS(write(AclResource::Service, service.proxy->service));
       const ServiceInstance* present = node == nullptr ? nullptr : catalog_.instance(node->id, service.id.empty() ? service.name : service.id);
       if (present != nullptr) MESH_TRY_STATUS(write(AclResource::Service, present->name));
     }

@@ -130,7 +130,7 @@ void Catalog::join_checks(InstanceView& view) const {
 std::vector<InstanceView> Catalog::connect_instances_of(std::string_view service) const {
   std::vector<InstanceView> out;
   instances_.each({}, [&](const Bytes&, const ServiceInstance& one) {
-    const bool fits = one.kind == ServiceKind::ConnectProxy ? same_name(one.proxy.service, service) : one.connect.native && same_name(one.name, service);
+    const bool fits = one.kind == ServiceKind::ConnectProxy ? same_name(one.proxy->service, service) : one.connect->native && same_name(one.name, service);
     const Node* host = fits ? node(one.node_id) : nullptr;
     if (host != nullptr) join_checks(out.emplace_back(InstanceView{.node = host, .instance = &one, .checks = {}}));
   });

@@ -24,7 +24,7 @@ const GatewayBackend* linked_service(const ConfigEntry& gateway, std::string_vie
 }
 
 bool is_external(const ServiceInstance& instance) {
-  return instance.owner != Owner::Agent && instance.kind == ServiceKind::Typical && !instance.connect.native;
+  return instance.owner != Owner::Agent && instance.kind == ServiceKind::Typical && !instance.connect->native;
 }
 
 std::vector<std::string> terminating_gateway_names(const Catalog& catalog, std::string_view service) {

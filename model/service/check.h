@@ -102,7 +102,7 @@ MESH_ENUM(ScriptChecks, std::uint8_t, MESH_SCRIPT_CHECKS_VALUES)
   F(9, std::string, type, "Type", "check_type, or maintenance; empty: set from outside")                     \
   F(10, Duration, interval, "Interval", "between two runs", kOmitEmpty)                                      \
   F(11, Duration, timeout, "Timeout", "of one run", kOmitEmpty)                                              \
-  F(12, CheckDefinition, definition, "Definition", "for checks that another program runs")                   \
+  F(12, Boxed<CheckDefinition>, definition, "Definition", "for checks that another program runs")            \
   F(13, Owner, owner, "Owner", "", kOutput)                                                                  \
   MESH_ROW_FIELDS(F)
 

@@ -138,11 +138,12 @@ std::optional<ServiceInstance> sidecar_of(const ServiceDefinition& definition) {
   out.address = given.address.empty() ? parent.address : given.address;
   out.port = given.port;
   out.weights = given.weights == Weights{} ? parent.weights : given.weights;
-  out.proxy = definition.connect.sidecar->proxy;
-  out.proxy.service = parent.name;
-  out.proxy.service_id = parent.id;
-  if (out.proxy.address.empty()) out.proxy.address = "127.0.0.1";
-  if (out.proxy.port == 0) out.proxy.port = parent.port;
+  ServiceProxy& proxy = out.proxy.edit();
+  proxy = definition.connect.sidecar->proxy;
+  proxy.service = parent.name;
+  proxy.service_id = parent.id;
+  if (proxy.address.empty()) proxy.address = "127.0.0.1";
+  if (proxy.port == 0) proxy.port = parent.port;
   return out;
 }
 

@@ -402,12 +402,12 @@ ServiceInstance instance_of(const ServiceDefinition& definition, const NodeId& n
   instance.name = definition.name;
   instance.id = definition.id.empty() ? definition.name : definition.id;
 #define MESH_COPY_FIELD(number, type, member, ...) instance.member = definition.member;
-  MESH_SERVICE_SHARED_FIELDS(MESH_COPY_FIELD)
-  MESH_SERVICE_MORE_FIELDS(MESH_COPY_FIELD)
+  MESH_SERVICE_SHARED_FIELDS(MESH_COPY_FIELD, Inline)
+  MESH_SERVICE_MORE_FIELDS(MESH_COPY_FIELD, Inline)
 #undef MESH_COPY_FIELD
   instance.upstreams = upstreams_of(definition);
-  instance.connect.sidecar.reset();
-  trim_for_catalog(instance.proxy.upstreams);
+  instance.connect = ServiceConnect{.native = definition.connect.native, .sidecar = {}};
+  if (!instance.proxy->upstreams.empty()) trim_for_catalog(instance.proxy.edit().upstreams);
   if (instance.weights == Weights{}) instance.weights = {.passing = 1, .warning = 1};
   if (instance.ports.empty() && instance.port != 0) {
     instance.ports.push_back({.name = {}, .port = instance.port, .protocol = definition.protocol, .mesh_port = 0});

@@ -205,7 +205,8 @@ struct ServiceConnect {
   E(3, TerminatingGateway, "terminating-gateway") E(4, IngressGateway, "ingress-gateway") E(5, ApiGateway, "api-gateway")
 MESH_ENUM(ServiceKind, std::uint8_t, MESH_SERVICE_KIND_VALUES)
 
-#define MESH_SERVICE_SHARED_FIELDS(F)                                                                        \
+// Rare wraps the large members that few services set: Boxed in catalog rows, Inline in definitions.
+#define MESH_SERVICE_SHARED_FIELDS(F, Rare)                                                                  \
   F(4, ListOf<std::string>, tags, "Tags", "in the order given")                                              \
   F(5, std::string, address, "Address", "IP address or host name; empty: the node's")                        \
   F(6, std::uint16_t, port, "Port", "the main port; 0: none")                                                \
@@ -214,32 +215,32 @@ MESH_ENUM(ServiceKind, std::uint8_t, MESH_SERVICE_KIND_VALUES)
   F(9, Weights, weights, "Weights", "for balancing and SRV records; default 1 and 1")                        \
   F(10, bool, enable_tag_override, "EnableTagOverride", "others may change the tags in the catalog")         \
   F(11, ListOf<ServicePort>, ports, "Ports", "all ports, the main one first", kOmitEmpty)                    \
-  F(12, ProcessMatch, process, "Process", "who may act as the service", kOmitEmpty)                          \
+  F(12, Rare<ProcessMatch>, process, "Process", "who may act as the service", kOmitEmpty)                    \
   F(13, ListOf<Upstream>, upstreams, "Upstreams", "services that it calls", kOmitEmpty)                      \
-  F(14, Timeouts, timeouts, "Timeouts", "of connections to it", kOmitEmpty)                                \
+  F(14, Rare<Timeouts>, timeouts, "Timeouts", "of connections to it", kOmitEmpty)                          \
   F(15, ProxyProtocol, proxy_protocol, "ProxyProtocol", "how its program learns who calls; on all its ports", kOmitEmpty) \
   F(16, Exposure, exposure, "Exposure", "whether other hosts may dial its ports past the mesh", kOmitEmpty)  \
   F(17, ListOf<std::string>, exposure_except, "ExposureExcept", "networks that may all the same", kOmitEmpty) \
   F(18, ServiceLimits, limits, "Limits", "of connections to it", kOmitEmpty) \
   F(19, ListOf<Ingress>, ingress, "Ingress", "where clients from outside the mesh get in, as this service", kOmitEmpty)
 // Shared, too: with numbers above those that ServiceDefinition has for itself.
-#define MESH_SERVICE_MORE_FIELDS(F)                                                                          \
-  F(24, ServiceTls, tls, "TLS", "its program is called by TLS", kOmitEmpty)                                  \
-  F(25, ServiceHttp, http, "HTTP", "of requests to its ports that speak HTTP", kOmitEmpty)                   \
+#define MESH_SERVICE_MORE_FIELDS(F, Rare)                                                                    \
+  F(24, Rare<ServiceTls>, tls, "TLS", "its program is called by TLS", kOmitEmpty)                            \
+  F(25, Rare<ServiceHttp>, http, "HTTP", "of requests to its ports that speak HTTP", kOmitEmpty)             \
   F(26, ServiceKind, kind, "Kind", "only terminating-gateway has an effect on traffic", kOmitEmpty)     \
-  F(27, ServiceProxy, proxy, "Proxy", "of a connect-proxy; no effect", kOmitEmpty)                            \
-  F(28, ServiceConnect, connect, "Connect", "likewise, but for upstreams of a sidecar", kOmitEmpty)
+  F(27, Rare<ServiceProxy>, proxy, "Proxy", "of a connect-proxy; no effect", kOmitEmpty)                      \
+  F(28, Rare<ServiceConnect>, connect, "Connect", "likewise, but for upstreams of a sidecar", kOmitEmpty)
 
 // As written by a person or program; read from YAML and from PUT /v1/agent/service/register.
 #define MESH_SERVICE_DEFINITION_FIELDS(F)                                                                    \
   F(2, std::string, id, "ID", "unique on the node; default: the name")                                       \
   F(3, std::string, name, "Name|Service", "required")                                                        \
-  MESH_SERVICE_SHARED_FIELDS(F)                                                                              \
+  MESH_SERVICE_SHARED_FIELDS(F, Inline)                                                                      \
   F(20, Protocol, protocol, "Protocol", "of the port given by port", kOmitEmpty)                             \
   F(21, std::optional<CheckDefinition>, check, "Check", "one check")                                         \
   F(22, ListOf<CheckDefinition>, checks, "Checks", "further checks")                                         \
   F(23, std::string, token, "Token", "that allows the registration", kOmitEmpty)                             \
-  MESH_SERVICE_MORE_FIELDS(F) \
+  MESH_SERVICE_MORE_FIELDS(F, Inline) \
   F(140, std::string, netns, "Netns", "path of its network namespace; configuration files only", kOmitEmpty)
 struct ServiceDefinition {
   MESH_MESSAGE(ServiceDefinition, MESH_SERVICE_DEFINITION_FIELDS)
@@ -251,8 +252,8 @@ struct ServiceDefinition {
   F(1, NodeId, node_id, "NodeID", "where it runs", kHidden)                                                  \
   F(2, std::string, id, "ID", "unique on its node")                                                          \
   F(3, std::string, name, "Service", "DNS label for use by DNS and mesh; other names in the catalog only")   \
-  MESH_SERVICE_SHARED_FIELDS(F)                                                                              \
-  MESH_SERVICE_MORE_FIELDS(F)                                                                                \
+  MESH_SERVICE_SHARED_FIELDS(F, Boxed)                                                                       \
+  MESH_SERVICE_MORE_FIELDS(F, Boxed)                                                                         \
   F(29, Owner, owner, "Owner", "", kOutput)                                                                  \
   MESH_ROW_FIELDS(F)
 struct ServiceInstance {

@@ -25,9 +25,9 @@ void clear_extended_fields(Transaction& tx) {
       tx.upsert(model::kTableNodes, node->id.text(), std::move(plain), node);
     }
     for (const model::ServiceInstance* row : before.instances_on(node->id)) {
-      if (row->proxy.json.empty()) continue;
+      if (row->proxy->json.empty()) continue;
       model::ServiceInstance plain = *row;
-      plain.proxy.json.clear();
+      plain.proxy.edit().json.clear();
       tx.upsert(model::kTableInstances, model::key_on_node(node->id, row->id), std::move(plain), row);
     }
   }

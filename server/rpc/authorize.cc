@@ -36,7 +36,7 @@ Status check_own_registration(const model::Member& member, const model::Register
                  member.node_id.text(), member.name, body.node.name);
   }
   for (const model::ServiceInstance& service : body.services) {
-    for (const std::string& name : {service.name, service.proxy.service})
+    for (const std::string& name : {service.name, service.proxy->service})
       if (!name.empty() && !model::service_allowed(member.services, name)) return error(Code::Denied, "the join token of node {} does not allow service {}", member.name, name);
   }
   return {};

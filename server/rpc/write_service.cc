@@ -70,10 +70,10 @@ void prepare_acl(const State& state, model::AclObject& object) {
 // Release 0.1 would drop ServiceProxy::json from its rows, so the catalog omits it in a mixed cluster.
 void trim_for_older_members(const State& state, model::Command& command) {
   const auto trim = [&state](model::ServiceInstance& instance) {
-    if (instance.proxy.json.empty()) return;
+    if (instance.proxy->json.empty()) return;
     if (level_in_force(state) < kExtendedCatalogLevel ||
         !check_agents_enforce(state, kExtendedCatalogLevel, {}).ok())
-      instance.proxy.json.clear();
+      instance.proxy.edit().json.clear();
   };
   if (command.registration) std::ranges::for_each(command.registration->services, trim);
   if (!command.txn) return;

@@ -206,7 +206,7 @@ Status handlers::agent_service(Reading& reading) {
   if (found == nullptr) return error(Code::NotFound, "unknown service ID: {}", reading.argument(0));
   MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Service, found->instance.name)));
   const model::ServiceInstance& instance = parent != nullptr ? *parent->sidecar : found->instance;
-  if (!reading.other_than(to_json(instance) + instance.proxy.json)) return {};
+  if (!reading.other_than(to_json(instance) + instance.proxy->json)) return {};
   JsonWriter& out = reading.json();
   out.begin_object();
   write_instance_members(out, instance);

@@ -243,7 +243,7 @@ Status handlers::operator_usage(Reading& reading) {
   count("ServiceInstances", catalog.instance_count());
   std::map<std::string_view, std::size_t> kinds;
   for (const model::Node* node : catalog.nodes())
-    for (const model::ServiceInstance* one : catalog.instances_on(node->id)) ++kinds[enum_text(one->kind)], kinds["connect-native"] += one->connect.native;
+    for (const model::ServiceInstance* one : catalog.instances_on(node->id)) ++kinds[enum_text(one->kind)], kinds["connect-native"] += one->connect->native;
   count("BillableServiceInstances", kinds[""]);
   out.key("ConnectServiceInstances");
   out.begin_object();

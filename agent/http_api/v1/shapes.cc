@@ -47,7 +47,7 @@ void write_instance(JsonWriter& out, const model::ServiceInstance& instance) {
 }
 
 void write_instance_members(JsonWriter& out, const model::ServiceInstance& instance) {
-  if (instance.proxy.json.empty()) return write_members(out, instance);
+  if (instance.proxy->json.empty()) return write_members(out, instance);
   model::ServiceInstance rest = instance;
   rest.proxy = {};
   write_members(out, rest);
@@ -130,7 +130,7 @@ void write_catalog_service(JsonWriter& out, const model::InstanceView& view) {
   out.key("ServiceProxy");
   model::write_proxy(out, instance.proxy);
   out.key("ServiceConnect");
-  write_json(out, instance.connect);
+  write_json(out, *instance.connect);
   write_text(out, "ServiceOwner", enum_text(instance.owner));
   out.key("CreateIndex");
   out.unsigned_integer(instance.create_index);

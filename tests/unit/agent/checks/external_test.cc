@@ -16,7 +16,7 @@ struct Site {
       const std::string name = fmt::format("host{}", i);
       node(name, {});
       check(name, {.check_id = "tcp", .definition = tcp()});
-      check(name, {.check_id = "script", .definition = {.args = {"true"}}});
+      check(name, {.check_id = "script", .definition = model::CheckDefinition{.args = {"true"}}});
     }
   }
   static model::CheckDefinition tcp() { return {.tcp = "10.0.0.1:1"}; }

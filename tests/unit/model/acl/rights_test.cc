@@ -137,7 +137,7 @@ TEST_CASE("no registration is free, and no renaming in a transaction leads past 
   body.node.datacenter = "other";
   EXPECT_FALSE(may(web, body));
   body.skip_node_update = true;
-  body.checks[0].definition.http = "http://127.0.0.1:8500/";
+  body.checks[0].definition.edit().http = "http://127.0.0.1:8500/";
   EXPECT_FALSE(may(web, body));
   const TxnOp rename{TxnVerb::Set, {.node = model::Node{.id = node.id, .name = "m2"}}}, look{TxnVerb::Get, {.node = model::Node{.name = "m2"}, .service = ServiceInstance{.id = "db"}}};
   EXPECT(may(R"(node_prefix "m" { policy = "write" })", TxnCommand{{rename}}));

@@ -21,8 +21,8 @@ TEST_CASE("a node is written as Consul's catalog node") {
 
 TEST_CASE("a check is written as Consul's HealthCheck") {
   Check check{.node_id = NodeId("n"), .check_id = "service:web", .name = "web", .status = CheckStatus::Passing};
-  check.definition.http = "http://x/";
-  check.definition.header = {{"x-a", {.values = {"1"}}}};
+  check.definition.edit().http = "http://x/";
+  check.definition.edit().header = {{"x-a", {.values = {"1"}}}};
   EXPECT_EQ(to_json(check),
             R"({"CheckID":"service:web","Name":"web","Status":"passing","Notes":"","Output":"","ServiceID":"",)"
             R"("ServiceName":"","Type":"","Definition":{"HTTP":"http://x/","Header":{"x-a":["1"]}},)"

@@ -86,7 +86,7 @@ TEST_CASE("a jwt-provider's own CA and an older agent exclude each other") {
 TEST_CASE("an older agent that joins finds no coordinates or Proxy objects in the catalog") {
   Cluster cluster;
   model::RegisterCommand external = registration("far", "envoy");
-  external.services.front().proxy.json = R"({"Mode":"direct"})";
+  external.services.front().proxy.edit().json = R"({"Mode":"direct"})";
   REQUIRE_EQ(cluster.run(external).code, 0);
   external.node.coordinate = "encoded";
   REQUIRE_EQ(cluster.run(external).code, 0);
@@ -94,7 +94,7 @@ TEST_CASE("an older agent that joins finds no coordinates or Proxy objects in th
     REQUIRE_EQ(cluster.join(older ? 3 : 2, older ? kUnreportedAgentLevel : model::kCommandLevel).code, 0);
     const model::InstanceView view = cluster.catalog().instances_of("envoy").at(0);
     EXPECT_EQ(view.node->coordinate.empty(), older);
-    EXPECT_EQ(view.instance->proxy.json.empty(), older);
+    EXPECT_EQ(view.instance->proxy->json.empty(), older);
   }
 }
 

@@ -42,7 +42,7 @@ TEST_CASE("what not every server knows is refused until the level is raised, wit
   OldCluster cluster;
   EXPECT(check_level(cluster.state(), model::make_command(kv_command(model::KvOp::Set, "k"))).ok());
   model::RegisterCommand with_timeouts;
-  with_timeouts.services.emplace_back().timeouts.idle = hours(1);
+  with_timeouts.services.emplace_back().timeouts.edit().idle = hours(1);
   EXPECT_FALSE(check_level(cluster.state(), model::make_command(with_timeouts)).ok());
   model::RegisterCommand with_exposure;
   with_exposure.services.emplace_back().exposure = model::Exposure::Mesh;
@@ -51,7 +51,7 @@ TEST_CASE("what not every server knows is refused until the level is raised, wit
   with_limits.services.emplace_back().limits.max_connections = 100;
   EXPECT_FALSE(check_level(cluster.state(), model::make_command(with_limits)).ok());
   model::RegisterCommand with_retries;
-  with_retries.services.emplace_back().http.retries = 2;
+  with_retries.services.emplace_back().http.edit().retries = 2;
   EXPECT_FALSE(check_level(cluster.state(), model::make_command(with_retries)).ok());
   const Status refused = check_level(cluster.state(), lock());
   REQUIRE_FALSE(refused.ok());
