@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "agent/membership/gossip_peers.h"
-#include "agent/state/catalog_cache.h"
+#include "agent/state/catalog_files.h"
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
@@ -36,9 +36,7 @@ Result<std::shared_ptr<const gossip::Seal>> pool_seal(const agent::NodeRecord& r
 std::string last_address_of(const std::string& data_dir, const agent::NodeRecord& record) {
   if (const auto binding = agent::read_binding(agent::NodeFiles(data_dir), record.node_id))
     return binding->last_address;
-  const auto file = read_file(data_dir + "/cache/catalog", ByteCount{agent::kCatalogCacheBytesMax});
-  if (!file.ok()) return {};
-  const auto cached = agent::parse_catalog_cache(*file, record.cluster_id);
+  const auto cached = agent::CatalogFiles(data_dir, record.cluster_id).load();
   const model::Node* self = cached.ok() ? cached->catalog.node(model::NodeId(record.node_id)) : nullptr;
   return self == nullptr ? std::string() : self->address;
 }

@@ -11,8 +11,9 @@ constexpr std::size_t kHeadBytes = 12;  // of a record: length, checksum
 
 }  // namespace
 
-RecordFileWriter::RecordFileWriter(const RecordFileKind& kind) {
+RecordFileWriter::RecordFileWriter(const RecordFileKind& kind, std::uint64_t records) : ordinal_(records) {
   CHECK(kind.magic.size() == kMagicBytes);
+  if (records > 0) return;
   out_.append(kind.magic);
   out_.push_back(static_cast<char>(kind.version));
 }
@@ -33,27 +34,42 @@ Bytes RecordFileWriter::finish() {
   return std::move(out_);
 }
 
+RecordSource memory_source(ByteView file) {
+  return [file](std::size_t size) mutable -> Result<ByteView> {
+    const ByteView piece = file.substr(0, size);
+    file.remove_prefix(piece.size());
+    return piece;
+  };
+}
+
 Result<RecordFileReader> RecordFileReader::open(const RecordFileKind& kind, ByteView file) {
+  return stream(kind, memory_source(file));
+}
+
+Result<RecordFileReader> RecordFileReader::stream(const RecordFileKind& kind, RecordSource source) {
+  MESH_TRY(file, source(kMagicBytes + 1));
   if (file.size() <= kMagicBytes || !file.starts_with(kind.magic)) return error(Code::Corrupt, "unrecognized file format");
   const auto version = static_cast<std::uint8_t>(file[kMagicBytes]);
   if (version != kind.version)
     return error(Code::Unsupported, "format version {}; this release supports {}", unsigned{version}, unsigned{kind.version});
-  return RecordFileReader(file.substr(kMagicBytes + 1));
+  return RecordFileReader(std::move(source), kind.appendable);
 }
 
 Result<std::optional<ByteView>> RecordFileReader::next() {
-  if (rest_.size() < kHeadBytes) return error(Code::Corrupt, "the file is truncated in record {}", ordinal_);
-  const std::size_t size = read_be32(rest_);
-  const std::uint64_t checksum = read_be64(rest_.substr(4));
-  rest_.remove_prefix(kHeadBytes);
-  if (size > kRecordBytesMax || size > rest_.size())
-    return error(Code::Corrupt, "the file is truncated in record {}", ordinal_);
-  const ByteView record = rest_.substr(0, size);
-  rest_.remove_prefix(size);
+  const auto truncated = [this] { return error(Code::Corrupt, "the file is truncated in record {}", ordinal_); };
+  MESH_TRY(head, source_(kHeadBytes));
+  if (head.empty() && appendable_) return std::optional<ByteView>();
+  if (head.size() < kHeadBytes) return truncated();
+  const std::size_t size = read_be32(head);
+  const std::uint64_t checksum = read_be64(head.substr(4));
+  if (size > kRecordBytesMax) return truncated();
+  MESH_TRY(record, source_(size));
+  if (record.size() < size) return truncated();
   if (xxh3_64(record, ordinal_) != checksum) return error(Code::Corrupt, "checksum mismatch in record {}", ordinal_);
   ++ordinal_;
-  if (!record.empty()) return std::optional(record);
-  if (!rest_.empty()) return error(Code::Corrupt, "{} trailing bytes", rest_.size());
+  if (!record.empty() || appendable_) return std::optional(record);
+  MESH_TRY(rest, source_(1));
+  if (!rest.empty()) return error(Code::Corrupt, "trailing bytes after the end marker");
   return std::optional<ByteView>();
 }
 

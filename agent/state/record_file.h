@@ -8,8 +8,10 @@
 #include <cstdint>
 #include <optional>
 #include <string_view>
+#include <utility>
 
 #include "base/bytes.h"
+#include "base/function.h"
 #include "base/result.h"
 
 namespace mesh::agent {
@@ -19,14 +21,18 @@ inline constexpr std::size_t kRecordBytesMax = std::size_t{16} << 20;
 struct RecordFileKind {
   std::string_view magic;  // 8 bytes
   std::uint8_t version = 1;
+  bool appendable = false;  // has no end marker, and may end after any record
 };
 
 class RecordFileWriter {
  public:
-  explicit RecordFileWriter(const RecordFileKind& kind);
+  // Continues a file that already has `records` records.
+  explicit RecordFileWriter(const RecordFileKind& kind, std::uint64_t records = 0);
   // REQUIRES 1 to kRecordBytesMax bytes.
   void add(ByteView record);
-  // The whole file; the writer is used up.
+  // The bytes produced since the last call.
+  [[nodiscard]] Bytes take() { return std::exchange(out_, {}); }
+  // The rest of the file, with the end marker; the writer is used up.
   [[nodiscard]] Bytes finish();
 
  private:
@@ -36,18 +42,25 @@ class RecordFileWriter {
   std::uint64_t ordinal_ = 0;
 };
 
+// Returns the next bytes of a file, valid until the next call. Returns fewer only at the end.
+using RecordSource = UniqueFunction<Result<ByteView>(std::size_t size)>;
 // Borrows the bytes of the file.
+[[nodiscard]] RecordSource memory_source(ByteView file);
+
 class RecordFileReader {
  public:
   // Corrupt (not such a file, empty), Unsupported (another version).
   [[nodiscard]] static Result<RecordFileReader> open(const RecordFileKind& kind, ByteView file);
-  // The next record, borrowed; none at the end. Corrupt: cut, a wrong checksum, bytes behind the end.
+  [[nodiscard]] static Result<RecordFileReader> stream(const RecordFileKind& kind, RecordSource source);
+  // The next record, borrowed from the source; none at the end. Corrupt: cut, a wrong checksum, bytes behind the end.
   [[nodiscard]] Result<std::optional<ByteView>> next();
 
  private:
-  explicit RecordFileReader(ByteView rest) : rest_(rest) {}
+  RecordFileReader(RecordSource source, bool appendable)
+      : source_(std::move(source)), appendable_(appendable) {}
 
-  ByteView rest_;
+  RecordSource source_;
+  bool appendable_;
   std::uint64_t ordinal_ = 0;
 };
 

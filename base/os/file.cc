@@ -11,6 +11,8 @@
 #include <filesystem>
 #include <system_error>
 
+#include "base/os/open_file.h"
+
 namespace mesh {
 namespace {
 
@@ -166,6 +168,48 @@ Result<FileLock> FileLock::acquire(const std::string& path) {
   if (::ftruncate(fd.get(), 0) != 0) return failed("truncate", path, errno);
   MESH_TRY_STATUS(write_all(fd.get(), fmt::format("{}\n", ::getpid()), path));
   return FileLock(std::move(fd));
+}
+
+Result<OpenFile> OpenFile::open(const std::string& path, int flags, mode_t mode) {
+  MESH_TRY(fd, open_fd(path, flags | O_NONBLOCK | O_NOCTTY, mode));
+  return OpenFile(std::move(fd), path);
+}
+
+Result<ByteView> OpenFile::read(std::size_t size) {
+  if (buffer_.size() < size) buffer_.resize(size);
+  std::size_t filled = 0;
+  while (filled < size) {
+    MESH_TRY(count, read_some(fd_.get(), buffer_.data() + filled, size - filled, path_));
+    if (count == 0) break;
+    filled += count;
+  }
+  return ByteView(buffer_.data(), filled);
+}
+
+Status OpenFile::write(ByteView content) { return write_all(fd_.get(), content, path_); }
+
+Status OpenFile::sync() {
+  if (::fdatasync(fd_.get()) != 0) return failed("sync", path_, errno);
+  return {};
+}
+
+Status OpenFile::rename(const std::string& path) {
+  if (::rename(path_.c_str(), path.c_str()) != 0) return failed("rename to", path, errno);
+  path_ = path;
+  return sync_dir(parent_of(path));
+}
+
+Status OpenFile::try_lock() {
+  if (::flock(fd_.get(), LOCK_EX | LOCK_NB) == 0) return {};
+  if (errno != EWOULDBLOCK) return failed("lock", path_, errno);
+  return error(Code::Conflict, "{} is locked by another process", path_);
+}
+
+Result<FileVersion> OpenFile::version() const {
+  struct stat found {};
+  if (::fstat(fd_.get(), &found) != 0) return failed("stat", path_, errno);
+  return FileVersion{found.st_ino, static_cast<std::uint64_t>(found.st_size), found.st_mtim.tv_sec,
+                     found.st_mtim.tv_nsec};
 }
 
 Result<TempDir> TempDir::make(std::string_view prefix) {

@@ -35,6 +35,16 @@ void read_catalog(ByteView file) {
   CHECK(again.ok() && again->catalog.table_hashes() == cached->catalog.table_hashes());
 }
 
+void read_journal(ByteView file) {
+  CachedCatalog cached;
+  if (replay_journal(memory_source(file), cached).entries == 0) CHECK(cached.catalog.hash() == 0);
+  const auto entry = encode_journal_entry({}, cached, 0);
+  if (!entry) return;
+  CachedCatalog again;
+  CHECK(replay_journal(memory_source(*entry), again).status.ok());
+  CHECK(again.catalog.table_hashes() == cached.catalog.table_hashes());
+}
+
 void read_local(ByteView file) {
   const auto stored = parse_local_store(file, kNode);
   if (!stored.ok()) return;
@@ -55,6 +65,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const ByteView bytes(reinterpret_cast<const char*>(data), size);
   read_catalog(bytes);
   read_local(bytes);
+  read_journal(bytes);
+  read_journal(file_of("meshjrnl", bytes));
   read_catalog(file_of("meshcatl", bytes));
   read_local(file_of("meshlocl", bytes));
   return 0;
