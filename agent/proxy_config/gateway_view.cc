@@ -20,7 +20,8 @@ void add_external_instances(const AgentView& view, std::vector<LocalService>& ou
     const bool loops = ip.ok() && net::is_mesh_address(*ip);
     if (loops || instance.address.empty() || view.local.services().contains(instance.id)) continue;
     if (!link->ca_file.empty())
-      instance.tls = model::ServiceTls{.name = link->sni.empty() ? instance.address : link->sni, .ca = link->ca_file};
+      instance.tls =
+          model::ServiceTls{.name = link->sni.empty() ? instance.address : link->sni, .ca = link->ca_file};
     service.link = std::make_shared<const model::GatewayBackend>(*link);
     out.push_back(std::move(service));
   }

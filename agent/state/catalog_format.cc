@@ -14,10 +14,10 @@ constexpr RecordFileKind kJournalKind{.magic = "meshjrnl", .version = 1, .append
 // A larger change is streamed to a new base file instead of being encoded in memory.
 constexpr std::size_t kBulkChangeInstances = 5000;
 
-#define MESH_CATALOG_CACHE_HEADER_FIELDS(F)                                                    \
-  F(1, std::string, cluster_id, "ClusterID", "whose catalog it is")                            \
-  F(2, std::uint64_t, index, "Index", "of the catalog")                                        \
-  F(3, std::uint64_t, hash, "Hash", "of the catalog")                                          \
+#define MESH_CATALOG_CACHE_HEADER_FIELDS(F)                         \
+  F(1, std::string, cluster_id, "ClusterID", "whose catalog it is") \
+  F(2, std::uint64_t, index, "Index", "of the catalog")             \
+  F(3, std::uint64_t, hash, "Hash", "of the catalog")               \
   F(4, WallTime, fresh_at, "FreshAt", "when it was known to be current")
 struct CatalogCacheHeader {
   MESH_MESSAGE(CatalogCacheHeader, MESH_CATALOG_CACHE_HEADER_FIELDS)
@@ -29,7 +29,8 @@ Result<CatalogCacheHeader> read_header(RecordFileReader& reader, std::string_vie
   if (!record) return error(Code::Corrupt, "the header is missing");
   MESH_TRY(header, decode<CatalogCacheHeader>(*record));
   if (header.cluster_id != cluster_id)
-    return error(Code::Precondition, "the file belongs to cluster {}, but this node belongs to {}", header.cluster_id, cluster_id);
+    return error(Code::Precondition, "the file belongs to cluster {}, but this node belongs to {}",
+                 header.cluster_id, cluster_id);
   return header;
 }
 
@@ -42,9 +43,9 @@ Status add_rows(model::Catalog& catalog, ByteView record, std::uint64_t index) {
   return {};
 }
 
-#define MESH_JOURNAL_ENTRY_FIELDS(F) \
+#define MESH_JOURNAL_ENTRY_FIELDS(F)                                           \
   F(1, CatalogCacheHeader, before, "Before", "the version that it applies to") \
-  F(2, CatalogCacheHeader, after, "After", "the resulting version") \
+  F(2, CatalogCacheHeader, after, "After", "the resulting version")            \
   F(3, ListOf<model::RowChange>, rows, "Rows", "the difference")
 struct JournalEntry {
   MESH_MESSAGE(JournalEntry, MESH_JOURNAL_ENTRY_FIELDS)
@@ -78,7 +79,8 @@ Status apply_journal(RecordSource source, CachedCatalog& cached, std::uint64_t& 
 
 }  // namespace
 
-Status write_catalog_base(const CachedCatalog& cached, std::string_view cluster_id, UniqueFunction<Status(ByteView)> sink) {
+Status write_catalog_base(const CachedCatalog& cached, std::string_view cluster_id,
+                          UniqueFunction<Status(ByteView)> sink) {
   RecordFileWriter writer(kKind);
   writer.add(encode(cache_header(cached, cluster_id)));
   model::Catalog::RowCursor cursor;
@@ -121,11 +123,13 @@ Result<CachedCatalog> parse_catalog_cache(ByteView file, std::string_view cluste
   return read_catalog_base(memory_source(file), cluster_id);
 }
 
-std::optional<Bytes> encode_journal_entry(const CachedCatalog& older, const CachedCatalog& newer, std::uint64_t entries) {
+std::optional<Bytes> encode_journal_entry(const CachedCatalog& older, const CachedCatalog& newer,
+                                          std::uint64_t entries) {
   if (newer.catalog.index() < older.catalog.index()) return std::nullopt;
   const auto [fewer, more] = std::minmax({older.catalog.instance_count(), newer.catalog.instance_count()});
   if (more - fewer > kBulkChangeInstances) return std::nullopt;
-  const Bytes record = encode(JournalEntry{cache_header(older), cache_header(newer), newer.catalog.changes_since(older.catalog)});
+  const Bytes record = encode(
+      JournalEntry{cache_header(older), cache_header(newer), newer.catalog.changes_since(older.catalog)});
   if (record.empty() || record.size() > kRecordBytesMax) return std::nullopt;
   RecordFileWriter writer(kJournalKind, entries);
   writer.add(record);

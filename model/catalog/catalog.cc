@@ -13,12 +13,6 @@ namespace {
 
 Bytes node_prefix(std::string_view node_id) { return key_on_node(node_id, {}); }
 
-Bytes service_prefix(std::string_view service) {
-  Bytes key = fold_name(service);
-  key.push_back('\0');
-  return key;
-}
-
 // Those whose key begins with `prefix`, in its order.
 template <class T>
 std::vector<const T*> rows_of(const RowTable<T>& table, ByteView prefix = {}) {
@@ -95,10 +89,9 @@ bool Catalog::has_service(std::string_view name) const { return services_.contai
 
 template <class Visitor>
 void Catalog::each_instance_of(std::string_view service, Visitor visit) const {
-  const Bytes prefix = service_prefix(service);
-  for (auto it = by_service_.lower_bound(prefix); it != by_service_.end(); ++it) {
-    if (!it->first.starts_with(prefix)) return;
-    visit(*it->second);
+  for (auto it = by_service_.lower_bound({{service}}); it != by_service_.end(); ++it) {
+    if (!same_name(it->row->name, service)) return;
+    visit(*it->row);
   }
 }
 
@@ -115,12 +108,7 @@ std::vector<InstanceView> Catalog::instances_of(std::string_view service) const 
 
 void Catalog::join_checks(InstanceView& view) const {
   const auto add = [&](std::string_view service_id) {
-    Bytes prefix = key_on_node(view.node->id, service_id);
-    prefix.push_back('\0');
-    for (auto it = by_instance_.lower_bound(prefix); it != by_instance_.end(); ++it) {
-      if (!it->first.starts_with(prefix)) return;
-      view.checks.push_back(it->second.get());
-    }
+    by_instance_.each_in({view.node->id, {service_id}}, [&](const Check& found) { view.checks.push_back(&found); });
   };
   add({});
   add(view.instance->id);

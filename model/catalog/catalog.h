@@ -50,6 +50,7 @@
 #include "model/service/prepared_query.h"
 #include "model/cluster/removal.h"
 #include "model/identity/revocation.h"
+#include "model/catalog/row_index.h"
 #include "model/catalog/row_table.h"
 #include "model/cluster/server.h"
 #include "model/service/service.h"
@@ -357,9 +358,8 @@ class Catalog {
   PersistentMap<std::string, std::string> listed_node_ids_;  // of node_names_, by folded name
   PersistentMap<std::string, NodeState> node_states_;
   PersistentMap<std::string, ServiceState> services_;
-  PersistentMap<Bytes, std::shared_ptr<const ServiceInstance>>
-      by_service_;                                                  // folded name, 0x00, instance key
-  PersistentMap<Bytes, std::shared_ptr<const Check>> by_instance_;  // instance key, 0x00, folded check id
+  RowIndex<ServiceInstance, InstanceOrder> by_service_;
+  RowIndex<Check, CheckOrder> by_instance_;
   PersistentMap<std::uint32_t, std::shared_ptr<const Name>> by_address_;
   PersistentMap<Bytes, AclObjectPtr> by_secret_hash_;
   PersistentMap<Bytes, std::shared_ptr<const ServiceInstance>> server_instances_;  // by server key

@@ -29,18 +29,6 @@ Bytes key_of(const PreparedQuery& row) { return row.id; }
 Bytes key_of(const ClusterSettings&) { return {}; }
 Bytes key_of(const Topic& row) { return row.key; }
 
-Bytes service_key(const ServiceInstance& row) {
-  Bytes key = fold_name(row.name);
-  key.push_back('\0');
-  return key + key_of(row);
-}
-
-Bytes checked_key(const Check& row) {
-  Bytes key = key_on_node(row.node_id, row.service_id);
-  key.push_back('\0');
-  return key + fold_name(row.check_id);
-}
-
 std::set<std::string> distinct_tags(const ServiceInstance& instance) {
   return {instance.tags.begin(), instance.tags.end()};
 }
@@ -183,8 +171,7 @@ void Catalog::on_change(const RowTable<ServiceInstance>::Change& change, std::ui
   instances_index_ = index;
   const std::shared_ptr<const ServiceTags> old_listing = listing(change.before);
   const std::shared_ptr<const ServiceTags> new_listing = listing(change.after);
-  if (change.before) by_service_.erase(service_key(*change.before));
-  if (change.after) by_service_.set(service_key(*change.after), change.after);
+  by_service_.replace(change.before, change.after);
   // First in, then out: a service whose only instance is replaced does not go away in between.
   if (change.after) add_instance(*change.after, index, change.hash_after);
   if (change.before) drop_instance(*change.before, index, change.hash_before);
@@ -235,8 +222,7 @@ void Catalog::drop_instance(const ServiceInstance& instance, std::uint64_t index
 
 void Catalog::on_change(const RowTable<Check>::Change& change, std::uint64_t index) {
   checks_index_ = index;
-  if (change.before) by_instance_.erase(checked_key(*change.before));
-  if (change.after) by_instance_.set(checked_key(*change.after), change.after);
+  by_instance_.replace(change.before, change.after);
   if (change.before) touch_checked(*change.before, index, -change.hash_before);
   if (change.after) touch_checked(*change.after, index, change.hash_after);
 }

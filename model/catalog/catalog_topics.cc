@@ -60,18 +60,17 @@ std::uint64_t Catalog::topic_hash(const Topic& topic) const {
 std::string Catalog::next_node_in(const Topic& topic, std::string_view after) const {
   if (!topic.is_service())
     return topic.is_node() && after.empty() ? std::string(topic.name()) : std::string();
-  const Bytes prefix = Bytes(topic.name()) + '\0';
-  const auto next = by_service_.lower_bound(prefix + Bytes(after) + '\1');
-  return next != by_service_.end() && next->first.starts_with(prefix) ? next->second->node_id.text() : "";
+  const Bytes successor = Bytes(after) + '\0';
+  const auto next = by_service_.lower_bound({{topic.name()}, successor});
+  return next != by_service_.end() && same_name(next->row->name, topic.name()) ? next->row->node_id.text()
+                                                                               : "";
 }
 
 void Catalog::add_check_rows(std::string_view node_id, std::string_view service_id, RowHashes& out) const {
-  const Bytes prefix = key_on_node(node_id, service_id) + '\0';
-  auto it = by_instance_.lower_bound(prefix);
-  for (; it != by_instance_.end() && it->first.starts_with(prefix); ++it) {
-    const Bytes key = key_on_node(node_id, it->second->check_id);
+  by_instance_.each_in({node_id, {service_id}}, [&](const Check& found) {
+    const Bytes key = key_on_node(node_id, found.check_id);
     out[{kTableChecks, key}] = checks_.hash_of(key);
-  }
+  });
 }
 
 Catalog::RowHashes Catalog::topic_rows(const Topic& topic, std::string_view node_id) const {
@@ -84,13 +83,11 @@ Catalog::RowHashes Catalog::topic_rows(const Topic& topic, std::string_view node
     checks_.each(on_node,
                  [&](const Bytes& key, const auto&) { out[{kTableChecks, key}] = checks_.hash_of(key); });
   } else {
-    const Bytes prefix = Bytes(topic.name()) + '\0' + on_node;
-    auto it = by_service_.lower_bound(prefix);
-    for (; it != by_service_.end() && it->first.starts_with(prefix); ++it) {
-      const Bytes key = key_on_node(node_id, it->second->id);
+    by_service_.each_in({{topic.name()}, node_id}, [&](const ServiceInstance& found) {
+      const Bytes key = key_on_node(node_id, found.id);
       out[{kTableInstances, key}] = instances_.hash_of(key);
-      add_check_rows(node_id, it->second->id, out);
-    }
+      add_check_rows(node_id, found.id, out);
+    });
     if (out.empty()) return out;
     add_check_rows(node_id, {}, out);
   }

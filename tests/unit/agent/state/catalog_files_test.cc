@@ -12,7 +12,8 @@ CachedCatalog version(std::size_t instances, std::uint64_t index) {
 }
 
 bool same(const CachedCatalog& a, const CachedCatalog& b) {
-  return a.catalog.hash() == b.catalog.hash() && a.catalog.index() == b.catalog.index() && a.fresh_at == b.fresh_at;
+  return a.catalog.hash() == b.catalog.hash() && a.catalog.index() == b.catalog.index() &&
+         a.fresh_at == b.fresh_at;
 }
 
 Bytes content(const std::string& path) {
@@ -35,7 +36,8 @@ struct Directory {
   }
 };
 
-TEST_CASE("catalog journal: additions and deletions are appended, also after a restart or at the same index") {
+TEST_CASE(
+    "catalog journal: additions and deletions are appended, also after a restart or at the same index") {
   const Directory directory;
   auto files = directory.open();
   REQUIRE(directory.saves(files, version(25, 5)));
