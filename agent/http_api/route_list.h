@@ -233,6 +233,10 @@
       "Returns the thresholds for server health, promotion and demotion")                                              \
   ACT(OperatorWrite, Put, "/v1/operator/autopilot/configuration", autopilot_configuration_put, "cas dc",               \
       "Sets the autopilot configuration, overriding the servers' files")                                               \
+  READ(Shared, OperatorRead, Get, "/v1/operator/replication", replication, "",                                         \
+      "Returns Replication, which determines how much of the catalog agents hold")                                     \
+  ACT(OperatorWrite, Put, "/v1/operator/replication", replication_put, "dc",                                           \
+      "Sets Replication to full, auto or subscriptions")                                                               \
   READ(Shared, OperatorRead, Get, "/v1/operator/usage", operator_usage, "global",                                      \
       "Counts nodes, services and instances")                                                                          \
   ACT(AclWrite, Get, "/v1/snapshot", snapshot_save, "stale raw dc",                                                    \

@@ -164,6 +164,23 @@ std::string join_token_body(const Invocation& run, std::uint64_t uses) {
   return body;
 }
 
+Status cluster_replication(Invocation& run) {
+  constexpr const char* kRoute = "/v1/operator/replication";
+  MESH_TRY(client, run.client());
+  if (run.argument_count() == 0) {
+    MESH_TRY(current, client->get_json(kRoute));
+    run.show(current, cell(current, "Replication") + "\n");
+    return {};
+  }
+  const auto mode = enum_from_text<model::Replication>(run.argument(0));
+  if (!mode)
+    return error(Code::Invalid, "\"{}\" is not a valid mode; specify full, auto or subscriptions", run.argument(0));
+  const std::string word(enum_text(*mode));
+  MESH_TRY_STATUS(client->call(net::HttpMethod::Put, kRoute, fmt::format(R"({{"Replication":"{}"}})", word)));
+  run.show(JsonValue(JsonMembers{{"Replication", JsonValue(word)}}), fmt::format("Replication is set to {}.\n", word));
+  return {};
+}
+
 Status token_join(Invocation& run) {
   MESH_TRY(uses, uses_of(run));
   MESH_TRY(client, run.client());
@@ -206,6 +223,15 @@ std::vector<Command> cluster_commands() {
            .examples = {{"meshctl cluster transfer", "prepare the current leader for maintenance"},
                         {"meshctl cluster transfer host-b", "make host-b the leader"}},
            .run = transfer},
+          {.path = "cluster replication",
+           .summary = "Show or set how much of the catalog agents hold",
+           .details = "With 'full', every agent holds the whole catalog. With 'subscriptions', an agent\n"
+                      "holds only the services that its host uses. 'auto' turns subscriptions on above\n"
+                      "5,000 instances. A new cluster starts with 'auto' and an upgraded one with\n"
+                      "'full'. Agents of release 0.1.0 always hold the whole catalog.",
+           .arguments = {{.name = "MODE", .help = "full, auto or subscriptions; omit it to show the mode", .optional = true}},
+           .examples = {{"meshctl cluster replication auto", "opt in after an upgrade"}},
+           .run = cluster_replication},
           {.path = "cluster remove",
            .summary = "Forcibly remove another host from the mesh",
            .details = "Revokes the host's certificate and deregisters its services. A server is also\n"

@@ -44,6 +44,7 @@ MESH_MESSAGE_TABLE(AclPutCommand, MESH_ACL_PUT_FIELDS)
 MESH_MESSAGE_TABLE(AclDeleteCommand, MESH_ACL_DELETE_FIELDS)
 MESH_MESSAGE_TABLE(AclModeCommand, MESH_ACL_MODE_FIELDS)
 MESH_MESSAGE_TABLE(AutopilotPutCommand, MESH_AUTOPILOT_PUT_FIELDS)
+MESH_MESSAGE_TABLE(ReplicationPutCommand, MESH_REPLICATION_PUT_FIELDS)
 MESH_ENUM_TABLE(TxnVerb, MESH_TXN_VERB_VALUES)
 MESH_MESSAGE_TABLE(TxnRow, MESH_TXN_ROW_FIELDS)
 MESH_MESSAGE_TABLE(TxnOp, MESH_TXN_OP_FIELDS)
@@ -113,6 +114,7 @@ std::uint32_t level_of(const Command& command) {
     case CommandKind::IntentionDefault:
     case CommandKind::CertificateRevoke:
     case CommandKind::AgentLevel:
+    case CommandKind::ReplicationPut:
       return 3;
     case CommandKind::ConfigPut:
       return config_table(command.config_put->entry.kind) == kTableConfig ? 2 : 3;

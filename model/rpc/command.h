@@ -31,6 +31,7 @@
 #include "model/cluster/server.h"
 #include "model/service/service.h"
 #include "model/kv/session.h"
+#include "model/catalog/settings.h"
 #include "model/catalog/tables.h"
 #include "model/identity/token.h"
 
@@ -80,7 +81,8 @@ inline constexpr std::size_t kCommandRandomBytes = 32;
   E(71, CertificateRevoke, "certificate-revoke") \
   E(72, AgentLevel, "agent-level") \
   E(82, Reap, "reap") \
-  E(90, Migrate, "migrate")
+  E(90, Migrate, "migrate") \
+  E(91, ReplicationPut, "replication-put")
 MESH_ENUM(CommandKind, std::uint8_t, MESH_COMMAND_KIND_VALUES)
 
 // A node with any number of its instances and checks, in one step (Consul's catalog/register). An empty node id: the
@@ -262,7 +264,8 @@ struct GrantEndCommand {
   F(10, std::optional<Server>, server, "Server", "the first server's row")                                   \
   F(11, std::optional<SealedKey>, gossip_key, "GossipKey", "the pool's, sealed; its root id is \"gossip\"")  \
   F(12, std::uint32_t, level, "Level", "of the commands that this cluster uses; 0: 1")                       \
-  F(13, bool, bootstrap_open, "BootstrapOpen", "anybody may have the first token; see Cluster")
+  F(13, bool, bootstrap_open, "BootstrapOpen", "anybody may have the first token; see Cluster") \
+  F(14, Replication, replication, "Replication", "needs level 3, unless it is full")
 struct InitCommand {
   MESH_MESSAGE(InitCommand, MESH_INIT_FIELDS)
 };
@@ -509,6 +512,13 @@ struct MigrateCommand {
   MESH_MESSAGE(MigrateCommand, MESH_MIGRATE_FIELDS)
 };
 
+// Sets how much of the catalog agents hold.
+#define MESH_REPLICATION_PUT_FIELDS(F) \
+  F(1, std::optional<Replication>, mode, "Replication", "required: full, auto or subscriptions")
+struct ReplicationPutCommand {
+  MESH_MESSAGE(ReplicationPutCommand, MESH_REPLICATION_PUT_FIELDS)
+};
+
 #define MESH_COMMAND_FIELDS(F)                                                                              \
   F(1, std::uint32_t, level, "Level", "level_of() it; a server that knows only lower ones stops")           \
   F(2, CommandKind, kind, "Kind", "which body is set")                                                      \
@@ -553,7 +563,8 @@ struct MigrateCommand {
   F(71, std::optional<CertificateRevokeCommand>, certificate_revoke, "CertificateRevoke", "body")           \
   F(72, std::optional<AgentLevelCommand>, agent_level, "AgentLevel", "body") \
   F(82, std::optional<ReapCommand>, reap, "Reap", "body") \
-  F(90, std::optional<MigrateCommand>, migrate, "Migrate", "body")
+  F(90, std::optional<MigrateCommand>, migrate, "Migrate", "body") \
+  F(91, std::optional<ReplicationPutCommand>, replication_put, "ReplicationPut", "body")
 struct Command {
   MESH_MESSAGE(Command, MESH_COMMAND_FIELDS)
 };
@@ -582,6 +593,7 @@ void set_owner(RegisterCommand& body, Owner owner);
   B(NodeHealth, node_health)            \
   B(Reap, reap)                         \
   B(Migrate, migrate)                   \
+  B(ReplicationPut, replication_put)    \
   B(Restore, restore)                   \
   B(Recover, recover)                   \
   B(GossipKeys, gossip_keys)            \

@@ -20,6 +20,14 @@ void put_cluster(Transaction& tx, const model::InitCommand& body) {
   tx.insert(model::kTableCluster, {}, std::move(cluster));
 }
 
+void put_replication(Transaction& tx, model::Replication mode) {
+  const model::ClusterSettings before = tx.catalog().settings();
+  if (before.replication == mode) return;
+  model::ClusterSettings after = before;
+  after.replication = mode;
+  tx.upsert(model::kTableSettings, {}, after, before.create_index == 0 ? nullptr : &before);
+}
+
 }  // namespace
 
 Result<Applied> apply(Transaction& tx, const model::InitCommand& body) {
@@ -27,6 +35,7 @@ Result<Applied> apply(Transaction& tx, const model::InitCommand& body) {
     return error(Code::Conflict, "this is cluster {} already", tx.catalog().cluster()->id);
   }
   put_cluster(tx, body);
+  if (body.level >= 3) put_replication(tx, body.replication);
   if (body.root) tx.insert(model::kTableRoots, body.root->id, *body.root);
   if (body.sealed_key) tx.insert(model::kTableSealedKeys, body.sealed_key->root_id, *body.sealed_key);
   if (body.gossip_key) tx.insert(model::kTableSealedKeys, body.gossip_key->root_id, *body.gossip_key);
@@ -85,6 +94,11 @@ Result<Applied> apply(Transaction& tx, const model::AutopilotPutCommand& body) {
     cluster.autopilot = wanted;
   }));
   return outcome;
+}
+
+Result<Applied> apply(Transaction& tx, const model::ReplicationPutCommand& body) {
+  if (body.mode) put_replication(tx, *body.mode);
+  return Applied{};
 }
 
 }  // namespace mesh::server

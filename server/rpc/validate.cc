@@ -332,6 +332,11 @@ Status validate_body(const model::LevelRaiseCommand&) { return {}; }
 Status validate_body(const model::RootRevokeCommand&) { return {}; }
 Status validate_body(const model::RecoverCommand&) { return error(Code::Invalid, "recovery runs offline; use 'meshctl cluster recover'"); }
 
+Status validate_body(const model::ReplicationPutCommand& body) {
+  if (body.mode) return {};
+  return error(Code::Invalid, "Replication is required: full, auto or subscriptions");
+}
+
 Status validate_body(const model::AutopilotPutCommand& body) {
   const Duration contact = body.autopilot.last_contact_threshold, stable = body.autopilot.server_stabilization_time;
   if (contact < milliseconds(1) || contact > hours(24)) return error(Code::Invalid, "LastContactThreshold: must be 1ms to 24h, for example 2s");

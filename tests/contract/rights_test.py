@@ -171,6 +171,8 @@ OTHERS = [
     *[needs("operator", None, "read", f"GET {path}") for path in ("operator/raft/configuration", "operator/autopilot/health", "operator/usage", "mesh/flows", "mesh/history")],
     needs("operator", None, "write", "PUT agent/force-leave/none", status=404),
     needs("operator", None, "write", "PUT operator/autopilot/configuration", {}),
+    needs("operator", None, "read", "GET operator/replication"),
+    needs("operator", None, "write", "PUT operator/replication", {"Replication": "auto"}),
     denied(rule("operator", None, "read"), "POST operator/raft/transfer-leader"),
     needs("keyring", None, "read", "GET operator/keyring"),
     needs("keyring", None, "write", "POST operator/keyring", {"Key": b64("k" * 32)}),

@@ -1,6 +1,7 @@
 // Handlers about the Raft group.
 #include "agent/http_api/v1/bodies.h"
 #include "agent/http_api/call.h"
+#include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 
 namespace mesh::agent {
@@ -103,6 +104,18 @@ void handlers::autopilot_configuration(std::unique_ptr<Call> call) {
 void handlers::autopilot_configuration_put(std::unique_ptr<Call> call) {
   const auto command = autopilot_command(*call);
   command.ok() ? apply(std::move(call), model::make_command(*command)) : call->fail(command.error());
+}
+
+Status handlers::replication(Reading& reading) {
+  const model::ClusterSettings settings = reading.catalog().settings();
+  if (reading.newer(std::max(settings.modify_index, reading.catalog().cluster_index())))
+    write_json(reading.json(), model::ReplicationPutCommand{settings.replication});
+  return {};
+}
+
+void handlers::replication_put(std::unique_ptr<Call> call) {
+  const auto body = call->body_as<model::ReplicationPutCommand>();
+  body.ok() ? apply(std::move(call), model::make_command(*body)) : call->fail(body.error());
 }
 
 void handlers::raft_transfer_leader(std::unique_ptr<Call> call) {
