@@ -138,8 +138,8 @@ std::unique_ptr<net::Http1Call> Client::start(net::HttpMethod method, std::strin
                            .method_text = std::string(net::method_name(method)),
                            .target = std::string(path),
                            .body = std::move(body)};
-  request.headers.add(std::string(model::kPatienceHeader), format_duration(timeout));
-  if (std::string login = login_name(); !login.empty()) request.headers.add(std::string(model::kLoginHeader), std::move(login));
+  request.headers.add(model::kPatienceHeader, format_duration(timeout));
+  if (std::string login = login_name(); !login.empty()) request.headers.add(model::kLoginHeader, login);
   if (!token_.empty()) request.headers.add("X-Consul-Token", token_);
   net::HttpCallOptions options{.to = agent_, .deadline = loop_->now() + timeout, .body_bytes_max = kAnswerBytesMax};
   options.on_body = std::move(on_body);

@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/telemetry/log_format.h"
 
 namespace mesh {
 namespace {
@@ -135,7 +136,7 @@ void write(LogSite& site, LogLevel level, std::string_view message, std::initial
 
 void write_event(LogSite& site, std::string_view message, std::initializer_list<LogField> fields) {
   if (LogSink* sink = event_sink_now.load(std::memory_order_acquire); sink != nullptr)
-    return sink->write(LogLevel::Info, format_log_json({.level = LogLevel::Info, .message = message, .time = wall_now(), .suppressed = 0}, fields));
+    return write_json(*sink, {.level = LogLevel::Info, .message = message, .time = wall_now(), .suppressed = 0}, fields);
   if (log_enabled(LogLevel::Info)) write(site, LogLevel::Info, message, fields);
 }
 

@@ -90,7 +90,8 @@ void show_shares(Invocation& run, const RouteChain::Rule& rule, const model::Htt
     const double percent = rule.percent(i);
     const auto path = way.rewritten(request.path);
     const std::string sent = path.ok() ? fmt::format("{} {}{}{}", request.method, *path, request.query.empty() ? "" : "?", request.query) : "404: " + path.error().message;
-    Headers headers(request.headers.begin(), request.headers.end());
+    Headers headers;
+    for (const auto [name, value] : request.headers) headers.emplace_back(name, value);
     change(headers, way.request_headers);
     std::vector<std::string> lines;
     for (const auto& [name, value] : headers) lines.push_back(fmt::format("{}: {}", name, value));

@@ -10,7 +10,7 @@
 #include <cerrno>
 #include <cstdio>
 #include <system_error>
-#include <vector>
+#include <utility>
 
 #include "base/clock.h"
 
@@ -32,20 +32,46 @@ Error failed_to(std::string_view what) {
 LineLog::LineLog(const char* kind, std::string to, std::uint64_t file_bytes_max)
     : kind_(kind), to_(std::move(to)), file_bytes_max_(file_bytes_max), thread_(kind, [this] { run(); }) {}
 
+LineLog::~LineLog() {
+  queue_.change([](Queue& queue) { queue.closed = true; });
+}
+
 void LineLog::write(LogLevel, std::string_view line) {
-  if (!lines_.push(std::string(line))) log_detail::count_dropped();
+  const auto append = [line](Queue& queue) -> std::size_t {
+    if (queue.closed || queue.lines == kLineLogLinesMax) return 0;
+    queue.text.append(line).push_back('\n');
+    return ++queue.lines;
+  };
+  const std::size_t position = queue_.change(append, Monitor<Queue>::Wake::Nobody);
+  if (position == 0) log_detail::count_dropped();
+  if (position == 1) queue_.wake_one();
+}
+
+// Waits for lines or for the end. The two buffers alternate, and are freed when a backlog or the traffic ends.
+void LineLog::take(Queue& batch) {
+  if (batch.text.size() < batch.text.capacity() / 16) free_bytes(batch.text);
+  batch.text.clear();
+  queue_.wait([&batch](Queue& queue, MonoTime) -> std::optional<MonoTime> {
+    if (queue.lines == 0 && !queue.closed) {
+      free_bytes(queue.text);
+      free_bytes(batch.text);
+      return kNever;
+    }
+    batch.text.swap(queue.text);
+    batch.lines = std::exchange(queue.lines, 0);
+    batch.closed = queue.closed;
+    return std::nullopt;
+  });
 }
 
 void LineLog::run() {
   note(put({}));  // whoever starts it hears at once what is wrong
-  std::vector<std::string> batch;
-  while (lines_.wait(batch)) {
-    std::string text;
-    for (const std::string& line : batch) text.append(line).push_back('\n');
-    const Status written = put(text);
-    if (!written.ok()) log_detail::count_dropped(batch.size());
+  Queue batch;
+  for (take(batch); batch.lines != 0; take(batch)) {
+    const Status written = put(batch.text);
+    if (!written.ok()) log_detail::count_dropped(batch.lines);
     note(written);
-    if (!lines_.closed()) ::poll(nullptr, 0, kGatherMs);
+    if (!batch.closed) ::poll(nullptr, 0, kGatherMs);
   }
 }
 

@@ -14,7 +14,7 @@
 
 #include "base/os/fd.h"
 #include "base/telemetry/log.h"
-#include "base/mailbox.h"
+#include "base/monitor.h"
 #include "base/result.h"
 #include "base/os/thread.h"
 #include "model/config/config.h"
@@ -30,14 +30,21 @@ class LineLog : public LogSink {
   // kind: a literal, as in the key log.KIND_to. to: an absolute path, or unix: and that of a stream socket.
   LineLog(const char* kind, std::string to, std::uint64_t file_bytes_max = kLineLogFileBytesMax);
   // Writes what waits; a reader has a few seconds for it.
-  ~LineLog() override { lines_.close(); }
+  ~LineLog() override;
   LineLog(const LineLog&) = delete;
   LineLog& operator=(const LineLog&) = delete;
 
   void write(LogLevel level, std::string_view line) override;
 
  private:
+  struct Queue {
+    std::string text;
+    std::size_t lines = 0;
+    bool closed = false;
+  };
+
   void run();
+  void take(Queue& batch);
   [[nodiscard]] Status put(std::string_view text);
   [[nodiscard]] Status open_file();
   [[nodiscard]] Status open_socket();
@@ -46,7 +53,7 @@ class LineLog : public LogSink {
   const std::string_view kind_;
   const std::string to_;
   const std::uint64_t file_bytes_max_;
-  Mailbox<std::string> lines_{kLineLogLinesMax};
+  Monitor<Queue> queue_;
   UniqueFd fd_;           // the thread's
   bool failing_ = false;  // likewise
   bool torn_ = false;     // likewise: the file ends within a line

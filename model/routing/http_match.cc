@@ -68,9 +68,10 @@ bool value_matches(const HeaderMatch& want, const std::optional<Regex>& regex, s
 
 }  // namespace
 
-std::string_view host_of(std::span<const std::pair<std::string, std::string>> headers) {
-  const auto found = std::find_if(headers.begin(), headers.end(), [](const auto& field) { return same_name(field.first, "host"); });
-  return found == headers.end() ? std::string_view() : found->second;
+std::string_view host_of(HeaderSpan headers) {
+  for (const auto [name, value] : headers)
+    if (same_name(name, "host")) return value;
+  return {};
 }
 
 Result<std::pair<std::string, std::string>> parse_header(std::string_view text) {
@@ -114,6 +115,16 @@ std::string decode_form(std::string_view text) {
     out += low >= 0 ? static_cast<char>(high * 16 + low) : text[at] == '+' ? ' ' : text[at];
   }
   return out;
+}
+
+bool is_plain_path(std::string_view path) {
+  char previous = 0;
+  for (const char c : path) {
+    const bool plain = c == '/' || c == '.' ? previous != '/' : is_letter(c) || is_digit(c) || c == '-' || c == '_';
+    if (!plain) return false;
+    previous = c;
+  }
+  return path.starts_with('/');
 }
 
 Result<std::string> normal_path(std::string_view path) {

@@ -14,6 +14,7 @@
 #include "base/text/regex.h"
 #include "base/result.h"
 #include "model/policy/intention.h"
+#include "model/routing/header_span.h"
 
 namespace mesh::model {
 
@@ -23,7 +24,7 @@ class TokenFacts;  // authorize.h
 struct HttpFacts {
   std::string_view method;
   std::string_view path;  // as normal_path() gives it, without the query
-  std::span<const std::pair<std::string, std::string>> headers;
+  HeaderSpan headers;
   std::string_view query = {};  // without the '?'
   TokenFacts* tokens = nullptr;  // null: nobody can look at them here
   std::string_view source = {};  // for routes: the caller's proven name
@@ -31,7 +32,7 @@ struct HttpFacts {
 };
 
 // Empty: they name none.
-[[nodiscard]] std::string_view host_of(std::span<const std::pair<std::string, std::string>> headers);
+[[nodiscard]] std::string_view host_of(HeaderSpan headers);
 // "NAME:VALUE", as people give one. Error Invalid.
 [[nodiscard]] Result<std::pair<std::string, std::string>> parse_header(std::string_view text);
 
@@ -53,6 +54,8 @@ struct HttpFacts {
 // encoding; and what programs understand in different ways: an encoded NUL, slash or backslash, a backslash, '#', a dot segment
 // with a parameter ("..;").
 [[nodiscard]] Result<std::string> normal_path(std::string_view path);
+// A fast test for the usual case. If true, normal_path() would return the path unchanged.
+[[nodiscard]] bool is_plain_path(std::string_view path);
 
 // Of a path whose only fault is encoded slashes: as those programs read it that take them for slashes. Nothing: it has another one.
 [[nodiscard]] std::optional<std::string> with_plain_slashes(std::string_view path);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <functional>
 
 #include "model/routing/gateway.h"
 #include "model/names.h"
@@ -247,12 +248,12 @@ Result<std::string> RouteWay::rewritten(std::string_view path) const {
 }
 
 void change(std::vector<std::pair<std::string, std::string>>& headers, const HeaderChangeList& changes) {
-  const auto remove = [&](std::string_view name) { std::erase_if(headers, [&](const auto& field) { return same_to_programs(field.first, name); }); };
-  for (const auto& one : changes) {
-    for (const std::string& name : one->remove) remove(name);
-    for (const auto& [name, value] : one->set) remove(name);
-    for (const MapOf<std::string>* added : {&one->set, &one->add}) headers.insert(headers.end(), added->begin(), added->end());
-  }
+  struct Editor {
+    void remove_if(const std::function<bool(HeaderSpan::View)>& predicate) { std::erase_if(list, predicate); }
+    void add(std::string_view name, std::string_view value) { list.emplace_back(name, value); }
+    std::vector<HeaderSpan::Owned>& list;
+  } editor{headers};
+  change(editor, changes);
 }
 
 void RouteChain::collect_services(std::set<std::string>& services) const {

@@ -66,6 +66,18 @@ struct RouteWay {
 };
 
 // What routes do to headers, in order.
+template <class Headers>
+void change(Headers& headers, const HeaderChangeList& changes) {
+  const auto remove = [&](std::string_view name) {
+    headers.remove_if([name](HeaderSpan::View field) { return same_to_programs(field.first, name); });
+  };
+  for (const auto& one : changes) {
+    for (const std::string& name : one->remove) remove(name);
+    for (const auto& [name, value] : one->set) remove(name);
+    for (const auto& [name, value] : one->set) headers.add(name, value);
+    for (const auto& [name, value] : one->add) headers.add(name, value);
+  }
+}
 void change(std::vector<std::pair<std::string, std::string>>& headers, const HeaderChangeList& changes);
 
 class RouteChain {

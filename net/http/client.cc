@@ -57,11 +57,11 @@ void Http1Call::send_request() {
         std::move(options_->connected),
         {.headers_bytes_max = kResponseHeadersBytesMax, .keep_alive = false, .lenient = options_->lenient},
         *this);
-    stream_ = session_->request(request_, body_.empty(), *this);
+    stream_ = session_->request(HttpRequest(request_), body_.empty(), *this);
   } else {
     if (!options_->keep_alive) own_pool_ = client_.make_pool(options_->to, false);
     HttpClientPool& pool = own_pool_ != nullptr ? *own_pool_ : client_.pool_for(options_->to);
-    stream_ = pool.request(request_, body_.empty(), *this);
+    stream_ = pool.request(HttpRequest(request_), body_.empty(), *this);
   }
   if (!stream_->waits()) on_connection();
 }

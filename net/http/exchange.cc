@@ -190,11 +190,11 @@ void HttpExchange::send_headers(HttpResponse response, bool ends) {
   started_ = true;
   if (connection_->server_.limits_.nosniff) response.headers.set("X-Content-Type-Options", "nosniff");
   if (!stream_->has_own_connection()) {  // the HTTP/1 session does this itself
-    std::erase_if(response.headers.fields(), [](const HttpHeaders::Field& field) {
+    response.headers.remove_if([](const HttpHeaders::Field& field) {
       return !valid_header_name(field.first) || !valid_header_value(field.second);
     });
     drop_connection_headers(response.headers);
-    response.headers.set("date", std::string(current_http_date()));
+    response.headers.set("date", current_http_date());
   }
   stream_->answer(std::move(response), ends);
 }

@@ -2,35 +2,46 @@
 
 #include <algorithm>
 
-#include "base/ascii.h"
+#include "base/text/short_text.h"
 
 namespace mesh::net {
 
+namespace {
+
+bool has_capitals(std::string_view name) {
+  return any_word(name, [](TextWord word) { return word.upper(); });
+}
+
+}  // namespace
+
 void record_header_case(HttpHeaders& headers, std::string_view field) {
-  std::string names;
+  char names[kHeaderCaseBytesMax];
+  char* end = names;
   for (const auto& [name, value] : headers.fields()) {
-    if (std::ranges::none_of(name, is_upper) || names.size() + name.size() >= kHeaderCaseBytesMax) continue;
-    if (!names.empty()) names += ',';
-    names += name;
+    if (!has_capitals(name) || std::ssize(name) >= std::end(names) - end) continue;
+    if (end != names) *end++ = ',';
+    end = copy_text(end, name);
   }
-  headers.add(std::string(field), std::move(names));
+  headers.add(field, end == names ? std::string_view() : std::string_view(names, end));
 }
 
 bool restore_header_case(HttpHeaders& headers, std::string_view field) {
-  auto& fields = headers.fields();
+  auto fields = headers.fields();
   const auto found =
       std::find_if(fields.rbegin(), fields.rend(), [field](const auto& one) { return one.first == field; });
   if (found == fields.rend()) return false;
-  const std::string names = std::move(found->second);
-  fields.erase(std::next(found).base());
-  std::string_view rest = std::string_view(names).substr(0, kHeaderCaseBytesMax);
+  std::string_view rest = found->second.substr(0, kHeaderCaseBytesMax);
+  headers.erase(static_cast<std::size_t>(fields.rend() - found - 1));
+  fields = headers.fields();
+  auto first = fields.begin();  // the fields before it are done
   for (std::size_t count = 0; !rest.empty() && count < kHeaderCaseNamesMax; ++count) {
     const std::string_view name = take_member(rest);
-    const auto target = std::ranges::find_if(fields, [name](const auto& one) {
-      return one.first.size() == name.size() && equals_ignore_case(one.first, name) &&
-             std::ranges::none_of(one.first, is_upper);
+    const auto target = std::ranges::find_if(first, fields.end(), [name](const auto& one) {
+      return equals_ignore_case(one.first, name) && !has_capitals(one.first);
     });
-    if (target != fields.end()) target->first = name;
+    if (target == fields.end()) continue;
+    headers.respell(static_cast<std::size_t>(target - fields.begin()), name);
+    if (target == first) ++first;
   }
   return true;
 }

@@ -29,6 +29,7 @@ bool is_of_connection(std::string_view name, std::string_view value) {
 // Fields that Connection names; those of the end of a connection name none.
 std::vector<std::string> named_by_connection(const HttpHeaders& headers) {
   std::vector<std::string> names;
+  if (!headers.may_have("connection")) return names;
   for (const auto& [name, value] : headers.fields()) {
     if (name.size() != 10 || !equals_ignore_case(name, "connection")) continue;
     for (std::string_view list = value; !list.empty();) {
@@ -51,7 +52,7 @@ void to_lower(std::string& name) {
 
 std::vector<std::string> drop_connection_headers(HttpHeaders& headers) {
   std::vector<std::string> named = named_by_connection(headers);
-  std::erase_if(headers.fields(), [&](const HttpHeaders::Field& field) {
+  headers.remove_if([&](const HttpHeaders::Field& field) {
     if (is_of_connection(field.first, field.second)) return true;
     // A client may not take out what frames or addresses the message.
     if (named.empty() || equals_ignore_case(field.first, "host") || equals_ignore_case(field.first, "content-length") || equals_ignore_case(field.first, "te")) return false;
@@ -63,8 +64,9 @@ std::vector<std::string> drop_connection_headers(HttpHeaders& headers) {
 void drop_from_trailers(HttpHeaders& trailers, std::span<const std::string> named_by_connection) {
   constexpr std::array<std::string_view, 8> kHeadOnly = {"content-length", "host", "authorization", "content-encoding", "content-type",
                                                          "content-range", "trailer", "set-cookie"};
+  if (trailers.fields().empty()) return;
   drop_connection_headers(trailers);
-  std::erase_if(trailers.fields(), [&](const HttpHeaders::Field& field) { return is_one_of(field.first, kHeadOnly) || is_one_of(field.first, named_by_connection); });
+  trailers.remove_if([&](const HttpHeaders::Field& field) { return is_one_of(field.first, kHeadOnly) || is_one_of(field.first, named_by_connection); });
 }
 
 bool valid_own_target(const HttpRequest& request) {
@@ -81,7 +83,7 @@ bool use_absolute_target(HttpRequest& request) {
   const std::size_t path = std::min(request.target.find_first_of("/?#", begin), request.target.size());
   std::string host = request.target.substr(begin, path - begin);
   if (host.empty() || !valid_host(host)) return false;
-  request.headers.set("Host", std::move(host));
+  request.headers.set("Host", host);
   request.target.erase(0, path);
   // RFC 9112 section 3.2.4: who asks for the options of a whole server has no path.
   if (request.target.empty() && request.method == HttpMethod::Options) request.target = "*";
@@ -118,33 +120,29 @@ std::optional<std::uint64_t> content_length_of(const HttpHeaders& headers) {
 
 // ---- to HTTP/2 ----
 
-std::vector<Http2Header> http2_fields(HttpHeaders& headers) {
-  std::vector<Http2Header> out;
-  if (!headers.fields().empty()) out.reserve(headers.fields().size() + 4);
-  for (auto& [name, value] : headers.fields()) {
-    to_lower(name);
-    out.push_back({name, value});
-  }
-  return out;
-}
-
-std::vector<Http2Header> http2_request_head(HttpRequest& head) {
-  std::vector<Http2Header> out = http2_fields(head.headers);
-  const auto host = std::find_if(out.begin(), out.end(), [](const Http2Header& field) { return field.name == "host"; });
-  const std::string_view authority = host == out.end() ? std::string_view() : host->value;
-  if (host != out.end()) out.erase(host);
-  const Http2Header pseudo[] = {{":method", head.method_text}, {":scheme", "http"}, {":path", head.target}, {":authority", authority}};
-  out.insert(out.begin(), std::begin(pseudo), std::end(pseudo) - (authority.empty() ? 1 : 0));
-  if (head.upgrade.empty()) return out;
+RecycledVector<Http2Header> http2_request_head(HttpRequest& head) {
+  constexpr std::size_t kPseudoHeaders = 5;
+  RecycledVector<Http2Header> out(head.headers.fields().size() + kPseudoHeaders);
+  auto next = out.begin();
   to_lower(head.upgrade);
-  out.front().value = "CONNECT";
-  out.insert(out.begin() + 1, {":protocol", head.upgrade});
+  *next++ = {":method", head.upgrade.empty() ? std::string_view(head.method_text) : "CONNECT"};
+  if (!head.upgrade.empty()) *next++ = {":protocol", head.upgrade};
+  *next++ = {":scheme", "http"};
+  *next++ = {":path", head.target};
+  const auto fields = head.headers.fields();
+  const auto host = std::ranges::find_if(fields, [](const auto& field) { return equals_ignore_case(field.first, "host"); });
+  if (host != fields.end() && !host->second.empty()) *next++ = {":authority", host->second};
+  for (auto field = fields.begin(); field != fields.end(); ++field)
+    if (field != host) *next++ = {field->first, field->second};
+  out.erase(next, out.end());
   return out;
 }
 
-std::vector<Http2Header> http2_answer_head(HttpResponse& head, const std::string& status) {
-  std::vector<Http2Header> out = http2_fields(head.headers);
-  out.insert(out.begin(), {":status", status});
+RecycledVector<Http2Header> http2_answer_head(const HttpResponse& head, std::string_view status) {
+  RecycledVector<Http2Header> out(head.headers.fields().size() + 1);
+  auto next = out.begin();
+  *next++ = {":status", status};
+  for (const auto& [name, value] : head.headers.fields()) *next++ = {name, value};
   return out;
 }
 
@@ -158,17 +156,17 @@ void join_cookies(HttpHeaders& headers) {
   std::string all;
   for (const auto& [name, value] : headers.fields())
     if (name == "cookie") all.append(all.empty() ? "" : "; ").append(value);
-  headers.set("cookie", std::move(all));
+  headers.set("cookie", all);
 }
 
 // RFC 9113 section 8.3.1: :authority is the host; a Host beside it says the same.
-bool use_authority(HttpHeaders& headers, std::string authority, std::string_view default_port) {
+bool use_authority(HttpHeaders& headers, std::string_view authority, std::string_view default_port) {
   const auto name_of = [default_port](std::string_view host) { return host.ends_with(default_port) ? host.substr(0, host.size() - default_port.size()) : host; };
   const auto host = headers.get("host");
-  if (headers.count("host") > 1 || !valid_host(authority) || !valid_host(host.value_or(""))) return false;
+  if (headers.count("host") > 1 || !valid_host(authority) || (host && !valid_host(*host))) return false;
   if (authority.empty()) return true;
   if (host && !equals_ignore_case(name_of(*host), name_of(authority))) return false;
-  headers.set("host", std::move(authority));
+  headers.set("host", authority);
   return true;
 }
 
@@ -176,20 +174,20 @@ bool use_authority(HttpHeaders& headers, std::string authority, std::string_view
 
 Result<HttpRequest> request_from(Http2Headers headers) {
   HttpRequest request;
-  request.headers.fields() = std::move(headers.fields);
-  std::string authority;
+  request.headers = std::move(headers.fields);
+  std::string_view authority;
   std::string_view default_port = ":80";
-  auto& fields = request.headers.fields();
+  const auto fields = request.headers.fields();
   std::size_t pseudo = 0;
   for (; pseudo < fields.size() && fields[pseudo].first.starts_with(':'); ++pseudo) {
-    auto& [name, value] = fields[pseudo];
-    if (name == ":method") request.method_text = std::move(value);
-    else if (name == ":path") request.target = std::move(value);
-    else if (name == ":authority") authority = std::move(value);
+    const auto& [name, value] = fields[pseudo];
+    if (name == ":method") request.method_text = value;
+    else if (name == ":path") assign_recycled(request.target, value);
+    else if (name == ":authority") authority = value;
     else if (name == ":scheme" && value == "https") default_port = ":443";
-    else if (name == ":protocol") request.upgrade = std::move(value);
+    else if (name == ":protocol") request.upgrade = value;
   }
-  fields.erase(fields.begin(), fields.begin() + static_cast<std::ptrdiff_t>(pseudo));
+  request.headers.erase(0, pseudo);
   if (!request.upgrade.empty()) {
     request.method_text = "GET";  // nghttp2 lets it stand beside CONNECT alone
     request.headers.remove("content-length");  // what follows is no body
@@ -201,7 +199,7 @@ Result<HttpRequest> request_from(Http2Headers headers) {
   if (std::any_of(request.method_text.begin(), request.method_text.end(), [](char c) { return c >= 'a' && c <= 'z'; }))
     return error(Code::Unsupported, "the method must be uppercase");
   if (!valid_own_target(request) && !(escape_utf8_target(request.target) && valid_own_target(request))) return error(Code::Invalid, "malformed path");
-  if (!use_authority(request.headers, std::move(authority), default_port)) return error(Code::Invalid, ":authority is malformed or differs from Host");
+  if (!use_authority(request.headers, authority, default_port)) return error(Code::Invalid, ":authority is malformed or differs from Host");
   drop_connection_headers(request.headers);
   join_cookies(request.headers);
   return request;
@@ -209,12 +207,12 @@ Result<HttpRequest> request_from(Http2Headers headers) {
 
 HttpResponse answer_from(Http2Headers headers) {
   HttpResponse response;
-  response.headers.fields() = std::move(headers.fields);
-  auto& fields = response.headers.fields();
+  response.headers = std::move(headers.fields);
+  const auto fields = response.headers.fields();
   if (!fields.empty() && fields.front().first == ":status") {
-    const std::string& text = fields.front().second;
+    const std::string_view text = fields.front().second;
     std::from_chars(text.data(), text.data() + text.size(), response.status);
-    fields.erase(fields.begin());
+    response.headers.erase(0);
   }
   drop_connection_headers(response.headers);
   return response;

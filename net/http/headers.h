@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "base/recycling.h"
 #include "base/result.h"
 #include "net/http1/message.h"
 #include "net/http2/session.h"
@@ -34,11 +35,10 @@ void drop_from_trailers(HttpHeaders& trailers, std::span<const std::string> name
 // REQUIRES headers whose Content-Length a parser has checked. Nothing: there is none.
 [[nodiscard]] std::optional<std::uint64_t> content_length_of(const HttpHeaders& headers);
 
-// Heads as HTTP/2 has them: pseudo-headers first, names in lower case. Views into `head`, whose names are changed for that. An upgrade
+// Heads as HTTP/2 has them: pseudo-headers first. Views into `head`. An upgrade
 // becomes an extended CONNECT (RFC 8441), and back.
-[[nodiscard]] std::vector<Http2Header> http2_request_head(HttpRequest& head);
-[[nodiscard]] std::vector<Http2Header> http2_answer_head(HttpResponse& head, const std::string& status);
-[[nodiscard]] std::vector<Http2Header> http2_fields(HttpHeaders& headers);
+[[nodiscard]] RecycledVector<Http2Header> http2_request_head(HttpRequest& head);
+[[nodiscard]] RecycledVector<Http2Header> http2_answer_head(const HttpResponse& head, std::string_view status);
 
 // Errors: Unsupported, CONNECT and methods in lower case, which some programs take for others; Invalid, a malformed method, target or
 // authority, or a Host that differs from it.

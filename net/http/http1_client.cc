@@ -2,6 +2,7 @@
 //
 // It is free again once request and answer are complete and the server keeps it open. What comes on a free connection, a byte or
 // its end, closes it. After an upgrade it carries the other protocol, unless somebody takes it, and ends with that.
+#include "base/prefetch.h"
 #include "net/http/headers.h"
 #include "net/http/http1_stream.h"
 #include "net/http1/parser.h"
@@ -100,7 +101,7 @@ void ClientCore::end(const HttpHeaders& trailers) {
     return stream->shutdown_write();
   }
   if (!chunked && left != 0) {
-    loop.defer([this, keep = shared_from_this()] { broken(error(Code::Corrupt, "the request body is shorter than its Content-Length")); });
+    loop.defer([this, keep = LocalPtr(this)] { broken(error(Code::Corrupt, "the request body is shorter than its Content-Length")); });
     return;
   }
   request_ended = true;
@@ -112,7 +113,9 @@ void ClientCore::end(const HttpHeaders& trailers) {
 // ---- the answer ----
 
 void ClientCore::on_data(ByteView data) {
-  const auto keep = shared_from_this();
+  prefetch(this, sizeof *this);
+  __builtin_prefetch(user);
+  const auto keep = LocalPtr(this);
   if (!busy) return finish(error(Code::Corrupt, "the server sent data without a request"));
   if (upgraded) return deliver_upgraded(data, options.window_bytes);
   answered = true;
@@ -150,7 +153,7 @@ bool ClientCore::step(ByteView& input) {
 void ClientCore::head_arrived() {
   HttpResponse head = parser.take_head();
   if (head.status == 101 && !upgrading) return broken(error(Code::Corrupt, "the server switched protocols without an upgrade request"));
-  const std::string upgrade(head.headers.get("upgrade").value_or(""));
+  const std::string_view upgrade = head.headers.get("upgrade").value_or("");
   dropped = drop_connection_headers(head.headers);
   if (head.status < 200 || head.status == 204) head.headers.remove("content-length");  // RFC 9110 section 8.6
   head_seen = head.status >= 200;
@@ -227,7 +230,7 @@ void ClientCore::abandoned() {
 }
 
 void ClientCore::on_end() {
-  const auto keep = shared_from_this();
+  const auto keep = LocalPtr(this);
   if (!busy) return finish({});
   if (upgraded) {
     answer_ended = true;
@@ -245,12 +248,12 @@ void ClientCore::on_end() {
 }
 
 void ClientCore::on_writable() {
-  const auto keep = shared_from_this();
+  const auto keep = LocalPtr(this);
   if (user != nullptr) user->on_writable();
 }
 
 void ClientCore::on_failed(const Error& why) {
-  const auto keep = shared_from_this();
+  const auto keep = LocalPtr(this);
   if (!busy) return finish({});
   broken(why);
 }
@@ -267,7 +270,7 @@ void ClientCore::broken(Error why) {
 
 void ClientCore::finish(Status why) {
   if (stream == nullptr) return;
-  const auto keep = shared_from_this();
+  const auto keep = LocalPtr(this);
   busy = false;
   let_go();
   if (!why.ok()) stream->reset();
@@ -277,20 +280,22 @@ void ClientCore::finish(Status why) {
 
 void ClientCore::tell_closed(Status why) {
   if (observer == nullptr) return;
-  loop.defer([this, keep = shared_from_this(), why = std::move(why)] {
+  loop.defer([this, keep = LocalPtr(this), why = std::move(why)] {
     if (HttpClientObserver* const to = std::exchange(observer, nullptr)) to->on_closed(why);
   });
 }
 
 class Session final : public HttpClientSession {
  public:
-  explicit Session(std::shared_ptr<ClientCore> core) : core_(std::move(core)) {}
+  explicit Session(LocalPtr<ClientCore> core) : core_(std::move(core)) {}
   ~Session() override {
     core_->observer = nullptr;
     core_->finish(core_->busy ? Status(error(Code::Cancelled, "the connection was aborted")) : Status());
   }
-  std::unique_ptr<HttpStream> request(HttpRequest head, bool ends, HttpStreamObserver& observer) override {
-    return core_->request(head, ends, observer);
+  std::unique_ptr<HttpStream> request(HttpRequest&& head, bool ends, HttpStreamObserver& observer) override {
+    auto stream = core_->request(head, ends, observer);
+    recycle_string(head.target);
+    return stream;
   }
   [[nodiscard]] bool free() const override { return core_->stream != nullptr && !core_->busy; }
   [[nodiscard]] std::size_t streams() const override { return core_->busy ? 1 : 0; }
@@ -299,13 +304,13 @@ class Session final : public HttpClientSession {
   }
 
  private:
-  std::shared_ptr<ClientCore> core_;
+  LocalPtr<ClientCore> core_;
 };
 
 }  // namespace
 
 std::unique_ptr<HttpClientSession> ask_by_http1(std::unique_ptr<ByteStream> stream, const Http1ClientOptions& options, HttpClientObserver& observer) {
-  auto core = std::make_shared<ClientCore>(std::move(stream), options, observer);
+  auto core = make_local<ClientCore>(std::move(stream), options, observer);
   core->stream->set_observer(core.get());
   core->stream->resume_reading();
   return std::make_unique<Session>(std::move(core));

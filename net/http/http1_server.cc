@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <limits>
 
+#include "base/prefetch.h"
 #include "net/http/headers.h"
 #include "net/http/http1_stream.h"
 #include "net/http1/parser.h"
@@ -107,15 +108,16 @@ void ServerCore::start(Bytes early) {
   backlog = std::move(early);
   enter(State::Waiting);
   if (backlog.empty()) return stream->resume_reading();
-  loop.defer([this, weak = weak_from_this()] {
-    if (const auto alive = weak.lock(); alive != nullptr && state < State::Lingering) take_backlog();
+  loop.defer([this, keep = LocalPtr(this)] {
+    if (state < State::Lingering) take_backlog();
   });
 }
 
 // ---- reading ----
 
 void ServerCore::on_data(ByteView data) {
-  const auto keep = shared_from_this();
+  prefetch(this, sizeof *this);
+  const auto keep = LocalPtr(this);
   if (state == State::Lingering) return;
   if (may_read() && backlog.empty()) return take(data);
   if (state == State::Upgraded && backlog.empty()) return deliver_upgraded(data, options.window_bytes);
@@ -129,7 +131,7 @@ void ServerCore::take(ByteView input) {
     if (state == State::Waiting) --requests;
   taking = false;
   if (state >= State::Lingering) return;
-  backlog.assign(input);
+  if (!input.empty() || !backlog.empty()) backlog.assign(input);
   stalled = state == State::Body && !may_read();
   if (backlog.size() > kPipelinedBytesMax) stream->pause_reading();
   if (!backlog.empty() && may_read()) return wake();
@@ -139,7 +141,7 @@ void ServerCore::take(ByteView input) {
 // False: nothing more can be done with the input that is there.
 bool ServerCore::step(ByteView& input) {
   const Http1Parser::Advance advance = parser.advance(input);
-  if (state == State::Waiting && !parser.untouched()) enter(State::Head);
+  if (state == State::Waiting && !parser.untouched() && advance.step != Http1Parser::Step::Head) enter(State::Head);
   input.remove_prefix(advance.consumed);
   switch (advance.step) {
     case Http1Parser::Step::NeedMore: return false;
@@ -196,14 +198,16 @@ void ServerCore::take_backlog() {
 // Goes on with what could not be taken: in another turn of the loop, so that one connection's queue does not hold up the others.
 void ServerCore::wake() {
   if (taking || state >= State::Lingering || !may_read() || (backlog.empty() && !stalled && stream->reading())) return;
-  loop.post([this, weak = weak_from_this()] {
-    if (const auto alive = weak.lock(); alive != nullptr && state < State::Lingering) take_backlog();
+  loop.post([this, keep = LocalPtr(this)] {
+    if (state < State::Lingering) take_backlog();
   });
 }
 
 // ---- answering ----
 
 void ServerCore::answer(const HttpResponse& said, bool ends) {
+  prefetch(this, sizeof *this);
+  __builtin_prefetch(stream.get());
   if (state >= State::Lingering) return;
   CHECK(!answer_begun, "a request is answered twice");
   if (said.status == 101) return upgrade_connection(said);
@@ -295,8 +299,8 @@ void ServerCore::upgrade_connection(const HttpResponse& said) {
   accepted.headers.remove("upgrade");
   stream->write(write_response_head(accepted, {.upgrade = protocol}, {}));
   enter(State::Upgraded);
-  loop.defer([this, weak = weak_from_this()] {
-    if (const auto alive = weak.lock(); alive != nullptr && state == State::Upgraded) begin_upgraded();
+  loop.defer([this, keep = LocalPtr(this)] {
+    if (state == State::Upgraded) begin_upgraded();
   });
 }
 
@@ -330,7 +334,7 @@ void ServerCore::abandoned() {
 // By us; who was asked already is told that the request broke.
 void ServerCore::refuse(int status, std::string_view why) {
   if (state >= State::Lingering) return;
-  const auto keep = shared_from_this();
+  const auto keep = LocalPtr(this);
   if (observer != nullptr) observer->on_rejected();
   if (handle != nullptr) {
     const Error broken = error(Code::Corrupt, "invalid HTTP/1.1 request: {}", why);
@@ -339,7 +343,7 @@ void ServerCore::refuse(int status, std::string_view why) {
   }
   keep_alive = false;
   const HttpResponse response = text_response(status, why);
-  stream->write(write_response_head(response, {.content_length = response.body.size(), .connection = Http1Framing::Connection::Close}, date()) + response.body);
+  stream->write(write_response_head(response, {.content_length = response.body.size(), .connection = Http1Framing::Connection::Close}, date()).append(response.body));
   linger();
 }
 
@@ -359,7 +363,7 @@ void ServerCore::enter(State next) {
 }
 
 void ServerCore::timed_out() {
-  const auto keep = shared_from_this();
+  const auto keep = LocalPtr(this);
   if (state == State::Lingering) {
     // A client that still takes output is bounded by the stream's own stall limit.
     if (stream->queued_bytes() != 0) return timer.start_after(options.linger_time_max);
@@ -376,7 +380,7 @@ void ServerCore::timed_out() {
 
 // A client that has ended its half may wait for the answer, or be gone: it takes the next bytes to know.
 void ServerCore::on_end() {
-  const auto keep = shared_from_this();
+  const auto keep = LocalPtr(this);
   peer_ended = true;
   switch (state) {
     case State::Lingering:
@@ -403,20 +407,20 @@ void ServerCore::ended_early() {
 }
 
 void ServerCore::on_writable() {
-  const auto keep = shared_from_this();
+  const auto keep = LocalPtr(this);
   if (user != nullptr) user->on_writable();
   if (state == State::Waiting) wake();
 }
 
 void ServerCore::on_failed(const Error& why) {
-  const auto keep = shared_from_this();
+  const auto keep = LocalPtr(this);
   break_stream(why);
   finish(state == State::Lingering || state == State::Waiting ? Status() : Status(why));
 }
 
 void ServerCore::linger() {
   if (state >= State::Lingering) return;
-  const auto keep = shared_from_this();
+  const auto keep = LocalPtr(this);
   let_go();
   enter(State::Lingering);
   Bytes().swap(backlog);
@@ -443,7 +447,7 @@ void ServerCore::break_stream(const Error& why) {
 // The observer hears of it from the loop's next turn: this may be inside of one of the user's calls.
 void ServerCore::finish(Status why) {
   if (state == State::Over) return;
-  const auto keep = shared_from_this();
+  const auto keep = LocalPtr(this);
   enter(State::Over);
   let_go();
   if (!why.ok()) stream->reset();
@@ -456,7 +460,7 @@ void ServerCore::finish(Status why) {
 
 class Http1ServerSession final : public HttpServerSession {
  public:
-  explicit Http1ServerSession(std::shared_ptr<ServerCore> core) : core_(std::move(core)) {}
+  explicit Http1ServerSession(LocalPtr<ServerCore> core) : core_(std::move(core)) {}
   ~Http1ServerSession() override {
     core_->observer = nullptr;
     const bool busy = core_->state != ServerCore::State::Waiting && core_->state < ServerCore::State::Lingering;
@@ -481,14 +485,14 @@ class Http1ServerSession final : public HttpServerSession {
   void reject(int status, std::string_view message) override { core_->refuse(status, message); }
 
  private:
-  std::shared_ptr<ServerCore> core_;
+  LocalPtr<ServerCore> core_;
 };
 
 }  // namespace
 
 std::unique_ptr<HttpServerSession> serve_http1(std::unique_ptr<ByteStream> stream, const Http1ServerOptions& options,
                                                HttpServerObserver& observer, Bytes early) {
-  auto core = std::make_shared<ServerCore>(std::move(stream), options, observer);
+  auto core = make_local<ServerCore>(std::move(stream), options, observer);
   core->start(std::move(early));
   return std::make_unique<Http1ServerSession>(std::move(core));
 }

@@ -14,7 +14,7 @@ namespace mesh::net {
 // The user's handle of one request: it outlives what it stands for.
 class Http1Stream final : public HttpStream {
  public:
-  explicit Http1Stream(std::shared_ptr<Http1Core> core) : core_(std::move(core)) {}
+  explicit Http1Stream(LocalPtr<Http1Core> core) : core_(std::move(core)) {}
   ~Http1Stream() override {
     const auto core = std::exchange(core_, nullptr);
     if (core == nullptr) return;
@@ -50,11 +50,11 @@ class Http1Stream final : public HttpStream {
   void detach() { core_ = nullptr; }
 
  private:
-  std::shared_ptr<Http1Core> core_;  // null once both halves are complete, or the connection is gone
+  LocalPtr<Http1Core> core_;  // null once both halves are complete, or the connection is gone
 };
 
 std::unique_ptr<HttpStream> Http1Core::make_handle() {
-  auto made = std::make_unique<Http1Stream>(shared_from_this());
+  auto made = std::make_unique<Http1Stream>(LocalPtr(this));
   handle = made.get();
   return made;
 }
@@ -70,13 +70,11 @@ void Http1Core::flush_head() {
 }
 
 void Http1Core::flush_head_later() {
-  loop.defer([weak = weak_from_this()] {
-    if (const auto alive = weak.lock()) alive->flush_head();
-  });
+  loop.defer(recycled([core = LocalPtr(this)] { core->flush_head(); }));
 }
 
 bool Http1Core::write_body(ByteView data, bool chunked) {
-  const std::string head = std::exchange(held_head, {});
+  const RecycledBytes head = std::exchange(held_head, {});
   if (chunked) return write_chunk(*stream, data, head);
   if (!CONTAIN(data.size() <= left, "a body is longer than it said")) data = data.substr(0, static_cast<std::size_t>(left));
   left -= data.size();

@@ -8,6 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "base/local_ptr.h"
+#include "base/recycling.h"
 #include "net/socket/byte_stream.h"
 #include "net/http/stream.h"
 
@@ -15,7 +17,7 @@ namespace mesh::net {
 
 class Http1Stream;
 
-struct Http1Core : StreamObserver, std::enable_shared_from_this<Http1Core> {
+struct Http1Core : StreamObserver {
   explicit Http1Core(std::unique_ptr<ByteStream> over) : loop(over->loop()), stream(std::move(over)) {}
 
   // By the user's handle. abandoned(): it is destroyed.
@@ -45,9 +47,10 @@ struct Http1Core : StreamObserver, std::enable_shared_from_this<Http1Core> {
   // send the body only once the head is acknowledged, which the kernel would put off by 40 ms.
   void acknowledge_head() const;
 
+  std::size_t references = 0;          // for LocalPtr
   Loop& loop;
   std::unique_ptr<ByteStream> stream;  // null: over
-  std::string held_head;               // see flush_head()
+  RecycledBytes held_head;             // see flush_head()
   std::uint64_t left = 0;              // to be sent of a body that is not chunked
   std::size_t held = 0;                // given to `user`, not consumed
   Http1Stream* handle = nullptr;       // of the request in progress; null: given up

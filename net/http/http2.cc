@@ -28,8 +28,12 @@ Http2Options http2_options_for_passing_on() {
 
 namespace {
 
-// Of a client's session: each of its streams holds it once it has moved kHttpBulkBytes, so its owners are their count. Streams may outlive the session.
-using BulkMark = std::shared_ptr<const char>;
+// Counts the open streams of a client session that have moved kHttpBulkBytes. Streams may outlive the session.
+struct BulkCount {
+  std::size_t references = 0;
+  std::size_t streams = 0;
+};
+using BulkMark = LocalPtr<BulkCount>;
 
 class Stream final : public HttpStream, public Http2StreamObserver {
  public:
@@ -42,6 +46,9 @@ class Stream final : public HttpStream, public Http2StreamObserver {
   Stream(Http2Session& session, HttpRequest& head, bool ends, HttpStreamObserver& observer, const BulkMark& bulk, bool header_case)
       : observer_(&observer), session_mark_(bulk), may_repeat_(is_idempotent(head.method)), header_case_(header_case), upgrade_(upgrade_in(session, head)),
         stream_(session.request(http2_request_head(head), *this, ends && upgrade_ == nullptr)) {}
+  ~Stream() override {
+    if (is_bulk()) --session_mark_->streams;
+  }
 
   void set_observer(HttpStreamObserver* observer) override { observer_ = observer; }
 
@@ -61,7 +68,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
     count_bytes(data);
     return stream_->send(std::move(data));
   }
-  void end(HttpHeaders trailers) override { stream_->end(http2_fields(trailers)); }
+  void end(HttpHeaders trailers) override { stream_->end_with(std::move(trailers)); }
   void consume(std::size_t bytes) override { stream_->consume(bytes); }
 
  private:
@@ -106,7 +113,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
       if (observer_ != nullptr) observer_->on_answer(std::move(answer), ends);
       return;
     }
-    trailers_.fields() = std::move(headers.fields);
+    trailers_ = std::move(headers.fields);
     drop_from_trailers(trailers_);
   }
   // This may be destroyed meanwhile.
@@ -115,9 +122,11 @@ class Stream final : public HttpStream, public Http2StreamObserver {
   }
   [[nodiscard]] bool too_early() const { return upgrade_ && !upgrade_->open; }
   void count_bytes(ByteView data) {
+    const bool counted = is_bulk();
     bytes_ += data.size();
-    if (bytes_ > kHttpBulkBytes && held_bulk_ == nullptr) held_bulk_ = session_mark_.lock();
+    if (!counted && is_bulk()) ++session_mark_->streams;
   }
+  [[nodiscard]] bool is_bulk() const { return bytes_ > kHttpBulkBytes && session_mark_; }
   void on_data(ByteView data) override {
     count_bytes(data);
     if (upgrade_ && upgrade_->refused) stream_->consume(data.size());
@@ -138,8 +147,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
   }
 
   HttpStreamObserver* observer_ = nullptr;
-  std::weak_ptr<const char> session_mark_;
-  BulkMark held_bulk_;
+  BulkMark session_mark_;  // null on a server
   std::uint64_t bytes_ = 0;  // of both bodies
   HttpHeaders trailers_;
   bool may_repeat_ = false;  // no answer has begun, and asking twice does no harm
@@ -180,14 +188,16 @@ class ClientSession final : public HttpClientSession, Http2SessionObserver {
  public:
   ClientSession(std::unique_ptr<ByteStream> stream, const Http2Options& options, HttpClientObserver& observer)
       : observer_(observer), header_case_(options.header_case), session_(std::move(stream), Http2Session::Role::Client, options, *this) {}
-  std::unique_ptr<HttpStream> request(HttpRequest head, bool ends, HttpStreamObserver& observer) override {
+  std::unique_ptr<HttpStream> request(HttpRequest&& head, bool ends, HttpStreamObserver& observer) override {
     if (header_case_) record_header_case(head.headers, kRequestCaseHeader);
-    return std::make_unique<Stream>(session_, head, ends, observer, bulk_, header_case_);
+    auto stream = std::make_unique<Stream>(session_, head, ends, observer, bulk_, header_case_);
+    recycle_string(head.target);
+    return stream;
   }
   [[nodiscard]] bool free() const override { return session_.accepting() && session_.streams() < session_.streams_allowed(); }
   [[nodiscard]] bool knows_upgrades() const override { return session_.has_settings(); }
   [[nodiscard]] std::size_t streams() const override { return session_.streams(); }
-  [[nodiscard]] bool carries_bulk() const override { return bulk_.use_count() > 1; }
+  [[nodiscard]] bool carries_bulk() const override { return bulk_->streams != 0; }
   void close(Error why) override { session_.close(std::move(why)); }
 
  private:
@@ -197,7 +207,7 @@ class ClientSession final : public HttpClientSession, Http2SessionObserver {
 
   HttpClientObserver& observer_;
   const bool header_case_;
-  const BulkMark bulk_ = std::make_shared<const char>();
+  const BulkMark bulk_ = make_local<BulkCount>();
   Http2Session session_;
 };
 

@@ -85,8 +85,8 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
 
   [[nodiscard]] Kept* free_one(bool for_upgrade = false) const;
   [[nodiscard]] bool upgrade_waits() const;
-  std::unique_ptr<HttpStream> ask(Kept& one, HttpRequest head, bool ends, HttpStreamObserver& observer);
-  std::unique_ptr<HttpStream> request(HttpRequest head, bool ends, HttpStreamObserver& observer);
+  std::unique_ptr<HttpStream> ask(Kept& one, HttpRequest&& head, bool ends, HttpStreamObserver& observer);
+  std::unique_ptr<HttpStream> request(HttpRequest&& head, bool ends, HttpStreamObserver& observer);
   void connect_more();
   void connect_one();
   void connected(std::uint64_t id, Result<std::unique_ptr<ByteStream>> result);
@@ -125,7 +125,7 @@ bool HttpClientPool::Core::upgrade_waits() const {
   return !waiting.empty() && !waiting.front()->head.upgrade.empty() && std::any_of(sessions.begin(), sessions.end(), [](const auto& one) { return !one->closing && !one->session->knows_upgrades(); });
 }
 
-std::unique_ptr<HttpStream> HttpClientPool::Core::ask(Kept& one, HttpRequest head, bool ends, HttpStreamObserver& observer) {
+std::unique_ptr<HttpStream> HttpClientPool::Core::ask(Kept& one, HttpRequest&& head, bool ends, HttpStreamObserver& observer) {
   auto stream = one.session->request(std::move(head), ends, observer);
   if (!one.session->free()) sessions.splice(sessions.end(), sessions, one.place);
   // This one does not wait for another connection; those after it have one.
@@ -133,7 +133,7 @@ std::unique_ptr<HttpStream> HttpClientPool::Core::ask(Kept& one, HttpRequest hea
   return stream;
 }
 
-std::unique_ptr<HttpStream> HttpClientPool::Core::request(HttpRequest head, bool ends, HttpStreamObserver& observer) {
+std::unique_ptr<HttpStream> HttpClientPool::Core::request(HttpRequest&& head, bool ends, HttpStreamObserver& observer) {
   if (waiting.empty())
     if (Kept* one = free_one(!head.upgrade.empty())) return ask(*one, std::move(head), ends, observer);
   auto made = std::make_shared<Waiting>(Waiting{.head = std::move(head), .ends = ends, .observer = &observer, .until = loop.now() + options.wait_time_max});
@@ -210,9 +210,9 @@ void HttpClientPool::Core::serve_waiting() {
 }
 
 void HttpClientPool::Core::freed(Kept& one) {
-  const auto keep = shared_from_this();
+  const auto keep = waiting.empty() ? nullptr : shared_from_this();
   sessions.splice(sessions.begin(), sessions, one.place);
-  one.idle_since = loop.now();
+  if (options.version == HttpPoolOptions::Version::Http1) one.idle_since = loop.now();
   serve_waiting();
   if (!waiting.empty()) connect_more();
   if (options.version == HttpPoolOptions::Version::Http1 && timer.deadline() == kNever) timer.start_after(options.idle_time_max);
@@ -254,7 +254,7 @@ HttpClientPool::~HttpClientPool() {
   core->sessions.clear();
 }
 
-std::unique_ptr<HttpStream> HttpClientPool::request(HttpRequest head, bool ends, HttpStreamObserver& observer) {
+std::unique_ptr<HttpStream> HttpClientPool::request(HttpRequest&& head, bool ends, HttpStreamObserver& observer) {
   return core_->request(std::move(head), ends, observer);
 }
 

@@ -40,7 +40,7 @@ class HttpClientPool {
   HttpClientPool& operator=(const HttpClientPool&) = delete;
 
   // ends: no body follows. What cannot connect is reset with the error of Connect (Again::Elsewhere).
-  [[nodiscard]] std::unique_ptr<HttpStream> request(HttpRequest head, bool ends, HttpStreamObserver& observer);
+  [[nodiscard]] std::unique_ptr<HttpStream> request(HttpRequest&& head, bool ends, HttpStreamObserver& observer);
 
   // Whether a request would go out at once.
   [[nodiscard]] bool ready() const;

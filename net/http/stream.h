@@ -19,6 +19,7 @@
 #include <optional>
 
 #include "base/bytes.h"
+#include "base/recycling.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "net/socket/byte_stream.h"
@@ -60,7 +61,7 @@ struct HttpConnection {
 };
 
 // Destroying one whose halves are not both complete breaks it for the other side.
-class HttpStream {
+class HttpStream : public Recycled {
  public:
   HttpStream() = default;
   virtual ~HttpStream() = default;
@@ -153,7 +154,7 @@ class HttpClientSession {
   HttpClientSession& operator=(const HttpClientSession&) = delete;
 
   // REQUIRES free(). ends: no body follows.
-  [[nodiscard]] virtual std::unique_ptr<HttpStream> request(HttpRequest head, bool ends, HttpStreamObserver& observer) = 0;
+  [[nodiscard]] virtual std::unique_ptr<HttpStream> request(HttpRequest&& head, bool ends, HttpStreamObserver& observer) = 0;
   [[nodiscard]] virtual bool free() const = 0;
   // The server has said whether it takes upgrades. One that comes before, or that it does not take, is a request like any other.
   [[nodiscard]] virtual bool knows_upgrades() const { return true; }

@@ -26,35 +26,6 @@ std::string_view take_member(std::string_view& list) {
   return trim_spaces(member);
 }
 
-void HttpHeaders::set(std::string_view name, std::string value) {
-  remove(name);
-  add(std::string(name), std::move(value));
-}
-
-void HttpHeaders::remove(std::string_view name) {
-  std::erase_if(fields_, [name](const Field& field) { return equals_ignore_case(field.first, name); });
-}
-
-std::optional<std::string_view> HttpHeaders::get(std::string_view name) const {
-  for (const Field& field : fields_)
-    if (equals_ignore_case(field.first, name)) return field.second;
-  return std::nullopt;
-}
-
-std::size_t HttpHeaders::count(std::string_view name) const {
-  return static_cast<std::size_t>(std::count_if(
-      fields_.begin(), fields_.end(), [name](const Field& field) { return equals_ignore_case(field.first, name); }));
-}
-
-bool HttpHeaders::has_token(std::string_view name, std::string_view token) const {
-  for (const Field& field : fields_) {
-    if (!equals_ignore_case(field.first, name)) continue;
-    for (std::string_view list = field.second; !list.empty();)
-      if (equals_ignore_case(take_member(list), token)) return true;
-  }
-  return false;
-}
-
 std::string_view method_name(HttpMethod method) {
   CHECK(method != HttpMethod::Other, "a method without a name");
   return kMethodNames[static_cast<std::size_t>(method)];

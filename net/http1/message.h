@@ -11,38 +11,10 @@
 
 #include "base/ascii.h"
 #include "base/bytes.h"
+#include "net/http1/header_list.h"
 
 namespace mesh::net {
 
-// In the order received or to be sent. Names compare without regard to case (RFC 9110 section 5.1).
-class HttpHeaders {
- public:
-  using Field = std::pair<std::string, std::string>;
-  static constexpr std::size_t kUsual = 12;  // there is room for so many from the first on
-
-  void add(std::string name, std::string value) {
-    if (fields_.capacity() == 0) fields_.reserve(kUsual);
-    fields_.emplace_back(std::move(name), std::move(value));
-  }
-  void set(std::string_view name, std::string value);  // replaces every field of that name
-  void remove(std::string_view name);
-  // The first field of that name.
-  [[nodiscard]] std::optional<std::string_view> get(std::string_view name) const;
-  [[nodiscard]] std::size_t count(std::string_view name) const;
-  // True if a comma-separated list in any field of that name has the token (RFC 9110 section 5.6.1).
-  [[nodiscard]] bool has_token(std::string_view name, std::string_view token) const;
-
-  [[nodiscard]] const std::vector<Field>& fields() const { return fields_; }
-  [[nodiscard]] std::vector<Field>& fields() { return fields_; }
-  void clear() { fields_.clear(); }
-
- private:
-  std::vector<Field> fields_;
-};
-
-[[nodiscard]] inline bool equals_ignore_case(std::string_view a, std::string_view b) {
-  return a.size() == b.size() && std::equal(a.begin(), a.end(), b.begin(), [](char x, char y) { return x == y || to_lower(x) == to_lower(y); });
-}
 // Without the spaces and tabs around it (OWS, RFC 9110 section 5.6.3).
 [[nodiscard]] std::string_view trim_spaces(std::string_view text);
 // Takes the first member off a comma-separated list. It may be empty.

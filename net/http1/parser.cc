@@ -9,6 +9,9 @@
 
 #include "base/ascii.h"
 #include "base/check.h"
+#include "base/prefetch.h"
+#include "base/recycling.h"
+#include "base/text/short_text.h"
 #include "net/http1/writer.h"
 
 #if LLHTTP_VERSION_MAJOR < 9  // later versions are always strict
@@ -28,6 +31,36 @@ constexpr std::uint64_t kLengthMax = std::numeric_limits<std::int64_t>::max();  
 constexpr auto is_control = [](char c) {  // as a function it is called for each byte
   const auto byte = static_cast<unsigned char>(c);
   return (byte < 0x20 && c != '\t') || byte == 0x7f;
+};
+
+std::size_t bytes_before_control(ByteView text) {
+  std::size_t count = 0;
+  while (count + 8 <= text.size() && TextWord::at(text.data() + count).control() == 0) count += 8;
+  while (count < text.size() && !is_control(text[count])) ++count;
+  return count;
+}
+
+// A header name or value: a view of the input, which is copied only if the field spans two reads.
+class FieldText {
+ public:
+  void append(const char* at, std::size_t size) {
+    save();
+    view_ = {at, size};
+    if (!saved_.empty()) save();
+  }
+  // Must be called before the input goes away.
+  void save() {
+    if (!view_.empty()) saved_.append(std::exchange(view_, {}));
+  }
+  [[nodiscard]] std::string_view get() const { return saved_.empty() ? view_ : saved_; }
+  void clear() {
+    view_ = {};
+    if (!saved_.empty()) free_bytes(saved_);
+  }
+
+ private:
+  std::string_view view_;
+  std::string saved_;
 };
 
 // Lowercase is rejected because some applications ignore case, whereas intentions do not. PRI starts HTTP/2.
@@ -96,7 +129,7 @@ struct Http1Parser::Engine {
   }
   int value_complete() {
     HttpHeaders& to = head_complete ? *trailers : *headers;
-    to.add(std::move(name), std::string(trim_spaces(text)));
+    to.add(name.get(), trim_spaces(text.get()));
     name.clear();
     text.clear();
     return 0;
@@ -136,8 +169,8 @@ struct Http1Parser::Engine {
   HttpHeaders* headers = nullptr;
   HttpHeaders* trailers = nullptr;
   std::vector<ByteView>* pieces = nullptr;
-  std::string name;
-  std::string text;
+  FieldText name;
+  FieldText text;
   std::uint64_t chunk_left = 0;  // data and its CRLF; 0 in a size line
   SizeLine line = SizeLine::Size;
   bool head_complete = false;
@@ -214,6 +247,7 @@ Http1Parser::Advance Http1Parser::failed(std::size_t consumed) {
 // ---- head ----
 
 Http1Parser::Advance Http1Parser::advance_head(ByteView input) {
+  prefetch(engine_.get(), sizeof(Engine));
   std::size_t used = 0;
   if (!(lenient_ ? scan_lenient(input, used) : scan(input, used))) return failed(used);
   if (!head_over_) return {Step::NeedMore, used};
@@ -276,7 +310,7 @@ std::size_t Http1Parser::scan_plain(ByteView input) {
   if (after_cr_ || line_bytes_ == 0) return 0;
   const std::size_t room = lines_ == 0 ? limits_.first_line_bytes_max - line_bytes_ : limits_.headers_bytes_max - (head_bytes_ - first_line_.size());
   const ByteView within = input.substr(0, room);
-  const auto count = static_cast<std::size_t>(std::find_if(within.begin(), within.end(), is_control) - within.begin());
+  const std::size_t count = bytes_before_control(within);
   if (lines_ == 0) first_line_.append(within.substr(0, count));
   head_bytes_ += count;
   line_bytes_ += count;
@@ -324,6 +358,8 @@ bool Http1Parser::end_line() {
 bool Http1Parser::feed_engine(ByteView input) {
   if (input.empty()) return true;
   const llhttp_errno_t code = llhttp_execute(&engine_->parser, input.data(), input.size());
+  engine_->name.save();
+  engine_->text.save();
   if (code == HPE_OK || (code == HPE_PAUSED && (engine_->complete || engine_->last_chunk))) return true;
   const char* reason = llhttp_get_error_reason(&engine_->parser);
   return refuse(400, reason == nullptr || *reason == 0 ? "malformed" : reason);
@@ -439,7 +475,7 @@ Http1Parser::Advance Http1Parser::advance_trailers(ByteView input) {
 
 Http1RequestParser::Http1RequestParser(const Http1HeadLimits& limits, Methods methods) : Http1Parser(Kind::Request, limits), methods_(methods) {}
 
-HttpRequest Http1RequestParser::take_head() { return std::exchange(request_, {}); }
+HttpRequest Http1RequestParser::take_head() { return std::move(request_); }
 
 bool Http1RequestParser::accept_head() {
   if (request_.method == HttpMethod::Other && methods_ == Methods::Own) return refuse(501, "the request method is not supported");
@@ -464,7 +500,7 @@ bool Http1RequestParser::accept_first_line() {
   if (version != "HTTP/1.1" && version != "HTTP/1.0") return refuse(505, "unsupported HTTP version in the request line; expected HTTP/1.1 or HTTP/1.0");
   request_.version_minor = version.back() - '0';
   if (request_.method == HttpMethod::Connect) return refuse(501, "the request method is not supported");
-  request_.target = line.substr(first + 1, second - first - 1);
+  assign_recycled(request_.target, line.substr(first + 1, second - first - 1));
   if (!has_target_form(request_.target) || !(valid_request_target(request_.target) || escape_utf8_target(request_.target)))
     return refuse(400, "malformed request target");
   return request_.target.size() <= limits_.first_line_bytes_max || refuse(414, "the request line is too long");
@@ -482,7 +518,7 @@ bool Http1RequestParser::accept_host() {
 
 Http1ResponseParser::Http1ResponseParser(const Http1HeadLimits& limits) : Http1Parser(Kind::Response, limits) {}
 
-HttpResponse Http1ResponseParser::take_head() { return std::exchange(response_, {}); }
+HttpResponse Http1ResponseParser::take_head() { return std::move(response_); }
 
 // RFC 9112 section 4: HTTP-version SP 3DIGIT SP [reason].
 bool Http1ResponseParser::accept_first_line() {

@@ -4,8 +4,10 @@
 
 #include <algorithm>
 #include <array>
+#include <charconv>
 #include <ctime>
 
+#include "base/text/short_text.h"
 #include "net/socket/byte_stream.h"
 #include "base/text/utf8.h"
 
@@ -13,9 +15,7 @@ namespace mesh::net {
 
 namespace {
 
-constexpr std::array<std::string_view, 4> kOurs = {"Content-Length", "Transfer-Encoding", "Connection", "Keep-Alive"};
 constexpr std::size_t kHostBytesMax = 253 + 7;  // a name of DNS, its last dot and a port
-constexpr std::size_t kHeadReserveBytes = 512;
 
 using ByteSet = std::array<bool, 256>;
 constexpr ByteSet letters_digits_and(std::string_view marks) {
@@ -34,53 +34,76 @@ bool consists_of(std::string_view text, const ByteSet& set) {
   return std::all_of(text.begin(), text.end(), [&set](char c) { return set[static_cast<unsigned char>(c)]; });
 }
 
-void append(std::string& out, std::initializer_list<std::string_view> parts) {
-  for (const std::string_view part : parts) out.append(part);
-}
-
 bool is_ours(std::string_view name) {
-  return std::any_of(kOurs.begin(), kOurs.end(), [name](auto own) { return equals_ignore_case(own, name); });
+  return equals_ignore_case(name, "Content-Length") || equals_ignore_case(name, "Transfer-Encoding") ||
+         equals_ignore_case(name, "Connection") || equals_ignore_case(name, "Keep-Alive");
 }
 
-void append_headers(std::string& out, const HttpHeaders& headers, std::string_view also_ours) {
+// Appends several parts with one capacity check and no calls.
+class HeadBuffer {
+ public:
+  void append(const auto&... parts) {
+    const std::size_t end = (size_ + ... + std::string_view(parts).size());
+    if (end > bytes_.size()) bytes_.resize(std::max(end, 2 * bytes_.size()));
+    char* next = bytes_.data() + std::exchange(size_, end);
+    ((next = copy_text(next, parts)), ...);
+  }
+  void append_number(auto number) {
+    char text[24];
+    append(std::string_view(text, std::to_chars(text, std::end(text), number).ptr));
+  }
+  // Adds the empty line.
+  RecycledBytes finish() {
+    append("\r\n");
+    bytes_.resize(size_);
+    return std::move(bytes_);
+  }
+
+ private:
+  static constexpr std::size_t kUsualBytes = 384;
+  RecycledBytes bytes_ = RecycledBytes(kUsualBytes, '\0');
+  std::size_t size_ = 0;
+};
+
+void append_headers(HeadBuffer& out, const HttpHeaders& headers, std::string_view also_ours) {
   for (const auto& [name, value] : headers.fields()) {
     const bool ours = is_ours(name) || equals_ignore_case(name, also_ours);
-    if (ours || !valid_header_name(name) || !valid_header_value(value)) continue;
-    // Appending single characters is inlined; a short string costs two calls.
-    ((out += name) += ':') += ' ';
-    ((out += value) += '\r') += '\n';
+    if (!ours && valid_header_name(name) && valid_header_value(value)) out.append(name, ": ", value, "\r\n");
   }
 }
 
-void append_framing(std::string& out, const Http1Framing& framing) {
-  if (framing.content_length) append(out, {"Content-Length: ", std::to_string(*framing.content_length), "\r\n"});
+void append_framing(HeadBuffer& out, const Http1Framing& framing) {
+  if (framing.content_length) {
+    out.append("Content-Length: ");
+    out.append_number(*framing.content_length);
+    out.append("\r\n");
+  }
   if (framing.chunked) out.append("Transfer-Encoding: chunked\r\n");
   if (framing.connection == Http1Framing::Connection::Close) out.append("Connection: close\r\n");
   if (framing.connection == Http1Framing::Connection::KeepAlive) out.append("Connection: keep-alive\r\n");
-  if (!framing.upgrade.empty()) append(out, {"Connection: Upgrade", framing.te ? ", TE" : "", "\r\nUpgrade: ", framing.upgrade, "\r\n"});
+  if (!framing.upgrade.empty()) out.append("Connection: Upgrade", framing.te ? ", TE" : "", "\r\nUpgrade: ", framing.upgrade, "\r\n");
   else if (framing.te) out.append("Connection: TE\r\n");
-  out.append("\r\n");
 }
 
 }  // namespace
 
-std::string write_response_head(const HttpResponse& response, const Http1Framing& framing, std::string_view date) {
-  std::string out;
-  out.reserve(kHeadReserveBytes);
-  append(out, {"HTTP/1.1 ", std::to_string(response.status), " ", reason_phrase(response.status), "\r\n"});
-  if (!date.empty()) append(out, {"Date: ", date, "\r\n"});
+RecycledBytes write_response_head(const HttpResponse& response, const Http1Framing& framing, std::string_view date) {
+  HeadBuffer out;
+  out.append("HTTP/1.1 ");
+  out.append_number(response.status);
+  out.append(" ", reason_phrase(response.status), "\r\n");
+  if (!date.empty()) out.append("Date: ", date, "\r\n");
   append_headers(out, response.headers, date.empty() ? std::string_view() : "Date");
   append_framing(out, framing);
-  return out;
+  return out.finish();
 }
 
-std::string write_request_head(const HttpRequest& request, std::string_view host, const Http1Framing& framing) {
-  std::string out;
-  out.reserve(kHeadReserveBytes);
-  append(out, {request.method_text, " ", request.target, " HTTP/1.1\r\nHost: ", host, "\r\n"});
+RecycledBytes write_request_head(const HttpRequest& request, std::string_view host, const Http1Framing& framing) {
+  HeadBuffer out;
+  out.append(request.method_text, " ", request.target, " HTTP/1.1\r\nHost: ", host, "\r\n");
   append_headers(out, request.headers, "Host");
   append_framing(out, framing);
-  return out;
+  return out.finish();
 }
 
 bool write_chunk(ByteStream& to, ByteView piece, ByteView before) {
@@ -89,10 +112,11 @@ bool write_chunk(ByteStream& to, ByteView piece, ByteView before) {
   return to.write(pieces);
 }
 
-std::string write_last_chunk(const HttpHeaders& trailers) {
-  std::string out = "0\r\n";
+RecycledBytes write_last_chunk(const HttpHeaders& trailers) {
+  HeadBuffer out;
+  out.append("0\r\n");
   append_headers(out, trailers, {});
-  return out.append("\r\n");
+  return out.finish();
 }
 
 bool valid_request_target(std::string_view target) {
@@ -121,6 +145,7 @@ bool valid_host(std::string_view host) {
 bool valid_header_name(std::string_view name) { return !name.empty() && consists_of(name, kTokenBytes); }
 
 bool valid_header_value(std::string_view value) {
+  if (!any_word(value, [](TextWord word) { return word.control(); })) return true;
   return std::none_of(value.begin(), value.end(), [](char c) {
     const auto byte = static_cast<unsigned char>(c);
     return (byte < 0x20 && c != '\t') || byte == 0x7f;

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 
+#include "base/recycling.h"
 #include "base/time.h"
 #include "net/http1/message.h"
 
@@ -22,15 +23,15 @@ struct Http1Framing {
 };
 
 // `date` is the whole value of the Date header; empty: the response's own.
-[[nodiscard]] std::string write_response_head(const HttpResponse& response, const Http1Framing& framing,
-                                              std::string_view date);
+[[nodiscard]] RecycledBytes write_response_head(const HttpResponse& response, const Http1Framing& framing,
+                                                std::string_view date);
 // REQUIRES valid_request_target(request.target).
-[[nodiscard]] std::string write_request_head(const HttpRequest& request, std::string_view host,
-                                             const Http1Framing& framing);
+[[nodiscard]] RecycledBytes write_request_head(const HttpRequest& request, std::string_view host,
+                                               const Http1Framing& framing);
 // A piece of a chunked body, behind what is to be sent before; as ByteStream::write. REQUIRES that it is not empty.
 bool write_chunk(ByteStream& to, ByteView piece, ByteView before = {});
 // The end of a chunked body, with its trailers.
-[[nodiscard]] std::string write_last_chunk(const HttpHeaders& trailers);
+[[nodiscard]] RecycledBytes write_last_chunk(const HttpHeaders& trailers);
 [[nodiscard]] bool valid_request_target(std::string_view target);  // visible ASCII, not empty
 // Percent-encodes the non-ASCII characters of a UTF-8 target (RFC 3987 section 3.1), some of whose bytes an
 // application could take for spaces. Returns whether the target is valid afterwards.

@@ -3,7 +3,9 @@
 #include <nghttp2/nghttp2.h>
 
 #include <algorithm>
+#include <cstdlib>
 
+#include "base/prefetch.h"
 #include "net/http2/core.h"
 #include "net/http2/nv.h"
 #include "net/loop/loop.h"
@@ -13,7 +15,6 @@ namespace mesh::net {
 namespace {
 
 constexpr std::size_t kHeaderCostBytes = 32;  // as SETTINGS_MAX_HEADER_LIST_SIZE counts
-constexpr std::size_t kHeadersUsual = 15;      // pseudo-headers, too; from 1 KiB on malloc tidies up first
 constexpr std::size_t kSentHeadBytesMax = 96 * 1024;
 constexpr std::size_t kReasonBytesMax = 128;  // of a GOAWAY, for errors
 constexpr double kBytesPerFrame = 2048;       // sent or received bytes that pay for one frame without
@@ -53,8 +54,9 @@ int on_begin_headers(nghttp2_session*, const nghttp2_frame* frame, void* user) {
   core.heading = state;
   core.heading_since = core.last_received;
   if (state == nullptr) return 0;
+  prefetch(state.get(), sizeof *state);
+  __builtin_prefetch(state->observer);
   state->incoming = {};
-  state->incoming.fields.reserve(kHeadersUsual);
   state->incoming_bytes = 0;
   return 0;
 }
@@ -71,7 +73,7 @@ int on_header(nghttp2_session* session, const nghttp2_frame*, const std::uint8_t
     nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, state->id, NGHTTP2_ENHANCE_YOUR_CALM);
     return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
   }
-  state->incoming.fields.emplace_back(view(name, name_size), view(value, value_size));
+  state->incoming.fields.add(view(name, name_size), view(value, value_size));
   return 0;
 }
 
@@ -174,17 +176,16 @@ ssize_t on_send(nghttp2_session*, const std::uint8_t* data, std::size_t size, in
 ssize_t read_body(nghttp2_session* session, std::int32_t id, std::uint8_t*, std::size_t size, std::uint32_t* flags,
                   nghttp2_data_source*, void* user) {
   const Http2StatePtr state = core_of(user).find(id);
-  if (state == nullptr || state->resetting) return NGHTTP2_ERR_DEFERRED;
+  if (state == nullptr) return NGHTTP2_ERR_DEFERRED;
   const std::size_t bytes = std::min(size, state->queue.bytes());
-  if (bytes == 0 && !state->ending) return NGHTTP2_ERR_DEFERRED;
+  state->deferred = state->resetting || (bytes == 0 && !state->ending);
+  if (state->deferred) return NGHTTP2_ERR_DEFERRED;
   *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
   if (!state->ending || bytes < state->queue.bytes()) return static_cast<ssize_t>(bytes);
   *flags |= NGHTTP2_DATA_FLAG_EOF;
-  if (state->trailers.empty()) return static_cast<ssize_t>(bytes);
+  if (state->trailers.fields().empty()) return static_cast<ssize_t>(bytes);
   *flags |= NGHTTP2_DATA_FLAG_NO_END_STREAM;
-  std::vector<Http2Header> trailers;
-  for (const auto& [name, value] : state->trailers) trailers.push_back({name, value});
-  const NameValues values(trailers);
+  const NameValues values(state->trailers.fields());
   nghttp2_submit_trailer(session, id, values.data(), values.size());
   return static_cast<ssize_t>(bytes);
 }
@@ -301,10 +302,14 @@ nghttp2_session* make_nghttp2(Http2Core& core) {
   constexpr std::size_t kContinuationFrames = 8;
   nghttp2_option_set_max_continuations(raw, kContinuationFrames);
   const auto callbacks = make_callbacks();
+  nghttp2_mem memory{nullptr, [](std::size_t bytes, void*) { return allocate_block(bytes); },
+                     [](void* block, void*) { free_block(block); },
+                     [](std::size_t count, std::size_t bytes, void*) { return std::calloc(count, bytes); },
+                     [](void* block, std::size_t bytes, void*) { return std::realloc(block, bytes); }};
   nghttp2_session* session = nullptr;
   const int result = core.role == Http2Session::Role::Client
-                         ? nghttp2_session_client_new2(&session, callbacks.get(), &core, raw)
-                         : nghttp2_session_server_new2(&session, callbacks.get(), &core, raw);
+                         ? nghttp2_session_client_new3(&session, callbacks.get(), &core, raw, &memory)
+                         : nghttp2_session_server_new3(&session, callbacks.get(), &core, raw, &memory);
   CHECK(result == 0, "out of memory");
   submit_settings(session, core);
   return session;

@@ -17,7 +17,8 @@ struct nghttp2_session;
 namespace mesh::net {
 
 // One stream. Shared by the core (until the stream is closed) and the user's handle.
-struct Http2StreamState {
+struct Http2StreamState : Recycled {
+  std::size_t references = 0;
   Http2Core* core = nullptr;  // null once the session is gone or the stream is closed
   std::int32_t id = 0;
   Http2StreamObserver* observer = nullptr;
@@ -25,7 +26,7 @@ struct Http2StreamState {
   Http2Headers incoming;             // being received
   std::size_t incoming_bytes = 0;
   std::size_t held = 0;              // given to the observer, not consumed
-  std::vector<std::pair<std::string, std::string>> trailers;
+  HttpHeaders trailers;
   std::optional<Error> failure;      // why we reset it, if the observer shall hear
   bool head_received = false;        // further headers are trailers
   bool head_sent = false;
@@ -34,9 +35,10 @@ struct Http2StreamState {
   bool local_ended = false;          // END_STREAM has left
   bool resetting = false;
   bool handle_gone = false;
+  bool deferred = false;             // nghttp2 found the queue empty and waits for resume()
   bool wants_writable = false;
 };
-using Http2StatePtr = std::shared_ptr<Http2StreamState>;
+using Http2StatePtr = LocalPtr<Http2StreamState>;
 
 struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core> {
   Http2Core(std::unique_ptr<ByteStream> over_stream, Http2Session::Role as, const Http2Options& with,
@@ -94,7 +96,9 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   const Http2Options options;
   Http2SessionObserver* observer;      // null: over or abandoned
   nghttp2_session* nghttp2 = nullptr;  // lives as long as this: its callbacks may be on the stack
-  std::unordered_map<std::int32_t, Http2StatePtr> states;
+  std::unordered_map<std::int32_t, Http2StatePtr, std::hash<std::int32_t>, std::equal_to<>,
+                     RecyclingAllocator<std::pair<const std::int32_t, Http2StatePtr>>> states;
+  mutable Http2StreamState* last_found = nullptr;  // in `states`; consecutive callbacks mostly concern one stream
   Http2StatePtr heading;  // whose headers are arriving; nobody's come between
   MonoTime heading_since;
 
@@ -103,7 +107,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   std::size_t charged_bytes = 0; // of these, to options.share
   std::size_t held_bytes = 0;    // of all streams
   std::size_t owed_bytes = 0;    // of the connection's window, not given back yet
-  std::vector<std::weak_ptr<Http2StreamState>> writable;  // fell to the low mark in this flush
+  std::vector<Http2StatePtr> writable;  // fell to the low mark in this flush
   bool flush_scheduled = false;
   int depth = 0;  // of calls into nghttp2 that call back
   bool over = false;

@@ -4,7 +4,7 @@
 #include <nghttp2/nghttp2.h>
 
 #include <array>
-#include <vector>
+#include <span>
 
 #include "net/http2/session.h"
 #include "net/http2/time_headers.h"
@@ -14,7 +14,8 @@ namespace mesh::net {
 // Headers as nghttp2 takes them. Borrows the texts; nghttp2 copies them.
 class NameValues {
  public:
-  explicit NameValues(Http2HeaderList list) : many_(list.size() > few_.size() ? list.size() : 0), size_(list.size()) {
+  template <class Field>
+  explicit NameValues(std::span<const Field> list) : many_(list.size() > kInlineFields ? list.size() : 0), size_(list.size()) {
     const auto bytes = [](std::string_view text) { return reinterpret_cast<std::uint8_t*>(const_cast<char*>(text.data())); };
     nghttp2_nv* next = many_.empty() ? few_.data() : many_.data();
     for (const auto& [name, value] : list)
@@ -24,8 +25,9 @@ class NameValues {
   [[nodiscard]] std::size_t size() const { return size_; }
 
  private:
-  std::array<nghttp2_nv, 24> few_;
-  std::vector<nghttp2_nv> many_;
+  static constexpr std::size_t kInlineFields = 24;
+  std::array<nghttp2_nv, kInlineFields> few_;
+  RecycledVector<nghttp2_nv> many_;
   std::size_t size_;
 };
 

@@ -51,13 +51,14 @@ void SendQueue::push(SharedBytes bytes) {
 }
 
 void SendQueue::seal() {
-  if (!small_.empty()) chunks_.push_back(share(std::exchange(small_, {})));
+  if (!small_.empty()) chunks_.push_back(share(Bytes(std::exchange(small_, {}))));
 }
 
 void SendQueue::push(ByteView bytes) {
   if (bytes.size() > kCopyBytesMax) return push(share(Bytes(bytes)));
   if (small_.size() + bytes.size() > kCopyBytesMax) seal();
   bytes_ += bytes.size();
+  if (small_.empty()) small_.reserve(bytes.size() | 0x7f);  // few distinct sizes recycle better
   small_.append(bytes);
 }
 

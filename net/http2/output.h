@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/recycling.h"
 #include "net/shared_bytes.h"
 
 namespace mesh::net {
@@ -46,8 +47,8 @@ class SendQueue {
  private:
   void seal();
 
-  std::list<SharedBytes> chunks_;
-  Bytes small_;  // behind the chunks: most bodies are no more, and tiny pieces do not get a chunk each
+  std::list<SharedBytes, RecyclingAllocator<SharedBytes>> chunks_;
+  RecycledBytes small_;  // behind the chunks: most bodies are no more, and tiny pieces do not get a chunk each
   std::size_t taken_ = 0;  // of the first chunk
   std::size_t bytes_ = 0;
 };

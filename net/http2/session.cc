@@ -6,6 +6,7 @@
 
 #include <algorithm>
 
+#include "base/prefetch.h"
 #include "net/http2/core.h"
 #include "net/http2/nv.h"
 #include "net/loop/loop.h"
@@ -27,12 +28,6 @@ constexpr std::size_t kWaitingBytesWhenFull = 16 * 1024;  // of a stream, while 
 double seconds_of(Duration d) { return std::chrono::duration<double>(d).count(); }
 
 }  // namespace
-
-std::optional<std::string_view> Http2Headers::get(std::string_view name) const {
-  for (const auto& [key, value] : fields)
-    if (key == name) return value;
-  return std::nullopt;
-}
 
 void Http2SessionObserver::on_request(std::unique_ptr<Http2Stream> stream, Http2Headers, bool) { stream.reset(); }
 
@@ -121,6 +116,7 @@ void Http2Core::finish(Status why) {
   timer.stop();
   charge_share(0);
   const Error reason = why.ok() ? error(Code::Unavailable, "the connection is closed") : why.error();
+  last_found = nullptr;
   for (auto& [id, state] : std::exchange(states, {})) {
     state->core = nullptr;
     state->queue.clear();
@@ -134,6 +130,7 @@ void Http2Core::finish(Status why) {
 // The user is gone: nothing is called. A last GOAWAY leaves if it can at once.
 void Http2Core::abandon() {
   observer = nullptr;
+  last_found = nullptr;
   for (auto& [id, state] : std::exchange(states, {})) {
     state->core = nullptr;
     state->observer = nullptr;
@@ -184,19 +181,23 @@ void Http2Core::drain_further() {
 // ---- streams ----
 
 Http2StatePtr Http2Core::find(std::int32_t id) const {
-  const auto found = states.find(id);
-  return found == states.end() ? nullptr : found->second;
+  if (last_found == nullptr || last_found->id != id) {
+    const auto found = states.find(id);
+    last_found = found == states.end() ? nullptr : found->second.get();
+  }
+  return Http2StatePtr(last_found);
 }
 
 Http2StatePtr Http2Core::add(std::int32_t id) {
-  auto state = std::make_shared<Http2StreamState>();
+  auto state = make_local<Http2StreamState>();
   state->core = this;
   state->id = id;
-  states.emplace(id, state);
+  last_found = states.emplace(id, state).first->second.get();
   return state;
 }
 
 void Http2Core::remove(const Http2StatePtr& state, Http2Error code) {
+  last_found = nullptr;
   states.erase(state->id);
   if (heading == state) heading.reset();
   state->core = nullptr;
@@ -229,7 +230,7 @@ void Http2Core::consume(Http2StreamState& state, std::size_t bytes) {
 }
 
 void Http2Core::resume(Http2StreamState& state) {
-  nghttp2_session_resume_data(nghttp2, state.id);  // says no if it was not waiting
+  if (std::exchange(state.deferred, false)) nghttp2_session_resume_data(nghttp2, state.id);
   schedule_flush();
 }
 
@@ -243,12 +244,12 @@ void Http2Core::submit_reset(Http2StreamState& state, Http2Error code) {
 
 void Http2Core::schedule_flush() {
   if (over || std::exchange(flush_scheduled, true)) return;
-  loop.defer([weak = weak_from_this()] {
+  loop.defer(recycled([weak = weak_from_this()] {
     const auto core = weak.lock();
     if (core == nullptr) return;
     core->flush_scheduled = false;
     core->flush();
-  });
+  }));
 }
 
 bool Http2Core::room() {
@@ -294,10 +295,8 @@ void Http2Core::shed_waiting() {
 }
 
 void Http2Core::tell_writable() {
-  for (const auto& weak : std::exchange(writable, {})) {
-    const auto state = weak.lock();
-    if (state != nullptr && state->core != nullptr && state->observer != nullptr) state->observer->on_writable();
-  }
+  for (const Http2StatePtr& state : std::exchange(writable, {}))
+    if (state->core != nullptr && state->observer != nullptr) state->observer->on_writable();
 }
 
 void Http2Core::end_if_done() {
@@ -388,7 +387,7 @@ void Http2Core::arm_timer() {
 
 // ---- a stream's handle ----
 
-Http2Stream::Http2Stream(std::shared_ptr<Http2StreamState> state) : state_(std::move(state)) {}
+Http2Stream::Http2Stream(Http2StatePtr state) : state_(std::move(state)) {}
 
 Http2Stream::~Http2Stream() {
   state_->observer = nullptr;
@@ -418,6 +417,7 @@ void Http2Stream::inform(Http2HeaderList head) {
 }
 
 void Http2Stream::respond(Http2HeaderList head, bool end) {
+  prefetch(state_.get(), sizeof *state_);
   Http2Core* core = state_->core;
   if (core == nullptr || state_->resetting) return;
   CHECK(core->role == Http2Session::Role::Server && !state_->head_sent, "an HTTP/2 response with two heads");
@@ -456,13 +456,19 @@ bool Http2Stream::queue(Piece piece, std::size_t bytes) {
   return room;
 }
 
-void Http2Stream::end() { end(Http2HeaderList{}); }
+void Http2Stream::end() { end_with({}); }
 
 void Http2Stream::end(Http2HeaderList trailers) {
+  HttpHeaders copy;
+  for (const auto& [name, value] : trailers) copy.add(name, value);
+  end_with(std::move(copy));
+}
+
+void Http2Stream::end_with(HttpHeaders trailers) {
   Http2Core* core = state_->core;
   if (core == nullptr || state_->resetting || std::exchange(state_->ending, true)) return;
   CHECK(state_->head_sent, "an HTTP/2 half that ends before its head");
-  for (const auto& [name, value] : trailers) state_->trailers.emplace_back(name, value);
+  state_->trailers = std::move(trailers);
   core->resume(*state_);
 }
 
@@ -495,12 +501,11 @@ std::unique_ptr<Http2Stream> Http2Session::request(Http2HeaderList head, Http2St
                                                  end ? nullptr : &provider, nullptr);
   if (id < 0) {
     // Ids are used up after a thousand million streams: the connection goes, the stream fails as if it had gone first.
-    auto state = std::make_shared<Http2StreamState>();
+    auto state = make_local<Http2StreamState>();
     state->observer = &observer;
-    core_->loop.defer([weak = std::weak_ptr(state)] {
-      const auto alive = weak.lock();
-      if (alive == nullptr || alive->observer == nullptr) return;
-      std::exchange(alive->observer, nullptr)->on_reset(Http2Error::RefusedStream, error(Code::Unavailable, "the connection accepts no more requests"));
+    core_->loop.defer([state] {
+      if (state->observer == nullptr) return;
+      std::exchange(state->observer, nullptr)->on_reset(Http2Error::RefusedStream, error(Code::Unavailable, "the connection accepts no more requests"));
     });
     core_->shut_down(kNever);
     return std::make_unique<Http2Stream>(std::move(state));

@@ -30,9 +30,12 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/local_ptr.h"
+#include "base/recycling.h"
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "base/time.h"
+#include "net/http1/header_list.h"
 #include "net/socket/byte_stream.h"
 #include "net/shared_bytes.h"
 
@@ -41,7 +44,7 @@ namespace mesh::net {
 struct Http2Core;
 struct Http2StreamState;
 
-// A header to send: lower-case name, pseudo-headers first. Borrowed until the call returns.
+// A header to send: pseudo-headers first; nghttp2 lowercases the name. Borrowed until the call returns.
 struct Http2Header {
   std::string_view name;
   std::string_view value;
@@ -50,10 +53,10 @@ using Http2HeaderList = std::span<const Http2Header>;
 
 // Headers received, in order; names lower case, grammar checked by nghttp2.
 struct Http2Headers {
-  std::vector<std::pair<std::string, std::string>> fields;
+  HttpHeaders fields;
   bool ends = false;  // nothing follows them in their half
   // The first value of that name.
-  [[nodiscard]] std::optional<std::string_view> get(std::string_view name) const;
+  [[nodiscard]] std::optional<std::string_view> get(std::string_view name) const { return fields.get(name); }
 };
 
 // RFC 9113 section 7; any other number may arrive.
@@ -89,9 +92,9 @@ class Http2StreamObserver {
 // The handle of one stream. Owned by whoever answers or asks. It may outlive the session; calls then do nothing.
 // Destroying it: what a server has finished with end() is still sent, and the rest of the request ignored; a stream that
 // is not complete is otherwise reset with Cancel.
-class Http2Stream {
+class Http2Stream : public Recycled {
  public:
-  explicit Http2Stream(std::shared_ptr<Http2StreamState> state);
+  explicit Http2Stream(LocalPtr<Http2StreamState> state);
   ~Http2Stream();
   Http2Stream(const Http2Stream&) = delete;
   Http2Stream& operator=(const Http2Stream&) = delete;
@@ -110,6 +113,7 @@ class Http2Stream {
   // Ends our half behind what is queued.
   void end();
   void end(Http2HeaderList trailers);
+  void end_with(HttpHeaders trailers);
   // Breaks both halves; what is queued is dropped. No callback follows.
   void reset(Http2Error code);
   // So many bytes of on_data are dealt with: the peer may send as many more.
@@ -121,7 +125,7 @@ class Http2Stream {
   template <class Piece>
   bool queue(Piece piece, std::size_t bytes);
 
-  std::shared_ptr<Http2StreamState> state_;
+  LocalPtr<Http2StreamState> state_;
 };
 
 class Http2SessionObserver {

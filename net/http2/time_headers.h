@@ -4,6 +4,8 @@
 
 #include <string_view>
 
+#include "net/http1/header_list.h"
+
 namespace mesh::net {
 
 // docs/internals/formats/http.md.
@@ -12,7 +14,8 @@ inline constexpr std::string_view kTimeoutHeader = "x-meshd-timeout";  // millis
 inline constexpr std::string_view kGrpcTimeoutHeader = "grpc-timeout";
 
 [[nodiscard]] inline bool is_ever_new(std::string_view name) {
-  return name == kTimesHeader || name == kTimeoutHeader || name == kGrpcTimeoutHeader || name == "traceparent" || name == "b3" || name == "x-request-id";
+  const auto is = [name](std::string_view other) { return equals_ignore_case(name, other); };
+  return is(kTimesHeader) || is(kTimeoutHeader) || is(kGrpcTimeoutHeader) || is("traceparent") || is("b3") || is("x-request-id");
 }
 
 }  // namespace mesh::net

@@ -2,6 +2,7 @@
 
 #include <uv.h>
 
+#include "base/recycling.h"
 #include "net/loop/loop.h"
 
 namespace mesh::net {
@@ -19,7 +20,7 @@ struct Timer::Block {
 };
 
 Timer::Timer(Loop& loop, UniqueFunction<void()> on_fire) : loop_(loop), on_fire_(std::move(on_fire)) {
-  const auto block = std::make_shared<Block>(Block{{}, this, nullptr});
+  const auto block = std::allocate_shared<Block>(RecyclingAllocator<Block>(), Block{{}, this, nullptr});
   block->self = block;
   block_ = block.get();
   uv_timer_init(loop.raw(), &block_->handle);

@@ -18,7 +18,7 @@ std::string print_head(Http1RequestParser& parser) {
   std::string text = request.method_text + " " + request.target;
   for (const auto& [name, value] : request.headers.fields()) {
     CHECK(valid_header_name(name) && valid_header_value(value), "{}: {}", name, value);
-    text += "\n" + name + ":" + value;
+    text += fmt::format("\n{}:{}", name, value);
   }
   Http1RequestParser again;
   const auto head = write_request_head(request, "h", {.content_length = parser.content_length()});

@@ -15,7 +15,7 @@ std::string print_head(Http1ResponseParser& parser) {
   std::string text = std::to_string(response.status);
   for (const auto& [name, value] : response.headers.fields()) {
     CHECK(valid_header_name(name) && valid_header_value(value), "{}: {}", name, value);
-    text += "\n" + name + ":" + value;
+    text += fmt::format("\n{}:{}", name, value);
   }
   return text;
 }

@@ -48,7 +48,7 @@ net::HttpRequest question_of(const model::HttpAuthorizer& http, const Authorizat
   out.method = request.method;
   out.method_text = request.method_text;
   out.target = http.path_prefix.ends_with('/') && request.target.starts_with('/') ? http.path_prefix + request.target.substr(1) : http.path_prefix + request.target;
-  const auto is_ours = [&http](const std::string& name) {  // also with `_`, which programs may not tell from `-`
+  const auto is_ours = [&http](std::string_view name) {  // also with `_`, which programs may not tell from `-`
     const auto& added = http.authorization_request.headers_to_add;
     return model::names_header({{.prefix = "x-meshd-"}}, name) ||
            std::any_of(added.begin(), added.end(), [&name](const model::HeaderValue& one) { return model::names_header({{.exact = one.key}}, name); });
@@ -189,7 +189,7 @@ std::optional<EndReport> Authorization::refusal() const {
 }
 
 void Authorization::clean(net::HttpHeaders& headers) const {
-  std::erase_if(headers.fields(), [this](const auto& field) { return names_header(http().authorization_response.allowed_upstream_headers, field.first); });
+  headers.remove_if([this](const auto& field) { return names_header(http().authorization_response.allowed_upstream_headers, field.first); });
 }
 
 void Authorization::change(net::HttpHeaders& headers) const {

@@ -186,7 +186,7 @@ std::string_view RequestTokens::scheme() const {
 }
 
 void TokenUse::change(net::HttpRequest& request) const {
-  model::change(request.headers.fields(), headers);
+  model::change(request.headers, headers);
   const std::size_t query = request.target.find('?');
   if (parameters.empty() || query == request.target.npos) return;
   std::string kept;
@@ -202,7 +202,7 @@ void TokenUse::change(net::HttpRequest& request) const {
 
 void drop_payload_headers(const TokenProviders& providers, net::HttpHeaders& headers) {
   for (const std::string& name : providers.payload_headers)
-    std::erase_if(headers.fields(), [&name](const auto& field) { return model::same_to_programs(field.first, name); });
+    headers.remove_if([&name](const auto& field) { return model::same_to_programs(field.first, name); });
 }
 
 std::shared_ptr<const OwnAnswer> token_answer(const model::TokenFault& fault, const TokenChallenge& asked) {
@@ -212,7 +212,7 @@ std::shared_ptr<const OwnAnswer> token_answer(const model::TokenFault& fault, co
   if (fault.reason == model::ReasonCode::NoTokenKeys) return std::make_shared<const OwnAnswer>(std::move(answer));
   std::string challenge = fmt::format("{} realm=\"{}\"", asked.scheme, quotable(asked.service));
   if (fault.given) challenge += fmt::format(", error=\"{}\", error_description=\"{}\"", claims ? "insufficient_scope" : "invalid_token", quotable(fault.text));
-  answer.headers.add("www-authenticate", std::move(challenge));
+  answer.headers.add("www-authenticate", challenge);
   return std::make_shared<const OwnAnswer>(std::move(answer));
 }
 

@@ -22,7 +22,8 @@ bool Attempts::next(EndpointSelector& selector, const Asked& asked, MonoTime now
 
 void Attempts::find_candidates(EndpointSelector& selector, const Asked& asked, MonoTime now) {
   target_ = asked.targets.empty() ? nullptr : &asked.targets[at_];
-  const std::string pool = target_ == nullptr ? asked.service : target_->text();
+  const std::string routed = target_ == nullptr ? std::string() : target_->text();
+  const std::string& pool = target_ == nullptr ? asked.service : routed;
   port_ = asked.port;
   candidates_ = selector.candidates(asked, pool, port_, now);
   if (candidates_ != nullptr || service(asked.service) == asked.service) return;

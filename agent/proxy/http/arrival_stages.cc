@@ -78,7 +78,7 @@ Step RouteStage::operator()(StageContext& context) {
     if (target.set_cookie.empty()) target.set_cookie = std::move(sticky_.set_cookie);
     sticky_ = std::move(target);
   }
-  change(request.head.headers.fields(), way_->request_headers);
+  change(request.head.headers, way_->request_headers);
   if (!way_->by_path || request.path.empty()) return Step::Continue;
   auto path = way_->rewritten(request.path);
   if (path.ok()) request.path = std::move(*path);
@@ -87,16 +87,17 @@ Step RouteStage::operator()(StageContext& context) {
 }
 
 void RouteStage::on_response(net::HttpHeaders& headers) {
-  if (way_) change(headers.fields(), way_->response_headers);
-  if (!sticky_.set_cookie.empty()) headers.add("set-cookie", std::move(sticky_.set_cookie));
+  if (way_) change(headers, way_->response_headers);
+  if (!sticky_.set_cookie.empty()) headers.add("set-cookie", sticky_.set_cookie);
 }
 
 Step SettingsStage::operator()(StageContext& context) {
   const net::HttpRequest& head = context.request.head;
   const model::RouteWay* way = context.call.way();
   if (context.from.direction == Direction::Outbound) {  // the caller's agent enforces these
-    const auto service = find_endpoints(
-        *context.worker.snapshot(), way != nullptr ? way->targets.front().text() : context.from.destination);
+    const std::string routed = way != nullptr ? way->targets.front().text() : std::string();
+    const auto service =
+        find_endpoints(*context.worker.snapshot(), way != nullptr ? routed : context.from.destination);
     declared_ = merge_settings(service.get(), way);
     const bool grpc_port = service && head.upgrade.empty() && speaks_grpc(*service, context.from.port);
     if (grpc_port && net::is_grpc_web(head)) context.call.speak_grpc();

@@ -23,7 +23,6 @@ constexpr std::string_view kSourceHeader = "x-meshd-source";
 constexpr std::string_view kNotPassedOn[] = {kInstanceHeader,    kPortHeader,    kSourceHeader,
                                              kReasonHeader,      kRetriesHeader, kPriorityHeader,
                                              net::kTimeoutHeader};
-constexpr std::size_t kHeadersAddedUsual = 4;
 
 bool stays_here(std::string_view header, bool may_be_mirror) {
   if (!header.starts_with('x') && !header.starts_with('X')) return false;
@@ -34,10 +33,10 @@ bool stays_here(std::string_view header, bool may_be_mirror) {
 
 net::HttpRequest head_to_forward(const StageContext& context, bool may_be_mirror) {
   const net::HttpRequest& in = context.request.head;
-  net::HttpRequest head{in.method, in.method_text, in.target, in.version_minor, {}, {}, in.upgrade};
-  head.headers.fields().reserve(in.headers.fields().size() + kHeadersAddedUsual);
+  net::HttpRequest head{in.method, in.method_text, {}, in.version_minor, {}, {}, in.upgrade};
+  assign_recycled(head.target, in.target);
   for (const net::HttpHeaders::Field& field : in.headers.fields())
-    if (!stays_here(field.first, may_be_mirror)) head.headers.fields().push_back(field);
+    if (!stays_here(field.first, may_be_mirror)) head.headers.add(field.first, field.second);
   if (context.call.deadline() != kNever && in.upgrade.empty())
     tell_time_left(head.headers, context.call.deadline() - context.worker.loop().now());
   return head;
@@ -56,7 +55,7 @@ net::HttpRequest head_for_application(const StageContext& context) {
   return head;
 }
 
-Step open_upstream(StageContext& context, net::HttpClientPool& pool, net::HttpRequest head) {
+Step open_upstream(StageContext& context, net::HttpClientPool& pool, net::HttpRequest&& head) {
   const model::UpstreamSettings* upstream = context.connection.upstream();
   if (upstream != nullptr && upstream->limits && upstream->limits->max_pending_requests && !pool.ready()) {
     auto slot = context.worker.take_place(context.connection.breaker(), BreakerKind::PendingRequests,
@@ -91,8 +90,8 @@ Step select_instance(StageContext& context) {
   if (!context.instances.next(context.worker.selector(), asked, context.attempt.began))
     return context.respond(context.instances.nobody());
   const MeshEndpoint& endpoint = context.instances.endpoint();
-  context.attempt.endpoint = endpoint.instance_id;
-  if (endpoint.local) context.attempt.instance = endpoint.instance_id;
+  assign_recycled(context.attempt.endpoint, endpoint.instance_id);
+  if (endpoint.local) assign_recycled(context.attempt.instance, endpoint.instance_id);
   context.port = context.instances.port();
   return Step::Continue;
 }
@@ -100,12 +99,10 @@ Step select_instance(StageContext& context) {
 // The caller's agent has already selected the instance.
 Step read_selection(StageContext& context) {
   const net::HttpHeaders& headers = context.request.head.headers;
-  context.attempt.instance = headers.get(kInstanceHeader).value_or("");
+  assign_recycled(context.attempt.instance, headers.get(kInstanceHeader).value_or(""));
   if (context.attempt.instance.empty())
     return context.respond({ReasonCode::ProtocolError, "the source agent did not specify an instance", {}});
   context.port = headers.get(kPortHeader).value_or("");
-  context.remote_client.emplace(
-      original_client(headers.get(kSourceHeader).value_or(""), context.from.address));
   return Step::Continue;
 }
 
@@ -152,16 +149,25 @@ Step limit_rate(StageContext& context) {
   return wait ? reject("all instances of " + service + " together accept", *limit, *wait) : Step::Continue;
 }
 
+Bytes proxy_protocol_header(const StageContext& context) {
+  if (context.instance->proxy_protocol == model::ProxyProtocol::None) return {};
+  const HttpOrigin& from = context.from;
+  const std::string_view reported = context.request.head.headers.get(kSourceHeader).value_or("");
+  const net::Endpoint client = from.direction == Direction::Inbound
+                                   ? net::Endpoint(original_client(reported, from.address))
+                                   : from.address;
+  return caller_header(context.instance->proxy_protocol, client, *context.address, from.source);
+}
+
 Step forward_to_application(StageContext& context) {
   const LocalInstance& instance = *context.instance;
   const HttpOrigin& from = context.from;
-  context.attempt.endpoint = context.attempt.instance;
+  assign_recycled(context.attempt.endpoint, context.attempt.instance);
   net::HttpRequest head = head_for_application(context);
   const Authorization* external = context.call.authorization();
   if (external != nullptr && external->service() == instance.service) external->change(head.headers);
   if (const HttpTrace* trace = context.call.trace()) trace->tell(SpanKind::Server, head.headers);
-  const net::Endpoint& client = context.remote_client ? *context.remote_client : from.address;
-  const Bytes greeting = caller_header(instance.proxy_protocol, client, *context.address, from.source);
+  const Bytes greeting = proxy_protocol_header(context);
   const std::string_view port = context.port.empty() ? std::string_view(instance.main_port) : context.port;
   return open_upstream(context, context.worker.http().program(instance, port, greeting, from.source),
                        std::move(head));
@@ -174,16 +180,16 @@ Step forward_to_agent(StageContext& context) {
     return context.respond(
         {ReasonCode::NoIdentity, fmt::format("{} has no certificate yet", from.source), {}});
   const MeshEndpoint& endpoint = context.instances.endpoint();
-  context.attempt.endpoint = endpoint.mesh.to_string().insert(0, endpoint.instance_id + " at ");
   net::HttpRequest head = head_to_forward(context, context.connection.is_mirror());
-  head.headers.add(std::string(kInstanceHeader), endpoint.instance_id);
-  head.headers.add(std::string(kPortHeader), context.instances.port());
-  if (!from.address.is_unix()) head.headers.add(std::string(kSourceHeader), from.address.to_string());
+  head.headers.add(kInstanceHeader, endpoint.instance_id);
+  head.headers.add(kPortHeader, context.instances.port());
+  if (!from.address.is_unix()) head.headers.add(kSourceHeader, context.connection.client_text());
   if (const HttpTrace* trace = context.call.trace()) trace->tell(SpanKind::Client, head.headers);
   const auto version =
       head.upgrade.empty() ? net::HttpPoolOptions::Version::Http2 : net::HttpPoolOptions::Version::Http1;
-  auto& pool = context.worker.http().agent({from.source, context.service(), endpoint.mesh, version});
-  return open_upstream(context, pool, std::move(head));
+  const auto& agent = context.worker.http().agent({from.source, context.service(), endpoint.mesh, version});
+  assign_recycled(context.attempt.endpoint, endpoint.instance_id, agent.location);
+  return open_upstream(context, *agent.pool, std::move(head));
 }
 
 // Applies the mesh entry's RequestNormalization. Runs before intentions, which must see the final request.
@@ -198,12 +204,7 @@ Step normalize_request(StageContext& context) {
   };
   net::HttpRequest& head = context.request.head;
   const auto has_underscore = [](const auto& field) { return field.first.find('_') != std::string::npos; };
-  if (settings.underscore_headers == model::UnderscoreHeaders::Drop) {
-    std::erase_if(head.headers.fields(), has_underscore);
-    // An inbound request's port name points into the headers.
-    if (context.from.direction == Direction::Inbound)
-      context.port = head.headers.get(kPortHeader).value_or("");
-  }
+  if (settings.underscore_headers == model::UnderscoreHeaders::Drop) head.headers.remove_if(has_underscore);
   if (settings.underscore_headers == model::UnderscoreHeaders::Reject &&
       std::ranges::any_of(head.headers.fields(), has_underscore))
     return reject("header names with underscores");
@@ -306,8 +307,7 @@ Step ExternalAuthStage::operator()(StageContext& context) {
   if (authorization_) context.worker.loop().destroy_later(std::move(authorization_));
   authorization_ =
       std::make_unique<Authorization>(context.worker, found->second, std::move(about),
-                                      [&call, port = std::string(context.port),
-                                       client = context.remote_client] { call.resume(port, client); });
+                                      [&call, port = std::string(context.port)] { call.resume(port); });
   return Step::Pause;
 }
 

@@ -33,7 +33,7 @@ void append_member(net::HttpHeaders& headers, std::string_view name, std::string
 }  // namespace
 
 void drop_forwarding(const Outsider& client, net::HttpHeaders& headers) {
-  std::erase_if(headers.fields(), [&](const auto& field) { return may_not_say(client, field.first); });
+  headers.remove_if([&](const auto& field) { return may_not_say(client, field.first); });
 }
 
 void forward(const Outsider& client, const net::IpAddress& address, net::HttpHeaders& headers) {
@@ -52,12 +52,12 @@ bool is_misdirected(const Outsider& client, std::string_view host) {
 }
 
 void tell_caller(const model::ClusterName& cluster, const std::string& source, const std::string& service, net::HttpHeaders& headers) {
-  std::erase_if(headers.fields(), [](const auto& field) { return model::same_to_programs(field.first, kClientCertHeader); });
+  headers.remove_if([](const auto& field) { return model::same_to_programs(field.first, kClientCertHeader); });
   const auto uri = [&](const std::string& name) { return model::SpiffeId{model::SpiffeId::Kind::Service, cluster.trust_domain, cluster.datacenter, name}.uri(); };
   std::string told = model::is_mesh_name(service) ? fmt::format("By={};", uri(service)) : std::string();
   told += fmt::format("Subject=\"CN={}\"", source);
   if (model::is_mesh_name(source)) told += ";URI=" + uri(source);
-  headers.add(std::string(kClientCertHeader), std::move(told));
+  headers.add(kClientCertHeader, told);
 }
 
 }  // namespace mesh::proxy

@@ -9,6 +9,7 @@
 #include "agent/proxy/tcp/program_dial.h"
 #include "agent/proxy/worker_context.h"
 #include "base/clock.h"
+#include "base/prefetch.h"
 #include "base/telemetry/log.h"
 #include "base/text/time_text.h"
 #include "net/http/grpc_web.h"
@@ -74,7 +75,8 @@ std::string refusal_text(ReasonCode reason, std::string_view endpoint) {
 // In trailers, or in the only head of a call that failed at once.
 std::optional<int> grpc_status_in(const net::HttpHeaders& headers) {
   const auto text = headers.get("grpc-status");
-  const auto status = text ? net::parse_grpc_status(*text) : Result<int>(error(Code::NotFound, "none"));
+  if (!text) return std::nullopt;
+  const auto status = net::parse_grpc_status(*text);
   return status.ok() ? std::optional(*status) : std::nullopt;
 }
 
@@ -134,13 +136,18 @@ Step StageContext::reject_path(std::string_view feature) {
   return respond(answered_with({.status = 400}, ReasonCode::NoRoute, fmt::format("invalid path for {}: {}", feature, request.path_fault())));
 }
 
-HttpCall::HttpCall(HttpCalls& calls, std::unique_ptr<net::HttpStream> client, net::HttpRequest request, bool ends)
+HttpCall::HttpCall(HttpCalls& calls, std::unique_ptr<net::HttpStream> client, net::HttpRequest&& request, bool ends)
     : calls_(calls), request_{std::move(request)}, client_(std::move(client)), ends_(ends), arrived_at_(calls.worker_.loop().turn_began()), received_at_(arrived_at_) {
-  if (auto path = model::normal_path(request_.head.path()); path.ok()) request_.path = std::move(*path);
+  const std::string_view given = request_.head.path();
+  if (model::is_plain_path(given)) assign_recycled(request_.path, given);
+  else if (auto path = model::normal_path(given); path.ok()) request_.path = std::move(*path);
   client_->set_observer(&client_side_);
 }
 
-HttpCall::~HttpCall() = default;
+HttpCall::~HttpCall() {
+  prefetch(this, sizeof *this);
+  for (std::string* text : {&request_.head.target, &request_.path, &current_.instance, &current_.endpoint}) recycle_string(*text);
+}
 
 void HttpCall::speak_grpc() {
   grpc_web_ = true;
@@ -161,7 +168,7 @@ model::Decision HttpCall::reauthorize() {
 
 void HttpCall::recheck() {
   if (current_.instance.empty()) return;
-  if (auto rejection = Admission::recheck(reauthorize())) cut(std::move(*rejection));
+  if (auto rejection = Admission::recheck(reauthorize())) cut(*rejection);
 }
 
 void HttpCall::start() {
@@ -225,10 +232,9 @@ void HttpCall::opened(Step step, StageContext& context) {
   if (request_ended_ || ends_) await_answer();
 }
 
-void HttpCall::resume(std::string_view port, const std::optional<net::Endpoint>& remote_client) {
+void HttpCall::resume(std::string_view port) {
   StageContext context = stage_context();
   context.port = port;
-  context.remote_client = remote_client;
   const Step step = stages_.on_resume(context);
   Authorization::Held held = std::exchange(authorization()->held, {});
   current_.asked = calls_.worker_.loop().now();
@@ -305,7 +311,7 @@ void HttpCall::wake_at(MonoTime step) {
   step_at_ = step;
   const MonoTime next = std::min({step_at_, idle_at_, calls_.from_.direction == Direction::Outbound ? deadline_ : kNever});
   if (next == kNever && !timer_) return;
-  if (!timer_) timer_ = std::make_unique<net::Timer>(calls_.worker_.loop(), [this] { time_passed(); });
+  if (!timer_) timer_.emplace(calls_.worker_.loop(), recycled([this] { time_passed(); }));
   timer_->start_at(next);
 }
 
@@ -373,7 +379,7 @@ void HttpCall::keep_for_replay(ByteView data) {
   if (status_ != 0 || !replayable_) return;
   replayable_ = replay_.size() + data.size() <= kReplayBytesMax;
   if (replayable_) replay_.append(data);
-  else free_bytes(replay_);
+  else RecycledBytes().swap(replay_);
 }
 
 void HttpCall::request_ended(net::HttpHeaders trailers) {
@@ -409,7 +415,9 @@ void HttpCall::ServerSide::on_connection() {
 
 // ---- the answer ----
 
-void HttpCall::answered(net::HttpResponse answer, bool ends) {
+void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
+  prefetch(this, sizeof *this);
+  __builtin_prefetch(client_.get());
   moved();
   if (answer.status == kSwitchingStatus) return switch_protocol(std::move(answer));
   if (answer.status < 200 && ++informed_ > kInformationalMax) return refuse({ReasonCode::ProtocolError, "too many informational (1xx) responses", {}, current_.endpoint});
@@ -440,7 +448,7 @@ void HttpCall::answered(net::HttpResponse answer, bool ends) {
   if (hedge_) hedge_->answered();
   hedge_.reset();
   status_ = answer.status;
-  free_bytes(replay_);
+  RecycledBytes().swap(replay_);
   answer_ended_ = ends;
   if (calls_.from_.direction == Direction::Outbound && is_grpc(answer.headers)) answer_messages_.emplace(settings() ? settings()->max_message_bytes : 0);
   if (grpc_only) count_grpc(*grpc_only);
@@ -506,26 +514,26 @@ void HttpCall::break_off(EndReport report, Code for_grpc) {
   const int grpc = net::grpc_status_of(for_grpc);
   report.answer = std::make_shared<const OwnAnswer>(OwnAnswer{.grpc_status = grpc});
   if (status_ == 0) return refuse(report);
-  if (answer_ended_ || !answer_messages_ || !answer_messages_->between_messages()) return cut(std::move(report));
-  end_with_grpc_status(grpc, std::move(report));
+  if (answer_ended_ || !answer_messages_ || !answer_messages_->between_messages()) return cut(report);
+  end_with_grpc_status(grpc, report);
 }
 
 // A gRPC client reports a reset stream as CANCELLED, which applications do not retry, so send UNAVAILABLE.
-void HttpCall::response_lost(EndReport report) {
+void HttpCall::response_lost(const EndReport& report) {
   constexpr Duration kDeadlineSlack = milliseconds(5);  // a server resets the stream when the deadline passes
   // gRPC-Web carries its trailers in the body, where they cannot follow a partial message.
   if (answer_ended_ || !answer_messages_ || (grpc_web_ && !answer_messages_->between_messages()))
-    return cut(std::move(report));
+    return cut(report);
   const bool expired = calls_.worker_.loop().now() + kDeadlineSlack >= deadline_;
-  end_with_grpc_status(net::grpc_status_of(expired ? Code::Timeout : Code::Unavailable), std::move(report));
+  end_with_grpc_status(net::grpc_status_of(expired ? Code::Timeout : Code::Unavailable), report);
 }
 
-void HttpCall::end_with_grpc_status(int grpc, EndReport report) {
+void HttpCall::end_with_grpc_status(int grpc, const EndReport& report) {
   net::HttpHeaders trailers;
   add_grpc_status(trailers, grpc, text_of(report));
   count_grpc(grpc);
   client_->end(std::move(trailers));
-  finish(std::move(report));
+  finish(report);
 }
 
 void HttpCall::ServerSide::on_end(net::HttpHeaders trailers) {
@@ -596,7 +604,7 @@ void HttpCall::pass_on(net::HttpHeaders& answer) {
   if (calls_.worker_.taps().any_for_headers()) answer_headers_ = std::make_unique<net::HttpHeaders>(answer);
   if (!went_at_once() || calls_.is_mirror() || (!there && current_.instance.empty())) return;
   const TimeShares shares = split_time({received_at_, current_.asked, calls_.worker_.loop().turn_began(), current_.answered}, there);
-  if (calls_.from_.direction == Direction::Inbound) return answer.add(std::string(net::kTimesHeader), times_text(shares));
+  if (calls_.from_.direction == Direction::Inbound) return answer.add(net::kTimesHeader, times_text(shares));
   calls_.metrics_->observe(shares);
 }
 
@@ -646,7 +654,7 @@ void HttpCall::refuse(const EndReport& report) {
   net::HttpResponse answer;
   answer.status = by_grpc ? 200 : report.answer && report.answer->status != 0 ? report.answer->status : status_of(report.reason);
   if (report.answer) answer.headers = report.answer->headers;
-  answer.headers.add(std::string(kReasonHeader), std::string(enum_text(report.reason)));
+  answer.headers.add(kReasonHeader, enum_text(report.reason));
   if (!has_body || by_grpc) answer.headers.set("content-type", by_grpc ? "application/grpc" : "text/plain; charset=utf-8");
   if (by_grpc) {
     add_grpc_status(answer.headers, report.answer->grpc_status, text);
@@ -660,7 +668,7 @@ void HttpCall::answer_by_route(const EndReport& report) {
   net::HttpResponse answer;
   answer.status = report.answer->status;
   answer.headers = report.answer->headers;
-  change(answer.headers.fields(), way()->response_headers);
+  change(answer.headers, way()->response_headers);
   answer_with(std::move(answer), *report.answer->body);
   finish(report);
 }
@@ -689,12 +697,12 @@ void HttpCall::let_go() {
   server_.reset();
 }
 
-void HttpCall::cut(EndReport report) {
+void HttpCall::cut(const EndReport& report) {
   client_.reset();
-  finish(std::move(report));
+  finish(report);
 }
 
-void HttpCall::finish(EndReport report) {
+void HttpCall::finish(const EndReport& report) {
   if (finished_) return;
   let_go();
   calls_.finished(*this, report);

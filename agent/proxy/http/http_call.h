@@ -9,7 +9,7 @@
 // What becomes of a request that no instance answers, or that may not be made: an answer of ours, with the reason code in its header
 // x-meshd-reason and the text for people in its body (docs/reference/reason-codes.md).
 //
-// One is made for each request, and from 1 KiB on malloc tidies up first: what few of them need stands behind a pointer.
+// Each request has one, in a recycled block. State that few requests need is behind a pointer.
 //
 // Worker loop only. Belongs to HttpCalls, which destroys it. Routing and policy are in stages.h.
 #pragma once
@@ -21,6 +21,7 @@
 #include "agent/proxy/http/going_away.h"
 #include "agent/proxy/http/message_limit.h"
 #include "agent/proxy/http/stages.h"
+#include "base/recycling.h"
 #include "net/http/stream.h"
 #include "net/loop/timer.h"
 
@@ -49,9 +50,9 @@ struct OwnAnswer {
 // Not for a method or version that it does not know.
 [[nodiscard]] bool is_server_failure(int status);
 
-class HttpCall {
+class HttpCall : public Recycled {
  public:
-  HttpCall(HttpCalls& calls, std::unique_ptr<net::HttpStream> client, net::HttpRequest head, bool ends);
+  HttpCall(HttpCalls& calls, std::unique_ptr<net::HttpStream> client, net::HttpRequest&& head, bool ends);
   ~HttpCall();
   HttpCall(const HttpCall&) = delete;
   HttpCall& operator=(const HttpCall&) = delete;
@@ -62,7 +63,7 @@ class HttpCall {
   // Ends the request if policy no longer allows it.
   void recheck();
   // Ends it on both sides.
-  void cut(EndReport report);
+  void cut(const EndReport& report);
   // Of a WebSocket: its client is asked to close it. Any other request goes on.
   void go_away();
   // Lets go of both sides and says nothing any more.
@@ -77,7 +78,7 @@ class HttpCall {
   // For the stages.
   void speak_grpc();  // translates gRPC-Web
   void limit_messages(std::uint32_t bytes_max) { request_messages_.emplace(bytes_max); }
-  void resume(std::string_view port, const std::optional<net::Endpoint>& remote_client);
+  void resume(std::string_view port);
   [[nodiscard]] net::HttpStreamObserver& observer() { return server_side_; }
 
   [[nodiscard]] const ProxiedRequest& request() const { return request_; }
@@ -148,14 +149,14 @@ class HttpCall {
   void request_data(ByteView data);
   void keep_for_replay(ByteView data);
   void request_ended(net::HttpHeaders trailers);
-  void answered(net::HttpResponse answer, bool ends);
+  void answered(net::HttpResponse&& answer, bool ends);
   void switch_protocol(net::HttpResponse answer);
   void stay_for_upgrade();
   void answer_data(ByteView data);
   void too_large(const MessageLimit& limit);
   void break_off(EndReport report, Code for_grpc);
-  void response_lost(EndReport report);
-  void end_with_grpc_status(int grpc, EndReport report);
+  void response_lost(const EndReport& report);
+  void end_with_grpc_status(int grpc, const EndReport& report);
   void server_reset(net::HttpReset reset);
   [[nodiscard]] bool grant_retry();  // by the service's budget
   void failed(const EndReport& report);
@@ -172,7 +173,7 @@ class HttpCall {
   void answer_by_route(const EndReport& report);
   void answer_with(net::HttpResponse answer, std::string_view text);
   void let_go();
-  void finish(EndReport report);
+  void finish(const EndReport& report);
 
   HttpCalls& calls_;
   ProxiedRequest request_;
@@ -193,7 +194,7 @@ class HttpCall {
   std::unique_ptr<net::HttpStream> server_;
   std::unique_ptr<HttpHedge> hedge_;  // null: there is no second try, nor will there be
   const bool ends_;
-  Bytes replay_;
+  RecycledBytes replay_;
   net::HttpHeaders trailers_;        // of the request, for a replay
   std::size_t owed_to_client_ = 0;   // read from it and not taken by the server yet
   std::size_t owed_to_server_ = 0;
@@ -206,7 +207,7 @@ class HttpCall {
   std::optional<MessageLimit> request_messages_;  // of gRPC, with a limit
   std::optional<MessageLimit> answer_messages_;   // of gRPC
   std::unique_ptr<GoingAway> going_away_;  // of a WebSocket
-  std::unique_ptr<net::Timer> timer_;  // made when there is something to wait for
+  std::optional<net::Timer> timer_;  // made when there is something to wait for
   std::uint32_t retries_ = 0;
   std::uint32_t informed_ = 0;       // answers before the answer
   bool retry_taken_ = false;         // and not used yet

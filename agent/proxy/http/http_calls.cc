@@ -43,7 +43,7 @@ HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, std::unique_ptr<net
 
 HttpCalls::~HttpCalls() = default;
 
-HttpCall& HttpCalls::add(std::unique_ptr<net::HttpStream> client, net::HttpRequest head, bool ends) {
+HttpCall& HttpCalls::add(std::unique_ptr<net::HttpStream> client, net::HttpRequest&& head, bool ends) {
   HttpCall& call = *calls_.emplace_back(std::make_unique<HttpCall>(*this, std::move(client), std::move(head), ends));
   call.set_slot(static_cast<std::uint32_t>(calls_.size() - 1));
   return call;
@@ -80,7 +80,7 @@ void HttpCalls::on_request(std::unique_ptr<net::HttpStream> stream, net::HttpReq
     if (auto last = net::count_forward(head)) return stream->answer(std::move(*last), true);
     if (head.headers.get("host").value_or("").empty()) head.headers.set("host", from_.destination);  // HTTP/1.0; programs want one
   }
-  if (names_http(head.upgrade)) head.upgrade.clear();
+  if (!head.upgrade.empty() && names_http(head.upgrade)) head.upgrade.clear();
   add(std::move(stream), std::move(head), ends).start();
 }
 
@@ -128,7 +128,7 @@ void HttpCalls::switched(const HttpCall& call, net::HttpConnection client, net::
   out.websocket = net::is_websocket(call.request().head);
   if (from_.direction == Direction::Outbound && out.instance.empty())
     out.peer = worker_.http().peer({from_.source, out.service, call.instances().endpoint().mesh, net::HttpPoolOptions::Version::Http1});
-  for (const auto& [name, value] : call.request().head.headers.fields()) out.request.headers.insert(out.request.headers.end(), {name, value});
+  for (const auto& [name, value] : call.request().head.headers.fields()) out.request.headers.insert(out.request.headers.end(), {std::string(name), std::string(value)});
   out.request.headers.insert(out.request.headers.end(), {"upgrade", call.request().head.upgrade});
   if (const LocalInstance* instance = find_instance(*worker_.snapshot(), call.current().instance)) out.timeouts = instance->timeouts;
   OnSwitched done = std::move(on_switched_);
@@ -146,14 +146,13 @@ void HttpCalls::received(std::size_t bytes) {
 }
 
 void HttpCalls::record(const HttpCall& call, const EndReport& report) {
-  const MonoTime now = worker_.loop().now();
   const Duration took = call.took();
   const bool given_up = call.status() == 0 && report.reason == ReasonCode::ResetBySource;
   metrics_->count_status(given_up ? kGivenUpStatus : call.status());
   log(call, report, took);
   const auto& tracing = worker_.snapshot()->tracing;
   const bool traced = call.trace() && tracing &&
-      call.trace()->end({call, from_.source, call.service(), from_.address, report, call.status(), wall_now(), took, now - call.current().began}, *tracing->spans);
+      call.trace()->end({call, from_.source, call.service(), from_.address, report, call.status(), wall_now(), took, worker_.loop().now() - call.current().began}, *tracing->spans);
   if (traced) metrics_->seconds.observe(took, call.trace()->trace_id(), wall_now());
   else metrics_->seconds.observe(took);
   if (worker_.taps().any()) worker_.taps().show({from_.direction, from_.source, from_.destination, report, took}, call, worker_.snapshot()->tokens->token_headers);
@@ -164,8 +163,10 @@ void HttpCalls::log(const HttpCall& call, const EndReport& report, Duration took
   const ActionStage::Fault* fault = call.stages().actions.fault();
   const std::uint32_t share = log_events_ppm();
   if (share == 0 || (call.status() < 500 && report.reason == ReasonCode::Connected && !fault && !worker_.rng().chance_ppm(share))) return;
-  LOG_EVENT("request", {"side", enum_text(side_of(from_.direction))}, {"source", from_.source}, {"destination", from_.destination}, {"client", from_.address.to_string()},
-            {"method", call.request().head.method_text}, {"path", call.request().shown_path()}, {"status", call.status()}, {"took", took}, {"time_left", call.terms().timeout}, {"sent", call.sent()}, {"received", call.received()},
+  const std::string_view path = call.request().best_path();
+  const bool has_parameters = path.find(';') != path.npos;
+  LOG_EVENT("request", {"side", enum_text(side_of(from_.direction))}, {"source", from_.source}, {"destination", from_.destination}, {"client", client_text_},
+            {"method", call.request().head.method_text}, {"path", has_parameters ? call.request().shown_path() : path}, {"status", call.status()}, {"took", took}, {"time_left", call.terms().timeout}, {"sent", call.sent()}, {"received", call.received()},
             {"route", call.way() ? std::string_view(call.way()->told) : std::string_view()}, {"endpoint", call.current().endpoint}, {"tries", call.tries()},
             {"reason", enum_text(report.reason)}, {"rule", report.rule}, {"fault", fault ? std::string_view(fault->told) : std::string_view()}, {"authorizer", call.authorization() ? call.authorization()->told() : std::string()}, {"trace", call.trace() ? call.trace()->trace_id() : trace_id_in(call.request().head.headers)},
             {"span", call.trace() ? call.trace()->span_id() : std::string()});
@@ -187,7 +188,7 @@ void HttpCalls::finished(const HttpCall& call, const EndReport& report) {
   CHECK(call.slot() < calls_.size() && calls_[call.slot()].get() == &call);
   calls_.back()->set_slot(call.slot());
   std::swap(calls_[call.slot()], calls_.back());
-  worker_.loop().destroy_later(std::move(calls_.back()));
+  worker_.loop().defer(recycled([destroyed_later = std::move(calls_.back())] {}));
   calls_.pop_back();
   if (session_ != nullptr || !on_end_) return;
   OnEnd done = std::move(on_end_);

@@ -76,6 +76,7 @@ class HttpCalls final : net::HttpServerObserver {
   void go_on_from(const Kept& before) { std::tie(totals_, breaker_) = std::tie(before.totals, before.breaker); }
   [[nodiscard]] const std::string& port() const { return from_.port; }
   [[nodiscard]] const net::Endpoint& client() const { return from_.address; }
+  [[nodiscard]] const std::string& client_text() const { return client_text_; }
   [[nodiscard]] bool is_mirror() const { return session_ == nullptr; }  // nobody's connection: ask_once()
   // What the caller's service-defaults say of the service now; null: nothing.
   [[nodiscard]] const model::UpstreamSettings* upstream();
@@ -85,7 +86,7 @@ class HttpCalls final : net::HttpServerObserver {
   friend class HttpCall;
   friend class HttpHedge;
 
-  HttpCall& add(std::unique_ptr<net::HttpStream> client, net::HttpRequest head, bool ends);
+  HttpCall& add(std::unique_ptr<net::HttpStream> client, net::HttpRequest&& head, bool ends);
   void on_request(std::unique_ptr<net::HttpStream> stream, net::HttpRequest head, bool ends) override;
   void on_closed(const Status& why) override;
   [[nodiscard]] std::vector<HttpCall*> running() const;
@@ -105,6 +106,7 @@ class HttpCalls final : net::HttpServerObserver {
 
   WorkerContext& worker_;
   const HttpOrigin from_;
+  const std::string client_text_ = from_.address.to_string();
   OnEnd on_end_;
   OnSwitched on_switched_;
   const std::shared_ptr<HttpHandles> metrics_;

@@ -6,6 +6,7 @@
 #include "agent/proxy/tcp/host_dial.h"
 #include "agent/proxy/tcp/program_dial.h"
 #include "agent/proxy/worker_context.h"
+#include "base/recycling.h"
 #include "net/tls/tls_stream.h"
 
 namespace mesh::proxy {
@@ -72,7 +73,7 @@ net::HttpClientPool& HttpPools::program_pool(const LocalInstance& instance, std:
   auto pool = std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, instance, name = std::string(port), greeting](net::HttpClientPool::OnConnected done) {
     return dial_program(instance, name, greeting, std::move(done));
   });
-  if (timer_.deadline() == kNever) timer_.start_after(kForgetEvery);
+  stay_active();
   return *programs_.emplace(std::tuple(instance.id, std::string(port), greeting, std::string(owner)), Program{instance, instances, std::move(pool)}).first->second.pool;
 }
 
@@ -85,20 +86,22 @@ std::shared_ptr<void> HttpPools::dial_program(const LocalInstance& instance, con
                                        });
 }
 
-net::HttpClientPool& HttpPools::agent(const AgentCall& call) {
-  auto& found = agents_[call].pool;
-  if (found) return *found;
+const HttpPools::Agent& HttpPools::agent(const AgentKey& key) {
+  if (const auto known = agents_.find(key); known != agents_.end()) return known->second;
+  const AgentCall call{std::string(key.source), std::string(key.service), key.host, key.version};
+  Agent& added = agents_[call];
+  added.location = " at " + call.host.to_string();
   net::HttpPoolOptions options;
   options.version = call.version;
   options.http2.header_case = true;
   options.http2.headers_bytes_max = kAgentHeadersBytesMax;
   options.http2.request_silence_max = seconds(1);
   options.http2.idle_time_max = kAgentIdleTimeMax;
-  found = std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, call](net::HttpClientPool::OnConnected done) {
+  added.pool = std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, call](net::HttpClientPool::OnConnected done) {
     return dial_agent(call, std::move(done));
   });
-  if (timer_.deadline() == kNever) timer_.start_after(kForgetEvery);
-  return *found;
+  stay_active();
+  return added;
 }
 
 std::shared_ptr<void> HttpPools::dial_agent(const AgentCall& call, net::HttpClientPool::OnConnected done) {
@@ -139,7 +142,7 @@ net::HttpClientPool& HttpPools::authorizer(std::uint16_t port) {
                                                   else done(std::move(result).error());
                                                 });
   });
-  if (timer_.deadline() == kNever) timer_.start_after(kForgetEvery);
+  stay_active();
   return *found;
 }
 
@@ -160,12 +163,19 @@ void HttpPools::recheck_peers(std::span<const Bytes> removed_roots) {
   }
 }
 
+// A worker recycles memory only while it has pools.
+void HttpPools::stay_active() {
+  start_recycling();
+  if (timer_.deadline() == kNever) timer_.start_after(kForgetEvery);
+}
+
 void HttpPools::forget_idle() {
+  stop_recycling();  // frees what a burst left behind
   std::erase_if(programs_, [](const auto& entry) { return entry.second.pool->empty(); });
   std::erase_if(former_, [](const auto& pool) { return pool->empty(); });
   std::erase_if(agents_, [](const auto& entry) { return entry.second.pool->empty(); });
   std::erase_if(authorizers_, [](const auto& entry) { return entry.second->empty(); });
-  if (!programs_.empty() || !former_.empty() || !agents_.empty() || !authorizers_.empty()) timer_.start_after(kForgetEvery);
+  if (!programs_.empty() || !former_.empty() || !agents_.empty() || !authorizers_.empty()) stay_active();
 }
 
 }  // namespace mesh::proxy

@@ -40,14 +40,26 @@ class HttpPools {
   // REQUIRES an instance of the worker's snapshot, and find_dial() of the port. greeting: what tells the program of its caller before the first byte (caller_header.h).
   // All callers share its connections; while those are taken each has kCallersOwnConnectionsMax more, so that none shuts out the others.
   [[nodiscard]] net::HttpClientPool& program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const std::string& caller);
+  struct AgentKey {
+    std::string_view source;
+    std::string_view service;
+    net::Address host;
+    net::HttpPoolOptions::Version version;
+    friend auto operator<=>(const AgentKey&, const AgentKey&) = default;
+  };
   struct AgentCall {
     std::string source;
     std::string service;
     net::Address host;
     net::HttpPoolOptions::Version version;
-    friend auto operator<=>(const AgentCall&, const AgentCall&) = default;
+    operator AgentKey() const { return {source, service, host, version}; }
   };
-  [[nodiscard]] net::HttpClientPool& agent(const AgentCall& call);
+  struct Agent {
+    std::unique_ptr<net::HttpClientPool> pool;
+    std::vector<Peer> peers{};  // of its connections, the newest last
+    std::string location{};     // " at ADDRESS"
+  };
+  [[nodiscard]] const Agent& agent(const AgentKey& key);
   // Of a program at this port of the host, which is asked about requests (authorization.h).
   [[nodiscard]] net::HttpClientPool& authorizer(std::uint16_t port);
   // What the certificate proved with which that agent answered last.
@@ -55,7 +67,7 @@ class HttpPools {
 
   // Ends connections to agents whose certificate does not count any more (peer.h).
   void recheck_peers(std::span<const Bytes> removed_roots);
-  [[nodiscard]] std::string date() { return std::string(date_.at(wall_now())); }  // for answers without one (RFC 9110 section 6.6.1)
+  [[nodiscard]] std::string_view date() { return date_.at(wall_now()); }  // for answers without one (RFC 9110 section 6.6.1)
 
  private:
   using ProgramKey = std::tuple<std::string_view, std::string_view, ByteView, std::string_view>;  // instance, port, greeting, whose own
@@ -63,24 +75,25 @@ class HttpPools {
     using is_transparent = void;
     bool operator()(const ProgramKey& a, const ProgramKey& b) const { return a < b; }
   };
+  struct AgentOrder {
+    using is_transparent = void;
+    bool operator()(const AgentKey& a, const AgentKey& b) const { return a < b; }
+  };
   struct Program {
     LocalInstance instance;                         // as its connections reach it
     std::shared_ptr<const LocalInstances> seen_in;  // with that
     std::unique_ptr<net::HttpClientPool> pool;
   };
-  struct Agent {
-    std::unique_ptr<net::HttpClientPool> pool;
-    std::vector<Peer> peers{};  // of its connections, the newest last
-  };
   [[nodiscard]] net::HttpClientPool& program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, std::string_view owner);
   [[nodiscard]] std::shared_ptr<void> dial_program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, net::HttpClientPool::OnConnected done);
   [[nodiscard]] std::shared_ptr<void> dial_agent(const AgentCall& call, net::HttpClientPool::OnConnected done);
+  void stay_active();
   void forget_idle();
 
   WorkerContext& worker_;
   std::map<std::tuple<std::string, std::string, Bytes, std::string>, Program, ProgramOrder> programs_;  // as in ProgramKey
   std::vector<std::unique_ptr<net::HttpClientPool>> former_;  // to programs as they were reached before: until their requests end
-  std::map<AgentCall, Agent> agents_;
+  std::map<AgentCall, Agent, AgentOrder> agents_;
   std::map<std::uint16_t, std::unique_ptr<net::HttpClientPool>> authorizers_;  // by port
   net::Timer timer_;
   net::HttpDate date_;

@@ -17,6 +17,7 @@
 #include "agent/proxy/telemetry/metrics.h"
 #include "agent/proxy/telemetry/span_box.h"
 #include "agent/proxy/telemetry/trace_context.h"
+#include "base/recycling.h"
 #include "base/rng.h"
 #include "base/time.h"
 #include "net/address.h"
@@ -25,7 +26,7 @@ namespace mesh::proxy {
 
 class HttpCall;
 
-class HttpTrace {
+class HttpTrace : public Recycled {
  public:
   HttpTrace(Direction direction, TraceHead head, const Tracing& tracing, Rng& rng);
   // Null: the request says "no trace" (b3: 0). Its headers stay as they are, and nothing is recorded.

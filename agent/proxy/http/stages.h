@@ -77,7 +77,6 @@ struct StageContext {
 
   // Results, for later stages and the HttpCall.
   std::string_view port{};
-  std::optional<net::Endpoint> remote_client{};  // behind another agent
   const LocalInstance* instance = nullptr;
   const net::Endpoint* address = nullptr;
   std::unique_ptr<net::HttpStream> upstream{};

@@ -31,7 +31,7 @@ TimeShares split_time(const RequestTimes& here, const std::optional<TimeShares>&
   return shares;
 }
 
-std::string times_text(const TimeShares& shares) {
+RecycledBytes times_text(const TimeShares& shares) {
   char text[48];
   return {text, fmt::format_to(text, FMT_COMPILE("{} {}"), shares.mesh.count(), shares.application.count())};
 }

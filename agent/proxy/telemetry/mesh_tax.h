@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/recycling.h"
 #include "base/time.h"
 
 namespace mesh::proxy {
@@ -32,7 +33,7 @@ struct RequestTimes {
 [[nodiscard]] TimeShares split_time(const RequestTimes& here, const std::optional<TimeShares>& there);
 
 // Without the network, which only the caller's agent knows.
-[[nodiscard]] std::string times_text(const TimeShares& shares);
+[[nodiscard]] RecycledBytes times_text(const TimeShares& shares);
 [[nodiscard]] std::optional<TimeShares> parse_times(std::string_view text);
 
 }  // namespace mesh::proxy

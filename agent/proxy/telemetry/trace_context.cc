@@ -117,7 +117,7 @@ std::string b3_trace_id(const TraceContext& context) { return context.trace_high
 
 void set_or_remove(net::HttpHeaders& headers, std::string_view name, std::string value) {
   if (value.empty()) headers.remove(name);
-  else headers.set(name, std::move(value));
+  else headers.set(name, value);
 }
 
 }  // namespace

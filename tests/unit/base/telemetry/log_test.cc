@@ -132,4 +132,23 @@ TEST_CASE("level and format names are parsed and a wrong one lists the choices")
   EXPECT_EQ(outcome_of(parse_log_format("")), Code::Invalid);
 }
 
+TEST_CASE("a JSON duration is written like the same number of seconds") {
+  for (std::int64_t scale = 1; scale <= 1'000'000'000'000'000; scale *= 10)
+    for (const std::int64_t nanos : {-scale, scale - 1, scale, scale + 1, scale * 25, scale * 22 / 7})
+      EXPECT_EQ(format_log_json(line_of("m"), {{"took", Duration(nanos)}}),
+                format_log_json(line_of("m"), {{"took", static_cast<double>(nanos) / 1e9}}));
+}
+
+TEST_CASE("a special character is escaped at every position of a value") {
+  const std::pair<char, const char*> cases[] = {{'"', "\\\""}, {'\\', "\\\\"}, {'\n', "\\n"}, {'\x7f', "\\u007f"}, {'\xff', "\xef\xbf\xbd"}};
+  for (const auto& [special, escaped] : cases) {
+    for (std::size_t n = 0; n < 100; ++n) {
+      const std::string before(n / 10, 'a'), after(n % 10, 'b');
+      const std::string expected = fmt::format(R"("v":"{}{}{}"}})", before, escaped, after);
+      const std::string line = format_log_json(line_of("m"), {{"v", before + special + after}});
+      EXPECT(line.ends_with(expected));
+    }
+  }
+}
+
 }  // namespace mesh::log_test

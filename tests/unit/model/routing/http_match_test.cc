@@ -5,6 +5,19 @@
 
 namespace mesh::model::http_match_test {
 
+TEST_CASE("a plain path is already normalized") {
+  EXPECT(is_plain_path("/pkg.Service/Get_v-2/"));
+  constexpr std::string_view kAlphabet = "/.a;%\\";
+  for (std::size_t number = 0; number < 60'000; ++number) {
+    std::string path;
+    for (std::size_t rest = number; rest != 0; rest = (rest - 1) / kAlphabet.size()) path += kAlphabet[(rest - 1) % kAlphabet.size()];
+    if (!is_plain_path(path)) continue;
+    const auto normal = normal_path(path);
+    REQUIRE(normal.ok());
+    EXPECT_EQ(*normal, path);
+  }
+}
+
 TEST_CASE("a path has one form, whatever disguises it") {
   const std::pair<const char*, const char*> cases[] = {
       {"/", "/"},
@@ -142,7 +155,7 @@ TEST_CASE("a match that could never hold is refused; a host is one however it is
   EXPECT_EQ(outcome_of(check_http_match(match)), Code::Invalid);
   match.header[0].name = "host";
   for (const char* host : {"int.test", "INT.test", "int.test:80", "int.test."}) {
-    const std::pair<std::string, std::string> headers[] = {{"Host", host}};
+    const std::vector<HeaderSpan::Owned> headers = {{"Host", host}};
     EXPECT(matcher(match).matches({"GET", "/", headers}, IntentionAction::Deny));
   }
   match.header[0].name = "Upgrade";

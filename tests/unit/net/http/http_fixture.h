@@ -54,7 +54,7 @@ inline HttpRequest http_request(std::string method, std::string target, std::vec
   request.method_text = std::move(method);
   request.target = std::move(target);
   request.headers.add("Host", "db.mesh");
-  for (auto& [name, value] : fields) request.headers.add(std::move(name), std::move(value));
+  for (auto& [name, value] : fields) request.headers.add(name, value);
   return request;
 }
 

@@ -427,7 +427,7 @@ TEST_CASE("what concerns the connection alone does not pass, nor what Connection
   client.stream->write("GET / HTTP/1.1\r\nHost: a\r\nConnection: keep-alive, X-Own, Host\r\nX-Own: 1\r\nKeep-Alive: 5\r\nTE: trailers\r\nX-Kept: 1\r\n\r\n");
   client.until("GET / ");
   std::string names;
-  for (const auto& [name, value] : client.server.requests[0]->request.headers.fields()) names += name + " ";
+  for (const auto& [name, value] : client.server.requests[0]->request.headers.fields()) names.append(name) += " ";
   EXPECT_EQ(names, "Host TE X-Kept ");
 }
 

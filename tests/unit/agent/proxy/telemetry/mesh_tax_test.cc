@@ -40,7 +40,7 @@ TEST_CASE("agents read what they write, and nothing else") {
 std::vector<std::string> names_of(const net::HttpHeaders& headers) {
   std::vector<std::string> names;
   for (const auto& [name, value] : headers.fields())
-    if (name.starts_with("x-meshd-")) names.push_back(name);
+    if (name.starts_with("x-meshd-")) names.emplace_back(name);
   return names;
 }
 

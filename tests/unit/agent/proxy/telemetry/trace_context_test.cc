@@ -11,7 +11,7 @@ const std::string kOurs = "00f067aa0ba902b7";
 
 net::HttpHeaders headers_of(std::vector<net::HttpHeaders::Field> fields) {
   net::HttpHeaders headers;
-  headers.fields() = std::move(fields);
+  for (const auto& [name, value] : fields) headers.add(name, value);
   return headers;
 }
 

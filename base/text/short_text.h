@@ -1,0 +1,82 @@
+// Copies and scans of short strings, eight bytes at a time. For header names and log fields, a call to the C
+// library costs more than the work itself. Nothing reads outside the string. Any thread.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <string_view>
+
+namespace mesh {
+
+// Returns the end of the copy. The ranges must not overlap.
+inline char* copy_text(char* to, std::string_view text) {
+  const std::size_t size = text.size();
+  const auto copy_ends = [&](std::size_t width) {
+    std::memcpy(to, text.data(), width);
+    std::memcpy(to + size - width, text.data() + size - width, width);
+  };
+  if (size > 32)
+    std::memcpy(to, text.data(), size);
+  else if (size >= 16)
+    copy_ends(16);
+  else if (size >= 8)
+    copy_ends(8);
+  else if (size >= 4)
+    copy_ends(4);
+  else if (size >= 2)
+    copy_ends(2);
+  else if (size == 1)
+    *to = text.front();
+  return to + size;
+}
+
+// Eight characters. Each test returns nonzero if any of them matches.
+struct TextWord {
+  static constexpr std::uint64_t kOnes = 0x0101010101010101;
+  static constexpr std::uint64_t kHighBits = kOnes * 0x80;
+
+  static TextWord at(const char* text) {
+    TextWord word{};
+    std::memcpy(&word.bits, text, sizeof word.bits);
+    return word;
+  }
+  // The last eight characters of a nonempty string. A shorter string has some of its characters repeated.
+  static TextWord last(std::string_view text) {
+    const std::size_t size = text.size();
+    if (size >= 8) return at(text.data() + size - 8);
+    std::uint32_t low = 0;
+    std::uint32_t high = 0;
+    if (size >= 4) {
+      std::memcpy(&low, text.data(), 4);
+      std::memcpy(&high, text.data() + size - 4, 4);
+    } else {
+      const auto byte = [text](std::size_t n) { return std::uint32_t{static_cast<unsigned char>(text[n])}; };
+      low = high = byte(0) * 0x0101 | byte(size / 2) << 16 | byte(size - 1) << 24;
+    }
+    return {std::uint64_t{high} << 32 | low};
+  }
+
+  [[nodiscard]] std::uint64_t below(unsigned limit) const {
+    return (bits - kOnes * limit) & ~bits & kHighBits;
+  }
+  [[nodiscard]] std::uint64_t equal(unsigned c) const { return TextWord{bits ^ (kOnes * c)}.below(1); }
+  [[nodiscard]] std::uint64_t non_ascii() const { return bits & kHighBits; }
+  [[nodiscard]] std::uint64_t control() const { return below(' ') | equal(0x7f); }
+  [[nodiscard]] std::uint64_t upper() const {
+    const std::uint64_t low = bits & ~kHighBits;
+    return (low + kOnes * (0x80 - 'A')) & ~(low + kOnes * (0x7f - 'Z')) & ~bits & kHighBits;
+  }
+  [[nodiscard]] std::uint64_t lowercased() const { return bits | upper() >> 2; }
+
+  std::uint64_t bits;
+};
+
+template <class Test>
+inline bool any_word(std::string_view text, Test test) {
+  for (std::size_t n = 0; n + 8 < text.size(); n += 8)
+    if (test(TextWord::at(text.data() + n)) != 0) return true;
+  return !text.empty() && test(TextWord::last(text)) != 0;
+}
+
+}  // namespace mesh
