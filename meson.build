@@ -40,6 +40,8 @@ if get_option('b_sanitize') == 'none' and get_option('optimization') not in ['0'
   add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2', cpp.get_supported_arguments(
     '-fstack-protector-strong', '-fstack-clash-protection', '-fcf-protection', '-mbranch-protection=standard'), language: ['c', 'cpp'])
   add_project_link_arguments('-Wl,-z,relro,-z,now', language: ['c', 'cpp'])
+  # Static libraries are compiled with -fPIC, which otherwise keeps GCC from inlining their global functions.
+  add_project_arguments(cpp.get_supported_arguments('-fno-semantic-interposition', '-fno-plt'), language: 'cpp')
   # A unity object holds a whole library, of which meshctl and the privileged meshd-steer need little.
   add_project_arguments('-ffunction-sections', '-fdata-sections', language: 'cpp')
   add_project_link_arguments('-Wl,--gc-sections', language: 'cpp')
