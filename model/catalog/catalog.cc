@@ -85,6 +85,11 @@ std::vector<ServiceSummary> Catalog::services() const {
   return out;
 }
 
+std::size_t Catalog::instance_count(std::string_view service) const {
+  const ServiceState* state = services_.find(fold_name(service));
+  return state == nullptr ? 0 : state->tags->instances;
+}
+
 bool Catalog::has_service(std::string_view name) const { return services_.contains(fold_name(name)); }
 
 template <class Visitor>

@@ -167,6 +167,7 @@ class Catalog {
   [[nodiscard]] std::vector<InstanceView> connect_instances_of(std::string_view service) const;
   [[nodiscard]] const ServiceInstance* instance(std::string_view node_id, std::string_view service_id) const;
   [[nodiscard]] std::size_t instance_count() const { return instances_.size(); }
+  [[nodiscard]] std::size_t instance_count(std::string_view service) const;
 
   // --- checks
   [[nodiscard]] const Check* check(std::string_view node_id, std::string_view check_id) const;

@@ -50,6 +50,7 @@ model::ServiceDefinition draw_service(Rng& rng) {
   out.id = fmt::format("{}-{}", out.name, rng.below(kInstances));
   out.port = static_cast<std::uint16_t>(8000 + rng.below(3));
   if (rng.below(2) == 0) out.tags = {fmt::format("v{}", rng.below(3))};
+  if (rng.below(4) == 0) out.upstreams.emplace_back().name = service_name(rng.below(kServices));
   model::CheckDefinition& check = out.check.emplace();
   check.ttl = seconds(30);
   return out;
@@ -130,7 +131,8 @@ void MeshAgent::Running::publish() {
                                                              .replica_ready = replica.ready(),
                                                              .connected = replica.connected(),
                                                              .fresh_at = replica.fresh_at(),
-                                                             .leader = "10.0.0.1:8300"});
+                                                             .leader = "10.0.0.1:8300",
+                                                             .demand = link.demand()});
   reads.on_view(view);
   for (const auto& reader : service_readers) reader->on_shown(*view);
 }
@@ -193,6 +195,7 @@ bool MeshAgent::follows() const { return running_ != nullptr && running_->link.r
 // --- what runs on its host
 
 void MeshAgent::change() {
+  if (around_.profile.subscriptions && up() && rng_.below(5) == 0) return change_replication();
   const std::uint64_t what = rng_.below(11);
   if (what == 0 && up()) return write_key();
   if (what == 10 && up()) return write_policy();
@@ -211,6 +214,17 @@ void MeshAgent::change() {
     CHECK(local_.report_check(id, status, fmt::format("said {}", rng_.below(5))).ok(), "no check");
   }
   local_changed();
+}
+
+void MeshAgent::use(const model::Topic& topic) { running_->link.demand()->use(topic); }
+
+void MeshAgent::change_replication() {
+  const std::uint64_t what = rng_.below(12);
+  if (what == 0) return use(model::Topic::addresses());
+  if (what == 1) return use(model::Topic::node(node_id_of(static_cast<HostId>(rng_.below(10)))));
+  const auto mode = what < 5 ? static_cast<model::Replication>(rng_.below(3)) : model::Replication::Subscriptions;
+  TRACE(around_.queue, "host {}: replication {}", host_, enum_text(mode));
+  write(model::make_command(model::ReplicationPutCommand{mode}));
 }
 
 void MeshAgent::add_service(const std::string& name) {

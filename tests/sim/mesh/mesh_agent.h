@@ -42,6 +42,7 @@ class MeshAgent {
 
   // Something else runs on its host, or its checks find something else. Also while the agent is down.
   void change();
+  void use(const model::Topic& topic);  // REQUIRES up()
   // A service starts here that nobody else has.
   void add_service(const std::string& name);
   // Somebody asks this agent to write to the rows of another one's node. REQUIRES up().
@@ -58,6 +59,7 @@ class MeshAgent {
   void keep_catalog_now_and_then();
   void write_key();
   void write_policy();
+  void change_replication();
   void write(model::Command command);
 
   const Around around_;

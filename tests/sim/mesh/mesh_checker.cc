@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 
+#include "tests/sim/mesh/partial_catalog.h"
 #include "tests/sim/outcome.h"
 
 namespace mesh::sim {
@@ -20,8 +21,8 @@ void check_roots(HostId server, const model::Catalog& catalog) {
 MeshChecker::Change MeshChecker::last_change(std::uint64_t up_to) const {
   const auto next = truth_.upper_bound(up_to);
   if (next == truth_.begin()) return {};
-  const auto& [index, hash] = *std::prev(next);
-  return {index, hash};
+  const auto& [index, catalog] = *std::prev(next);
+  return {index, catalog};
 }
 
 void MeshChecker::on_applied(HostId server, const model::ChangeSet& changes, const model::Catalog& after) {
@@ -29,12 +30,12 @@ void MeshChecker::on_applied(HostId server, const model::ChangeSet& changes, con
                                       [](const model::RowChange& row) { return model::is_catalog_table(row.table_id); });
   if (!of_catalog) return;
   check_roots(server, after);
-  const auto [first, fresh] = truth_.emplace(changes.index, after.hash());
-  if (!fresh && first->second != after.hash()) violation("server {} comes to another catalog at {}", server, changes.index);
+  const auto [first, fresh] = truth_.emplace(changes.index, after);
+  if (!fresh && first->second.hash() != after.hash()) violation("server {} comes to another catalog at {}", server, changes.index);
 }
 
 void MeshChecker::on_loaded(HostId server, const model::Catalog& catalog) const {
-  if (catalog.hash() != last_change(catalog.index()).hash) violation("server {} loads another catalog of {}", server, catalog.index());
+  if (catalog.hash() != last_change(catalog.index()).catalog.hash()) violation("server {} loads another catalog of {}", server, catalog.index());
 }
 
 void MeshChecker::on_shown(HostId agent, const model::Catalog& catalog) {
@@ -42,7 +43,8 @@ void MeshChecker::on_shown(HostId agent, const model::Catalog& catalog) {
   if (catalog.index() < last) violation("agent {} goes back from {} to {}", agent, last, catalog.index());
   last = catalog.index();
   const Change change = last_change(last);
-  if (catalog.hash() != change.hash) violation("agent {} shows another catalog of {} than the servers had", agent, last);
+  const std::string fault = replica_fault(catalog, change.catalog);
+  if (!fault.empty()) violation("agent {} differs from the servers at index {}: {}", agent, last, fault);
   seen_ = std::max(seen_, change.index);
 }
 

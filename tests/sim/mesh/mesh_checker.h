@@ -2,6 +2,7 @@
 // the servers came to, entry by entry, the same on all of them.
 //
 //   - what an agent shows at an index is the catalog of that index: so no change was left out, doubled or taken out of order
+//   - a partial replica has all the rows of its topics and no others
 //   - what an agent shows does not go back while it runs, and it never has a reason to distrust its copy
 //   - what somebody has seen is in each answer to a question asked later, unless a stale one will do (ServiceReader looks)
 //
@@ -33,11 +34,11 @@ class MeshChecker {
  private:
   struct Change {
     std::uint64_t index = 0;
-    std::uint64_t hash = 0;  // of the catalog, from there on
+    model::Catalog catalog;  // from there on
   };
   [[nodiscard]] Change last_change(std::uint64_t up_to) const;
 
-  std::map<std::uint64_t, std::uint64_t> truth_;  // changes: hashes by index
+  std::map<std::uint64_t, model::Catalog> truth_;  // by the index of each change
   std::map<HostId, std::uint64_t> shown_;         // the last index
   std::uint64_t seen_ = 0;
 };

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "agent/state/catalog_link.h"
+#include "tests/sim/mesh/partial_catalog.h"
 #include "tests/sim/outcome.h"
 
 namespace mesh::sim {
@@ -95,6 +96,7 @@ MeshReport MeshCluster::run() {
   queue_.run_until(queue_.now() + kWriteTime);  // somebody's last write may still come
   (void)await("settled", kSettledWithin, &MeshCluster::unsettled);
   check_rest();
+  for (const auto& each : agents_) each->use(model::Topic::service(kLastService));
   draw_agent().add_service(std::string(kLastService));
   report.known_after = await("all know of a service", kKnownWithin, &MeshCluster::ignorant);
   report.virtual_time = queue_.now().time_since_epoch();
@@ -190,7 +192,7 @@ std::string MeshCluster::unsettled() const {
   for (const auto& each : agents_) {
     const std::string& name = each->local().node().name;
     if (!each->follows()) return fmt::format("{} has no stream", name);
-    if (each->catalog()->hash() != truth.hash()) return fmt::format("{} has another catalog: that of {}, not {}", name, each->catalog()->index(), truth.index());
+    if (!replica_fault(*each->catalog(), truth).empty()) return fmt::format("{} has another catalog: that of {}, not {}", name, each->catalog()->index(), truth.index());
     if (!is_told(each->local(), truth)) return fmt::format("the catalog tells something else than what runs on {}", name);
   }
   return {};

@@ -24,6 +24,8 @@ server::WatchHub::Limits draw_limits(Rng& rng) {
   if (rng.chance_ppm(kTwoThirds)) out.queue_deltas = rng.between(3, 60);
   if (rng.chance_ppm(kTwoThirds)) out.history_bytes = rng.between(0, 50'000);
   if (rng.chance_ppm(kTwoThirds)) out.snapshot_piece_bytes = rng.between(100, 5'000);
+  if (rng.chance_ppm(kTwoThirds)) out.snapshot_burst_bytes = rng.between(100, 5'000);
+  out.subscriptions_threshold = rng.between(1, 12);
   return out;
 }
 
@@ -36,6 +38,7 @@ MeshProfile draw_mesh_profile(Rng& rng) {
   out.change_every = rng.between(milliseconds(20), milliseconds(1'000));
   out.stream_bytes = rng.between(1, 50'000);
   out.watch = draw_limits(rng);
+  out.subscriptions = rng.below(2) == 0;
   if (rng.chance_ppm(kTwoThirds)) out.meddle_every = rng.between(milliseconds(100), seconds(3));
   if (out.cluster.calm) return out;
   if (rng.chance_ppm(kTwoThirds)) out.break_every = rng.between(milliseconds(50), seconds(4));

@@ -21,6 +21,7 @@ struct MeshProfile {
   Duration slow_pace{};                // such an agent: one message in this time
   std::uint32_t cache_lost_ppm = 0;    // chance of an agent to start without its last catalog
   std::size_t stream_bytes = 0;        // under way on a stream before its sender must wait
+  bool subscriptions = false;          // whether operators change the replication setting
   server::WatchHub::Limits watch;
 };
 

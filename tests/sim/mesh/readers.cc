@@ -44,6 +44,7 @@ void ServiceReader::on_answer(const net::HttpResponse& response) {
   if (response.status != 200) return parts_.process.after(kRetryAfter, [this] { ask(); });
   const std::uint64_t index = index_in(response);
   const std::uint64_t shown = parts_.view()->catalog.index();
+  if (!parts_.view()->catalog.holds(model::Topic::service(service_))) violation("service {} is answered although it is not loaded", service_);
   if (index < index_) violation("service {} goes back from {} to {}", service_, index_, index);
   if (index == index_ && response.body != body_) violation("service {} has two answers for index {}", service_, index);
   if (!stale_ && shown < seen_) violation("service {} is answered from {}, and {} was seen before it was asked for", service_, shown, seen_);
@@ -54,7 +55,7 @@ void ServiceReader::on_answer(const net::HttpResponse& response) {
 
 // One that asks a server first may not have come to wait for the change yet.
 void ServiceReader::on_shown(const agent::AgentView& view) const {
-  if (!waits_ || !stale_ || index_ == 0) return;
+  if (!waits_ || !stale_ || index_ == 0 || view.catalog.service_presence(service_) == model::Presence::NotLoaded) return;
   agent::Reading now(view, target_, 0);
   CHECK(agent::handlers::health_service(now).ok(), "a reading");
   if (now.take_body() != body_) violation("a query for service {} sleeps although it changed behind {}", service_, index_);

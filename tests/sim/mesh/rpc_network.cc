@@ -62,9 +62,12 @@ class RpcConnection::StreamSink final : public net::RpcStreamSink {
     });
   }
   void set_observer(net::RpcServerStreamObserver* observer) override { observer_ = observer; }
-  void pause() override {}  // no client sends anything on a stream here
+  void pause() override {}
   void resume() override {}
 
+  void received(ByteView message) {
+    if (observer_ != nullptr) observer_->on_message(message);
+  }
   void closed() {
     if (observer_ != nullptr) observer_->on_closed();
   }
@@ -223,7 +226,10 @@ class RpcClient::Stream final : public net::RpcStream {
  public:
   Stream(RpcClient& client, std::uint64_t id) : client_(client), id_(id) {}
   ~Stream() override { client_.cancel(id_); }
-  bool send(net::SharedBytes) override { CHECK(false, "no client sends on a stream here"); }
+  bool send(net::SharedBytes message) override {
+    client_.send(id_, std::move(message));
+    return true;
+  }
   void end_sending() override {}
   void pause() override {}
   void resume() override {}
@@ -296,6 +302,13 @@ void RpcClient::on_broken() {
     on_reply(id, broken());
     on_end(id, broken());
   }
+}
+
+void RpcClient::send(std::uint64_t id, net::SharedBytes message) {
+  if (connection_ == nullptr) return;
+  connection_->send(RpcConnection::Side::Server, [connection = connection_.get(), id, bytes = std::move(message)] {
+    if (const auto sink = connection->streams_.find(id); sink != connection->streams_.end()) sink->second->received(*bytes);
+  });
 }
 
 void RpcClient::cancel(std::uint64_t id) {

@@ -127,6 +127,7 @@ class RpcClient final : public net::RpcChannel {
   void on_message(std::uint64_t id, const Bytes& message);
   void on_end(std::uint64_t id, Status status);
   void on_broken();
+  void send(std::uint64_t id, net::SharedBytes message);
   void cancel(std::uint64_t id);
 
   RpcNetwork& network_;

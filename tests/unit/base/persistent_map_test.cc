@@ -121,4 +121,27 @@ TEST_CASE("values are released with the last version that holds them") {
   EXPECT_EQ(value.use_count(), 1);
 }
 
+TEST_CASE("the differences between two versions turn one into the other, and omit untouched entries") {
+  Rng rng(3);
+  Map map;
+  Model model;
+  for (int round = 0; round < 40; ++round) {
+    const Map older = map;
+    const std::uint64_t edits = rng.below(round % 4 == 0 ? 1500 : 5);
+    for (std::uint64_t i = 0; i < edits; ++i) {
+      const std::string key = std::to_string(rng.below(3000));
+      (void)(rng.below(3) == 0 ? map.erase(key) : map.set(key, round));
+    }
+    std::uint64_t visits = 0;
+    map.each_difference(older, [&](const std::string& key, const int* before, const int* after) {
+      ++visits;
+      EXPECT(before == older.find(key));
+      if (after == nullptr) model.erase(key);
+      else model[key] = *after;
+    });
+    EXPECT(visits <= edits);
+    expect_equal(map, model);
+  }
+}
+
 }  // namespace mesh::persistent_map_test

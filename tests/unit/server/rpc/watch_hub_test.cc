@@ -61,13 +61,21 @@ struct HubRig : StateObserver {
   void on_loaded(const State& state) override { hub->on_loaded(state.catalog()); }
 
   std::shared_ptr<Seen> subscribe(std::uint64_t index = 0, std::vector<model::TableHash> known = {}, bool writable = true) {
-    auto seen = std::make_shared<Seen>();
-    seen->writable = writable;
     model::WatchRequest request;
-    request.version = model::kWatchVersion;
-    request.node_id = "node-1";
     request.known_index = index;
     request.known_hashes = std::move(known);
+    return open(request, writable);
+  }
+  std::shared_ptr<Seen> subscribe_to(std::string_view service, bool writable = true) {
+    model::WatchRequest request;
+    request.topics = {model::Topic::service(service)};
+    return open(request, writable);
+  }
+  std::shared_ptr<Seen> open(model::WatchRequest request, bool writable = true) {
+    auto seen = std::make_shared<Seen>();
+    seen->writable = writable;
+    request.version = model::kWatchVersion;
+    request.node_id = "node-1";
     hub->subscribe(request, std::make_unique<net::RpcServerStream>(std::make_unique<SeenSink>(seen)));
     return seen;
   }
@@ -223,6 +231,78 @@ TEST_CASE("heartbeats tell the index while nothing changes") {
   REQUIRE(rig.loop.run_until([&] { return seen->messages.size() > before; }, seconds(20)));
   EXPECT(seen->at(before).kind == WatchKind::Heartbeat);
   EXPECT_EQ(seen->at(before).index, rig.applier.index);
+}
+
+TEST_CASE("auto turns subscriptions on above the threshold and off at half of it, only for agents with topics") {
+  HubRig rig;
+  rig.hub->set_limits({.subscriptions_threshold = 2});
+  const auto released = rig.subscribe();
+  const auto complete = rig.subscribe_to("web");
+  for (const char* node : {"a", "b", "c"}) rig.applier.run(registration(node, "db"));
+  EXPECT(!complete->end);  // an upgraded cluster has not opted in
+  rig.applier.run(model::ReplicationPutCommand{model::Replication::Auto});
+  EXPECT(complete->end.has_value());
+  const auto partial = rig.subscribe_to("web");
+  EXPECT_EQ(partial->at(partial->messages.size() - 1).topic_hashes.size(), 1);
+  model::DeregisterCommand removal;
+  for (const char* node : {"a", "b"}) {
+    EXPECT(!partial->end);
+    removal.node = node;
+    rig.applier.run(removal);
+  }
+  EXPECT(partial->end.has_value());
+  EXPECT(!released->end);
+}
+
+TEST_CASE("a partial replica hears of an unrelated index only when it asks") {
+  HubRig rig;
+  rig.applier.run(model::ReplicationPutCommand{model::Replication::Subscriptions});
+  rig.applier.run(registration("a", "db"));
+  const auto seen = rig.subscribe_to("web");
+  seen->messages.clear();
+  rig.applier.run(registration("a", "db", "db-2"));
+  rig.hub->announce(rig.applier.index + 1);
+  EXPECT(seen->messages.empty());
+  seen->observer->on_message(encode(model::WatchUpdate{{}, rig.applier.index}));
+  seen->observer->on_message(encode(model::WatchUpdate{{}, rig.applier.index + 1}));
+  EXPECT_EQ(seen->kinds(), Kinds{WatchKind::Heartbeat});
+  rig.applier.run(registration("a", "db", "db-3"));
+  EXPECT_EQ(seen->at(1).index, rig.applier.index);
+}
+
+TEST_CASE("an invalid update, or too many unread snapshots, ends the stream") {
+  HubRig rig;
+  rig.applier.run(model::ReplicationPutCommand{model::Replication::Subscriptions});
+  const auto invalid = rig.subscribe_to("web");
+  invalid->observer->on_message(encode(model::WatchUpdate{{model::Topic{"?"}}, 0}));
+  EXPECT(invalid->end->error().code == Code::Invalid);
+  const auto stalled = rig.subscribe_to("web", false);
+  for (std::size_t i = 0; i < WatchHub::kQueueSnapshotsMax; ++i)
+    stalled->observer->on_message(encode(model::WatchUpdate{{model::Topic::service("db")}, 0}));
+  EXPECT(stalled->end->error().code == Code::Overloaded);
+  EXPECT_EQ(rig.hub->subscribers(), 0);
+}
+
+TEST_CASE("snapshots yield to the loop between bursts") {
+  HubRig rig;
+  rig.hub->set_limits({.snapshot_burst_bytes = 1});
+  rig.applier.run(registration("a", "web"));
+  const auto first = rig.subscribe(), second = rig.subscribe();
+  EXPECT_EQ(first->messages.size() + second->messages.size(), 1);
+  EXPECT(rig.loop.run_until([&] { return first->messages.size() >= 4 && second->messages.size() >= 4; }, seconds(30)));
+}
+
+TEST_CASE("the agent in the server's process shares its rows, and keeps them if the server loses its state") {
+  HubRig rig;
+  const auto slot = std::make_shared<Monitor<model::Catalog>>();
+  rig.hub->share_with(slot);
+  model::WatchRequest request;
+  request.shares_catalog = true;
+  const auto seen = rig.open(request);
+  rig.applier.run(registration("a", "web"));
+  EXPECT_EQ(seen->kinds(), (Kinds{WatchKind::Heartbeat, WatchKind::Heartbeat}));
+  rig.hub->on_loaded({});
+  EXPECT(slot->read([](const model::Catalog& shared) { return shared.node_by_name("a"); }) == rig.applier.catalog().node_by_name("a"));
 }
 
 }  // namespace mesh::server::watch_hub_test
