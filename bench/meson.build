@@ -17,3 +17,5 @@ executable('traffic_bench', 'traffic_bench.cc',
   include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [agent])
 executable('state_memory', 'state_memory.cc',
   include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [server])
+executable('watch_load', 'watch_load.cc',
+  include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [agent])
