@@ -83,6 +83,7 @@ e2e_tests = {
   'quickstart': {'needs': needs_hosts},
   'reap': {'needs': ['root'], 'priority': 1},
   'reload': {},
+  'replication_setting': {'full': true},
   'restart_failures': {'script': 'restart', 'args': [build_root, 'failures'], 'needs': needs_bpf + ['[http]']},
   'restart_policy': {'script': 'restart', 'args': [build_root, 'policy'], 'needs': needs_bpf + ['[http]']},
   'restart_traffic': {'script': 'restart', 'args': [build_root, 'traffic'], 'needs': needs_bpf + ['[http]']},

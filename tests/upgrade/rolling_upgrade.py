@@ -18,6 +18,7 @@ from hosts import Load, failures_text  # noqa: E402
 from manager import Manager  # noqa: E402
 from mesh import ECHO, MeshHost, Programs, Servers, run_steps  # noqa: E402
 from mesh_api_features import MeshApiFeatures  # noqa: E402
+from replication_features import ReplicationFeatures  # noqa: E402
 from security_features import ECHO_PORT, SecurityFeatures  # noqa: E402
 
 SERVICES = f"""services:
@@ -53,10 +54,12 @@ class RollingUpgrade(Servers):
     def steps(self):
         features = SecurityFeatures(self)
         return [self.released_mesh, self.start_load, self.first_server,
+                ReplicationFeatures(self).subscriptions_need_upgraded_servers,
                 MeshApiFeatures(self).mesh_api_with_released_servers, self.other_servers,
                 self.first_agent, self.tls_versions, self.compare_data, *FleetFeatures(self).steps(),
                 MeshApiFeatures(self).remote_diagnostics_need_opt_in,
                 MeshApiFeatures(self).relay_with_released_agents,
+                ReplicationFeatures(self).subscriptions_with_released_agents,
                 *features.with_released_agents(), self.other_agents, self.compare_data, self.stop_load,
                 *features.after_the_upgrade(), self.restore_and_probe_with_released_agents]
 

@@ -38,6 +38,19 @@ model::Command lock() {
   return model::make_command(body);
 }
 
+TEST_CASE("an upgraded cluster has no settings row until the replication mode is changed") {
+  OldCluster cluster;
+  const model::ReplicationPutCommand opt_in{model::Replication::Auto};
+  cluster.run(model::LevelRaiseCommand{2});
+  EXPECT_FALSE(check_level(cluster.state(), model::make_command(opt_in)).ok());
+  cluster.run(model::LevelRaiseCommand{3});
+  EXPECT(check_level(cluster.state(), model::make_command(opt_in)).ok());
+  cluster.run(model::ReplicationPutCommand{model::Replication::Full});
+  EXPECT_EQ(cluster.state().catalog().table_hash(model::kTableSettings), 0);
+  cluster.run(opt_in);
+  EXPECT(cluster.state().catalog().settings().replication == model::Replication::Auto);
+}
+
 TEST_CASE("what not every server knows is refused until the level is raised, with what to do") {
   OldCluster cluster;
   EXPECT(check_level(cluster.state(), model::make_command(kv_command(model::KvOp::Set, "k"))).ok());
