@@ -3,7 +3,6 @@
 #include <optional>
 
 #include "agent/callers/host_view.h"
-#include "agent/dns/catalog_zone.h"
 #include "agent/ui/files.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
@@ -190,6 +189,7 @@ Status ApiLoop::open_http_socket(const model::Config& config) {
 Status ApiLoop::open_dns(const model::Config& config, std::uint64_t seed) {
   MESH_TRY(settings, dns_settings(config));
   dns_settings_ = std::move(settings);
+  lookups_ = std::make_unique<dns::ServerLookups>(loop(), *servers_, [this] { dns_->retry_waiting(); });
   dns_ = std::make_unique<dns::Server>(loop(), dns_settings_, dns::ServerOptions{.seed = seed, .metrics = &metrics_});
   if (config.ports.dns == model::kPortOff) return {};
   for (const std::string& address : config.dns_addresses()) {
@@ -253,17 +253,19 @@ void ApiLoop::publish(agent::AgentViewPtr view) {
 }
 
 void ApiLoop::show_zone() {
-  if (view_->replica_ready) dns_->set_zone(make_zone());
+  if (!view_->replica_ready) return;
+  dns_->set_zone(make_zone({view_->demand, [this](const auto& request) { return lookups_->find(request, view_->connected); }}));
 }
 
-std::shared_ptr<const dns::Zone> ApiLoop::make_zone() const {
-  return std::make_shared<dns::CatalogZone>(view_->catalog, dns::Viewpoint{api_->dns_rights(), view_->members, view_->made_at, dns_settings_.near});
+std::shared_ptr<const dns::Zone> ApiLoop::make_zone(dns::Sources sources) const {
+  return std::make_shared<dns::CatalogZone>(view_->catalog, dns::Viewpoint{api_->dns_rights(), view_->members, view_->made_at, dns_settings_.near},
+                                            std::move(sources));
 }
 
 ApiLoop::DnsState ApiLoop::dns_state() {
   const auto result = std::make_shared<Mailbox<DnsState>>(1);
   loop().post([this, result] {
-    (void)result->push({{dns_settings_, forwarder_}, dns_addresses_, view_->replica_ready ? make_zone() : nullptr});
+    (void)result->push({{dns_settings_, forwarder_}, dns_addresses_, view_->replica_ready ? make_zone({}) : nullptr});
   });
   std::vector<DnsState> states;
   (void)result->wait(states);
@@ -291,6 +293,7 @@ void ApiLoop::stop() {
   thread_.stop();
   follow_again_.reset();
   dns_.reset();
+  lookups_.reset();
   http_.reset();
   https_files_.reset();
   api_.reset();

@@ -9,7 +9,9 @@
 #include <vector>
 
 #include "agent/agent.h"
+#include "agent/dns/catalog_zone.h"
 #include "agent/dns/server.h"
+#include "agent/dns/server_lookups.h"
 #include "agent/http_api/api.h"
 #include "agent/rpc/server_client.h"
 #include "base/telemetry/metrics.h"
@@ -42,6 +44,8 @@ class ApiLoop {
   void stop();
 
   void publish(agent::AgentViewPtr view);
+  // See HttpApi::serve_reads. REQUIRES open(), before start().
+  [[nodiscard]] std::unique_ptr<net::RpcChannel> serve_reads(net::Loop& server_loop) { return api_->serve_reads(server_loop); }
 
   struct DnsConfig {
     dns::Settings settings;
@@ -78,7 +82,7 @@ class ApiLoop {
 
  private:
   void show_zone();
-  [[nodiscard]] std::shared_ptr<const dns::Zone> make_zone() const;
+  [[nodiscard]] std::shared_ptr<const dns::Zone> make_zone(dns::Sources sources) const;
   Status open_http(const model::Config& config);
   void show_http_metrics();
   Status open_http_socket(const model::Config& config);
@@ -99,6 +103,7 @@ class ApiLoop {
   std::unique_ptr<net::HandshakePool> handshakes_;  // null without HTTPS
   std::unique_ptr<HttpsFiles> https_files_;         // likewise
   std::unique_ptr<net::HttpOriginServer> http_;
+  std::unique_ptr<dns::ServerLookups> lookups_;
   std::unique_ptr<dns::Server> dns_;
   std::vector<net::Address> dns_addresses_;  // constant after open()
   dns::Settings dns_settings_;

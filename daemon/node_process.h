@@ -54,6 +54,7 @@ class NodeProcess {
   void suspect(std::string_view node_id) { agent_.suspect(node_id); }
 
   [[nodiscard]] Process& process() { return process_; }
+  [[nodiscard]] ApiLoop& api() { return agent_.api(); }
   [[nodiscard]] const model::Config& config() const { return config_; }
   [[nodiscard]] const agent::NodeRecord& record() const { return identity_->record; }
   [[nodiscard]] const agent::NodeIdentity& identity() const { return *identity_; }

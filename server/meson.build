@@ -21,6 +21,7 @@ server_lib = static_library('server',
   'backup/snapshot_duty.cc', 'backup/snapshot_folder.cc', 'consensus/snapshot_transfer.cc', 'state/state.cc',
   'fsm/state_machine.cc', 'state/transaction.cc', 'rpc/validate.cc', 'rpc/watch_hub.cc', 'rpc/watch_snapshot.cc', 'rpc/topic_router.cc', 'traffic/canary_duty.cc', 'traffic/canary_plan.cc', 'traffic/rate_duty.cc', 'traffic/flow_service.cc',
   'traffic/fair_traffic_table.cc', 'traffic/overview_service.cc', 'rpc/relay_service.cc',
+  'rpc/api_read_service.cc', 'rpc/lookup_index.cc', 'rpc/lookup_service.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h',
   dependencies: [base, model, net, gossip_driver, raft, storage, rate_shares])
 server = declare_dependency(link_with: server_lib, include_directories: root, dependencies: [base, model, net, gossip_driver, raft, storage, rate_shares])

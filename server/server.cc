@@ -9,6 +9,7 @@
 #include "net/rpc/rpc_tls.h"
 #include "server/auth/gateway_key_service.h"
 #include "server/bootstrap/create_cluster.h"
+#include "server/rpc/lookup_service.h"
 #include "server/rpc/relay_service.h"
 #include "server/state/levels.h"
 #include "server/state/members.h"
@@ -142,6 +143,7 @@ void Server::make_services(const ServerOptions& options) {
   add_service<FlowService>();
   add_service<OverviewService>();
   add_service<RelayService>();
+  add_service<LookupService>();
   add_service<RateDuty>();
   add_service<RolloutService>();
 }

@@ -68,6 +68,7 @@ e2e_tests = {
   'http_clients': {'needs': needs_bpf + ['[http]', 'npm'], 'full': true},
   'intention_default': {},
   'mesh_api': {},
+  'partial_reads': {'full': true},
   'ipv6': {'needs': needs_bpf + ['[http]']},
   'join': {},
   'members': {},

@@ -33,6 +33,7 @@ class Answering {
   Answering(const Query& query, Client client, const Settings& settings, Bytes& reply)
       : query_(query),
         settings_(settings),
+        reply_(reply),
         recursion_(settings.recursion == Recursion::Everybody || (settings.recursion == Recursion::ThisHost && client.loopback)),
         writer_(reply, size_limit(query, client, settings), query.edns.has_value()) {
     writer_.question(query.question);
@@ -65,12 +66,21 @@ class Answering {
     bool truncated = false;
     Lookup lookup{query_.question, location, zone, settings_, rng, writer_, kQuestionName, 0, truncated};
     const Found found = resolve(lookup);
+    if (const Miss miss = zone.take_miss(); miss != Miss::None) return not_loaded(location, miss);
     if (found == Found::NoName && place_ == Place::Reverse && !is_mesh_address(location.address)) return outside();
     authoritative_ = true;
     if (writer_.records() == 0 && !truncated) add_negative_soa(lookup);
     truncated_ = truncated;
     return finish(found == Found::NoName ? Rcode::NxDomain : Rcode::NoError,
                   place_ == Place::OtherDatacenter ? Note::OtherDatacenter : Note::None);
+  }
+
+  // Reverse lookups of other networks' addresses keep working without a server.
+  Outcome not_loaded(const Location& location, Miss miss) {
+    write_failure(query_, Rcode::ServFail, recursion_, reply_);
+    const bool forward = place_ == Place::Reverse && !is_mesh_address(location.address) && recursion_ && query_.header.recursion_desired();
+    const Step step = miss == Miss::Loading ? Step::Wait : forward ? Step::Forward : Step::Reply;
+    return {.step = step, .rcode = Rcode::ServFail, .note = Note::NotLoaded, .place = place_};
   }
 
   // 127.128.0.0/10: ours on every host, so that no question about it leaves this one.
@@ -90,6 +100,7 @@ class Answering {
 
   const Query& query_;
   const Settings& settings_;
+  Bytes& reply_;
   const bool recursion_;  // for this client
   Writer writer_;
   Place place_ = Place::Outside;
@@ -107,6 +118,7 @@ std::string_view note_text(Note note) {
     case Note::OtherDatacenter: return "unknown datacenter";
     case Note::OutsideDomain: return "outside of the domain and no recursion";
     case Note::NoCatalog: return "no catalog yet";
+    case Note::NotLoaded: return "not loaded";
   }
   return "none";
 }

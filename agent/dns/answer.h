@@ -30,6 +30,7 @@ enum class Step : std::uint8_t {
   Reply,    // send `reply`
   Silence,  // send nothing
   Forward,  // ask a recursor; `reply` is empty
+  Wait,     // try again when the zone has more rows; `reply` is the SERVFAIL to send otherwise
 };
 
 // Why the answer is not an ordinary one; for the log and for metrics.
@@ -40,6 +41,7 @@ enum class Note : std::uint8_t {
   OtherDatacenter,
   OutsideDomain,    // REFUSED: no recursors, none for this client, or recursion not desired
   NoCatalog,        // SERVFAIL: no version of the catalog yet
+  NotLoaded,        // a partial catalog lacks the rows, so NXDOMAIN would be a guess
 };
 [[nodiscard]] std::string_view note_text(Note note);
 

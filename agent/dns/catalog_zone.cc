@@ -33,8 +33,48 @@ std::optional<Duration> CatalogZone::instances(const Asked& asked, std::vector<I
   const auto [known, is_new] = services_.try_emplace(model::fold_name(asked.name));
   if (is_new) find_instances(asked, known->second);
   out.insert(out.end(), known->second.begin(), known->second.end());
-  if (known->second.empty()) services_.erase(known);  // there is no end of such names
+  if (known->second.empty() || (is_new && miss_ != Miss::None)) services_.erase(known);  // there is no end of such names
   return std::nullopt;
+}
+
+Miss CatalogZone::take_miss() const {
+  looked_up_ = nullptr;
+  return std::exchange(miss_, Miss::None);
+}
+
+void CatalogZone::require(const model::Topic& topic) const {
+  if (sources_.demand != nullptr) sources_.demand->use(topic);
+  if (!catalog_.holds(topic)) miss_ = std::max(miss_, sources_.demand != nullptr ? Miss::Loading : Miss::Unavailable);
+}
+
+const model::Catalog& CatalogZone::rows_for(const model::LookupRequest& request) const {
+  if (!catalog_.is_partial()) return catalog_;
+  const LookupResult result = sources_.look_up ? sources_.look_up(request) : LookupResult{};
+  miss_ = std::max(miss_, result.miss);
+  looked_up_ = result.rows;
+  return result.rows != nullptr ? *result.rows : catalog_;
+}
+
+std::vector<model::InstanceView> CatalogZone::listed_instances(const Asked& asked) const {
+  if (asked.listing == Listing::Service) {
+    if (may_read(model::AclResource::Service, asked.name)) require(model::Topic::service(asked.name));
+    return model::listed_instances_of(catalog_, asked.name);
+  }
+  if (asked.listing == Listing::Connect) return rows_for({{}, model::fold_name(asked.name), {}}).connect_instances_of(asked.name);
+  const model::Catalog& gateways = rows_for({{}, {}, model::fold_name(asked.name)});
+  if (&gateways == &catalog_) return model::ingress_instances_of(catalog_, asked.name);
+  std::vector<model::InstanceView> views;
+  for (const model::ServiceSummary& gateway : gateways.services()) std::ranges::move(gateways.instances_of(gateway.name), std::back_inserter(views));
+  return views;
+}
+
+std::vector<model::InstanceView> CatalogZone::queried_instances(const model::PreparedQuery& query) const {
+  const model::ServiceQuery& selection = query.selection;
+  model::Rights rights = model::query_rights(catalog_, query, viewpoint_.now).value_or(viewpoint_.rights);
+  if (const auto origin = agent::near_topic(viewpoint_.members, selection.near, catalog_, rights)) require(*origin);
+  if (selection.connect) return model::select_instances(rows_for({{}, model::fold_name(selection.service), {}}), selection, rights);
+  if (rights.allows(to_read(model::AclResource::Service, selection.service))) require(model::Topic::service(selection.service));
+  return model::select_instances(catalog_, selection, rights);
 }
 
 std::optional<Duration> CatalogZone::find_instances(const Asked& asked, std::vector<Instance>& out) const {
@@ -42,13 +82,10 @@ std::optional<Duration> CatalogZone::find_instances(const Asked& asked, std::vec
   std::string near = viewpoint_.near ? "_agent" : "";
   std::optional<Duration> ttl;
   if (asked.listing != Listing::Query) {
-    views = asked.listing == Listing::Service   ? model::listed_instances_of(catalog_, asked.name)
-            : asked.listing == Listing::Connect ? catalog_.connect_instances_of(asked.name)
-                                                : model::ingress_instances_of(catalog_, asked.name);
+    views = listed_instances(asked);
     std::erase_if(views, [this](const auto& view) { return !may_read(model::AclResource::Service, view.instance->name) || !may_read(model::AclResource::Node, view.node->name); });
   } else if (const auto query = model::find_query(catalog_, asked.name); query.ok()) {
-    model::Rights rights = viewpoint_.rights;
-    views = model::run_query(catalog_, *query, rights, viewpoint_.now);
+    views = queried_instances(*query);
     if (!query->selection.near.empty()) near = query->selection.near;
     ttl = parse_duration(query->dns.ttl);
   }
@@ -74,8 +111,19 @@ const agent::Nearness& CatalogZone::nearness(const std::string& near) const {
   return nearness_->second;
 }
 
+// A node's row is current whichever topic brought it.
+void CatalogZone::use_node(std::string_view name) const {
+  const model::Node* row = catalog_.node_by_name(name);
+  if ((row != nullptr && !used_.insert(row).second) || !may_read(model::AclResource::Node, name)) return;
+  const std::string_view id = catalog_.node_id_of(name);
+  if (!model::same_name(catalog_.node_name_of(id), name)) return;
+  if (row == nullptr) require(model::Topic::node(id));
+  else if (sources_.demand != nullptr) sources_.demand->use(model::Topic::node(id));
+}
+
 std::optional<Node> CatalogZone::node(std::string_view name) const {
   const model::Node* node = catalog_.node_by_name(name);
+  if (node == nullptr && looked_up_ != nullptr) node = looked_up_->node_by_name(name);
   if (node == nullptr || !may_read(model::AclResource::Node, name)) return std::nullopt;
   return Node{node->name, node->address, &node->meta};
 }
@@ -83,6 +131,9 @@ std::optional<Node> CatalogZone::node(std::string_view name) const {
 std::optional<std::string_view> CatalogZone::mesh_address(std::string_view service) const {
   const model::Name* name = catalog_.mesh_name(service);
   if (name == nullptr) return std::nullopt;
+  // A connection usually follows, for which the proxy needs the instances.
+  if (sources_.demand != nullptr && used_.insert(name).second && may_read(model::AclResource::Service, service))
+    sources_.demand->use(model::Topic::service(service));
   return name->address;
 }
 
@@ -93,22 +144,29 @@ void CatalogZone::names_of(std::string_view address, std::vector<std::string>& o
       return;
     }
   }
-  const auto [first, last] = reverse_names().equal_range(address);
-  for (auto each = first; each != last; ++each) out.push_back(each->second);
+  const auto add_from = [&](const Names& names) {
+    const auto [first, last] = names.equal_range(address);
+    for (auto each = first; each != last; ++each) out.push_back(each->second);
+  };
+  const model::Catalog& rows = rows_for({std::string(address), {}, {}});
+  if (&rows != &catalog_) return add_from(reverse_names(rows));
+  if (miss_ == Miss::Loading) return;
+  if (!reverse_names_) reverse_names_ = reverse_names(catalog_);
+  add_from(*reverse_names_);
+  if (!out.empty()) miss_ = Miss::None;  // without a server, the names in loaded topics still resolve
 }
 
 // Addresses of nodes and own addresses of instances; about a microsecond per node, once per version that is asked.
-const CatalogZone::Names& CatalogZone::reverse_names() const {
-  if (reverse_names_) return *reverse_names_;
+CatalogZone::Names CatalogZone::reverse_names(const model::Catalog& rows) const {
   Names names;
-  for (const model::Node* node : catalog_.nodes()) {
+  for (const model::Node* node : rows.nodes()) {
     if (!may_read(model::AclResource::Node, node->name)) continue;
     names.emplace(node->address, node->name + ".node." + node->datacenter);
-    for (const model::ServiceInstance* instance : catalog_.instances_on(node->id.text())) {
+    for (const model::ServiceInstance* instance : rows.instances_on(node->id.text())) {
       if (!instance->address.empty() && may_read(model::AclResource::Service, instance->name)) names.emplace(instance->address, instance->name + ".service");
     }
   }
-  return reverse_names_.emplace(std::move(names));
+  return names;
 }
 
 }  // namespace mesh::dns

@@ -105,6 +105,7 @@ Found resolve_apex(Lookup& lookup) {
 }
 
 Found resolve_node(Lookup& lookup) {
+  lookup.zone.use_node(lookup.location.name);
   const auto node = lookup.zone.node(lookup.location.name);
   if (!node) return Found::NoName;
   const std::uint32_t ttl_s = ttl_seconds(lookup.settings.node_ttl);

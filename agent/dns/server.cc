@@ -7,6 +7,7 @@
 
 #include "agent/dns/alias.h"
 #include "agent/dns/tcp_session.h"
+#include "agent/state/demand.h"
 #include "base/telemetry/log.h"
 #include "net/socket/kept_sockets.h"
 #include "net/loop/loop.h"
@@ -160,12 +161,14 @@ void Server::stop_listening() {
 void Server::on_datagram(const std::shared_ptr<net::UdpSocket>& socket, const net::Address& from, ByteView packet) {
   counters_.udp_queries.add();
   const Client client{.tcp = false, .loopback = from.ip.is_loopback()};
-  switch (answer_packet(packet, client)) {
+  const Step step = answer_packet(packet, client);
+  switch (step) {
     case Step::Reply: (void)socket->send(from, reply_); return;
     case Step::Silence: return;
+    case Step::Wait:
     case Step::Forward: break;
   }
-  forward(packet, false, [weak = std::weak_ptr(socket), from](Bytes reply) {
+  answer_later(step, packet, client, [weak = std::weak_ptr(socket), from](Bytes reply) {
     if (const auto open = weak.lock()) (void)open->send(from, reply);
   });
 }
@@ -191,9 +194,35 @@ void Server::remove(TcpSession* session) {
 
 Step Server::answer_packet(ByteView packet, Client client) {
   if (client.tcp) counters_.tcp_queries.add();
-  const Outcome outcome = answer(packet, client, zone_.get(), *settings_, rng_, reply_);
+  return resolve_packet(packet, client, waiting_.size() < kWaitingQueriesMax);
+}
+
+Step Server::resolve_packet(ByteView packet, Client client, bool may_wait) {
+  Outcome outcome = answer(packet, client, zone_.get(), *settings_, rng_, reply_);
+  if (outcome.step == Step::Wait && may_wait) return Step::Wait;
+  if (outcome.step == Step::Wait) outcome.step = Step::Reply;
+  not_loaded_ = outcome.note == Note::NotLoaded;
   count(outcome);
   return outcome.step == Step::Reply && outside_alias(reply_, *settings_) ? Step::Forward : outcome.step;
+}
+
+void Server::answer_later(Step step, ByteView packet, Client client, UniqueFunction<void(Bytes)> on_reply) {
+  if (step == Step::Forward) return forward(packet, client.tcp, std::move(on_reply));
+  waiting_.push_back({Bytes(packet), client, loop_.now() + agent::kTopicLoadTimeout, std::move(on_reply)});
+  retry_.start_at(std::min(retry_.deadline(), waiting_.back().deadline));
+}
+
+// A reply may make its TCP connection read and append further queries.
+void Server::answer_waiting() {
+  // Expires queries in batches, so that a flood of them does not cause a pass every millisecond.
+  const MonoTime expired = loop_.now() + milliseconds(50);
+  for (auto query = waiting_.begin(); query != waiting_.end();) {
+    const Step step = resolve_packet(query->packet, query->client, query->deadline > expired);
+    if (step == Step::Forward) forward(query->packet, query->client.tcp, std::move(query->on_reply));
+    if (step == Step::Reply) query->on_reply(reply_);
+    query = step == Step::Wait ? std::next(query) : waiting_.erase(query);
+  }
+  retry_.start_at(waiting_.empty() ? kNever : waiting_.front().deadline);
 }
 
 void Server::forward(ByteView packet, bool over_tcp, UniqueFunction<void(Bytes)> on_reply) {
@@ -203,8 +232,9 @@ void Server::forward(ByteView packet, bool over_tcp, UniqueFunction<void(Bytes)>
       on_reply(std::move(reply));
     });
   }
-  forwarder_->ask(packet, over_tcp, [query = Bytes(packet), on_reply = std::move(on_reply)](Result<Bytes> reply) mutable {
-    if (!reply.ok()) {
+  forwarder_->ask(packet, over_tcp, [query = Bytes(packet), unsure = not_loaded_, on_reply = std::move(on_reply)](Result<Bytes> reply) mutable {
+    // The name may be in the catalog, so only a positive response is passed on.
+    if (!reply.ok() || (unsure && Reader(*reply).header().value_or(Header{}).answer_count == 0)) {
       Bytes failure;
       write_failure(parse_query(query), Rcode::ServFail, true, failure);
       reply = std::move(failure);

@@ -11,6 +11,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <list>
 #include <map>
 #include <memory>
 #include <vector>
@@ -27,6 +28,7 @@
 #include "base/rng.h"
 #include "base/time.h"
 #include "net/address.h"
+#include "net/loop/timer.h"
 #include "net/socket/namespace_sockets.h"
 
 namespace mesh::net {
@@ -43,6 +45,7 @@ inline constexpr std::size_t kContainerTcpConnectionsMax = 128;  // of those, sh
 inline constexpr std::size_t kTcpQueryBytesMax = 4096;       // a longer one ends the connection
 inline constexpr std::size_t kTcpForwardsMax = 32;           // per connection; then it is not read
 inline constexpr Duration kTcpIdleMax = seconds(10);         // without a complete query
+inline constexpr std::size_t kWaitingQueriesMax = 1024;      // for rows of a partial catalog; more get SERVFAIL
 
 class TcpSession;
 
@@ -79,7 +82,14 @@ class Server {
   using ContainerSockets = std::map<net::SharedFd, net::SharedFd>;
   void set_container_sockets(const ContainerSockets& sockets);
 
-  void set_zone(std::shared_ptr<const Zone> zone) { zone_ = std::move(zone); }
+  void set_zone(std::shared_ptr<const Zone> zone) {
+    zone_ = std::move(zone);
+    retry_waiting();
+  }
+  // Call this when the zone may have the rows that it missed.
+  void retry_waiting() {
+    if (!waiting_.empty()) retry_.start_after({});
+  }
   // `settings.recursion` is replaced by what the forwarder's options say. A recursor at an address of this server is refused
   // with Invalid, nothing changes then; so call it after listen(). Questions in flight at the old recursors are dropped.
   Status configure(const Settings& settings, const ForwarderOptions& forwarder);
@@ -96,6 +106,12 @@ class Server {
   struct Listener {
     std::shared_ptr<net::UdpSocket> udp;
     std::unique_ptr<net::StreamListener> tcp;
+  };
+  struct WaitingQuery {
+    Bytes packet;
+    Client client;
+    MonoTime deadline;
+    UniqueFunction<void(Bytes)> on_reply;
   };
   struct Counters {
     Counter udp_queries;
@@ -115,6 +131,10 @@ class Server {
   void remove(TcpSession* session);
   // The answer in reply_ (Step::Reply), or the step to take.
   Step answer_packet(ByteView packet, Client client);
+  Step resolve_packet(ByteView packet, Client client, bool may_wait);
+  // REQUIRES that answer_packet() has just returned `step`, which is Forward or Wait.
+  void answer_later(Step step, ByteView packet, Client client, UniqueFunction<void(Bytes)> on_reply);
+  void answer_waiting();
   // on_reply gets bytes in any case: a failure to ask becomes SERVFAIL.
   // REQUIRES that answer_packet() has just said Step::Forward of it.
   void forward(ByteView packet, bool over_tcp, UniqueFunction<void(Bytes)> on_reply);
@@ -127,12 +147,15 @@ class Server {
   MetricRegistry* metrics_;
   Counters counters_;
   Bytes reply_;
+  bool not_loaded_ = false;  // the note of reply_
   std::vector<Listener> listeners_;
   std::map<net::SharedFd, Listener> containers_;  // by UDP socket
   FairQuota container_quota_{kContainerTcpConnectionsMax};
   std::optional<std::size_t> steered_;  // which of them
   std::map<TcpSession*, std::unique_ptr<TcpSession>> sessions_;
   std::unique_ptr<Forwarder> forwarder_;
+  std::list<WaitingQuery> waiting_;  // oldest first
+  net::Timer retry_{loop_, [this] { answer_waiting(); }};
 };
 
 }  // namespace mesh::dns

@@ -52,13 +52,15 @@ bool TcpSession::take_queries() {
 
 void TcpSession::answer(ByteView packet) {
   const Client client{.tcp = true, .loopback = is_loopback(stream_->remote())};
-  switch (server_.answer_packet(packet, client)) {
+  const Step step = server_.answer_packet(packet, client);
+  switch (step) {
     case Step::Reply: return send(server_.reply_);
     case Step::Silence: return;
+    case Step::Wait:
     case Step::Forward: break;
   }
   ++forwards_;
-  server_.forward(packet, true, [self = self_](Bytes reply) {
+  server_.answer_later(step, packet, client, [self = self_](Bytes reply) {
     if (*self != nullptr) (*self)->forwarded(reply);
   });
 }

@@ -47,6 +47,9 @@ struct Node {
   const std::map<std::string, std::string>* meta = nullptr;  // never null
 };
 
+// Whether a result is incomplete because a partial catalog lacks rows.
+enum class Miss : std::uint8_t { None, Loading, Unavailable };
+
 class Zone {
  public:
   virtual ~Zone() = default;
@@ -61,6 +64,11 @@ class Zone {
   // Appends the names that an address stands for, each relative to the domain ("a.node.dc1", "web.service", "web").
   // `address` is in the usual text form (RFC 5952 for IPv6).
   virtual void names_of(std::string_view address, std::vector<std::string>& out) const = 0;
+
+  // Comes before node() if the question is about that node.
+  virtual void use_node(std::string_view /*name*/) const {}
+  // The worst miss of the calls since the previous take_miss().
+  [[nodiscard]] virtual Miss take_miss() const { return Miss::None; }
 };
 
 }  // namespace mesh::dns

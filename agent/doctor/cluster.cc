@@ -48,7 +48,7 @@ Findings failed_member_findings(const AgentView& view) {
   if (view.members == nullptr) return out;
   std::size_t failed = 0;
   for (const Member& member : *view.members) {
-    if (member.status != MemberStatus::Failed || view.catalog.node(member.node_id) == nullptr) continue;
+    if (member.status != MemberStatus::Failed || view.catalog.node_name_of(member.node_id).empty()) continue;
     if ((member.server && !view.leader.empty()) || ++failed > kFailedPeersListedMax) continue;
     out.push_back(warning({"peers", fmt::format("{} ({})", member.name, member.address)},
                           "marked as failed: its agent does not respond to gossip",
@@ -71,7 +71,9 @@ std::vector<PeerReachability> select_peers(const AgentView& view, Rng& rng) {
     members.push_back(&member);
     std::swap(members.back(), members[rng.below(members.size())]);
   }
-  std::partition(members.begin(), members.end(), [](const Member* member) { return member->server; });
+  const auto agents = std::partition(members.begin(), members.end(), [](const Member* member) { return member->server; });
+  // A partial catalog knows the mesh ports only of the hosts whose services this one uses, so those go first.
+  std::partition(agents, members.end(), [&view](const Member* member) { return view.catalog.node(member->node_id) != nullptr; });
   members.resize(std::min(members.size(), kTestedPeersMax));
   std::vector<PeerReachability> peers;
   for (const Member* member : members) {

@@ -155,7 +155,7 @@ model::Rights rights_of(const AgentView& view, const Bearer& bearer) {
 
 void log_refusal(const model::Rights& rights, const Bearer& bearer) {
   if (rights.refusal().empty()) return;
-  const std::string from = bearer.from.is_unix() ? "the unix socket" : bearer.from.to_string();
+  const std::string from = !bearer.origin.empty() ? "node " + bearer.origin : bearer.from.is_unix() ? "the unix socket" : bearer.from.to_string();
   if (rights.refused()) LOG_INFO("request refused", {"from", from}, {"why", rights.refusal()});
   else LOG_INFO("request would be refused", {"from", from}, {"why", rights.refusal()});
 }

@@ -30,6 +30,7 @@ struct ApiCaller {
   std::string client{};        // net::HttpPeer::client
   std::string session{};       // the UI session token that the request carried
   std::string origin_node{};   // set for a request relayed from another node
+  std::optional<Bearer> writer{};  // for a forwarded read: server_side_bearer() on the original agent
 };
 
 // What a route needs. Rows: it shows those that the caller may read. Named: its handler, or the servers, ask for what it names.

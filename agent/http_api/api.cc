@@ -56,6 +56,24 @@ bool must_be_known(const Route& route, const model::Catalog& catalog) {
   return catalog.acl_mode() == model::AclMode::Deny || (by_rule && !catalog.cluster()->bootstrap_open);
 }
 
+class ExchangeResponder final : public Responder {
+ public:
+  ExchangeResponder(ApiParts& parts, std::string client_name, std::unique_ptr<net::HttpExchange> exchange)
+      : Responder(std::move(client_name)), parts_(parts), exchange_(std::move(exchange)) {}
+
+  void reply(net::HttpResponse response) override { exchange_->reply(std::move(response)); }
+  void send(net::HttpResponse headers, const net::SharedBytes& body) override {
+    send_body(parts_.loop, parts_.responses, std::move(exchange_), std::move(headers), body);
+  }
+  void forward(const Route& route, const Target& target, Duration wait) override {
+    parts_.forwarder->forward({&route, target, client(), std::move(exchange_), wait});
+  }
+
+ private:
+  ApiParts& parts_;
+  std::unique_ptr<net::HttpExchange> exchange_;
+};
+
 }  // namespace
 
 HttpApi::HttpApi(net::Loop& loop, AgentControl& control, ServerClient& servers, Rng rng, ApiOptions options)
@@ -64,6 +82,8 @@ HttpApi::HttpApi(net::Loop& loop, AgentControl& control, ServerClient& servers, 
       static_routes_(parts_.access.ui.is_enabled() ? options.static_files : std::span<const StaticFile>()),
       reads_(loop, servers, std::move(rng), options.metrics) {
   parts_.mesh = &mesh_;
+  parts_.forwarder = &forwarder_;
+  reads_.render_with(mesh_.listings, mesh_.services);
   if (options.metrics == nullptr) return;
   requests_ = options.metrics->counter({.name = "meshd_http_requests_total", .help = "Requests to the HTTP API."});
   refusals_ = options.metrics->counters({.name = "meshd_http_refusals_total",
@@ -71,8 +91,16 @@ HttpApi::HttpApi(net::Loop& loop, AgentControl& control, ServerClient& servers, 
                                          .labels = {"status"}});
 }
 
+std::unique_ptr<net::RpcChannel> HttpApi::serve_reads(net::Loop& server_loop) {
+  read_server_ = std::make_unique<ReadServer>(parts_, reads_);
+  read_server_->on_view(view_);
+  return read_server_->connect(server_loop);
+}
+
 void HttpApi::publish(AgentViewPtr view) {
   view_ = std::move(view);
+  if (read_server_ != nullptr) read_server_->on_view(view_);
+  forwarder_.on_view(view_);
   reads_.on_view(view_);
   parts_.catch_up.on_view(view_);
   parts_.leaves.on_view(view_);
@@ -164,24 +192,39 @@ void HttpApi::route(Request request) {
     const auto need = need_of(route.access, view_->local.node().name);
     if (!need || call->permits(*need)) (*handler)(std::move(call));
   } else if (route.blocking()) {
-    net::HttpExchange& open = *request.exchange;  // lives as long as the read waits
-    const auto id = reads_.start(route, std::move(request.target), view_, [exchange = std::move(request.exchange)](net::HttpResponse response) {
-      exchange->reply(std::move(response));
-    });
-    if (id) open.set_on_closed([this, id] { reads_.cancel(*id); });
+    read_shared({&route, std::move(request.target), std::move(request.caller.client), std::move(request.exchange)});
   } else {
-    read_own(request);
+    read_own(std::move(request));
   }
 }
 
-void HttpApi::read_own(const Request& request) const {
+void HttpApi::read_shared(ReadForwarder::Read read) {
+  net::HttpExchange& open = *read.exchange;  // lives as long as the read waits
+  const auto id = reads_.start(*read.route, std::move(read.target), view_,
+                               std::make_unique<ExchangeResponder>(parts_, std::move(read.client), std::move(read.exchange)));
+  if (id) open.set_on_closed([this, id] { reads_.cancel(*id); });
+}
+
+void HttpApi::read_own(Request request) {
   Reading reading(*view_, request.target, 0);
+  reading.allow_deferring();
   const Status status = request.route->read(reading);
-  if (!status.ok()) return request.exchange->reply(error_response(status.error()));
-  net::HttpResponse response = json_response(reading.take_body(), request.target);
-  add_policy_header(response, view_->catalog);
-  add_filtered_header(response, reading.filtered(), request.target.bearer);
-  request.exchange->reply(std::move(response));
+  const net::HttpExchange& open = *request.exchange;  // lives as long as `done`
+  auto done = [this, bearer = request.target.bearer, exchange = std::move(request.exchange)](const Result<Rendered>& rendered) mutable {
+    if (!rendered.ok()) return exchange->reply(error_response(rendered.error()));
+    if (rendered->need != ReadNeed::None)
+      return exchange->reply(error_response(error(Code::Unavailable, "this agent has only a partial catalog; query a server")));
+    net::HttpResponse response = json_response({}, {});
+    add_policy_header(response, view_->catalog);
+    add_filtered_header(response, rendered->filtered, bearer);
+    send_body(parts_.loop, parts_.responses, std::move(exchange), std::move(response), rendered->body);
+  };
+  if (!status.ok()) return done(status.error());
+  if (reading.need() == ReadNeed::Thread)
+    return mesh_.listings.add(*request.route, request.target, view_, {request.caller.client, [&open] { return open.connected(); }, std::move(done)});
+  Rendered rendered = reading.outcome();
+  rendered.body = net::share(reading.take_response_body());
+  done(rendered);
 }
 
 void HttpApi::reload_tokens(const model::AgentTokens& before, const model::AgentTokens& after) {
@@ -190,7 +233,9 @@ void HttpApi::reload_tokens(const model::AgentTokens& before, const model::Agent
     if (before.*token != after.*token) parts_.access.tokens.*token = after.*token;
   if (before.for_anybody == after.for_anybody) return;
   // Blocking queries and streams would otherwise keep the permissions of the previous token.
-  reads_.finish_all("the agent's default token changed; retry the request");
+  constexpr std::string_view kReason = "the agent's default token changed; retry the request";
+  reads_.finish_all(kReason);
+  forwarder_.fail_waiting(kReason);
   parts_.taps.end_all();
   parts_.samples.end_all();
 }

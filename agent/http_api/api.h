@@ -13,6 +13,8 @@
 #include "agent/http_api/call.h"
 #include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/mesh/relay_target.h"
+#include "agent/http_api/remote/read_forwarder.h"
+#include "agent/http_api/remote/read_server.h"
 #include "agent/http_api/shared_reads.h"
 #include "agent/http_api/static_files.h"
 #include "base/telemetry/metrics.h"
@@ -37,10 +39,14 @@ class HttpApi final : public net::HttpHandler {
   void publish(AgentViewPtr view);
   // Serves requests relayed from other nodes, or denies them unless `enabled`. Call it before publish().
   void listen_for_relays(bool enabled) { relay_target_ = std::make_unique<RelayTarget>(parts_, audit_, enabled); }
+  // Serves the reads that other agents forward, through a channel for the server's loop. Call it once.
+  [[nodiscard]] std::unique_ptr<net::RpcChannel> serve_reads(net::Loop& server_loop);
   void set_ui_url(std::string url) { parts_.access.ui_url = std::move(url); }
   // Before HttpOriginServer::stop(): lets go of whoever waits, so that the drain need not wait for them.
   void release_waiting() {
+    read_server_.reset();
     reads_.finish_all();
+    forwarder_.fail_waiting("the agent is stopping");
     parts_.taps.end_all();
     parts_.samples.end_all();
     mesh_.relays.end_all();
@@ -71,7 +77,8 @@ class HttpApi final : public net::HttpHandler {
   void identify(Request request);
   void on_token(Request request, const Result<model::TokenCheckResponse>& known);
   void route(Request request);
-  void read_own(const Request& request) const;
+  void read_shared(ReadForwarder::Read read);
+  void read_own(Request request);
 
   ApiParts parts_;
   AuditLog audit_;
@@ -82,6 +89,8 @@ class HttpApi final : public net::HttpHandler {
   CounterFamily refusals_;
   MeshParts mesh_{parts_.loop};
   std::unique_ptr<RelayTarget> relay_target_;
+  ReadForwarder forwarder_{parts_, [this](ReadForwarder::Read read) { read_shared(std::move(read)); }};
+  std::unique_ptr<ReadServer> read_server_;  // null except in a server process
 };
 
 }  // namespace mesh::agent

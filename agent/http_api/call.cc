@@ -102,8 +102,25 @@ MonoTime Call::deadline(Duration from_now) const { return std::min(parts_.loop.n
 void Call::reply(net::HttpResponse response) {
   CHECK(exchange_ != nullptr, "a call answered twice");
   add_policy_header(response, view_->catalog);
-  exchange_->reply(std::move(response));
+  responder_ != nullptr ? responder_->reply(std::move(response)) : exchange_->reply(std::move(response));
   exchange_.reset();
+}
+
+void Call::send(net::HttpResponse headers, net::SharedBytes body) {
+  CHECK(exchange_ != nullptr, "a call answered twice");
+  add_policy_header(headers, view_->catalog);
+  if (responder_ == nullptr) return send_body(parts_.loop, parts_.responses, take_exchange(), std::move(headers), std::move(body));
+  responder_->send(std::move(headers), body);
+  exchange_.reset();
+}
+
+void with_topics(std::unique_ptr<Call> call, model::TopicSet topics, UniqueFunction<void(std::unique_ptr<Call>)> then) {
+  CatchUp& catch_up = call->parts().catch_up;
+  catch_up.load(std::move(topics), [call = std::move(call), then = std::move(then)](const Result<AgentViewPtr>& view) mutable {
+    if (!view.ok()) return call->fail(view.error());
+    call->set_view(*view);
+    then(std::move(call));
+  });
 }
 
 bool Call::refuse_if_full(std::size_t body_bytes) {
@@ -131,6 +148,24 @@ Error with_level_hint(const Call& call, std::uint32_t level, const Error& failur
   return error(Code::Unsupported, "this needs command level {}; upgrade every server first (see 'meshctl cluster status')", level);
 }
 
+bool names_nodes(const model::TxnCommand& txn) {
+  return std::ranges::any_of(txn.ops, [](const model::TxnOp& op) { return op.row.node.has_value(); });
+}
+bool names_nodes(const model::KvReadRequest& request) { return names_nodes(request.txn); }
+bool names_nodes(const model::Command& command) {
+  return command.registration || command.deregistration || command.check_update || (command.txn && names_nodes(*command.txn));
+}
+
+// The servers repeat this check with the same token. It is left to them if it depends on rows that a partial
+// catalog may lack. In the mode migrating it still runs, to log what would be denied.
+template <class Request>
+Status check_permissions(Call& call, const Request& request) {
+  const model::Catalog& catalog = call.view().catalog;
+  if (!catalog.is_partial() || !names_nodes(request)) return model::permit(call.rights(), catalog, request);
+  if (catalog.acl_mode() == model::AclMode::Migrating) (void)model::permit(call.rights(), catalog, request);
+  return {};
+}
+
 // A leader of release 0.1 would skip these cas fields and write unconditionally.
 Status check_cas_level(const model::Catalog& catalog, const model::Command& command) {
   const auto any_cas = [](const auto&... body) { return ((body && body->cas) || ...); };
@@ -147,7 +182,7 @@ Status check_cas_level(const model::Catalog& catalog, const model::Command& comm
 
 void apply_then(std::unique_ptr<Call> call, model::Command command, Then then) {
   if (const Status here = call->check_datacenter(); !here.ok()) return call->fail(here.error());
-  if (const Status may = model::permit(call->rights(), call->view().catalog, command); !may.ok()) return call->fail(may.error());
+  if (const Status may = check_permissions(*call, command); !may.ok()) return call->fail(may.error());
   if (const Status known = check_cas_level(call->view().catalog, command); !known.ok())
     return call->fail(known.error());
   if (!command.kv && command.by.empty()) command.by = user_of(*call);
@@ -192,7 +227,11 @@ Result<model::KvReadRequest> stored_request(const Call& call) {
 }
 
 void read_stored(std::unique_ptr<Call> call, model::KvReadRequest request, void (*answer)(Call&, model::KvReadResponse)) {
-  if (const Status may = model::permit(call->rights(), call->view().catalog, request); !may.ok()) return call->fail(may.error());
+  read_stored_then(std::move(call), std::move(request), [answer](std::unique_ptr<Call> done, model::KvReadResponse response) { answer(*done, std::move(response)); });
+}
+
+void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest request, ThenStored then) {
+  if (const Status may = check_permissions(*call, request); !may.ok()) return call->fail(may.error());
   const MonoTime deadline = call->deadline(request.min_index != 0 ? request.wait + request.wait / 16 + kBlockingSlack : kReadTime);
   ServerClient& servers = call->parts().servers;
   FairQuota& watches = call->parts().watches;
@@ -204,11 +243,11 @@ void read_stored(std::unique_ptr<Call> call, model::KvReadRequest request, void 
                             client, watches.held_by(client)));
   const bool uses_default = !call->caller().trusted && call->caller().token == call->parts().access.tokens.for_anybody;
   Call& open = *call;  // lives as long as the read
-  const auto id = servers.kv_read(std::move(request), deadline, [call = std::move(call), answer, uses_default, slot](Result<model::KvReadResponse> result) {
+  const auto id = servers.kv_read(std::move(request), deadline, [call = std::move(call), then = std::move(then), uses_default, slot](Result<model::KvReadResponse> result) mutable {
     // A blocking query must not deliver data with a default token that was removed while it waited.
     if (uses_default && call->caller().token != call->parts().access.tokens.for_anybody)
       return call->fail(error(Code::Unavailable, "the agent's default token changed; retry the request"));
-    result.ok() ? answer(*call, std::move(result).value()) : call->fail(result.error());
+    result.ok() ? then(std::move(call), std::move(result).value()) : call->fail(result.error());
   });
   if (id) open.set_on_closed([&servers, id] { servers.cancel(*id); });
 }

@@ -11,6 +11,7 @@
 #include "agent/http_api/access.h"
 #include "agent/http_api/catch_up.h"
 #include "agent/http_api/ignored_fields.h"
+#include "agent/http_api/responder.h"
 #include "agent/http_api/v1/leaves.h"
 #include "agent/http_api/target.h"
 #include "agent/http_api/transfers.h"
@@ -83,6 +84,7 @@ struct HostParts {
 };
 
 struct MeshParts;
+class ReadForwarder;
 
 // What handlers may use; all of it outlives every call.
 struct ApiParts {
@@ -100,6 +102,8 @@ struct ApiParts {
   Transfers samples{loop};             // separate from taps, which need more permissions
   std::shared_ptr<char> history_reads = std::make_shared<char>();  // each one under way holds it
   MeshParts* mesh = nullptr;  // set by HttpApi
+  ReadForwarder* forwarder = nullptr;  // likewise
+  Transfers responses{loop};  // large bodies that are being sent
 };
 
 // A line of text without an end of line: there are clients that compare it as a whole.
@@ -148,8 +152,13 @@ class Call {
   // fn is called if the client goes before it is answered; it may destroy the call.
   void set_on_closed(UniqueFunction<void()> fn) { exchange_->set_on_closed(std::move(fn)); }
 
+  // Sends the response to another agent instead of the exchange.
+  void respond_through(std::unique_ptr<Responder> responder) { responder_ = std::move(responder); }
+  void set_view(AgentViewPtr view) { view_ = std::move(view); }
+
   // Each ends the call. REQUIRES not yet answered.
   void reply(net::HttpResponse response);
+  void send(net::HttpResponse headers, net::SharedBytes body);  // streams a large body
   // For answers that cost much to make: true if the client holds too much already for a body of so many bytes. Then it has
   // been told, and the call is over.
   [[nodiscard]] bool refuse_if_full(std::size_t body_bytes);
@@ -181,8 +190,12 @@ class Call {
   AgentViewPtr view_;
   model::Rights rights_;
   std::unique_ptr<net::HttpExchange> exchange_;
+  std::unique_ptr<Responder> responder_;
   MonoTime patience_end_ = kNever;
 };
+
+// Loads the topics, then continues with a view that has them. Fails the call if they do not arrive.
+void with_topics(std::unique_ptr<Call> call, model::TopicSet topics, UniqueFunction<void(std::unique_ptr<Call>)> then);
 
 // Who asks, for the record: the user by the kernel's word, and who logged in, before any sudo, by the client's.
 [[nodiscard]] std::string user_of(const Call& call);
@@ -206,6 +219,8 @@ void show_when_held(std::unique_ptr<Call> call, const model::CommandResult& resu
 // answer, which `answer` writes with the headers of a read. Ends the call.
 [[nodiscard]] Result<model::KvReadRequest> stored_request(const Call& call);
 void read_stored(std::unique_ptr<Call> call, model::KvReadRequest request, void (*answer)(Call&, model::KvReadResponse));
+using ThenStored = UniqueFunction<void(std::unique_ptr<Call>, model::KvReadResponse)>;
+void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest request, ThenStored then);
 void reply_stored(Call& call, net::HttpResponse response, const model::KvReadResponse& answer);
 
 // A completion without a value that answers the call: 200 with an empty body, or the error.

@@ -11,6 +11,8 @@
 
 namespace mesh::agent {
 
+[[nodiscard]] Error not_loaded(const AgentView& view, const model::Topic& topic);
+
 class CatchUp {
  public:
   using Done = UniqueFunction<void(Result<AgentViewPtr>)>;
@@ -19,6 +21,8 @@ class CatchUp {
 
   // `done` fires once, later, with a view of that index or a later one; or with Timeout.
   void await(std::uint64_t index, MonoTime deadline, Done done);
+  // Likewise with a view that has these topics; or with not_loaded() after kTopicLoadTimeout.
+  void load(model::TopicSet topics, Done done);
   void on_view(AgentViewPtr view);
 
  private:
@@ -26,6 +30,7 @@ class CatchUp {
     std::uint64_t index;
     MonoTime deadline;
     Done done;
+    model::TopicSet topics{};
   };
 
   void release();

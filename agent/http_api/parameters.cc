@@ -118,7 +118,7 @@ std::string api_page() {
       "| Method | Path | Parameters | [Permission](acl.md) | Description |\n"
       "| --- | --- | --- | --- | --- |\n";
   for (const Route& route : routes()) {
-    const bool marked = route.scope == Scope::Shared || route.scope == Scope::Pool;
+    const bool marked = route.replicated() || route.scope == Scope::Pool;
     out += "| " + method_of(route) + (marked ? " * | `" : " | `") + std::string(route.path) + "` | " +
            parameters_of(route) + " | " + needs_of(route) + " | " + std::string(route.doc) + " |\n";
   }

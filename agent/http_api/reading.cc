@@ -17,7 +17,7 @@ Reading::Reading(const AgentView& view, const Target& target, std::uint64_t min_
       json_(body_, JsonWriter::Options{.pretty = target.flag("pretty")}) {}
 
 Reading::~Reading() {
-  if (rights_) log_refusal(*rights_, bearer_);
+  if (rights_ && !probing_ && (need() == ReadNeed::None || rights_->refused())) log_refusal(*rights_, bearer_);
 }
 
 model::Rights& Reading::rights() {
@@ -30,10 +30,53 @@ bool Reading::shows(const model::Node& node, const model::Check& check) {
   return shows(node) && (check.service_id.empty() || shows(model::AclResource::Service, check.service_name));
 }
 
+void Reading::use(const model::Topic& topic) {
+  if (catalog().topic_count() >= kApiTopicsMax && !catalog().holds(topic)) return require_server();
+  if (view_.use(topic) || need_ != ReadNeed::None) return;
+  need_ = ReadNeed::Topic;
+  missing_ = topic;
+}
+
+void Reading::use_service(std::string_view name) {
+  catalog_wide_ = false;
+  if (rights().allows(to_read(model::AclResource::Service, name))) return use(model::Topic::service(name));
+  if (catalog().is_partial() && catalog().mesh_name(name) != nullptr) (void)shows(model::AclResource::Service, name);  // sets filtered()
+}
+
+void Reading::use_node(std::string_view name_or_id) {
+  catalog_wide_ = false;
+  const std::string_view id = catalog().node_id_of(name_or_id);
+  if (id.empty()) return;
+  const std::string_view name = catalog().node_name_of(id);
+  if (rights().allows(to_read(model::AclResource::Node, name))) return use(model::Topic::node(id));
+  if (catalog().is_partial()) (void)shows(model::AclResource::Node, name);  // sets filtered()
+}
+
+void Reading::use_near(std::string_view otherwise) {
+  if (const auto topic = near_topic(view_.members, near(otherwise), catalog(), rights())) use(*topic);
+}
+
+std::string_view Reading::near(std::string_view otherwise) const {
+  const std::string_view node = target_.query.get("near").value_or(otherwise);
+  const std::string& origin = target_.bearer.origin;
+  return !origin.empty() && (node == "_agent" || node == "_ip") ? std::string_view(origin) : node;
+}
+
+bool Reading::defer(std::size_t rows) {
+  if (may_defer_ && rows > kInlineRowsMax) need_ = ReadNeed::Thread;
+  return need_ == ReadNeed::Thread;
+}
+
+std::string Reading::take_response_body() {
+  if (target_.flag("pretty")) body_ += '\n';
+  return take_body();
+}
+
 bool Reading::newer(std::uint64_t index) {
   index_ = std::max<std::uint64_t>(index, 1);
   wanted_ = is_news_to(min_index_);
-  return wanted_;
+  if (!wanted_ || probing_ || need() != ReadNeed::None) return false;
+  return !(catalog_wide_ && defer(catalog().node_count() + catalog().instance_count()));
 }
 
 bool Reading::other(std::uint64_t index) {

@@ -9,13 +9,31 @@
 
 #include "agent/http_api/target.h"
 #include "agent/membership/nearness.h"
+#include "agent/state/used_topics.h"
 #include "agent/view.h"
 #include "base/text/filter.h"
 #include "base/text/json.h"
 #include "base/result.h"
 #include "model/acl/rights.h"
+#include "net/shared_bytes.h"
 
 namespace mesh::agent {
+
+inline constexpr std::size_t kInlineRowsMax = 512;  // longer lists are rendered off the API loop
+// Beyond this, reads go to a server instead, so that a scan cannot displace the topics of DNS and the proxy.
+inline constexpr std::size_t kApiTopicsMax = kUsedTopicsMax * 3 / 4;
+
+// Why a handler has not written its response.
+enum class ReadNeed : std::uint8_t { None, Topic, Server, Thread };
+
+struct Rendered {
+  ReadNeed need = ReadNeed::None;
+  model::Topic topic{};  // for ReadNeed::Topic
+  std::uint64_t index = 0;
+  bool filtered = false;
+  bool repeats = false;
+  net::SharedBytes body = nullptr;
+};
 
 class Reading {
  public:
@@ -31,6 +49,22 @@ class Reading {
   // Path argument i. REQUIRES the route's pattern has it.
   [[nodiscard]] const std::string& argument(std::size_t i) const { return target_.arguments.at(i); }
 
+  // These come before newer(), which returns false if rows are missing. The first two limit the read to one
+  // topic. They load nothing for a caller who may not read the name, because the result is empty anyway.
+  void use_service(std::string_view name);
+  void use_node(std::string_view name_or_id);
+  void use_near(std::string_view otherwise = {});  // the node that nearness() measures from
+  void use(const model::Topic& topic);
+  void set_catalog_wide(bool wide) { catalog_wide_ = wide; }
+  void require_server() { need_ = ReadNeed::Server; }
+  // True if the handler should return, to be called again on another thread.
+  [[nodiscard]] bool defer(std::size_t rows);
+  void allow_deferring() { may_defer_ = true; }
+  // Makes this a trial run, which only determines need().
+  void probe() { probing_ = true; }
+  [[nodiscard]] ReadNeed need() const { return catalog_wide_ && catalog().is_partial() ? ReadNeed::Server : need_; }
+  [[nodiscard]] Rendered outcome() const { return {need(), missing_, index_, filtered(), repeats()}; }  // without the body
+
   // Says by which index the answer is known. False: the caller has seen that already, so no body is wanted now.
   // A handler of replicated data calls this first, once.
   [[nodiscard]] bool newer(std::uint64_t index);
@@ -44,7 +78,8 @@ class Reading {
   [[nodiscard]] bool wanted() const { return wanted_; }
 
   // By the parameter `near`, else by `otherwise`.
-  [[nodiscard]] Nearness nearness(std::string_view otherwise = {}) const { return {view_.members, target_.query.get("near").value_or(otherwise), view_.catalog}; }
+  [[nodiscard]] Nearness nearness(std::string_view otherwise = {}) const { return {view_.members, near(otherwise), view_.catalog}; }
+  [[nodiscard]] std::string_view near(std::string_view otherwise = {}) const;
 
   [[nodiscard]] model::Rights& rights();
   // Whether the caller may read such a row.
@@ -64,6 +99,7 @@ class Reading {
 
   [[nodiscard]] JsonWriter& json() { return json_; }
   [[nodiscard]] std::string take_body() { return std::move(body_); }
+  [[nodiscard]] std::string take_response_body();  // with the newline of ?pretty
 
  private:
   const AgentView& view_;
@@ -73,6 +109,11 @@ class Reading {
   bool wanted_ = true;
   bool ordered_ = true;
   bool varies_ = false;
+  bool catalog_wide_ = false;
+  bool may_defer_ = false;
+  bool probing_ = false;
+  ReadNeed need_ = ReadNeed::None;
+  model::Topic missing_;
   std::optional<model::Rights> rights_;  // once they are asked for
   Bearer bearer_;                        // likewise: the target may go before this
   std::optional<Filter> filter_;

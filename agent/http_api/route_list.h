@@ -9,6 +9,8 @@
 // Scope Own is this agent's state; Content as well, and takes hash and wait. Shared is replicated data: it takes index,
 // wait, stale, consistent, cached and dc as well and sets Consul's headers. Pool is what this agent was told: the same,
 // but no server is asked.
+// With a partial catalog, a Shared read goes to a server unless its handler names its topics (Reading::use_service).
+// Policy is like Shared, for handlers that read no nodes, instances or checks; it is always answered locally.
 // Access: what the caller needs (access.h).
 // The order is that of docs/reference/api.md: `MESH_UPDATE=1 unit_http_api` writes it anew.
 #pragma once
@@ -99,56 +101,56 @@
       "Sends an event of at most 512 bytes to all nodes")                                                              \
   READ(Pool, Rows, Get, "/v1/event/list", event_list, "name", "Lists recent events for this node")                     \
   ACT(Named, Post, "/v1/query", query_put, "dc", "Creates a prepared query and returns its ID")                        \
-  READ(Shared, Rows, Get, "/v1/query", query_list, "", "Lists prepared queries")                                       \
-  READ(Shared, Named, Get, "/v1/query/:id", query_show, "", "Returns a list with one prepared query")                  \
+  READ(Policy, Rows, Get, "/v1/query", query_list, "", "Lists prepared queries")                                       \
+  READ(Policy, Named, Get, "/v1/query/:id", query_show, "", "Returns a list with one prepared query")                  \
   ACT(Named, Put, "/v1/query/:id", query_put, "dc", "Replaces a prepared query")                                       \
   ACT(Named, Delete, "/v1/query/:id", query_delete, "dc", "Deletes a prepared query")                                  \
   READ(Shared, Rows, Get, "/v1/query/:id/execute", query_execute, "near limit connect",                                \
       "Executes a query by ID or name; returns healthy instances, shuffled or nearest first")                          \
-  READ(Shared, Named, Get, "/v1/query/:id/explain", query_explain, "",                                                 \
+  READ(Policy, Named, Get, "/v1/query/:id/explain", query_explain, "",                                                 \
       "Shows how a query template expands for a name")                                                                 \
-  READ(Shared, Rows, Get, "/v1/connect/intentions", intentions_list, "filter", "Lists intentions")                     \
-  READ(Shared, Named, Get, "/v1/connect/intentions/exact", intention_exact, "source destination",                      \
+  READ(Policy, Rows, Get, "/v1/connect/intentions", intentions_list, "filter", "Lists intentions")                     \
+  READ(Policy, Named, Get, "/v1/connect/intentions/exact", intention_exact, "source destination",                      \
       "Returns the intention for a source and destination")                                                            \
-  READ(Shared, Named, Get, "/v1/connect/intentions/match", intentions_match, "by name",                                \
+  READ(Policy, Named, Get, "/v1/connect/intentions/match", intentions_match, "by name",                                \
       "Lists the intentions that match a source or destination, in precedence order")                                  \
-  READ(Shared, Named, Get, "/v1/connect/intentions/check", intention_check, "source destination",                      \
+  READ(Policy, Named, Get, "/v1/connect/intentions/check", intention_check, "source destination",                      \
       "Tests whether the proxy would allow a connection")                                                              \
   ACT(Named, Put, "/v1/connect/intentions/exact", intention_exact_put, "source destination cas",                       \
       "Creates or replaces the intention for a source and destination")                                                \
   ACT(Named, Delete, "/v1/connect/intentions/exact", intention_exact_delete, "source destination cas",                 \
       "Deletes the intention for a source and destination")                                                            \
   ACT(Named, Post, "/v1/connect/intentions", intention_create, "", "Creates an intention and returns its ID")          \
-  READ(Shared, Named, Get, "/v1/connect/intentions/:id", intention_by_id, "", "Returns an intention")                  \
+  READ(Policy, Named, Get, "/v1/connect/intentions/:id", intention_by_id, "", "Returns an intention")                  \
   ACT(Named, Put, "/v1/connect/intentions/:id", intention_update, "", "Replaces an intention")                         \
   ACT(Named, Delete, "/v1/connect/intentions/:id", intention_delete, "", "Deletes an intention")                       \
-  READ(Shared, Free, Get, "/v1/connect/ca/roots", connect_ca_roots, "",                                                \
+  READ(Policy, Free, Get, "/v1/connect/ca/roots", connect_ca_roots, "",                                                \
       "Lists the CA's root certificates")                                                                              \
   READ(Pool, Free, Get, "/v1/agent/connect/ca/roots", connect_ca_roots, "",                                            \
       "Lists the CA's root certificates, even if no server is reachable")                                              \
   ACT(Named, Get, "/v1/agent/connect/ca/leaf/:service", connect_ca_leaf, "index wait",                                 \
       "Returns a certificate and key for a local service; requires an explicit `service:write` rule")                  \
-  READ(Shared, OperatorRead, Get, "/v1/connect/ca/configuration", connect_ca_configuration, "",                        \
+  READ(Policy, OperatorRead, Get, "/v1/connect/ca/configuration", connect_ca_configuration, "",                        \
       "Returns the CA configuration")                                                                                  \
   ACT(AclWrite, Put, "/v1/connect/ca/configuration", connect_ca_configuration_put, "dc",                               \
       "Switches to the CA given by `RootCert` and `PrivateKey` in `Config`")                                           \
   ACT(Named, Post, "/v1/agent/connect/authorize", connect_authorize, "",                                               \
       "Tests whether a client certificate's identity may call `Target`")                                               \
-  READ(Shared, Rows, Get, "/v1/mesh/intentions/default", intention_default, "",                                        \
+  READ(Policy, Rows, Get, "/v1/mesh/intentions/default", intention_default, "",                                        \
       "Returns DefaultAction, the action for traffic that no intention matches")                                       \
   ACT(Named, Put, "/v1/mesh/intentions/default", intention_default_put, "",                                            \
       "Sets DefaultAction to allow or deny; requires write access to the intentions of all services")                  \
-  READ(Shared, Rows, Get, "/v1/mesh/grants", grants_list, "",                                                          \
+  READ(Policy, Rows, Get, "/v1/mesh/grants", grants_list, "",                                                          \
       "Lists active and recently expired temporary grants, which override intentions")                                 \
   ACT(Named, Put, "/v1/mesh/grants", grant_make, "source destination",                                                 \
       "Creates a grant with the duration `For` and the reason `Why`; returns its ID")                                  \
   ACT(Named, Delete, "/v1/mesh/grants", grant_end, "source destination", "Revokes a grant")                            \
-  READ(Shared, Rows, Get, "/v1/peerings", peering_list, "", "Always empty: a mesh has no peers")                       \
-  READ(Shared, Rows, Get, "/v1/exported-services", exported_services, "", "Always empty: a mesh has no peers")         \
-  READ(Shared, Rows, Get, "/v1/imported-services", imported_services, "", "Always empty: a mesh has no peers")         \
-  READ(Shared, Rows, Get, "/v1/config/:kind", config_list, "filter",                                                   \
+  READ(Policy, Rows, Get, "/v1/peerings", peering_list, "", "Always empty: a mesh has no peers")                       \
+  READ(Policy, Rows, Get, "/v1/exported-services", exported_services, "", "Always empty: a mesh has no peers")         \
+  READ(Policy, Rows, Get, "/v1/imported-services", imported_services, "", "Always empty: a mesh has no peers")         \
+  READ(Policy, Rows, Get, "/v1/config/:kind", config_list, "filter",                                                   \
       "Configuration entries of a kind: service-defaults, service-router, service-splitter, service-resolver, service-intentions, proxy-defaults, jwt-provider, ingress-gateway, api-gateway, http-route, tcp-route, inline-certificate, terminating-gateway, mesh") \
-  READ(Shared, Named, Get, "/v1/config/:kind/:name", config_show, "", "Returns a configuration entry")                 \
+  READ(Policy, Named, Get, "/v1/config/:kind/:name", config_show, "", "Returns a configuration entry")                 \
   ACT(Named, Put, "/v1/config", config_put, "cas dc",                                                                  \
       "Writes an entry; returns false if `cas` does not match. Dangling references and loops are rejected")            \
   ACT(Named, Delete, "/v1/config/:kind/:name", config_delete, "cas dc",                                                \
@@ -156,38 +158,38 @@
   ACT(Free, Put, "/v1/acl/bootstrap", acl_bootstrap, "",                                                               \
       "Creates the first token of a cluster that has never had one, such as `meshd dev`")                              \
   READ(Own, Free, Get, "/v1/acl/replication", acl_replication, "", "Reports that ACL replication is disabled")         \
-  READ(Shared, AclRead, Get, "/v1/acl/tokens", acl_tokens, "policy role servicename authmethod",                       \
+  READ(Policy, AclRead, Get, "/v1/acl/tokens", acl_tokens, "policy role servicename authmethod",                       \
       "Lists tokens, without their secrets")                                                                           \
   ACT(Rows, Get, "/v1/acl/token/self", acl_token_self, "", "Returns the request's token")                              \
-  READ(Shared, AclRead, Get, "/v1/acl/token/:id", acl_token, "expanded", "Returns a token")                            \
+  READ(Policy, AclRead, Get, "/v1/acl/token/:id", acl_token, "expanded", "Returns a token")                            \
   ACT(AclWrite, Put, "/v1/acl/token", acl_token_put, "dc", "Creates a token; only this response contains its secret")  \
   ACT(AclWrite, Put, "/v1/acl/token/:id", acl_token_put, "dc cas",                                                     \
       "Replaces a token's description, policies, roles and identities")                                                \
   ACT(AclWrite, Put, "/v1/acl/token/:id/clone", acl_token_clone, "dc", "Creates a token with the same permissions")    \
   ACT(AclWrite, Delete, "/v1/acl/token/:id", acl_token_delete, "dc cas", "Deletes a token")                            \
-  READ(Shared, AclRead, Get, "/v1/acl/policies", acl_policies, "", "Lists policies")                                   \
-  READ(Shared, AclRead, Get, "/v1/acl/policy/name/*name", acl_policy_named, "", "Returns a policy by name")            \
-  READ(Shared, AclRead, Get, "/v1/acl/policy/:id", acl_policy, "", "Returns a policy by ID")                           \
+  READ(Policy, AclRead, Get, "/v1/acl/policies", acl_policies, "", "Lists policies")                                   \
+  READ(Policy, AclRead, Get, "/v1/acl/policy/name/*name", acl_policy_named, "", "Returns a policy by name")            \
+  READ(Policy, AclRead, Get, "/v1/acl/policy/:id", acl_policy, "", "Returns a policy by ID")                           \
   ACT(AclWrite, Put, "/v1/acl/policy", acl_policy_put, "dc", "Creates a policy")                                       \
   ACT(AclWrite, Put, "/v1/acl/policy/:id", acl_policy_put, "dc cas", "Replaces a policy")                              \
   ACT(AclWrite, Delete, "/v1/acl/policy/:id", acl_policy_delete, "dc cas",                                             \
       "Deletes a policy, which revokes its permissions")                                                               \
-  READ(Shared, AclRead, Get, "/v1/acl/roles", acl_roles, "policy", "Lists roles")                                      \
-  READ(Shared, AclRead, Get, "/v1/acl/role/name/*name", acl_role_named, "", "Returns a role by name")                  \
-  READ(Shared, AclRead, Get, "/v1/acl/role/:id", acl_role, "", "Returns a role by ID")                                 \
+  READ(Policy, AclRead, Get, "/v1/acl/roles", acl_roles, "policy", "Lists roles")                                      \
+  READ(Policy, AclRead, Get, "/v1/acl/role/name/*name", acl_role_named, "", "Returns a role by name")                  \
+  READ(Policy, AclRead, Get, "/v1/acl/role/:id", acl_role, "", "Returns a role by ID")                                 \
   ACT(AclWrite, Put, "/v1/acl/role", acl_role_put, "dc", "Creates a role")                                             \
   ACT(AclWrite, Put, "/v1/acl/role/:id", acl_role_put, "dc cas", "Replaces a role")                                    \
   ACT(AclWrite, Delete, "/v1/acl/role/:id", acl_role_delete, "dc cas",                                                 \
       "Deletes a role, which revokes its permissions")                                                                 \
-  READ(Shared, AclRead, Get, "/v1/acl/auth-methods", acl_auth_methods, "",                                             \
+  READ(Policy, AclRead, Get, "/v1/acl/auth-methods", acl_auth_methods, "",                                             \
       "Lists auth methods")                                                                                            \
-  READ(Shared, AclRead, Get, "/v1/acl/auth-method/:name", acl_auth_method, "", "Returns an auth method")               \
+  READ(Policy, AclRead, Get, "/v1/acl/auth-method/:name", acl_auth_method, "", "Returns an auth method")               \
   ACT(AclWrite, Put, "/v1/acl/auth-method", acl_auth_method_put, "dc", "Creates an auth method")                       \
   ACT(AclWrite, Put, "/v1/acl/auth-method/:name", acl_auth_method_put, "dc cas", "Replaces an auth method")            \
   ACT(AclWrite, Delete, "/v1/acl/auth-method/:name", acl_auth_method_delete, "dc cas",                                 \
       "Deletes an auth method with its binding rules and tokens")                                                      \
-  READ(Shared, AclRead, Get, "/v1/acl/binding-rules", acl_binding_rules, "authmethod", "Lists binding rules")          \
-  READ(Shared, AclRead, Get, "/v1/acl/binding-rule/:id", acl_binding_rule, "", "Returns a binding rule")               \
+  READ(Policy, AclRead, Get, "/v1/acl/binding-rules", acl_binding_rules, "authmethod", "Lists binding rules")          \
+  READ(Policy, AclRead, Get, "/v1/acl/binding-rule/:id", acl_binding_rule, "", "Returns a binding rule")               \
   ACT(AclWrite, Put, "/v1/acl/binding-rule", acl_binding_rule_put, "dc", "Creates a binding rule")                     \
   ACT(AclWrite, Put, "/v1/acl/binding-rule/:id", acl_binding_rule_put, "dc cas", "Replaces a binding rule")            \
   ACT(AclWrite, Delete, "/v1/acl/binding-rule/:id", acl_binding_rule_delete, "dc cas", "Deletes a binding rule")       \
@@ -197,10 +199,10 @@
   READ(Own, AclRead, Get, "/v1/acl/templated-policy/name/*name", acl_template, "", "Returns a templated policy")       \
   ACT(AclRead, Post, "/v1/acl/templated-policy/preview/*name", acl_template_preview, "",                               \
       "Renders a templated policy for the `Name` in the body")                                                         \
-  READ(Shared, OperatorRead, Get, "/v1/mesh/acl", acl_mode, "",                                                        \
+  READ(Policy, OperatorRead, Get, "/v1/mesh/acl", acl_mode, "",                                                        \
       "Returns the ACL `Mode`, which decides requests that match no rule")                                             \
   ACT(AclWrite, Put, "/v1/mesh/acl", acl_mode_put, "", "Sets the ACL mode to deny, migrating or allow")                \
-  READ(Shared, OperatorRead, Get, "/v1/mesh/migration", migration_status, "",                                        \
+  READ(Policy, OperatorRead, Get, "/v1/mesh/migration", migration_status, "",                                        \
        "Returns the phase and progress of a migration from Consul")                                                  \
   ACT(AclWrite, Get, "/v1/mesh/migration/rows", migration_rows, "",                                                  \
       "Returns the catalog in binary form; internal to `meshctl migrate`")                                           \
@@ -233,7 +235,7 @@
       "Returns the thresholds for server health, promotion and demotion")                                              \
   ACT(OperatorWrite, Put, "/v1/operator/autopilot/configuration", autopilot_configuration_put, "cas dc",               \
       "Sets the autopilot configuration, overriding the servers' files")                                               \
-  READ(Shared, OperatorRead, Get, "/v1/operator/replication", replication, "",                                         \
+  READ(Policy, OperatorRead, Get, "/v1/operator/replication", replication, "",                                         \
       "Returns Replication, which determines how much of the catalog agents hold")                                     \
   ACT(OperatorWrite, Put, "/v1/operator/replication", replication_put, "dc",                                           \
       "Sets Replication to full, auto or subscriptions")                                                               \
@@ -291,9 +293,9 @@
       "Validates a policy change and tests it on the recorded flows; writes nothing")                                  \
   ACT(OperatorRead, Get, "/v1/mesh/suggest", mesh_suggest, "service since",                                            \
       "Proposes intentions that allow only the recorded traffic")                                                      \
-  READ(Shared, Rows, Get, "/v1/mesh/config", mesh_config_list, "",                                                     \
+  READ(Policy, Rows, Get, "/v1/mesh/config", mesh_config_list, "",                                                     \
       "Lists the names of all configuration entries")                                                                  \
-  READ(Shared, Named, Get, "/v1/mesh/config/:kind/:name", mesh_config_yaml, "",                                        \
+  READ(Policy, Named, Get, "/v1/mesh/config/:kind/:name", mesh_config_yaml, "",                                        \
       "Returns a configuration entry as YAML")                                                                         \
   ACT(Rows, Get, "/v1/mesh/rights", mesh_rights, "check",                                                              \
       "Tests the caller's permissions and names each missing rule")                                                    \

@@ -105,7 +105,12 @@ Status Route::read(Reading& reading) const {
   const Bearer& bearer = reading.target().bearer;
   if (access != Access::Free && !bearer.may_do_all && !bearer.accessor.empty() && reading.rights().token() == nullptr) return model::acl_not_found();
   if (const auto need = need_of(access, reading.view().local.node().name)) MESH_TRY_STATUS(reading.rights().require(*need));
-  MESH_TRY_STATUS(std::get<ReadHandler>(handler)(reading));
+  reading.set_catalog_wide(scope == Scope::Shared);
+  const Status status = std::get<ReadHandler>(handler)(reading);
+  // Any other error may be the result of missing rows.
+  const bool rejected = !status.ok() && (status.error().code == Code::Invalid || status.error().code == Code::Denied);
+  if (!rejected && reading.need() != ReadNeed::None) return {};
+  MESH_TRY_STATUS(status);
   return reading.filter_is_spent() ? error(Code::Invalid, "filter: the regular expressions are too expensive for this much data; simplify them or put a cheaper condition first") : Status();
 }
 

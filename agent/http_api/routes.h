@@ -20,7 +20,7 @@ namespace mesh::agent {
 class Call;
 class Reading;
 
-enum class Scope : std::uint8_t { Own, Content, Shared, Pool };
+enum class Scope : std::uint8_t { Own, Content, Shared, Policy, Pool };
 
 // Fills in the reading; an error becomes the answer. May be called many times for one request.
 using ReadHandler = Status (*)(Reading&);
@@ -37,6 +37,7 @@ struct Route {
   std::variant<ReadHandler, ActHandler> handler;
 
   [[nodiscard]] bool blocking() const { return scope != Scope::Own; }
+  [[nodiscard]] bool replicated() const { return scope == Scope::Shared || scope == Scope::Policy; }
   // REQUIRES a ReadHandler: asks for the route's access, then the handler.
   [[nodiscard]] Status read(Reading& reading) const;
 };

@@ -17,22 +17,14 @@ namespace {
 constexpr std::size_t kKeptOverheadBytes = 128;
 constexpr std::int64_t kWaitJitterDivisor = 16;  // Consul's: up to a sixteenth of the wait is added
 
-// What makes two queries the same: everything but how long and from when they wait. A client may put any byte into a part, so each
-// has its length before it: nobody is to wait for, or get, what another one asked for.
-std::string group_of(const Route& route, const Target& target) {
-  std::string key(route.path);
-  const auto add = [&key](std::string_view part) { key.append(":").append(std::to_string(part.size())).append(":").append(part); };
-  add(target.bearer.may_do_all ? "all" : target.bearer.accessor);
-  for (const std::string& argument : target.arguments) add(argument);
-  for (const auto& [name, value] : target.query.items()) {
-    if (name == "index" || name == "wait" || name == "stale" || name == "consistent" || name == "cached" ||
-        name == "hash")
-      continue;
-    add(name);
-    add(value);
-  }
-  return key;
-}
+class CallbackResponder final : public Responder {
+ public:
+  explicit CallbackResponder(SharedReads::Answer answer) : Responder({}), answer_(std::move(answer)) {}
+  void reply(net::HttpResponse response) override { answer_(std::move(response)); }
+
+ private:
+  SharedReads::Answer answer_;
+};
 
 Error no_catalog() {
   return error(Code::Unavailable,
@@ -49,9 +41,14 @@ SharedReads::SharedReads(net::Loop& loop, ServerClient& servers, Rng rng, Metric
 }
 
 std::optional<SharedReads::ReadId> SharedReads::start(const Route& route, Target target, AgentViewPtr view, Answer answer) {
+  return start(route, std::move(target), std::move(view), std::make_unique<CallbackResponder>(std::move(answer)));
+}
+
+std::optional<SharedReads::ReadId> SharedReads::start(const Route& route, Target target, AgentViewPtr view,
+                                                      std::unique_ptr<Responder> responder) {
   view_ = std::move(view);
-  const auto refuse = [&answer](const Error& why) {
-    answer(error_response(why));
+  const auto refuse = [&responder](const Error& why) {
+    responder->reply(error_response(why));
     return std::nullopt;
   };
   const Status known = check_datacenter(target.query.get("dc").value_or(""), view_->datacenter);
@@ -64,11 +61,11 @@ std::optional<SharedReads::ReadId> SharedReads::start(const Route& route, Target
   Read read;
   read.id = next_id_++;
   read.route = &route;
-  read.group = group_of(route, target);
+  read.group = read_key(route, target);
   read.target = std::move(target);
   read.options = *options;
   read.deadline = loop_.now() + kReadTime;
-  read.answer = std::move(answer);
+  read.responder = std::move(responder);
   const ReadId id = read.id;
   admit(std::move(read));
   return reads_.contains(id) ? std::optional(id) : std::nullopt;
@@ -77,7 +74,13 @@ std::optional<SharedReads::ReadId> SharedReads::start(const Route& route, Target
 void SharedReads::admit(Read read) {
   const ReadId id = read.id;
   const bool stale = !is_shared(read) || read.options.mode == model::ReadMode::Stale || read.options.cached;
-  if (stale && is_shared(read) && !view_->replica_ready) return read.answer(error_response(no_catalog()));
+  if (stale && is_shared(read) && !view_->replica_ready) return read.responder->reply(error_response(no_catalog()));
+  if (!stale && read.route->scope == Scope::Shared && view_->catalog.is_partial()) {
+    // Loads the topic during the barrier. A forwarded read needs none, because the server does its own.
+    Reading reading(*view_, read.target, 0);
+    reading.probe();
+    if (read.route->read(reading).ok() && reading.need() == ReadNeed::Server) return forward(std::move(read));
+  }
   read.barrier_done = stale;
   deadlines_.emplace(read.deadline, id);
   const model::ReadMode mode = read.options.mode;
@@ -101,6 +104,7 @@ void SharedReads::on_barrier(ReadId id, const Result<std::uint64_t>& index) {
   }
   found->second.barrier_done = true;
   found->second.fresh_from = *index;
+  view_->await_index(*index);
   due_.push(id);
   arm();
 }
@@ -108,49 +112,115 @@ void SharedReads::on_barrier(ReadId id, const Result<std::uint64_t>& index) {
 // The second and third stage.
 void SharedReads::advance(ReadId id) {
   Read& read = reads_.at(id);
+  if (const auto rendered = std::exchange(read.rendered, std::nullopt)) return conclude(id, *rendered);
   const bool behind = view_->catalog.index() < read.fresh_from && !MESH_MUTANT(QueryNotAwaitingCopy);
   if (is_shared(read) && (!view_->replica_ready || behind)) {
     behind_.insert(id);
     return;
   }
   behind_.erase(id);
-  if (is_shared(read))
+  if (is_shared(read) && !std::exchange(read.offset_removed, true))
     read.options.min_index = model::without_offset(read.options.min_index, index_offset(view_->catalog.cluster()));
-  answer(id, read.options.min_index);
+  answer(id);
 }
 
 // Answers unless the client has seen that already.
-void SharedReads::answer(ReadId id, std::uint64_t min_index) {
+void SharedReads::answer(ReadId id) {
   Read& read = reads_.at(id);
+  const std::uint64_t min_index = read.options.min_index;
   if (kept_of_ != view_) kept_.clear(), kept_bytes_ = 0, kept_of_ = view_;
   if (const auto kept = min_index == 0 ? kept_.find(read.group) : kept_.end(); kept != kept_.end()) return reply(take(id), kept->second);
   Reading reading(*view_, read.target, min_index);
-  const Status status = read.route->read(reading);
-  if (!status.ok()) return fail(id, status.error());
-  if (!reading.wanted()) return wait_for_change(read);
-  const Rendered rendered{reading.take_body(), reading.index(), reading.filtered()};
-  const std::size_t bytes = read.group.size() + rendered.body.size() + kKeptOverheadBytes;
-  if (min_index == 0 && reading.repeats() && kept_bytes_ + bytes <= kKeptAnswersBytesMax) kept_.emplace(read.group, rendered), kept_bytes_ += bytes;
-  reply(take(id), rendered);
+  const auto rendered = render(*read.route, reading);
+  if (rendered.ok() && rendered->need == ReadNeed::None && !reading.wanted()) return wait_for_change(read);
+  if (rendered.ok()) keep(read, *rendered);
+  conclude(id, rendered);
+}
+
+void SharedReads::end_wait(ReadId id) {
+  Read& read = reads_.at(id);
+  const std::uint64_t seen = std::exchange(read.options.min_index, 0);
+  // The client's index may come from another server, which loaded the unchanged rows later than this one.
+  if (is_shared(read) && !read.target.bearer.origin.empty() && seen <= view_->catalog.index()) read.index_floor = seen;
+  answer(id);
+}
+
+Result<Rendered> SharedReads::render(const Route& route, Reading& reading) const {
+  if (listings_ != nullptr && !finishing_) reading.allow_deferring();
+  MESH_TRY_STATUS(route.read(reading));
+  Rendered rendered = reading.outcome();
+  if (rendered.need == ReadNeed::None && reading.wanted()) rendered.body = net::share(reading.take_response_body());
+  return rendered;
+}
+
+void SharedReads::keep(const Read& read, const Rendered& rendered) {
+  if (rendered.need != ReadNeed::None || !rendered.repeats || read.options.min_index != 0) return;
+  const std::size_t bytes = read.group.size() + rendered.body->size() + kKeptOverheadBytes;
+  if (kept_bytes_ + bytes <= kKeptAnswersBytesMax && kept_.emplace(read.group, rendered).second) kept_bytes_ += bytes;
+}
+
+// Responds, or gets what the handler needs.
+void SharedReads::conclude(ReadId id, const Result<Rendered>& rendered) {
+  if (!rendered.ok()) return fail(id, rendered.error());
+  if (rendered->need == ReadNeed::None) return reply(take(id), *rendered);
+  if (rendered->need == ReadNeed::Server) return forward(take(id));
+  Read& read = reads_.at(id);
+  leave_group(read);
+  if (std::exchange(read.need, rendered->need) != rendered->need)
+    set_deadline(read, loop_.now() + (read.need == ReadNeed::Topic ? kTopicLoadTimeout : kRenderTimeout));
+  if (read.need == ReadNeed::Thread) return render_later(read);
+  read.topic = rendered->topic;
+  if (view_->catalog.holds(read.topic)) due_.push(id);  // the handler saw an older view
+  else behind_.insert(id);
+}
+
+void SharedReads::render_later(const Read& read) {
+  auto done = [this, id = read.id, view = std::weak_ptr(view_)](const Result<Rendered>& rendered) {
+    const auto found = reads_.find(id);
+    if (found == reads_.end()) return;
+    if (rendered.ok() && view.lock() == view_ && kept_of_ == view_) keep(found->second, *rendered);
+    found->second.rendered = rendered;
+    due_.push(id);
+    arm();
+  };
+  RenderQueue& queue = read.route->path.ends_with("/service/:service") ? *services_ : *listings_;
+  queue.add(*read.route, read.target, view_,
+            {read.responder->client(), [this, id = read.id] { return reads_.contains(id); }, std::move(done)});
+}
+
+void SharedReads::forward(Read read) const {
+  const Duration wait = read.wait_until == kNever ? read.options.wait : read.wait_until - loop_.now();
+  read.responder->forward(*read.route, read.target, read.options.min_index == 0 ? Duration{} : wait);
+}
+
+void SharedReads::set_deadline(Read& read, MonoTime deadline) {
+  deadlines_.erase({read.deadline, read.id});
+  read.deadline = deadline;
+  deadlines_.emplace(deadline, read.id);
 }
 
 void SharedReads::wait_for_change(Read& read) {
   const std::int64_t jitter_max = std::max<std::int64_t>(read.options.wait.count() / kWaitJitterDivisor, 1);
   const auto jitter = Duration(static_cast<std::int64_t>(rng_.below(static_cast<std::uint64_t>(jitter_max))));
-  const auto [first, last] = deadlines_.equal_range(read.deadline);
-  const auto own = std::find_if(first, last, [&](const auto& entry) { return entry.second == read.id; });
-  if (own != last) deadlines_.erase(own);
-  read.deadline = loop_.now() + read.options.wait + jitter;
-  deadlines_.emplace(read.deadline, read.id);
+  if (read.wait_until == kNever) read.wait_until = loop_.now() + read.options.wait + jitter;
+  read.need = ReadNeed::None;
+  set_deadline(read, read.wait_until);
   groups_[read.group].insert(read.id);
 }
 
+void SharedReads::leave_group(const Read& read) {
+  const auto group = groups_.find(read.group);
+  if (group == groups_.end()) return;
+  group->second.erase(read.id);
+  if (group->second.empty()) groups_.erase(group);
+}
+
 void SharedReads::reply(Read read, const Rendered& rendered) {
-  net::HttpResponse response = json_response(rendered.body, read.target);
-  add_headers(read, rendered.index, response);
+  net::HttpResponse response = json_response({}, {});
+  add_headers(read, std::max(rendered.index, read.index_floor), response);
   add_filtered_header(response, rendered.filtered, read.target.bearer);
   add_policy_header(response, view_->catalog);
-  read.answer(std::move(response));
+  read.responder->send(std::move(response), rendered.body);
 }
 
 void SharedReads::add_headers(const Read& read, std::uint64_t index, net::HttpResponse& response) const {
@@ -171,7 +241,7 @@ void SharedReads::add_headers(const Read& read, std::uint64_t index, net::HttpRe
 
 void SharedReads::fail(ReadId id, const Error& error) {
   Read read = take(id);
-  read.answer(error_response(error));
+  read.responder->reply(error_response(error));
 }
 
 void SharedReads::on_view(const AgentViewPtr& view) {
@@ -220,20 +290,19 @@ void SharedReads::ask_group(const std::unordered_set<ReadId>& ids) {
   for (ReadId id : ids) oldest = std::min(oldest, reads_.at(id).options.min_index);
   const Read& any = reads_.at(*ids.begin());
   Reading reading(*view_, any.target, oldest);
-  const Status status = any.route->read(reading);
-  if (status.ok() && !reading.wanted()) return;
-  if (status.ok()) woken_answer_ = Rendered{reading.take_body(), reading.index(), reading.filtered()};
-  else woken_answer_ = status.error();
+  woken_answer_ = render(*any.route, reading);
+  const bool wakes_all = !woken_answer_.ok() || reading.need() == ReadNeed::Topic || reading.need() == ReadNeed::Server;
+  if (!wakes_all && !reading.wanted()) return;
   for (ReadId id : ids)
-    if (!status.ok() || reading.is_news_to(reads_.at(id).options.min_index)) woken_reads_.push_back(id);
+    if (wakes_all || reading.is_news_to(reads_.at(id).options.min_index)) woken_reads_.push_back(id);
 }
 
 void SharedReads::answer_woken() {
   const ReadId id = woken_reads_.back();
   woken_reads_.pop_back();
-  if (reads_.contains(id)) {  // else the client has gone, or its wait is over
+  if (reads_.contains(id) && waits_for_change(reads_.at(id))) {  // else the client has gone, or its wait is over
     woken_.add();
-    woken_answer_.ok() ? reply(take(id), *woken_answer_) : fail(id, woken_answer_.error());
+    conclude(id, woken_answer_);
   }
   if (woken_reads_.empty()) (void)std::exchange(woken_answer_, Rendered{});  // lets a large body go
 }
@@ -244,13 +313,8 @@ SharedReads::Read SharedReads::take(ReadId id) {
   if (node.empty()) return {};
   Read read = std::move(node.mapped());
   behind_.erase(id);
-  if (const auto group = groups_.find(read.group); group != groups_.end()) {
-    group->second.erase(id);
-    if (group->second.empty()) groups_.erase(group);
-  }
-  const auto [first, last] = deadlines_.equal_range(read.deadline);
-  const auto own = std::find_if(first, last, [&](const auto& entry) { return entry.second == id; });
-  if (own != last) deadlines_.erase(own);
+  leave_group(read);
+  deadlines_.erase({read.deadline, id});
   waiting_.set(static_cast<double>(reads_.size()));
   return read;
 }
@@ -261,14 +325,13 @@ bool SharedReads::waits_for_change(const Read& read) const {
 }
 
 void SharedReads::finish_all(std::string_view reason) {
+  finishing_ = true;
   while (!deadlines_.empty()) {
     const ReadId id = deadlines_.begin()->second;
-    if (waits_for_change(reads_.at(id))) {
-      answer(id, 0);
-    } else {
-      fail(id, error(Code::Unavailable, "{}", reason));
-    }
+    if (waits_for_change(reads_.at(id))) end_wait(id);
+    if (reads_.contains(id)) fail(id, error(Code::Unavailable, "{}", reason));
   }
+  finishing_ = false;
   arm();
 }
 
@@ -277,7 +340,11 @@ bool SharedReads::step_deadline() {
   const ReadId id = deadlines_.begin()->second;
   const Read& read = reads_.at(id);
   if (waits_for_change(read)) {
-    answer(id, 0);
+    end_wait(id);
+  } else if (read.need == ReadNeed::Topic) {
+    fail(id, not_loaded(*view_, read.topic));
+  } else if (read.need == ReadNeed::Thread) {
+    fail(id, too_many_unread_responses(read.responder->client()));
   } else if (!read.barrier_done || !view_->replica_ready) {
     fail(id, no_catalog());
   } else {

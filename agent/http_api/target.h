@@ -25,6 +25,7 @@ struct Bearer {
   std::string accessor{};  // of its token; empty: the anonymous one
   bool may_do_all = false;
   net::Endpoint from{};
+  std::string origin{};  // the node that forwarded the read; empty for a local client
 };
 
 struct Target {

@@ -22,6 +22,14 @@ std::optional<gossip::Coordinate> external_coordinate(const model::Node& node) {
   return coordinate.ok() && is_sane(*coordinate) ? std::optional(std::move(*coordinate)) : std::nullopt;
 }
 
+std::optional<model::Topic> near_topic(const MembersPtr& members, std::string_view near,
+                                       const model::Catalog& catalog, const model::Rights& rights) {
+  const std::string_view id = near.empty() ? near : catalog.node_id_of(near);
+  if (id.empty() || find_member(members, near) != nullptr) return std::nullopt;
+  if (!rights.allows(to_read(model::AclResource::Node, catalog.node_name_of(id)))) return std::nullopt;
+  return model::Topic::node(id);
+}
+
 Nearness::Nearness(const MembersPtr& members, std::string_view near, const model::Catalog& catalog) {
   if (near.empty()) return;
   const Member* from = find_member(members, near);

@@ -9,12 +9,17 @@
 
 #include "agent/membership/member.h"
 #include "base/time.h"
+#include "model/acl/rights.h"
 #include "model/catalog/catalog.h"
 
 namespace mesh::agent {
 
 // The coordinate that was set through the API for a node without an agent.
 [[nodiscard]] std::optional<gossip::Coordinate> external_coordinate(const model::Node& node);
+
+// The topic with the coordinate of `near`, if that is an external node that the caller may read.
+[[nodiscard]] std::optional<model::Topic> near_topic(const MembersPtr& members, std::string_view near,
+                                                     const model::Catalog& catalog, const model::Rights& rights);
 
 class Nearness {
  public:

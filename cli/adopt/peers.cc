@@ -2,7 +2,10 @@
 
 #include <netdb.h>
 
+#include <fmt/ranges.h>
+
 #include <algorithm>
+#include <set>
 #include <array>
 
 #include "base/schema/message_json.h"
@@ -59,6 +62,16 @@ void name_call(SeenCall& call, const std::string& service, std::uint16_t mesh_po
   call.mesh_name = fmt::format("{}.{}:{}", service, self.domain, mesh_port);
 }
 
+// Selects the services at these addresses, because an agent with a partial catalog subscribes to each one that is read.
+std::string address_filter(const std::vector<std::pair<SeenCall*, net::Address>>& calls, const Self& self) {
+  constexpr std::size_t kFilteredAddressesMax = 32;
+  std::set<std::string> terms;
+  for (const auto& [call, address] : calls)
+    terms.insert(address.ip.is_loopback() ? fmt::format("Node == `{}`", self.node)
+                                          : fmt::format("Address == `{0}` or ServiceAddress == `{0}`", address.ip.to_string()));
+  return terms.size() > kFilteredAddressesMax ? "" : "&filter=" + url_escape(fmt::format("{}", fmt::join(terms, " or ")));
+}
+
 Status name_calls(Client& client, const Self& self, Sight& sight) {
   std::vector<std::pair<SeenCall*, net::Address>> open;
   for (SeenCall& call : sight.calls) {
@@ -67,7 +80,7 @@ Status name_calls(Client& client, const Self& self, Sight& sight) {
     else if (const std::string service = service_at(address); !service.empty()) name_call(call, service, address.port, self);
   }
   if (open.empty()) return {};
-  MESH_TRY(services, client.get_json("/v1/catalog/services?stale&registered"));
+  MESH_TRY(services, client.get_json("/v1/catalog/services?stale&registered" + address_filter(open, self)));
   const JsonMembers& names = services.members();
   for (std::size_t i = 0; i < names.size() && i < kServicesAskedMax; ++i) {
     MESH_TRY(instances, instances_of(client, self, names[i].first));

@@ -80,6 +80,9 @@ Status cluster_status(Invocation& run) {
                         leader.empty() ? std::string() : failures_left(*client), cell(cluster, "Term"), cell(cluster, "CommitIndex"),
                         cell(cluster, "CommandLevel"),
                         size_of_keys(cluster)));
+  const JsonValue* partial = cluster.find("PartialCatalog");
+  const bool is_partial = partial != nullptr && partial->boolean().value_or(false);
+  run.print(is_partial ? fmt::format("local catalog    partial, {} subscriptions\n", cell(cluster, "Subscriptions")) : "local catalog    complete\n");
   print_servers(run, cluster);
   return {};
 }

@@ -4,6 +4,7 @@
 #include "daemon/commands/node.h"
 #include "daemon/node_process.h"
 #include "daemon/server_part.h"
+#include "server/rpc/api_read_service.h"
 
 namespace mesh::daemon {
 namespace {
@@ -44,6 +45,7 @@ Status serve_as_server(const ConfigReader& read_config, Reexec& reexec) {
                              .on_member_event = [&server](const gossip::MemberEvent& event) { server.on_member(event); },
                              .describe_link = [] { return "the server is in this process"; },
                              .shared_catalog = server.shared_catalog()}));
+  server.server().add_service<server::ApiReadService>(node.api().serve_reads(server.loop()));
   server.gossip_started();
   server.server().set_on_stream_end([&node](const std::string& node_id) {
     node.process().loop().post([&node, node_id] { node.suspect(node_id); });

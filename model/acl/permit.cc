@@ -65,8 +65,8 @@ class Permit {
   }
 
   Status operator()(const SessionCreateCommand& body) {
-    const Node* node = catalog_.find_node(body.session.node);
-    return write(AclResource::Session, node != nullptr ? node->name : body.session.node);
+    const std::string_view id = catalog_.node_id_of(body.session.node);
+    return write(AclResource::Session, id.empty() ? std::string_view(body.session.node) : catalog_.node_name_of(id));
   }
   Status operator()(const SessionEndCommand&) { return rights_.require({AclResource::Session, AclAccess::Write, {}, Need::Of::Some}); }
 

@@ -54,16 +54,23 @@ Result<PreparedQuery> find_query(const Catalog& catalog, std::string_view id_or_
 }
 
 std::vector<InstanceView> run_query(const Catalog& catalog, const PreparedQuery& query, Rights& caller, WallTime now) {
-  const ServiceQuery& selection = query.selection;
+  std::optional<Rights> own = query_rights(catalog, query, now);
+  return select_instances(catalog, query.selection, own ? *own : caller);
+}
+
+std::optional<Rights> query_rights(const Catalog& catalog, const PreparedQuery& query, WallTime now) {
+  if (query.token_hash.empty()) return std::nullopt;
   const AclObject* token = catalog.token_with(query.token_hash);
-  std::optional<Rights> own;
-  if (!query.token_hash.empty()) own.emplace(catalog, token == nullptr ? std::string_view() : token->id, now);
+  return Rights(catalog, token == nullptr ? std::string_view() : token->id, now);
+}
+
+std::vector<InstanceView> select_instances(const Catalog& catalog, const ServiceQuery& selection, Rights& rights) {
   std::vector<InstanceView> views = selection.connect ? catalog.connect_instances_of(selection.service) : listed_instances_of(catalog, selection.service);
   for (InstanceView& view : views) {
     std::erase_if(view.checks, [&selection](const Check* check) { return lists_name(selection.ignored_checks, check->check_id); });
     view.status = worst_status(view.checks);
   }
-  std::erase_if(views, [&](const InstanceView& view) { return !query_selects(selection, view) || !shows(own ? *own : caller, view); });
+  std::erase_if(views, [&](const InstanceView& view) { return !query_selects(selection, view) || !shows(rights, view); });
   return views;
 }
 

@@ -20,6 +20,9 @@ namespace mesh::model {
 [[nodiscard]] Result<PreparedQuery> find_query(const Catalog& catalog, std::string_view id_or_name);
 // The instances that it selects and that its token, if it has one, else the caller may read.
 [[nodiscard]] std::vector<InstanceView> run_query(const Catalog& catalog, const PreparedQuery& query, Rights& caller, WallTime now);
+// The same in two steps: the rights of the query's token, if it has one, and the selection.
+[[nodiscard]] std::optional<Rights> query_rights(const Catalog& catalog, const PreparedQuery& query, WallTime now);
+[[nodiscard]] std::vector<InstanceView> select_instances(const Catalog& catalog, const ServiceQuery& selection, Rights& rights);
 
 // Those of the ingress gateways whose entries lead to this service.
 [[nodiscard]] std::vector<InstanceView> ingress_instances_of(const Catalog& catalog, std::string_view service);

@@ -74,6 +74,8 @@ Status write_intentions_yaml(Reading& reading, const std::string& destination) {
 Status handlers::mesh_config_list(Reading& reading) {
   if (!reading.newer(std::max(reading.catalog().config_index(), reading.catalog().intentions_index())))
     return {};
+  if (reading.defer(reading.catalog().config_entries().size() + reading.catalog().intentions().size()))
+    return {};
   reading.json().begin_list();
   for (const model::ConfigEntry* entry : reading.catalog().config_entries()) {
     if (reading.rights().shows(need_of(entry->kind, entry->name, model::AclAccess::Read)))

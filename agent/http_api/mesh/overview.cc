@@ -33,6 +33,8 @@ void reply_cached_summary(std::unique_ptr<Call> call, const model::SummaryReques
   const AgentView& view = call->view();
   if (!view.replica_ready)
     return call->fail(error(Code::Unavailable, "this agent has not received the catalog yet"));
+  if (view.catalog.is_partial())
+    return call->fail(error(Code::Unavailable, "this agent has only a partial catalog, and {}", reason));
   const Duration age =
       reason.empty() ? Duration{} : std::max(call->parts().loop.now() - view.fresh_at, Duration{});
   auto job = [catalog = view.catalog, now = view.made_at, request, reason, age](JsonWriter& out) {
@@ -60,7 +62,8 @@ void handlers::mesh_summary(std::unique_ptr<Call> call) {
   const FairQuota::Slot slot = admit_query(*call);
   if (slot == nullptr) return;
   ServerClient& servers = call->parts().servers;
-  const MonoTime deadline = call->deadline(kSummaryTimeout);
+  const bool has_fallback = !call->view().catalog.is_partial();
+  const MonoTime deadline = call->deadline(has_fallback ? kSummaryTimeout : kReadTime);
   auto on_reply = [call = std::move(call), request, slot](Result<Bytes> reply) mutable {
     if (reply.ok()) return reply_decoded<model::HealthSummary>(std::move(call), std::move(*reply));
     std::string reason = reply.error().code == Code::Unsupported ? "" : reply.error().message;
@@ -72,6 +75,7 @@ void handlers::mesh_summary(std::unique_ptr<Call> call) {
 
 Status handlers::mesh_changes(Reading& reading) {
   const model::Catalog& catalog = reading.catalog();
+  if (catalog.is_partial() && reading.view().connected) reading.require_server();
   const bool reads_acl = reading.rights().allows(by_rule(to_read(model::AclResource::Acl)));
   const std::pair<std::string_view, std::uint64_t> tables[] = {{"Nodes", catalog.nodes_index()},
                                                                {"Services", catalog.instances_index()},

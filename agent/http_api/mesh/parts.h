@@ -3,6 +3,7 @@
 
 #include "agent/http_api/call.h"
 #include "agent/http_api/mesh/ui_sessions.h"
+#include "agent/http_api/render_queue.h"
 #include "model/acl/viewer.h"
 #include "net/loop/blocking_worker.h"
 
@@ -10,26 +11,42 @@ namespace mesh::agent {
 
 inline constexpr std::size_t kApiJobsMax = 64;
 inline constexpr std::size_t kRelayedRequestsMax = 64;
+inline constexpr std::size_t kLargeResponsesBytesMax = std::size_t{256} << 20;
 
 // Renders expensive responses on a thread that starts on first use, so that they do not delay DNS.
 class ApiJobs {
  public:
   using Job = UniqueFunction<Status(JsonWriter&)>;  // must own what it uses
 
+  explicit ApiJobs(ByteQuota& bodies) : bodies_(bodies) {}
+
   // Ends the call with the job's output or error, or with Overloaded.
   void run(std::unique_ptr<Call> call, Job job);
+  void run(std::unique_ptr<Call> call, const char* content_type, UniqueFunction<Result<Bytes>()> render);
 
  private:
+  struct Queued {
+    std::unique_ptr<Call> call;
+    FairQuota::Slot slot;
+    const char* content_type;
+    UniqueFunction<Result<Bytes>()> render;
+  };
+
+  void start_next();
+
+  ByteQuota& bodies_;
   FairQuota quota_{kApiJobsMax};
-  std::multimap<FairQuota::Slot, std::unique_ptr<Call>> calls_;  // a client's slots compare equal
+  std::deque<Queued> queue_;  // the first one is running
   std::unique_ptr<net::BlockingWorker> worker_;
 };
 
 struct MeshParts {
-  explicit MeshParts(net::Loop& loop) : relays(loop) {}
+  explicit MeshParts(net::Loop& loop) : listings(loop, bodies), services(loop, bodies), relays(loop) {}
 
   UiSessions sessions;
-  ApiJobs jobs;
+  ByteQuota bodies{kLargeResponsesBytesMax};  // rendered off the loop and not yet sent
+  ApiJobs jobs{bodies};
+  RenderQueue listings, services;
   Transfers relays;
   FairQuota relay_quota{kRelayedRequestsMax};
   FairQuota query_quota{kApiJobsMax};  // requests that wait for a server's data
@@ -40,6 +57,7 @@ struct MeshParts {
 [[nodiscard]] FairQuota::Slot admit_query(Call& call);
 // The caller's permissions as the servers see them. Operators are unrestricted only on their own host.
 [[nodiscard]] model::Rights server_side_rights(Call& call);
+[[nodiscard]] Bearer server_side_bearer(const Call& call);
 // Reads the parameters `service` and `since`.
 [[nodiscard]] Result<model::FlowsRequest> flows_request(const Call& call);
 [[nodiscard]] Result<model::Intention> intention_from_request(const JsonValue& json);

@@ -246,6 +246,7 @@ class PolicyPreview {
   }
 
   Result<std::vector<std::string>> service_names() const {
+    if (context_.catalog.is_partial()) return error(Code::Unavailable, "no server is reachable");
     std::vector<std::string> names;
     for (const model::ServiceSummary& service : context_.catalog.services())
       if (context_.reader.allows(to_read(model::AclResource::Service, service.name)))
@@ -255,6 +256,7 @@ class PolicyPreview {
 
   Result<model::SubsetHealth> subset_health(const std::string& service, model::ServiceSubset subset) {
     MESH_TRY_STATUS(context_.reader.require(to_read(model::AclResource::Service, service)));
+    if (context_.catalog.is_partial()) return error(Code::Unavailable, "no server is reachable");
     const bool only_passing = std::exchange(subset.only_passing, false);
     model::SubsetHealth health;
     for (const model::InstanceView& instance : model::SubsetInstances(context_.catalog, service).in(subset)) {

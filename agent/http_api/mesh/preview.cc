@@ -1,6 +1,7 @@
 // Handlers for /v1/mesh/preview and /v1/mesh/suggest.
 #include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/mesh/policy_preview.h"
+#include "agent/http_api/remote/read_forwarder.h"
 #include "agent/http_api/routes.h"
 #include "base/ascii.h"
 
@@ -55,6 +56,9 @@ Result<PreviewRequest> preview_request(const Call& call) {
 void handlers::mesh_preview(std::unique_ptr<Call> call) {
   auto request = preview_request(*call);
   if (!request.ok()) return call->fail(request.error());
+  // The effects of configuration entries depend on instances.
+  if (call->view().catalog.is_partial() && call->view().connected && !request->text.empty())
+    return forward_to_server(std::move(call), &mesh_preview);
   run_policy_job(std::move(call),
                  [change = std::move(*request)](PolicyContext context, JsonWriter& out) -> Status {
                    MESH_TRY(response, preview_policy(change, std::move(context)));

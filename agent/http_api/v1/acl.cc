@@ -103,6 +103,7 @@ Status list_acl(Reading& reading, AclKind kind) {
     const std::string_view wanted = reading.target().query.get(parameter).value_or("");
     return wanted.empty() || std::any_of(list.begin(), list.end(), [&](const auto& one) { return model::same_name(one.*member, wanted); });
   };
+  if (reading.defer(reading.catalog().acl_rows().size())) return {};
   reading.json().begin_list();
   for (const model::AclObjectPtr& one : reading.catalog().acl_objects(kind)) {
     const bool wanted = has("policy", one->policies, &model::AclLink::id) && has("role", one->roles, &model::AclLink::id) &&

@@ -109,6 +109,8 @@ void write_stats(JsonWriter& out, const AgentView& view) {
   write_text(out, "catalog_index", std::to_string(view.catalog.index()));
   write_text(out, "connected", view.connected ? "true" : "false");
   write_text(out, "domain", view.domain);
+  write_text(out, "replication", view.catalog.is_partial() ? "subscriptions" : "full");
+  write_text(out, "subscriptions", std::to_string(view.catalog.topic_count()));
   out.end_object();
   out.end_object();
 }
@@ -160,6 +162,8 @@ Status handlers::agent_version(Reading& reading) {
 Status handlers::agent_members(Reading& reading) {
   MESH_TRY(selection, Selection::of(reading));
   const AgentView& view = reading.view();
+  reading.set_catalog_wide(view.members == nullptr);
+  if (reading.defer(view.members == nullptr ? view.catalog.node_count() : view.members->size())) return {};
   JsonWriter& out = reading.json();
   const auto write = [&](const Member& member) {
     if (reading.shows(model::AclResource::Node, member.name)) selection.write(out, [&](JsonWriter& json) { write_member(json, member, view.datacenter); });
@@ -169,7 +173,7 @@ Status handlers::agent_members(Reading& reading) {
     if (view.members != nullptr) {
       for (Member member : *view.members) {
         if (view.catalog.removal(member.node_id) != nullptr) member.status = MemberStatus::Left;  // gossip only knows that it failed
-        const bool reaped = member.status == MemberStatus::Failed && view.replica_ready && view.catalog.node(member.node_id) == nullptr;
+        const bool reaped = member.status == MemberStatus::Failed && view.replica_ready && view.catalog.node_name_of(member.node_id).empty();
         if (reaped) member.status = MemberStatus::Left;
         write(member);
       }

@@ -37,6 +37,19 @@ bool may_add_check(Call& call, const model::CheckDefinition& check) {
   return call.permits(other != nullptr ? to_read(model::AclResource::Service, other->name) : model::Need{model::AclResource::Service, model::AclAccess::Read, {}, model::Need::Of::All});
 }
 
+// The unloaded nodes whose instances may_add_check() must see. Without them it requires access to all services.
+model::TopicSet missing_alias_topics(Call& call, std::span<const model::CheckDefinition> checks) {
+  const model::Catalog& catalog = call.view().catalog;
+  model::TopicSet topics;
+  for (const model::CheckDefinition& check : checks) {
+    if (check.alias_service.empty() || catalog.node_presence(check.alias_node) != model::Presence::NotLoaded) continue;
+    const bool reads_all = call.rights().allows({model::AclResource::Service, model::AclAccess::Read, {}, model::Need::Of::All});
+    if (!reads_all && call.rights().allows(to_read(model::AclResource::Node, check.alias_node)))
+      topics.insert(model::Topic::node(catalog.node_id_of(check.alias_node)));
+  }
+  return topics;
+}
+
 void report(std::unique_ptr<Call> call, model::CheckStatus status) {
   if (!may_change_check(*call, call->argument(0))) return;
   AgentControl::CheckReport report{.check_id = call->argument(0),
@@ -70,7 +83,10 @@ void handlers::agent_service_register(std::unique_ptr<Call> call) {
   model::retain_proxy_json(call->json_body().value(), *definition);
   if (definition->check == model::CheckDefinition{}) definition->check.reset();  // some clients always send one
   if (!may_change(*call, definition->id.empty() ? definition->name : definition->id)) return;
-  for (const model::CheckDefinition& check : model::checks_of(*definition))
+  const auto checks = model::checks_of(*definition);
+  if (auto topics = missing_alias_topics(*call, checks); !topics.empty())
+    return with_topics(std::move(call), std::move(topics), &agent_service_register);
+  for (const model::CheckDefinition& check : checks)
     if (!may_add_check(*call, check)) return;
   const std::string_view warning = model::connect_warning(*definition);
   AgentControl::ServiceRegistration registration{
@@ -98,7 +114,10 @@ void handlers::agent_service_deregister(std::unique_ptr<Call> call) {
 void handlers::agent_check_register(std::unique_ptr<Call> call) {
   auto definition = call->body_as<model::CheckDefinition>();
   if (!definition.ok()) return call->fail(definition.error());
-  if (!may_change(*call, definition->service_id) || !may_add_check(*call, *definition)) return;
+  if (!may_change(*call, definition->service_id)) return;
+  if (auto topics = missing_alias_topics(*call, {&*definition, 1}); !topics.empty())
+    return with_topics(std::move(call), std::move(topics), &agent_check_register);
+  if (!may_add_check(*call, *definition)) return;
   if (const std::string fields = unknown_fields<model::CheckDefinition>(call->json_body().value()); !fields.empty())
     LOG_WARN("ignored unknown fields of a check", {"check", definition->name}, {"fields", fields});
   AgentControl& control = call->parts().control;

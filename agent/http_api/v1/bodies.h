@@ -120,7 +120,9 @@ struct JoinTokenAnswer {
   F(11, std::string, state_hash, "StateHash", "of all its rows; servers with the same AppliedIndex show the same") \
   F(12, std::uint64_t, kv_bytes, "KVBytes", "what the keys take in a server's memory")                 \
   F(13, std::uint64_t, kv_bytes_max, "KVBytesMax", "from which on new keys are refused")             \
-  F(14, std::uint32_t, command_level, "CommandLevel", "of what the servers may use: raised when the last of them knows more")
+  F(14, std::uint32_t, command_level, "CommandLevel", "of what the servers may use: raised when the last of them knows more") \
+  F(15, bool, partial_catalog, "PartialCatalog", "this agent replicates only its subscriptions") \
+  F(16, std::uint64_t, subscriptions, "Subscriptions", "of this agent; 0 with a complete catalog")
 struct ClusterAnswer {
   MESH_MESSAGE(ClusterAnswer, MESH_CLUSTER_ANSWER_FIELDS)
 };

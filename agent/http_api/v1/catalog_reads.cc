@@ -76,6 +76,13 @@ std::uint64_t listed_node_index(const model::Catalog& catalog, std::string_view 
   return std::max(catalog.node_index(name), server == nullptr ? 0 : catalog.servers_index());
 }
 
+bool wants_node(Reading& reading) {
+  const model::Catalog& catalog = reading.catalog();
+  reading.use_node(reading.argument(0));
+  return reading.newer(listed_node_index(catalog, reading.argument(0))) &&
+         !reading.defer(catalog.instances_on(catalog.node_id_of(reading.argument(0))).size());
+}
+
 void write_gateway_service(JsonWriter& out, const model::ConfigEntry& gateway, const model::GatewayListener& listener, const model::IngressService& service) {
   out.begin_object();
   write_gateway_pair(out, gateway, service.name);
@@ -95,6 +102,7 @@ std::uint64_t any_instance_index(const model::Catalog& catalog) { return std::ma
 // Those of the service that is asked for. index: of what `write` shows of them.
 Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonWriter&, const model::InstanceView&), InstancesOf find = model::listed_instances_of) {
   if (!reading.newer(std::max(index, builtin_service_index(reading.catalog(), reading.argument(0))))) return {};
+  if (reading.defer(reading.catalog().instance_count(reading.argument(0)))) return {};
   MESH_TRY(selection, Selection::of(reading));
   JsonWriter& out = reading.json();
   out.begin_list();
@@ -146,10 +154,14 @@ Status handlers::catalog_services(Reading& reading) {
 }
 
 Status handlers::catalog_service(Reading& reading) {
+  reading.use_service(reading.argument(0));
+  reading.use_near();
   return list_instances(reading, reading.catalog().service_index(reading.argument(0)), write_catalog_service);
 }
 
 Status handlers::health_service(Reading& reading) {
+  reading.use_service(reading.argument(0));
+  reading.use_near();
   return list_instances(reading, reading.catalog().service_health_index(reading.argument(0)), write_health_entry);
 }
 
@@ -160,6 +172,7 @@ Status handlers::health_ingress(Reading& reading) { return list_instances(readin
 Status handlers::catalog_gateway_services(Reading& reading) {
   MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Service, reading.argument(0))));
   const model::ConfigEntry* terminating = reading.catalog().config_entry(model::ConfigKind::TerminatingGateway, reading.argument(0));
+  reading.set_catalog_wide(terminating != nullptr && std::ranges::count(terminating->services, model::kAnyService, &model::GatewayBackend::name) != 0);
   if (!reading.newer(std::max(reading.catalog().config_index(), terminating == nullptr ? 0 : reading.catalog().instances_index()))) return {};
   const model::ConfigEntry* gateway = reading.catalog().config_entry(model::ConfigKind::IngressGateway, reading.argument(0));
   JsonWriter& out = reading.json();
@@ -174,7 +187,7 @@ Status handlers::catalog_gateway_services(Reading& reading) {
 
 // An unknown node is null, not an error. A filter is for the services.
 Status handlers::catalog_node(Reading& reading) {
-  if (!reading.newer(listed_node_index(reading.catalog(), reading.argument(0)))) return {};
+  if (!wants_node(reading)) return {};
   MESH_TRY(selection, Selection::of(reading));
   JsonWriter& out = reading.json();
   const model::Node* node = reading.catalog().find_node(reading.argument(0));
@@ -196,7 +209,7 @@ Status handlers::catalog_node(Reading& reading) {
 }
 
 Status handlers::catalog_node_services(Reading& reading) {
-  if (!reading.newer(listed_node_index(reading.catalog(), reading.argument(0)))) return {};
+  if (!wants_node(reading)) return {};
   MESH_TRY(selection, Selection::of(reading));
   JsonWriter& out = reading.json();
   const model::Node* node = reading.catalog().find_node(reading.argument(0));

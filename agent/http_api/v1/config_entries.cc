@@ -64,6 +64,7 @@ Status handlers::config_list(Reading& reading) {
   MESH_TRY(kind, kind_to_read(reading.argument(0)));
   if (!reading.newer(reading.catalog().config_index())) return {};
   MESH_TRY(selection, Selection::of(reading));
+  if (reading.defer(reading.catalog().config_entries(kind).size())) return {};
   reading.json().begin_list();
   for (const model::ConfigEntry* entry : kind == model::ConfigKind::None ? std::vector<const model::ConfigEntry*>() : reading.catalog().config_entries(kind))
     if (reading.rights().shows(need_of(kind, entry->name, model::AclAccess::Read))) selection.write(reading.json(), [&](JsonWriter& json) { write_json(json, model::redacted(reading.rights(), *entry)); });

@@ -22,9 +22,9 @@ Result<std::string> caller_in(const model::Catalog& catalog, const std::string& 
   if (id.trust_domain != model::trust_domain(cluster->id, cluster->domain))
     return error(Code::Denied, "the certificate was issued by another mesh: {}", id.trust_domain);
   if (id.kind == model::SpiffeId::Kind::Service) return id.name;
-  const model::Node* node = catalog.node(id.name);
-  if (node == nullptr) return error(Code::Denied, "the mesh has no node {}", id.name);
-  return model::node_source(node->name);
+  const std::string_view node = catalog.node_name_of(id.name);
+  if (node.empty()) return error(Code::Denied, "the mesh has no node {}", id.name);
+  return model::node_source(node);
 }
 
 // The serial number is optional, as in Consul.

@@ -47,6 +47,7 @@ void write_place(JsonWriter& out, const Member& member, const std::string& name)
 
 // They move all the time: who waits is woken by nodes that come and go, else when the wait is over.
 Status handlers::coordinate_nodes(Reading& reading) {
+  reading.set_catalog_wide(true);
   if (!reading.newer(reading.catalog().nodes_index())) return {};
   JsonWriter& out = reading.json();
   out.begin_list();
@@ -58,6 +59,7 @@ Status handlers::coordinate_nodes(Reading& reading) {
 }
 
 Status handlers::coordinate_node(Reading& reading) {
+  if (const auto topic = near_topic(reading.view().members, reading.argument(0), reading.catalog(), reading.rights())) reading.use(*topic);
   if (!reading.newer(reading.catalog().nodes_index())) return {};
   for (const Member& member : members_of(reading)) {
     if (!is_placed(reading, member) || !model::same_name(member.name, reading.argument(0))) continue;

@@ -162,6 +162,7 @@ Status handlers::discovery_chain(Reading& reading) {
   const model::Catalog& catalog = reading.catalog();
   const std::string service = model::fold_name(reading.argument(0));
   MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Service, service)));
+  reading.use_service(service);
   MESH_TRY_STATUS(check_datacenter(reading.target().query.get("compile-dc").value_or(""), reading.view().datacenter));
   if (!reading.newer(std::max(catalog.config_index(), catalog.service_index(service)))) return {};
   MESH_TRY(chain, model::RouteChain::compile(catalog, service));

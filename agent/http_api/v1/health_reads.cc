@@ -9,6 +9,7 @@ namespace mesh::agent {
 namespace {
 
 void write_checks(Reading& reading, const Selection& selection, std::vector<const model::Check*> checks) {
+  if (reading.defer(checks.size())) return;
   reading.nearness().sort(checks, [](const model::Check* check) { return std::string_view(check->node_id); });
   JsonWriter& out = reading.json();
   out.begin_list();
@@ -30,6 +31,7 @@ Result<std::optional<model::CheckStatus>> state_of(const std::string& text) {
 
 Status handlers::health_node(Reading& reading) {
   const std::string& name = reading.argument(0);
+  reading.use_node(name);
   if (!reading.newer(std::max(reading.catalog().node_checks_index(name), reading.target().query.has("filter") ? reading.catalog().node_index(name) : 0))) return {};
   MESH_TRY(selection, Selection::of(reading));
   const model::Node* node = reading.catalog().find_node(name);
@@ -40,7 +42,9 @@ Status handlers::health_node(Reading& reading) {
 
 Status handlers::health_checks(Reading& reading) {
   const std::string& service = reading.argument(0);
-  if (!reading.newer(reading.catalog().service_health_index(service))) return {};
+  reading.use_service(service);
+  reading.use_near();
+  if (!reading.newer(reading.catalog().service_health_index(service)) || reading.defer(reading.catalog().instance_count(service))) return {};
   MESH_TRY(selection, Selection::of(reading));
   write_checks(reading, selection, reading.catalog().checks_of_service(service));
   return {};

@@ -6,7 +6,8 @@
 
 #include <map>
 
-#include "agent/http_api/call.h"
+#include "agent/http_api/mesh/parts.h"
+#include "agent/http_api/remote/read_forwarder.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/v1/shapes.h"
 #include "base/text/time_text.h"
@@ -24,6 +25,7 @@ constexpr std::size_t kHistoryShownUsual = 100;  // the last entries
 struct History {
   std::vector<HistoryEntry> entries{};  // oldest first
   WallTime start{};                     // no change behind it is missing
+  std::shared_ptr<char> place{};        // counts toward kHistoryReadsMax
 };
 
 // Reads all entries from a time on, part after part. Owned by the completion that it waits for.
@@ -52,6 +54,7 @@ struct HistoryRead {
     const Bytes from = model::history_key(model::HistoryPart::Catalog, read.since, 0, 0);
     if (part == model::HistoryPart::Policy && !read.call->target().flag("undoable")) return ask(std::move(read), {model::HistoryPart::Catalog, from});
     std::stable_sort(all.entries.begin(), all.entries.end(), [](const HistoryEntry& a, const HistoryEntry& b) { return a.index < b.index; });
+    all.place = std::move(read.place);
     read.done(std::move(read.call), std::move(all));
   }
 
@@ -78,17 +81,17 @@ bool is_undoable(const HistoryEntry& entry, std::string_view kind) {
 }
 
 // None: the request does not ask for it, or may not see it.
-std::optional<model::HistorySubject> subject_wanted(Call& call, const HistoryEntry& entry) {
+std::optional<model::HistorySubject> subject_wanted(const Target& target, model::Rights& rights, const HistoryEntry& entry) {
   const auto subject = model::subject_of(entry);
   if (!subject.ok()) return std::nullopt;  // of a later release
-  if (call.target().flag("undoable") && !is_undoable(entry, subject->kind)) return std::nullopt;
-  const auto fits = [&call](std::string_view parameter, const std::vector<std::string>& own) {
-    const std::string_view wanted = call.target().query.get(parameter).value_or("");
+  if (target.flag("undoable") && !is_undoable(entry, subject->kind)) return std::nullopt;
+  const auto fits = [&target](std::string_view parameter, const std::vector<std::string>& own) {
+    const std::string_view wanted = target.query.get(parameter).value_or("");
     return wanted.empty() || std::any_of(own.begin(), own.end(), [wanted](const std::string& one) { return model::same_name(one, wanted); });
   };
   const bool wanted = fits("service", subject->services) && fits("node", {subject->kind == "member" ? subject->name : entry.node}) && fits("kind", {subject->kind}) &&
                       fits("change", {std::to_string(entry.index)});
-  return wanted && shows(call.rights(), entry, *subject) ? std::optional(*subject) : std::nullopt;
+  return wanted && shows(rights, entry, *subject) ? std::optional(*subject) : std::nullopt;
 }
 
 // Adds the changed fields, without the servers' bookkeeping, and whether a rollback can restore the row.
@@ -110,32 +113,46 @@ void write_history_change(JsonWriter& out, model::Rights& rights, const HistoryE
 }
 
 // The last `most` of those that are wanted.
-void reply_history(Call& call, const History& history, std::size_t most) {
+void write_history(JsonWriter& out, const Target& target, model::Rights& rights, const History& history, std::size_t most) {
   std::vector<std::pair<const HistoryEntry*, model::HistorySubject>> shown;
   for (auto entry = history.entries.rbegin(); entry != history.entries.rend() && shown.size() < most; ++entry)
-    if (auto subject = subject_wanted(call, *entry)) shown.emplace_back(&*entry, std::move(*subject));
-  call.reply(call.json([&](JsonWriter& out) {
+    if (auto subject = subject_wanted(target, rights, *entry)) shown.emplace_back(&*entry, std::move(*subject));
+  out.begin_object();
+  write_text(out, "Start", format_time(history.start));
+  out.key("Entries");
+  out.begin_list();
+  for (auto one = shown.rbegin(); one != shown.rend(); ++one) {
+    const auto& [entry, subject] = *one;
     out.begin_object();
-    write_text(out, "Start", format_time(history.start));
-    out.key("Entries");
-    out.begin_list();
-    for (auto one = shown.rbegin(); one != shown.rend(); ++one) {
-      const auto& [entry, subject] = *one;
-      out.begin_object();
-      if (entry->index != 0) write_members(out, model::redacted(call.rights(), *entry));
-      else if (!entry->node.empty()) write_text(out, "Node", entry->node);
-      write_text(out, "Kind", subject.kind);
-      write_text(out, "Name", subject.name);
-      out.key("Before");
-      model::write_history_row(out, call.rights(), entry->table_id, entry->before);
-      out.key("After");
-      model::write_history_row(out, call.rights(), entry->table_id, entry->after);
-      if (entry->index != 0) write_history_change(out, call.rights(), *entry, subject.kind);
-      out.end_object();
-    }
-    out.end_list();
+    if (entry->index != 0) write_members(out, model::redacted(rights, *entry));
+    else if (!entry->node.empty()) write_text(out, "Node", entry->node);
+    write_text(out, "Kind", subject.kind);
+    write_text(out, "Name", subject.name);
+    out.key("Before");
+    model::write_history_row(out, rights, entry->table_id, entry->before);
+    out.key("After");
+    model::write_history_row(out, rights, entry->table_id, entry->after);
+    if (entry->index != 0) write_history_change(out, rights, *entry, subject.kind);
     out.end_object();
-  }));
+  }
+  out.end_list();
+  out.end_object();
+}
+
+// Reads the history from `since` on. Off the loop, `select` then replaces its entries, which are written.
+void reply_history(std::unique_ptr<Call> call, WallTime since, std::size_t most, const std::function<Status(History&)>& select) {
+  HistoryRead::begin(std::move(call), since, [most, select](std::unique_ptr<Call> done, History read) {
+    auto job = [most, select, target = done->target(), rights = rights_of(done->view(), done->target().bearer),
+                input = std::move(read)](JsonWriter& out) mutable -> Status {
+      History history = std::move(input);  // releases its place before the response is sent
+      MESH_TRY_STATUS(select(history));
+      write_history(out, target, rights, history, most);
+      log_refusal(rights, target.bearer);
+      return {};
+    };
+    ApiJobs& jobs = done->parts().mesh->jobs;
+    jobs.run(std::move(done), std::move(job));
+  });
 }
 
 using NetChanges = std::map<std::pair<model::TableId, Bytes>, HistoryEntry>;
@@ -164,16 +181,16 @@ void with_fresh_view(std::unique_ptr<Call> call, UniqueFunction<void(std::unique
 }
 
 // The catalog with the later changes undone.
-void reply_state_at(Call& call, const model::Catalog& catalog, History history, WallTime time) {
+Status select_state_at(const model::Catalog& catalog, History& history, WallTime time) {
   auto rows = net_changes(history, time, WallTime::max());
-  if (!rows.ok()) return call.fail(rows.error());
+  if (!rows.ok()) return rows.error();
   for (model::RowCursor cursor; !cursor.done;)
     for (model::RowChange& row : catalog.next_rows(cursor, kBodyBytesMax))
       if (model::history_part(row.table_id))
         rows->try_emplace({row.table_id, row.key}, HistoryEntry{.table_id = row.table_id, .before = std::move(row.value), .node = model::node_of_row(catalog, row.table_id, row.key)});
   for (auto& [place, row] : *rows)
     if (row.before && row.table_id != model::kTableMembers) history.entries.push_back({.table_id = row.table_id, .after = std::move(row.before), .node = std::move(row.node)});
-  reply_history(call, history, SIZE_MAX);
+  return {};
 }
 
 template <Message M>
@@ -207,7 +224,7 @@ Result<model::Command> rollback_of(const model::Catalog& catalog, const HistoryE
 
 void roll_back(std::unique_ptr<Call> call, const History& history, std::uint64_t index, const std::string& why) {
   const auto entry = std::find_if(history.entries.rbegin(), history.entries.rend(), [index](const HistoryEntry& one) { return one.index == index; });
-  if (entry == history.entries.rend() || !subject_wanted(*call, *entry)) return call->fail(error(Code::NotFound, "the history has no change {}", index));
+  if (entry == history.entries.rend() || !subject_wanted(call->target(), call->rights(), *entry)) return call->fail(error(Code::NotFound, "the history has no change {}", index));
   const bool undo = call->target().flag("undo");
   const std::string by = fmt::format("{}, {} {} for \"{}\",", user_of(*call), undo ? "undoing" : "going back to", index, why);
   const auto cas = call->target().number("cas");
@@ -227,19 +244,19 @@ void handlers::history_list(std::unique_ptr<Call> call) {
   const auto since = time_asked(*call, "since", {});
   const auto limit = call->target().number("limit");
   if (!since.ok() || !limit.ok()) return call->fail(since.ok() ? limit.error() : since.error());
-  HistoryRead::begin(std::move(call), *since, [most = limit->value_or(kHistoryShownUsual)](std::unique_ptr<Call> done, const History& history) { reply_history(*done, history, most); });
+  reply_history(std::move(call), *since, limit->value_or(kHistoryShownUsual), [](History&) { return Status(); });
 }
 
 void handlers::history_diff(std::unique_ptr<Call> call) {
   const auto from = time_asked(*call, "from", {}), to = time_asked(*call, "to", WallTime::max());
   if (!from.ok() || !to.ok()) return call->fail((from.ok() ? to : from).error());
   if (*from > *to) return call->fail(error(Code::Invalid, "from is later than to"));
-  HistoryRead::begin(std::move(call), *from, [from = *from, to = *to](std::unique_ptr<Call> done, History history) {
+  reply_history(std::move(call), *from, SIZE_MAX, [from = *from, to = *to](History& history) -> Status {
     auto rows = net_changes(history, from, to);
-    if (!rows.ok()) return done->fail(rows.error());
+    if (!rows.ok()) return rows.error();
     for (auto& [place, row] : *rows)
       if (row.before != row.after) history.entries.push_back(std::move(row));
-    reply_history(*done, history, SIZE_MAX);
+    return {};
   });
 }
 
@@ -248,7 +265,8 @@ void handlers::history_state(std::unique_ptr<Call> call) {
   const auto time = time_asked(*call, "at", WallTime::max());
   if (!time.ok()) return call->fail(time.error());
   with_fresh_view(std::move(call), [time = *time](std::unique_ptr<Call> goes_on, AgentViewPtr view) {
-    HistoryRead::begin(std::move(goes_on), time, [view, time](std::unique_ptr<Call> done, History history) { reply_state_at(*done, view->catalog, std::move(history), time); });
+    if (view->catalog.is_partial()) return forward_to_server(std::move(goes_on), &history_state);
+    reply_history(std::move(goes_on), time, SIZE_MAX, [view, time](History& history) { return select_state_at(view->catalog, history, time); });
   });
 }
 

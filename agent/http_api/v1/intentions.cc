@@ -140,6 +140,7 @@ Result<model::Intention> intention_from_request(const JsonValue& json) {
 Status handlers::intentions_list(Reading& reading) {
   if (!reading.newer(reading.catalog().intentions_index())) return {};
   MESH_TRY(selection, Selection::of(reading));
+  if (reading.defer(reading.catalog().intentions().size())) return {};
   reading.json().begin_list();
   for (const model::Intention* intention : reading.catalog().intentions()) {
     if (shows_pair(reading, intention->source, intention->destination)) selection.write(reading.json(), [&](JsonWriter& json) { write_intention(json, reading.rights(), *intention); });

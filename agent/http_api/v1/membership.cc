@@ -15,7 +15,7 @@ namespace {
 // The node's id, by id or name: also of a server that the catalog has as a server only.
 Result<model::NodeId> node_named(const model::Catalog& catalog, const std::string& node) {
   if (Uuid::parse(node).ok()) return model::NodeId(model::fold_name(node));
-  if (const model::Node* found = catalog.node_by_name(node)) return found->id;
+  if (const std::string_view id = catalog.node_id_of(node); !id.empty()) return model::NodeId(std::string(id));
   for (const model::Server* server : catalog.servers()) {
     if (model::same_name(server->name, node)) return server->node_id;
   }
@@ -42,6 +42,8 @@ bool lives(const AgentView& view, const model::NodeId& id) {
 // With Consul a host that lives comes back by itself after this.
 void remove_failed(std::unique_ptr<Call> call, const Result<model::NodeId>& node) {
   if (!node.ok()) return call->fail(node.error());
+  if (call->view().members == nullptr && call->view().catalog.node_presence(*node) == model::Presence::NotLoaded)
+    return with_topics(std::move(call), {model::Topic::node(*node)}, [node](auto loaded) { remove_failed(std::move(loaded), node); });
   if (lives(call->view(), *node))
     return call->fail(
         error(Code::Precondition,

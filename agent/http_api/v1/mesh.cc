@@ -31,6 +31,8 @@ ClusterAnswer cluster_of(const AgentView& view, model::StatusResponse status) {
     out.command_level = std::max(cluster->level, std::uint32_t{1});
   }
   out.datacenter = view.datacenter;
+  out.partial_catalog = view.catalog.is_partial();
+  out.subscriptions = view.catalog.topic_count();
   out.cluster_id = std::move(status.cluster_id);
   out.leader = std::move(status.leader);
   out.voters = std::move(status.peers);

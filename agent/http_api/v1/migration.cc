@@ -1,6 +1,7 @@
 // Handlers for `meshctl migrate`: /v1/mesh/migration.
-#include "agent/http_api/call.h"
+#include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/reading.h"
+#include "agent/http_api/remote/read_forwarder.h"
 #include "agent/http_api/routes.h"
 
 namespace mesh::agent {
@@ -17,11 +18,12 @@ void handlers::migration_rows(std::unique_ptr<Call> call) {
   const model::Catalog& catalog = call->view().catalog;
   if (!call->view().connected || catalog.cluster() == nullptr)
     return call->fail(error(Code::Unavailable, "this agent is not connected to a server"));
-  model::RowCursor cursor;
-  net::HttpResponse response;
-  response.headers.add("Content-Type", "application/octet-stream");
-  response.body = encode(model::ChangeSet{catalog.index(), catalog.next_rows(cursor, SIZE_MAX)});
-  if (!call->refuse_if_full(response.body.size())) call->reply(std::move(response));
+  if (catalog.is_partial()) return forward_to_server(std::move(call), &migration_rows);
+  ApiJobs& jobs = call->parts().mesh->jobs;
+  jobs.run(std::move(call), "application/octet-stream", [catalog]() -> Result<Bytes> {
+    model::RowCursor cursor;
+    return encode(model::ChangeSet{catalog.index(), catalog.next_rows(cursor, SIZE_MAX)});
+  });
 }
 
 void handlers::migration_write(std::unique_ptr<Call> call) {

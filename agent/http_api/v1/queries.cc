@@ -87,16 +87,24 @@ Status handlers::query_explain(Reading& reading) {
 
 Status handlers::query_execute(Reading& reading) {
   const model::Catalog& catalog = reading.catalog();
+  reading.set_catalog_wide(false);
   MESH_TRY(query, model::find_query(catalog, reading.argument(0)));
   MESH_TRY(limit, reading.target().number("limit"));
+  query.selection.connect = query.selection.connect || reading.target().flag("connect");
+  reading.set_catalog_wide(query.selection.connect);
+  const model::Rights rights = model::query_rights(catalog, query, reading.view().made_at).value_or(reading.rights());
+  if (!query.selection.connect && rights.allows(to_read(model::AclResource::Service, query.selection.service))) {
+    reading.use(model::Topic::service(query.selection.service));
+    reading.use_near(query.selection.near);
+  }
   if (!reading.newer(std::max({catalog.queries_index(), catalog.service_health_index(query.selection.service),
                                builtin_service_index(catalog, query.selection.service)}))) return {};
-  query.selection.connect = query.selection.connect || reading.target().flag("connect");
+  if (reading.defer(catalog.instance_count(query.selection.service))) return {};
   std::vector<model::InstanceView> views = model::run_query(catalog, query, reading.rights(), reading.view().made_at);
   reading.vary();
   Rng(read_be32(net::random_bytes(4))).shuffle(std::span(views));
   reading.nearness(query.selection.near).sort(views, [](const model::InstanceView& view) { return std::string_view(view.node->id); });
-  const std::string_view near = reading.target().query.get("near").value_or(query.selection.near);
+  const std::string_view near = reading.near(query.selection.near);
   const std::string_view first = near == "_agent" ? std::string_view(reading.view().local.node().name) : near;  // with or without a coordinate
   std::stable_partition(views.begin(), views.end(), [first](const model::InstanceView& view) { return model::same_name(view.node->name, first); });
   if (limit.value_or(0) != 0 && *limit < views.size()) views.resize(*limit);

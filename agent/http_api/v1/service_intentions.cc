@@ -117,6 +117,7 @@ std::vector<model::ServiceIntentions> all_service_intentions(const model::Catalo
 Status list_service_intentions(Reading& reading) {
   if (!reading.newer(reading.catalog().intentions_index())) return {};
   MESH_TRY(selection, Selection::of(reading));
+  if (reading.defer(reading.catalog().intentions().size())) return {};
   reading.json().begin_list();
   for (const auto& [destination, rules] : rules_by_destination(reading.catalog())) {
     if (!reading.rights().shows(model::intentions_to(destination, model::AclAccess::Read))) continue;

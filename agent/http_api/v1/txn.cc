@@ -118,9 +118,35 @@ net::HttpResponse txn_response(const Call& call, const model::TxnOutcome& outcom
   return response;
 }
 
-void answer_txn(Call& call, const model::CommandResult& result) {
-  if (result.txn) return call.reply(txn_response(call, *result.txn));
-  call.fail(error(Code::Internal, "the transaction was {} at index {}, but the response with its results was lost", result.applied ? "applied" : "rolled back", result.index));
+// The services whose tags the response needs for its checks.
+model::TopicSet missing_txn_topics(const model::Catalog& catalog, const model::TxnOutcome& outcome) {
+  model::TopicSet topics;
+  for (const model::TxnRow& row : outcome.rows) {
+    if (!row.check || row.check->service_id.empty() || instance_checked(catalog, outcome, *row.check) != nullptr) continue;
+    if (auto topic = model::Topic::service(row.check->service_name); !catalog.holds(topic)) topics.insert(std::move(topic));
+  }
+  return topics;
+}
+
+void answer_txn(std::unique_ptr<Call> call, const model::CommandResult& result) {
+  if (!result.txn)
+    return call->fail(error(Code::Internal, "the transaction was {} at index {}, but the response with its results was lost", result.applied ? "applied" : "rolled back", result.index));
+  model::TopicSet topics = missing_txn_topics(call->view().catalog, *result.txn);
+  if (topics.empty()) return call->reply(txn_response(*call, *result.txn));
+  // A transaction that was applied is reported as a success, even without the tags.
+  CatchUp& catch_up = call->parts().catch_up;
+  catch_up.load(std::move(topics), [call = std::move(call), outcome = *result.txn](const Result<AgentViewPtr>& view) {
+    if (view.ok()) call->set_view(*view);
+    call->reply(txn_response(*call, outcome));
+  });
+}
+
+void answer_txn_read(std::unique_ptr<Call> call, model::KvReadResponse answer) {
+  model::TopicSet topics = missing_txn_topics(call->view().catalog, answer.txn);
+  if (topics.empty()) return reply_stored(*call, txn_response(*call, answer.txn), answer);
+  with_topics(std::move(call), std::move(topics), [read = std::move(answer)](std::unique_ptr<Call> loaded) {
+    reply_stored(*loaded, txn_response(*loaded, read.txn), read);
+  });
 }
 
 }  // namespace
@@ -129,13 +155,13 @@ void handlers::txn(std::unique_ptr<Call> call) {
   auto txn = txn_of(*call);
   if (!txn.ok()) return call->fail(txn.error());
   if (const std::string why = why_too_large(*txn); !why.empty()) return call->reply(plain_text(413, why));
-  if (!model::only_reads(*txn)) return apply(std::move(call), model::make_command(std::move(*txn)), answer_txn);
+  if (!model::only_reads(*txn)) return apply_then(std::move(call), model::make_command(std::move(*txn)), answer_txn);
   auto request = stored_request(*call);
   if (!request.ok()) return call->fail(request.error());
   request->subject = model::KvSubject::Txn;
   request->min_index = 0;
   request->txn = std::move(*txn);
-  read_stored(std::move(call), std::move(*request), [](Call& done, model::KvReadResponse answer) { reply_stored(done, txn_response(done, answer.txn), answer); });
+  read_stored_then(std::move(call), std::move(*request), &answer_txn_read);
 }
 
 }  // namespace mesh::agent

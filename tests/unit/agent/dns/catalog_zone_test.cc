@@ -66,6 +66,29 @@ TEST_CASE("the catalog's instances, nodes and mesh names are answered") {
   EXPECT_EQ(ask(catalog, "web.mesh", "A"), "NOERROR aa | web.mesh. 0 A 127.128.0.5 | - | -");
 }
 
+TEST_CASE("a partial catalog answers only for its topics, even if it has some of a service's rows") {
+  model::Catalog catalog = small_catalog(model::CheckStatus::Passing);
+  const model::Topic node = model::Topic::node(kNode), web = model::Topic::service("web");
+  put(catalog, model::kTableTopics, node.key, node);
+  for (const char* name : {"web.service.mesh", "db.service.mesh", "web.connect.mesh", "9.0.0.10.in-addr.arpa"})
+    EXPECT_EQ(ask(catalog, name, "A"), "SERVFAIL | - | - | -");
+  put(catalog, model::kTableTopics, web.key, web);
+  EXPECT_EQ(ask(catalog, "web.service.mesh", "A"), "NOERROR aa | web.service.mesh. 0 A 10.0.0.21 | - | -");
+}
+
+TEST_CASE("queries report their topics unless the DNS token may not read them") {
+  const model::Catalog catalog = small_catalog(model::CheckStatus::Passing);
+  for (const bool allowed : {true, false}) {
+    const auto demand = std::make_shared<agent::CatalogDemand>([] {});
+    const CatalogZone zone(catalog, {allowed ? model::Rights() : model::Rights(catalog, "unknown", {})}, {demand});
+    std::vector<Instance> instances;
+    zone.instances({"db"}, instances);
+    zone.use_node("host-a");
+    EXPECT(zone.mesh_address("web").has_value());
+    EXPECT_EQ(demand->take().topics.size(), allowed ? 3U : 0U);
+  }
+}
+
 TEST_CASE("reverse names of nodes, instances and mesh addresses are found") {
   const model::Catalog catalog = small_catalog(model::CheckStatus::Passing);
   EXPECT_EQ(ask(catalog, "1.0.0.10.in-addr.arpa", "PTR"),

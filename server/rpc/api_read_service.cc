@@ -1,0 +1,80 @@
+#include "server/rpc/api_read_service.h"
+
+namespace mesh::server {
+
+// Observes the local agent's stream; `acknowledgments` observes the remote agent's.
+struct ApiReadService::Pipe final : net::RpcStreamObserver {
+  struct Acknowledgments final : net::RpcServerStreamObserver {
+    explicit Acknowledgments(Pipe& owner) : pipe(owner) {}
+
+    void on_message(ByteView /*message*/) override {
+      if (pipe.unacknowledged == 0) return pipe.on_end(error(Code::Invalid, "unexpected acknowledgment"));
+      --pipe.unacknowledged;
+      pipe.local->send(net::share({}));
+    }
+    void on_writable() override {}
+    void on_closed() override { pipe.service.pipes_.erase(pipe.position); }
+
+    Pipe& pipe;
+  };
+
+  explicit Pipe(ApiReadService& owner) : service(owner) {}
+
+  void on_message(ByteView message) override {
+    // The node may have been removed while its query was blocked.
+    const auto caller = authorized(service.parts_.state(), peer, {}, Wish::ReadCatalog);
+    if (!caller.ok()) return on_end(caller.error());
+    ++unacknowledged;
+    if (!remote->send(net::share(Bytes(message))))
+      on_end(error(Code::Overloaded, "the agent is not reading the response"));
+  }
+
+  void on_end(Status status) override {
+    remote->end(std::move(status));
+    service.pipes_.erase(position);
+  }
+
+  ApiReadService& service;
+  std::list<Pipe>::iterator position;
+  net::RpcPeer peer;
+  FairQuota::Slot slot, bytes;
+  std::size_t unacknowledged = 0;
+  Acknowledgments acknowledgments{*this};
+  std::unique_ptr<net::RpcServerStream> remote;
+  std::unique_ptr<net::RpcStream> local;
+};
+
+ApiReadService::ApiReadService(ServiceParts parts, std::unique_ptr<net::RpcChannel> local_agent)
+    : parts_(std::move(parts)), local_agent_(std::move(local_agent)) {}
+
+ApiReadService::~ApiReadService() = default;
+
+// Members may replicate all of this data, so the viewer in a request only narrows the response.
+void ApiReadService::serve(RpcService& rpc) {
+  const DecodeLimits limits{model::kApiReadRequestBytesMax, 2 * model::kApiReadRequestBytesMax};
+  rpc.add<model::ApiReadRequest>(
+      {model::kApiReadPath, {Wish::ReadCatalog, Freshness::Recheck}, retry_safe, rpc.any_server(), limits},
+      this, &ApiReadService::start);
+}
+
+void ApiReadService::start(Request<model::ApiReadRequest>& request, PendingStream pending) {
+  const model::Member* member = request.caller.member;
+  const std::string& node = request.message.origin = member == nullptr ? parts_.node_id : member->name;
+  const bool has_room = quota_.held_by(node) < model::kApiReadsPerNodeMax && request_bytes_.has_room(node);
+  FairQuota::Slot slot = has_room ? quota_.acquire(node) : nullptr;
+  if (slot == nullptr)
+    return pending.finish(error(Code::Overloaded, "too many forwarded reads from node {}; retry later", node));
+  auto stream = pending.take();
+  if (stream == nullptr) return;
+  Bytes encoded = encode(request.message);
+  Pipe& pipe = pipes_.emplace_front(*this);
+  pipe.position = pipes_.begin();
+  pipe.peer = request.peer;
+  pipe.slot = std::move(slot);
+  pipe.bytes = request_bytes_.charge(node, encoded.size());
+  pipe.local = local_agent_->open({model::kApiReadPath}, std::move(encoded), pipe);
+  pipe.remote = std::move(stream);
+  pipe.remote->set_observer(&pipe.acknowledgments);
+}
+
+}  // namespace mesh::server

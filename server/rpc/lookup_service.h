@@ -1,0 +1,34 @@
+// Serves the DNS lookups that an agent with a partial catalog cannot answer from its subscriptions.
+//
+// Thread: the raft loop. The index is built on first use, on a separate thread.
+#pragma once
+
+#include "base/fair_quota.h"
+#include "net/loop/blocking_worker.h"
+#include "server/rpc/lookup_index.h"
+#include "server/rpc/service_parts.h"
+
+namespace mesh::server {
+
+inline constexpr std::size_t kLookupsPendingMax = 1000;
+inline constexpr Duration kLookupIndexIdleMax = minutes(10);  // an idle index pins an old catalog version
+
+class LookupService final : public Service {
+ public:
+  explicit LookupService(ServiceParts parts);
+
+  void serve(RpcService& rpc) override;
+
+ private:
+  void look_up(Request<model::LookupRequest>& request, net::RpcReply reply);
+  void drop_index();
+
+  ServiceParts parts_;
+  FairQuota quota_{kLookupsPendingMax};
+  std::multimap<FairQuota::Slot, net::RpcReply> replies_;
+  LookupIndex index_;  // used only by the worker
+  std::unique_ptr<net::BlockingWorker> worker_;
+  net::Timer idle_;
+};
+
+}  // namespace mesh::server
