@@ -69,6 +69,7 @@ ApiCaller caller_of(const net::HttpRequest& request, const net::QueryParameters&
 Status check_host(const net::HttpRequest& request, const net::HttpPeer& peer, const AccessRules& rules) {
   if (peer.local.is_unix() || !peer.local.address().ip.is_loopback()) return {};
   const std::string_view name = host_name(request.headers.get("Host").value_or(""));
+  if (name == "127.0.0.1") return {};
   // A name without a dot is nobody's in public DNS.
   if (name.find('.') == std::string_view::npos || name.starts_with('[') || net::IpAddress::parse(name).ok()) return {};
   for (const std::string_view domain : {std::string_view("localhost"), std::string_view("consul"), std::string_view(rules.domain)}) {
@@ -151,6 +152,16 @@ std::string rejected_token_hint(const AgentView& view, std::string_view secret) 
 model::Rights rights_of(const AgentView& view, const Bearer& bearer) {
   if (bearer.may_do_all) return {};
   return {view.catalog, bearer.accessor.empty() ? model::kAnonymousAccessor : std::string_view(bearer.accessor), view.made_at};
+}
+
+model::Rights RightsCache::of(const AgentViewPtr& view, const Bearer& bearer) {
+  if (bearer.may_do_all) return {};
+  if (view_.owner_before(view) || view.owner_before(view_) || accessor_ != bearer.accessor) {
+    view_ = view;
+    accessor_ = bearer.accessor;
+    rights_ = rights_of(*view, bearer);
+  }
+  return rights_;
 }
 
 void log_refusal(const model::Rights& rights, const Bearer& bearer) {

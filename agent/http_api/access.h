@@ -64,6 +64,17 @@ struct AccessRules {
 [[nodiscard]] std::optional<Bearer> bearer_of(const AgentView& view, std::string_view secret);
 [[nodiscard]] model::Rights rights_of(const AgentView& view, const Bearer& bearer);
 
+// Remembers the last result of rights_of(), because consecutive requests often have the same token. One thread.
+class RightsCache {
+ public:
+  [[nodiscard]] model::Rights of(const AgentViewPtr& view, const Bearer& bearer);
+
+ private:
+  std::weak_ptr<const AgentView> view_;
+  std::string accessor_;
+  model::Rights rights_;
+};
+
 // The log has a line for each request that was refused, or would have been but for the mode migrating.
 void log_refusal(const model::Rights& rights, const Bearer& bearer);
 

@@ -154,7 +154,7 @@ void HttpApi::handle(net::HttpRequest request, const net::HttpPeer& peer,
 }
 
 // A token that this agent does not know may be a new one: the servers are asked.
-void HttpApi::identify(Request request) {
+void HttpApi::identify(Request&& request) {
   if (!mesh_.sessions.resolve(request.caller, request.http.headers, parts_.access.tokens, parts_.loop.now()) && request.route->access != Access::Free)
     return on_token(std::move(request), model::acl_not_found());
   request.target.bearer.may_do_all = request.caller.trusted;
@@ -183,7 +183,7 @@ void HttpApi::on_token(Request request, const Result<model::TokenCheckResponse>&
   });
 }
 
-void HttpApi::route(Request request) {
+void HttpApi::route(Request&& request) {
   const Route& route = *request.route;
   audit_.follow(request.route, request.http, request.target, request.caller, *request.exchange);
   if (const ActHandler* handler = std::get_if<ActHandler>(&route.handler)) {
@@ -198,14 +198,14 @@ void HttpApi::route(Request request) {
   }
 }
 
-void HttpApi::read_shared(ReadForwarder::Read read) {
+void HttpApi::read_shared(ReadForwarder::Read&& read) {
   net::HttpExchange& open = *read.exchange;  // lives as long as the read waits
   const auto id = reads_.start(*read.route, std::move(read.target), view_,
                                std::make_unique<ExchangeResponder>(parts_, std::move(read.client), std::move(read.exchange)));
   if (id) open.set_on_closed([this, id] { reads_.cancel(*id); });
 }
 
-void HttpApi::read_own(Request request) {
+void HttpApi::read_own(Request&& request) {
   Reading reading(*view_, request.target, 0);
   reading.allow_deferring();
   const Status status = request.route->read(reading);

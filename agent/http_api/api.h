@@ -74,11 +74,11 @@ class HttpApi final : public net::HttpHandler {
     std::unique_ptr<net::HttpExchange> exchange;
   };
 
-  void identify(Request request);
+  void identify(Request&& request);
   void on_token(Request request, const Result<model::TokenCheckResponse>& known);
-  void route(Request request);
-  void read_shared(ReadForwarder::Read read);
-  void read_own(Request request);
+  void route(Request&& request);
+  void read_shared(ReadForwarder::Read&& read);
+  void read_own(Request&& request);
 
   ApiParts parts_;
   AuditLog audit_;

@@ -59,14 +59,14 @@ net::HttpResponse json_response(std::string body, const Target& target) {
   return response;
 }
 
-Call::Call(ApiParts& parts, net::HttpRequest request, Target target, ApiCaller caller, AgentViewPtr view,
+Call::Call(ApiParts& parts, net::HttpRequest&& request, Target&& target, ApiCaller&& caller, AgentViewPtr view,
            std::unique_ptr<net::HttpExchange> exchange)
     : parts_(parts),
       request_(std::move(request)),
       target_(std::move(target)),
       caller_(std::move(caller)),
       view_(std::move(view)),
-      rights_(rights_of(*view_, target_.bearer)),
+      rights_(parts.rights.of(view_, target_.bearer)),
       exchange_(std::move(exchange)) {
   const auto said = request_.headers.get(model::kPatienceHeader);
   const auto patience = said ? parse_duration(*said) : std::nullopt;
@@ -226,11 +226,11 @@ Result<model::KvReadRequest> stored_request(const Call& call) {
   return request;
 }
 
-void read_stored(std::unique_ptr<Call> call, model::KvReadRequest request, void (*answer)(Call&, model::KvReadResponse)) {
-  read_stored_then(std::move(call), std::move(request), [answer](std::unique_ptr<Call> done, model::KvReadResponse response) { answer(*done, std::move(response)); });
+void read_stored(std::unique_ptr<Call> call, model::KvReadRequest&& request, void (*answer)(Call&, model::KvReadResponse)) {
+  read_stored_then(std::move(call), std::move(request), [answer](std::unique_ptr<Call> done, model::KvReadResponse&& response) { answer(*done, std::move(response)); });
 }
 
-void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest request, ThenStored then) {
+void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest&& request, ThenStored then) {
   if (const Status may = check_permissions(*call, request); !may.ok()) return call->fail(may.error());
   const MonoTime deadline = call->deadline(request.min_index != 0 ? request.wait + request.wait / 16 + kBlockingSlack : kReadTime);
   ServerClient& servers = call->parts().servers;
@@ -243,7 +243,7 @@ void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest request, 
                             client, watches.held_by(client)));
   const bool uses_default = !call->caller().trusted && call->caller().token == call->parts().access.tokens.for_anybody;
   Call& open = *call;  // lives as long as the read
-  const auto id = servers.kv_read(std::move(request), deadline, [call = std::move(call), then = std::move(then), uses_default, slot](Result<model::KvReadResponse> result) mutable {
+  const auto id = servers.kv_read(std::move(request), deadline, [call = std::move(call), then = std::move(then), uses_default, slot](Result<model::KvReadResponse>&& result) mutable {
     // A blocking query must not deliver data with a default token that was removed while it waited.
     if (uses_default && call->caller().token != call->parts().access.tokens.for_anybody)
       return call->fail(error(Code::Unavailable, "the agent's default token changed; retry the request"));

@@ -103,6 +103,7 @@ struct ApiParts {
   std::shared_ptr<char> history_reads = std::make_shared<char>();  // each one under way holds it
   MeshParts* mesh = nullptr;  // set by HttpApi
   ReadForwarder* forwarder = nullptr;  // likewise
+  RightsCache rights{};
   Transfers responses{loop};  // large bodies that are being sent
 };
 
@@ -115,7 +116,7 @@ struct ApiParts {
 
 class Call {
  public:
-  Call(ApiParts& parts, net::HttpRequest request, Target target, ApiCaller caller, AgentViewPtr view,
+  Call(ApiParts& parts, net::HttpRequest&& request, Target&& target, ApiCaller&& caller, AgentViewPtr view,
        std::unique_ptr<net::HttpExchange> exchange);
   ~Call();
   Call(const Call&) = delete;
@@ -177,6 +178,7 @@ class Call {
   template <class Write>
   [[nodiscard]] net::HttpResponse json(const Write& write) const {
     std::string body;
+    body.reserve(256);
     JsonWriter out(body, {.pretty = target_.flag("pretty")});
     write(out);
     return json_response(std::move(body), target_);
@@ -218,9 +220,9 @@ void show_when_held(std::unique_ptr<Call> call, const model::CommandResult& resu
 // What only the servers keep: entries, sessions. The request with freshness, wait and token as the caller wants them; then its
 // answer, which `answer` writes with the headers of a read. Ends the call.
 [[nodiscard]] Result<model::KvReadRequest> stored_request(const Call& call);
-void read_stored(std::unique_ptr<Call> call, model::KvReadRequest request, void (*answer)(Call&, model::KvReadResponse));
-using ThenStored = UniqueFunction<void(std::unique_ptr<Call>, model::KvReadResponse)>;
-void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest request, ThenStored then);
+void read_stored(std::unique_ptr<Call> call, model::KvReadRequest&& request, void (*answer)(Call&, model::KvReadResponse));
+using ThenStored = UniqueFunction<void(std::unique_ptr<Call>, model::KvReadResponse&&)>;
+void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest&& request, ThenStored then);
 void reply_stored(Call& call, net::HttpResponse response, const model::KvReadResponse& answer);
 
 // A completion without a value that answers the call: 200 with an empty body, or the error.

@@ -4,15 +4,19 @@ namespace mesh::agent {
 
 // A part can contain any byte, so each has a length prefix.
 std::string read_key(const Route& route, const Target& target) {
-  std::string key(route.path);
+  std::string key;
+  key.reserve(128);
+  key = route.path;
   const auto add = [&key](std::string_view part) {
-    key.append(":").append(std::to_string(part.size())).append(":").append(part);
+    append_be32(key, static_cast<std::uint32_t>(part.size()));
+    key += part;
   };
   add(target.bearer.may_do_all ? "all" : target.bearer.accessor);
   // A prepared query can contain its own `near`.
   add(target.query.has("near") || route.path.starts_with("/v1/query/") ? target.bearer.origin : "");
   for (const std::string& argument : target.arguments) add(argument);
-  for (const auto& [name, value] : target.query.items()) {
+  for (const auto& [parameter, value] : target.query.items()) {
+    const std::string_view name = parameter;
     if (name == "index" || name == "wait" || name == "stale" || name == "consistent" || name == "cached" ||
         name == "hash")
       continue;

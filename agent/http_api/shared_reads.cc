@@ -40,13 +40,13 @@ SharedReads::SharedReads(net::Loop& loop, ServerClient& servers, Rng rng, Metric
   woken_ = metrics->counter({.name = "meshd_http_woken_reads_total", .help = "Blocking API reads completed by a change."});
 }
 
-std::optional<SharedReads::ReadId> SharedReads::start(const Route& route, Target target, AgentViewPtr view, Answer answer) {
-  return start(route, std::move(target), std::move(view), std::make_unique<CallbackResponder>(std::move(answer)));
+std::optional<SharedReads::ReadId> SharedReads::start(const Route& route, Target target, const AgentViewPtr& view, Answer answer) {
+  return start(route, std::move(target), view, std::make_unique<CallbackResponder>(std::move(answer)));
 }
 
-std::optional<SharedReads::ReadId> SharedReads::start(const Route& route, Target target, AgentViewPtr view,
+std::optional<SharedReads::ReadId> SharedReads::start(const Route& route, Target&& target, const AgentViewPtr& view,
                                                       std::unique_ptr<Responder> responder) {
-  view_ = std::move(view);
+  view_ = view;
   const auto refuse = [&responder](const Error& why) {
     responder->reply(error_response(why));
     return std::nullopt;
@@ -64,24 +64,25 @@ std::optional<SharedReads::ReadId> SharedReads::start(const Route& route, Target
   read.group = read_key(route, target);
   read.target = std::move(target);
   read.options = *options;
-  read.deadline = loop_.now() + kReadTime;
   read.responder = std::move(responder);
   const ReadId id = read.id;
   admit(std::move(read));
   return reads_.contains(id) ? std::optional(id) : std::nullopt;
 }
 
-void SharedReads::admit(Read read) {
+void SharedReads::admit(Read&& read) {
   const ReadId id = read.id;
   const bool stale = !is_shared(read) || read.options.mode == model::ReadMode::Stale || read.options.cached;
   if (stale && is_shared(read) && !view_->replica_ready) return read.responder->reply(error_response(no_catalog()));
+  if (const Rendered* kept = stale ? find_kept(read) : nullptr) return reply(read, *kept);
   if (!stale && read.route->scope == Scope::Shared && view_->catalog.is_partial()) {
     // Loads the topic during the barrier. A forwarded read needs none, because the server does its own.
     Reading reading(*view_, read.target, 0);
     reading.probe();
-    if (read.route->read(reading).ok() && reading.need() == ReadNeed::Server) return forward(std::move(read));
+    if (read.route->read(reading).ok() && reading.need() == ReadNeed::Server) return forward(read);
   }
   read.barrier_done = stale;
+  read.deadline = loop_.now() + kReadTime;
   deadlines_.emplace(read.deadline, id);
   const model::ReadMode mode = read.options.mode;
   const MonoTime deadline = read.deadline;
@@ -127,10 +128,8 @@ void SharedReads::advance(ReadId id) {
 // Answers unless the client has seen that already.
 void SharedReads::answer(ReadId id) {
   Read& read = reads_.at(id);
-  const std::uint64_t min_index = read.options.min_index;
-  if (kept_of_ != view_) kept_.clear(), kept_bytes_ = 0, kept_of_ = view_;
-  if (const auto kept = min_index == 0 ? kept_.find(read.group) : kept_.end(); kept != kept_.end()) return reply(take(id), kept->second);
-  Reading reading(*view_, read.target, min_index);
+  if (const Rendered* kept = find_kept(read)) return reply(take(id), *kept);
+  Reading reading(*view_, read.target, read.options.min_index);
   const auto rendered = render(*read.route, reading);
   if (rendered.ok() && rendered->need == ReadNeed::None && !reading.wanted()) return wait_for_change(read);
   if (rendered.ok()) keep(read, *rendered);
@@ -151,6 +150,12 @@ Result<Rendered> SharedReads::render(const Route& route, Reading& reading) const
   Rendered rendered = reading.outcome();
   if (rendered.need == ReadNeed::None && reading.wanted()) rendered.body = net::share(reading.take_response_body());
   return rendered;
+}
+
+const Rendered* SharedReads::find_kept(const Read& read) {
+  if (kept_of_ != view_) kept_.clear(), kept_bytes_ = 0, kept_of_ = view_;
+  const auto kept = read.options.min_index == 0 ? kept_.find(read.group) : kept_.end();
+  return kept == kept_.end() ? nullptr : &kept->second;
 }
 
 void SharedReads::keep(const Read& read, const Rendered& rendered) {
@@ -188,7 +193,7 @@ void SharedReads::render_later(const Read& read) {
             {read.responder->client(), [this, id = read.id] { return reads_.contains(id); }, std::move(done)});
 }
 
-void SharedReads::forward(Read read) const {
+void SharedReads::forward(const Read& read) const {
   const Duration wait = read.wait_until == kNever ? read.options.wait : read.wait_until - loop_.now();
   read.responder->forward(*read.route, read.target, read.options.min_index == 0 ? Duration{} : wait);
 }
@@ -215,8 +220,9 @@ void SharedReads::leave_group(const Read& read) {
   if (group->second.empty()) groups_.erase(group);
 }
 
-void SharedReads::reply(Read read, const Rendered& rendered) {
-  net::HttpResponse response = json_response({}, {});
+void SharedReads::reply(const Read& read, const Rendered& rendered) {
+  net::HttpResponse response;
+  response.headers.add("Content-Type", "application/json");
   add_headers(read, std::max(rendered.index, read.index_floor), response);
   add_filtered_header(response, rendered.filtered, read.target.bearer);
   add_policy_header(response, view_->catalog);
@@ -247,6 +253,7 @@ void SharedReads::fail(ReadId id, const Error& error) {
 void SharedReads::on_view(const AgentViewPtr& view) {
   view_ = view;
   for (const ReadId id : std::exchange(behind_, {})) due_.push(id);
+  kept_.clear(), kept_of_ = nullptr;  // an old view may hold a complete catalog
   view_is_new_ = true;
   work();
 }

@@ -60,8 +60,8 @@ class SharedReads {
   SharedReads& operator=(const SharedReads&) = delete;
 
   // Answers now or later, once. None: it is answered; else what cancel() takes. REQUIRES route.blocking(); it outlives the read.
-  std::optional<ReadId> start(const Route& route, Target target, AgentViewPtr view, Answer answer);
-  std::optional<ReadId> start(const Route& route, Target target, AgentViewPtr view, std::unique_ptr<Responder> responder);
+  std::optional<ReadId> start(const Route& route, Target target, const AgentViewPtr& view, Answer answer);
+  std::optional<ReadId> start(const Route& route, Target&& target, const AgentViewPtr& view, std::unique_ptr<Responder> responder);
   // Without this, every response is rendered on the loop. There are two queues so that the read of one service
   // does not wait behind listings.
   void render_with(RenderQueue& listings, RenderQueue& services) { listings_ = &listings, services_ = &services; }
@@ -93,7 +93,7 @@ class SharedReads {
     std::optional<Result<Rendered>> rendered;  // from a RenderQueue
   };
 
-  void admit(Read read);
+  void admit(Read&& read);
   void on_barrier(ReadId id, const Result<std::uint64_t>& index);
   [[nodiscard]] static bool is_shared(const Read& read) { return read.route->replicated(); }  // else neither servers nor catalog matter
   void advance(ReadId id);
@@ -102,12 +102,13 @@ class SharedReads {
   void end_wait(ReadId id);
   [[nodiscard]] Result<Rendered> render(const Route& route, Reading& reading) const;
   void conclude(ReadId id, const Result<Rendered>& rendered);
+  [[nodiscard]] const Rendered* find_kept(const Read& read);
   void keep(const Read& read, const Rendered& rendered);
   void render_later(const Read& read);
-  void forward(Read read) const;
+  void forward(const Read& read) const;
   void set_deadline(Read& read, MonoTime deadline);
   void leave_group(const Read& read);
-  void reply(Read read, const Rendered& rendered);
+  void reply(const Read& read, const Rendered& rendered);
   void add_headers(const Read& read, std::uint64_t index, net::HttpResponse& response) const;
   void fail(ReadId id, const Error& error);
   void work();

@@ -27,6 +27,7 @@ Result<std::optional<std::uint64_t>> Target::number(std::string_view name) const
 
 Result<ReadOptions> read_options(const Target& target) {
   ReadOptions options;
+  if (target.query.items().empty()) return options;
   const bool stale = target.flag("stale");
   const bool consistent = target.flag("consistent");
   options.cached = target.flag("cached");
@@ -53,8 +54,8 @@ Status check_place(const net::QueryParameters& query, const net::HttpHeaders& he
     if (value.empty() || (has_default && (value == "default" || value == "*"))) return {};
     return error(Code::Invalid, "{}: \"{}\" is not supported: a mesh has one namespace and partition, \"default\", and no peers", name, value);
   };
-  for (const auto& [name, value] : query.items())
-    if (name == "ns" || name == "partition" || name == "peer" || name == "sg" || name == "sameness-group")
+  for (const auto& [parameter, value] : query.items())
+    if (const std::string_view name = parameter; name == "ns" || name == "partition" || name == "peer" || name == "sg" || name == "sameness-group")
       MESH_TRY_STATUS(check(name, value));
   for (const std::string_view name : {"X-Consul-Namespace", "X-Consul-Partition"}) MESH_TRY_STATUS(check(name, headers.get(name).value_or("")));
   return {};
