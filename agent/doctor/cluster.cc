@@ -71,9 +71,11 @@ std::vector<PeerReachability> select_peers(const AgentView& view, Rng& rng) {
     members.push_back(&member);
     std::swap(members.back(), members[rng.below(members.size())]);
   }
-  const auto agents = std::partition(members.begin(), members.end(), [](const Member* member) { return member->server; });
+  const auto agents =
+      std::partition(members.begin(), members.end(), [](const Member* member) { return member->server; });
   // A partial catalog knows the mesh ports only of the hosts whose services this one uses, so those go first.
-  std::partition(agents, members.end(), [&view](const Member* member) { return view.catalog.node(member->node_id) != nullptr; });
+  std::partition(agents, members.end(),
+                 [&view](const Member* member) { return view.catalog.node(member->node_id) != nullptr; });
   members.resize(std::min(members.size(), kTestedPeersMax));
   std::vector<PeerReachability> peers;
   for (const Member* member : members) {

@@ -11,7 +11,10 @@ class BodyTransfer final : public Transfer {
  public:
   BodyTransfer(net::Loop& loop, Transfers& owner, std::unique_ptr<net::HttpExchange> exchange,
                net::SharedBytes body)
-      : owner_(owner), exchange_(std::move(exchange)), body_(std::move(body)), next_(loop, [this] { write(); }) {
+      : owner_(owner),
+        exchange_(std::move(exchange)),
+        body_(std::move(body)),
+        next_(loop, [this] { write(); }) {
     exchange_->set_on_writable([this] { next_.start_after({}); });
     exchange_->set_on_closed([this] { next_.start_after({}); });
     next_.start_after({});
@@ -46,7 +49,8 @@ void Responder::send(net::HttpResponse headers, const net::SharedBytes& body) {
 }
 
 void Responder::forward(const Route& /*route*/, const Target& /*target*/, Duration /*wait*/) {
-  reply(error_response(error(Code::Unavailable, "this read needs the complete catalog; send it to a server")));
+  reply(
+      error_response(error(Code::Unavailable, "this read needs the complete catalog; send it to a server")));
 }
 
 void send_body(net::Loop& loop, Transfers& transfers, std::unique_ptr<net::HttpExchange> exchange,

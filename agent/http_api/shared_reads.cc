@@ -335,7 +335,7 @@ void SharedReads::finish_all(std::string_view reason) {
   finishing_ = true;
   while (!deadlines_.empty()) {
     const ReadId id = deadlines_.begin()->second;
-    if (waits_for_change(reads_.at(id))) end_wait(id);
+    if (waits_for_change(reads_.at(id)) || reads_.at(id).need == ReadNeed::Thread) end_wait(id);
     if (reads_.contains(id)) fail(id, error(Code::Unavailable, "{}", reason));
   }
   finishing_ = false;

@@ -63,7 +63,8 @@ void ApiReadService::start(Request<model::ApiReadRequest>& request, PendingStrea
   const bool has_room = quota_.held_by(node) < model::kApiReadsPerNodeMax && request_bytes_.has_room(node);
   FairQuota::Slot slot = has_room ? quota_.acquire(node) : nullptr;
   if (slot == nullptr)
-    return pending.finish(error(Code::Overloaded, "too many forwarded reads from node {}; retry later", node));
+    return pending.finish(
+        error(Code::Overloaded, "too many forwarded reads from node {}; retry later", node));
   auto stream = pending.take();
   if (stream == nullptr) return;
   Bytes encoded = encode(request.message);

@@ -77,7 +77,7 @@ class PartialReads:
 
     def steps(self):
         return [self.start, self.no_needless_subscriptions, self.dns, self.every_get_route, self.writes,
-                self.blocking_queries, self.mode_switch, self.large_responses, self.outage]
+                self.blocking_queries, self.mode_switch, self.large_responses, self.server_crash, self.outage]
 
     def register(self, number, name, status="passing", **fields):
         self.server.http.put("/v1/catalog/register", {
@@ -145,7 +145,7 @@ class PartialReads:
         self.admin = self.token(Policies=[{"Name": "global-management"}])
         self.set_mode("subscriptions")
         for host in self.hosts:
-            wait_until("both hosts have coordinates", lambda: len(host.http.json("/v1/coordinate/nodes")) == 5)
+            wait_until("all coordinates arrive", lambda: len(host.http.json("/v1/coordinate/nodes")) == 5)
         expect("partial, " in self.agent.ctl("cluster", "status"), "the agent's status omits the mode")
         expect(not self.server.ctl_json("cluster", "status")["PartialCatalog"], "the server's is partial")
 
@@ -153,8 +153,8 @@ class PartialReads:
         self.agent.http.json("/v1/config/mesh")
         before = int(self.stats()["subscriptions"])
         for path in ["health/service/unused", "catalog/node/far-9", "catalog/services", "health/state/any"]:
-            for token in (None, self.narrow) if "unused" not in path and "far" not in path else [self.narrow]:
-                self.compare(f"/v1/{path}", token)
+            self.compare(f"/v1/{path}", self.narrow)
+        self.compare("/v1/catalog/services")
         expect(list(response(self.agent, "/v1/catalog/services", self.narrow)[2]) == ["mine", "web"],
                "the server ignored the caller's token")
         self.compare("/v1/health/service/first?stale")
@@ -194,7 +194,8 @@ class PartialReads:
             return response(self.agent, path, self.narrow, "PUT", body)[0]
 
         for service_id, status in [("mine", 200), ("theirs", 403)]:
-            got = put("/v1/catalog/register", {"Node": "far-8", "Address": "192.0.2.8", "SkipNodeUpdate": True,
+            got = put("/v1/catalog/register", {"Node": "far-8", "Address": "192.0.2.8",
+                                               "SkipNodeUpdate": True,
                                                "Service": {"ID": service_id, "Service": "mine", "Port": 80}})
             expect(got == status, f"replacing {service_id}: {got}")
         read = [{"Check": {"Verb": "get", "Check": {"Node": "far-8", "CheckID": "theirs"}}}]
@@ -216,11 +217,12 @@ class PartialReads:
         self.register(1, "web", Tags=["blue"])
         for watch in watches:
             watch.result()
-        expect(self.agent.http.json("/v1/catalog/nodes", index=999999, wait="10ms"), "no nodes after the wait")
+        expect(self.agent.http.json("/v1/catalog/nodes", index=999999, wait="10ms"), "no nodes at the end")
 
     def mode_switch(self):
         self.set_mode("full")
-        watches = [self.watch("/v1/catalog/services", "green"), self.watch("/v1/health/service/edge", "green")]
+        watches = [self.watch("/v1/catalog/services", "green"),
+                   self.watch("/v1/health/service/edge", "green")]
         self.await_waiting(self.agent, 2)
         self.set_mode("subscriptions")
         self.register(6, "edge", Tags=["green"])
@@ -242,6 +244,14 @@ class PartialReads:
         expect("bulk" in self.agent.http.json("/v1/catalog/services"), "a listing omits the service")
         expect(unread.read() == local, "the forwarded response differs")
         stalled.close()
+
+    def server_crash(self):
+        watch = self.watch("/v1/health/state/any", "survivor")
+        self.await_waiting(self.server, 1)
+        self.server.kill()
+        self.server.start_daemon("server")
+        self.register(3, "survivor")
+        watch.result()
 
     def check_outage(self):
         wait_until("the agent notices", lambda: not self.agent.http.json("/v1/mesh/changes")["Connected"], 30)

@@ -17,7 +17,8 @@ model::ApiReadRequest api_read_request(const ReadForwarder::Read& read, Duration
   for (const std::string& argument : read.target.arguments) request.arguments.push_back(escape(argument));
   request.query = fmt::format("wait={}ms", to_millis(wait) + 1);  // zero would select the default
   for (const auto& [name, value] : read.target.query.items())
-    if (name != "token" && name != "wait") request.query += fmt::format("&{}={}", escape(name), escape(value));
+    if (name != "token" && name != "wait")
+      request.query += fmt::format("&{}={}", escape(name), escape(value));
   return request;
 }
 
@@ -107,9 +108,10 @@ class ReadForwarder::Pending final : net::RpcStreamObserver {
     // A change notification must not overtake the change, which the client reads from this agent next.
     read_.exchange->set_on_closed(nullptr);
     read_.exchange->set_on_writable([] {});
-    owner_.parts_.catch_up.await(
-        server_index_, loop_.now() + kTopicLoadTimeout,
-        [exchange = std::move(read_.exchange), response = *response_](const auto&) { exchange->reply(response); });
+    owner_.parts_.catch_up.await(server_index_, loop_.now() + kTopicLoadTimeout,
+                                 [exchange = std::move(read_.exchange), response = *response_](const auto&) {
+                                   exchange->reply(response);
+                                 });
   }
 
   void on_end(Status status) override {
@@ -173,8 +175,8 @@ void ReadForwarder::forward(Read read) {
 
 void forward_to_server(std::unique_ptr<Call> call, ActHandler handler) {
   const auto route = std::ranges::find(routes(), decltype(Route::handler)(handler), &Route::handler);
-  call->parts().forwarder->forward({&*route, call->target(), call->caller().client, call->take_exchange(), Duration{}, call->take_body(),
-           server_side_bearer(*call)});
+  call->parts().forwarder->forward({&*route, call->target(), call->caller().client, call->take_exchange(),
+                                    Duration{}, call->take_body(), server_side_bearer(*call)});
 }
 
 void ReadForwarder::on_view(AgentViewPtr view) {

@@ -5,8 +5,8 @@ namespace {
 
 constexpr Duration kOriginCatchUpTimeout = seconds(1);
 constexpr auto kOtherForwardableRoutes =
-    std::to_array<std::string_view>({"/v1/coordinate/nodes", "/v1/coordinate/node/:node", "/v1/mesh/changes", "/v1/mesh/history/state",
-                                     "/v1/mesh/migration/rows"});
+    std::to_array<std::string_view>({"/v1/coordinate/nodes", "/v1/coordinate/node/:node", "/v1/mesh/changes",
+                                     "/v1/mesh/history/state", "/v1/mesh/migration/rows"});
 
 }  // namespace
 
@@ -108,14 +108,16 @@ void ReadServer::accept(const net::RpcRequest& request, std::unique_ptr<net::Rpc
                         [this, message = std::move(*read), weak = std::weak_ptr(response)](const auto&) {
                           const auto open = weak.lock();
                           if (open == nullptr) return;
-                          if (Status started = run(message, open); !started.ok()) open->end(std::move(started));
+                          if (Status started = run(message, open); !started.ok())
+                            open->end(std::move(started));
                         });
 }
 
 Status ReadServer::run(const model::ApiReadRequest& request, const std::shared_ptr<Response>& response) {
   const auto route = std::ranges::find_if(
       routes(), [&](const Route& each) { return each.path == request.route && is_forwardable(each); });
-  if (route == routes().end()) return error(Code::Unsupported, "the server does not accept this read from agents");
+  if (route == routes().end())
+    return error(Code::Unsupported, "the server does not accept this read from agents");
   const auto is_argument = [](char c) { return c == ':' || c == '*' || c == '+'; };
   if (std::ssize(request.arguments) != std::ranges::count_if(route->path, is_argument))
     return error(Code::Invalid, "wrong number of arguments for {}", route->path);
@@ -133,7 +135,8 @@ Status ReadServer::run(const model::ApiReadRequest& request, const std::shared_p
   }
 
   // Other routes have no consistency mode with which a caller could accept stale data.
-  if (view_->catalog.index() < request.index) return error(Code::Unavailable, "the server is behind this agent");
+  if (view_->catalog.index() < request.index)
+    return error(Code::Unavailable, "the server is behind this agent");
   net::HttpRequest http;
   http.body = request.body;
   ApiCaller caller;

@@ -30,7 +30,8 @@ TEST_CASE("a blocking query waits for a dropped topic instead of returning an em
 Status forgets_its_topics(Reading& /*reading*/) { return error(Code::NotFound, "no such service"); }
 
 ReadNeed need_for(const Route& route, const ApiFixture& at) {
-  const AgentView view{.datacenter = {}, .domain = {}, .local = at.local, .catalog = at.catalog, .leader = {}};
+  const AgentView view{
+      .datacenter = {}, .domain = {}, .local = at.local, .catalog = at.catalog, .leader = {}};
   const Target target{{"web", "web"}, {}, {{}, true}};
   Reading reading(view, target, 0);
   return route.read(reading).ok() ? reading.need() : ReadNeed::None;
