@@ -232,7 +232,7 @@ void Agent::check_result(const std::string& check_id, model::CheckStatus status,
 // If half of its service's instances are healthy without it.
 bool Agent::may_hold(const model::CheckDefinition& check) const {
   const LocalService* own = local_.services().find(check.service_id);
-  if (own == nullptr) return false;
+  if (own == nullptr || !view()->use(model::Topic::service(own->instance.name))) return false;
   const std::vector<model::InstanceView> all = link_.replica().catalog().instances_of(own->instance.name);
   const auto serves = [own](const model::InstanceView& other) { return other.status != model::CheckStatus::Critical && other.instance->key() != own->instance.key(); };
   return !all.empty() && 2 * static_cast<std::size_t>(std::count_if(all.begin(), all.end(), serves)) >= all.size();
@@ -244,6 +244,7 @@ bool Agent::follow_aliases() {
   for (const std::string& id : aliases_) {
     const LocalCheck* alias = local_.checks().find(id);
     if (alias == nullptr || (!alias->definition.alias_node.empty() && !link_.replica().ready())) continue;
+    if (!is_alias_loaded(alias->definition, link_.replica().catalog())) continue;
     const CheckResult result = alias_result(alias->definition, local_, link_.replica().catalog());
     (void)local_.report_check(id, result.status, result.output);
   }

@@ -294,9 +294,17 @@ agent::Examine AgentPart::examine() {
   };
 }
 
+void AgentPart::post_when_loaded(std::string service, UniqueFunction<void()> task) {
+  loop_.post([this, name = std::move(service), next = std::move(task)]() mutable {
+    if (mesh_ == nullptr) return next();
+    mesh_->load_service(name, std::move(next));
+  });
+}
+
 agent::Explain AgentPart::probe() {
   return [this](model::ExplainQuestion question, agent::ExamineDone done) {
-    loop_.post([this, question = std::move(question), done = std::move(done)]() mutable {
+    std::string service = question.destination;
+    post_when_loaded(std::move(service), [this, question = std::move(question), done = std::move(done)]() mutable {
       auto respond = on_api_loop(std::move(done));
       doctor_.probe(question, [this, question, next = std::move(respond)](Result<model::Diagnosis> steps) mutable {
         if (steps.ok() && containers_ != nullptr) containers_->explain(question, steps->findings);
@@ -364,7 +372,8 @@ agent::Reload AgentPart::read_config_again() {
 
 agent::Explain AgentPart::explain() {
   return [this](model::ExplainQuestion question, agent::ExamineDone done) {
-    loop_.post([this, question = std::move(question), done = std::move(done)]() mutable {
+    std::string service = question.destination;
+    post_when_loaded(std::move(service), [this, question = std::move(question), done = std::move(done)]() mutable {
       Result<model::Diagnosis> steps = not_joined();
       if (mesh_ != nullptr) steps = error(Code::Unavailable, "this agent has no catalog yet");
       if (mesh_ != nullptr && mesh_->snapshot() != nullptr) steps = proxy::explain(*mesh_->snapshot(), question);

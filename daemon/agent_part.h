@@ -116,6 +116,8 @@ class AgentPart {
   [[nodiscard]] agent::CheckReady readiness();
   [[nodiscard]] agent::ListConnections list_connections();
   [[nodiscard]] agent::Explain explain();
+  // Runs `task` on the agent loop, once the proxy has loaded the service or given up. Any thread.
+  void post_when_loaded(std::string service, UniqueFunction<void()> task);
   [[nodiscard]] agent::Identify identify();
   [[nodiscard]] agent::OpenTap open_tap();
   [[nodiscard]] agent::Reload read_config_again();

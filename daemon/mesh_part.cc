@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <filesystem>
 
 #include "agent/proxy/explain.h"
 #include "base/clock.h"
@@ -10,6 +11,7 @@
 #include "daemon/host_config.h"
 #include "daemon/process/descriptors.h"
 #include "daemon/process/seed.h"
+#include "daemon/steer/capture_list.h"
 
 namespace mesh::daemon {
 namespace {
@@ -30,6 +32,12 @@ std::size_t worker_count(std::uint32_t configured) {
   if (configured != 0) return configured;
   const long cores = sysconf(_SC_NPROCESSORS_ONLN);
   return std::clamp<std::size_t>(cores < 1 ? 1 : static_cast<std::size_t>(cores), 1, model::kProxyThreadsUsual);
+}
+
+// Stands in until meshd-steer reports, since the kernel keeps capturing while the helper is down.
+bool has_capture_list() {
+  std::error_code failure;
+  return std::filesystem::file_size(steer::kDefaultListPath, failure) != 0 && !failure;
 }
 
 void tune_workers(std::span<net::Loop* const> loops, const model::Config& config) {
@@ -84,6 +92,7 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
     steer(options);
     registered_ = std::make_unique<RegisteredWriter>(loop_, disk, metrics_, options.config.run_dir);
     registered_->configure(options.config.services);
+    registered_->set_has_rules(has_capture_list());
   }
   canaries_ = std::make_unique<agent::CanaryReports>(loop_, servers, [this] { return proxy_->take_canary_report(); });
   burst_memory_ = std::make_unique<BurstMemory>(loop_, disk, [this] { return proxy_->open_connections(); },
@@ -115,7 +124,10 @@ void MeshPart::steer(Options& options) {
   SteerClient::Options client;
   client.socket_path = options.config.run_dir + "/steer.sock";
   client.on_dns_answers = std::move(options.on_dns_answers);
-  client.on_egress = [this](const steer::EgressReport& report) { egress_.take(report, loop_.now()); };
+  client.on_egress = [this](const steer::EgressReport& report) {
+    egress_.take(report, loop_.now());
+    if (registered_->set_has_rules(!report.no_rules) && newest_view_ != nullptr) update_when_due();
+  };
   steer_ = std::make_unique<SteerClient>(loop_, std::move(client));
   dns_ = options.dns;
   const auto ipv6_port = proxy_->listen_ipv6();
@@ -137,7 +149,22 @@ Result<model::ProcessIdentity> MeshPart::identify(const proxy::CallerFacts& fact
   return identity;
 }
 
+void MeshPart::load_service(const std::string& service, UniqueFunction<void()> done) {
+  if (published_ == nullptr) return done();
+  std::set<std::string> services{service};
+  if (const auto chain = find_chain(*published_, service)) chain->collect_services(services);
+  std::erase_if(services, [this](const std::string& name) { return is_loaded(*published_, name); });
+  if (services.empty()) return done();
+  const auto slot = loads_.emplace(loads_.end());
+  *slot = std::make_unique<proxy::ServiceWait>(loop_, loader_, std::move(services), [this, slot, next = std::move(done)](const auto&) mutable {
+    loads_.erase(slot);
+    next();
+  });
+}
+
 void MeshPart::update(const agent::AgentViewPtr& view) {
+  const auto topics = [](const agent::AgentViewPtr& of) { return of->catalog.table_hash(model::kTableTopics); };
+  if (view_ != nullptr && topics(view) != topics(view_)) schedule_.expedite();
   newest_view_ = view;
   update_when_due();
 }
@@ -201,11 +228,13 @@ void MeshPart::publish() {
                             .registered = dev_ ? nullptr : registered_->addresses(),
                             .accounts = callers_->accounts(),
                             .dev = dev_ ? &*dev_ : nullptr,
-                            .containers = container_listeners_});
+                            .containers = container_listeners_,
+                            .demand = view_->demand});
   publish_timer_.start_at(agent::PublishSchedule::rebuild_time(loop_.now(), now, next->rules->until()));
   if (next == published_) return;
   published_ = next;
   proxy_->publish(std::move(next));
+  loader_.on_snapshot();
   schedule_.on_published(began, mono_now() - began);
 }
 
@@ -252,6 +281,7 @@ void MeshPart::stop() {
   expiry_timer_.stop();
   publish_timer_.stop();
   update_timer_.stop();
+  loads_.clear();
   registered_.reset();
   burst_memory_.reset();
   flows_.reset();

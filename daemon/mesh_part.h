@@ -19,6 +19,7 @@
 #include "agent/proxy_config/outside_names.h"
 #include "agent/proxy/handed_connection.h"
 #include "agent/proxy/proxy.h"
+#include "agent/proxy/service_loader.h"
 #include "agent/proxy_config/publish_schedule.h"
 #include "agent/proxy_config/proxy_feed.h"
 #include "agent/reports/rate_reports.h"
@@ -89,6 +90,8 @@ class MeshPart {
   [[nodiscard]] const agent::AgentViewPtr& view() const { return view_; }
   // What the data plane knows; null: nothing yet.
   [[nodiscard]] const proxy::ProxySnapshotPtr& snapshot() const { return published_; }
+  // Calls `done` once snapshot() has the service and its route targets, or loading them has timed out.
+  void load_service(const std::string& service, UniqueFunction<void()> done);
   // Who such a process is when it calls. Unavailable: nothing is known yet. REQUIRES open().
   [[nodiscard]] Result<model::ProcessIdentity> identify(const proxy::CallerFacts& facts) const;
   // How local programs reach mesh addresses. REQUIRES open().
@@ -153,6 +156,8 @@ class MeshPart {
   net::Timer update_timer_{loop_, [this] { update_when_due(); }};
   agent::AgentViewPtr view_;
   proxy::ProxySnapshotPtr published_;
+  proxy::ServiceLoader loader_{published_};
+  std::list<std::unique_ptr<proxy::ServiceWait>> loads_;
   std::unique_ptr<agent::CertificateKeeper> keeper_;
   EgressLog egress_;
   std::unique_ptr<SteerClient> steer_;

@@ -82,6 +82,7 @@ e2e_tests = {
   'probe': {'needs': needs_bpf + ['[programs]']},
   'programs': {'needs': needs_bpf + ['[http]', '[programs]'], 'priority': 1, 'full': true},
   'quickstart': {'needs': needs_hosts},
+  'partial_proxy': {'full': true},
   'reap': {'needs': ['root'], 'priority': 1},
   'reload': {},
   'replication_setting': {'full': true},

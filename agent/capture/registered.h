@@ -35,7 +35,7 @@ struct Registered {
   std::string agent_cgroup{};  // never captured; empty: it runs in none of its own
   std::vector<RegisteredAddress> addresses{};
   std::vector<GuardedPort> guards{};
-  bool addresses_known = true;  // false until the agent has a catalog
+  bool addresses_known = true;  // false while the agent lacks the catalog or its address index
   bool mesh_destinations_only = false;  // from the mesh entry
 };
 

@@ -1,7 +1,8 @@
 #include "agent/capture/registered_feed.h"
 
 #include <algorithm>
-#include <map>
+#include <set>
+#include <tuple>
 #include <utility>
 
 namespace mesh::agent {
@@ -9,11 +10,11 @@ namespace mesh::agent {
 namespace {
 
 // The mesh port of an instance's port: its own number if that is one, else the first of that name. 0: none.
-std::uint16_t mesh_port_of(const model::Name& name, const model::ServicePort& port) {
+std::uint16_t mesh_port_of(const model::Name& name, const std::string& port_name, std::uint16_t port) {
   std::uint16_t found = 0;
   for (const model::NamePort& one : name.ports) {
-    if (one.name != port.name) continue;
-    if (one.mesh_port == port.port) return one.mesh_port;
+    if (one.name != port_name) continue;
+    if (one.mesh_port == port) return one.mesh_port;
     if (found == 0) found = one.mesh_port;
   }
   return found;
@@ -21,60 +22,122 @@ std::uint16_t mesh_port_of(const model::Name& name, const model::ServicePort& po
 
 bool can_be_led(const net::IpAddress& ip) { return !ip.is_loopback() && !ip.is_any() && !ip.is_multicast(); }
 
+// Addresses do not depend on checks, which change far more often.
+std::set<std::string> nodes_with_changed_rows(const model::Catalog& catalog, const model::Catalog& older) {
+  std::set<std::string> nodes;
+  for (const model::TableId table : {model::kTableNodes, model::kTableInstances, model::kTableAddresses})
+    for (const Bytes& key : catalog.keys_changed_since(older, table)) nodes.emplace(model::node_of_key(key));
+  return nodes;
+}
+
+// These two search once per changed element and move each run between them once.
+template <class T>
+void erase_sorted(std::vector<T>& all, const std::vector<T>& removed) {
+  auto read = all.begin();
+  auto write = read;
+  for (const T& element : removed) {
+    const auto found = std::lower_bound(read, all.end(), element);
+    CHECK(found != all.end() && !(element < *found));
+    write = write == read ? found : std::move(read, found, write);
+    read = found + 1;
+  }
+  all.erase(write, read);
+}
+
+template <class T>
+void insert_sorted(std::vector<T>& all, const std::vector<T>& added) {
+  auto read = all.insert(all.end(), added.begin(), added.end());
+  auto write = all.end();
+  for (auto element = added.rbegin(); element != added.rend(); ++element) {
+    const auto found = std::upper_bound(all.begin(), read, *element);
+    write = std::move_backward(found, read, write);
+    *--write = *element;
+    read = found;
+  }
+}
+
 }  // namespace
 
 bool RegisteredFeed::update(const model::Catalog& catalog) {
-  // Addresses do not depend on health, which changes far more often.
-  const std::uint64_t latest = std::max(catalog.instances_index(), catalog.mesh_names_index());
-  if (std::exchange(index_, latest) == latest) return false;
-  std::unordered_map<std::string, Service> next;
-  bool changed = false;
-  for (const model::Name* name : catalog.mesh_names()) {
-    const std::uint64_t index = catalog.service_index(name->service);
-    const auto before = services_.find(name->service);
-    if (before != services_.end() && before->second.index == index && before->second.names_index == catalog.mesh_names_index()) {
-      next.insert(services_.extract(before));
-      continue;
-    }
-    next[name->service] = {index, catalog.mesh_names_index(), claims_of(catalog, *name)};
-    changed = true;
+  if (catalog.is_partial() != previous_.is_partial()) {
+    previous_ = {};
+    claims_.clear();
+    targets_.clear();
+    stale_ = true;
   }
-  changed = changed || !services_.empty();  // what is left there is gone
-  services_ = std::move(next);
-  if (!changed) return false;
-  proxy::RegisteredAddresses settled = settle(catalog);
+  update_names(catalog);
+  update_claims(catalog);
+  previous_ = catalog;
+  if (!std::exchange(stale_, false)) return false;
+  proxy::RegisteredAddresses settled = settle();
   if (settled == *addresses_) return false;
   addresses_ = std::make_shared<const proxy::RegisteredAddresses>(std::move(settled));
   return true;
 }
 
-std::vector<RegisteredFeed::Claim> RegisteredFeed::claims_of(const model::Catalog& catalog, const model::Name& name) {
-  std::vector<Claim> claims;
-  const auto mesh = net::IpAddress::parse(name.address);
-  if (!mesh.ok()) return claims;
-  for (const model::InstanceView& view : catalog.instances_of(name.service)) {
-    const std::string& own = view.node->address;
-    const std::string& declared = view.instance->address;
-    const auto ip = net::IpAddress::parse(declared.empty() ? own : declared);
-    if (!ip.ok() || !can_be_led(*ip)) continue;
-    for (const model::ServicePort& port : view.instance->ports)
-      if (const std::uint16_t mesh_port = mesh_port_of(name, port); mesh_port != 0)
-        claims.push_back({{{*ip, port.port}, {*mesh, mesh_port}}, declared.empty() || declared == own});
-  }
-  return claims;
+void RegisteredFeed::Target::resolve(const model::Catalog& catalog, const std::string& service) {
+  name.reset();
+  const model::Name* row = catalog.mesh_name(service);
+  if (row == nullptr) return;
+  const auto ip = net::IpAddress::parse(row->address);
+  if (!ip.ok()) return;
+  name = catalog.name_rows().share(service);
+  mesh = *ip;
 }
 
-proxy::RegisteredAddresses RegisteredFeed::settle(const model::Catalog& catalog) {
-  std::map<net::Address, Claim> winners;
-  for (const model::Name* name : catalog.mesh_names())
-    for (const Claim& claim : services_[name->service].claims) {
-      const auto [at, fresh] = winners.emplace(claim.pair.address, claim);
-      if (!fresh && claim.of_node && !at->second.of_node) at->second = claim;
+bool RegisteredFeed::Claim::operator<(const Claim& other) const {
+  return std::tie(address, foreign, target->first) < std::tie(other.address, other.foreign, other.target->first);
+}
+
+void RegisteredFeed::update_names(const model::Catalog& catalog) {
+  for (const std::string& service : catalog.keys_changed_since(previous_, model::kTableNames)) {
+    for (auto it = targets_.lower_bound({service, {}}); it != targets_.end() && it->first.first == service; ++it) {
+      it->second.resolve(catalog, service);
+      stale_ = true;
     }
+  }
+}
+
+void RegisteredFeed::update_claims(const model::Catalog& catalog) {
+  std::vector<Claim> removed;
+  std::vector<Claim> added;
+  for (const std::string& node : nodes_with_changed_rows(catalog, previous_)) {
+    const model::NodeAddresses before = model::addresses_on(previous_, node);
+    const model::NodeAddresses after = model::addresses_on(catalog, node);
+    if (before == after) continue;
+    append_claims(catalog, before, removed);
+    append_claims(catalog, after, added);
+  }
+  if (removed.empty() && added.empty()) return;
+  stale_ = true;
+  std::sort(removed.begin(), removed.end());
+  std::sort(added.begin(), added.end());
+  erase_sorted(claims_, removed);
+  insert_sorted(claims_, added);
+  for (const Claim& claim : added) ++claim.target->second.claims;
+  for (const Claim& claim : removed)
+    if (--claim.target->second.claims == 0) targets_.erase(claim.target);
+}
+
+void RegisteredFeed::append_claims(const model::Catalog& catalog, const model::NodeAddresses& node, std::vector<Claim>& out) {
+  for (const model::InstanceAddress& port : node.ports) {
+    const auto ip = net::IpAddress::parse(port.address.empty() ? node.address : port.address);
+    if (!ip.ok() || !can_be_led(*ip)) continue;
+    const auto [target, is_new] = targets_.try_emplace({port.service, port.port_name});
+    if (is_new) target->second.resolve(catalog, port.service);
+    out.push_back({{*ip, port.port}, !port.address.empty(), target});
+  }
+}
+
+proxy::RegisteredAddresses RegisteredFeed::settle() const {
   proxy::RegisteredAddresses settled;
-  for (const auto& [address, claim] : winners) {
+  settled.reserve(std::min(claims_.size(), kRegisteredMax));
+  for (const Claim& claim : claims_) {
     if (settled.size() == kRegisteredMax) break;
-    settled.push_back(claim.pair);
+    const auto& [key, target] = *claim.target;
+    if (target.name == nullptr || (!settled.empty() && settled.back().address == claim.address)) continue;
+    if (const std::uint16_t port = mesh_port_of(*target.name, key.second, claim.address.port); port != 0)
+      settled.push_back({claim.address, {target.mesh, port}});
   }
   return settled;
 }

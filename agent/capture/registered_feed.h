@@ -1,5 +1,5 @@
 // RegisteredFeed: which addresses transparent capture leads into the mesh, from the catalog. A core: no I/O, no clock. Belongs
-// to the agent loop. Services whose instances did not change cost one comparison.
+// to the agent loop. It reads only the nodes that changed, and writes the list again only if an address did.
 //
 // An instance's address is the declared one, else its node's. Left out: loopback, host names, services without a mesh address,
 // ports without a mesh port, and what is beyond kRegisteredMax. If two services claim one address, that on the node whose
@@ -7,39 +7,50 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
-#include <optional>
 #include <string>
-#include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "agent/capture/registered.h"
-#include "model/catalog/catalog.h"
+#include "model/catalog/address_index.h"
 
 namespace mesh::agent {
 
 class RegisteredFeed {
  public:
-  // Whether addresses() changed.
+  // Whether addresses() changed. A partial catalog must hold Topic::addresses().
   bool update(const model::Catalog& catalog);
   [[nodiscard]] const std::vector<RegisteredAddress>& addresses() const { return *addresses_; }  // in order
   [[nodiscard]] const std::shared_ptr<const proxy::RegisteredAddresses>& shared() const { return addresses_; }
 
  private:
-  struct Claim {
-    RegisteredAddress pair;
-    bool of_node = false;  // the address is that of the instance's own node
-  };
-  struct Service {
-    std::uint64_t index = 0;
-    std::uint64_t names_index = 0;
-    std::vector<Claim> claims;
-  };
-  static std::vector<Claim> claims_of(const model::Catalog& catalog, const model::Name& name);
-  [[nodiscard]] proxy::RegisteredAddresses settle(const model::Catalog& catalog);
+  struct Target {
+    std::shared_ptr<const model::Name> name;  // null without a mesh address
+    net::IpAddress mesh;
+    std::size_t claims = 0;
 
-  std::optional<std::uint64_t> index_;  // of the last node, instance or mesh name change
-  std::unordered_map<std::string, Service> services_;
+    void resolve(const model::Catalog& catalog, const std::string& service);
+  };
+  using Targets = std::map<std::pair<std::string, std::string>, Target>;  // by service and port name
+  struct Claim {
+    net::Address address;
+    bool foreign = false;  // the address is not that of the instance's node
+    Targets::iterator target;
+
+    bool operator<(const Claim& other) const;  // by address, then precedence
+  };
+
+  void update_names(const model::Catalog& catalog);
+  void update_claims(const model::Catalog& catalog);
+  void append_claims(const model::Catalog& catalog, const model::NodeAddresses& node, std::vector<Claim>& out);
+  [[nodiscard]] proxy::RegisteredAddresses settle() const;
+
+  model::Catalog previous_;
+  Targets targets_;
+  std::vector<Claim> claims_;  // sorted; a tree would take more than twice the memory
+  bool stale_ = false;         // addresses_ may be out of date
   std::shared_ptr<const proxy::RegisteredAddresses> addresses_ = std::make_shared<const proxy::RegisteredAddresses>();
 };
 

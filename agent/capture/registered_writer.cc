@@ -18,12 +18,24 @@ void RegisteredWriter::configure(const std::vector<model::ServiceDefinition>& se
   timer_.start_after(Duration::zero());
 }
 
+bool RegisteredWriter::tracks_addresses(const agent::AgentView& view) const {
+  if (has_rules_) return view.use(model::Topic::addresses());
+  const model::Catalog& catalog = view.catalog;
+  if (catalog.is_partial()) return catalog.holds(model::Topic::addresses());
+  return catalog.settings().replication == model::Replication::Full ||
+         catalog.instance_count() <= model::kSubscriptionsThreshold;
+}
+
 void RegisteredWriter::update(const agent::AgentView& view) {
   const model::ConfigEntry* settings = view.catalog.config_entry(model::ConfigKind::Mesh, {});
   const bool confined = settings != nullptr && settings->transparent_proxy.mesh_destinations_only;
-  if (!feed_.update(view.catalog) && has_catalog_ && confined == mesh_destinations_only_) return;
+  const bool known = tracks_addresses(view);
+  // While the index loads, meshd-steer keeps redirecting the previous addresses, so the proxy needs them too.
+  if (!known && !has_rules_ && addresses_known_) feed_ = {};
+  const bool changed = known && feed_.update(view.catalog);
+  if (!changed && known == addresses_known_ && confined == mesh_destinations_only_) return;
   mesh_destinations_only_ = confined;
-  has_catalog_ = true;
+  addresses_known_ = known;
   if (timer_.deadline() == kNever) timer_.start_after(kRegisteredRest);
 }
 
@@ -31,7 +43,7 @@ void RegisteredWriter::write() {
   addresses_.set(static_cast<double>(feed_.addresses().size()));
   // Whoever runs meshd-steer reads it; the catalog is no secret on this host.
   auto job = [path = path_, text = agent::to_text({.agent_cgroup = net::cgroup_path_of("self").value_or(""), .addresses = feed_.addresses(), .guards = guards_,
-                                                   .addresses_known = has_catalog_, .mesh_destinations_only = mesh_destinations_only_})] {
+                                                   .addresses_known = addresses_known_, .mesh_destinations_only = mesh_destinations_only_})] {
     return write_file_atomic(path, text, {.mode = 0644});
   };
   disk_.run(std::move(job), [](const Status& written) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <utility>
 
 #include "agent/capture/registered_feed.h"
 #include "agent/view.h"
@@ -21,10 +22,14 @@ class RegisteredWriter {
 
   // Guarded ports are written immediately, even before there is a catalog.
   void configure(const std::vector<model::ServiceDefinition>& services);
+  // Whether this host has capture or egress rules. In a large site, other hosts do not track addresses.
+  // Returns true if update() must be called.
+  bool set_has_rules(bool has_rules) { return std::exchange(has_rules_, has_rules) != has_rules; }
   void update(const agent::AgentView& view);
   [[nodiscard]] const std::shared_ptr<const proxy::RegisteredAddresses>& addresses() const { return feed_.shared(); }
 
  private:
+  [[nodiscard]] bool tracks_addresses(const agent::AgentView& view) const;
   void write();
 
   net::BlockingWorker& disk_;
@@ -32,7 +37,8 @@ class RegisteredWriter {
   Gauge addresses_;
   agent::RegisteredFeed feed_;
   std::vector<agent::GuardedPort> guards_;
-  bool has_catalog_ = false;
+  bool has_rules_ = false;
+  bool addresses_known_ = false;
   bool mesh_destinations_only_ = false;
   net::Timer timer_;
 };

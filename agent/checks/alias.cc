@@ -2,6 +2,10 @@
 
 namespace mesh::agent {
 
+bool is_alias_loaded(const model::CheckDefinition& alias, const model::Catalog& catalog) {
+  return alias.alias_node.empty() || catalog.node_presence(alias.alias_node) != model::Presence::NotLoaded;
+}
+
 CheckResult alias_result(const model::CheckDefinition& alias, const LocalState& local, const model::Catalog& catalog) {
   const std::string& id = alias.alias_service;
   const bool here = alias.alias_node.empty() || model::same_name(alias.alias_node, local.node().name);

@@ -8,6 +8,8 @@
 
 namespace mesh::agent {
 
+// False while a partial catalog lacks the target node. The check then keeps its status.
+[[nodiscard]] bool is_alias_loaded(const model::CheckDefinition& alias, const model::Catalog& catalog);
 // What is on this node is taken from `local`, anything else from the catalog.
 [[nodiscard]] CheckResult alias_result(const model::CheckDefinition& alias, const LocalState& local, const model::Catalog& catalog);
 

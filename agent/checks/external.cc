@@ -56,7 +56,7 @@ ExternalChecks::ExternalChecks(net::Loop& loop, ServerClient& servers, Rng rng, 
       timer_(loop, [this] { look(); }) {}
 
 void ExternalChecks::update(const model::Catalog& catalog) {
-  if (!chosen_) return;
+  if (!chosen_ || catalog.is_partial()) return;  // a runner requests the complete catalog
   catalog_ = catalog;
   const std::uint64_t index = std::max(catalog.nodes_index(), catalog.checks_index());
   if (std::exchange(index_, index) != index && timer_.deadline() == kNever) timer_.start_after(kExternalLookAfter);

@@ -55,7 +55,9 @@ std::optional<CheckStatus> StatusCore::on_result(MonoTime now, CheckStatus resul
   auto status = judge(result);
   if (result == CheckStatus::Critical) note_failure(now, status == CheckStatus::Critical && (status_ != CheckStatus::Critical || held_));
   if (held_) critical_since_ = now;
-  held_ = result != CheckStatus::Critical && status_ == CheckStatus::Critical && now < held_until_ && may_hold();
+  // Also called for a failure, which gives a partial catalog time to load the other instances.
+  const bool can_hold = now < held_until_ && may_hold();
+  held_ = can_hold && result != CheckStatus::Critical && status_ == CheckStatus::Critical;
   if (held_) status = CheckStatus::Critical;
   if (status) set_status(now, *status);
   return status;

@@ -16,6 +16,7 @@ bool is_path_failure(ReasonCode reason) {
     case ReasonCode::ResetByDestination:
     case ReasonCode::HostLost:
     case ReasonCode::NoHealthyInstance:
+    case ReasonCode::ServiceNotLoaded:
     case ReasonCode::InstanceUnknown:
     case ReasonCode::PortUnknown:
     case ReasonCode::NoIdentity:

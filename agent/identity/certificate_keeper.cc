@@ -356,7 +356,7 @@ void CertificateKeeper::replace_root(const AgentView& view) {
   const auto signing = std::find_if(roots.begin(), roots.end(), [](const model::CaRoot* root) { return root->active; });
   if (signing == roots.end()) return;
   signing_ = trust_->roots()[static_cast<std::size_t>(signing - roots.begin())].subject;
-  renewal_spread_ = kRootChangePerNode * static_cast<int>(view.catalog.nodes().size());
+  renewal_spread_ = kRootChangePerNode * static_cast<int>(view.catalog.node_count());
   for (const auto& [subject, entry] : entries_) hurry(subject, entry);
 }
 

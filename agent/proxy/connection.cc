@@ -61,7 +61,12 @@ Status Connection::admit(const std::string& caller, const std::string& service, 
   Party party{caller, service};
   MESH_TRY_STATUS(worker_.admit(party, anyway));
   party_ = std::move(party);
+  report_use();
   return {};
+}
+
+void Connection::report_use() const {
+  if (direction_ == Direction::Outbound) worker_.loader().report_use(party_.service);
 }
 
 model::Decision Connection::decide(const std::string& id, const LocalInstance* instance) {

@@ -59,6 +59,8 @@ class Connection : private Rounds::Visited {
   // leads to one of these roots (the hashes of their keys), which are not believed any more.
   void recheck_peer(std::span<const Bytes> removed_roots);
   [[nodiscard]] const Bytes* peer_root() const { return peer_ ? &peer_->root_key_hash : nullptr; }
+  // Keeps the service of an outbound connection loaded.
+  void report_use() const;
   // Resets both sides and finishes.
   void cut(EndReport report);
   // So that another process can go on with it: no further request begins here. What is not settled by the deadline ends.

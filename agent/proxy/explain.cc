@@ -51,7 +51,7 @@ class Explanation {
 
   model::Diagnosis take() {
     caller();
-    if (!address()) return std::move(out_);
+    if (!address() || !loaded(destination_)) return std::move(out_);
     protocol();
     const std::vector<model::RouteTarget> targets = routes();
     for (const model::RouteTarget& target : targets) instances(target);
@@ -115,6 +115,14 @@ class Explanation {
     add(FindingLevel::Error, "address", destination_, "has no mesh address (NO_ROUTE)",
         dialled ? fmt::format("use the service name, without a domain or port: {}", destination_.substr(0, name_end)) : "register the service, or check its name with 'meshctl services list'");
     return !dialled;
+  }
+
+  bool loaded(const std::string& service) {
+    if (is_loaded(snapshot_, service)) return true;
+    const bool is_needed = service == destination_ || first_choices_.contains(service);
+    add(is_needed ? FindingLevel::Error : FindingLevel::Warning, "instances", service, "this agent has not loaded its instances (SERVICE_NOT_LOADED)",
+        "check the connection to the servers with 'meshctl doctor'; declare the service as an upstream to keep it loaded");
+    return false;
   }
 
   // A request to a service that speaks no HTTP is bytes of a connection.
@@ -200,6 +208,7 @@ class Explanation {
     const std::string name = target.text();
     const auto known = find_endpoints(snapshot_, name);
     if (!target.datacenter.empty()) return add(FindingLevel::Warning, "instances", name, "routing to other datacenters is not supported", "remove the datacenter from the service-resolver");
+    if (!loaded(target.service)) return;
     if (known == nullptr || known->ports.empty())
       return add(FindingLevel::Error, "instances", name, "has no instances (NO_HEALTHY_INSTANCE)",
                  target.subset.empty() ? "register and start an instance" : fmt::format("check the subset's filter: meshctl config show service-resolver {}", target.service));

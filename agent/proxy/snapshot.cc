@@ -19,6 +19,7 @@ ProxySnapshot::ProxySnapshot()
     : routes(empty<RouteTable>()),
       registered(empty<RegisteredAddresses>()),
       endpoints(empty<EndpointTable>()),
+      unloaded(empty<UnloadedServices>()),
       chains(empty<ChainTable>()),
       request_limits(empty<RequestLimitTable>()),
       cluster_limits(empty<RequestLimitTable>()),
@@ -35,14 +36,24 @@ ProxySnapshot::ProxySnapshot()
       tokens(empty<TokenProviders>()) {}
 
 const Route* find_route(const ProxySnapshot& snapshot, const net::Address& mesh) {
-  const auto found = snapshot.routes->find(mesh);
-  return found == snapshot.routes->end() ? nullptr : &found->second;
+  return snapshot.routes->find(mesh);
 }
 
 const Route* find_redirected_route(const ProxySnapshot& snapshot, const net::Address& dialled) {
   const RegisteredAddresses& all = *snapshot.registered;
   const auto found = std::lower_bound(all.begin(), all.end(), RegisteredAddress{dialled, {}});
   return find_route(snapshot, found != all.end() && found->address == dialled ? found->mesh : dialled);
+}
+
+// In a partial catalog the endpoint table is by far the smaller one.
+bool is_loaded(const ProxySnapshot& snapshot, const std::string& service) {
+  return snapshot.unloaded->empty() || snapshot.endpoints->contains(service) || !snapshot.unloaded->contains(service);
+}
+
+bool offers_port(const ProxySnapshot& snapshot, const model::RouteTarget& target, const std::string& port) {
+  if (const auto endpoints = find_endpoints(snapshot, target.text())) return endpoints->ports.contains(port);
+  const auto* name = snapshot.unloaded->find(target.service);
+  return name != nullptr && std::ranges::count((*name)->ports, port, &model::NamePort::name) != 0;
 }
 
 bool leads_to_http(const ProxySnapshot& snapshot, const Route& route) {
@@ -52,8 +63,8 @@ bool leads_to_http(const ProxySnapshot& snapshot, const Route& route) {
 }
 
 std::shared_ptr<const ServiceEndpoints> find_endpoints(const ProxySnapshot& snapshot, const std::string& service) {
-  const auto found = snapshot.endpoints->find(service);
-  return found == snapshot.endpoints->end() ? nullptr : found->second;
+  const auto* found = snapshot.endpoints->find(service);
+  return found == nullptr ? nullptr : *found;
 }
 
 bool speaks_grpc(const ServiceEndpoints& service, const std::string& port) {
@@ -104,8 +115,9 @@ model::Protocol protocol_of(const LocalInstance& instance, std::string_view port
 }
 
 std::string node_name(const ProxySnapshot& snapshot, const std::string& node_id) {
-  const auto found = snapshot.node_names->find(node_id);
-  return found == snapshot.node_names->end() ? node_id : found->second;
+  if (const model::NodeName* listed = snapshot.node_names->names.find(node_id)) return listed->name;
+  const model::Node* node = snapshot.node_names->nodes.find(node_id);
+  return node == nullptr ? node_id : node->name;
 }
 
 std::shared_ptr<const net::TlsIdentity> identity_for(const ProxySnapshot& snapshot, const std::string& source) {

@@ -1,16 +1,17 @@
 // ProxySnapshot: all that the data plane knows, as one immutable value. The agent loop makes a new one when something
 // changed (agent/proxy_config/proxy_feed.h) and publishes it to every worker; a worker holds the newest, a connection holds the parts it
-// works with. Nothing here is asked from anybody at the time of a connection, so traffic goes on without servers and
-// without the agent loop.
+// works with. Traffic to loaded services needs neither the servers nor the agent loop; see service_loader.h
+// for the others.
 //
 // Parts that did not change are shared between snapshots (same pointer), so a worker sees by pointer what changed.
-// No pointer in a published snapshot is null but tracing and those of identities. Names of services are folded (lower case).
+// No pointer in a published snapshot is null but tracing, demand and those of identities. Names of services are folded (lower case).
 //
 // Glossary: route = what a mesh address and port leads to; endpoint = an instance and the mesh port of its host; dial
 // address = where the program of a local instance listens. To add something that connections need, start here.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -24,6 +25,7 @@
 #include "agent/proxy/auth/process_rules.h"
 #include "agent/proxy/registered_address.h"
 #include "agent/proxy/limits/request_rates.h"
+#include "base/persistent_map.h"
 #include "model/policy/authorize.h"
 #include "model/routing/config_entry.h"
 #include "model/ids.h"
@@ -50,7 +52,7 @@ struct Route {
 
   friend bool operator==(const Route&, const Route&) = default;
 };
-using RouteTable = std::unordered_map<net::Address, Route>;
+using RouteTable = PersistentMap<net::Address, Route>;
 
 struct MeshEndpoint {
   model::NodeId node_id;
@@ -77,7 +79,13 @@ struct ServiceEndpoints {
   std::shared_ptr<const model::ServiceHttp> http{};  // what is declared, retry_on filled in; null: nothing
 };
 // By service, and by model::RouteTarget::text() of its subsets.
-using EndpointTable = std::unordered_map<std::string, std::shared_ptr<const ServiceEndpoints>>;
+using EndpointTable = PersistentMap<std::string, std::shared_ptr<const ServiceEndpoints>>;
+// Services that have a mesh name, but whose instances or terminating gateways a partial catalog lacks.
+using UnloadedServices = PersistentMap<std::string, std::shared_ptr<const model::Name>>;
+struct ServiceDemand {
+  std::function<void(const std::string& service)> use;  // loads it, or keeps it loaded; any thread
+  Duration timeout{};                                   // of a wait for it
+};
 // What service-defaults of a local or other service say of the services that it calls; by its name. Most say nothing.
 using UpstreamTable = std::unordered_map<std::string, std::shared_ptr<const model::UpstreamConfig>>;
 using ChainTable = std::unordered_map<std::string, std::shared_ptr<const model::RouteChain>>;  // by service, most have none; by GatewayPort::leads_to
@@ -155,7 +163,11 @@ struct Identities {
   net::Grace grace{};              // for the leaves of other agents
 };
 
-using NodeNames = std::unordered_map<std::string, std::string>;  // name by node id
+// The catalog's own tables, by node ID. A complete catalog supplies the first, a partial one the second.
+struct NodeNames {
+  model::RowTable<model::Node> nodes{};
+  model::RowTable<model::NodeName> names{};
+};
 
 struct TokenProviders;  // tokens.h
 struct Tracing;  // span_box.h
@@ -177,6 +189,8 @@ struct ProxySnapshot {
   std::shared_ptr<const RouteTable> routes;
   std::shared_ptr<const RegisteredAddresses> registered;
   std::shared_ptr<const EndpointTable> endpoints;
+  std::shared_ptr<const UnloadedServices> unloaded;
+  std::shared_ptr<const ServiceDemand> demand;
   std::shared_ptr<const ChainTable> chains;
   std::shared_ptr<const RequestLimitTable> request_limits;  // of each instance
   std::shared_ptr<const RequestLimitTable> cluster_limits;  // of all of a service together
@@ -204,9 +218,13 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 [[nodiscard]] const Route* find_route(const ProxySnapshot& snapshot, const net::Address& mesh);
 // The same for a connection that nftables redirected: a captured program has dialled a registered address.
 [[nodiscard]] const Route* find_redirected_route(const ProxySnapshot& snapshot, const net::Address& dialled);
-// Whether HTTP is spoken where the route leads to.
+// False if the service exists but its endpoints are unknown.
+[[nodiscard]] bool is_loaded(const ProxySnapshot& snapshot, const std::string& service);
+// Whether HTTP is spoken where the route leads to. Meaningful only for a loaded service.
 [[nodiscard]] bool leads_to_http(const ProxySnapshot& snapshot, const Route& route);
-// Null: no such service.
+// Whether an instance of the target has this port. If it is not loaded, its mesh name decides.
+[[nodiscard]] bool offers_port(const ProxySnapshot& snapshot, const model::RouteTarget& target, const std::string& port);
+// Null: no such service, or it is not loaded.
 [[nodiscard]] std::shared_ptr<const ServiceEndpoints> find_endpoints(const ProxySnapshot& snapshot,
                                                                      const std::string& service);
 // Whether gRPC is spoken at this port, or at the main one where the service has none of that name.

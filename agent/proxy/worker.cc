@@ -63,13 +63,27 @@ void Worker::take(ProxySnapshotPtr snapshot) {
   if (before->rules != snapshot_->rules || before->instances != snapshot_->instances || before->tokens != snapshot_->tokens) recheck_all();
   if (before->identities->trust != snapshot_->identities->trust || before->removed != snapshot_->removed || before->revoked != snapshot_->revoked)
     recheck_peers(*before);
-  if (before->endpoints != snapshot_->endpoints) selector().prune();
-  if (before->endpoints != snapshot_->endpoints && options_.makes_binds) count_panics();
+  if (before->endpoints != snapshot_->endpoints) update_endpoints(*before->endpoints);
+  if (before->unloaded != snapshot_->unloaded) loader().on_snapshot();
+  if (before->demand != snapshot_->demand) report_services_in_use();
 }
 
-void Worker::count_panics() const {
-  const auto count = std::count_if(snapshot_->endpoints->begin(), snapshot_->endpoints->end(), [](const auto& entry) { return entry.second->in_panic; });
-  metrics_.families().panics.set(static_cast<double>(count));
+void Worker::update_endpoints(const EndpointTable& before) {
+  bool removed = false;
+  snapshot_->endpoints->each_difference(before, [&](const std::string&, const auto* old, const auto* current) {
+    if (old != nullptr && (*old)->in_panic) --panics_;
+    if (current != nullptr && (*current)->in_panic) ++panics_;
+    removed = removed || current == nullptr;
+  });
+  if (removed) selector().prune();
+  if (options_.makes_binds) metrics_.families().panics.set(static_cast<double>(panics_));
+}
+
+// New connections report their service when they are admitted.
+void Worker::report_services_in_use() {
+  loader().forget_reported();
+  for (const auto& [connection, owner] : connections_) connection->report_use();
+  use_timer_.start_after(kUseReportInterval);
 }
 
 // A connection that is cut leaves the table and lives on until the callback in progress has returned.

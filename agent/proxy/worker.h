@@ -74,7 +74,8 @@ class Worker final : public WorkerContext {
   void open_bind(Bind& bind);
   void update_container_listeners();
   void open_container_listeners();
-  void count_panics() const;
+  void update_endpoints(const EndpointTable& before);
+  void report_services_in_use();
   [[nodiscard]] std::vector<Connection*> open_connections() const;
   void recheck_all();
   void recheck_peers(const ProxySnapshot& before);
@@ -101,6 +102,8 @@ class Worker final : public WorkerContext {
   bool published_ = false;
   Phase phase_ = Phase::Serving;
   std::size_t from_elsewhere_ = 0;  // of connections_
+  std::size_t panics_ = 0;          // entries of the endpoint table that are in panic mode
+  net::Timer use_timer_{loop_, [this] { report_services_in_use(); }};
   net::Timer bind_timer_{loop_, [this] { open_binds(); }};
   net::Timer container_timer_{loop_, [this] { open_container_listeners(); }};
   net::Timer drain_timer_{loop_, [this] { drain_time_over(); }};

@@ -15,6 +15,7 @@
 #include "agent/proxy/limits/refusals.h"
 #include "agent/proxy/proxy.h"
 #include "agent/proxy/rounds.h"
+#include "agent/proxy/service_loader.h"
 #include "agent/proxy/tcp/tcp_pool.h"
 #include "agent/proxy/telemetry/canary_tally.h"
 #include "agent/proxy/telemetry/taps.h"
@@ -54,6 +55,7 @@ class WorkerContext {
 
   [[nodiscard]] Admission& admission() { return admission_; }
   [[nodiscard]] EndpointSelector& selector() { return selector_; }
+  [[nodiscard]] ServiceLoader& loader() { return loader_; }
   [[nodiscard]] net::Loop& loop() { return loop_; }
   [[nodiscard]] const ProxySnapshotPtr& snapshot() const { return snapshot_; }
   [[nodiscard]] const ProxyLimits& limits() const { return options_.limits; }
@@ -121,6 +123,7 @@ class WorkerContext {
                        budgets_.connections,
                        {limits().connections_per_service_max, limits().outbound_pending_max}};
   EndpointSelector selector_{snapshot_, rng_, limits().candidates, limits().attempts_max};
+  ServiceLoader loader_{snapshot_};
   HttpPools http_{*this};
   TcpPool tcp_pool_{
       loop_,

@@ -40,6 +40,24 @@ void add_inline_certificates(const AgentView& view, const GatewayKeyFiles& keys,
   }
 }
 
+bool affects_gateways(const AgentView& view, const model::Catalog& older) {
+  const model::Catalog& catalog = view.catalog;
+  const auto differs = [&](model::TableId table) {
+    return catalog.table_hash(table) != older.table_hash(table);
+  };
+  if (differs(model::kTableConfig) || differs(model::kTableExtendedConfig)) return true;
+  if (!differs(model::kTableNodes) && !differs(model::kTableInstances) && !differs(model::kTableNames))
+    return false;
+  if (catalog.config_entries(model::ConfigKind::TerminatingGateway).empty()) return false;
+  std::set<std::string> services = catalog.services_changed_since(older);
+  for (Bytes& name : catalog.keys_changed_since(older, model::kTableNames)) services.insert(std::move(name));
+  return std::ranges::any_of(services, [&](const std::string& service) {
+    return catalog.config_entry(model::ConfigKind::TerminatingGateway, service) != nullptr ||
+           model::terminates_service(catalog, view.local.node().id, service) ||
+           model::terminates_service(older, view.local.node().id, service);
+  });
+}
+
 bool same_added_service(const LocalService& a, const LocalService& b) {
   return a.instance == b.instance && (a.link && b.link ? *a.link == *b.link : a.link == b.link);
 }
@@ -48,9 +66,9 @@ bool same_added_service(const LocalService& a, const LocalService& b) {
 
 AgentViewPtr GatewayView::extend(const AgentViewPtr& view, const GatewayKeyFiles& keys) {
   const std::array local{view->local.revision(), keys.revision};
-  const std::array catalog{view->catalog.config_index(), view->catalog.instances_index()};
   const bool local_changed = std::exchange(local_inputs_, local) != local;
-  if (std::exchange(catalog_inputs_, catalog) != catalog || local_changed) {
+  const model::Catalog older = std::exchange(previous_, view->catalog);
+  if (local_changed || affects_gateways(*view, older)) {
     std::vector<LocalService> added;
     add_external_instances(*view, added);
     add_inline_certificates(*view, keys, added);

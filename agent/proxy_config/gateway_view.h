@@ -25,7 +25,7 @@ class GatewayView {
 
  private:
   std::array<std::uint64_t, 2> local_inputs_{};
-  std::array<std::uint64_t, 2> catalog_inputs_{};
+  model::Catalog previous_;
   std::vector<LocalService> added_;
   std::optional<LocalState> extended_;
   std::uint64_t revision_ = std::uint64_t{1} << 62;  // never equal to a revision of the original state

@@ -1,7 +1,6 @@
 #include "agent/proxy_config/proxy_feed.h"
 
 #include <algorithm>
-#include <list>
 #include <set>
 
 #include "agent/proxy_config/dev_listeners.h"
@@ -9,133 +8,22 @@
 #include "base/text/json.h"
 #include "base/schema/message_json.h"
 #include "model/names.h"
-#include "model/routing/subset_instances.h"
-#include "model/routing/terminating_gateway.h"
 #include "model/service/selectors.h"
 
 namespace mesh::agent {
 
 namespace {
 
-using proxy::EndpointTable;
 using proxy::LocalInstance;
-using proxy::MeshEndpoint;
 using proxy::NodeNames;
 using proxy::Route;
 using proxy::RouteTable;
 using proxy::ServiceBind;
-using proxy::ServiceEndpoints;
 
 // Keeps the old pointer if the new value is equal.
 template <class T>
 void assign(std::shared_ptr<const T>& part, T value) {
   if (!(*part == value)) part = std::make_shared<const T>(std::move(value));
-}
-
-std::uint32_t weight_of(const model::InstanceView& view) {
-  switch (view.status) {
-    case model::CheckStatus::Passing: return view.instance->weights.passing;
-    case model::CheckStatus::Warning: return view.instance->weights.warning;
-    case model::CheckStatus::Critical: break;
-  }
-  return 0;
-}
-
-std::optional<MeshEndpoint> endpoint_of(const model::InstanceView& view, const model::Node& own) {
-  if (view.instance->owner != model::Owner::Agent) return std::nullopt;  // no agent takes connections for it
-  const bool local = view.node->id == own.id;
-  const auto ip = net::IpAddress::parse(view.node->address);
-  if (!local && (!ip.ok() || view.node->mesh_port == 0)) return std::nullopt;
-  MeshEndpoint endpoint;
-  endpoint.node_id = view.node->id;
-  endpoint.instance_id = view.instance->id;
-  if (ip.ok()) endpoint.mesh = net::Address{*ip, view.node->mesh_port};
-  endpoint.weight = weight_of(view);
-  endpoint.healthy = view.status != model::CheckStatus::Critical && endpoint.weight != 0;
-  endpoint.local = local;
-  endpoint.timeouts = view.instance->timeouts;
-  endpoint.own_zone = local || model::zone_of(own).empty() || model::zone_of(own) == model::zone_of(*view.node);
-  return endpoint;
-}
-
-// Its checks fail, but not the one that says that its host is gone.
-bool is_worth_a_try(const model::InstanceView& view) {
-  return std::none_of(view.checks.begin(), view.checks.end(), [](const model::Check* check) {
-    return check->check_id == model::kSerfHealth && check->status == model::CheckStatus::Critical;
-  });
-}
-
-// So few are healthy that they could not carry the load of all, or that the checks may be what is wrong: all that are worth a try are used.
-// While none is healthy a failover is better, if there is one.
-bool is_panic(const std::vector<model::InstanceView>& instances, const model::ConfigEntry* resolver, const std::string& subset) {
-  if (resolver == nullptr || resolver->panic_threshold == 0) return false;
-  const auto healthy = std::count_if(instances.begin(), instances.end(), [](const model::InstanceView& view) { return weight_of(view) != 0; });
-  if (healthy == 0 && (resolver->failover.contains(subset) || resolver->failover.contains(std::string(model::kAnyService)))) return false;
-  return healthy * 100 < std::count_if(instances.begin(), instances.end(), is_worth_a_try) * std::int64_t{resolver->panic_threshold};
-}
-
-// Of all who declare something the last one counts.
-std::shared_ptr<const model::ServiceHttp> http_of(const std::vector<model::InstanceView>& instances) {
-  const model::ServiceInstance* last = nullptr;
-  for (const model::InstanceView& view : instances)
-    if (view.instance->http != model::ServiceHttp{} && (last == nullptr || view.instance->modify_index > last->modify_index)) last = view.instance;
-  if (last == nullptr) return nullptr;
-  auto http = std::make_shared<model::ServiceHttp>(*last->http);
-  if ((http->retries != 0 || http->allow_overrides) && http->retry_on.empty()) http->retry_on = model::default_retry_on();
-  return http;
-}
-
-// instances: those of the service, or of a subset of it.
-std::shared_ptr<const ServiceEndpoints> endpoints_of(const std::string& service, const std::vector<model::InstanceView>& instances,
-                                                     std::shared_ptr<const model::ServiceHttp> http, model::Protocol by_default, bool in_panic,
-                                                     const model::Node& own) {
-  auto made = std::make_shared<ServiceEndpoints>();
-  made->service = service;
-  made->http = std::move(http);
-  made->in_panic = in_panic;
-  std::map<std::string, std::set<model::Protocol>> spoken, spoken_by_others;  // by name of the port
-  double usable = 0;
-  double here = 0;  // of these
-  for (const model::InstanceView& view : instances) {
-    auto endpoint = endpoint_of(view, own);
-    if (endpoint && made->in_panic && !endpoint->healthy && is_worth_a_try(view)) {
-      endpoint->weight = view.instance->weights.passing;
-      endpoint->healthy = endpoint->by_panic = endpoint->weight != 0;
-    }
-    if (!endpoint || view.instance->ports.empty()) continue;
-    made->connections_max = std::max(made->connections_max, view.instance->limits.max_connections);
-    made->ports[{}].push_back(*endpoint);  // no name: each instance's main port
-    usable += endpoint->usable() ? 1 : 0;
-    here += endpoint->local && endpoint->usable() ? 1 : 0;
-    for (const model::ServicePort& port : view.instance->ports) made->ports[port.name].push_back(*endpoint);
-    auto& by_port = endpoint->usable() ? spoken : spoken_by_others;
-    by_port[{}].insert(protocol_of(*view.instance, view.instance->ports.front(), by_default));
-    for (const model::ServicePort& port : view.instance->ports) by_port[port.name].insert(protocol_of(*view.instance, port, by_default));
-  }
-  spoken.merge(spoken_by_others);  // an instance that gets no requests does not end the rules for those of the others
-  for (const auto& [port, protocols] : spoken) {
-    if (!protocols.contains(model::Protocol::Tcp)) made->http_ports.insert(port);
-    if (protocols == std::set{model::Protocol::Grpc}) made->grpc_ports.insert(port);
-  }
-  made->here = std::max(here, 1.0) / std::max(usable, 1.0);
-  return made;
-}
-
-// Replaces each external instance with one instance per gateway. The results point into `storage`.
-std::vector<model::InstanceView> through_gateways(const std::vector<model::InstanceView>& instances,
-                                                  const std::vector<model::InstanceView>& gateways,
-                                                  std::list<model::ServiceInstance>& storage) {
-  std::vector<model::InstanceView> out;
-  for (const model::InstanceView& view : instances) {
-    if (!is_external(*view.instance)) {
-      out.push_back(view);
-      continue;
-    }
-    storage.push_back(model::instance_at_gateway(view));
-    for (const model::InstanceView& gateway : gateways)
-      out.push_back({gateway.node, &storage.back(), gateway.checks, std::min(view.status, gateway.status)});
-  }
-  return out;
 }
 
 // Where the programs of a service with this declared address are dialled, in that order.
@@ -262,12 +150,32 @@ std::optional<ServiceBind> bind_of(const std::string& gateway, const model::Ingr
                      std::make_shared<const proxy::Ingress>(std::move(*ingress))};
 }
 
+std::vector<std::pair<net::Address, Route>> mesh_routes(const model::Catalog& catalog, const std::string& service) {
+  const model::Name* name = catalog.mesh_name(service);
+  if (name == nullptr) return {};
+  const auto ip = net::IpAddress::parse(name->address);
+  if (!ip.ok()) return {};
+  std::vector<std::pair<net::Address, Route>> routes;
+  for (const model::NamePort& port : name->ports)
+    routes.emplace_back(net::Address{*ip, port.mesh_port}, Route{service, port.name, port.protocol});
+  return routes;
+}
+
+// Compares versions, not hashes, so that the snapshot never retains a second copy of the rows.
+void share_node_names(const model::Catalog& catalog, proxy::ProxySnapshot& next) {
+  NodeNames now{.names = catalog.node_name_rows()};
+  if (!catalog.is_partial()) now.nodes = catalog.node_rows();
+  const NodeNames& before = *next.node_names;
+  if (now.nodes.rows().same_version(before.nodes.rows()) && now.names.rows().same_version(before.names.rows())) return;
+  next.node_names = std::make_shared<const NodeNames>(std::move(now));
+}
+
 bool same_parts(const proxy::ProxySnapshot& a, const proxy::ProxySnapshot& b) {
   return a.datacenter == b.datacenter && a.trust_domain == b.trust_domain && a.node_id == b.node_id && a.node_name == b.node_name &&
          a.routes == b.routes && a.endpoints == b.endpoints && a.chains == b.chains && a.request_limits == b.request_limits && a.cluster_limits == b.cluster_limits && a.authorizers == b.authorizers && a.upstreams == b.upstreams &&
          a.instances == b.instances && a.binds == b.binds && a.processes == b.processes && a.rules == b.rules && a.node_names == b.node_names &&
          a.removed == b.removed && a.revoked == b.revoked && a.identities == b.identities && a.tokens == b.tokens && a.tracing == b.tracing &&
-         a.registered == b.registered && a.containers == b.containers;
+         a.registered == b.registered && a.containers == b.containers && a.unloaded == b.unloaded && a.demand == b.demand;
 }
 
 }  // namespace
@@ -288,7 +196,6 @@ std::optional<TlsFileNames> files_of(const model::ServiceTls& tls) {
 }
 
 proxy::ProxySnapshotPtr ProxyFeed::update(const ProxyFeedInput& input) {
-  if (input.catalog.index() < marks_.catalog) *this = ProxyFeed{};  // another catalog: nothing can be compared
   proxy::ProxySnapshot next = last_ ? *last_ : proxy::ProxySnapshot{};
   next.datacenter = input.datacenter;
   next.trust_domain = input.trust_domain;
@@ -296,9 +203,10 @@ proxy::ProxySnapshotPtr ProxyFeed::update(const ProxyFeedInput& input) {
   next.node_name = input.local.node().name;
   take_routes(input, next);
   take_chains(input, next);
-  take_endpoints(input, next);
+  endpoints_.update(input.catalog, input.local.node(), next);
+  take_demand(input, next);
   take_rules(input, next);
-  take_node_names(input, next);
+  share_node_names(input.catalog, next);
   take_removed(input, next);
   take_revoked(input, next);
   take_local(input, next);
@@ -308,29 +216,37 @@ proxy::ProxySnapshotPtr ProxyFeed::update(const ProxyFeedInput& input) {
   if (input.registered != nullptr) next.registered = input.registered;
   if (input.containers != nullptr) next.containers = input.containers;
   next.tracing = input.tracing;
-  marks_.catalog = input.catalog.index();
+  previous_ = input.catalog;
   if (last_ == nullptr || !same_parts(*last_, next)) last_ = std::make_shared<const proxy::ProxySnapshot>(std::move(next));
   return last_;
 }
 
-void ProxyFeed::take_routes(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
-  const std::uint64_t index = input.catalog.mesh_names_index();
-  if (last_ != nullptr && marks_.names == index) return;
-  marks_.names = index;
-  RouteTable routes;
-  for (const model::Name* name : input.catalog.mesh_names()) {
-    const auto ip = net::IpAddress::parse(name->address);
-    if (!ip.ok()) continue;
-    for (const model::NamePort& port : name->ports)
-      routes.insert_or_assign(net::Address{*ip, port.mesh_port},
-                              Route{model::fold_name(name->service), port.name, port.protocol});
-  }
-  assign(next.routes, std::move(routes));
+bool ProxyFeed::changed(const ProxyFeedInput& input, std::initializer_list<model::TableId> tables) const {
+  const auto differs = [&](model::TableId table) { return input.catalog.table_hash(table) != previous_.table_hash(table); };
+  return last_ == nullptr || std::ranges::any_of(tables, differs);
+}
+
+void ProxyFeed::take_demand(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
+  if (std::exchange(demand_, input.demand) == input.demand) return;
+  const auto use = [demand = demand_](const std::string& service) { demand->use(model::Topic::service(service)); };
+  next.demand = demand_ == nullptr ? nullptr : std::make_shared<const proxy::ServiceDemand>(proxy::ServiceDemand{use, kTopicLoadTimeout});
+}
+
+void ProxyFeed::take_routes(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const {
+  const std::vector<Bytes> services = input.catalog.keys_changed_since(previous_, model::kTableNames);
+  if (services.empty()) return;
+  RouteTable routes = *next.routes;
+  // Removals come first, because an address may have moved to another service.
+  for (const std::string& service : services)
+    for (const auto& [address, route] : mesh_routes(previous_, service)) routes.erase(address);
+  for (const std::string& service : services)
+    for (auto& [address, route] : mesh_routes(input.catalog, service)) routes.set(address, std::move(route));
+  next.routes = std::make_shared<const RouteTable>(std::move(routes));
 }
 
 // Before take_local(), which moves the mark.
 bool ProxyFeed::take_gateways(const ProxyFeedInput& input) {
-  if (marks_.local == input.local.revision()) return false;
+  if (local_revision_ == input.local.revision()) return false;
   decltype(gateways_) now;
   for (const auto& [id, service] : input.local.services())
     for (const model::Ingress& one : service.instance.ingress)
@@ -341,14 +257,12 @@ bool ProxyFeed::take_gateways(const ProxyFeedInput& input) {
 }
 
 void ProxyFeed::take_chains(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
-  const std::uint64_t index = input.catalog.config_index();
   const bool other_gateways = take_gateways(input);
-  if (last_ != nullptr && marks_.config == index && !other_gateways) return;
-  marks_.config = index;
+  if (!changed(input, {model::kTableConfig, model::kTableExtendedConfig, model::kTableCluster}) && !other_gateways) return;
   const model::ConfigEntry* settings = input.catalog.config_entry(model::ConfigKind::Mesh, {});
   next.incoming_tls13 = settings != nullptr && settings->tls.incoming.min_version == model::EntryTlsVersion::V13;
   next.outgoing_tls13 = settings != nullptr && settings->tls.outgoing.min_version == model::EntryTlsVersion::V13;
-  marks_.local = Marks().local;  // protocols and ports may be others
+  local_revision_.reset();  // protocols and ports may be others
   proxy::ChainTable chains;
   for (auto& [gateway, ports] : gateways_) {
     ports = model::gateway_ports(input.catalog, gateway);
@@ -381,79 +295,20 @@ void ProxyFeed::take_chains(const ProxyFeedInput& input, proxy::ProxySnapshot& n
   if (!upstreams.empty() || !next.upstreams->empty()) next.upstreams = std::make_shared<const proxy::UpstreamTable>(std::move(upstreams));
 }
 
-void ProxyFeed::take_endpoints(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
-  if (last_ != nullptr && marks_.catalog_hash == input.catalog.hash()) return;  // heartbeats bring views, too
-  marks_.catalog_hash = input.catalog.hash();
-  EndpointTable table;
-  std::unordered_map<std::string, ServiceMark> marks;
-  bool changed = false;
-  const bool has_gateways = !input.catalog.config_entries(model::ConfigKind::TerminatingGateway).empty();
-  for (const model::Name* name : input.catalog.mesh_names()) {
-    const std::string service = model::fold_name(name->service);
-    const model::ConfigEntry* resolver = input.catalog.config_entry(model::ConfigKind::ServiceResolver, service);
-    const model::Protocol by_default = model::default_protocol(input.catalog, service);
-    const ServiceMark mark{input.catalog.service_health_index(service), resolver == nullptr ? 0 : resolver->modify_index, by_default,
-                           has_gateways ? model::terminating_gateways_index(input.catalog, service) : 0};
-    const auto known = service_marks_.find(service);
-    marks[service] = mark;
-    const std::map<std::string, model::ServiceSubset> subsets = resolver == nullptr ? std::map<std::string, model::ServiceSubset>() : resolver->subsets;
-    if (known != service_marks_.end() && known->second == mark) {
-      table[service] = next.endpoints->at(service);
-      for (const auto& [subset, what] : subsets) table[model::RouteTarget{service, subset}.text()] = next.endpoints->at(model::RouteTarget{service, subset}.text());
-      continue;
-    }
-    changed = true;
-    model::SubsetInstances instances(input.catalog, service);
-    const auto http = http_of(instances.all());
-    const auto gateways = model::terminating_gateways_of(input.catalog, service);
-    const auto make = [&](const std::vector<model::InstanceView>& selected, const std::string& subset) {
-      std::list<model::ServiceInstance> storage;
-      const auto routed = gateways.empty() ? std::vector<model::InstanceView>() : through_gateways(selected, gateways, storage);
-      const auto& those = gateways.empty() ? selected : routed;
-      table[model::RouteTarget{service, subset}.text()] = endpoints_of(service, those, http, by_default, is_panic(those, resolver, subset), input.local.node());
-    };
-    make(instances.all(), {});
-    for (const auto& [subset, what] : subsets) make(instances.in(what), subset);
-  }
-  if (!changed && marks.size() == service_marks_.size()) return;
-  service_marks_ = std::move(marks);
-  next.endpoints = std::make_shared<const EndpointTable>(std::move(table));
-}
-
-void ProxyFeed::take_rules(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
-  const std::uint64_t intentions = input.catalog.intentions_index();
-  const std::uint64_t cluster = input.catalog.cluster_index();
-  const std::uint64_t grants = input.catalog.grants_index();
-  const bool same = marks_.intentions == intentions && marks_.grants == grants && marks_.cluster == cluster;
-  if (last_ != nullptr && same && input.time < next.rules->until()) return;
-  marks_.intentions = intentions;
-  marks_.grants = grants;
-  marks_.cluster = cluster;
+void ProxyFeed::take_rules(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const {
+  if (!changed(input, {model::kTableIntentions, model::kTableGrants, model::kTableCluster}) && input.time < next.rules->until()) return;
   next.rules = std::make_shared<const model::IntentionRules>(model::rules_at(input.catalog, input.time));
 }
 
-void ProxyFeed::take_node_names(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
-  const std::uint64_t index = input.catalog.nodes_index();
-  if (last_ != nullptr && marks_.nodes == index) return;
-  marks_.nodes = index;
-  NodeNames names;
-  for (const model::Node* node : input.catalog.nodes()) names.emplace(node->id.text(), node->name);
-  assign(next.node_names, std::move(names));
-}
-
-void ProxyFeed::take_removed(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
-  const std::uint64_t index = input.catalog.removals_index();
-  if (last_ != nullptr && marks_.removals == index) return;
-  marks_.removals = index;
+void ProxyFeed::take_removed(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const {
+  if (!changed(input, {model::kTableRemovals})) return;
   proxy::RemovedNodes removed;
   for (const model::Removal* row : input.catalog.removals()) removed.insert(row->node_id.text());
   assign(next.removed, std::move(removed));
 }
 
-void ProxyFeed::take_revoked(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
-  const std::uint64_t index = input.catalog.revocations_index();
-  if (last_ != nullptr && marks_.revocations == index) return;
-  marks_.revocations = index;
+void ProxyFeed::take_revoked(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const {
+  if (!changed(input, {model::kTableRevocations})) return;
   proxy::RevokedCertificates revoked;
   input.catalog.revocations().each({}, [&revoked](const Bytes& serial, const model::Revocation& row) {
     revoked.serials.insert(serial);
@@ -463,10 +318,10 @@ void ProxyFeed::take_revoked(const ProxyFeedInput& input, proxy::ProxySnapshot& 
 }
 
 void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
-  if (last_ != nullptr && marks_.local == input.local.revision() && names_ == input.names && files_ == input.files &&
+  if (last_ != nullptr && local_revision_ == input.local.revision() && names_ == input.names && files_ == input.files &&
       accounts_ == input.accounts && (gateways_.empty() || identities_ == input.identities))
     return;
-  marks_.local = input.local.revision();
+  local_revision_ = input.local.revision();
   names_ = input.names;
   files_ = input.files;
   accounts_ = input.accounts;

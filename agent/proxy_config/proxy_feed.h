@@ -1,8 +1,7 @@
 // ProxyFeed: makes the data plane's snapshot from what the agent knows. A core: no I/O, no clock. Belongs to the agent loop.
 //
-// Parts that did not change keep their pointer, so a change costs what it touches: an update without changes is one
-// comparison of indexes per service of the mesh, a changed service is built anew alone, routes only when a mesh name
-// changed, rules only when an intention or the default did, or a grant came or is over.
+// Parts that did not change keep their pointer. Changes are found by comparing rows with the previous catalog,
+// because a partial catalog changes without a new index. See docs/internals/proxy-configuration.md.
 //
 // Left out, because nothing could dial them: instances whose node has no mesh port or an address that is no IP address
 // (local ones are kept), ports of local instances whose declared address is a host name without a known address.
@@ -13,10 +12,11 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
 #include "agent/callers/accounts.h"
+#include "agent/proxy_config/endpoint_feed.h"
+#include "agent/state/demand.h"
 #include "agent/state/local_state.h"
 #include "agent/proxy/snapshot.h"
 #include "model/catalog/catalog.h"
@@ -66,6 +66,7 @@ struct ProxyFeedInput {
   Accounts accounts{};  // see agent/callers/caller_watch.h
   DevListeners* dev = nullptr;  // set only in `meshd dev`
   std::shared_ptr<const std::vector<proxy::ServiceBind>> containers{};
+  std::shared_ptr<CatalogDemand> demand{};
 };
 
 // Where the programs of a service with this declared address are dialled: the address, loopback without one. Nothing for a
@@ -78,45 +79,26 @@ class ProxyFeed {
   [[nodiscard]] proxy::ProxySnapshotPtr update(const ProxyFeedInput& input);
 
  private:
-  void take_routes(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
+  [[nodiscard]] bool changed(const ProxyFeedInput& input, std::initializer_list<model::TableId> tables) const;
+  void take_demand(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
+  void take_routes(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const;
   [[nodiscard]] bool take_gateways(const ProxyFeedInput& input);  // whether they are others
   void take_chains(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
-  void take_endpoints(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
-  void take_rules(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
-  void take_node_names(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
-  void take_removed(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
-  void take_revoked(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
+  void take_rules(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const;
+  void take_removed(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const;
+  void take_revoked(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const;
   void take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
 
   // What the parts of last_ were made from.
-  struct Marks {
-    std::uint64_t names = 0;
-    std::uint64_t nodes = 0;
-    std::uint64_t removals = 0;
-    std::uint64_t revocations = 0;
-    std::uint64_t intentions = 0;
-    std::uint64_t grants = 0;
-    std::uint64_t cluster = 0;
-    std::uint64_t config = 0;
-    std::uint64_t catalog = 0;
-    std::uint64_t catalog_hash = 0;
-    std::uint64_t local = ~std::uint64_t{0};
-  };
-  Marks marks_;
+  model::Catalog previous_;
+  std::optional<std::uint64_t> local_revision_;
+  std::shared_ptr<CatalogDemand> demand_;
   std::shared_ptr<const NamedAddresses> names_;  // likewise
   std::shared_ptr<const OutsideTls> files_;      // likewise
   Accounts accounts_;                            // likewise
   std::shared_ptr<const proxy::Identities> identities_;  // likewise
   std::map<std::string, std::vector<model::GatewayPort>> gateways_;  // the local services that are, by folded name
-  // Of what a service's endpoints are made.
-  struct ServiceMark {
-    std::uint64_t health = 0;
-    std::uint64_t resolver = 0;
-    model::Protocol by_default = model::Protocol::Tcp;
-    std::uint64_t gateways = 0;
-    friend bool operator==(const ServiceMark&, const ServiceMark&) = default;
-  };
-  std::unordered_map<std::string, ServiceMark> service_marks_;  // by folded name
+  EndpointFeed endpoints_;
   proxy::ProxySnapshotPtr last_;
 };
 

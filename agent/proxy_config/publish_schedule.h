@@ -22,6 +22,9 @@ class PublishSchedule {
   [[nodiscard]] MonoTime next_update() const { return next_update_; }
   void on_updated(MonoTime started, Duration cost, std::size_t instances);
 
+  // Lifts the throttle once, because connections may be waiting for a service that has just loaded.
+  void expedite() { next_update_ = next_publish_ = {}; }
+
   // The earliest time for the next publish; kNever until the sources change.
   [[nodiscard]] MonoTime next_publish(const Sources& sources) const;
   void on_published(MonoTime started, Duration cost);

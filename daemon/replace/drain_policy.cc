@@ -9,6 +9,8 @@
 namespace mesh::daemon {
 namespace {
 
+constexpr std::size_t kServicesPerPoll = 32;  // so that a poll fits in one packet
+
 // The main process may be a newer release. A rule with a field that this release skips cannot be enforced.
 Status check_rules_understood(const model::Catalog& catalog, const PolicyUpdate& update) {
   for (const model::RowChange& row : update.rows) {
@@ -40,7 +42,7 @@ DrainPolicy::DrainPolicy(net::Loop& loop, net::HandshakePool& pool, proxy::Proxy
 }
 
 Status DrainPolicy::apply(const PolicyUpdate& update) {
-  // The index only has to grow, so that the feed notices changed tables.
+  // The index only has to grow, so that TokenKeys notices changed tables.
   MESH_TRY(next, catalog_.with_snapshot(catalog_.index() + 1, update.rows));
   MESH_TRY_STATUS(check_rules_understood(next, update));
   catalog_ = std::move(next);
@@ -81,6 +83,17 @@ void DrainPolicy::release_containers() {
   publish();
 }
 
+std::vector<std::string> DrainPolicy::take_used_services() {
+  if (unreported_.empty()) {
+    unreported_ = demand_->take().topics;
+    demand_->reset_reported();
+  }
+  std::vector<std::string> services;
+  for (; !unreported_.empty() && services.size() < kServicesPerPoll; unreported_.pop_back())
+    services.emplace_back(unreported_.back().name());
+  return services;
+}
+
 void DrainPolicy::publish() {
   const proxy::ProxySnapshot& before = *last_.snapshot;
   auto built = feed_.update({.catalog = catalog_,
@@ -92,7 +105,8 @@ void DrainPolicy::publish() {
                              .time = wall_now() - last_.view->clock_ahead.value_or(Duration{}),
                              .tokens = token_keys_.first_look() ? before.tokens : token_keys_.providers(),
                              .tracing = traces_.tracing(),
-                             .registered = before.registered});
+                             .registered = before.registered,
+                             .demand = demand_});
   if (built == built_) return;
   built_ = std::move(built);
   auto next = std::make_shared<proxy::ProxySnapshot>(*built_);

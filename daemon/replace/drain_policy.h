@@ -28,6 +28,8 @@ class DrainPolicy {
   // Call this once the successor serves. After a restart of meshd-netns, listeners left open here would share
   // their ports with the new ones and receive connections that no process accepts.
   void release_containers();
+  // The next few services that this proxy uses, which the main process must load.
+  [[nodiscard]] std::vector<std::string> take_used_services();
   void flush_traces(MonoTime deadline, UniqueFunction<void()> done) {
     traces_.finish(deadline, std::move(done));
   }
@@ -45,6 +47,8 @@ class DrainPolicy {
   agent::TlsFiles tls_files_;
   agent::TokenKeys token_keys_;
   agent::TraceExporter traces_;
+  std::shared_ptr<agent::CatalogDemand> demand_ = std::make_shared<agent::CatalogDemand>([] {});  // polled
+  std::vector<model::Topic> unreported_;
   agent::ProxyFeed feed_;
   proxy::ProxySnapshotPtr built_;
 };

@@ -46,6 +46,7 @@ void Drainer::poll() {
     request.sender = describe_this_process(options_.proxy.open_connections());
     request.sender.draining_for = loop_.now() - started_;
     request.policy_version = policy_version_;
+    request.services = options_.policy.take_used_services();
     poll_pending_ = main_->send(encode(request)).ok();
   }
   flush();

@@ -95,8 +95,10 @@ Status MainSocket::answer_poll(Client& client, const model::RestartMessage& poll
   if (static_cast<std::size_t>(newer) >= options_.draining_max)
     MESH_TRY_STATUS(client.socket->send(
         encode(model::restart_message(model::RestartKind::Stop, "restart.max_draining was exceeded"))));
+  const PolicyState policy = options_.policy();
   // Without a response the draining process times out and closes its connections.
-  MESH_TRY_STATUS(export_.refresh(options_.policy()));
+  MESH_TRY_STATUS(export_.refresh(policy));
+  for (const std::string& service : poll.services) policy.view->use(model::Topic::service(service));
   model::RestartMessage response = model::restart_message(model::RestartKind::Policy);
   response.policy_version = export_.version();
   if (poll.policy_version == 0) response.processes = processes();

@@ -16,7 +16,9 @@ constexpr int kExportPauseFactor = 10;  // encoding takes at most a tenth of the
 std::uint64_t policy_hash_of(const model::Catalog& catalog) {
   std::uint64_t sum = 0;
   for (const model::TableHash& table : catalog.table_hashes())
-    if (table.table_id != model::kTableInstances && table.table_id != model::kTableChecks) sum += table.hash;
+    if (table.table_id != model::kTableInstances && table.table_id != model::kTableChecks &&
+        table.table_id != model::kTableAddresses)
+      sum += table.hash;
   return sum;
 }
 

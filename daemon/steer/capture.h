@@ -18,7 +18,6 @@
 
 namespace mesh::steer {
 
-inline constexpr const char* kDefaultListPath = "/etc/meshd/capture";
 
 struct CapturePlaces {
   std::string bpf_folder;

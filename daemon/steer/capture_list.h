@@ -13,6 +13,7 @@
 
 namespace mesh::steer {
 
+inline constexpr const char* kDefaultListPath = "/etc/meshd/capture";
 inline constexpr std::size_t kCapturesMax = 64;
 inline constexpr std::size_t kExceptionsMax = 64;
 inline constexpr std::size_t kEgressPoliciesMax = 64;

@@ -45,7 +45,7 @@ void CaptureWatch::start() {
   resolvers_changed_ = change_of_resolvers();
   guarded_.reported = true;
   apply(Change::All);
-  egress_.look(capture_->egress(), failure_, guarded_);  // whatever is refused from now on is reported
+  egress_.look(capture_->egress(), failure_, guarded_, capture_->has_rules());  // whatever is refused from now on is reported
 }
 
 void CaptureWatch::on_readable() { apply(read_changes()); }
@@ -92,7 +92,7 @@ bool CaptureWatch::look(MonoTime now) {
   if (changed != std::exchange(resolvers_changed_, changed) || capture_->missing_user_appeared() || (failing() && now >= next_retry_))
     apply(Change::All);
   next_look_ = capture_->has_rules() || failing() ? now + kEgressLookEvery : kNever;
-  return egress_.look(capture_->egress(), failure_, guarded_);
+  return egress_.look(capture_->egress(), failure_, guarded_, capture_->has_rules());
 }
 
 void CaptureWatch::apply_all() {

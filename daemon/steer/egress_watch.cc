@@ -6,11 +6,12 @@
 
 namespace mesh::steer {
 
-bool EgressWatch::look(const std::vector<EgressPolicy>& policies, const std::string& trouble, const GuardReport& ports) {
+bool EgressWatch::look(const std::vector<EgressPolicy>& policies, const std::string& trouble, const GuardReport& ports, bool has_rules) {
   if (policies.empty()) looked_ = true;
   EgressReport now;
   now.trouble = trouble;
   now.guard = ports;
+  now.no_rules = !has_rules;
   const std::vector<std::uint64_t> connections = guard_.connections(policies);
   for (std::size_t n = 0; n < policies.size(); ++n) {
     EgressState& state = now.states.emplace_back();

@@ -97,7 +97,8 @@ struct GuardReport {
   F(1, ListOf<EgressState>, states, "States", "")                                                 \
   F(2, ListOf<Departure>, fresh, "Fresh", "")                                                     \
   F(3, std::string, trouble, "Trouble", "why policies are not in force as they should be")   \
-  F(4, GuardReport, guard, "Guard", "state of the exposure guard")
+  F(4, GuardReport, guard, "Guard", "state of the exposure guard")                                \
+  F(5, bool, no_rules, "NoRules", "there is no capture or egress rule, so no addresses are needed")
 struct EgressReport {
   MESH_MESSAGE(EgressReport, MESH_EGRESS_REPORT_FIELDS)
 };

@@ -43,7 +43,7 @@ std::optional<agent::Registered> SavedState::registered(const std::string& run_f
   if (saved) {
     current->addresses = std::move(saved->addresses);
     current->addresses_known = saved->addresses_known;
-    current->mesh_destinations_only = saved->mesh_destinations_only;
+    current->mesh_destinations_only = current->mesh_destinations_only || saved->mesh_destinations_only;
   }
   return current;
 }

@@ -47,14 +47,6 @@ std::vector<InstanceView> terminating_gateways_of(const Catalog& catalog, std::s
   return gateways;
 }
 
-std::uint64_t terminating_gateways_index(const Catalog& catalog, std::string_view service) {
-  std::uint64_t index = 0;
-  for (const ConfigEntry* entry : catalog.config_entries(ConfigKind::TerminatingGateway))
-    if (linked_service(*entry, service) != nullptr)
-      index = std::max({index, catalog.config_index(), catalog.service_health_index(entry->name)});
-  return index;
-}
-
 std::vector<TerminatedInstance> terminated_instances(const Catalog& catalog, const NodeId& node_id) {
   std::vector<TerminatedInstance> out;
   for (const ServiceInstance* gateway : catalog.instances_on(node_id)) {

@@ -19,10 +19,9 @@ namespace mesh::model {
 [[nodiscard]] std::vector<std::string> terminating_gateway_names(const Catalog& catalog,
                                                                  std::string_view service);
 [[nodiscard]] bool has_external_instances(const Catalog& catalog, std::string_view service);
-// The gateway instances that serve this service, and an index that grows when they change.
+// The gateway instances that serve this service.
 [[nodiscard]] std::vector<InstanceView> terminating_gateways_of(const Catalog& catalog,
                                                                 std::string_view service);
-[[nodiscard]] std::uint64_t terminating_gateways_index(const Catalog& catalog, std::string_view service);
 
 struct TerminatedInstance {
   InstanceView view;

@@ -118,7 +118,7 @@ groups:
           summary: "{{ $value | humanizePercentage }} of requests from {{ $labels.source }} to {{ $labels.destination }} are failing"
           action: "On a host of {{ $labels.source }}, run `meshctl tap --to {{ $labels.destination }} --status 5xx` to see the requests and `meshctl explain {{ $labels.source }} {{ $labels.destination }}` to see their route."
       - alert: MeshNobodyAnswers
-        expr: sum by (job, source, destination) (rate(meshd_proxy_closed_total{direction="outbound",reason=~"NO_HEALTHY_INSTANCE|CONNECT_REFUSED|CONNECT_TIMEOUT|HOST_UNREACHABLE|HOST_TIMEOUT"}[5m])) > 0
+        expr: sum by (job, source, destination) (rate(meshd_proxy_closed_total{direction="outbound",reason=~"NO_HEALTHY_INSTANCE|SERVICE_NOT_LOADED|CONNECT_REFUSED|CONNECT_TIMEOUT|HOST_UNREACHABLE|HOST_TIMEOUT"}[5m])) > 0
         for: 5m
         labels: {severity: critical}
         annotations:

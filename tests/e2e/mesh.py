@@ -67,6 +67,7 @@ class MeshHost:
         self.daemon = None
         self.environment = None  # of the daemon; None: as ours
         self.steer = None
+        self.is_new_cluster = False
         self.config = host.path("etc", "meshd.yaml")
         self.conf_dir = host.path("etc", "conf.d")
         os.makedirs(self.conf_dir)
@@ -114,6 +115,7 @@ class MeshHost:
 
     def init(self, default="deny"):
         _, out, _ = self.host.run([self.programs.meshctl, "cluster", "init", "--no-start", "--json", "--default", default, *self.place])
+        self.is_new_cluster = True
         self.give_to_user("data")
         return json.loads(out)
 
@@ -138,6 +140,9 @@ class MeshHost:
         self.verb = verb
         self.daemon = self.host.start([*through, self.programs.meshd, verb, *self.place], f"meshd-{verb}", user=self.user, env=self.environment, **how)
         wait_until(f"{self.name} serves its socket", self.answers, 30)
+        if self.is_new_cluster and os.environ.get("MESHD_TEST_SUBSCRIPTIONS"):
+            self.use_subscriptions()
+        self.is_new_cluster = False
 
     def be_first(self, default="deny", **how):
         """Makes a mesh of which it is the only server, and runs; how: of start_daemon."""
@@ -146,6 +151,11 @@ class MeshHost:
         self.start_daemon("server", **how)
         wait_until("a leader", lambda: self.ctl_json("cluster", "status")["Leader"], 30)
         return made
+
+    def use_subscriptions(self):
+        def accepted():
+            return self.http.call("PUT", "/v1/operator/replication", {"Replication": "subscriptions"})[0] == 200
+        wait_until("subscriptions are enabled", accepted, 30)
 
     def enter(self, server, **how):
         """Joins the server's mesh, and runs."""

@@ -8,6 +8,7 @@ namespace mesh::proxy {
 
 bool Attempts::next(EndpointSelector& selector, const Asked& asked, MonoTime now) {
   chosen_ = {};
+  needs_load_ = false;
   const std::size_t count = std::max<std::size_t>(asked.targets.size(), 1);
   for (bool used_up = failed() - tried_before_ >= selector.attempts_max(); at_ < count; ++at_, tried_before_ = tried_.size(), used_up = false) {
     more_ = at_ + 1 < count;
@@ -15,7 +16,9 @@ bool Attempts::next(EndpointSelector& selector, const Asked& asked, MonoTime now
     find_candidates(selector, asked, now);
     if (candidates_ != nullptr) chosen_ = candidates_->choose(std::span(tried_).subspan(tried_before_), now, selector.rng(), asked.sticky);
     if (has_chosen()) return true;
-    if (reached_) return false;
+    const bool own_datacenter = target_ == nullptr || target_->datacenter.empty();
+    needs_load_ = own_datacenter && !is_loaded(selector.snapshot(), service(asked.service));
+    if (reached_ || needs_load_) return false;
   }
   return false;
 }
@@ -58,6 +61,7 @@ bool Attempts::is_last(std::size_t attempts_max) const {
 }
 
 EndReport Attempts::nobody() const {
+  if (needs_load_) return {model::ReasonCode::ServiceNotLoaded, "the service's instances are not loaded", {}};
   const std::string_view why = target_ != nullptr && !target_->datacenter.empty() ? "routing to other datacenters is not supported"
                                : candidates_ == nullptr                           ? "no instance is registered with this port"
                                                                                   : "no instance is healthy";

@@ -46,6 +46,8 @@ class Attempts {
   // No other instance is left, or the attempts are used up.
   [[nodiscard]] bool is_last(std::size_t attempts_max) const;
   [[nodiscard]] EndReport nobody() const;
+  // next() stopped at service(), which is not loaded. Another call continues with that target.
+  [[nodiscard]] bool needs_load() const { return needs_load_; }
 
   // These REQUIRE that next() has chosen one.
   [[nodiscard]] const MeshEndpoint& endpoint() const { return *chosen_.endpoint; }
@@ -71,6 +73,7 @@ class Attempts {
   std::size_t tried_before_ = 0;               // of other targets
   bool more_ = false;                          // targets behind this one
   bool reached_ = false;                       // an instance of this one
+  bool needs_load_ = false;
 };
 
 }  // namespace mesh::proxy

@@ -27,6 +27,7 @@ class EndpointSelector {
   // `pool` is the service or one of its route targets. Returns null if no instance has the port.
   [[nodiscard]] Candidates* candidates(const Asked& asked, const std::string& pool, const std::string& port,
                                        MonoTime now);
+  [[nodiscard]] const ProxySnapshot& snapshot() const { return *snapshot_; }
   [[nodiscard]] RetryBudget& retries(const std::string& service) { return services_[service].retries; }
   [[nodiscard]] AnswerTimes& answer_times(const std::string& service) { return services_[service].latency; }
   [[nodiscard]] std::size_t attempts_max() const { return attempts_max_; }  // per route target

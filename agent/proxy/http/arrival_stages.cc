@@ -53,6 +53,15 @@ Step credit_retry_budget(StageContext& context) {
   return Step::Continue;
 }
 
+// The first target's instances declare the request's timeout, retries and gRPC settings.
+const std::string* unloaded_first_target(const StageContext& context, const model::RouteWay* way) {
+  const std::string& service = way == nullptr ? context.from.destination : way->targets.front().service;
+  if (is_loaded(*context.worker.snapshot(), service)) return nullptr;
+  if (way == nullptr) return &service;
+  const bool forwarded = !way->acts || !answers_itself(*way->acts);
+  return forwarded && way->targets.front().datacenter.empty() ? &service : nullptr;
+}
+
 }  // namespace
 
 Step TraceStage::operator()(StageContext& context) {
@@ -129,12 +138,21 @@ Step BreakerStage::operator()(StageContext& context) {
   return context.respond({ReasonCode::UpstreamLimit, std::move(text), {}});
 }
 
-void HttpStages::on_arrival(StageContext& context) {
-  // These run even after one has responded: a rejection is also traced, logged and encoded for gRPC-Web.
-  const auto run_all = [&context](auto&&... stages) { (stages(context), ...); };
-  if (context.from.direction == Direction::Inbound) return run_all(trace, settings);
-  run_all(check_ingress, trace, route, settings);
-  if (!context.response) run_stages(context, actions, breaker, credit_retry_budget);
+// The stages up to `settings` run even after one has responded: a rejection is also traced, logged and
+// encoded for gRPC-Web.
+const std::string* HttpStages::on_arrival(StageContext& context) {
+  const bool outbound = context.from.direction == Direction::Outbound;
+  if (outbound) check_ingress(context);
+  trace(context);
+  if (!outbound) return nullptr;
+  route(context);
+  return context.response ? nullptr : unloaded_first_target(context, route.way());
+}
+
+void HttpStages::on_routed(StageContext& context) {
+  settings(context);
+  if (context.from.direction == Direction::Outbound && !context.response)
+    run_stages(context, actions, breaker, credit_retry_budget);
 }
 
 }  // namespace mesh::proxy

@@ -4,6 +4,7 @@
 #include <charconv>
 
 #include "agent/proxy/tcp/host_dial.h"
+#include "agent/proxy/http/held_request.h"
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/http/http_hedge.h"
 #include "agent/proxy/tcp/program_dial.h"
@@ -173,7 +174,31 @@ void HttpCall::recheck() {
 
 void HttpCall::start() {
   StageContext context = stage_context();
-  stages_.on_arrival(context);
+  const std::string* unloaded = stages_.on_arrival(context);
+  if (unloaded == nullptr) return routed(context, {});
+  await_service(*unloaded, [this] {
+    StageContext resumed = stage_context();
+    routed(resumed, took());
+  });
+}
+
+void HttpCall::await_service(const std::string& name, UniqueFunction<void()> then) {
+  auto wrapper = std::make_unique<HeldRequest>(std::move(client_), client_side_);
+  auto done = [this, held = wrapper.get(), next = std::move(then)](const std::optional<EndReport>& failure) mutable {
+    loading_.reset();
+    if (failure) refuse(*failure);
+    else next();
+    while (!finished_ && held->release_next()) {}
+    if (finished_ && client_) held->discard();
+  };
+  client_ = std::move(wrapper);
+  loading_ = std::make_unique<ServiceWait>(calls_.worker_.loop(), calls_.worker_.loader(), std::set{name}, std::move(done));
+}
+
+void HttpCall::routed(StageContext& context, Duration waited) {
+  stages_.on_routed(context);
+  if (terms().timeout != Duration{} && waited >= terms().timeout)  // no instance must be blamed for this
+    context.respond({ReasonCode::AnswerTimeout, "the timeout expired while the service was loading", {}});
   if (context.response) local_response_ = std::make_unique<EndReport>(std::move(*context.response));
   begin();
 }
@@ -220,6 +245,12 @@ void HttpCall::opened(Step step, StageContext& context) {
     return wake_at(kNever);
   }
   if (auto& why_not = context.response; step == Step::Respond) {
+    if (instances_.needs_load()) {
+      --tries_;
+      hedge_.reset();
+      wake_at(kNever);
+      return await_service(service(), [this] { attempt(tries_ == 0); });
+    }
     if (!instances_.has_chosen() && instances_.failed() != 0) {
       --tries_;  // nobody was asked
       return start_over();
@@ -689,6 +720,7 @@ void HttpCall::drop() {
 // Of all but the client.
 void HttpCall::let_go() {
   finished_ = true;
+  loading_.reset();
   if (authorization()) authorization()->stop();
   if (MirrorFeed* mirror = stages_.actions.mirror()) mirror->stop();
   stages_.breaker.release();  // the client's next request may come before this is destroyed

@@ -29,6 +29,7 @@ namespace mesh::proxy {
 
 class HttpCalls;
 class HttpHedge;
+class ServiceWait;
 
 inline constexpr std::size_t kReplayBytesMax = 64 * 1024;
 inline constexpr std::string_view kReasonHeader = "x-meshd-reason";
@@ -127,6 +128,8 @@ class HttpCall : public Recycled {
   [[nodiscard]] const model::ServiceHttp* settings() const { return stages_.settings.declared(); }
   [[nodiscard]] StageContext stage_context();
   [[nodiscard]] model::Decision reauthorize();
+  void routed(StageContext& context, Duration waited);
+  void await_service(const std::string& name, UniqueFunction<void()> then);
   void begin();
   void attempt(bool may_await_keys = false);
   [[nodiscard]] Step open(StageContext& context);
@@ -193,6 +196,7 @@ class HttpCall : public Recycled {
   std::unique_ptr<net::HttpStream> client_;
   std::unique_ptr<net::HttpStream> server_;
   std::unique_ptr<HttpHedge> hedge_;  // null: there is no second try, nor will there be
+  std::unique_ptr<ServiceWait> loading_;
   const bool ends_;
   RecycledBytes replay_;
   net::HttpHeaders trailers_;        // of the request, for a replay

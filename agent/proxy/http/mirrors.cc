@@ -86,8 +86,7 @@ std::shared_ptr<MirrorFeed> Mirrors::begin(const HttpOrigin& from, const HttpCal
     return nullptr;
   }
   Mirror& mirror = *made;
-  const auto endpoints = find_endpoints(*worker_.snapshot(), way->targets.front().text());
-  const bool has_port = endpoints != nullptr && endpoints->ports.contains(from.port);  // else its main one
+  const bool has_port = offers_port(*worker_.snapshot(), way->targets.front(), from.port);  // else its main one
   const HttpOrigin asker{Direction::Outbound, from.source, service, has_port ? from.port : std::string(), from.address};
   mirror.calls = std::make_unique<HttpCalls>(worker_, asker, [this, &mirror](const EndReport& report) { ended(mirror, report.reason == model::ReasonCode::Connected); });
   running_.emplace(&mirror, std::move(made));

@@ -21,7 +21,9 @@ bool is_in(const std::vector<net::IpNetwork>& networks, const net::IpAddress& cl
 // The protocol is agreed on before the server name is looked at.
 bool leads_to_http_alone(const ProxySnapshot& snapshot, const ServiceBind& bind) {
   const auto& names = bind.ingress->names;
-  const auto speaks_it = [&](const std::string& service) { return leads_to_http(snapshot, {service, bind.to.port, bind.to.protocol}); };
+  const auto speaks_it = [&](const std::string& service) {
+    return !is_loaded(snapshot, service) || leads_to_http(snapshot, {service, bind.to.port, bind.to.protocol});
+  };
   return (bind.to.service.empty() || speaks_it(bind.to.service)) && std::all_of(names.begin(), names.end(), [&](const auto& one) { return speaks_it(one.second); });
 }
 
@@ -53,6 +55,15 @@ const std::string* service_for(const ServiceBind& bind, std::string_view server_
     found = names.find("*" + name.substr(dot));  // one label, as in certificates
   if (found != names.end()) return &found->second;
   return bind.to.service.empty() ? nullptr : &bind.to.service;
+}
+
+std::set<std::string> unloaded_tls_backends(const ProxySnapshot& snapshot, const ServiceBind& bind) {
+  std::set<std::string> missing;
+  if (bind.ingress->certificates.empty()) return missing;
+  if (!is_loaded(snapshot, bind.to.service)) missing.insert(bind.to.service);
+  for (const auto& [server_name, service] : bind.ingress->names)
+    if (!is_loaded(snapshot, service)) missing.insert(service);
+  return missing;
 }
 
 IngressGreeting::IngressGreeting(WorkerContext& worker, std::unique_ptr<net::Stream> client, ServiceBind bind, OnDone on_done)

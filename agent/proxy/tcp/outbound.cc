@@ -41,8 +41,9 @@ void OutboundConnection::start() {
 
 // caller: for whom the connection counts.
 void OutboundConnection::call(const std::string& caller) {
+  if (!is_loaded(*snapshot_, destination_)) return await_service(destination_, [this, caller] { call(caller); });
   Status place = admit(caller, destination_);
-  if (place.ok() && http_port_) {
+  if (place.ok() && leads_to_http(*snapshot_, {destination_, port_, declared_protocol_})) {
     snapshot_.reset();
     return serve_http(port_, std::move(client_), std::move(early_));
   }
@@ -60,6 +61,16 @@ void OutboundConnection::call(const std::string& caller) {
   next_attempt();
 }
 
+void OutboundConnection::await_service(const std::string& service, UniqueFunction<void()> then) {
+  auto done = [this, next = std::move(then)](std::optional<EndReport> failure) mutable {
+    loading_.reset();
+    if (failure) return refuse(std::move(*failure));
+    snapshot_ = worker_.snapshot();
+    next();
+  };
+  loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{service}, std::move(done));
+}
+
 // Of those that the caller's service-defaults let it have open.
 std::optional<EndReport> OutboundConnection::take_place() {
   if (tries_->upstream == nullptr || !tries_->upstream->limits || !tries_->upstream->limits->max_connections) return std::nullopt;
@@ -74,6 +85,16 @@ std::optional<EndReport> OutboundConnection::take_place() {
 void OutboundConnection::let_in() {
   source_ = bind_->owner;
   port_ = bind_->to.port;
+  declared_protocol_ = bind_->to.protocol;
+  std::set<std::string> missing = unloaded_tls_backends(*snapshot_, *bind_);
+  if (missing.empty()) return greet();
+  // After a timeout, clients of the other backends are still served.
+  loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::move(missing), [this](const auto&) { greet(); });
+}
+
+void OutboundConnection::greet() {
+  loading_.reset();
+  snapshot_ = worker_.snapshot();
   greeting_ = std::make_unique<IngressGreeting>(worker_, std::move(accepted_), *bind_,
                                                 [this](IngressGreeting::Outcome outcome) { greeted(std::move(outcome)); });
 }
@@ -87,7 +108,8 @@ void OutboundConnection::greeted(IngressGreeting::Outcome outcome) {
   early_ = std::move(guest.early);
   outsider_ = std::make_shared<const Outsider>(std::move(guest.outsider));
   destination_ = std::move(guest.service);
-  http_port_ = leads_to_http(*snapshot_, {destination_, port_, bind_->to.protocol});
+  if (outsider_->tls && !is_loaded(*snapshot_, destination_))  // ALPN was negotiated without knowing its protocol
+    return refuse({ReasonCode::ServiceNotLoaded, fmt::format("the instances of {} are not loaded", destination_), {}});
   call(fmt::format("{} for {}", source_, net::host_network(client_->remote().address().ip)));
 }
 
@@ -105,7 +127,7 @@ std::optional<EndReport> OutboundConnection::find_way(const net::Stream& client)
   if (route == nullptr)
     return EndReport{ReasonCode::NoRoute, fmt::format("no service has the address {}", dialled.to_string()), {}, dialled.to_string()};
   port_ = route->port;
-  http_port_ = leads_to_http(*snapshot_, *route);
+  declared_protocol_ = route->protocol;
   return std::nullopt;
 }
 
@@ -126,7 +148,10 @@ void OutboundConnection::next_attempt() {
   const MonoTime now = worker_.loop().now();
   const std::size_t attempts_max = worker_.limits().attempts_max;
   if (tries_->attempts.failed() != 0 && (!tries_->attempts.may_go_on(attempts_max) || now >= tries_->deadline)) return refuse(std::move(tries_->last_failure));
-  if (!tries_->attempts.next(worker_.selector(), asked(), now)) return refuse(tries_->attempts.failed() == 0 ? tries_->attempts.nobody() : std::move(tries_->last_failure));
+  if (!tries_->attempts.next(worker_.selector(), asked(), now)) {
+    if (tries_->attempts.needs_load()) return await_service(tries_->attempts.service(party_.service), [this] { next_attempt(); });
+    return refuse(tries_->attempts.failed() == 0 ? tries_->attempts.nobody() : std::move(tries_->last_failure));
+  }
   destination_ = tries_->attempts.service(party_.service);
   tries_->began = now;
   if (tries_->attempts.endpoint().local) return try_local(tries_->attempts.endpoint());
@@ -260,6 +285,7 @@ void OutboundConnection::no_longer_pending() {
 
 void OutboundConnection::release() {
   no_longer_pending();
+  loading_.reset();
   greeting_.reset();
   if (client_) client_->reset();
   client_.reset();

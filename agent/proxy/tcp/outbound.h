@@ -14,6 +14,7 @@
 #include "agent/proxy/balancing/attempts.h"
 #include "agent/proxy/limits/breaker.h"
 #include "agent/proxy/connection.h"
+#include "agent/proxy/service_loader.h"
 #include "agent/proxy/tcp/ingress.h"
 #include "agent/proxy/tcp/program_dial.h"
 #include "agent/proxy/tcp/remote_dial.h"
@@ -43,6 +44,8 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   };
 
   void let_in();
+  void greet();
+  void await_service(const std::string& service, UniqueFunction<void()> then);
   void greeted(IngressGreeting::Outcome outcome);
   void call(const std::string& caller);
   std::optional<EndReport> find_way(const net::Stream& client);
@@ -79,7 +82,8 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   // Of the time of the call; let go of when bytes flow.
   ProxySnapshotPtr snapshot_;
   std::string port_;
-  bool http_port_ = false;
+  model::Protocol declared_protocol_ = model::Protocol::Tcp;  // of the route
+  std::unique_ptr<ServiceWait> loading_;
   std::unique_ptr<Tries> tries_;  // null: none is made here, as for HTTP, or bytes flow
   Bytes early_;
   bool client_ended_ = false;

@@ -2,6 +2,7 @@
 #include "agent/proxy/explain.h"
 
 #include "tests/test.h"
+#include "tests/unit/agent/proxy/tables.h"
 
 namespace mesh::proxy::explain_test {
 
@@ -11,11 +12,11 @@ const std::string kOther = "0c7a7b52-9f2f-4b6e-8f10-3f6f58b5a022";
 ProxySnapshot site(bool allow) {
   ProxySnapshot made;
   made.node_name = "host-a";
-  made.node_names = std::make_shared<const NodeNames>(NodeNames{{kOther, "host-b"}});
+  add_node_name(made, kOther, "host-b");
   made.instances = std::make_shared<const LocalInstances>(LocalInstances{{"web-1", LocalInstance{"web-1", "web", {}, "main"}}});
   made.processes = std::make_shared<const ProcessRules>(std::vector<ProcessRule>{{"web", 1000}});
-  made.routes = std::make_shared<const RouteTable>(
-      RouteTable{{net::Address{*net::IpAddress::parse("127.128.0.5"), 5432}, Route{"db", "main", model::Protocol::Tcp}}});
+  made.routes = table_of<RouteTable>(
+      {{net::Address{*net::IpAddress::parse("127.128.0.5"), 5432}, Route{"db", "main", model::Protocol::Tcp}}});
   auto db = std::make_shared<ServiceEndpoints>();
   db->service = "db";
   for (const bool healthy : {true, false}) {
@@ -27,7 +28,7 @@ ProxySnapshot site(bool allow) {
     db->ports["main"].push_back(one);
     db->ports[""].push_back(one);
   }
-  made.endpoints = std::make_shared<const EndpointTable>(EndpointTable{{"db", db}});
+  made.endpoints = table_of<EndpointTable>({{"db", db}});
   made.rules = std::make_shared<const model::IntentionRules>(std::vector<const model::Intention*>{},
                                                              allow ? model::IntentionAction::Allow : model::IntentionAction::Deny);
   return made;
@@ -61,9 +62,9 @@ TEST_CASE("a service of another host and one that nobody knows") {
 
 TEST_CASE("an intention with permissions is told, and what it says of one request") {
   ProxySnapshot made = site(false);
-  auto db = std::make_shared<ServiceEndpoints>(*made.endpoints->at("db"));
+  auto db = std::make_shared<ServiceEndpoints>(*find_endpoints(made, "db"));
   db->http_ports = {"main"};
-  made.endpoints = std::make_shared<const EndpointTable>(EndpointTable{{"db", db}});
+  made.endpoints = table_of<EndpointTable>({{"db", db}});
   model::Intention rule;
   rule.id = "rule-1";
   rule.source = "web";
@@ -84,18 +85,18 @@ TEST_CASE("an intention with permissions is told, and what it says of one reques
 
 TEST_CASE("times and retries that a service declares are told") {
   ProxySnapshot made = site(false);
-  auto db = std::make_shared<ServiceEndpoints>(*made.endpoints->at("db"));
+  auto db = std::make_shared<ServiceEndpoints>(*find_endpoints(made, "db"));
   db->http = std::make_shared<const model::ServiceHttp>(model::ServiceHttp{.timeout = seconds(10), .try_timeout = seconds(1), .retries = 2, .retry_on = {503, 14}});
-  made.endpoints = std::make_shared<const EndpointTable>(EndpointTable{{"db", db}});
+  made.endpoints = table_of<EndpointTable>({{"db", db}});
   EXPECT(text(made, "web", "db").find("ok requests db: retried up to 2 times after a connection failure or status 503, 14; "
                                       "1s per-try timeout; 10s total timeout\n") != std::string::npos);
 }
 
 TEST_CASE("how many requests an instance takes is told, and for one request the limit that it counts with; and who else decides") {
   ProxySnapshot made = site(false);
-  auto db = std::make_shared<ServiceEndpoints>(*made.endpoints->at("db"));
+  auto db = std::make_shared<ServiceEndpoints>(*find_endpoints(made, "db"));
   db->http_ports = {"main"};
-  made.endpoints = std::make_shared<const EndpointTable>(EndpointTable{{"db", db}});
+  made.endpoints = table_of<EndpointTable>({{"db", db}});
   model::RateLimitLevel limits;
   limits.requests_per_second = 10;
   limits.routes.resize(1);
@@ -137,9 +138,9 @@ TEST_CASE("routes are told, and for one request the one that it takes") {
   add(router);
   add(splitter);
   ProxySnapshot made = site(true);
-  auto db = std::make_shared<ServiceEndpoints>(*made.endpoints->at("db"));
+  auto db = std::make_shared<ServiceEndpoints>(*find_endpoints(made, "db"));
   db->http_ports = {"main"};
-  made.endpoints = std::make_shared<const EndpointTable>(EndpointTable{{"db", db}});
+  made.endpoints = table_of<EndpointTable>({{"db", db}});
   made.chains = std::make_shared<const ChainTable>(ChainTable{{"db", *model::RouteChain::compile(catalog, "db")}});
   const std::string all = text(made, "web", "db");
   CAPTURE(all);
@@ -166,9 +167,9 @@ TEST_CASE("what a route does beside sending on is told, and a failure on purpose
   model::Catalog catalog;
   REQUIRE(catalog.change({model::kTableConfig, model::config_key(router.kind, router.name), encode(router)}, 1).ok());
   ProxySnapshot made = site(true);
-  auto db = std::make_shared<ServiceEndpoints>(*made.endpoints->at("db"));
+  auto db = std::make_shared<ServiceEndpoints>(*find_endpoints(made, "db"));
   db->http_ports = {"main"};
-  made.endpoints = std::make_shared<const EndpointTable>(EndpointTable{{"db", db}});
+  made.endpoints = table_of<EndpointTable>({{"db", db}});
   made.chains = std::make_shared<const ChainTable>(ChainTable{{"db", *model::RouteChain::compile(catalog, "db")}});
   const std::string all = text(made, "web", "db");
   CAPTURE(all);

@@ -15,6 +15,7 @@
 #include "net/tls/handshake.h"
 #include "net/tls/identity.h"
 #include "tests/unit/net/net_fixture.h"
+#include "tests/unit/agent/proxy/tables.h"
 
 namespace mesh::proxy {
 
@@ -156,8 +157,8 @@ struct Host {
   [[nodiscard]] net::Endpoint mesh_address() const { return proxy->outbound_addresses().front(); }
   // What connections to mesh_address() lead to.
   void route_to(const std::string& service) {
-    next.routes = std::make_shared<const RouteTable>(
-        RouteTable{{mesh_address().address(), Route{service, "main", model::Protocol::Tcp}}});
+    next.routes = table_of<RouteTable>(
+        {{mesh_address().address(), Route{service, "main", model::Protocol::Tcp}}});
   }
   [[nodiscard]] MeshEndpoint endpoint(const std::string& instance) const {
     MeshEndpoint made;
@@ -173,7 +174,7 @@ struct Host {
     made->service = service;
     made->ports["main"] = std::move(list);
     EndpointTable table = *next.endpoints;
-    table[service] = std::move(made);
+    table.set(service, std::move(made));
     next.endpoints = std::make_shared<const EndpointTable>(std::move(table));
   }
   void run_instance(const std::string& id, const std::string& service, const net::Endpoint& where,
@@ -189,9 +190,7 @@ struct Host {
   }
   void allow_all() { rules({}, model::IntentionAction::Allow); }
   void know(const Host& other) {
-    NodeNames names = *next.node_names;
-    names[other.node_id] = other.next.node_name;
-    next.node_names = std::make_shared<const NodeNames>(std::move(names));
+    add_node_name(next, other.node_id, other.next.node_name);
   }
   void publish() {
     next.identities = std::make_shared<const Identities>(ids);

@@ -90,7 +90,7 @@ TEST_CASE("a mesh address leads to the service's endpoints, with the mesh port o
     EXPECT_EQ(list[1].instance_id, "db-1");
     EXPECT(list[1].healthy);
   }
-  EXPECT_EQ(snapshot->node_names->at(kOther.text()), "host-b");
+  EXPECT_EQ(node_name(*snapshot, kOther.text()), "host-b");
   EXPECT_EQ(snapshot->node_name, "host-a");
 }
 
@@ -446,8 +446,8 @@ TEST_CASE("nothing changed: the same snapshot; something changed: the other part
   EXPECT(second->rules == first->rules);
   EXPECT(second->instances == first->instances);
   EXPECT(second->endpoints != first->endpoints);
-  EXPECT(second->endpoints->at("web") == first->endpoints->at("web"));
-  EXPECT(second->endpoints->at("db") != first->endpoints->at("db"));
+  EXPECT(find_endpoints(*second, "web") == find_endpoints(*first, "web"));
+  EXPECT(find_endpoints(*second, "db") != find_endpoints(*first, "db"));
 
   world.add_local(web);
   const auto third = world.update();
@@ -471,7 +471,7 @@ TEST_CASE("another catalog, with lower indexes, is taken as a whole") {
   const auto snapshot = world.update();
   EXPECT(proxy::find_route(*snapshot, kMesh) == nullptr);
   EXPECT(proxy::find_endpoints(*snapshot, "db")->ports.empty());
-  EXPECT(snapshot->node_names->empty());
+  EXPECT_EQ(node_name(*snapshot, kOther.text()), kOther.text());
 }
 
 TEST_CASE("removed nodes reach the data plane, and nothing else changes with them") {

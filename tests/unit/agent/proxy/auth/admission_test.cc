@@ -2,6 +2,7 @@
 
 #include "agent/proxy/auth/caller.h"
 #include "tests/test.h"
+#include "tests/unit/agent/proxy/tables.h"
 
 namespace mesh::proxy {
 namespace {
@@ -85,7 +86,7 @@ TEST_CASE("admission limits open and pending connections") {
   EXPECT_FALSE(host.admission.enter(party, false).ok());
   auto service = std::make_shared<ServiceEndpoints>();
   service->connections_max = 2;
-  host.state->endpoints = std::make_shared<EndpointTable>(EndpointTable{{"db", service}});
+  host.state->endpoints = table_of<EndpointTable>({{"db", service}});
   REQUIRE(host.admission.enter(party, false).ok());
 
   REQUIRE(host.admission.begin_setup(party).ok());

@@ -148,7 +148,7 @@ TEST_CASE("it may be a service of the mesh, which the called service may call or
   endpoints->service = "authz";
   endpoints->ports[""] = {two.a.endpoint("authz-1")};
   EndpointTable table = *two.b.next.endpoints;
-  table["authz"] = std::move(endpoints);
+  table.set("authz", std::move(endpoints));
   two.b.next.endpoints = std::make_shared<const EndpointTable>(std::move(table));
   site.declare();
   EXPECT_EQ(site.get("/x"), "200 GET /x ");

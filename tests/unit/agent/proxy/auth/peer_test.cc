@@ -6,6 +6,7 @@
 #include "net/tls/identity.h"
 #include "tests/test.h"
 #include "tests/unit/agent/proxy/auth/same_subject_roots.h"
+#include "tests/unit/agent/proxy/tables.h"
 
 namespace mesh::proxy::peer_test {
 
@@ -45,7 +46,7 @@ TEST_CASE("a caller is named as intentions name it") {
   ProxySnapshot snapshot;
   snapshot.trust_domain = kDomain;
   snapshot.datacenter = "dc1";
-  snapshot.node_names = std::make_shared<const NodeNames>(NodeNames{{kNode, "host-a"}});
+  add_node_name(snapshot, kNode, "host-a");
   EXPECT_EQ(*source_of(uri(Kind::Service, "web"), snapshot), "web");
   EXPECT_EQ(*source_of(uri(Kind::Agent, kNode), snapshot), "node/host-a");
   EXPECT_EQ(*source_of(uri(Kind::Server, kNode), snapshot), "node/host-a");

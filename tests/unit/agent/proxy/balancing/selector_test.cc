@@ -18,7 +18,7 @@ struct SelectorHost {
       endpoint.instance_id = name + std::to_string(n);
       endpoint.healthy = true;
     }
-    (*table)[name] = endpoints;
+    table->set(name, endpoints);
   }
   // Fails every attempt and lists the service and port of each.
   std::string exhaust(bool reached) {

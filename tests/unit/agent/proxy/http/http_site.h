@@ -8,10 +8,10 @@ namespace mesh::proxy {
 
 inline void speak_http(Host& host, const std::string& service, model::Protocol protocol = model::Protocol::Http) {
   EndpointTable table = *host.next.endpoints;
-  auto made = std::make_shared<ServiceEndpoints>(*table[service]);
+  auto made = std::make_shared<ServiceEndpoints>(**table.find(service));
   made->http_ports = {"main"};
   if (protocol == model::Protocol::Grpc) made->grpc_ports = {"main"};
-  table[service] = std::move(made);
+  table.set(service, std::move(made));
   host.next.endpoints = std::make_shared<const EndpointTable>(std::move(table));
 }
 
@@ -71,9 +71,9 @@ struct HttpSite {
   }
   void declare(model::ServiceHttp http) {
     EndpointTable table = *two.a.next.endpoints;
-    auto made = std::make_shared<ServiceEndpoints>(*table["db"]);
+    auto made = std::make_shared<ServiceEndpoints>(**table.find("db"));
     made->http = std::make_shared<const model::ServiceHttp>(std::move(http));
-    table["db"] = std::move(made);
+    table.set("db", std::move(made));
     two.a.next.endpoints = std::make_shared<const EndpointTable>(std::move(table));
     two.a.publish();
   }

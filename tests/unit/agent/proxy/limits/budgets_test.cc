@@ -53,7 +53,7 @@ TEST_CASE("the number of connections to a service is what its definition says") 
   OneHost one;
   ServiceEndpoints endpoints{.service = "db", .ports = {{"main", {one.host.endpoint("db-1")}}}, .connections_max = 2};
   endpoints.ports["main"][0].local = true;
-  one.host.next.endpoints = std::make_shared<const EndpointTable>(EndpointTable{{"db", std::make_shared<const ServiceEndpoints>(endpoints)}});
+  one.host.next.endpoints = table_of<EndpointTable>({{"db", std::make_shared<const ServiceEndpoints>(endpoints)}});
   one.host.publish();
   CallingProgram first(one.loop, one.host.mesh_address()), second(one.loop, one.host.mesh_address());
   REQUIRE(net::wait_for(one.loop, [&] { return one.program.calls.size() == 2; }));

@@ -90,6 +90,21 @@ TEST_CASE("a client from outside reaches a service of another host, as the servi
   EXPECT(edge.a.conserved());
 }
 
+TEST_CASE("a TLS listener serves its other backends while one cannot be loaded") {
+  Tls edge;
+  edge.ingress.names = {{"other.example.com", "other"}};
+  edge.a.next.unloaded = table_of<UnloadedServices>({{"other", std::make_shared<const model::Name>()}});
+  edge.a.next.demand = std::make_shared<const ServiceDemand>(ServiceDemand{[](const std::string&) {}, milliseconds(5)});
+  edge.publish();
+  CallingProgram served(edge.loop, edge.a.mesh_address());
+  served.write("question");
+  REQUIRE(edge.until([&] { return edge.program.received() == "question"; }));
+  edge.ingress.names = {{"db.example.com", "other"}};
+  edge.publish();
+  const CallingProgram rejected(edge.loop, edge.a.mesh_address());
+  EXPECT(edge.until([&] { return edge.a.closed("outbound", "SERVICE_NOT_LOADED") == 1; }));
+}
+
 TEST_CASE("intentions hold for clients from outside, also while they are connected") {
   Edge edge;
   CallingProgram client(edge.loop, edge.bind.at);

@@ -437,11 +437,11 @@ TEST_CASE("workers on threads of their own serve while snapshots are published, 
   ProxySnapshot next;
   next.node_id = model::NodeId("n");
   RouteTable routes;
-  for (const net::Endpoint& at : proxy->outbound_addresses()) routes[at.address()] = {"db", "main", model::Protocol::Tcp};
+  for (const net::Endpoint& at : proxy->outbound_addresses()) routes.set(at.address(), {"db", "main", model::Protocol::Tcp});
   next.routes = std::make_shared<const RouteTable>(routes);
   ServiceEndpoints endpoints{"db", {{"main", {{next.node_id, "db-1", {}, 1, true, true}}}}};
-  next.endpoints = std::make_shared<const EndpointTable>(
-      EndpointTable{{"db", std::make_shared<const ServiceEndpoints>(std::move(endpoints))}});
+  next.endpoints = table_of<EndpointTable>(
+      {{"db", std::make_shared<const ServiceEndpoints>(std::move(endpoints))}});
   next.instances = std::make_shared<const LocalInstances>(
       LocalInstances{{"db-1", {"db-1", "db", {{"main", program.where()}}, "main"}}});
   std::vector<std::unique_ptr<CallingProgram>> callers;

@@ -1,0 +1,239 @@
+#include "agent/proxy_config/endpoint_feed.h"
+
+#include <algorithm>
+#include <list>
+
+#include "model/routing/subset_instances.h"
+#include "model/routing/terminating_gateway.h"
+
+namespace mesh::agent {
+namespace {
+
+using model::ConfigKind;
+using proxy::MeshEndpoint;
+using proxy::ServiceEndpoints;
+
+std::uint32_t weight_of(const model::InstanceView& view) {
+  switch (view.status) {
+    case model::CheckStatus::Passing:
+      return view.instance->weights.passing;
+    case model::CheckStatus::Warning:
+      return view.instance->weights.warning;
+    case model::CheckStatus::Critical:
+      break;
+  }
+  return 0;
+}
+
+std::optional<MeshEndpoint> endpoint_of(const model::InstanceView& view, const model::Node& own) {
+  if (view.instance->owner != model::Owner::Agent) return std::nullopt;  // no agent takes connections for it
+  const bool local = view.node->id == own.id;
+  const auto ip = net::IpAddress::parse(view.node->address);
+  if (!local && (!ip.ok() || view.node->mesh_port == 0)) return std::nullopt;
+  MeshEndpoint endpoint;
+  endpoint.node_id = view.node->id;
+  endpoint.instance_id = view.instance->id;
+  if (ip.ok()) endpoint.mesh = net::Address{*ip, view.node->mesh_port};
+  endpoint.weight = weight_of(view);
+  endpoint.healthy = view.status != model::CheckStatus::Critical && endpoint.weight != 0;
+  endpoint.local = local;
+  endpoint.timeouts = view.instance->timeouts;
+  endpoint.own_zone =
+      local || model::zone_of(own).empty() || model::zone_of(own) == model::zone_of(*view.node);
+  return endpoint;
+}
+
+// Its checks fail, but not the one that says that its host is gone.
+bool is_worth_a_try(const model::InstanceView& view) {
+  return std::none_of(view.checks.begin(), view.checks.end(), [](const model::Check* check) {
+    return check->check_id == model::kSerfHealth && check->status == model::CheckStatus::Critical;
+  });
+}
+
+// So few are healthy that they could not carry the load of all, or that the checks may be what is wrong: all
+// that are worth a try are used. While none is healthy a failover is better, if there is one.
+bool is_panic(const std::vector<model::InstanceView>& instances, const model::ConfigEntry* resolver,
+              const std::string& subset) {
+  if (resolver == nullptr || resolver->panic_threshold == 0) return false;
+  const auto healthy = std::count_if(instances.begin(), instances.end(),
+                                     [](const model::InstanceView& view) { return weight_of(view) != 0; });
+  if (healthy == 0 &&
+      (resolver->failover.contains(subset) || resolver->failover.contains(std::string(model::kAnyService))))
+    return false;
+  return healthy * 100 < std::count_if(instances.begin(), instances.end(), is_worth_a_try) *
+                             std::int64_t{resolver->panic_threshold};
+}
+
+// Of all who declare something the last one counts.
+std::shared_ptr<const model::ServiceHttp> http_of(const std::vector<model::InstanceView>& instances) {
+  const model::ServiceInstance* last = nullptr;
+  for (const model::InstanceView& view : instances)
+    if (view.instance->http != model::ServiceHttp{} &&
+        (last == nullptr || view.instance->modify_index > last->modify_index))
+      last = view.instance;
+  if (last == nullptr) return nullptr;
+  auto http = std::make_shared<model::ServiceHttp>(*last->http);
+  if ((http->retries != 0 || http->allow_overrides) && http->retry_on.empty())
+    http->retry_on = model::default_retry_on();
+  return http;
+}
+
+// instances: those of the service, or of a subset of it.
+std::shared_ptr<const ServiceEndpoints> endpoints_of(const std::string& service,
+                                                     const std::vector<model::InstanceView>& instances,
+                                                     std::shared_ptr<const model::ServiceHttp> http,
+                                                     model::Protocol by_default, bool in_panic,
+                                                     const model::Node& own) {
+  auto made = std::make_shared<ServiceEndpoints>();
+  made->service = service;
+  made->http = std::move(http);
+  made->in_panic = in_panic;
+  std::map<std::string, std::set<model::Protocol>> spoken, spoken_by_others;  // by name of the port
+  double usable = 0;
+  double here = 0;  // of these
+  for (const model::InstanceView& view : instances) {
+    auto endpoint = endpoint_of(view, own);
+    if (endpoint && made->in_panic && !endpoint->healthy && is_worth_a_try(view)) {
+      endpoint->weight = view.instance->weights.passing;
+      endpoint->healthy = endpoint->by_panic = endpoint->weight != 0;
+    }
+    if (!endpoint || view.instance->ports.empty()) continue;
+    made->connections_max = std::max(made->connections_max, view.instance->limits.max_connections);
+    made->ports[{}].push_back(*endpoint);  // no name: each instance's main port
+    usable += endpoint->usable() ? 1 : 0;
+    here += endpoint->local && endpoint->usable() ? 1 : 0;
+    for (const model::ServicePort& port : view.instance->ports) made->ports[port.name].push_back(*endpoint);
+    auto& by_port = endpoint->usable() ? spoken : spoken_by_others;
+    by_port[{}].insert(protocol_of(*view.instance, view.instance->ports.front(), by_default));
+    for (const model::ServicePort& port : view.instance->ports)
+      by_port[port.name].insert(protocol_of(*view.instance, port, by_default));
+  }
+  spoken.merge(
+      spoken_by_others);  // an instance that gets no requests does not end the rules for those of the others
+  for (const auto& [port, protocols] : spoken) {
+    if (!protocols.contains(model::Protocol::Tcp)) made->http_ports.insert(port);
+    if (protocols == std::set{model::Protocol::Grpc}) made->grpc_ports.insert(port);
+  }
+  made->here = std::max(here, 1.0) / std::max(usable, 1.0);
+  return made;
+}
+
+// Replaces each external instance with one instance per gateway. The results point into `storage`.
+std::vector<model::InstanceView> through_gateways(const std::vector<model::InstanceView>& instances,
+                                                  const std::vector<model::InstanceView>& gateways,
+                                                  std::list<model::ServiceInstance>& storage) {
+  std::vector<model::InstanceView> out;
+  for (const model::InstanceView& view : instances) {
+    if (!is_external(*view.instance)) {
+      out.push_back(view);
+      continue;
+    }
+    storage.push_back(model::instance_at_gateway(view));
+    for (const model::InstanceView& gateway : gateways)
+      out.push_back({gateway.node, &storage.back(), gateway.checks, std::min(view.status, gateway.status)});
+  }
+  return out;
+}
+
+// The folded names of the entries of one kind that were written or deleted.
+std::set<std::string> changed_entries(const model::Catalog& catalog, const model::Catalog& older,
+                                      ConfigKind kind) {
+  std::set<std::string> names;
+  const std::string prefix = model::config_key(kind, {});
+  for (const Bytes& key : catalog.keys_changed_since(older, model::config_table(kind)))
+    if (key.starts_with(prefix)) names.insert(key.substr(prefix.size()));
+  return names;
+}
+
+bool holds_gateways_of(const model::Catalog& catalog, const std::string& service) {
+  return std::ranges::all_of(
+      model::terminating_gateway_names(catalog, service),
+      [&](const std::string& name) { return catalog.holds(model::Topic::service(name)); });
+}
+
+}  // namespace
+
+void EndpointFeed::update(const model::Catalog& catalog, const model::Node& own, proxy::ProxySnapshot& next) {
+  const std::set<std::string> services = affected_services(catalog, own);
+  own_ = own;
+  for (const std::string& service : services) {
+    remove(service);
+    rebuild(catalog, service);
+  }
+  previous_ = catalog;
+  if (!endpoints_.same_version(*next.endpoints))
+    next.endpoints = std::make_shared<const proxy::EndpointTable>(endpoints_);
+  if (!unloaded_.same_version(*next.unloaded))
+    next.unloaded = std::make_shared<const proxy::UnloadedServices>(unloaded_);
+}
+
+std::set<std::string> EndpointFeed::affected_services(const model::Catalog& catalog,
+                                                      const model::Node& own) const {
+  std::set<std::string> services = catalog.services_changed_since(previous_);
+  // Catalogs that share no structure report every service.
+  std::erase_if(services, [&](const std::string& service) {
+    const model::Topic topic = model::Topic::service(service);
+    const bool held = catalog.holds(topic);
+    return held == previous_.holds(topic) &&
+           (!held || catalog.topic_hash(topic) == previous_.topic_hash(topic));
+  });
+
+  std::set<std::string> gateways = changed_entries(catalog, previous_, ConfigKind::TerminatingGateway);
+  for (const std::string& service : services)
+    if (catalog.config_entry(ConfigKind::TerminatingGateway, service) != nullptr) gateways.insert(service);
+  if (!gateways.empty()) services.insert(external_.begin(), external_.end());
+
+  for (Bytes& name : catalog.keys_changed_since(previous_, model::kTableNames))
+    services.insert(std::move(name));
+  services.merge(changed_entries(catalog, previous_, ConfigKind::ServiceResolver));
+  services.merge(changed_entries(catalog, previous_, ConfigKind::ServiceDefaults));
+
+  const bool affects_all = catalog.is_partial() != previous_.is_partial() || own.id != own_.id ||
+                           model::zone_of(own) != model::zone_of(own_) ||
+                           !changed_entries(catalog, previous_, ConfigKind::ProxyDefaults).empty();
+  if (affects_all)
+    for (const model::Name* name : catalog.mesh_names()) services.insert(model::fold_name(name->service));
+  return services;
+}
+
+void EndpointFeed::remove(const std::string& service) {
+  external_.erase(service);
+  unloaded_.erase(service);
+  if (!endpoints_.erase(service)) return;
+  if (const model::ConfigEntry* resolver = previous_.config_entry(ConfigKind::ServiceResolver, service))
+    for (const auto& [subset, filter] : resolver->subsets)
+      endpoints_.erase(model::RouteTarget{service, subset}.text());
+}
+
+void EndpointFeed::rebuild(const model::Catalog& catalog, const std::string& service) {
+  if (catalog.mesh_name(service) == nullptr) return;
+  model::SubsetInstances instances(catalog, service);
+  const bool held = catalog.holds(model::Topic::service(service));
+  const bool external = held && std::ranges::any_of(instances.all(), [](const model::InstanceView& view) {
+                          return is_external(*view.instance);
+                        });
+  if (external) external_.insert(service);
+  if (!held || (external && !holds_gateways_of(catalog, service))) {
+    unloaded_.set(service, catalog.name_rows().share(service));
+    return;
+  }
+
+  const model::ConfigEntry* resolver = catalog.config_entry(ConfigKind::ServiceResolver, service);
+  const model::Protocol protocol = model::default_protocol(catalog, service);
+  const auto http = http_of(instances.all());
+  const auto gateways =
+      external ? model::terminating_gateways_of(catalog, service) : std::vector<model::InstanceView>();
+  const auto add = [&](const std::vector<model::InstanceView>& selected, const std::string& subset) {
+    std::list<model::ServiceInstance> storage;
+    const auto routed =
+        gateways.empty() ? std::vector<model::InstanceView>() : through_gateways(selected, gateways, storage);
+    const auto& targets = gateways.empty() ? selected : routed;
+    endpoints_.set(model::RouteTarget{service, subset}.text(),
+                   endpoints_of(service, targets, http, protocol, is_panic(targets, resolver, subset), own_));
+  };
+  add(instances.all(), {});
+  if (resolver == nullptr) return;
+  for (const auto& [subset, filter] : resolver->subsets) add(instances.in(filter), subset);
+}
+
+}  // namespace mesh::agent

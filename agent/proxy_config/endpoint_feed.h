@@ -1,0 +1,31 @@
+// Keeps a snapshot's endpoints in step with the catalog, rebuilding only the services that a change affects.
+// No I/O; part of ProxyFeed.
+#pragma once
+
+#include <set>
+#include <string>
+
+#include "agent/proxy/snapshot.h"
+#include "model/catalog/catalog.h"
+
+namespace mesh::agent {
+
+class EndpointFeed {
+ public:
+  // Sets next.endpoints and next.unloaded. The catalog need not descend from the previous one.
+  void update(const model::Catalog& catalog, const model::Node& own, proxy::ProxySnapshot& next);
+
+ private:
+  [[nodiscard]] std::set<std::string> affected_services(const model::Catalog& catalog,
+                                                        const model::Node& own) const;
+  void remove(const std::string& service);
+  void rebuild(const model::Catalog& catalog, const std::string& service);
+
+  model::Catalog previous_;
+  model::Node own_;
+  proxy::EndpointTable endpoints_;
+  proxy::UnloadedServices unloaded_;
+  std::set<std::string> external_;  // services with external instances, which depend on their gateways
+};
+
+}  // namespace mesh::agent

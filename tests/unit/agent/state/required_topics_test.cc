@@ -1,0 +1,111 @@
+#include "agent/state/required_topics.h"
+
+#include "agent/checks/alias.h"
+#include "base/schema/message_json.h"
+#include "base/text/json.h"
+#include "tests/test.h"
+
+namespace mesh::agent::required_topics_test {
+
+using model::Topic;
+
+template <class Row>
+Row parsed(std::string_view text) {
+  const auto document = parse_json(text);
+  REQUIRE(document.ok());
+  auto row = from_json<Row>(*document);
+  INFO((row.ok() ? "" : row.error().message));
+  REQUIRE(row.ok());
+  return *row;
+}
+
+struct Host {
+  void write(std::string_view text) {
+    const auto entry = parsed<model::ConfigEntry>(text);
+    REQUIRE(catalog
+                .change({model::config_table(entry.kind), model::config_key(entry.kind, entry.name),
+                         encode(entry)},
+                        1)
+                .ok());
+  }
+  void run(std::string_view text) {
+    const Status added = local.add_service(parsed<model::ServiceDefinition>(text), {.source = Source::File});
+    INFO((added.ok() ? "" : added.error().message));
+    REQUIRE(added.ok());
+  }
+  [[nodiscard]] std::string services(const model::TopicSet& used = {}) const {
+    const auto topics = required_topics(catalog, local, used);
+    if (!topics) return "*";
+    std::string names;
+    for (const Topic& topic : *topics)
+      if (topic.is_service()) names += fmt::format("{}{}", names.empty() ? "" : " ", topic.name());
+    return names;
+  }
+
+  model::Catalog catalog;
+  LocalState local{model::Node{}};
+};
+
+TEST_CASE("a used service requires every target of its routes and their gateways") {
+  Host host;
+  host.write(R"({"Kind": "service-router", "Name": "api",
+                 "Routes": [{"Destination": {"Service": "split", "RequestMirror": {"Service": "mirror"}}}]})");
+  host.write(R"({"Kind": "service-splitter", "Name": "split",
+                 "Splits": [{"Weight": 50, "Service": "a"}, {"Weight": 50, "Service": "old"}]})");
+  host.write(R"({"Kind": "service-resolver", "Name": "old", "Redirect": {"Service": "new"}})");
+  host.write(R"({"Kind": "service-resolver", "Name": "new", "Failover": {"*": {"Service": "standby"}}})");
+  host.write(R"({"Kind": "terminating-gateway", "Name": "exit",
+                 "Services": [{"Name": "standby"}, {"Name": "unused"}]})");
+  EXPECT_EQ(host.services(), "");
+  EXPECT_EQ(host.services({Topic::service("api")}), "a api exit mirror new standby");
+}
+
+TEST_CASE("upstreams, ingress backends and gateway backends are required") {
+  Host host;
+  host.run(R"({"Name": "web", "Port": 80, "Upstreams": [{"Name": "DB"}],
+               "Ingress": [{"Bind": "127.0.0.1:443", "Service": "shop", "SNI": {"a.example": "blog"}}]})");
+  host.run(R"({"Name": "edge", "Ingress": [{"Gateway": "127.0.0.1"}]})");
+  host.write(R"({"Kind": "ingress-gateway", "Name": "edge", "Listeners": [
+                 {"Port": 81, "Protocol": "tcp", "Services": [{"Name": "mail"}]},
+                 {"Port": 82, "Protocol": "http", "Services": [{"Name": "wiki"}]}]})");
+  EXPECT_EQ(host.services(), "blog db mail shop wiki");
+}
+
+TEST_CASE("a local service is required only if its limits depend on other instances") {
+  Host host;
+  host.run(R"({"Name": "web", "Port": 80})");
+  host.write(R"({"Kind": "service-defaults", "Name": "web", "EnvoyExtensions": [{"Name": "builtin/ext-authz",
+                 "Arguments": {"Config": {"HttpService": {"Target": {"Service": {"Name": "authz"}}}}}}]})");
+  EXPECT_EQ(host.services(), "authz");
+  host.write(R"({"Kind": "service-defaults", "Name": "web",
+                 "RateLimits": {"ClusterLevel": {"RequestsPerSecond": 5}}})");
+  host.run(R"({"Name": "db", "Port": 81, "Limits": {"MaxConnections": 10}})");
+  EXPECT_EQ(host.services(), "db web");
+}
+
+TEST_CASE("a terminating gateway requires its linked services") {
+  Host host;
+  host.run(R"({"Name": "exit", "Kind": "terminating-gateway", "Port": 8443})");
+  host.write(R"({"Kind": "terminating-gateway", "Name": "exit", "Services": [{"Name": "billing"}]})");
+  EXPECT_EQ(host.services(), "billing exit");
+  host.write(R"({"Kind": "terminating-gateway", "Name": "exit", "Services": [{"Name": "*"}]})");
+  EXPECT_EQ(host.services(), "*");
+}
+
+TEST_CASE("an alias check requires its node, and is not evaluated without it") {
+  Host host;
+  const auto load = [&host](const Topic& topic) {
+    REQUIRE(host.catalog.change({model::kTableTopics, topic.key, encode(topic)}, 1).ok());
+  };
+  load(Topic::node("own"));
+  const auto alias = parsed<model::CheckDefinition>(R"({"Name": "peer", "AliasNode": "Host-B"})");
+  REQUIRE(host.local.add_check(alias, Source::Api).ok());
+  EXPECT(is_alias_loaded(alias, host.catalog));  // the node is known not to exist
+  REQUIRE(host.catalog.change({model::kTableNodeNames, "b", encode(model::NodeName{"host-b"})}, 1).ok());
+  EXPECT(required_topics(host.catalog, host.local, {})->contains(Topic::node("b")));
+  EXPECT_FALSE(is_alias_loaded(alias, host.catalog));
+  load(Topic::node("b"));
+  EXPECT(is_alias_loaded(alias, host.catalog));
+}
+
+}  // namespace mesh::agent::required_topics_test
