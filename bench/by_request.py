@@ -130,10 +130,14 @@ def h2load(host):
     return load
 
 
-def http2(host, cases):
+def grpc_options(host):
     with open(host.path("message"), "wb") as out:
         out.write(b"\0\0\0\0\x40" + bytes(64))
-    call = ["--data", host.path("message"), "--header", "content-type: application/grpc", "--header", "te: trailers"]
+    return ["--data", host.path("message"), "--header", "content-type: application/grpc", "--header", "te: trailers"]
+
+
+def http2(host, cases):
+    call = grpc_options(host)
     for _ in range(ROUNDS):
         for case in cases:
             case.measure(h2load(host), "many", "/small", 4)

@@ -26,11 +26,15 @@ def malloc_probe():
 
 
 def counted(load, host, case, event, options):
+    return count_per_request(host, case, event, lambda: load(case, get("/small"), "--seconds", 1, *options))
+
+
+def count_per_request(host, case, event, run_load):
     """"-": this machine does not count it; virtual ones seldom do instructions."""
     pids = ",".join(str(daemon.pid) for daemon in case.daemons)
     perf = Daemon(["perf", "stat", "-x,", "-e", event, "-p", pids, "-o", host.path("perf")], host.path("perf.log"))
     time.sleep(0.3)
-    result = load(case, get("/small"), "--seconds", 1, *options)
+    result = run_load()
     perf.stop(signal.SIGINT)
     with open(host.path("perf")) as told:
         count = re.search(r"^(\d+),", told.read(), re.M)

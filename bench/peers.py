@@ -205,7 +205,7 @@ class NghttpxPair:
             self.port, self.tls_port = 9012, 9448
         tls = near.path(f"tls-nghttpx-{self.port}")
         HaproxyPair.make_certificates(tls)
-        common = ["nghttpx", "--conf=/dev/null", "--workers=1", "--single-process", "--accesslog-file=/dev/null", f"--cacert={tls}/root.crt"]
+        common = ["nghttpx", "--conf=/dev/null", "--workers=1", "--single-process", f"--cacert={tls}/root.crt"]
         identity = [f"{tls}/leaf.key", f"{tls}/leaf.pem"]
         program = f"--backend=127.0.0.1,{port}" + (";;proto=h2" if http2 else "")
         self.daemons = [
