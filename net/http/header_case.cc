@@ -22,10 +22,13 @@ void record_header_case(HttpHeaders& headers, std::string_view field) {
     if (end != names) *end++ = ',';
     end = copy_text(end, name);
   }
+  // A request always has the field, to announce support. An empty one also shields an application's own.
+  if (end == names && field == kResponseCaseHeader && !headers.get(field)) return;
   headers.add(field, end == names ? std::string_view() : std::string_view(names, end));
 }
 
 bool restore_header_case(HttpHeaders& headers, std::string_view field) {
+  if (!headers.may_have(field)) return false;
   auto fields = headers.fields();
   const auto found =
       std::find_if(fields.rbegin(), fields.rend(), [field](const auto& one) { return one.first == field; });

@@ -10,6 +10,7 @@
 namespace mesh::net {
 
 bool same_letters(std::string_view a, const char* b) {
+  if (!a.empty() && ((a.back() ^ b[a.size() - 1]) & ~0x20) != 0) return false;  // most mismatches end here
   const auto same = [](TextWord x, TextWord y) {
     return x.bits == y.bits || x.lowercased() == y.lowercased();
   };

@@ -139,7 +139,7 @@ int on_frame_recv(nghttp2_session*, const nghttp2_frame* frame, void* user) {
   }
 }
 
-int on_data_chunk(nghttp2_session* session, std::uint8_t, std::int32_t id, const std::uint8_t* data, std::size_t size,
+int on_data_chunk(nghttp2_session* session, std::uint8_t flags, std::int32_t id, const std::uint8_t* data, std::size_t size,
                   void* user) {
   Http2Core& core = core_of(user);
   const Http2StatePtr state = core.find(id);
@@ -151,6 +151,7 @@ int on_data_chunk(nghttp2_session* session, std::uint8_t, std::int32_t id, const
   core.held_bytes += size;
   if (core.held_bytes <= core.options.held_bytes_max) nghttp2_session_consume_connection(session, size);
   else core.owed_bytes += size;
+  state->last_frame = (flags & NGHTTP2_FLAG_END_STREAM) != 0;
   if (state->observer == nullptr) core.consume(*state, size);
   else state->observer->on_data(view(data, size));
   return go_on(core);

@@ -31,6 +31,7 @@ struct Http2StreamState : Recycled {
   bool head_received = false;        // further headers are trailers
   bool head_sent = false;
   bool ending = false;               // our half ends behind the queue
+  bool last_frame = false;           // the peer's final DATA frame has begun, so it needs no more window
   bool remote_ended = false;
   bool local_ended = false;          // END_STREAM has left
   bool resetting = false;

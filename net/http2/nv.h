@@ -4,6 +4,7 @@
 #include <nghttp2/nghttp2.h>
 
 #include <array>
+#include <cstring>
 #include <span>
 
 #include "net/http2/session.h"
@@ -11,15 +12,29 @@
 
 namespace mesh::net {
 
+// A static copy of a frequent header name, or null. nghttp2 need not copy and lowercase such a name.
+inline const char* static_header_name(std::string_view name) {
+  const auto among = [name](const auto&... known) {
+    const char* found = nullptr;
+    (void)((name.size() == sizeof known - 1 && std::memcmp(name.data(), known, sizeof known - 1) == 0 && (found = known) != nullptr) || ...);
+    return found;
+  };
+  return among(":method", ":scheme", ":path", ":authority", ":status", "content-type", "content-length", "date", "server", "user-agent",
+               "grpc-status", "x-meshd-instance", "x-meshd-port", "x-meshd-source", "x-meshd-reason");
+}
+
 // Headers as nghttp2 takes them. Borrows the texts; nghttp2 copies them.
 class NameValues {
  public:
   template <class Field>
   explicit NameValues(std::span<const Field> list) : many_(list.size() > kInlineFields ? list.size() : 0), size_(list.size()) {
-    const auto bytes = [](std::string_view text) { return reinterpret_cast<std::uint8_t*>(const_cast<char*>(text.data())); };
+    const auto bytes = [](const char* text) { return reinterpret_cast<std::uint8_t*>(const_cast<char*>(text)); };
     nghttp2_nv* next = many_.empty() ? few_.data() : many_.data();
-    for (const auto& [name, value] : list)
-      *next++ = {bytes(name), bytes(value), name.size(), value.size(), static_cast<std::uint8_t>(is_ever_new(name) ? NGHTTP2_NV_FLAG_NO_INDEX : NGHTTP2_NV_FLAG_NONE)};
+    for (const auto& [name, value] : list) {
+      const char* const known = static_header_name(name);
+      const auto flags = known != nullptr ? NGHTTP2_NV_FLAG_NO_COPY_NAME : is_ever_new(name) ? NGHTTP2_NV_FLAG_NO_INDEX : NGHTTP2_NV_FLAG_NONE;
+      *next++ = {bytes(known != nullptr ? known : name.data()), bytes(value.data()), name.size(), value.size(), static_cast<std::uint8_t>(flags)};
+    }
   }
   [[nodiscard]] const nghttp2_nv* data() const { return many_.empty() ? few_.data() : many_.data(); }
   [[nodiscard]] std::size_t size() const { return size_; }

@@ -224,7 +224,7 @@ void Http2Core::release_held(Http2StreamState& state, std::size_t bytes) {
 void Http2Core::consume(Http2StreamState& state, std::size_t bytes) {
   bytes = std::min(bytes, state.held);
   if (bytes == 0) return;
-  nghttp2_session_consume_stream(nghttp2, state.id, bytes);
+  if (!state.last_frame) nghttp2_session_consume_stream(nghttp2, state.id, bytes);
   release_held(state, bytes);
   schedule_flush();
 }
