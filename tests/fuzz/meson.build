@@ -38,6 +38,7 @@ fuzz_targets = {
   'tls13_record': [net],
   'tls_handshake': [net],
   'tls_record': [net],
+  'tls_stream': [net],
   'trace_context': [agent_proxy],
   'wire': [model],
   'yaml': [model],
