@@ -10,6 +10,7 @@ from peers import HaproxyPair, Nginx, NginxStreamPair
 from table import print_table
 
 ROUNDS = 5
+PLAIN_PORT = 9015
 
 
 def connect(build: str) -> None:
@@ -19,11 +20,15 @@ def connect(build: str) -> None:
         for host in (a.host, b.host):  # so that searching for a free port does not limit any path
             host.run(["sh", "-c", "echo 1000 >/proc/sys/net/ipv4/tcp_max_tw_buckets"])
         haproxy, nginx = HaproxyPair(a.host, b.host, 8080), NginxStreamPair(a.host, b.host, 8080)
+        far = f"{b.host.address}:{PLAIN_PORT}"
+        plain = [HaproxyPair.start(b.host, far, "127.0.0.1:8080", name="plain"),
+                 HaproxyPair.start(a.host, f"127.0.0.1:{PLAIN_PORT}", far, name="plain")]
         wait_until("web.mesh responds", lambda: a.curl("http://web.mesh/small", check=False)[0] == 0, 20)
         peers = [Case("HAProxy", "127.0.0.1", haproxy.port, haproxy.daemons),
                  Case("nginx stream", "127.0.0.1", nginx.port, nginx.daemons)]
         mesh = Case("meshd", a.dig("web.mesh")[0], 80, (a.daemon, b.daemon))
-        cases = [Case("Direct", b.host.address, 8080), *peers, mesh]
+        cases = [Case("Direct", b.host.address, 8080),
+                 Case("HAProxy without TLS", "127.0.0.1", PLAIN_PORT, plain), *peers, mesh]
         load = loader(build, a.host)
         for _ in range(ROUNDS):
             for case in cases:
@@ -37,5 +42,5 @@ def connect(build: str) -> None:
                      for case in cases])
         ratios = [rate(mesh.results["many"][n]) / max(rate(peer.results["many"][n]) for peer in peers)
                   for n in range(ROUNDS)]
-        print(f"\nRatio to the best peer: {statistics.median(ratios):.2f} "
+        print(f"\nRatio to the best peer with TLS: {statistics.median(ratios):.2f} "
               f"({min(ratios):.2f} to {max(ratios):.2f})")
