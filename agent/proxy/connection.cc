@@ -126,7 +126,8 @@ void Connection::start_relay(std::unique_ptr<net::ByteStream> source, std::uniqu
 void Connection::make_relay(std::unique_ptr<net::ByteStream> source, std::unique_ptr<net::ByteStream> destination, Duration idle,
                             Duration half_close) {
   const PairHandles handles = worker_.metrics().pair(direction_, source_, destination_);
-  const RelayOptions options{idle, half_close, handles.sent_bytes, handles.received_bytes, worker_.share_of(party_)};
+  const bool pools_source = direction_ == Direction::Inbound && lease_ && worker_.tcp_pool().accepts(*lease_);
+  const RelayOptions options{idle, half_close, handles.sent_bytes, handles.received_bytes, worker_.share_of(party_), pools_source};
   relay_ = std::make_unique<Relay>(std::move(source), std::move(destination), options, [this](ReasonCode reason) {
     if (reason == ReasonCode::Connected && lease_) return_to_pool();
     finish({reason, {}, {}});

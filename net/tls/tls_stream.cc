@@ -203,6 +203,7 @@ void TlsStream::Parts::pump() {
   if (failed) return;
   if (!unsent.empty()) send({});
   if (writer.exhausted()) return fail(error(Code::Overloaded, "too many records under one key"), std::nullopt);
+  if (marker_queued) below->flush_batch();  // this iteration's other writes are in the batch by now
   if (marker_queued && below->queued_bytes() == 0) {
     marker_queued = false;
     if (reading && (end_came || !started)) schedule_pump();
@@ -368,7 +369,6 @@ void TlsStream::Parts::write_marker(ByteView next) {
     size += writer.write(RecordType::Data, next, records + size);
   }
   send(ByteView(records, size));
-  below->flush_batch();
   write_ended = marker_queued = true;
   schedule_pump();
 }

@@ -1,4 +1,9 @@
 // Reuse of TCP connections between agents (mesh-tcp/2).
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sys/socket.h>
+
+#include <array>
 #include <list>
 
 #include "base/rng.h"
@@ -9,6 +14,14 @@ namespace mesh::proxy::tcp_pool_test {
 using model::IntentionAction;
 
 double pooled(const Host& host) { return host.metric("meshd_proxy_pooled_connections"); }
+
+// Reads tcpi_data_segs_in, which glibc's tcp_info lacks.
+std::uint32_t data_packets_received(const net::ByteStream& stream) {
+  std::array<std::uint32_t, 39> info{};
+  socklen_t size = sizeof info;
+  REQUIRE(getsockopt(stream.descriptor(), IPPROTO_TCP, TCP_INFO, info.data(), &size) == 0);
+  return info.back();
+}
 
 struct Site : TwoHosts {
   explicit Site(const ProxyLimits& limits = {.pool_status_timeout = hours(1)}) : TwoHosts(limits) {}
@@ -241,6 +254,26 @@ TEST_CASE("the pool's size is limited") {
   EXPECT_EQ(site.a.closed("outbound", "CONNECTED"), 5);
   EXPECT_EQ(pooled(site.a), 2);
   EXPECT_EQ(pooled(site.b), 2);
+}
+
+TEST_CASE("the ready byte is sent once, in the same packet as a final end marker") {
+  Site site;
+  ByHand peer(site, site.a.ids.services["web"], db_name(), {}, kMeshTcpPooledAlpn);
+  peer.stream->begin_stream();
+  peer.stream->write(encode_preface({"db-1", "", "", ""}));
+  REQUIRE(site.until([&] { return peer.status().ok() && site.program.calls.size() == 1; }));
+  peer.seen.received.clear();
+  peer.stream->shutdown_write();
+  REQUIRE(site.until([&] { return site.program.calls[0]->seen.ended; }));
+  const std::uint32_t before = data_packets_received(*peer.stream);
+  site.program.calls[0]->stream->shutdown_write();
+  REQUIRE(site.until([&] { return peer.seen.ended && pooled(site.b) == 1; }));
+  EXPECT(peer.seen.received.empty());
+  REQUIRE(peer.stream->end_stream());
+  peer.stream->resume_reading();
+  site.wait_until_idle();
+  EXPECT(peer.seen.received == kReadyForStream);
+  EXPECT_EQ(data_packets_received(*peer.stream) - before, 1u);
 }
 
 TEST_CASE("bytes after the end of a stream never reach an application") {
