@@ -5,6 +5,7 @@
 
 namespace mesh::model {
 
+MESH_ENUM_TABLE(Replication, MESH_REPLICATION_VALUES)
 MESH_MESSAGE_TABLE(ClusterSettings, MESH_CLUSTER_SETTINGS_FIELDS)
 
 ClusterSettings Catalog::settings() const {
