@@ -24,7 +24,7 @@ class Packages:
         self.before = {}  # host -> what it was without
 
     def of(self, folder, names):
-        return [glob.glob(os.path.join(folder, f"{name}_*.deb"))[0] for name in names]
+        return [glob.glob(os.path.join(folder, f"{name}_*_{ARCH}.deb"))[0] for name in names]
 
     @staticmethod
     def state(host):

@@ -7,11 +7,18 @@
 
 - name: Install from package files
   when: meshd_package_dir | length > 0 and not ansible_check_mode
+  vars:
+    meshd_file_suffix: "_*_{{ meshd_architecture.stdout }}.deb"
   block:
+    - name: Read the host's architecture
+      ansible.builtin.command: dpkg --print-architecture
+      register: meshd_architecture
+      changed_when: false
+
     - name: Require one file per package
       ansible.builtin.assert:
-        that: query('fileglob', meshd_package_dir ~ '/' ~ item ~ '_*.deb') | length == 1
-        fail_msg: "{{ meshd_package_dir }} must contain exactly one {{ item }}_*.deb"
+        that: query('fileglob', meshd_package_dir ~ '/' ~ item ~ meshd_file_suffix) | length == 1
+        fail_msg: "{{ meshd_package_dir }} must contain exactly one {{ item }}{{ meshd_file_suffix }}"
         quiet: true
       loop: "{{ meshd_packages }}"
 
@@ -23,7 +30,7 @@
 
     - name: Copy the packages
       ansible.builtin.copy:
-        src: "{{ lookup('fileglob', meshd_package_dir ~ '/' ~ item ~ '_*.deb') }}"
+        src: "{{ lookup('fileglob', meshd_package_dir ~ '/' ~ item ~ meshd_file_suffix) }}"
         dest: "{{ meshd_staging.path }}/{{ item }}.deb"
         mode: "0644"
       loop: "{{ meshd_packages }}"
