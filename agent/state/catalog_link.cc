@@ -53,6 +53,7 @@ void CatalogLink::expire_topics() {
   if (used_.trim(replica_.catalog(), parts_.loop.now())) replica_.topics_changed();
   demand_->reset_reported();
   expiry_.start_after(kTopicExpiryInterval);
+  on_change_();  // readers report a use once per view, and an outage brings none
 }
 
 void CatalogLink::set_local(const LocalState& local) {

@@ -28,9 +28,9 @@ bool UsedTopics::trim(const model::Catalog& catalog, MonoTime now) {
   });
   if (!is_over_limit()) return expired != 0;
   std::multimap<MonoTime, model::Topic> known;
-  std::multimap<MonoTime, model::Topic> unknown;
+  std::multimap<MonoTime, model::Topic> unknown;  // and nodes, which a monitor may resolve one after another
   for (const auto& [topic, time] : last_use_)
-    (topic_exists(catalog, topic) ? known : unknown).emplace(time, topic);
+    (!topic.is_node() && topic_exists(catalog, topic) ? known : unknown).emplace(time, topic);
   while (last_use_.size() > kTopicsAfterEviction) {
     auto& victims = unknown.size() > kUnknownTopicsSpared ? unknown : known;
     last_use_.erase(victims.extract(victims.begin()).mapped());

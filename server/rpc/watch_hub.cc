@@ -146,14 +146,24 @@ void WatchHub::set_catalog(const model::Catalog& catalog) {
   });
 }
 
+// Between half the threshold and the threshold, each agent keeps its mode, on whichever server it subscribes.
 void WatchHub::update_mode() {
   const model::Replication setting = catalog_.settings().replication;
-  const bool large = catalog_.instance_count() > limits_.subscriptions_threshold / (router_ ? 2 : 1);
-  const bool wanted = setting == model::Replication::Subscriptions || (setting == model::Replication::Auto && large);
-  if (wanted == router_.has_value()) return;
-  end_if([](const Subscriber& each) { return each.has_topics; }, error(Code::Unavailable, "the replication mode changed: subscribe again"));
-  router_.reset();
-  if (wanted) router_.emplace(catalog_);
+  const auto is_on_above = [&](std::size_t count) {
+    return setting == model::Replication::Subscriptions || (setting == model::Replication::Auto && catalog_.instance_count() > count);
+  };
+  const auto end_streams = [this](Feed feed) {
+    end_if([feed](const Subscriber& each) { return each.has_topics && each.feed == feed; },
+           error(Code::Unavailable, "the replication mode changed: subscribe again"));
+  };
+  if (is_on_above(limits_.subscriptions_threshold / 2)) {
+    if (!router_) router_.emplace(catalog_);
+  } else if (router_) {
+    end_streams(Feed::Topics);
+    router_.reset();
+  }
+  const bool preferred = std::exchange(prefers_topics_, is_on_above(limits_.subscriptions_threshold));
+  if (prefers_topics_ && !preferred) end_streams(Feed::Complete);
 }
 
 void WatchHub::on_loaded(const model::Catalog& catalog) {
@@ -302,7 +312,8 @@ Status WatchHub::check(const model::WatchRequest& request) const {
 
 void WatchHub::subscribe(const model::WatchRequest& request, std::unique_ptr<net::RpcServerStream> stream) {
   if (Status valid = check(request); !valid.ok()) return stream->end(std::move(valid));
-  const Feed feed = request.shares_catalog ? Feed::Heartbeats : router_ && !request.topics.empty() ? Feed::Topics : Feed::Complete;
+  const bool partial = router_ && !request.topics.empty() && (prefers_topics_ || !request.known_topics.empty());
+  const Feed feed = request.shares_catalog ? Feed::Heartbeats : partial ? Feed::Topics : Feed::Complete;
   auto owned = std::make_unique<Subscriber>(*this, request, feed, std::move(stream));
   Subscriber& subscriber = *owned;
   subscribers_.emplace(subscriber.id, std::move(owned));

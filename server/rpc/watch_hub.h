@@ -131,6 +131,7 @@ class WatchHub {
   StreamId last_id_ = 0;
   std::set<StreamId> complete_;                  // the streams that hear of every change
   std::optional<TopicRouter> router_;            // has the others; present while subscriptions are on
+  bool prefers_topics_ = false;                  // also for agents that have a complete catalog
   std::map<StreamId, std::uint64_t> waiting_;    // for an index that is not applied yet
   std::deque<StreamId> paused_;                  // in a snapshot, until the next burst
   std::size_t burst_bytes_ = 0;

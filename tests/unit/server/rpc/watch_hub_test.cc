@@ -254,6 +254,19 @@ TEST_CASE("auto turns subscriptions on above the threshold and off at half of it
   EXPECT(!released->end);
 }
 
+TEST_CASE("between the two thresholds, an agent keeps its mode on a restarted server") {
+  HubRig rig;
+  rig.hub->set_limits({.subscriptions_threshold = 2});
+  rig.applier.run(model::ReplicationPutCommand{model::Replication::Auto});
+  for (const char* node : {"a", "b"}) rig.applier.run(registration(node, "db"));
+  rig.hub->on_loaded(rig.applier.catalog());
+  model::WatchRequest request;
+  request.topics = {model::Topic::service("web")};
+  EXPECT(rig.open(request)->at(2).topic_hashes.empty());
+  request.known_topics = {{request.topics[0], 0}};
+  EXPECT_EQ(rig.open(request)->at(2).topic_hashes.size(), 1);
+}
+
 TEST_CASE("a partial replica hears of an unrelated index only when it asks") {
   HubRig rig;
   rig.applier.run(model::ReplicationPutCommand{model::Replication::Subscriptions});
