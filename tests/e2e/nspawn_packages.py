@@ -8,6 +8,7 @@ import time
 
 from harness import expect, run, wait_until
 from hosts import Load, failures_text
+from nspawn_fleet import ARCH
 
 WEB_PORT, PLAIN_PORT = 8080, 8099
 LOADS = {"short": "1", "long": "1000000"}  # calls on each connection

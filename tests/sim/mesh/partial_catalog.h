@@ -8,16 +8,16 @@ namespace mesh::sim {
 inline Bytes service_rows(const model::Catalog& catalog, std::string_view service) {
   Bytes out;
   for (const model::InstanceView& view : catalog.instances_of(service)) {
-    out += encode(*view.node) + encode(*view.instance);
-    for (const model::Check* check : view.checks) out += encode(*check);
+    out += mesh::encode(*view.node) + mesh::encode(*view.instance);
+    for (const model::Check* check : view.checks) out += mesh::encode(*check);
   }
   return out;
 }
 
 inline Bytes node_rows(const model::Catalog& catalog, std::string_view id) {
   Bytes out = catalog.row(model::kTableNodes, id).value_or("");
-  for (const model::ServiceInstance* instance : catalog.instances_on(id)) out += encode(*instance);
-  for (const model::Check* check : catalog.checks_on(id)) out += encode(*check);
+  for (const model::ServiceInstance* instance : catalog.instances_on(id)) out += mesh::encode(*instance);
+  for (const model::Check* check : catalog.checks_on(id)) out += mesh::encode(*check);
   return out;
 }
 
