@@ -40,20 +40,22 @@ void LogWriter::write(LogLevel, std::string_view line) {
 void LogWriter::run() {
   std::vector<std::string> batch;
   while (lines_.wait(batch)) {
-    for (const std::string& line : batch) put(line);
-    tell_dropped();
+    bool written = false;
+    for (const std::string& line : batch) written = put(line);
+    if (written) tell_dropped();  // otherwise the warning would be dropped too, and cause the next one
   }
 }
 
 // At most PIPE_BUF bytes at a time: pipe(7) has room for as many when poll(2) says so, and they do not mix with those of
 // other writers.
-void LogWriter::put(std::string_view text) {
-  while (!text.empty()) {
-    if (!wait_writable()) return log_detail::count_dropped();
+bool LogWriter::put(std::string_view text) {
+  while (!text.empty() && wait_writable()) {
     const ssize_t n = ::write(options_.fd, text.data(), std::min<std::size_t>(text.size(), PIPE_BUF));
-    if (n < 0 && errno != EINTR && errno != EAGAIN) return log_detail::count_dropped();
+    if (n < 0 && errno != EINTR && errno != EAGAIN) break;
     if (n > 0) text.remove_prefix(static_cast<std::size_t>(n));
   }
+  if (!text.empty()) log_detail::count_dropped();
+  return text.empty();
 }
 
 // False: the end has come and its time is over.

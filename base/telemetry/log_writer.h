@@ -39,7 +39,7 @@ class LogWriter final : public LogSink {
 
  private:
   void run();
-  void put(std::string_view text);
+  bool put(std::string_view text);
   [[nodiscard]] bool wait_writable();
   void tell_dropped();
 

@@ -3,6 +3,7 @@
 #include "tests/test.h"
 
 #include <fcntl.h>
+#include <sched.h>
 #include <unistd.h>
 
 namespace mesh::log_writer_test {
@@ -73,6 +74,7 @@ TEST_CASE("a log whose reader has gone loses lines, not the process") {
   {
     LogWriter writer({.fd = pipe.writer()});
     writer.write(LogLevel::Info, "nowhere");
+    while (log_counts().dropped_total == dropped_before) sched_yield();  // it fails while the writer still runs
   }
   EXPECT_EQ(log_counts().dropped_total, dropped_before + 1);
 }
