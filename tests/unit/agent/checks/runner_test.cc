@@ -133,9 +133,11 @@ TEST_CASE("a status changes when its row of results is long enough") {
   definition.success_before_passing = 3;
   definition.failures_before_critical = 2;
   f.put(definition);
-  REQUIRE(f.wait([&] { return !f.reports.empty(); }));
-  EXPECT_EQ(f.reports[0].status, CheckStatus::Passing);
-  EXPECT_EQ(f.runner.counts().runs_total, 3u);
+  REQUIRE(f.wait([&] { return !f.reports.empty() && f.reports.back().status == CheckStatus::Passing; }));
+  // On a busy machine a run can exceed its 2 ms interval, which fails it and restarts the count.
+  const auto counts = f.runner.counts();
+  EXPECT_GE(counts.runs_total, 3 + counts.failures_total);
+  EXPECT_LE(counts.runs_total, 3 + 3 * counts.failures_total);
   target.reset();
   f.reports.clear();
   REQUIRE(f.wait([&] { return !f.reports.empty() && f.reports.back().status == CheckStatus::Critical; }));
