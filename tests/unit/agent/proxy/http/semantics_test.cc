@@ -214,8 +214,13 @@ TEST_CASE("accepted = closed + open at every layer while thousands of connection
       callers.clear();
       way.program().calls.clear();
       net::settle(way.loop());
-      if (!files) files = open_files();
-      EXPECT_EQ(open_files(), *files);
+      // Calls arrive in any order, so the number that neither side resets, and that are pooled, varies.
+      const std::string gauge = "meshd_proxy_pooled_connections";
+      const double pooled = way.two ? way.two->a.metric(gauge) + way.two->b.metric(gauge) : 0;
+      EXPECT_LE(pooled, 2 * kParallel);
+      const std::ptrdiff_t others = open_files() - static_cast<std::ptrdiff_t>(pooled);
+      if (!files) files = others;
+      EXPECT_EQ(others, *files);
     }
     EXPECT(way.conserved());
     EXPECT_EQ(way.source().metric("meshd_proxy_accepted_total", {"outbound"}), accepted);
