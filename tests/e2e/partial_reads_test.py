@@ -7,18 +7,20 @@
 import json
 import re
 import signal
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from harness import expect, wait_until
+from harness import Failed, expect, wait_until
 from mesh import MeshHost, run_steps
 
 API_PAGE = Path(__file__).parents[2] / "docs/reference/api.md"
 # Every other GET route is compared, including those that are added later.
 HOST_SPECIFIC = re.compile(
     r"/metrics|/v1/(snapshot|agent/(self|host|services|checks|monitor|metrics.*|connect/ca/leaf/.*)"
-    r"|operator/(keyring|autopilot/(health|state))"
-    r"|mesh/(cluster|doctor|connections|tap|traffic.*|tax|rights|ui|flows|rollout|suggest|whoami|ready))")
+    r"|operator/(keyring|autopilot/(health|state))|connect/ca/configuration"
+    r"|mesh/(cluster|doctor|explain|connections|tap|traffic.*|tax|rights|ui"
+    r"|flows|rollout|suggest|whoami|ready))")
 VOLATILE_FIELDS = {"Coord", "LastIndex"}
 COMPARED_HEADERS = ["content-type", "x-consul-results-filtered-by-acls", "x-consul-effective-consistency"]
 ARGUMENTS = {"service": ["WEB", "db", "nothing", "consul"], "node": ["far-1", "far-2", "nowhere"],
@@ -35,6 +37,7 @@ DNS_NAMES = ["web.mesh", "queue.service.mesh", "v1.web.service.mesh", "_db._tcp.
 NARROW_RULES = """service "web" { policy = "read" } service "mine" { policy = "write" }
 node "far-1" { policy = "read" } node "far-8" { policy = "read" }"""
 BULK = 600
+RETRY_SECONDS = 7  # for how long an agent looks for a server before a forwarded read fails
 
 
 def normalized(value, ordered):
@@ -110,13 +113,18 @@ class PartialReads:
     def watch(self, path, until):
         """Like any client, it blocks again after a response without the change."""
         def follow(index):
-            while True:
-                status, headers, body = self.agent.http.call("GET", f"{path}?index={index}&wait=10s")
+            for _ in range(10):
+                started = time.monotonic()
+                status, headers, body = self.agent.http.call("GET", f"{path}?index={index}&wait=30s",
+                                                             timeout=60)
+                if b"needs a server" in body and time.monotonic() - started >= RETRY_SECONDS:
+                    continue
                 expect(status == 200 and json.loads(body), f"{path}: {status} {body}")
                 expect(int(headers["x-consul-index"]) > int(index), f"{path}: no change after {index}")
                 index = headers["x-consul-index"]
                 if until.encode() in body:
                     return
+            raise Failed(f"{path} never showed {until}")
         return self.pool.submit(follow, self.agent.http.call("GET", path)[1]["x-consul-index"])
 
     def start(self):
@@ -150,7 +158,7 @@ class PartialReads:
         expect(not self.server.ctl_json("cluster", "status")["PartialCatalog"], "the server's is partial")
 
     def no_needless_subscriptions(self):
-        self.agent.http.json("/v1/config/mesh")
+        self.agent.http.json("/v1/health/service/exit")  # every subscription brings this gateway
         before = int(self.stats()["subscriptions"])
         for path in ["health/service/unused", "catalog/node/far-9", "catalog/services", "health/state/any"]:
             self.compare(f"/v1/{path}", self.narrow)
@@ -173,6 +181,9 @@ class PartialReads:
         resolved = {name for (name, _), (_, records) in zip(questions, got) if records}
         expect(len(resolved) == len(DNS_NAMES) - 5, f"without records: {set(DNS_NAMES) - resolved}")
         expect(dig(self.agent, "+tcp", "db-proxy.service.mesh")[0][1], "no records over TCP")
+        self.register(6, "edge", Address="192.0.2.78")
+        wait_until("the old address is gone", lambda: dig(self.agent, "-x", "192.0.2.77")[0][0] == "REFUSED")
+        expect("edge" in str(dig(self.agent, "-x", "192.0.2.78")), "the new address has no name")
         return f"{len(questions)} questions"
 
     def every_get_route(self):
@@ -252,6 +263,7 @@ class PartialReads:
         self.server.start_daemon("server")
         self.register(3, "survivor")
         watch.result()
+        wait_until("the agent reconnects", lambda: self.stats()["connected"] == "true", 60)
 
     def check_outage(self):
         wait_until("the agent notices", lambda: not self.agent.http.json("/v1/mesh/changes")["Connected"], 30)

@@ -73,6 +73,7 @@ class ReadForwarder::Pending final : net::RpcStreamObserver {
   void on_message(ByteView message) override {
     const auto chunk = decode<model::ApiReadChunk>(message);
     if (chunk.ok() && !response_) start_response(*chunk);
+    if (slot_ == nullptr) return;  // the client has no room for the response
     if (!chunk.ok() || chunk->data.size() > remaining_)
       return fail(error(Code::Corrupt, "the server sent an invalid response"));
     remaining_ -= chunk->data.size();

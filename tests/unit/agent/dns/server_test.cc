@@ -7,6 +7,7 @@
 #include <functional>
 #include <set>
 
+#include "agent/dns/catalog_zone.h"
 #include "agent/dns/writer.h"
 #include "net/loop/loop.h"
 #include "net/socket/tcp.h"
@@ -132,6 +133,39 @@ TEST_CASE("a question over UDP is answered from the zone in force") {
   client.socket->send(at.to, make_query({.name = "web.service.mesh", .id = 10}));
   REQUIRE(at.wait([&] { return client.replies.size() == 2; }));
   EXPECT_EQ(describe_reply(client.replies[1]), "NOERROR aa | web.service.mesh. 0 A 10.0.0.2 | - | -");
+}
+
+std::shared_ptr<const Zone> unloaded_zone() {
+  model::Catalog catalog;
+  const model::Topic topic = model::Topic::service("other");
+  REQUIRE(catalog.change({model::kTableTopics, topic.key, encode(topic)}, 1).ok());
+  return std::make_shared<CatalogZone>(catalog, Viewpoint{}, Sources{std::make_shared<agent::CatalogDemand>([] {})});
+}
+
+TEST_CASE("a query for an unloaded service waits for a later zone without delaying others") {
+  Fixture at;
+  at.server.set_zone(unloaded_zone());
+  UdpClient client(at.loop);
+  client.socket->send(at.to, make_query({.name = "web.service.mesh", .id = 1}));
+  client.socket->send(at.to, make_query({.name = "service.mesh", .id = 2}));
+  REQUIRE(at.wait([&] { return !client.replies.empty(); }));
+  EXPECT_EQ(id_of(client.replies[0]), 2);
+  at.server.set_zone(std::make_shared<const FakeZone>(kZone));
+  REQUIRE(at.wait([&] { return client.replies.size() == 2; }));
+  EXPECT_EQ(describe_reply(client.replies[1]), "NOERROR aa | web.service.mesh. 0 A 10.0.0.1 | - | -");
+}
+
+TEST_CASE("without a server, a reverse lookup accepts only a positive response from the recursor") {
+  for (const Rcode rcode : {Rcode::NoError, Rcode::NxDomain}) {
+    Fixture at;
+    at.server.set_zone(unloaded_zone());
+    FakeRecursor recursor(at.loop, [rcode](ByteView query) { return std::vector{recursor_reply(query, false, rcode)}; });
+    at.use({recursor.socket->local()});
+    UdpClient client(at.loop);
+    client.socket->send(at.to, make_query({.name = "9.2.0.192.in-addr.arpa"}));
+    REQUIRE(at.wait([&] { return !client.replies.empty(); }));
+    EXPECT(describe_reply(client.replies[0]).starts_with(rcode == Rcode::NoError ? "NOERROR" : "SERVFAIL"));
+  }
 }
 
 TEST_CASE("a container cannot take the TCP connections of the host or of another container") {
