@@ -264,6 +264,7 @@ void RouteChain::collect_services(std::set<std::string>& services) const {
   add(opaque_);
   for (const Rule& rule : rules_) {
     for (const Share& share : rule.shares) {
+      if (share.way->acts && answers_itself(*share.way->acts)) continue;
       add(share.way->targets);
       if (share.way->mirror) add(share.way->mirror->targets);
     }

@@ -140,7 +140,7 @@ class MeshHost:
         self.verb = verb
         self.daemon = self.host.start([*through, self.programs.meshd, verb, *self.place], f"meshd-{verb}", user=self.user, env=self.environment, **how)
         wait_until(f"{self.name} serves its socket", self.answers, 30)
-        if self.is_new_cluster and os.environ.get("MESHD_TEST_SUBSCRIPTIONS"):
+        if self.is_new_cluster and os.environ.get("E2E_SUBSCRIPTIONS"):
             self.use_subscriptions()
         self.is_new_cluster = False
 

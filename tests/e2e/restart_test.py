@@ -130,6 +130,7 @@ class Restarts:
         return "on either side, gRPC streams get UNAVAILABLE"
 
     def without_servers(self):
+        self.agent.curl("http://site.mesh:8080/")  # a partial catalog holds only services that were used
         self.server.kill()
         self.restart(self.agent)
         self.agent.curl("http://site.mesh:8080/")
