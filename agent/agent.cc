@@ -114,7 +114,9 @@ void Agent::restore() {
       LOG_WARN("cannot restore a registration from the previous run", {"what", refused});
     drop_legacy_sidecar_targets(options_, local_);
   }
-  if (auto cached = cache_->load()) {
+  model::Catalog of_server;
+  if (options_.shared_catalog) of_server = options_.shared_catalog->read([](const model::Catalog& held) { return held; });
+  if (auto cached = cache_->load(of_server)) {
     const Duration age = std::max(Duration{}, now - cached->fresh_at);
     LOG_INFO("starting with the cached catalog", {"index", cached->catalog.index()}, {"age", age});
     link_.restore(std::move(cached->catalog), loop_.now() - age);

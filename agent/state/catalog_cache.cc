@@ -15,8 +15,8 @@ CatalogCache::CatalogCache(net::Loop& loop, net::BlockingWorker& disk, Options o
       files_(std::make_shared<CatalogFiles>(options_.data_dir, options_.cluster_id)),
       timer_(loop, [this] { write(CatalogFiles::Compact::IfNeeded); }) {}
 
-std::optional<CachedCatalog> CatalogCache::load() {
-  auto cached = files_->load();
+std::optional<CachedCatalog> CatalogCache::load(const model::Catalog& similar) {
+  auto cached = files_->load(similar);
   if (!cached.ok() && cached.error().code == Code::NotFound) return std::nullopt;
   if (!cached.ok()) {
     LOG_WARN("cached catalog is unusable; fetching it from a server", {"file", files_->path()},

@@ -46,7 +46,7 @@ class CatalogCache {
   CatalogCache& operator=(const CatalogCache&) = delete;
 
   // What was kept; none if there is no file or a useless one (then logged). Blocks; for the start.
-  [[nodiscard]] std::optional<CachedCatalog> load();
+  [[nodiscard]] std::optional<CachedCatalog> load(const model::Catalog& similar = {});  // see read_catalog_base
 
   // The newest version; written soon if its rows are others than those on disk.
   void changed(const model::Catalog& catalog, WallTime fresh_at);

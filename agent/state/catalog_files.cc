@@ -1,6 +1,7 @@
 #include "agent/state/catalog_files.h"
 
 #include <fcntl.h>
+#include <malloc.h>
 
 #include <algorithm>
 #include <utility>
@@ -38,14 +39,14 @@ CatalogFiles::CatalogFiles(const std::string& data_dir, std::string cluster_id)
       base_path_(directory_ + "/catalog"),
       journal_path_(base_path_ + ".journal") {}
 
-Result<CachedCatalog> CatalogFiles::load() {
+Result<CachedCatalog> CatalogFiles::load(const model::Catalog& similar) {
   saved_.reset();
   // Opened first, so that a compaction by another process cannot leave us with an old base and no journal.
   auto journal = OpenFile::open(journal_path_, O_RDONLY);
   MESH_TRY(base, OpenFile::open(base_path_, O_RDONLY));
   MESH_TRY(version, base.version());
   MESH_TRY_STATUS(check_cache_size(version.size));
-  MESH_TRY(cached, read_catalog_base(records_in(base), cluster_id_));
+  MESH_TRY(cached, read_catalog_base(records_in(base), cluster_id_, similar));
   Saved saved{.cached = std::move(cached), .base = version};
   const Status replayed = journal.ok() ? replay(*journal, saved) : Status(journal.error());
   if (replayed.ok() || replayed.error().code == Code::NotFound) {
@@ -67,13 +68,19 @@ Status CatalogFiles::replay(OpenFile& journal, Saved& saved) {
 }
 
 Status CatalogFiles::save(const CachedCatalog& cached, Compact compact) {
-  const std::optional<Saved> before = std::exchange(saved_, std::nullopt);
+  std::optional<Saved> before = std::exchange(saved_, std::nullopt);
   MESH_TRY_STATUS(make_dirs(directory_));
   MESH_TRY(directory, OpenFile::open(directory_, O_RDONLY | O_DIRECTORY));
   MESH_TRY_STATUS(directory.try_lock());
   const auto entry = before && compact == Compact::IfNeeded ? next_entry(*before, cached) : std::nullopt;
   MESH_TRY(after, entry ? append(*before, cached, *entry) : rewrite(cached));
   saved_ = std::move(after);
+  // After a switch to subscriptions we hold the last copy of the full catalog, whose pages glibc would keep.
+  if (before &&
+      before->cached.catalog.instance_count() > cached.catalog.instance_count() + kBulkChangeInstances) {
+    before.reset();
+    malloc_trim(0);
+  }
   return {};
 }
 

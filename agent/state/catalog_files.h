@@ -23,7 +23,7 @@ class CatalogFiles {
   CatalogFiles(const std::string& data_dir, std::string cluster_id);
 
   // The last version that was saved intact. NotFound: there is no base file.
-  [[nodiscard]] Result<CachedCatalog> load();
+  [[nodiscard]] Result<CachedCatalog> load(const model::Catalog& similar = {});  // see read_catalog_base
 
   enum class Compact : std::uint8_t { IfNeeded, Always };
   [[nodiscard]] Status save(const CachedCatalog& cached, Compact compact = Compact::IfNeeded);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "model/catalog/catalog_loader.h"
 
 namespace mesh::agent {
 namespace {
@@ -11,8 +12,6 @@ namespace {
 constexpr RecordFileKind kKind{.magic = "meshcatl", .version = 1};
 constexpr std::size_t kRowsRecordBytes = std::size_t{256} << 10;
 constexpr RecordFileKind kJournalKind{.magic = "meshjrnl", .version = 1, .appendable = true};
-// A larger change is streamed to a new base file instead of being encoded in memory.
-constexpr std::size_t kBulkChangeInstances = 5000;
 
 #define MESH_CATALOG_CACHE_HEADER_FIELDS(F)                         \
   F(1, std::string, cluster_id, "ClusterID", "whose catalog it is") \
@@ -32,15 +31,6 @@ Result<CatalogCacheHeader> read_header(RecordFileReader& reader, std::string_vie
     return error(Code::Precondition, "the file belongs to cluster {}, but this node belongs to {}",
                  header.cluster_id, cluster_id);
   return header;
-}
-
-Status add_rows(model::Catalog& catalog, ByteView record, std::uint64_t index) {
-  MESH_TRY(changes, decode<model::ChangeSet>(record));
-  for (const model::RowChange& row : changes.rows) {
-    if (!row.value) return error(Code::Corrupt, "a row without a value");
-    MESH_TRY_STATUS(catalog.change(row, index));
-  }
-  return {};
 }
 
 #define MESH_JOURNAL_ENTRY_FIELDS(F)                                           \
@@ -94,19 +84,22 @@ Status write_catalog_base(const CachedCatalog& cached, std::string_view cluster_
   }
 }
 
-Result<CachedCatalog> read_catalog_base(RecordSource source, std::string_view cluster_id) {
+Result<CachedCatalog> read_catalog_base(RecordSource source, std::string_view cluster_id,
+                                        model::Catalog similar) {
   MESH_TRY(reader, RecordFileReader::stream(kKind, std::move(source)));
   MESH_TRY(header, read_header(reader, cluster_id));
-  CachedCatalog cached{.catalog = {}, .fresh_at = header.fresh_at};
+  similar.loaded_at(0);  // it may be newer than the file
+  model::CatalogLoader loader(similar, header.index);
   for (;;) {
     MESH_TRY(record, reader.next());
     if (!record) break;
-    MESH_TRY_STATUS(add_rows(cached.catalog, *record, header.index));
+    MESH_TRY(changes, decode<model::ChangeSet>(*record));
+    MESH_TRY_STATUS(loader.add(changes.rows));
   }
-  cached.catalog.loaded_at(header.index);
-  if (cached.catalog.hash() != header.hash)
+  MESH_TRY(catalog, loader.finish());
+  if (catalog.hash() != header.hash)
     return error(Code::Corrupt, "the rows do not match the header, or another release wrote them");
-  return cached;
+  return CachedCatalog{.catalog = std::move(catalog), .fresh_at = header.fresh_at};
 }
 
 Bytes encode_catalog_cache(const CachedCatalog& cached, std::string_view cluster_id) {

@@ -12,6 +12,9 @@
 
 namespace mesh::agent {
 
+// A larger change is streamed to a new base file instead of being encoded in memory.
+inline constexpr std::size_t kBulkChangeInstances = 5000;
+
 struct CachedCatalog {
   model::Catalog catalog;
   WallTime fresh_at{};  // known to be current on the leader
@@ -20,8 +23,10 @@ struct CachedCatalog {
 // Passes the base file to `sink` in pieces, and stops at the first error.
 [[nodiscard]] Status write_catalog_base(const CachedCatalog& cached, std::string_view cluster_id,
                                         UniqueFunction<Status(ByteView)> sink);
+// The result shares the memory of equal rows with `similar`, so that a server holds its catalog once.
 // Errors: Corrupt, Unsupported (another format version), Precondition (another cluster's file).
-[[nodiscard]] Result<CachedCatalog> read_catalog_base(RecordSource source, std::string_view cluster_id);
+[[nodiscard]] Result<CachedCatalog> read_catalog_base(RecordSource source, std::string_view cluster_id,
+                                                      model::Catalog similar = {});
 
 // The same for a base file in memory.
 [[nodiscard]] Bytes encode_catalog_cache(const CachedCatalog& cached, std::string_view cluster_id);

@@ -84,6 +84,16 @@ TEST_CASE("catalog journal: a torn tail or the journal of an older base does not
   }
 }
 
+TEST_CASE("catalog cache: loading shares equal rows with an older or newer catalog of the server") {
+  const Directory directory;
+  REQUIRE(directory.open().save(version(5, 5)).ok());
+  for (const CachedCatalog& held : {version(3, 3), version(15, 9)}) {
+    const CachedCatalog loaded = directory.open().load(held.catalog).value();
+    EXPECT(same(loaded, version(5, 5)));
+    EXPECT(loaded.catalog.checks_in(std::nullopt).at(0) == held.catalog.checks_in(std::nullopt).at(0));
+  }
+}
+
 TEST_CASE("catalog journal: the last of several writers wins") {
   const Directory directory;
   auto old_process = directory.open();
