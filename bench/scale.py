@@ -14,11 +14,11 @@ from pathlib import Path
 from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests" / "e2e"))
-from harness import expect, wait_until  # type: ignore  # noqa: E402
-from hosts import Network  # type: ignore  # noqa: E402
+from harness import expect, wait_until  # noqa: E402
+from hosts import Network  # noqa: E402
 from large_catalog import LargeCatalog, cpu_seconds  # noqa: E402
-from mesh import MeshHost, Programs  # type: ignore  # noqa: E402
-from table import print_table  # type: ignore  # noqa: E402
+from mesh import MeshHost, Programs  # noqa: E402
+from table import print_table  # noqa: E402
 
 USED_SERVICES = 20
 CHANGES_PER_SECOND = 10

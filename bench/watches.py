@@ -17,12 +17,12 @@ from pathlib import Path
 from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests" / "e2e"))
-from harness import Failed  # type: ignore  # noqa: E402
-from hosts import Network  # type: ignore  # noqa: E402
+from harness import Failed  # noqa: E402
+from hosts import Network  # noqa: E402
 from large_catalog import LargeCatalog, cpu_seconds  # noqa: E402
-from mesh import MeshHost  # type: ignore  # noqa: E402
-from servers import MeshServers  # type: ignore  # noqa: E402
-from table import print_table  # type: ignore  # noqa: E402
+from mesh import MeshHost  # noqa: E402
+from servers import MeshServers  # noqa: E402
+from table import print_table  # noqa: E402
 
 SERVICES_PER_STREAM = 20
 IDLE_SECONDS = 5
