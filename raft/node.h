@@ -224,6 +224,7 @@ class Node {
   // --- snapshot_send.cc ---
   void begin_snapshot(Progress& progress, Index at_least);
   void send_chunk(ServerId id, Progress& progress);
+  void read_ahead(Sending& sending);
   void pause_snapshot(Progress& progress);
   void close_snapshot(Progress& progress);
   [[nodiscard]] std::pair<ServerId, Progress*> snapshot_owner(SnapshotId id);

@@ -37,19 +37,22 @@ struct Replicate {
   std::uint64_t window_bytes = 0;
 };
 
+inline constexpr std::size_t kSnapshotWindowChunks = 8;
+
 struct Sending {
   enum class Phase : std::uint8_t {
     Pausing,  // the last attempt failed: begin again at retry_at
     Opening,  // the driver opens a snapshot
     Reading,  // the driver reads the next chunk
-    Waiting,  // `chunk` is out; sent again at retry_at
+    Waiting,  // the window is full, or the last chunk has been read
   };
   Phase phase = Phase::Opening;
   SnapshotId id;
   LogBase base;  // from Reading on
   std::uint64_t sequence = 0;
   std::uint64_t checksum = 0;
-  SnapshotChunk chunk;  // Waiting
+  std::deque<SnapshotChunk> unacknowledged;  // the first is sent again at retry_at
+  bool lossy = false;                        // a chunk timed out, so the rest go one at a time
   MonoTime retry_at = kNever;
 };
 

@@ -13,8 +13,8 @@ SnapshotReceiver::Verdict SnapshotReceiver::receive(ServerId leader, const Snaps
   }
   Incoming& in = *current_;
   if (chunk.sequence < in.stored) return Verdict::Stored;
-  if (chunk.sequence < in.expected) return Verdict::Wait;
-  const bool intact = chunk.sequence == in.expected && !in.complete && chunk.base == in.base &&
+  if (chunk.sequence != in.expected) return Verdict::Wait;  // after a gap, the leader repeats what was lost
+  const bool intact = !in.complete && chunk.base == in.base &&
                       chunk.data.size() <= kSnapshotChunkBytesMax &&
                       chunk.checksum == snapshot_checksum(in.checksum, chunk.data);
   if (!intact) return Verdict::Refuse;

@@ -15,7 +15,7 @@ class SnapshotReceiver {
     Store,   // the next chunk, intact: store it
     Stored,  // a repetition of one that is stored: answer Continue again
     Wait,    // being stored, or being installed: the answer follows
-    Refuse,  // not the next chunk, or damaged: answer Restart
+    Refuse,  // of an unknown transfer, or damaged: answer Restart
   };
 
   // Chunk 0 of another transfer begins anew.

@@ -1,4 +1,4 @@
-// A leader's side of snapshot transfers. One chunk is out at a time and is repeated until it is answered.
+// A leader's side of snapshot transfers. Chunks are pipelined within a window, and acknowledgments are cumulative.
 #include <algorithm>
 #include <utility>
 
@@ -45,19 +45,33 @@ void Node::on(SnapshotRead event) {
   CHECK(event.data.size() <= kSnapshotChunkBytesMax, "a chunk of {} bytes", event.data.size());
   Sending& sending = *progress->sending();
   sending.checksum = snapshot_checksum(sending.checksum, event.data);
-  sending.chunk = {.snapshot = sending.id.value(),
-                   .base = sending.base,
-                   .sequence = sending.sequence,
-                   .last = event.last,
-                   .data = std::move(event.data),
-                   .checksum = sending.checksum};
+  sending.unacknowledged.push_back({.snapshot = sending.id.value(),
+                                    .base = sending.base,
+                                    .sequence = sending.sequence++,
+                                    .last = event.last,
+                                    .data = std::move(event.data),
+                                    .checksum = sending.checksum});
   sending.phase = Sending::Phase::Waiting;
-  send_chunk(server, *progress);
+  if (sending.unacknowledged.size() == 1) {
+    send_chunk(server, *progress);
+  } else if (!sending.lossy) {
+    send(server, sending.unacknowledged.back());
+  }
+  read_ahead(sending);
+}
+
+// Chunk 0 goes alone, because a follower rejects chunks of a transfer that it does not know.
+void Node::read_ahead(Sending& sending) {
+  const std::deque<SnapshotChunk>& out = sending.unacknowledged;
+  if (sending.phase != Sending::Phase::Waiting || out.size() >= kSnapshotWindowChunks) return;
+  if (!out.empty() && (out.back().last || out.front().sequence == 0)) return;
+  sending.phase = Sending::Phase::Reading;
+  actions_.snapshots.push_back(ReadSnapshot{sending.id});
 }
 
 void Node::send_chunk(ServerId id, Progress& progress) {
   progress.sending()->retry_at = now_ + options_.retry_interval;
-  send(id, progress.sending()->chunk);
+  send(id, progress.sending()->unacknowledged.front());
 }
 
 void Node::handle(const Message& message, const SnapshotResponse& response) {
@@ -78,15 +92,14 @@ void Node::handle(const Message& message, const SnapshotResponse& response) {
     return;
   }
   Sending* sending = progress->sending();
-  if (sending == nullptr || sending->id.value() != response.snapshot || sending->phase != Sending::Phase::Waiting)
-    return;
+  if (sending == nullptr || sending->id.value() != response.snapshot || sending->unacknowledged.empty()) return;
   if (response.progress == SnapshotProgress::Restart) return pause_snapshot(*progress);
-  if (response.sequence != sending->sequence || sending->chunk.last) return;
-  ++sending->sequence;
-  sending->phase = Sending::Phase::Reading;
-  sending->chunk = {};
-  sending->retry_at = kNever;
-  actions_.snapshots.push_back(ReadSnapshot{sending->id});
+  // The last chunk stays until the snapshot is installed.
+  const auto stored = [&](const SnapshotChunk& chunk) { return chunk.sequence <= response.sequence && !chunk.last; };
+  if (std::erase_if(sending->unacknowledged, stored) == 0) return;
+  sending->retry_at = sending->unacknowledged.empty() ? kNever : now_ + options_.retry_interval;
+  if (sending->lossy && !sending->unacknowledged.empty()) send_chunk(message.from, *progress);
+  read_ahead(*sending);
 }
 
 // Gives the attempt up; another begins after a while, with a newer snapshot.
@@ -105,7 +118,8 @@ void Node::check_snapshot_timers() {
   for (auto& [id, progress] : leading()->followers) {
     const Sending* sending = progress.sending();
     if (sending == nullptr || now_ < sending->retry_at) continue;
-    if (sending->phase == Sending::Phase::Waiting) {
+    if (!sending->unacknowledged.empty()) {
+      progress.sending()->lossy = true;
       send_chunk(id, progress);
     } else {
       progress.end_sending();

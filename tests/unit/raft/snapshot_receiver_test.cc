@@ -40,13 +40,17 @@ TEST_CASE("chunks are taken in order and make a whole when all are stored") {
   EXPECT(receiver.id() == 5);
 }
 
-TEST_CASE("a chunk that is missing, damaged or exchanged is refused") {
+TEST_CASE("a chunk that is damaged or exchanged is refused, and one behind a gap is ignored") {
   SnapshotReceiver receiver;
   auto all = chunks(5);
   EXPECT(receiver.receive(kLeader, all[1]) == Verdict::Refuse);
   EXPECT(receiver.receive(kLeader, all[0]) == Verdict::Store);
   EXPECT(receiver.written(5, 0));
-  SUBCASE("missing") { EXPECT(receiver.receive(kLeader, all[2]) == Verdict::Refuse); }
+  SUBCASE("missing") {
+    EXPECT(receiver.receive(kLeader, all[2]) == Verdict::Wait);
+    EXPECT(receiver.receive(kLeader, all[1]) == Verdict::Store);
+    EXPECT(receiver.receive(kLeader, all[2]) == Verdict::Store);
+  }
   SUBCASE("damaged") {
     all[1].data[0] ^= 1;
     EXPECT(receiver.receive(kLeader, all[1]) == Verdict::Refuse);
