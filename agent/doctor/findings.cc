@@ -52,7 +52,7 @@ Finding of_servers(const ServersFact& servers) {
   const std::string age = servers.age ? fmt::format("the catalog is {} old", rounded(*servers.age)) : "there is no catalog yet";
   if (!servers.connected)
     return fault(std::move(place), fmt::format("no server is reachable ({}); {}", servers.link, age),
-                 "run 'systemctl start meshd-server' on the servers, or open their RPC port to this host; DNS and traffic use the cached catalog meanwhile");
+                 "run 'systemctl start meshd-server' on the servers, or open their RPC port to this host; meanwhile DNS and traffic work for the services that this agent has cached");
   if (servers.leader.empty())
     return fault(std::move(place), fmt::format("a server is reachable, but there is no leader; {}", age),
                  "a majority of the servers must be running and connected: run 'systemctl start meshd-server' on those that are down");
@@ -95,7 +95,7 @@ Finding of_pool(const PoolFact& pool, const std::string& name) {
   if (!pool.stranger.empty() && pool.stranger_ago < kStrangerTold)
     return warning(std::move(place), fmt::format("{}, which belongs to another mesh or datacenter, contacted this host {} ago", pool.stranger, rounded(pool.stranger_ago)),
                    "remove the wrong address from `join` in meshd.yaml, on this host or that one");
-  return ok(std::move(place), fmt::format("{} other members are alive", pool.alive));
+  return ok(std::move(place), fmt::format("{} other {} alive", pool.alive, pool.alive == 1 ? "member is" : "members are"));
 }
 
 Finding of_certificate(const CertificateFact& held, WallTime now) {

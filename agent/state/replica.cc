@@ -178,7 +178,9 @@ void Replica::on_end(Status status) {
 
 void Replica::drop_stream(const Error& why) {
   const bool unreached = !connected_ && why.code == Code::Unavailable;
-  if (!unreached || loop_.now() - told_at_ >= kReplicaRetryMax) {
+  if (why.code == Code::Conflict) {
+    LOG_INFO("resubscribing to the catalog", {"why", why.message});
+  } else if (!unreached || loop_.now() - told_at_ >= kReplicaRetryMax) {
     LOG_WARN("catalog watch failed; resubscribing", {"why", why}, {"index", catalog_.index()});
     told_at_ = loop_.now();
   }

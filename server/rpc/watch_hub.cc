@@ -154,7 +154,7 @@ void WatchHub::update_mode() {
   };
   const auto end_streams = [this](Feed feed) {
     end_if([feed](const Subscriber& each) { return each.has_topics && each.feed == feed; },
-           error(Code::Unavailable, "the replication mode changed: subscribe again"));
+           error(Code::Conflict, "the replication mode changed: subscribe again"));
   };
   if (is_on_above(limits_.subscriptions_threshold / 2)) {
     if (!router_) router_.emplace(catalog_);
