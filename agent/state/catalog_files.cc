@@ -123,7 +123,7 @@ Result<FileVersion> CatalogFiles::write_base(const CachedCatalog& cached,
   std::uint64_t bytes = 0;
   MESH_TRY_STATUS(write_catalog_base(cached, cluster_id_, [&](ByteView piece) -> Status {
     bytes += piece.size();
-    MESH_TRY_STATUS(check_cache_size(bytes));
+    if (Status fits = check_cache_size(bytes); !fits.ok()) return fits;
     return file.write(piece);
   }));
   MESH_TRY_STATUS(file.sync());

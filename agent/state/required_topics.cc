@@ -98,6 +98,7 @@ std::optional<model::TopicSet> required_topics(const model::Catalog& catalog, co
 
   used.insert(model::Topic::node(local.node().id));
   for (const model::Server* server : catalog.servers()) used.insert(model::Topic::node(server->node_id));
+  if (catalog.server_rows().size() != 0) used.insert(model::Topic::service(model::kServerService));
   for (const auto& [id, check] : local.checks()) {
     if (check.definition.alias_node.empty()) continue;
     const std::string_view node_id = catalog.node_id_of(check.definition.alias_node);

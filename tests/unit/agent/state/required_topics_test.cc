@@ -46,6 +46,15 @@ struct Host {
   LocalState local{model::Node{}};
 };
 
+TEST_CASE("the servers can be found by name during an outage") {
+  Host host;
+  model::Server server;
+  server.server_id = 1;
+  server.address = "10.0.0.1:8300";
+  REQUIRE(host.catalog.change({model::kTableServers, model::server_key(1), encode(server)}, 1).ok());
+  EXPECT_EQ(host.services(), "consul");
+}
+
 TEST_CASE("a used service requires every target of its routes and their gateways") {
   Host host;
   host.write(R"({"Kind": "service-router", "Name": "api",
