@@ -35,13 +35,13 @@ def workloads(build: str, plain: Network, logged: Network) -> list[Workload]:
 
     def http1(case: Case, seconds: int) -> dict[str, Any]:
         load = loader(build, c.host if case is logging else a.host)
-        return load(case, get("/small"), "--connections", 64, "--seconds", seconds)
+        return dict(load(case, get("/small"), "--connections", 64, "--seconds", seconds))
 
     return [
         Workload("HTTP/1.1", mesh1, peer1, http1),
-        Workload("HTTP/2", mesh2, peer2, lambda case, seconds: h2load(a.host)(case, "/small", seconds)),
+        Workload("HTTP/2", mesh2, peer2, lambda case, seconds: dict(h2load(a.host)(case, "/small", seconds))),
         Workload("gRPC", mesh2, peer2,
-                 lambda case, seconds: h2load(a.host)(case, "/bench.Echo/Call", seconds, *grpc)),
+                 lambda case, seconds: dict(h2load(a.host)(case, "/bench.Echo/Call", seconds, *grpc))),
         Workload("HTTP/1.1, every request logged", logging, mesh1, http1),
     ]
 
