@@ -12,8 +12,8 @@ from hosts import Network
 from peers import NghttpxPair
 from table import print_table
 
-ROUNDS = 5
-SECONDS = 3
+ROUNDS = 15  # short rounds keep both sides of a ratio under the same machine load
+SECONDS = 1
 # For both agents. Background work adds a fraction; an allocation in the request path adds 1.
 ALLOCATIONS_MAX = 0.9
 
