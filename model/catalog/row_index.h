@@ -74,6 +74,7 @@ struct InstanceOrder {
   FoldedView id{};
 
   static InstanceOrder of(const ServiceInstance& row) { return {{row.name}, row.node_id, {row.id}}; }
+  // NOLINTNEXTLINE(modernize-use-nullptr): it mistakes the implicit comparison with 0 for a pointer
   friend std::weak_ordering operator<=>(const InstanceOrder&, const InstanceOrder&) = default;
 };
 
@@ -83,6 +84,7 @@ struct CheckOrder {
   FoldedView id{};
 
   static CheckOrder of(const Check& row) { return {row.node_id, {row.service_id}, {row.check_id}}; }
+  // NOLINTNEXTLINE(modernize-use-nullptr)
   friend std::weak_ordering operator<=>(const CheckOrder&, const CheckOrder&) = default;
 };
 
