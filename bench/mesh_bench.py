@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Benchmarks of whole daemons on hosts of tests/e2e/hosts.py, each beside its peer in the same run. Called by scripts/bench.
 
-    mesh_bench.py BUILD-FOLDER tcp|connect|workers|databases|http|requests|rules|connections|burst|neighbour|writes|reads|idle|failover|servers|transfer
+    mesh_bench.py BUILD-FOLDER tcp|connect|workers|databases|http|requests|rules|connections|burst|neighbour|writes|reads|idle|failover|servers|transfer|federation
 """
 
 import json
@@ -16,6 +16,7 @@ from harness import Failed, expect, run, wait_until  # noqa: E402
 from by_request import http, rules  # noqa: E402
 from cases import ROUNDS, Case, cpu_per_100k, get, loader, rate, two_hosts, with_body  # noqa: E402
 from dataplane import burst, connections, tcp, workers  # noqa: E402
+from federation import federation  # noqa: E402
 from hosts import Network  # noqa: E402
 from mesh import MeshHost, Programs  # noqa: E402
 from neighbour import neighbour  # noqa: E402
@@ -139,7 +140,7 @@ def anonymous_mib(pid):
         return next(int(line.split()[1]) for line in status if line.startswith("RssAnon:")) / 1024
 
 
-CASES = (tcp, connect, workers, databases, http, requests, rules, connections, burst, neighbour, writes, reads, idle, failover, servers, transfer)
+CASES = (tcp, connect, workers, databases, http, requests, rules, connections, burst, neighbour, writes, reads, idle, failover, servers, transfer, federation)
 
 
 def main():
