@@ -104,6 +104,14 @@
   M(TopicRowsLeak, "mesh: an agent keeps rows that have left its topics") \
   M(TopicDropsSharedRows, "mesh: dropping a topic removes rows that another topic needs") \
   M(TopicAssumedLoaded, "mesh: a service that is not loaded is reported as having no instances") \
+  M(PeerResyncMerged, "peering: a resync keeps imported rows that the peer no longer has") \
+  M(PeerResyncVisibleEarly, "peering: a resync becomes visible batch by batch") \
+  M(PeerSilenceIgnored, "peering: a silent stream stays ACTIVE") \
+  M(PeerSiteNotUpdated, "peering: new roots and gateways of a peer are not stored") \
+  M(PeerRestoreUnnoticed, "peering: imported rows that a restore replaced are not repaired") \
+  M(PeerImportUnpaced, "peering: imports are written as fast as the peers send them") \
+  M(PeerQuotaIgnored, "peering: the importer does not enforce the row quota") \
+  M(PeerUnexportIgnored, "peering: a service that is no longer exported stays at the peer") \
   M(SnapshotMerged, "mesh: a catalog that comes anew does not take away what it lacks") \
   M(SyncForgetsRemovals, "mesh: anti-entropy leaves in the catalog what runs no more") \
   M(SyncRestsForEver, "mesh: anti-entropy does not look at what others write") \
