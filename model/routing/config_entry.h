@@ -50,7 +50,9 @@ namespace mesh::model {
   E(10, ProxyDefaults, "proxy-defaults")      \
   E(11, TerminatingGateway, "terminating-gateway") \
   E(12, Mesh, "mesh")                         \
-  E(13, InlineCertificate, "inline-certificate")
+  E(13, InlineCertificate, "inline-certificate") \
+  E(14, ExportedServices, "exported-services")   \
+  E(15, SamenessGroup, "sameness-group")
 MESH_ENUM(ConfigKind, std::uint8_t, MESH_CONFIG_KIND_VALUES)
 
 // Failures on purpose, to see what callers make of them. A percentage is of the route's requests; none: all.

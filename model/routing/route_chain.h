@@ -23,6 +23,7 @@
 #include "model/routing/config_entry.h"
 #include "model/routing/http_match.h"
 #include "model/names.h"
+#include "model/peering/service_key.h"
 #include "model/service/service.h"
 
 namespace mesh::model {
@@ -30,9 +31,10 @@ namespace mesh::model {
 struct RouteTarget {
   std::string service;       // folded
   std::string subset{};      // empty: all instances
-  std::string datacenter{};  // empty: the own one
+  std::string datacenter{};  // a peer's name; empty: this cluster
 
-  // "v2.web", "web": what its instances are found by, and for people.
+  [[nodiscard]] ServiceKey key() const { return {fold_name(datacenter), service}; }
+  // "v2.web", "web", "peer/west/v2.web": what its instances are found by, and for people.
   [[nodiscard]] std::string text() const;
   friend bool operator==(const RouteTarget&, const RouteTarget&) = default;
 };
@@ -107,6 +109,7 @@ class RouteChain {
   // REQUIRES that the last rule matches every request.
   explicit RouteChain(std::vector<Rule> rules, std::vector<HashPolicy> sticky_by = {}, std::vector<Site> sites = {});
 
+  // `service` is the text of a ServiceKey. Local entries do not apply to an imported service.
   // Null: no entry says anything of the service. Errors Invalid, in words for people: it leads in a circle, or to a subset that does not exist.
   [[nodiscard]] static Result<std::shared_ptr<const RouteChain>> compile(const Catalog& catalog, std::string_view service);
   // Never null: without entries it leads straight to the service.
@@ -129,7 +132,7 @@ class RouteChain {
 
   [[nodiscard]] const std::vector<Rule>& rules() const { return rules_; }  // the last one matches every request
   [[nodiscard]] const std::vector<Site>& sites() const { return sites_; }
-  // Adds every service in this datacenter that may get traffic, including failover and mirror targets.
+  // Adds the key of every service that may get traffic, including failover and mirror targets.
   void collect_services(std::set<std::string>& services) const;
 
  private:

@@ -10,23 +10,35 @@
 
 namespace mesh::model {
 
+#define MESH_QUERY_TARGET_FIELDS(F)   \
+  F(1, std::string, peer, "Peer", "") \
+  F(2, std::string, datacenter, "Datacenter", "instead of Peer")
+struct QueryTarget {
+  MESH_MESSAGE(QueryTarget, MESH_QUERY_TARGET_FIELDS)
+
+  [[nodiscard]] const std::string& site() const { return peer.empty() ? datacenter : peer; }
+};
+
 #define MESH_QUERY_FAILOVER_FIELDS(F)          \
   F(1, std::uint32_t, nearest, "NearestN", "") \
-  F(2, ListOf<std::string>, datacenters, "Datacenters", "", kEmptyNull)
+  F(2, ListOf<std::string>, datacenters, "Datacenters", "", kEmptyNull) \
+  F(3, ListOf<QueryTarget>, targets, "Targets", "instead of NearestN and Datacenters", kEmptyNull)
 struct QueryFailover {
   MESH_MESSAGE(QueryFailover, MESH_QUERY_FAILOVER_FIELDS)
 };
 
 #define MESH_SERVICE_QUERY_FIELDS(F)                                                                     \
   F(1, std::string, service, "Service", "required")                                                      \
-  F(2, QueryFailover, failover, "Failover", "to other datacenters, of which there are none: no effect")  \
+  F(2, QueryFailover, failover, "Failover", "peers to try if no instance is healthy")                    \
   F(3, bool, only_passing, "OnlyPassing", "else instances with a warning count, too")                    \
   F(4, ListOf<std::string>, ignored_checks, "IgnoreCheckIDs", "", kEmptyNull)                            \
   F(5, std::string, near, "Near", "nearest to this node first; _agent or _ip: to the one that is asked") \
   F(6, ListOf<std::string>, tags, "Tags", "that an instance has; with ! before: has not", kEmptyNull)    \
   F(7, MapOf<std::string>, node_meta, "NodeMeta", "pairs that its node has", kEmptyNull)                 \
   F(8, MapOf<std::string>, service_meta, "ServiceMeta", "pairs that it has", kEmptyNull)                 \
-  F(9, bool, connect, "Connect", "of Catalog::connect_instances_of")
+  F(9, bool, connect, "Connect", "of Catalog::connect_instances_of")                                     \
+  F(10, std::string, peer, "Peer", "query this peer's instances", kOmitEmpty)                            \
+  F(11, std::string, sameness_group, "SamenessGroup", "query its members in order", kOmitEmpty)
 struct ServiceQuery {
   MESH_MESSAGE(ServiceQuery, MESH_SERVICE_QUERY_FIELDS)
 };
@@ -62,6 +74,9 @@ struct PreparedQuery {
 
 inline constexpr std::size_t kQueriesMax = 1024;
 inline constexpr std::size_t kQueryBytesMax = 4096;  // of one, encoded
+
+// Whether it sets Peer, SamenessGroup or Failover.Targets, which release 0.1 skips.
+[[nodiscard]] bool has_peer_fields(const PreparedQuery& query);
 
 // Invalid names the field.
 [[nodiscard]] Status check_query(const PreparedQuery& query);

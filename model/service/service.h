@@ -12,6 +12,7 @@
 #include "model/service/check.h"
 #include "model/ids.h"
 #include "model/service/owner.h"
+#include "model/peering/service_key.h"
 #include "model/row.h"
 
 namespace mesh::model {
@@ -79,6 +80,8 @@ struct UpstreamSocket {
   F(5, UpstreamSocket, socket, "Socket", "permissions, if bind is a unix socket", kOmitEmpty)
 struct Upstream {
   MESH_MESSAGE(Upstream, MESH_UPSTREAM_FIELDS)
+
+  [[nodiscard]] ServiceKey key(std::string_view own_datacenter) const;  // folded
 };
 
 // When a connection to the service ends although neither side has ended it. 0: never by this; see docs/reference/service-definitions.md.
