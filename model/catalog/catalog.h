@@ -43,6 +43,8 @@
 #include "model/identity/authority.h"
 #include "model/service/check.h"
 #include "model/routing/config_entry.h"
+#include "model/peering/peering.h"
+#include "model/peering/service_key.h"
 #include "model/policy/grant.h"
 #include "model/policy/intention.h"
 #include "model/service/name.h"
@@ -229,6 +231,34 @@ class Catalog {
   // --- revoked certificates, by serial number
   [[nodiscard]] const RowTable<Revocation>& revocations() const { return revocations_; }
 
+  // --- federation
+  // These queries also take the text of a ServiceKey, such as "peer/west/web": service_presence(), has_service(),
+  // instances_of(), instance_count(), service_index(), service_health_index() and mesh_name(). So does Topic::service().
+  // mesh_name_at() and services_changed_since() return such keys. Listings are local.
+  [[nodiscard]] const Peering* peering(std::string_view alias) const;                   // in any state
+  [[nodiscard]] const Peering* peering_of_cluster(std::string_view cluster_id) const;  // trusted ones only
+  [[nodiscard]] std::vector<const Peering*> peerings() const;                           // in order of alias
+  [[nodiscard]] const RowTable<Peering>& peering_rows() const { return peerings_; }
+  [[nodiscard]] const MeshGateway* mesh_gateway(std::string_view node_id) const { return gateways_.find(node_id); }
+  [[nodiscard]] std::vector<const MeshGateway*> mesh_gateways() const;  // in order of node ID
+  // The dedicated gateways if there are any, otherwise all. Includes failed ones.
+  [[nodiscard]] std::vector<const MeshGateway*> relay_gateways() const;
+  // Whether the peer is trusted and a relay gateway that has not failed has a link to it.
+  [[nodiscard]] bool peer_reachable(std::string_view alias) const;
+  // A peer's nodes, instances, checks and configuration entries, under their own names; null unless the peer is trusted.
+  // The indexes of its queries are local. It is partial if this catalog is, and then no node counts as loaded.
+  [[nodiscard]] const Catalog* imported(std::string_view alias) const;
+  // The same whether or not the peer is trusted, and empty for an unknown one. Only for replication.
+  [[nodiscard]] const Catalog& stored_import(std::string_view alias) const;
+  // Of a catalog from one of the two functions above: what counts against the peer's quota.
+  [[nodiscard]] std::size_t import_rows() const { return nodes_.size() + instances_.size() + checks_.size() + config_.size(); }
+  [[nodiscard]] std::size_t import_bytes() const { return import_bytes_; }
+  // The mesh names of trusted peers' services. Name::service is the text of a ServiceKey.
+  [[nodiscard]] std::vector<const Name*> imported_names() const;
+  [[nodiscard]] const RowTable<Name>& imported_name_rows() const { return imported_names_; }
+  [[nodiscard]] std::uint64_t peerings_index() const { return floor(peerings_index_); }  // peerings and gateways
+  [[nodiscard]] std::uint64_t imported_config_index() const { return floor(imported_config_index_); }
+
   // --- indexes for blocking queries
   [[nodiscard]] std::uint64_t nodes_index() const { return floor(nodes_index_); }
   [[nodiscard]] std::uint64_t node_index(std::string_view name_or_id) const;         // its row and instances
@@ -353,6 +383,9 @@ class Catalog {
   RowTable<NodeName> node_names_;
   RowTable<PackedAddresses> addresses_;
   RowTable<Topic> topics_;
+  RowTable<Peering> peerings_;
+  RowTable<MeshGateway> gateways_;
+  RowTable<Name> imported_names_;
 
   // Derived from the rows.
   PersistentMap<std::string, NodeId> node_ids_;  // by folded name
@@ -365,6 +398,7 @@ class Catalog {
   PersistentMap<Bytes, AclObjectPtr> by_secret_hash_;
   PersistentMap<Bytes, std::shared_ptr<const ServiceInstance>> server_instances_;  // by server key
   std::size_t acl_bytes_ = 0;
+  std::size_t import_bytes_ = 0;
 
   std::uint64_t index_ = 0;
   std::uint64_t base_index_ = 0;  // of the first snapshot: the least that any index is
@@ -386,6 +420,8 @@ class Catalog {
   std::uint64_t acl_index_ = 0;
   std::uint64_t queries_index_ = 0;
   std::uint64_t instances_index_ = 0;
+  std::uint64_t peerings_index_ = 0;
+  std::uint64_t imported_config_index_ = 0;
 };
 
 // "127.128.0.5" as a number in host byte order; none if it is no IPv4 address in decimal.

@@ -55,7 +55,15 @@ inline constexpr TableId kTableSettings{28};  // one row, with an empty key
 inline constexpr TableId kTableNodeNames{29};
 inline constexpr TableId kTableAddresses{30};
 inline constexpr TableId kTableTopics{31};
-inline constexpr TableId kTableLast = kTableTopics;  // that this release knows
+inline constexpr TableId kTablePeerings{32};
+inline constexpr TableId kTableMeshGateways{33};
+inline constexpr TableId kTableImportedNodes{34};
+inline constexpr TableId kTableImportedInstances{35};
+inline constexpr TableId kTableImportedChecks{36};
+inline constexpr TableId kTableImportedConfig{37};
+inline constexpr TableId kTableImportedNames{38};
+inline constexpr TableId kTableStagedImports{39};
+inline constexpr TableId kTableLast = kTableStagedImports;  // that this release knows
 
 enum class Audience : std::uint8_t {
   Servers,
@@ -70,9 +78,19 @@ struct TableDescriptor {
   std::string_view name{};
   Audience audience = Audience::Servers;
   OnRestore on_restore = OnRestore::Keep;
+  bool crosses_sites = false;  // peers import rows of this table
 };
 [[nodiscard]] std::span<const TableDescriptor> table_descriptors();  // in order of ID
 [[nodiscard]] TableDescriptor descriptor_of(TableId table);          // the default for an unknown table
+
+// Each table that crosses sites has an import table, whose keys are import_prefix() plus the peer's own key.
+// These two map between them, and return TableId{} for any other table.
+[[nodiscard]] TableId import_table_of(TableId source);
+[[nodiscard]] TableId source_table_of(TableId imported);
+[[nodiscard]] inline bool is_import_table(TableId table) { return table >= kTableImportedNodes && table <= kTableImportedConfig; }
+[[nodiscard]] Bytes import_prefix(std::string_view alias);  // "peer/west/"
+// The hash of an imported row is its hash at the source times this odd number, so sums convert too.
+[[nodiscard]] std::uint64_t import_hash_factor(std::string_view alias);
 
 // Whether a complete catalog has the table.
 [[nodiscard]] bool is_catalog_table(TableId table);

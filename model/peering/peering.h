@@ -77,6 +77,8 @@ struct PeeringStatus {
   F(6, Bytes, tunnel_key, "TunnelKey", "authenticates local hosts to local gateways", kBytes | kHidden) \
   F(7, Bytes, token_hash, "TokenHash", "SHA-256 of the secret of an unused token", kBytes | kHidden)    \
   F(8, std::optional<WallTime>, token_expires_at, "TokenExpiresAt", "")                                 \
+  F(9, ListOf<std::string>, root_keys, "RootKeys", "digests of the keys of the peer's roots", kHidden)  \
+  F(10, Bytes, used_token_hash, "UsedTokenHash", "recognizes a repeated join", kBytes | kHidden)        \
   MESH_ROW_FIELDS(F)
 struct Peering {
   MESH_MESSAGE(Peering, MESH_PEERING_FIELDS)

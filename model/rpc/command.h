@@ -34,6 +34,7 @@
 #include "model/catalog/settings.h"
 #include "model/catalog/tables.h"
 #include "model/identity/token.h"
+#include "model/peering/commands.h"
 
 namespace mesh::model {
 
@@ -82,7 +83,13 @@ inline constexpr std::size_t kCommandRandomBytes = 32;
   E(72, AgentLevel, "agent-level") \
   E(82, Reap, "reap") \
   E(90, Migrate, "migrate") \
-  E(91, ReplicationPut, "replication-put")
+  E(91, ReplicationPut, "replication-put") \
+  E(100, PeeringPut, "peering-put") \
+  E(101, PeeringEstablish, "peering-establish") \
+  E(102, PeeringUpdate, "peering-update") \
+  E(103, PeeringDelete, "peering-delete") \
+  E(104, PeerImport, "peer-import") \
+  E(105, MeshGatewayPut, "mesh-gateway-put")
 MESH_ENUM(CommandKind, std::uint8_t, MESH_COMMAND_KIND_VALUES)
 
 // A node with any number of its instances and checks, in one step (Consul's catalog/register). An empty node id: the
@@ -564,7 +571,13 @@ struct ReplicationPutCommand {
   F(72, std::optional<AgentLevelCommand>, agent_level, "AgentLevel", "body") \
   F(82, std::optional<ReapCommand>, reap, "Reap", "body") \
   F(90, std::optional<MigrateCommand>, migrate, "Migrate", "body") \
-  F(91, std::optional<ReplicationPutCommand>, replication_put, "ReplicationPut", "body")
+  F(91, std::optional<ReplicationPutCommand>, replication_put, "ReplicationPut", "body") \
+  F(100, std::optional<PeeringPutCommand>, peering_put, "PeeringPut", "body") \
+  F(101, std::optional<PeeringEstablishCommand>, peering_establish, "PeeringEstablish", "body") \
+  F(102, std::optional<PeeringUpdateCommand>, peering_update, "PeeringUpdate", "body") \
+  F(103, std::optional<PeeringDeleteCommand>, peering_delete, "PeeringDelete", "body") \
+  F(104, std::optional<PeerImportCommand>, peer_import, "PeerImport", "body") \
+  F(105, std::optional<MeshGatewayPutCommand>, mesh_gateway_put, "MeshGatewayPut", "body")
 struct Command {
   MESH_MESSAGE(Command, MESH_COMMAND_FIELDS)
 };
@@ -594,6 +607,12 @@ void set_owner(RegisterCommand& body, Owner owner);
   B(Reap, reap)                         \
   B(Migrate, migrate)                   \
   B(ReplicationPut, replication_put)    \
+  B(PeeringPut, peering_put)            \
+  B(PeeringEstablish, peering_establish) \
+  B(PeeringUpdate, peering_update)      \
+  B(PeeringDelete, peering_delete)      \
+  B(PeerImport, peer_import)            \
+  B(MeshGatewayPut, mesh_gateway_put)   \
   B(Restore, restore)                   \
   B(Recover, recover)                   \
   B(GossipKeys, gossip_keys)            \
