@@ -37,7 +37,8 @@ MESH_ENUM(PeeringState, std::uint8_t, MESH_PEERING_STATE_VALUES)
   F(6, ListOf<std::string>, removed_nodes, "RemovedNodes", "node IDs")                    \
   F(7, ListOf<std::string>, revoked_serials, "RevokedSerials", "")                        \
   F(8, ListOf<std::string>, gateway_nodes, "GatewayNodes",                                \
-    "IDs of dedicated gateways, which may open links as servers do")
+    "IDs of dedicated gateways, which may open links as servers do")                      \
+  F(20, MapOf<WallTime>, root_expiries, "RootExpiries", "of replaced roots, by CaRoot::key_id")
 struct PeerSite {
   MESH_MESSAGE(PeerSite, MESH_PEER_SITE_FIELDS)
 };
