@@ -16,11 +16,12 @@ MAY_INCLUDE = {
     "gossip": ["base"],
     "raft": ["base"],
     "storage": ["base", "raft"],
-    "proxy": ["base", "model", "net"],
-    "server": ["base", "model", "net", "gossip", "raft", "storage"],
-    "agent": ["base", "model", "net", "gossip", "proxy"],
+    "federation": ["base", "model", "net"],
+    "proxy": ["base", "model", "net", "federation"],
+    "server": ["base", "model", "net", "federation", "gossip", "raft", "storage"],
+    "agent": ["base", "model", "net", "federation", "gossip", "proxy"],
     "cli": ["base", "model", "net"],
-    "daemon": ["base", "model", "net", "gossip", "raft", "storage", "proxy", "server", "agent", "cli"],
+    "daemon": ["base", "model", "net", "federation", "gossip", "raft", "storage", "proxy", "server", "agent", "cli"],
 }
 # Files that may include more than their folder.
 EXTRA = [("gossip/driver*", ["net"])]
