@@ -50,7 +50,7 @@ def two_sites(build: str, emulated: bool) -> Iterator[Sites]:
                 agent.enter(server)
         Nginx(east[1].host, 8080, {"small": 1024, "big": 96 << 20})
         peer(east[0], west[0], [wan.forward(east[0].host)], "--mode", "sibling", "--network", "overlapping")
-        east[0].ctl("intention", "allow", "peer/west/node/*", "*")
+        east[0].ctl("intentions", "allow", "peer/west/node/*", "*")
         yield Sites(wan, [east[0], west[0]], east[1], east[2], west[1])
 
 

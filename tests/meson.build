@@ -61,6 +61,7 @@ e2e_tests = {
   'enforcement': {},
   'exposure': {},
   'exposure_nftables': {'script': 'exposure', 'args': [build_root, 'nftables']},
+  'federation': {'needs': needs_bpf + ['[http]'], 'priority': 1, 'full': true},
   'gateway': {'needs': needs_bpf + ['[http]']},
   'gateway_entries': {},
   'consul_entries': {},
