@@ -27,9 +27,9 @@ struct ImportQuota {
 
 // A site with the identities of its root keys, which the leader computes so that the state machine parses no
 // certificate. Conflict: its cluster ID, trust domain or a root key is ours or another trusted peer's.
-#define MESH_KEYED_PEER_SITE_FIELDS(F)                                                           \
-  F(1, PeerSite, site, "Site", "")                                                               \
-  F(2, ListOf<std::string>, root_keys, "RootKeys", "a hex digest of each root's public key")     \
+#define MESH_KEYED_PEER_SITE_FIELDS(F)                                                       \
+  F(1, PeerSite, site, "Site", "")                                                           \
+  F(2, ListOf<std::string>, root_keys, "RootKeys", "a hex digest of each root's public key") \
   F(3, ListOf<std::string>, local_root_keys, "LocalRootKeys", "the same for this cluster's roots")
 struct KeyedPeerSite {
   MESH_MESSAGE(KeyedPeerSite, MESH_KEYED_PEER_SITE_FIELDS)
@@ -39,12 +39,12 @@ struct KeyedPeerSite {
 // Absent parts stay as they are. `remote` is for the joining side, and makes the peering ESTABLISHING.
 // The result has the ID. Errors: Invalid (alias), Conflict (alias taken, being deleted, or peered with
 // another cluster), Overloaded.
-#define MESH_PEERING_PUT_FIELDS(F)                                             \
-  F(1, std::string, name, "Name", "")                                          \
-  F(2, std::string, id, "ID", "empty: create")                                 \
-  F(3, std::optional<PeeringSettings>, settings, "Settings", "")               \
-  F(4, Bytes, token_hash, "TokenHash", "replaces any unused token", kBytes)    \
-  F(5, Duration, token_life, "TokenLife", "from the time of the command")      \
+#define MESH_PEERING_PUT_FIELDS(F)                                          \
+  F(1, std::string, name, "Name", "")                                       \
+  F(2, std::string, id, "ID", "empty: create")                              \
+  F(3, std::optional<PeeringSettings>, settings, "Settings", "")            \
+  F(4, Bytes, token_hash, "TokenHash", "replaces any unused token", kBytes) \
+  F(5, Duration, token_life, "TokenLife", "from the time of the command")   \
   F(6, std::optional<KeyedPeerSite>, remote, "Remote", "")
 struct PeeringPutCommand {
   MESH_MESSAGE(PeeringPutCommand, MESH_PEERING_PUT_FIELDS)
@@ -52,10 +52,10 @@ struct PeeringPutCommand {
 
 // Consumes the token and makes the peering ESTABLISHING. Until token_expires_at, which stays set, the same
 // cluster with the same root keys may repeat it, to no effect. Errors: Denied (token), Conflict.
-#define MESH_PEERING_ESTABLISH_FIELDS(F)                                           \
-  F(1, std::string, name, "Name", "")                                              \
-  F(2, std::string, id, "ID", "")                                                  \
-  F(3, Bytes, token_hash, "TokenHash", "SHA-256 of the presented secret", kBytes)  \
+#define MESH_PEERING_ESTABLISH_FIELDS(F)                                          \
+  F(1, std::string, name, "Name", "")                                             \
+  F(2, std::string, id, "ID", "")                                                 \
+  F(3, Bytes, token_hash, "TokenHash", "SHA-256 of the presented secret", kBytes) \
   F(4, KeyedPeerSite, remote, "Remote", "")
 struct PeeringEstablishCommand {
   MESH_MESSAGE(PeeringEstablishCommand, MESH_PEERING_ESTABLISH_FIELDS)
