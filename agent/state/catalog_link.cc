@@ -65,7 +65,7 @@ void CatalogLink::set_local(const LocalState& local) {
 void CatalogLink::replica_changed() {
   std::uint64_t hash = 0;
   for (const model::TableId table : {model::kTableNames, model::kTableServers, model::kTableConfig, model::kTableExtendedConfig,
-                                     model::kTableQueries, model::kTableNodeNames})
+                                     model::kTableQueries, model::kTableNodeNames, model::kTablePeerings, model::kTableImportedNames})
     hash += replica_.catalog().table_hash(table);
   if (std::exchange(common_hash_, hash) != hash) replica_.topics_changed();
   send(sync_.on_replica(parts_.loop.now(), replica_.catalog()));

@@ -86,11 +86,15 @@ std::vector<ServiceSummary> Catalog::services() const {
 }
 
 std::size_t Catalog::instance_count(std::string_view service) const {
+  if (is_peer_key(service)) {
+    const ImportedService remote = imported_service(service);
+    return remote.site.instance_count(remote.name);
+  }
   const ServiceState* state = services_.find(fold_name(service));
   return state == nullptr ? 0 : state->tags->instances;
 }
 
-bool Catalog::has_service(std::string_view name) const { return services_.contains(fold_name(name)); }
+bool Catalog::has_service(std::string_view name) const { return instance_count(name) != 0; }
 
 template <class Visitor>
 void Catalog::each_instance_of(std::string_view service, Visitor visit) const {
@@ -101,6 +105,10 @@ void Catalog::each_instance_of(std::string_view service, Visitor visit) const {
 }
 
 std::vector<InstanceView> Catalog::instances_of(std::string_view service) const {
+  if (is_peer_key(service)) {
+    const ImportedService remote = imported_service(service);
+    return remote.site.instances_of(remote.name);
+  }
   std::vector<InstanceView> out;
   each_instance_of(service, [&](const ServiceInstance& instance) {
     const Node* node = nodes_.find(instance.node_id);
@@ -140,6 +148,12 @@ const Check* Catalog::check(std::string_view node_id, std::string_view check_id)
   return checks_.find(key_on_node(node_id, check_id));
 }
 
+std::size_t Catalog::node_check_count(std::string_view node_id) const {
+  std::size_t count = 0;
+  by_instance_.each_in({node_id, {}}, [&](const Check&) { ++count; });
+  return count;
+}
+
 std::vector<const Check*> Catalog::checks_in(std::optional<CheckStatus> status) const {
   std::vector<const Check*> out;
   checks_.each({}, [&](const Bytes&, const Check& check) {
@@ -160,13 +174,13 @@ std::vector<const Check*> Catalog::checks_of_service(std::string_view service) c
 // --- mesh names, intentions, roots
 
 const Name* Catalog::mesh_name(std::string_view service) const {
-  const Name* name = names_.find(fold_name(service));
-  return name == nullptr || name->released_at ? nullptr : name;
+  const Name* name = (is_peer_key(service) ? imported_names_ : names_).find(fold_name(service));
+  return name == nullptr || !is_active(*name) ? nullptr : name;
 }
 
 const Name* Catalog::mesh_name_at(std::uint32_t address) const {
   const std::shared_ptr<const Name>* name = by_address_.find(address);
-  return name == nullptr || (*name)->released_at ? nullptr : name->get();
+  return name == nullptr || !is_active(**name) ? nullptr : name->get();
 }
 
 std::vector<const Name*> Catalog::mesh_names() const {
@@ -259,11 +273,19 @@ std::uint64_t Catalog::node_checks_index(std::string_view name_or_id) const {
 }
 
 std::uint64_t Catalog::service_index(std::string_view name) const {
+  if (is_peer_key(name)) {
+    const ImportedService remote = imported_service(name);
+    return std::max(remote.site.service_index(remote.name), remote.index_min);
+  }
   const ServiceState* state = services_.find(fold_name(name));
   return floor(state == nullptr ? services_gone_index_ : state->index);
 }
 
 std::uint64_t Catalog::service_health_index(std::string_view name) const {
+  if (is_peer_key(name)) {
+    const ImportedService remote = imported_service(name);
+    return std::max(remote.site.service_health_index(remote.name), remote.index_min);
+  }
   const ServiceState* state = services_.find(fold_name(name));
   return floor(state == nullptr ? services_gone_index_ : state->health_index);
 }
@@ -271,6 +293,10 @@ std::uint64_t Catalog::service_health_index(std::string_view name) const {
 // --- rows
 
 std::optional<Bytes> Catalog::row(TableId table, ByteView key) const {
+  if (is_import_table(table)) {
+    const ServiceKey split = ServiceKey::parse(key);
+    return stored_import(split.peer).row(source_table_of(table), split.name);
+  }
   std::optional<Bytes> out;
   each_table([&](auto rows, TableId id) {
     if (const auto* found = id == table ? (this->*rows).find(key) : nullptr) out = encode(*found);
@@ -281,6 +307,8 @@ std::optional<Bytes> Catalog::row(TableId table, ByteView key) const {
 void Catalog::append_rows(RowCursor& cursor, std::size_t bytes_max, std::vector<RowChange>& out, TableId last) const {
   each_table([&](auto rows, TableId id) {
     if (id <= last) model::next_rows(this->*rows, id, cursor, bytes_max, out);
+    for (TableId next = id + 1; is_import_table(next) && next <= last; next = next + 1)
+      if (cursor.table == next) append_import_rows(cursor, bytes_max, out);
   });
 }
 
@@ -295,6 +323,10 @@ std::vector<RowChange> Catalog::next_rows(RowCursor& cursor, std::size_t bytes_m
 }
 
 void Catalog::each_key(TableId table, const std::function<void(const Bytes&)>& visit) const {
+  if (is_import_table(table)) {
+    for (const auto& site : imports_)
+      site.second->each_key(source_table_of(table), [&](const Bytes& key) { visit(site.first + key); });
+  }
   each_table([&](auto rows, TableId id) {
     if (id != table) return;
     for (const auto& [key, stored] : (this->*rows).rows()) visit(key);
@@ -302,6 +334,7 @@ void Catalog::each_key(TableId table, const std::function<void(const Bytes&)>& v
 }
 
 std::vector<Bytes> Catalog::keys_changed_since(const Catalog& older, TableId table) const {
+  if (is_import_table(table)) return import_keys_changed_since(older, table);
   std::vector<Bytes> out;
   each_table([&](auto rows, TableId id) {
     if (id != table || table_hash(id) == older.table_hash(id)) return;

@@ -86,7 +86,7 @@ struct ServiceSummary {
 struct ServiceTags {
   std::string name;
   std::size_t instances = 0;
-  std::map<std::string, std::size_t> tags;
+  PersistentMap<std::string, std::size_t> tags;
 };
 
 class Catalog {
@@ -116,16 +116,16 @@ class Catalog {
   // there. Tables of another release are left aside, as are those that a partial catalog does not hold whole.
   [[nodiscard]] bool agrees_with(const std::vector<TableHash>& theirs) const;
   // Says that all rows so far came from one snapshot of `index`; for those who load row by row with change().
-  void loaded_at(std::uint64_t index) { base_index_ = index_ = index; }
+  void loaded_at(std::uint64_t index);
   // Says that nothing changed up to `index` (a heartbeat). REQUIRES index >= this->index().
   void advance(std::uint64_t index);
 
   // Keeps the indexes of queries from falling below those of a catalog that this one replaces.
-  void raise_index_floor(std::uint64_t index) { base_index_ = std::max(base_index_, index); }
+  void raise_index_floor(std::uint64_t index);
 
   // --- subscriptions
   [[nodiscard]] ClusterSettings settings() const;
-  [[nodiscard]] bool is_partial() const { return topics_.size() != 0; }
+  [[nodiscard]] bool is_partial() const { return topics_.size() != 0 || in_partial_catalog_; }
   // Whether all rows of the topic are here. An invalid topic has none, so it is always held.
   [[nodiscard]] bool holds(const Topic& topic) const;
   [[nodiscard]] Presence service_presence(std::string_view name) const;
@@ -135,6 +135,7 @@ class Catalog {
   [[nodiscard]] std::uint64_t topic_hash(const Topic& topic) const;
   [[nodiscard]] const RowTable<PackedAddresses>& address_rows() const { return addresses_; }  // by node ID
   [[nodiscard]] const RowTable<NodeName>& node_name_rows() const { return node_names_; }      // by node ID
+  // In these two, the ID of an imported node has the prefix of its peer, as in the keys of the import tables.
   // Walks the IDs of the nodes on which a topic has rows. Both the start and the end are the empty string.
   [[nodiscard]] std::string next_node_in(const Topic& topic, std::string_view after) const;
   using RowHashes = std::map<std::pair<TableId, Bytes>, std::uint64_t>;
@@ -173,6 +174,7 @@ class Catalog {
 
   // --- checks
   [[nodiscard]] const Check* check(std::string_view node_id, std::string_view check_id) const;
+  [[nodiscard]] std::size_t node_check_count(std::string_view node_id) const;  // without those of its instances
   // Of all nodes; no status: any.
   [[nodiscard]] std::vector<const Check*> checks_in(std::optional<CheckStatus> status) const;
   // The checks of the service's instances, without those of their nodes.
@@ -253,6 +255,7 @@ class Catalog {
   // Of a catalog from one of the two functions above: what counts against the peer's quota.
   [[nodiscard]] std::size_t import_rows() const { return nodes_.size() + instances_.size() + checks_.size() + config_.size(); }
   [[nodiscard]] std::size_t import_bytes() const { return import_bytes_; }
+  [[nodiscard]] std::size_t imported_instance_count() const;  // over all peers
   // The mesh names of trusted peers' services. Name::service is the text of a ServiceKey.
   [[nodiscard]] std::vector<const Name*> imported_names() const;
   [[nodiscard]] const RowTable<Name>& imported_name_rows() const { return imported_names_; }
@@ -320,7 +323,26 @@ class Catalog {
   void on_change(const RowTable<AclObject>::Change& change, std::uint64_t index);
   void on_change(const RowTable<PreparedQuery>::Change& change, std::uint64_t index);
   void on_change(const RowTable<Topic>::Change& change, std::uint64_t index);
+  void on_change(const RowTable<Peering>::Change& change, std::uint64_t index);
+  void on_change(const RowTable<MeshGateway>::Change& change, std::uint64_t index);
   void on_node_name(const Bytes& id, const RowTable<NodeName>::Change& change, std::uint64_t index);
+
+  struct ImportedService {
+    const Catalog& site;  // empty if the peer is not trusted
+    std::string name;
+    std::uint64_t index_min;
+  };
+  [[nodiscard]] ImportedService imported_service(std::string_view key_text) const;
+  [[nodiscard]] bool is_active(const Name& name) const;
+  Status change_import(const RowChange& row, std::uint64_t index);
+  Catalog& open_import(std::string_view alias, std::uint64_t index);
+  Catalog& edit_import(const Bytes& prefix);
+  void edit_imports(const std::function<void(Catalog&)>& edit);
+  void drop_import_if_unused(std::string_view alias);
+  void mirror_topic(const Topic& topic, bool held, std::uint64_t index);
+  void append_import_rows(RowCursor& cursor, std::size_t bytes_max, std::vector<RowChange>& out) const;
+  [[nodiscard]] std::vector<Bytes> import_keys_changed_since(const Catalog& older, TableId table) const;
+  void add_changed_imports(const Catalog& older, std::set<std::string>& out) const;
 
   void add_check_rows(std::string_view node_id, std::string_view service_id, RowHashes& out) const;
   [[nodiscard]] std::uint64_t joined_hash(const ServiceInstance& row) const;  // of its node and checks
@@ -358,6 +380,9 @@ class Catalog {
     visit(&Catalog::node_names_, kTableNodeNames);
     visit(&Catalog::addresses_, kTableAddresses);
     visit(&Catalog::topics_, kTableTopics);
+    visit(&Catalog::peerings_, kTablePeerings);
+    visit(&Catalog::gateways_, kTableMeshGateways);
+    visit(&Catalog::imported_names_, kTableImportedNames);
   }
   void join_checks(InstanceView& view) const;
   [[nodiscard]] const RowTable<ConfigEntry>& config_rows(ConfigKind kind) const {
@@ -386,6 +411,9 @@ class Catalog {
   RowTable<Peering> peerings_;
   RowTable<MeshGateway> gateways_;
   RowTable<Name> imported_names_;
+  PersistentMap<Bytes, std::shared_ptr<Catalog>> imports_;  // the rows of the import tables, by import_prefix()
+  bool is_import_ = false;                                  // this catalog is nested in another
+  bool in_partial_catalog_ = false;
 
   // Derived from the rows.
   PersistentMap<std::string, NodeId> node_ids_;  // by folded name
@@ -421,6 +449,7 @@ class Catalog {
   std::uint64_t queries_index_ = 0;
   std::uint64_t instances_index_ = 0;
   std::uint64_t peerings_index_ = 0;
+  std::uint64_t trust_index_ = 0;  // when a peer last gained or lost trust
   std::uint64_t imported_config_index_ = 0;
 };
 

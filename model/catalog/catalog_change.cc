@@ -28,6 +28,8 @@ Bytes key_of(const AclObject& row) { return acl_key(row.kind, row.id); }
 Bytes key_of(const PreparedQuery& row) { return row.id; }
 Bytes key_of(const ClusterSettings&) { return {}; }
 Bytes key_of(const Topic& row) { return row.key; }
+Bytes key_of(const Peering& row) { return row.name; }
+Bytes key_of(const MeshGateway& row) { return row.node_id.text(); }
 
 std::set<std::string> distinct_tags(const ServiceInstance& instance) {
   return {instance.tags.begin(), instance.tags.end()};
@@ -35,8 +37,11 @@ std::set<std::string> distinct_tags(const ServiceInstance& instance) {
 
 bool same_listing(const std::shared_ptr<const ServiceTags>& a, const std::shared_ptr<const ServiceTags>& b) {
   if (a == nullptr || b == nullptr) return a == b;
-  return std::equal(a->tags.begin(), a->tags.end(), b->tags.begin(), b->tags.end(),
-                    [](const auto& left, const auto& right) { return left.first == right.first; });
+  bool same = true;
+  b->tags.each_difference(a->tags, [&](const std::string&, auto before, auto after) {
+    if (before == nullptr || after == nullptr) same = false;
+  });
+  return same;
 }
 
 std::shared_ptr<const ServiceInstance> server_instance(const Server& server) {
@@ -74,7 +79,19 @@ void Catalog::advance(std::uint64_t index) {
   index_ = index;
 }
 
+void Catalog::loaded_at(std::uint64_t index) {
+  base_index_ = index_ = index;
+  edit_imports([index](Catalog& site) { site.loaded_at(index); });
+}
+
+void Catalog::raise_index_floor(std::uint64_t index) {
+  if (index <= base_index_) return;
+  base_index_ = index;
+  edit_imports([index](Catalog& site) { site.raise_index_floor(index); });
+}
+
 Status Catalog::change(const RowChange& row, std::uint64_t index) {
+  if (is_import_table(row.table_id)) return change_import(row, index);
   Status status;
   each_table([&](auto rows, TableId id) {
     if (id == row.table_id) status = this->change_in(this->*rows, row, index);
@@ -101,6 +118,10 @@ Status Catalog::change_in(RowTable<T>& table, const RowChange& row, std::uint64_
   const auto change = table.put(row.key, std::move(prepared));
   if (change.same || (!change.before && !change.after)) return {};
   hashes_[row.table_id.value()] += change.hash_added;
+  if (is_import_ && row.table_id != kTableTopics) {
+    if (change.before) import_bytes_ -= row.key.size() + encode(*change.before).size();
+    if (change.after) import_bytes_ += row.key.size() + row.value->size();
+  }
   if constexpr (std::is_same_v<T, NodeName>) {
     on_node_name(row.key, change, index);
   } else if constexpr (!std::is_same_v<T, ClusterSettings> && !std::is_same_v<T, PackedAddresses>) {
@@ -157,6 +178,9 @@ void Catalog::on_node_name(const Bytes& id, const RowTable<NodeName>::Change& ch
 // Rows may have been deleted while the topic was not loaded, so its indexes start here.
 void Catalog::on_change(const RowTable<Topic>::Change& change, std::uint64_t index) {
   if (!is_partial()) raise_index_floor(index);
+  if (topics_.size() <= 1) edit_imports([this](Catalog& site) { site.in_partial_catalog_ = is_partial(); });
+  const Topic& topic = change.after ? *change.after : *change.before;
+  if (topic.is_imported()) return mirror_topic(topic, change.after != nullptr, index);
   if (!change.after) return;
   const std::string name(change.after->name());
   if (change.after->is_node() && node_states_.contains(name)) node_states_.set(name, {index, index});
@@ -195,7 +219,10 @@ void Catalog::add_instance(const ServiceInstance& instance, std::uint64_t index,
   auto tags = std::make_shared<ServiceTags>(state == nullptr ? ServiceTags{} : *state->tags);
   if (state == nullptr) tags->name = instance.name;
   ++tags->instances;
-  for (const std::string& tag : distinct_tags(instance)) ++tags->tags[tag];
+  for (const std::string& tag : distinct_tags(instance)) {
+    const std::size_t* count = tags->tags.find(tag);
+    tags->tags.set(tag, count == nullptr ? 1 : *count + 1);
+  }
   services_.set(folded, {std::move(tags), index, index, (state == nullptr ? 0 : state->hash) + own_hash + joined_hash(instance)});
 }
 
@@ -207,8 +234,11 @@ void Catalog::drop_instance(const ServiceInstance& instance, std::uint64_t index
   auto tags = std::make_shared<ServiceTags>(*state->tags);
   --tags->instances;
   for (const std::string& tag : distinct_tags(instance)) {
-    const auto found = tags->tags.find(tag);
-    if (--found->second == 0) tags->tags.erase(found);
+    if (const std::size_t count = *tags->tags.find(tag); count > 1) {
+      tags->tags.set(tag, count - 1);
+    } else {
+      tags->tags.erase(tag);
+    }
   }
   if (tags->instances == 0) {
     services_.erase(folded);

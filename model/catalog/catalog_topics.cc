@@ -19,11 +19,16 @@ bool Catalog::holds(const Topic& topic) const {
 }
 
 Presence Catalog::service_presence(std::string_view name) const {
+  if (is_peer_key(name)) {
+    const ImportedService remote = imported_service(name);
+    return remote.site.service_presence(remote.name);
+  }
   if (is_partial() && !holds(Topic::service(name))) return Presence::NotLoaded;
   return has_service(name) ? Presence::Found : Presence::Absent;
 }
 
 Presence Catalog::node_presence(std::string_view id_or_name) const {
+  if (in_partial_catalog_) return Presence::NotLoaded;
   const std::string_view id = node_id_of(id_or_name);
   if (id.empty()) return Presence::Absent;
   return holds(Topic::node(id)) ? Presence::Found : Presence::NotLoaded;
@@ -50,6 +55,10 @@ TopicSet Catalog::topics() const {
 }
 
 std::uint64_t Catalog::topic_hash(const Topic& topic) const {
+  if (topic.is_imported()) {
+    const auto [alias, own] = topic.split();
+    return stored_import(alias).topic_hash(own);
+  }
   if (topic.is_node()) {
     const Bytes prefix = key_on_node(topic.name(), {});
     return nodes_.hash_of(topic.name()) + instances_.hash_under(prefix) + checks_.hash_under(prefix);
@@ -61,6 +70,11 @@ std::uint64_t Catalog::topic_hash(const Topic& topic) const {
 std::string Catalog::next_node_in(const Topic& topic, std::string_view after) const {
   if (!topic.is_service())
     return topic.is_node() && after.empty() ? std::string(topic.name()) : std::string();
+  if (topic.is_imported()) {
+    const auto [alias, own] = topic.split();
+    const std::string id = stored_import(alias).next_node_in(own, ServiceKey::parse(after).name);
+    return id.empty() ? id : import_prefix(alias) + id;
+  }
   const Bytes successor = Bytes(after) + '\0';
   const auto next = by_service_.lower_bound({{topic.name()}, successor});
   return next != by_service_.end() && same_name(next->row->name, topic.name()) ? next->row->node_id.text()
@@ -76,6 +90,12 @@ void Catalog::add_check_rows(std::string_view node_id, std::string_view service_
 
 Catalog::RowHashes Catalog::topic_rows(const Topic& topic, std::string_view node_id) const {
   RowHashes out;
+  if (topic.is_imported()) {
+    const auto [alias, own] = topic.split();
+    for (const auto& entry : stored_import(alias).topic_rows(own, ServiceKey::parse(node_id).name))
+      out[{import_table_of(entry.first.first), import_prefix(alias) + entry.first.second}] = entry.second;
+    return out;
+  }
   const Bytes on_node = key_on_node(node_id, {});
   if (topic.is_node()) {
     instances_.each(on_node, [&](const Bytes& key, const auto&) {
@@ -111,6 +131,7 @@ std::set<std::string> Catalog::services_changed_since(const Catalog& older) cons
   topics_.rows().each_difference(older.topics_.rows(), [&](const Bytes& key, auto, auto) {
     if (const Topic topic{key}; topic.is_service()) out.emplace(topic.name());
   });
+  add_changed_imports(older, out);
   return out;
 }
 

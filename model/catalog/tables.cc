@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "model/names.h"
+#include "model/peering/service_key.h"
 
 namespace mesh::model {
 
@@ -13,9 +14,9 @@ MESH_MESSAGE_TABLE(TableHash, MESH_TABLE_HASH_FIELDS)
 
 std::span<const TableDescriptor> table_descriptors() {
   static constexpr TableDescriptor kAll[] = {
-      {kTableNodes, "nodes", Audience::Subscribers, OnRestore::Replace},
-      {kTableInstances, "instances", Audience::Subscribers, OnRestore::Replace},
-      {kTableChecks, "checks", Audience::Subscribers, OnRestore::Replace},
+      {kTableNodes, "nodes", Audience::Subscribers, OnRestore::Replace, true},
+      {kTableInstances, "instances", Audience::Subscribers, OnRestore::Replace, true},
+      {kTableChecks, "checks", Audience::Subscribers, OnRestore::Replace, true},
       {kTableNames, "names", Audience::Agents, OnRestore::Replace},
       {kTableIntentions, "intentions", Audience::Agents, OnRestore::Replace},
       {kTableRoots, "roots", Audience::Agents, OnRestore::Keep},
@@ -23,7 +24,7 @@ std::span<const TableDescriptor> table_descriptors() {
       {kTableServers, "servers", Audience::Agents, OnRestore::Keep},
       {kTableRemovals, "removals", Audience::Agents, OnRestore::Keep},
       {kTableGrants, "grants", Audience::Agents, OnRestore::Keep},
-      {kTableConfig, "config", Audience::Agents, OnRestore::Replace},
+      {kTableConfig, "config", Audience::Agents, OnRestore::Replace, true},
       {kTableAcl, "acl", Audience::Agents, OnRestore::Replace},
       {kTableQueries, "queries", Audience::Agents, OnRestore::Replace},
       {kTableRevocations, "revocations", Audience::Agents, OnRestore::Keep},
@@ -44,6 +45,14 @@ std::span<const TableDescriptor> table_descriptors() {
       {kTableNodeNames, "node-names", Audience::Derived, OnRestore::Keep},
       {kTableAddresses, "addresses", Audience::Derived, OnRestore::Keep},
       {kTableTopics, "topics", Audience::Derived, OnRestore::Keep},
+      {kTablePeerings, "peerings", Audience::Agents, OnRestore::Keep},
+      {kTableMeshGateways, "mesh-gateways", Audience::Agents, OnRestore::Keep},
+      {kTableImportedNodes, "imported-nodes", Audience::Subscribers, OnRestore::Keep},
+      {kTableImportedInstances, "imported-instances", Audience::Subscribers, OnRestore::Keep},
+      {kTableImportedChecks, "imported-checks", Audience::Subscribers, OnRestore::Keep},
+      {kTableImportedConfig, "imported-config", Audience::Agents, OnRestore::Keep},
+      {kTableImportedNames, "imported-names", Audience::Agents, OnRestore::Keep},
+      {kTableStagedImports, "staged-imports", Audience::Servers, OnRestore::Keep},
   };
   static_assert(std::size(kAll) == kTableLast.value());
   return kAll;
@@ -52,6 +61,21 @@ std::span<const TableDescriptor> table_descriptors() {
 TableDescriptor descriptor_of(TableId table) {
   return table >= kTableNodes && table <= kTableLast ? table_descriptors()[table.value() - 1] : TableDescriptor{};
 }
+
+TableId source_table_of(TableId imported) {
+  static constexpr TableId kSources[] = {kTableNodes, kTableInstances, kTableChecks, kTableConfig};
+  return is_import_table(imported) ? kSources[imported.value() - kTableImportedNodes.value()] : TableId{};
+}
+
+TableId import_table_of(TableId source) {
+  for (TableId table = kTableImportedNodes; is_import_table(table); table = table + 1)
+    if (source_table_of(table) == source) return table;
+  return TableId{};
+}
+
+Bytes import_prefix(std::string_view alias) { return Bytes(kPeerPrefix).append(alias) + '/'; }
+
+std::uint64_t import_hash_factor(std::string_view alias) { return xxh3_64(alias) | 1U; }
 
 bool is_catalog_table(TableId table) {
   const Audience audience = descriptor_of(table).audience;
@@ -68,6 +92,10 @@ std::uint64_t hash_in(const std::vector<TableHash>& hashes, TableId table) {
 }
 
 std::uint64_t row_hash(TableId table, ByteView key, ByteView value) {
+  if (is_import_table(table)) {
+    const ServiceKey split = ServiceKey::parse(key);
+    return row_hash(source_table_of(table), split.name, value) * import_hash_factor(split.peer);
+  }
   Bytes bytes;
   bytes.reserve(5 + key.size() + value.size());
   bytes.push_back(static_cast<char>(table.value()));

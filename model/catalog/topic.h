@@ -12,7 +12,7 @@
 namespace mesh::model {
 
 inline constexpr std::size_t kTopicsMax = 4096;  // per agent
-inline constexpr std::size_t kTopicKeyMax = 256;
+inline constexpr std::size_t kTopicKeyMax = 256;  // not counting the prefix of a peer
 
 enum class Presence : std::uint8_t { Found, Absent, NotLoaded };
 
@@ -29,8 +29,11 @@ struct Topic {
 
   [[nodiscard]] bool is_service() const { return key.starts_with('s'); }
   [[nodiscard]] bool is_node() const { return key.starts_with('n'); }
+  [[nodiscard]] bool is_imported() const;
   [[nodiscard]] bool is_valid() const;
   [[nodiscard]] std::string_view name() const { return std::string_view(key).substr(1); }
+  // The alias of the peer that the topic belongs to (empty if it is local), and the topic within that site.
+  [[nodiscard]] std::pair<std::string, Topic> split() const;
   friend bool operator<(const Topic& a, const Topic& b) { return a.key < b.key; }
 };
 using TopicSet = std::set<Topic>;

@@ -7,6 +7,10 @@ namespace {
 
 // The instances that are this row, or are joined with it.
 std::vector<const ServiceInstance*> instances_with_row(const Catalog& catalog, const RowChange& row) {
+  if (is_import_table(row.table_id)) {
+    const ServiceKey key = ServiceKey::parse(row.key);
+    return instances_with_row(catalog.stored_import(key.peer), {source_table_of(row.table_id), key.name, {}});
+  }
   const std::string_view node_id = node_of_key(row.key);
   if (row.table_id == kTableNodes)
     return catalog.instances_on(MESH_MUTANT(TopicMissesNodeChange) ? "" : node_id);
@@ -22,6 +26,12 @@ std::vector<const ServiceInstance*> instances_with_row(const Catalog& catalog, c
   return {instance};
 }
 
+// The ID of an imported node names its peer.
+Topic topic_of_instance(std::string_view node_id, const ServiceInstance& instance) {
+  if (!is_peer_key(node_id)) return Topic::service(instance.name);
+  return Topic::service(ServiceKey{ServiceKey::parse(node_id).peer, instance.name}.text());
+}
+
 }  // namespace
 
 std::map<Topic, std::set<std::string>> affected_topics(CatalogStep step, std::span<const RowChange> rows) {
@@ -32,7 +42,7 @@ std::map<Topic, std::set<std::string>> affected_topics(CatalogStep step, std::sp
     out[Topic::node(node_id)].insert(node_id);
     for (const Catalog* version : {&step.before, &step.after})
       for (const ServiceInstance* instance : instances_with_row(*version, row))
-        out[Topic::service(instance->name)].insert(node_id);
+        out[topic_of_instance(node_id, *instance)].insert(node_id);
   }
   return out;
 }
@@ -57,8 +67,10 @@ Catalog::RowHashes unsubscribed_rows(const Catalog& catalog, std::string_view no
   const auto counts = [&](const Topic& topic) { return catalog.holds(topic) && !ignored.contains(topic); };
   if (counts(Topic::node(node_id))) return {};
   TopicSet services;
-  for (const ServiceInstance* instance : catalog.instances_on(node_id))
-    services.insert(Topic::service(instance->name));
+  const ServiceKey node = ServiceKey::parse(node_id);
+  const Catalog& site = node.is_local() ? catalog : catalog.stored_import(node.peer);
+  for (const ServiceInstance* instance : site.instances_on(node.name))
+    services.insert(topic_of_instance(node_id, *instance));
   Catalog::RowHashes rows = catalog.topic_rows(Topic::node(node_id), node_id);
   for (const Topic& service : services) {
     if (!counts(service)) continue;

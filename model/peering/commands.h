@@ -16,14 +16,18 @@ inline constexpr std::size_t kImportBatchRowsMax = 512;
 inline constexpr std::size_t kImportBatchBytesMax = std::size_t{256} << 10;  // keys and values
 inline constexpr std::size_t kImportNodeChecksMax = 32;                      // checks of the node itself
 inline constexpr std::size_t kImportedNamesMax = 4096;  // per peer, including those in quarantine
+inline constexpr std::size_t kImportedNamePortsMax = 128;
 inline constexpr std::size_t kMeshGatewaysMax = 64;
 inline constexpr std::size_t kMeshGatewayAddressesMax = 16;
+// An agent can be a gateway only if its join token allows this service.
+inline constexpr std::string_view kMeshGatewayService = "mesh-gateway";
 
 struct ImportQuota {
   std::size_t rows = 0;
   std::size_t bytes = 0;  // keys and values
 };
 [[nodiscard]] ImportQuota import_quota(const PeeringSettings& settings);
+[[nodiscard]] std::size_t import_size(const RowChange& row);
 
 // A site with the identities of its root keys, which the leader computes so that the state machine parses no
 // certificate. Conflict: its cluster ID, trust domain or a root key is ours or another trusted peer's.

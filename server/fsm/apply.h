@@ -70,6 +70,14 @@ void erase_node(Transaction& tx, const model::NodeId& node_id);
 // When a host that has moved from Consul registers, its node replaces the copy of the same name.
 void erase_copy_of_member(Transaction& tx, const model::Node& node);
 
+// Errors: NotFound, also if the alias belongs to another peering by now.
+[[nodiscard]] Result<const model::Peering*> peering_to_change(const Transaction& tx, std::string_view name, std::string_view id);
+// Removes up to one batch of a peer's rows. Returns whether none are left.
+[[nodiscard]] bool erase_import_batch(Transaction& tx, std::string_view alias);
+// Brings the gateway rows in line with the members, their health and the peerings.
+void update_mesh_gateways(Transaction& tx);
+
+[[nodiscard]] std::vector<model::NamePort> mesh_ports_of(const std::vector<model::InstanceView>& instances);
 // Brings the mesh name of a service in line with its instances: gives it an address, updates its ports, or
 // releases it. Mesh addresses are the lowest free of kMeshAddressFirst .. kMeshAddressLast; a released one
 // stays with its name for kQuarantine of command time. When none is free the service has no mesh name.
@@ -80,6 +88,8 @@ void update_mesh_name(Transaction& tx, std::string_view service);
 inline constexpr std::uint32_t kMeshAddressFirst = 0x7f800005;  // 127.128.0.5
 inline constexpr std::uint32_t kMeshAddressLast = 0x7fbffffe;   // 127.191.255.254
 inline constexpr std::uint32_t kMeshAddressDns = 0x7f800035;    // 127.128.0.53: answers DNS, never allocated
+// Far above the local names, so that a restore of those does not collide with the imported names that it keeps.
+inline constexpr std::uint32_t kImportedAddressFirst = 0x7fa00001;  // 127.160.0.1
 inline constexpr Duration kQuarantine = hours(30 * 24);
 
 }  // namespace mesh::server

@@ -8,13 +8,11 @@
 
 namespace mesh::server {
 
-namespace {
-
 constexpr std::uint16_t kHttpPort = 80;
 
 // By mesh port; the first instance (in order of node and id) that claims a port has it. The main port of an
 // http service answers on 80 as well.
-std::vector<model::NamePort> ports_of(const std::vector<model::InstanceView>& instances) {
+std::vector<model::NamePort> mesh_ports_of(const std::vector<model::InstanceView>& instances) {
   std::map<std::uint16_t, model::NamePort> ports;
   const auto add = [&](std::uint16_t mesh_port, const model::ServicePort& port) {
     model::NamePort entry;
@@ -34,6 +32,8 @@ std::vector<model::NamePort> ports_of(const std::vector<model::InstanceView>& in
   for (auto& [mesh_port, port] : ports) out.push_back(std::move(port));
   return out;
 }
+
+namespace {
 
 // Quarantine ends here, when a new name looks for an address.
 void drop_expired(Transaction& tx) {
@@ -62,7 +62,7 @@ bool is_routed(const model::Catalog& catalog, std::string_view service) {
 bool fits_mesh_name(const model::Catalog& catalog, const model::ServiceInstance& instance) {
   const model::Name* name = catalog.name_rows().find(model::fold_name(instance.name));
   if (name == nullptr || !catalog.has_service(instance.name)) return false;
-  const std::vector<model::NamePort> own = ports_of({{.node = nullptr, .instance = &instance, .checks = {}}});
+  const std::vector<model::NamePort> own = mesh_ports_of({{.node = nullptr, .instance = &instance, .checks = {}}});
   return std::all_of(own.begin(), own.end(), [name](const model::NamePort& port) { return std::find(name->ports.begin(), name->ports.end(), port) != name->ports.end(); });
 }
 
@@ -77,7 +77,7 @@ void update_mesh_name(Transaction& tx, std::string_view service) {
   model::Name name = existing == nullptr ? model::Name{} : *existing;
   name.service = key;
   name.released_at = runs || routed ? std::nullopt : std::optional(tx.time());
-  if (runs) name.ports = ports_of(before.instances_of(service));
+  if (runs) name.ports = mesh_ports_of(before.instances_of(service));
   if (existing == nullptr) {
     const auto address = allocate(tx);
     if (!address) return;

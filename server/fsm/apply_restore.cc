@@ -185,6 +185,7 @@ Result<Applied> apply(Transaction& tx, const model::RecoverCommand& body) {
   for (const model::Server* server : tx.catalog().servers())
     if (server->node_id != body.node_id) lost.push_back(server->node_id);
   for (const model::NodeId& node : lost) revoke_member(tx, node);
+  update_mesh_gateways(tx);
   // The state may be an old one, and agents may have seen later generations: no clock has seen the present.
   MESH_TRY_STATUS(raise_generation(tx, static_cast<std::uint64_t>(std::chrono::floor<seconds>(tx.time().time_since_epoch()).count())));
   drop_staged(tx);

@@ -63,6 +63,7 @@ raft::ApplyResult StateMachine::apply(raft::Index index, ByteView payload) {
   Transaction attempt(certain ? std::move(state_) : state_, origin);
   const Result<Applied> applied = model::visit_body(*command, [&attempt](const auto& body) { return server::apply(attempt, body); });
   CHECK(applied.ok() || !certain, "a key-value command was refused: {}", applied.error().message);
+  if (applied.ok() && !certain) update_mesh_gateways(attempt);
   if (applied.ok() && !certain) record_history(attempt, state_, command->by);
   Transaction tx = applied.ok() ? std::move(attempt) : Transaction(std::move(state_), origin);
   state_ = State();

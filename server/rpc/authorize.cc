@@ -48,6 +48,10 @@ bool is_own(const model::Member& member, std::string_view node) { return node ==
 // What an agent does for its own node; none: it is no such command.
 std::optional<Status> check_own_command(const model::Member& member, const model::Command& command) {
   if (command.registration && is_own(member, command.registration->node.id)) return check_own_registration(member, *command.registration);
+  if (command.mesh_gateway_put && is_own(member, command.mesh_gateway_put->gateway.node_id)) {
+    if (command.mesh_gateway_put->remove || model::service_allowed(member.services, model::kMeshGatewayService)) return Status();
+    return Status(error(Code::Denied, "the join token of node {} does not allow service {}", member.name, model::kMeshGatewayService));
+  }
   const bool own = (command.deregistration && is_own(member, command.deregistration->node)) ||
                    (command.check_update && is_own(member, command.check_update->node)) ||
                    (command.member_revoke && is_own(member, command.member_revoke->node_id));
@@ -72,6 +76,7 @@ bool is_internal(const model::Command& command) {
   const model::CommandKind kind = command.kind;
   if (kind == model::CommandKind::SessionEnd) return !command.session_end->delays.empty();
   if (kind == model::CommandKind::AgentLevel || kind == model::CommandKind::Reap) return true;
+  if (command.peering_put || command.peering_establish || command.peering_update || command.peering_delete || command.peer_import) return true;
   return kind == model::CommandKind::Init || kind == model::CommandKind::Admit ||
          kind == model::CommandKind::LeafIssued || kind == model::CommandKind::JoinTokenPut ||
          kind == model::CommandKind::NodeHealth || kind == model::CommandKind::GossipKeys || kind == model::CommandKind::Recover ||

@@ -349,6 +349,40 @@ Status validate_body(const model::ServerUpdateCommand& body) {
   return check_server_address(body.address);
 }
 
+// The peering service validates settings, sites and rows before it builds these five commands.
+Status validate_body(const model::PeeringPutCommand& body) {
+  if (!body.token_hash.empty()) MESH_TRY_STATUS(check_hash("the token hash", body.token_hash));
+  return check_name("the peer name", body.name);
+}
+Status validate_body(const model::PeeringEstablishCommand& body) {
+  MESH_TRY_STATUS(check_hash("the token hash", body.token_hash));
+  return check_name("the peer name", body.name);
+}
+Status validate_body(const model::PeeringUpdateCommand& body) { return check_name("the peer name", body.name); }
+Status validate_body(const model::PeeringDeleteCommand& body) { return check_name("the peer name", body.name); }
+Status validate_body(const model::PeerImportCommand& body) { return check_name("the peer name", body.name); }
+
+Status check_external_address(std::string_view address) {
+  const std::size_t colon = address.rfind(':');
+  const auto port = net::parse_port(address.substr(colon + 1));
+  const bool has_host = net::Address::parse(address).ok() || model::is_dns_name(address.substr(0, colon));
+  if (colon != std::string_view::npos && has_host && port.ok() && *port != 0) return {};
+  return error(Code::Invalid, "a gateway's external address must be HOST:PORT, not \"{}\"", address.substr(0, kAddressBytesMax));
+}
+
+Status validate_body(const model::MeshGatewayPutCommand& body) {
+  const model::MeshGateway& gateway = body.gateway;
+  if (!Uuid::parse(gateway.node_id).ok()) return error(Code::Invalid, "the node ID is not a valid UUID");
+  if (body.remove) return {};
+  if (const auto parsed = net::Address::parse(gateway.address); !parsed.ok() || parsed->port == 0)
+    return error(Code::Invalid, "a gateway's address must be IP:PORT, not \"{}\"", gateway.address.substr(0, kAddressBytesMax));
+  if (gateway.external_addresses.size() > model::kMeshGatewayAddressesMax || gateway.linked_peers.size() > model::kPeeringsMax)
+    return error(Code::Invalid, "a gateway can have at most {} external addresses and {} peers", model::kMeshGatewayAddressesMax, model::kPeeringsMax);
+  for (const std::string& address : gateway.external_addresses) MESH_TRY_STATUS(check_external_address(address));
+  for (const std::string& alias : gateway.linked_peers) MESH_TRY_STATUS(check_name("the peer name", alias));
+  return {};
+}
+
 Status check_migration_item(const model::MigrationItem& item) {
   if (item.remove) return {};
   if (item.acl) {

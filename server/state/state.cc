@@ -6,6 +6,13 @@ namespace mesh::server {
 
 MESH_MESSAGE_TABLE(Clock, MESH_CLOCK_FIELDS)
 MESH_MESSAGE_TABLE(RestoreChunk, MESH_RESTORE_CHUNK_FIELDS)
+MESH_MESSAGE_TABLE(StagedImport, MESH_STAGED_IMPORT_FIELDS)
+
+Bytes staged_import_key(std::string_view alias, std::uint32_t sequence) {
+  Bytes key = model::import_prefix(alias);
+  append_be32(key, sequence);
+  return key;
+}
 
 namespace {
 
@@ -18,6 +25,7 @@ Bytes key_of(const model::Member& member) { return member.node_id.text(); }
 Bytes key_of(const model::Leaf& leaf) { return model::leaf_key(leaf.not_after, leaf.serial); }
 
 Bytes key_of(const model::LockDelay& delay) { return delay.key; }
+Bytes key_of(const StagedImport& batch) { return staged_import_key(batch.peer, batch.sequence); }
 
 Bytes key_of(const RestoreChunk& chunk) {
   Bytes key;
@@ -61,6 +69,8 @@ Status State::change(const model::RowChange& row, std::uint64_t index) {
       return change_in(lock_delays_, row);
     case model::kTableHistory.value():
       return history_.change(row);
+    case model::kTableStagedImports.value():
+      return change_in(staged_imports_, row);
     default:
       return error(Code::Unsupported, "table {} is of a later release", row.table_id.value());
   }
@@ -123,6 +133,7 @@ std::vector<model::RowChange> State::next_rows(model::RowCursor& cursor, std::si
   model::next_rows(lock_delays_, model::kTableLockDelays, cursor, bytes_max, out);
   model::next_rows(history_.rows(), model::kTableHistory, cursor, bytes_max, out);
   catalog_.append_rows(cursor, bytes_max, out);
+  model::next_rows(staged_imports_, model::kTableStagedImports, cursor, bytes_max, out);
   cursor.done = cursor.table > model::kTableLast;
   return out;
 }

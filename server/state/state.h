@@ -43,6 +43,18 @@ struct RestoreChunk {
   MESH_MESSAGE(RestoreChunk, MESH_RESTORE_CHUNK_FIELDS)
 };
 
+// A batch of an import that is not visible yet.
+#define MESH_STAGED_IMPORT_FIELDS(F)                                            \
+  F(1, std::string, peer, "Peer", "")                                           \
+  F(2, std::uint32_t, sequence, "Sequence", "from 0")                           \
+  F(3, std::vector<model::RowChange>, rows, "Rows", "")                         \
+  F(4, std::uint64_t, total_rows, "TotalRows", "including the earlier batches") \
+  F(5, std::uint64_t, total_bytes, "TotalBytes", "including the earlier batches")
+struct StagedImport {
+  MESH_MESSAGE(StagedImport, MESH_STAGED_IMPORT_FIELDS)
+};
+[[nodiscard]] Bytes staged_import_key(std::string_view alias, std::uint32_t sequence);
+
 class State {
  public:
   // One row of any table. Errors: Corrupt, or Unsupported (a table that this release does not know); the
@@ -89,6 +101,7 @@ class State {
   [[nodiscard]] const Bytes* oldest_leaf_key() const;  // the first to expire
 
   [[nodiscard]] const model::RowTable<RestoreChunk>& restore_chunks() const { return restore_; }
+  [[nodiscard]] const model::RowTable<StagedImport>& staged_imports() const { return staged_imports_; }
 
   // The next rows of all tables, in table and key order, at least one and about bytes_max of values, until cursor.done.
   [[nodiscard]] std::vector<model::RowChange> next_rows(model::RowCursor& cursor, std::size_t bytes_max) const;
@@ -116,6 +129,7 @@ class State {
   PersistentMap<std::string, model::NodeId> member_names_;  // folded, of those that are not revoked
   model::RowTable<model::Leaf> leaves_;
   model::RowTable<RestoreChunk> restore_;
+  model::RowTable<StagedImport> staged_imports_;
   std::uint64_t own_hash_ = 0;  // of the tables declared here
 };
 

@@ -4,7 +4,7 @@
 #include "server/fsm/apply.h"
 #include "server/backup/saved_state.h"
 #include "tests/random_command.h"
-#include "tests/unit/server/command_maker.h"
+#include "tests/unit/server/peering_maker.h"
 
 namespace mesh::server::restore_test {
 
@@ -277,6 +277,25 @@ TEST_CASE("who is in the mesh now stays so: a host that joined since is a member
   REQUIRE(a.state().member(b_id) != nullptr);
   EXPECT_FALSE(a.state().member(b_id)->revoked_at.has_value());
   EXPECT(a.catalog().node(b_id) == nullptr);  // until its agent writes it again
+}
+
+TEST_CASE("a restore keeps the current peers and does not bring back a deleted one") {
+  Applier local, remote;
+  remote.run(registration("far", "web"));
+  local.run(init_command());
+  const auto join = [&](const std::string& alias, int number) {
+    std::string id = local.run(join_site(alias, number)).id;
+    local.run(model::PeerImportCommand{alias, id, missing_rows({}, remote.catalog()), 0, false});
+    return id;
+  };
+  const std::string west = join("west", 1);
+  const Bytes file = save(local.state());
+  local.run(model::PeeringDeleteCommand{"west", west});
+  join("east", 2);
+  for (const model::RestoreCommand& command : commands_of(file)) REQUIRE(local.run(command).applied);
+  EXPECT(local.catalog().peering("west") == nullptr);
+  EXPECT_EQ(local.catalog().instances_of("peer/east/web").size(), 1);
+  EXPECT_EQ(local.catalog().imported_names().size(), 1);
 }
 
 }  // namespace mesh::server::restore_test

@@ -58,6 +58,10 @@ model::Command revocation(std::string_view node) {
   return model::make_command(body);
 }
 
+model::Command gateway(std::string_view node, bool remove) {
+  return model::make_command(model::MeshGatewayPutCommand{{.node_id = model::NodeId(std::string(node))}, remove});
+}
+
 struct Row {
   const char* what;
   model::Command command;
@@ -72,6 +76,14 @@ TEST_CASE("what an agent may write, by default action and token") {
       {"its node with services of its token", model::make_command(own("db-1")), true, true, true},
       {"a service that its token does not allow", model::make_command(own("shop")), false, true, true},
       {"its node under another name", model::make_command(own("", kNode, "host-b")), false, true, true},
+      {"its mesh gateway, which its token does not allow", gateway(kNode, false), false, false, true},
+      {"the removal of its mesh gateway", gateway(kNode, true), true, true, true},
+      {"the removal of another mesh gateway", gateway(kOther, true), false, false, true},
+      {"a peering", model::make_command(model::PeeringPutCommand{}), false, false, false},
+      {"a peer's join", model::make_command(model::PeeringEstablishCommand{}), false, false, false},
+      {"a peer's roots", model::make_command(model::PeeringUpdateCommand{}), false, false, false},
+      {"a peering's deletion", model::make_command(model::PeeringDeleteCommand{}), false, false, false},
+      {"an import", model::make_command(model::PeerImportCommand{}), false, false, false},
       {"another node", model::make_command(own("", kOther, "host-b")), false, true, true},
       {"a node without id", model::make_command(own("", "")), false, true, true},
       {"removing what is its own", removal(std::string(kNode)), true, true, true},

@@ -1,0 +1,38 @@
+#include "model/peering/commands.h"
+
+#include <algorithm>
+
+namespace mesh::model {
+
+MESH_MESSAGE_TABLE(KeyedPeerSite, MESH_KEYED_PEER_SITE_FIELDS)
+MESH_MESSAGE_TABLE(PeeringPutCommand, MESH_PEERING_PUT_FIELDS)
+MESH_MESSAGE_TABLE(PeeringEstablishCommand, MESH_PEERING_ESTABLISH_FIELDS)
+MESH_MESSAGE_TABLE(PeeringUpdateCommand, MESH_PEERING_UPDATE_FIELDS)
+MESH_MESSAGE_TABLE(PeeringDeleteCommand, MESH_PEERING_DELETE_FIELDS)
+MESH_MESSAGE_TABLE(PeerImportCommand, MESH_PEER_IMPORT_FIELDS)
+MESH_MESSAGE_TABLE(MeshGatewayPutCommand, MESH_MESH_GATEWAY_PUT_FIELDS)
+
+ImportQuota import_quota(const PeeringSettings& settings) {
+  const std::size_t rows =
+      settings.rows_max == 0 ? kImportRowsDefault : std::min<std::size_t>(settings.rows_max, kImportRowsMax);
+  return {rows, std::max(rows * kImportBytesPerRow, kImportBatchBytesMax)};
+}
+
+std::size_t import_size(const RowChange& row) { return row.key.size() + (row.value ? row.value->size() : 0); }
+
+std::vector<PeerImportCommand> import_batches(const Peering& peering, std::vector<RowChange> rows) {
+  std::vector<PeerImportCommand> out;
+  std::size_t bytes = 0;
+  for (RowChange& row : rows) {
+    bytes += import_size(row);
+    if (out.empty() || out.back().rows.size() == kImportBatchRowsMax || bytes > kImportBatchBytesMax) {
+      out.push_back({peering.name, peering.id, {}, static_cast<std::uint32_t>(out.size()), true});
+      bytes = import_size(row);
+    }
+    out.back().rows.push_back(std::move(row));
+  }
+  if (!out.empty()) out.back().more = false;
+  return out;
+}
+
+}  // namespace mesh::model

@@ -1,0 +1,202 @@
+// Peerings and mesh gateways.
+#include <algorithm>
+
+#include "model/names.h"
+#include "server/fsm/apply.h"
+
+namespace mesh::server {
+namespace {
+
+using model::PeeringState;
+
+Status check_new_peering(const model::Catalog& catalog, const std::string& name) {
+  if (catalog.cluster() == nullptr) return error(Code::Precondition, "the cluster is not initialized");
+  if (!model::is_dns_label(name) || name != model::fold_name(name))
+    return error(Code::Invalid, "a peer name must be a DNS label of lower-case letters, digits and hyphens");
+  if (model::is_reserved_name(name) || name == "dc" || name == "peer")
+    return error(Code::Invalid, "the peer name {} is reserved for DNS; choose another name", name);
+  if (model::same_name(name, catalog.cluster()->datacenter))
+    return error(Code::Invalid, "{} is the name of this datacenter; choose another peer name", name);
+  if (catalog.peering(name) != nullptr) return error(Code::Conflict, "peering {} already exists", name);
+  if (catalog.peering_rows().size() >= model::kPeeringsMax)
+    return error(Code::Overloaded, "too many peerings (limit {})", model::kPeeringsMax);
+  return {};
+}
+
+Result<model::Peering> new_peering(Transaction& tx, const std::string& name) {
+  MESH_TRY_STATUS(check_new_peering(tx.catalog(), name));
+  if (tx.random().size() != model::kCommandRandomBytes)
+    return error(Code::Invalid, "the command has no random bytes");
+  // The ID is public, so it shares no bytes with the key.
+  Uuid::Raw id{};
+  std::ranges::copy(tx.random().substr(model::kCommandRandomBytes - id.size()), id.begin());
+  model::Peering peering;
+  peering.name = name;
+  peering.id = Uuid::from_random(id).to_string();
+  peering.tunnel_key = tx.random().substr(0, model::kCommandRandomBytes - id.size());
+  return peering;
+}
+
+bool share_root_key(const std::vector<std::string>& a, const std::vector<std::string>& b) {
+  return std::ranges::find_first_of(a, b) != a.end();
+}
+
+// The errors may reach the remote site, so they do not name other peers.
+Status check_distinct_site(const model::Catalog& catalog, const model::Peering& peering,
+                           const model::KeyedPeerSite& remote) {
+  const model::PeerSite& site = remote.site;
+  // Distinct cluster IDs then imply distinct trust domains.
+  if (!Uuid::parse(site.cluster_id).ok() || !site.trust_domain.starts_with(site.cluster_id + '.'))
+    return error(Code::Invalid, "the peer's trust domain does not begin with its cluster ID");
+  if (remote.root_keys.empty()) return error(Code::Invalid, "the peer has no root certificate");
+  if (model::same_name(site.cluster_id, catalog.cluster()->id))
+    return error(Code::Conflict, "a cluster cannot peer with itself; use the token in the other cluster");
+  bool shared_key = share_root_key(remote.root_keys, remote.local_root_keys);
+  for (const model::Peering* other : catalog.peerings()) {
+    if (other->name == peering.name || !other->is_trusted()) continue;
+    if (model::same_name(site.cluster_id, other->remote->cluster_id))
+      return error(Code::Conflict, "cluster {} is already a peer under another name", site.cluster_id);
+    shared_key = shared_key || share_root_key(remote.root_keys, other->root_keys);
+  }
+  if (!shared_key) return {};
+  return error(Code::Conflict, "a root key of cluster {} belongs to another trust domain", site.cluster_id);
+}
+
+Status set_remote_site(const model::Catalog& catalog, model::Peering& peering,
+                       const model::KeyedPeerSite& remote) {
+  MESH_TRY_STATUS(check_distinct_site(catalog, peering, remote));
+  if (peering.remote && peering.remote->trust_domain != remote.site.trust_domain)
+    return error(Code::Conflict, "peering {} belongs to cluster {}; delete it first or choose another name",
+                 peering.name, peering.remote->cluster_id);
+  peering.remote = remote.site;
+  peering.root_keys = remote.root_keys;
+  return {};
+}
+
+void set_peering_state(model::Peering& peering, PeeringState state, WallTime now) {
+  const WallTime stale_since = peering.status.stale_since.value_or(now);
+  peering.status = {};
+  peering.status.state = state;
+  peering.status.stale_since = stale_since;
+}
+
+Applied store_peering(Transaction& tx, const model::Peering& peering) {
+  tx.upsert(model::kTablePeerings, peering.name, peering, tx.catalog().peering(peering.name));
+  return {true, peering.id};
+}
+
+void store_mesh_gateway(Transaction& tx, model::MeshGateway gateway) {
+  const model::Catalog& catalog = tx.catalog();
+  const Bytes key = gateway.node_id.text();
+  const model::Check* health = catalog.check(key, model::kSerfHealth);
+  gateway.failed = health != nullptr && health->status == model::CheckStatus::Critical;
+  std::erase_if(gateway.linked_peers,
+                [&](const std::string& alias) { return catalog.imported(alias) == nullptr; });
+  tx.upsert(model::kTableMeshGateways, key, std::move(gateway), catalog.mesh_gateway(key));
+}
+
+// False for a host that was removed or reaped.
+bool may_be_mesh_gateway(const State& state, const model::NodeId& node_id) {
+  const model::Member* member = state.member(node_id);
+  if (member == nullptr || member->revoked_at) return false;
+  return !member->down_since || state.catalog().node(node_id) != nullptr;
+}
+
+}  // namespace
+
+Result<const model::Peering*> peering_to_change(const Transaction& tx, std::string_view name, std::string_view id) {
+  const model::Peering* peering = tx.catalog().peering_rows().find(name);
+  if (peering == nullptr || peering->id != id) return error(Code::NotFound, "peering {} does not exist", name);
+  return peering;
+}
+
+Result<Applied> apply(Transaction& tx, const model::PeeringPutCommand& body) {
+  model::Peering peering;
+  if (body.id.empty()) {
+    MESH_TRY(created, new_peering(tx, body.name));
+    peering = std::move(created);
+  } else {
+    MESH_TRY(existing, peering_to_change(tx, body.name, body.id));
+    peering = *existing;
+  }
+  if (peering.status.state == PeeringState::Deleting)
+    return error(Code::Conflict, "peering {} is being deleted; retry later", body.name);
+  if (body.settings) peering.settings = *body.settings;
+  if (body.remote) {
+    MESH_TRY_STATUS(set_remote_site(tx.catalog(), peering, *body.remote));
+    set_peering_state(peering, PeeringState::Establishing, tx.time());
+  }
+  if (!body.token_hash.empty()) {
+    peering.token_hash = body.token_hash;
+    peering.used_token_hash.clear();
+    peering.token_expires_at = tx.time() + body.token_life;
+  }
+  return store_peering(tx, peering);
+}
+
+Result<Applied> apply(Transaction& tx, const model::PeeringEstablishCommand& body) {
+  MESH_TRY(existing, peering_to_change(tx, body.name, body.id));
+  model::Peering peering = *existing;
+  const bool open = !body.token_hash.empty() && peering.token_expires_at && tx.time() < *peering.token_expires_at;
+  if (open && body.token_hash == peering.used_token_hash && peering.is_trusted() &&
+      peering.remote->cluster_id == body.remote.site.cluster_id && peering.root_keys == body.remote.root_keys)
+    return Applied{true, peering.id};
+  if (!open || body.token_hash != peering.token_hash)
+    return error(Code::Denied, "the peering token is invalid, expired or already used; generate a new one");
+  MESH_TRY_STATUS(set_remote_site(tx.catalog(), peering, body.remote));
+  set_peering_state(peering, PeeringState::Establishing, tx.time());
+  peering.used_token_hash = std::exchange(peering.token_hash, {});
+  return store_peering(tx, peering);
+}
+
+Result<Applied> apply(Transaction& tx, const model::PeeringUpdateCommand& body) {
+  MESH_TRY(existing, peering_to_change(tx, body.name, body.id));
+  model::Peering peering = *existing;
+  if (!peering.is_trusted()) return error(Code::Precondition, "peering {} is not established", body.name);
+  if (body.remote) MESH_TRY_STATUS(set_remote_site(tx.catalog(), peering, *body.remote));
+  if (body.status) peering.status = *body.status;
+  if (peering.status.state == PeeringState::Pending || peering.status.state == PeeringState::Deleting)
+    return error(Code::Invalid, "an update cannot set the state {}", enum_text(peering.status.state));
+  return store_peering(tx, peering);
+}
+
+Result<Applied> apply(Transaction& tx, const model::PeeringDeleteCommand& body) {
+  const auto existing = peering_to_change(tx, body.name, body.id);
+  if (!existing.ok()) return Applied{true, body.id};
+  model::Peering peering = **existing;
+  if (erase_import_batch(tx, peering.name)) {
+    tx.erase(model::kTablePeerings, peering.name);
+    return Applied{true, body.id};
+  }
+  set_peering_state(peering, PeeringState::Deleting, tx.time());
+  peering.token_hash.clear();
+  peering.token_expires_at.reset();
+  return store_peering(tx, peering);
+}
+
+Result<Applied> apply(Transaction& tx, const model::MeshGatewayPutCommand& body) {
+  const model::NodeId& id = body.gateway.node_id;
+  const bool exists = tx.catalog().mesh_gateway(id) != nullptr;
+  if (body.remove || tx.catalog().peering_rows().size() == 0) {
+    if (exists) tx.erase(model::kTableMeshGateways, id.text());
+    return Applied{true, id.text()};
+  }
+  if (!may_be_mesh_gateway(tx.state(), id))
+    return error(Code::Precondition, "node {} is not a member of this cluster", id.text());
+  if (!exists && tx.catalog().mesh_gateways().size() >= model::kMeshGatewaysMax)
+    return error(Code::Overloaded, "too many mesh gateways (limit {})", model::kMeshGatewaysMax);
+  store_mesh_gateway(tx, body.gateway);
+  return Applied{true, id.text()};
+}
+
+void update_mesh_gateways(Transaction& tx) {
+  for (const model::MeshGateway* gateway : tx.catalog().mesh_gateways()) {
+    if (tx.catalog().peering_rows().size() != 0 && may_be_mesh_gateway(tx.state(), gateway->node_id)) {
+      store_mesh_gateway(tx, *gateway);
+    } else {
+      tx.erase(model::kTableMeshGateways, gateway->node_id.text());
+    }
+  }
+}
+
+}  // namespace mesh::server
