@@ -171,7 +171,8 @@ void Catalog::on_change(const RowTable<MeshGateway>::Change& /*change*/, std::ui
 
 // --- rows and differences
 
-void Catalog::append_import_rows(RowCursor& cursor, std::size_t bytes_max, std::vector<RowChange>& out) const {
+void Catalog::append_import_rows(RowCursor& cursor, std::size_t bytes_max,
+                                 std::vector<RowChange>& out) const {
   const TableId source = source_table_of(cursor.table);
   const ServiceKey resume = ServiceKey::parse(cursor.after);
   const Bytes first = resume.is_local() ? Bytes() : import_prefix(resume.peer);
@@ -201,7 +202,8 @@ std::vector<Bytes> Catalog::import_keys_changed_since(const Catalog& older, Tabl
 void Catalog::add_changed_imports(const Catalog& older, std::set<std::string>& out) const {
   imports_.each_difference(older.imports_, [&](const Bytes& prefix, auto, auto) {
     const ImportedService was = older.imported_service(prefix);
-    for (const std::string& name : imported_service(prefix).site.services_changed_since(was.site)) out.insert(prefix + name);
+    for (const std::string& name : imported_service(prefix).site.services_changed_since(was.site))
+      out.insert(prefix + name);
   });
 }
 

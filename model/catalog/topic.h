@@ -11,7 +11,7 @@
 
 namespace mesh::model {
 
-inline constexpr std::size_t kTopicsMax = 4096;  // per agent
+inline constexpr std::size_t kTopicsMax = 4096;   // per agent
 inline constexpr std::size_t kTopicKeyMax = 256;  // not counting the prefix of a peer
 
 enum class Presence : std::uint8_t { Found, Absent, NotLoaded };

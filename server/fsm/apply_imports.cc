@@ -71,9 +71,10 @@ void allocate_imported_names(Transaction& tx, std::string_view alias, std::vecto
 
 Error over_import_quota(const model::Peering& peering) {
   const model::ImportQuota quota = import_quota(peering.settings);
-  return error(Code::Overloaded,
-               "peer {} exceeds its quota of {} rows or {} bytes; export fewer services or raise MaxImportedRows",
-               peering.name, quota.rows, quota.bytes);
+  return error(
+      Code::Overloaded,
+      "peer {} exceeds its quota of {} rows or {} bytes; export fewer services or raise MaxImportedRows",
+      peering.name, quota.rows, quota.bytes);
 }
 
 void drop_staged_imports(Transaction& tx, std::string_view alias) {
@@ -100,7 +101,8 @@ Result<StagedImport> next_import_batch(const Transaction& tx, const model::Peeri
   // The largest valid change deletes every row and adds a full quota.
   const model::ImportQuota quota = import_quota(peering.settings);
   const model::Catalog& site = tx.catalog().stored_import(peering.name);
-  if (batch.total_rows > site.import_rows() + quota.rows || batch.total_bytes > site.import_bytes() + quota.bytes)
+  if (batch.total_rows > site.import_rows() + quota.rows ||
+      batch.total_bytes > site.import_bytes() + quota.bytes)
     return over_import_quota(peering);
   return batch;
 }
@@ -153,7 +155,9 @@ Status commit_import(Transaction& tx, const model::Peering& peering, const Impor
   if (after.import_rows() > std::max(quota.rows, before.import_rows()) ||
       after.import_bytes() > std::max(quota.bytes, before.import_bytes()))
     return over_import_quota(peering);
-  const auto changed = [&](model::TableId table) { return after.table_hash(table) != before.table_hash(table); };
+  const auto changed = [&](model::TableId table) {
+    return after.table_hash(table) != before.table_hash(table);
+  };
   if (changed(model::kTableNodes) || changed(model::kTableInstances))
     allocate_imported_names(tx, peering.name,
                             update_imported_names(tx, peering.name, after.services_changed_since(before)));

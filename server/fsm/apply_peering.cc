@@ -104,9 +104,11 @@ bool may_be_mesh_gateway(const State& state, const model::NodeId& node_id) {
 
 }  // namespace
 
-Result<const model::Peering*> peering_to_change(const Transaction& tx, std::string_view name, std::string_view id) {
+Result<const model::Peering*> peering_to_change(const Transaction& tx, std::string_view name,
+                                                std::string_view id) {
   const model::Peering* peering = tx.catalog().peering_rows().find(name);
-  if (peering == nullptr || peering->id != id) return error(Code::NotFound, "peering {} does not exist", name);
+  if (peering == nullptr || peering->id != id)
+    return error(Code::NotFound, "peering {} does not exist", name);
   return peering;
 }
 
@@ -137,7 +139,8 @@ Result<Applied> apply(Transaction& tx, const model::PeeringPutCommand& body) {
 Result<Applied> apply(Transaction& tx, const model::PeeringEstablishCommand& body) {
   MESH_TRY(existing, peering_to_change(tx, body.name, body.id));
   model::Peering peering = *existing;
-  const bool open = !body.token_hash.empty() && peering.token_expires_at && tx.time() < *peering.token_expires_at;
+  const bool open =
+      !body.token_hash.empty() && peering.token_expires_at && tx.time() < *peering.token_expires_at;
   if (open && body.token_hash == peering.used_token_hash && peering.is_trusted() &&
       peering.remote->cluster_id == body.remote.site.cluster_id && peering.root_keys == body.remote.root_keys)
     return Applied{true, peering.id};

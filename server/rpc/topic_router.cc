@@ -119,7 +119,7 @@ TopicRouter::Deliveries TopicRouter::route(const model::WatchMessage& delta, con
   for (const model::RowChange& row : delta.rows) {
     if (descriptor_of(row.table_id).audience == model::Audience::Agents) {
       common.rows.push_back(row);
-    } else if (row.table_id != model::kTableChecks) {
+    } else if (row.table_id == model::kTableNodes || row.table_id == model::kTableInstances) {
       nodes.insert(model::node_of_key(row.key));
     }
   }

@@ -351,6 +351,8 @@ Status validate_body(const model::ServerUpdateCommand& body) {
 
 // The peering service validates settings, sites and rows before it builds these five commands.
 Status validate_body(const model::PeeringPutCommand& body) {
+  if (body.token_life < Duration{} || body.token_life > hours(365 * 24))
+    return error(Code::Invalid, "a peering token can be valid for at most 365 days");
   if (!body.token_hash.empty()) MESH_TRY_STATUS(check_hash("the token hash", body.token_hash));
   return check_name("the peer name", body.name);
 }

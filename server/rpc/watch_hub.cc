@@ -150,7 +150,7 @@ void WatchHub::set_catalog(const model::Catalog& catalog) {
 void WatchHub::update_mode() {
   const model::Replication setting = catalog_.settings().replication;
   const auto is_on_above = [&](std::size_t count) {
-    return setting == model::Replication::Subscriptions || (setting == model::Replication::Auto && catalog_.instance_count() > count);
+    return setting == model::Replication::Subscriptions || (setting == model::Replication::Auto && catalog_.instance_count() + catalog_.imported_instance_count() > count);
   };
   const auto end_streams = [this](Feed feed) {
     end_if([feed](const Subscriber& each) { return each.has_topics && each.feed == feed; },

@@ -24,6 +24,7 @@ inline Bytes node_rows(const model::Catalog& catalog, std::string_view id) {
 inline bool has_unneeded_rows(const model::Catalog& replica) {
   std::set<const void*> needed;
   for (const model::Topic& topic : replica.topics()) {
+    if (topic.is_imported()) continue;
     if (topic.is_node()) {
       needed.insert(replica.node(topic.name()));
       for (const auto* row : replica.instances_on(topic.name())) needed.insert(row);
@@ -37,6 +38,26 @@ inline bool has_unneeded_rows(const model::Catalog& replica) {
   }
   needed.erase(nullptr);
   return needed.size() != replica.nodes().size() + replica.instance_count() + replica.checks_in({}).size();
+}
+
+inline std::string import_fault(const model::Catalog& replica, const model::Catalog& truth,
+                                const std::string& alias) {
+  const model::Catalog& held = replica.stored_import(alias);
+  const model::Catalog& all = truth.stored_import(alias);
+  model::Catalog::RowHashes needed;
+  for (const model::ServiceSummary& service : all.services()) {
+    const std::string key = model::import_prefix(alias) + service.name;
+    const bool subscribed = replica.holds(model::Topic::service(key));
+    const bool unknown = !subscribed && truth.imported(alias) != nullptr;
+    if (replica.service_presence(key) != (unknown ? model::Presence::NotLoaded : truth.service_presence(key)))
+      return "the presence of " + key;
+    if (!subscribed) continue;
+    if (service_rows(replica, key) != service_rows(truth, key)) return "service " + key;
+    const model::Topic topic = model::Topic::service(service.name);
+    for (auto id = all.next_node_in(topic, {}); !id.empty(); id = all.next_node_in(topic, id))
+      needed.merge(all.topic_rows(topic, id));
+  }
+  return held.import_rows() == needed.size() + all.config_entries().size() ? "" : "the rows of peer " + alias;
 }
 
 // The first thing that the replica has wrong; empty if there is none.
@@ -62,6 +83,8 @@ inline std::string replica_fault(const model::Catalog& replica, const model::Cat
         return "the addresses of " + node->name;
     }
   }
+  for (const model::Peering* peer : truth.peerings())
+    if (std::string fault = import_fault(replica, truth, peer->name); !fault.empty()) return fault;
   if (replica.node_count() != truth.node_count()) return "the number of nodes";
   return has_unneeded_rows(replica) ? "rows outside its topics" : "";
 }

@@ -1,5 +1,6 @@
 #include "server/fsm/apply.h"
 #include "server/rpc/validate.h"
+#include "tests/sim/mesh/partial_catalog.h"
 #include "tests/unit/server/peering_maker.h"
 
 namespace mesh::server::peerings_test {
@@ -53,14 +54,16 @@ struct Peered : Applier {
     return run(model::PeerImportCommand{"west", id, std::move(batch), sequence, more});
   }
   void set_quota(std::uint32_t rows_max) {
-    run(model::PeeringPutCommand{.name = "west", .id = id, .settings = model::PeeringSettings{.rows_max = rows_max}});
+    run(model::PeeringPutCommand{
+        .name = "west", .id = id, .settings = model::PeeringSettings{.rows_max = rows_max}});
   }
 };
 
 TEST_CASE("a peering token works once, for one cluster, until it expires") {
   Peered at;
   const Bytes hash(32, 't');
-  const std::string id = at.run(model::PeeringPutCommand{.name = "east", .token_hash = hash, .token_life = hours(1)}).id;
+  const std::string id =
+      at.run(model::PeeringPutCommand{.name = "east", .token_hash = hash, .token_life = hours(1)}).id;
   const auto establish = [&](const Bytes& presented, int site) {
     return at.run(model::PeeringEstablishCommand{"east", id, presented, numbered_site(site)});
   };
@@ -99,7 +102,8 @@ TEST_CASE("aliases, clusters and root keys are unique") {
     update.remote->root_keys.push_back(key);
     EXPECT_EQ(at.run(update).applied, key == "rotated");
   }
-  EXPECT(failed_with(at.run(model::PeeringUpdateCommand{"west", at.id, numbered_site(3), {}}), Code::Conflict));
+  EXPECT(
+      failed_with(at.run(model::PeeringUpdateCommand{"west", at.id, numbered_site(3), {}}), Code::Conflict));
   for (int i = 3; i <= 64; ++i) REQUIRE(at.run(join_site(fmt::format("p{}", i), i)).applied);
   EXPECT(failed_with(at.run(join_site("extra", 65)), Code::Overloaded));
 }
@@ -110,7 +114,8 @@ TEST_CASE("an import is visible under its key and changes no local table") {
   const model::Catalog before = at.catalog();
   REQUIRE(at.send({instance_row("Web"), node_row(), config_row(model::ConfigKind::ServiceResolver)}).applied);
   const model::Catalog& after = at.catalog();
-  for (const model::RowChange& row : after.changes_since(before)) EXPECT(row.table_id > model::kTablePeerings);
+  for (const model::RowChange& row : after.changes_since(before))
+    EXPECT(row.table_id > model::kTablePeerings);
   EXPECT_EQ(before.imported("west")->import_rows(), 0);
   EXPECT_EQ(after.instances_of("peer/west/web").at(0).node->name, "far");
   EXPECT_EQ(after.instances_of("web").size(), 1);
@@ -225,9 +230,11 @@ TEST_CASE("reachability follows the health of the gateways that relay") {
   };
   const model::NodeId first(kHost);
   const model::NodeId second("second");
-  model::MeshGatewayPutCommand put{.gateway = {.node_id = first, .address = "10.0.0.1:8304", .linked_peers = {"west"}}};
+  model::MeshGatewayPutCommand put{
+      .gateway = {.node_id = first, .address = "10.0.0.1:8304", .linked_peers = {"west"}}};
   EXPECT_FALSE(server::apply(tx, put).ok());
-  for (const model::NodeId& id : {first, second}) tx.insert(model::kTableMembers, id.text(), model::Member{.node_id = id});
+  for (const model::NodeId& id : {first, second})
+    tx.insert(model::kTableMembers, id.text(), model::Member{.node_id = id});
   REQUIRE(tx.put_foreign(node_row()).ok());
   EXPECT(run(put));
   EXPECT_FALSE(run(model::NodeHealthCommand{{{.node_id = first, .status = model::CheckStatus::Critical}}}));
@@ -263,20 +270,12 @@ void reload(Applier& at, std::size_t bytes) {
   REQUIRE_EQ(hash, saved.hash());
 }
 
-Bytes health_of(const model::Catalog& catalog, const std::string& key) {
-  Bytes out;
-  for (const model::InstanceView& view : catalog.instances_of(key)) {
-    out += encode(*view.node) + encode(*view.instance);
-    for (const model::Check* check : view.checks) out += encode(*check);
-  }
-  return out;
-}
-
-void expect_change_is_noticed(const model::Catalog& before, const model::Catalog& after, const std::string& key) {
+void expect_change_is_noticed(const model::Catalog& before, const model::Catalog& after,
+                              const std::string& key) {
   CAPTURE(key);
   EXPECT_EQ(after.mesh_name(key) != nullptr, after.has_service(key));
   EXPECT_GE(after.service_health_index(key), before.service_health_index(key));
-  if (health_of(before, key) == health_of(after, key)) return;
+  if (sim::service_rows(before, key) == sim::service_rows(after, key)) return;
   EXPECT_GT(after.service_health_index(key), before.service_health_index(key));
   EXPECT(after.services_changed_since(before).contains(key));
 }
@@ -298,7 +297,8 @@ TEST_CASE("random imports wake their readers and survive restarts, journals and 
     REQUIRE_EQ(follower.state().hash(), leader.state().hash());
     REQUIRE_EQ(before.with_changes({leader.index, after.changes_since(before)})->hash(), after.hash());
     for (const char* alias : RandomPeers::kAliases) {
-      EXPECT_EQ(follower.catalog().stored_import(alias).import_bytes(), after.stored_import(alias).import_bytes());
+      EXPECT_EQ(follower.catalog().stored_import(alias).import_bytes(),
+                after.stored_import(alias).import_bytes());
       expect_change_is_noticed(before, after, fmt::format("peer/{}/s{}", alias, rng.below(4)));
     }
     if (rng.below(8) != 0) continue;

@@ -4,7 +4,7 @@
 #include "model/catalog/topic_changes.h"
 #include "tests/sim/mesh/partial_catalog.h"
 #include "tests/test.h"
-#include "tests/unit/server/command_maker.h"
+#include "tests/unit/server/peering_maker.h"
 
 namespace mesh::server::topic_router_test {
 
@@ -117,6 +117,9 @@ TEST_CASE("a service that vanished while it was not loaded wakes its blocking qu
 }
 
 TEST_CASE("topics are validated and limited") {
+  EXPECT(Topic::service("peer/west/" + std::string(255, 's')).is_valid());
+  EXPECT(!Topic::service("peer/west/" + std::string(256, 's')).is_valid());
+  EXPECT(!Topic::service("peer/west/peer/east/web").is_valid());
   EXPECT(check_topics(std::vector(model::kTopicsMax, Topic::service("web"))).ok());
   EXPECT(!check_topics(std::vector(model::kTopicsMax + 1, Topic::service("web"))).ok());
   for (const std::string& key :
@@ -130,6 +133,9 @@ std::vector<Topic> draw_topics(Rng& rng, const model::Catalog& catalog) {
     topics.push_back(Topic::service(fmt::format("s{}", rng.below(5))));
   for (const model::Node* node : catalog.nodes())
     if (rng.below(4) == 0) topics.push_back(Topic::node(node->id));
+  for (const char* alias : RandomPeers::kAliases)
+    for (std::uint64_t left = rng.below(3); left > 0; --left)
+      topics.push_back(Topic::service(fmt::format("peer/{}/s{}", alias, rng.below(5))));
   if (rng.below(3) == 0) topics.push_back(Topic::addresses());
   return topics;
 }
@@ -138,8 +144,11 @@ TEST_CASE("replicas hold exactly their topics through random changes, subscripti
   Rng rng(7);
   Rig rig;
   std::set<TopicRouter::StreamId> connected;
+  RandomPeers peers;
+  rig.run(first_init());
   for (int step = 0; step < 600; ++step) {
     rig.run(random_command(rng));
+    if (step % 2 == 0) rig.run(peers.next(rng, rig.applier.catalog()));
     const TopicRouter::StreamId id = rng.below(3);
     const std::uint64_t action = rng.below(12);
     if (action < 2) {
