@@ -140,13 +140,6 @@ std::uint32_t level_of(const Command& command) {
       const auto is_defined = [](const Check& one) { return one.definition != CheckDefinition{} || one.owner != Owner::Agent; };  // perhaps by what is new
       return std::any_of(services.begin(), services.end(), is_new) || std::any_of(checks.begin(), checks.end(), is_defined) ? 2 : 1;
     }
-    case CommandKind::PeeringPut:
-    case CommandKind::PeeringEstablish:
-    case CommandKind::PeeringUpdate:
-    case CommandKind::PeeringDelete:
-    case CommandKind::PeerImport:
-    case CommandKind::MeshGatewayPut:
-      return kPeeringLevel;
     case CommandKind::Migrate:
       return kMigrationLevel;
     case CommandKind::Reap:
@@ -158,7 +151,7 @@ std::uint32_t level_of(const Command& command) {
     case CommandKind::Init:
       return std::max(command.init->level, std::uint32_t{1});
     default:
-      return 1;
+      return command.kind >= CommandKind::PeeringPut && command.kind <= CommandKind::MeshGatewayPut ? kPeeringLevel : 1;
   }
 }
 

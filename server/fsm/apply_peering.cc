@@ -9,11 +9,13 @@ namespace {
 
 using model::PeeringState;
 
+constexpr Duration kLongestTokenLife = hours(365 * 24);  // keeps the expiry from overflowing
+
 Status check_new_peering(const model::Catalog& catalog, const std::string& name) {
   if (catalog.cluster() == nullptr) return error(Code::Precondition, "the cluster is not initialized");
   if (!model::is_dns_label(name) || name != model::fold_name(name))
     return error(Code::Invalid, "a peer name must be a DNS label of lower-case letters, digits and hyphens");
-  if (model::is_reserved_name(name) || name == "dc" || name == "peer")
+  if (model::is_reserved_name(name) || name == "dc" || name == "peer" || name == "port")
     return error(Code::Invalid, "the peer name {} is reserved for DNS; choose another name", name);
   if (model::same_name(name, catalog.cluster()->datacenter))
     return error(Code::Invalid, "{} is the name of this datacenter; choose another peer name", name);
@@ -25,15 +27,15 @@ Status check_new_peering(const model::Catalog& catalog, const std::string& name)
 
 Result<model::Peering> new_peering(Transaction& tx, const std::string& name) {
   MESH_TRY_STATUS(check_new_peering(tx.catalog(), name));
-  if (tx.random().size() != model::kCommandRandomBytes)
+  if (tx.entropy().size() != model::kCommandRandomBytes)
     return error(Code::Invalid, "the command has no random bytes");
   // The ID is public, so it shares no bytes with the key.
   Uuid::Raw id{};
-  std::ranges::copy(tx.random().substr(model::kCommandRandomBytes - id.size()), id.begin());
+  std::ranges::copy(tx.entropy().substr(model::kCommandRandomBytes - id.size()), id.begin());
   model::Peering peering;
   peering.name = name;
   peering.id = Uuid::from_random(id).to_string();
-  peering.tunnel_key = tx.random().substr(0, model::kCommandRandomBytes - id.size());
+  peering.tunnel_key = tx.entropy().substr(0, model::kCommandRandomBytes - id.size());
   return peering;
 }
 
@@ -131,7 +133,7 @@ Result<Applied> apply(Transaction& tx, const model::PeeringPutCommand& body) {
   if (!body.token_hash.empty()) {
     peering.token_hash = body.token_hash;
     peering.used_token_hash.clear();
-    peering.token_expires_at = tx.time() + body.token_life;
+    peering.token_expires_at = tx.time() + std::clamp(body.token_life, Duration{}, kLongestTokenLife);
   }
   return store_peering(tx, peering);
 }
@@ -171,6 +173,8 @@ Result<Applied> apply(Transaction& tx, const model::PeeringDeleteCommand& body) 
     tx.erase(model::kTablePeerings, peering.name);
     return Applied{true, body.id};
   }
+  // From here on, stale_since is the time of the deletion.
+  if (peering.status.state != PeeringState::Deleting) peering.status.stale_since.reset();
   set_peering_state(peering, PeeringState::Deleting, tx.time());
   peering.token_hash.clear();
   peering.token_expires_at.reset();

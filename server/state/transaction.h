@@ -32,7 +32,7 @@ class Transaction {
   [[nodiscard]] std::uint64_t index() const { return changes_.index; }
   [[nodiscard]] const std::vector<model::RowChange>& changes() const { return changes_.rows; }  // until the next write
   [[nodiscard]] WallTime time() const { return origin_.time; }
-  [[nodiscard]] ByteView random() const { return origin_.random; }
+  [[nodiscard]] ByteView entropy() const { return origin_.random; }
 
   // The next UUID drawn from the command's random bytes.
   [[nodiscard]] Uuid next_uuid();

@@ -85,6 +85,12 @@ TEST_CASE("a peering token works once, for one cluster, until it expires") {
   }
 }
 
+TEST_CASE("released servers never receive a peering command") {
+  EXPECT_EQ(make_command(model::PeeringPutCommand{}).level, 3);
+  EXPECT_EQ(make_command(model::PeerImportCommand{}).level, 3);
+  EXPECT_EQ(make_command(model::MeshGatewayPutCommand{}).level, 3);
+}
+
 TEST_CASE("aliases, clusters and root keys are unique") {
   Peered at;
   for (const char* alias : {"", "East", "a/b", "dc1", "service", "peer"})
