@@ -149,7 +149,7 @@
   READ(Policy, Rows, Get, "/v1/exported-services", exported_services, "", "Always empty: a mesh has no peers")         \
   READ(Policy, Rows, Get, "/v1/imported-services", imported_services, "", "Always empty: a mesh has no peers")         \
   READ(Policy, Rows, Get, "/v1/config/:kind", config_list, "filter",                                                   \
-      "Configuration entries of a kind: service-defaults, service-router, service-splitter, service-resolver, service-intentions, proxy-defaults, jwt-provider, ingress-gateway, api-gateway, http-route, tcp-route, inline-certificate, terminating-gateway, mesh") \
+      "Configuration entries of a kind: service-defaults, service-router, service-splitter, service-resolver, service-intentions, proxy-defaults, jwt-provider, ingress-gateway, api-gateway, http-route, tcp-route, inline-certificate, exported-services, sameness-group, terminating-gateway, mesh") \
   READ(Policy, Named, Get, "/v1/config/:kind/:name", config_show, "", "Returns a configuration entry")                 \
   ACT(Named, Put, "/v1/config", config_put, "cas dc",                                                                  \
       "Writes an entry; returns false if `cas` does not match. Dangling references and loops are rejected")            \

@@ -99,6 +99,7 @@ Status ConsulReader::read_rules() {
                                          "mesh",
                                          "inline-certificate",
                                          "file-system-certificate",
+                                         "sameness-group",
                                          "exported-services"};
   data_.entries.clear();
   bool has_intentions = false;

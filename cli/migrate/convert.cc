@@ -14,6 +14,7 @@
 #include "model/names.h"
 #include "model/policy/authorize.h"
 #include "model/policy/intention_check.h"
+#include "model/policy/rule_source.h"
 #include "model/policy/service_intentions.h"
 #include "net/crypto/crypto.h"
 #include "net/tls/identity.h"
@@ -147,33 +148,35 @@ void add_acl(const ConsulData& data, AclKind kind, const JsonValue& json, WallTi
 
 void add_intention(const std::string& source, const std::string& destination, Result<model::Intention> rule,
                    Converted& out) {
-  const std::string name = fmt::format("intention {} -> {}", source, destination);
+  const std::string name = fmt::format("intention {} -> {}", rule.ok() ? rule->source : source, destination);
   Status valid = rule.ok() ? model::check_rule(*rule) : rule.error();
   if (valid.ok() && model::is_node_source(source))
     valid = error(Code::Invalid, "in the mesh this source would mean a host");
+  if (valid.ok() && model::RuleSource::parse(source).is_qualified())
+    valid = error(Code::Invalid, "in the mesh this source would mean a peer's service");
   if (valid.ok()) valid = model::prepare_write(*rule, nullptr);
   if (!valid.ok()) return out.report(MigrationSeverity::Blocker, name, valid.error().message);
   if (rule->id.empty()) rule->id = derived_id(name);
   out.add({.intention = std::move(*rule)});
 }
 
-// Such a rule is omitted completely. Without the peer it would apply to the local service of the same name.
-bool report_peer(const std::string& peer, const std::string& source, const std::string& destination,
-                 Converted& out) {
-  if (peer.empty()) return false;
-  out.report(MigrationSeverity::Unsupported, fmt::format("intention {} -> {}", source, destination),
-             "its source is in the cluster peer " + peer);
-  return true;
+Result<model::Intention> convert_legacy_intention(const JsonValue& json) {
+  MESH_TRY(site, read_strictly<model::IntentionSource>(JsonValue(JsonMembers{
+                     {"Peer", json_at(json, "SourcePeer")}, {"SamenessGroup", json_at(json, "SourceSamenessGroup")}})));
+  MESH_TRY(rule, read_strictly<model::Intention>(
+                     json_without(json, {"DefaultAddr", "DefaultPort", "SourcePeer", "SourceSamenessGroup"})));
+  const model::RuleSource source{rule.source, site.peer, site.sameness_group};
+  MESH_TRY(qualified, source.text());
+  rule.source = std::move(qualified);
+  return rule;
 }
 
 void add_legacy_intention(JsonValue json, Converted& out) {
   const std::string source = string_at(json, "SourceName"), destination = string_at(json, "DestinationName");
-  if (report_peer(string_at(json, "SourcePeer"), source, destination, out)) return;
   for (const char* name : {"SourceNS", "DestinationNS", "SourcePartition", "DestinationPartition"})
     if (string_at(json, name) == "default" || string_at(json, name) == "*") json = json_without(json, {name});
   if (string_at(json, "SourceType") == "consul") json = json_without(json, {"SourceType"});
-  add_intention(source, destination,
-                read_strictly<model::Intention>(json_without(json, {"DefaultAddr", "DefaultPort"})), out);
+  add_intention(source, destination, convert_legacy_intention(json), out);
 }
 
 // Consul ranks `* -> default/*` above `web -> */*`. Without namespaces, their order would be reversed.
@@ -206,8 +209,7 @@ void add_service_intentions(const JsonValue& json, Converted& out) {
   const JsonValue entry = json_without(json, {"Sources"});
   const std::string destination = string_at(json, "Name");
   for (const JsonValue& source : json_at(json, "Sources").items())
-    if (!report_peer(string_at(source, "Peer"), string_at(source, "Name"), destination, out))
-      add_intention(string_at(source, "Name"), destination, convert_source(entry, source), out);
+    add_intention(string_at(source, "Name"), destination, convert_source(entry, source), out);
 }
 
 void add_config_entry(const JsonValue& json, Converted& out) {
@@ -233,6 +235,9 @@ void add_config_entry(const JsonValue& json, Converted& out) {
                                               .ignored = &ignored});
   for (const std::string& field : ignored)
     out.report(MigrationSeverity::Note, name, field + " has no effect");
+  if (kind == enum_text(model::ConfigKind::ExportedServices))
+    out.report(MigrationSeverity::Note, name,
+               "create the peerings again under the same names; their callers need intentions");
   if (entry.ok() && kind == "mesh") entry->name = kind;  // Consul omits its fixed name
   const std::string problem = entry.ok()
                                   ? fmt::format("{}", fmt::join(model::config_entry_faults(*entry), "; "))
@@ -251,7 +256,7 @@ void add_prepared_query(const JsonValue& json, Converted& out) {
   if (const std::string token = string_at(json, "Token"); !token.empty())
     query->token_hash = net::sha256(token);
   if (query->selection.failover != model::QueryFailover{})
-    out.report(MigrationSeverity::Note, name, "failover to other datacenters has no effect");
+    out.report(MigrationSeverity::Note, name, "it fails over once peerings with those names exist");
   out.add({.query = std::move(*query)});
 }
 

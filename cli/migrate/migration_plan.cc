@@ -74,6 +74,7 @@ bool same_item(MigrationItem wanted, const MigrationItem& present) {
 // Entries are written after those that they can refer to.
 int entry_order(const model::ConfigEntry& entry) {
   if (entry.kind == model::ConfigKind::ProxyDefaults) return 0;
+  if (entry.kind == model::ConfigKind::SamenessGroup) return 1;
   return 2 * static_cast<int>(entry.kind) + (entry.subsets.empty() ? 1 : 0);
 }
 
@@ -84,8 +85,7 @@ std::pair<int, int> write_order(const MigrationItem& item) {
   if (item.entry)
     return item.remove ? std::pair(9, -entry_order(*item.entry)) : std::pair(6, entry_order(*item.entry));
   if (item.query) return {item.remove ? 10 : 11, 0};
-  const int precedence =
-      static_cast<int>(model::intention_precedence(item.intention->source, item.intention->destination));
+  const int precedence = static_cast<int>(specificity(*item.intention));
   return item.remove ? std::pair(8, precedence) : std::pair(7, -precedence);
 }
 

@@ -20,6 +20,12 @@ bool is_of_discovery(const AclRule* rule) {
   return std::any_of(rules.begin(), rules.end(), [rule](const AclRule& one) { return &one == rule; });
 }
 
+bool depends_on_datacenter(const AclObject& object) {
+  const auto is_scoped = [](const auto& one) { return !one.datacenters.empty(); };
+  return is_scoped(object) || !object.nodes.empty() || std::ranges::any_of(object.services, is_scoped) ||
+         std::ranges::any_of(object.templated, is_scoped);
+}
+
 // For a shell.
 std::string in_quotes(std::string_view name) {
   std::string out = "'";
@@ -43,6 +49,22 @@ Rights::Rights(const Catalog& catalog, std::string_view accessor, WallTime now) 
   for (const AclLink& role : own->roles) add(catalog.acl_object(AclKind::Role, role.id));
   for (std::size_t i = 0, holders = sources_.size(); i < holders; ++i)
     for (const AclLink& policy : sources_[i]->policies) add(catalog.acl_object(AclKind::Policy, policy.id));
+}
+
+Rights Rights::in_datacenter(std::string_view peer) const {
+  Rights none;
+  none.all_ = false;
+  if (token() != nullptr && token()->local) return none;
+  Rights remote = *this;
+  for (AclObjectPtr& source : remote.sources_) {
+    if (!depends_on_datacenter(*source)) continue;
+    auto rules = rules_of(*source, peer);
+    if (!rules.ok()) return none;
+    auto scoped = std::make_shared<AclObject>(*source);
+    scoped->rules = std::move(*rules);
+    source = std::move(scoped);
+  }
+  return remote;
 }
 
 void Rights::add(AclObjectPtr source) {

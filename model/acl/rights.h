@@ -39,6 +39,10 @@ class Rights {
   // Of the token with this accessor; one that is gone or has expired has none at all.
   Rights(const Catalog& catalog, std::string_view accessor, WallTime now);
 
+  // The token's permissions for a request to this peer. `Datacenters` is compared with the peer's name
+  // instead of ours, and a local token has no permissions.
+  [[nodiscard]] Rights in_datacenter(std::string_view peer) const;
+
   // Denied: who lacks what, and the command that would grant it.
   [[nodiscard]] Status require(const Need& need);
   // For the rows of a list.

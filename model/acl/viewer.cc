@@ -1,6 +1,7 @@
 #include "model/acl/viewer.h"
 
 #include "model/policy/authorize.h"
+#include "model/policy/rule_source.h"
 
 namespace mesh::model {
 
@@ -12,6 +13,7 @@ Rights Viewer::rights(const Catalog& catalog, WallTime now) const {
 }
 
 Need to_read_endpoint(std::string_view name) {
+  name = RuleSource::parse(name).name;
   if (is_node_source(name)) return to_read(AclResource::Node, name.substr(kNodeSourcePrefix.size()));
   return to_read(AclResource::Service, name);
 }

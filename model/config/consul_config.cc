@@ -76,7 +76,7 @@ constexpr std::string_view kRestrictingKeys[] = {"addresses",
                                                  "verify_incoming_https"};
 constexpr int kMisspellingEditsMax = 2;
 
-constexpr std::string_view kOneDatacenter = "a mesh has one datacenter";
+constexpr std::string_view kByPeering = "connect datacenters with 'meshctl peer token' and 'meshctl peer join'";
 constexpr std::string_view kUntilConsent = "this host reads it as meshd 0.1.0 did: see docs/reference/consul-configuration.md";
 constexpr std::string_view kByInit =
     "create the first server with 'meshctl cluster init' and add more with 'meshctl token join --server'";
@@ -104,10 +104,12 @@ constexpr KeyPair kKeysWithoutEffect[] = {
     {"encrypt", kAlwaysSecure},
     {"performance", "a leader is replaced within a second"},
     {"ports.grpc", "there is no xDS server"},
-    {"retry_join_wan", kOneDatacenter},
+    {"peering", kByPeering},
+    {"primary_gateways", kByPeering},
+    {"retry_join_wan", kByPeering},
     {"retry_", "the agent repeats discovery whenever no known server responds"},
     {"server", kByInit},
-    {"start_join_wan", kOneDatacenter},
+    {"start_join_wan", kByPeering},
     {"telemetry", "/metrics is always enabled"},
     {"tls.defaults.tls_min_version", "set tls.min_version in meshd.yaml"},
     {"tls.internal_rpc.tls_min_version", "set tls.min_version in meshd.yaml"},

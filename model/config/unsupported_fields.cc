@@ -79,7 +79,7 @@ bool lists_field(std::span<const std::string_view> names, std::string_view name)
 
 std::string tenancy_error(const UnknownField& field) {
   if (lists_field(kPeerFields, field.name))
-    return "cluster peering is not supported; remove this field only if you mean the local service";
+    return "a peer or sameness group is not valid here; remove this field only if you mean the local service";
   if (field.text == "default" || (field.text == "*" && lists_field(kNamespaceFields, field.name))) return {};
   return "namespaces and admin partitions are not supported; the only valid value is \"default\"";
 }
@@ -109,6 +109,7 @@ bool is_inert_entry_field(const MessageTable& table, std::string_view name, std:
   if (table.name == "ProxyConfig" && name.starts_with("envoy_")) return !lists_field(kEnvoyOverrides, name);
   if (table.name == "ProxyConfig" && name == "bind_address") return text == "0.0.0.0";
   if (table.name == "UpstreamSettings" && same_spelling(name, "Protocol")) return true;
+  if (table.name == "ConfigEntry" && same_spelling(name, "Peering")) return true;  // always through gateways
   if (same_spelling(name, "Mode")) return text == "direct" || text == "transparent";
   if (same_spelling(name, "MutualTLSMode")) return text == "strict";
   return lists_field(kInertEntryFields, name);

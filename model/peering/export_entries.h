@@ -9,6 +9,7 @@ class Faults;
 struct ConfigEntry;
 
 inline constexpr std::string_view kExportedServicesName = "default";
+inline constexpr std::size_t kExportedServicesMax = 4096;
 
 #define MESH_SERVICE_CONSUMER_FIELDS(F)                    \
   F(1, std::string, peer, "Peer|PeerName", "", kOmitEmpty) \

@@ -24,6 +24,7 @@ class ExportPolicy {
 
   // An imported service is never exported. A wildcard does not include the service "consul".
   [[nodiscard]] bool exports(std::string_view service) const;
+  [[nodiscard]] bool is_sibling() const { return sibling_; }
   [[nodiscard]] bool exports_all_nodes() const { return sibling_; }
   [[nodiscard]] bool exports_all_services() const { return sibling_ || wildcard_; }
   [[nodiscard]] const std::set<std::string, NameLess>& listed_services() const { return services_; }

@@ -103,6 +103,10 @@ Result<std::vector<std::string>> entry_effects(const ConfigEntry& entry, const C
   if (entry.kind > ConfigKind::ServiceRouter) return lines;  // belongs to no service
   MESH_TRY(chain, RouteChain::of(after, fold_name(entry.name)));
   for (const RouteTarget& target : distinct_targets(*chain)) {
+    if (!target.datacenter.empty()) {
+      lines.push_back(fmt::format("routes to {}, if that peer exports it", target.text()));
+      continue;
+    }
     const ConfigEntry* resolver = after.config_entry(ConfigKind::ServiceResolver, target.service);
     const bool has_subset = resolver != nullptr && resolver->subsets.contains(target.subset);
     MESH_TRY(health, lookup.health(target.service,

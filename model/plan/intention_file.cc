@@ -69,8 +69,7 @@ std::vector<model::Intention> to_write(std::vector<model::Intention> file, const
     if (one.description.empty()) one.description = before->description;
     if (one.meta.empty()) one.meta = before->meta;
   }
-  const auto precedence = [](const model::Intention& one) { return model::intention_precedence(one.source, one.destination); };
-  std::stable_sort(file.begin(), file.end(), [&](const auto& a, const auto& b) { return precedence(a) > precedence(b); });
+  std::stable_sort(file.begin(), file.end(), [](const auto& a, const auto& b) { return specificity(a) > specificity(b); });
   return file;
 }
 

@@ -14,11 +14,17 @@
 // An audit is a denial that lets through. "*" -> "*" as an audit stands for the default: it takes the nodes in, too, whom the
 // default would deny, unless a denial of "*" is nearer. A grant (model/policy/grant.h) is asked before all intentions.
 //
+// A peer's caller ("peer/west/web") reaches only exported services. Rules that name the peer or one of its
+// sameness groups decide first. If none matches, a sibling's service is treated like the local service of
+// that name, and any other caller is denied.
+//
 // Immutable once built; any thread. Cost of a decision: at most four hash look-ups in a table of the rules, of grants as many
 // more while there are any.
 #pragma once
 
 #include <cstddef>
+#include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -28,6 +34,7 @@
 #include "base/text/json.h"
 #include "base/result.h"
 #include "base/time.h"
+#include "model/peering/exports.h"
 #include "model/policy/grant.h"
 #include "model/routing/http_match.h"
 #include "model/policy/intention.h"
@@ -40,8 +47,8 @@ class Catalog;
 inline constexpr std::string_view kNodeSourcePrefix = "node/";
 [[nodiscard]] std::string node_source(std::string_view node_name);
 [[nodiscard]] bool is_node_source(std::string_view source);
-// The wildcard that matches this source: "node/*" or "*".
-[[nodiscard]] std::string_view wildcard_for(std::string_view source);
+// The wildcard that matches this source: "*", "node/*", "peer/west/*" or "peer/west/node/*".
+[[nodiscard]] std::string wildcard_for(std::string_view source);
 
 // What the tokens of one request prove.
 class TokenFacts {
@@ -76,12 +83,15 @@ class IntentionRules {
  public:
   // No rules, default deny.
   IntentionRules() = default;
-  // grants: those in force.
+  // grants: those in force. sites: supplies peerings, exports and sameness groups; null: there are none.
   IntentionRules(const std::vector<const Intention*>& intentions, IntentionAction default_action,
-                 const std::vector<const Grant*>& grants = {});
+                 const std::vector<const Grant*>& grants = {}, const Catalog* sites = nullptr);
 
   // For a whole connection, or for one request on it. source and destination: a name, not "*".
   [[nodiscard]] Decision decide(std::string_view source, std::string_view destination, const HttpFacts* request = nullptr) const;
+
+  // False if the source belongs to a peer that is not trusted, or to which the destination is not exported.
+  [[nodiscard]] bool exports_to(std::string_view source, std::string_view destination) const;
 
   [[nodiscard]] std::size_t size() const { return rules_.size(); }
   [[nodiscard]] IntentionAction default_action() const { return default_action_; }
@@ -100,15 +110,20 @@ class IntentionRules {
     std::vector<CompiledPermission> permissions{};
     std::optional<JwtRequirement> jwt{};
   };
-  using Table = std::unordered_map<std::string, Rule>;  // by folded source, NUL, folded destination
+  using SharedRule = std::shared_ptr<const Rule>;  // the members of a sameness group share one
+  using Table = std::unordered_map<std::string, SharedRule>;  // by folded source, NUL, folded destination
   [[nodiscard]] static const Rule* match(const Table& table, std::string_view source, std::string_view destination);
   [[nodiscard]] const Rule* audit_of_nodes(std::string_view destination) const;
-  [[nodiscard]] static std::vector<CompiledPermission> compile(const Intention& intention);
-  [[nodiscard]] Decision by_rule(const Rule& rule, const HttpFacts* request) const;
-  [[nodiscard]] Decision by_permissions(const Rule& rule, const HttpFacts& request) const;
+  [[nodiscard]] static SharedRule compile(const Intention& intention);
+  [[nodiscard]] static Decision by_rule(const Rule& rule, const HttpFacts* request, IntentionAction fallback);
+  [[nodiscard]] static Decision by_permissions(const Rule& rule, const HttpFacts& request, IntentionAction fallback);
+  [[nodiscard]] Decision decide_remote(std::string_view source, std::string_view destination,
+                                       const HttpFacts* request) const;
+  void add_sites(const Catalog& sites, std::vector<const Intention*> group_rules);
 
   Table rules_;
   Table grants_;
+  std::map<std::string, ExportPolicy, NameLess> exports_;  // by peer
   IntentionAction default_action_ = IntentionAction::Deny;
   WallTime until_ = WallTime::max();
 };

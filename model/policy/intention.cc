@@ -1,5 +1,7 @@
 #include "model/policy/intention.h"
 
+#include "model/policy/rule_source.h"
+
 namespace mesh::model {
 
 MESH_ENUM_TABLE(IntentionAction, MESH_INTENTION_ACTION_VALUES)
@@ -10,9 +12,19 @@ MESH_MESSAGE_TABLE(Permission, MESH_PERMISSION_FIELDS)
 MESH_MESSAGE_TABLE(Intention, MESH_INTENTION_FIELDS)
 
 std::uint32_t intention_precedence(std::string_view source, std::string_view destination) {
-  const bool exact = source != kAnyService && source != kAnyNode;
+  const std::string_view name = RuleSource::parse(source).name;
+  const bool exact = name != kAnyService && name != kAnyNode;
   if (destination != kAnyService) return exact ? 9 : 8;
   return exact ? 6 : 5;
+}
+
+std::uint32_t specificity(const Intention& intention) {
+  // A peer's rule overrides every local rule for a sibling's callers. Only restrictions need to come first.
+  constexpr std::uint32_t kAboveLocal = 100;
+  const RuleSource source = RuleSource::parse(intention.source);
+  const bool restricts = intention.action == IntentionAction::Deny || !intention.permissions.empty() || intention.jwt;
+  return 2 * intention_precedence(intention.source, intention.destination) +
+         (source.sameness_group.empty() ? 1U : 0U) + (source.is_qualified() && restricts ? kAboveLocal : 0U);
 }
 
 bool denies_everything(const Intention& intention) {

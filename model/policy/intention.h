@@ -92,6 +92,9 @@ inline constexpr std::size_t kHttpTestsMax = 32;    // of headers and parameters
 // Consul's order: exact to exact 9, any to exact 8, exact to any 6, any to any 5.
 [[nodiscard]] std::uint32_t intention_precedence(std::string_view source, std::string_view destination);
 
+// Orders writes so that an exception is stored before the rule that it overrides: highest first.
+[[nodiscard]] std::uint32_t specificity(const Intention& intention);
+
 [[nodiscard]] bool denies_everything(const Intention& intention);
 
 // Release 0.1 stored rules for node/* but never matched them. Such a rule has no `all_nodes`. Unless it

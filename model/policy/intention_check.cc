@@ -1,6 +1,7 @@
 #include "model/policy/intention_check.h"
 
 #include "model/policy/authorize.h"
+#include "model/policy/rule_source.h"
 #include "model/routing/http_match.h"
 #include "model/names.h"
 
@@ -53,7 +54,10 @@ Status check_rule(const Intention& intention) {
 }
 
 Status check_can_match(std::string_view source, std::string_view destination) {
-  const std::string_view name = source.substr(is_node_source(source) ? kNodeSourcePrefix.size() : 0);
+  const RuleSource parsed = RuleSource::parse(source);
+  if (!parsed.sameness_group.empty() && is_node_source(parsed.name))
+    return error(Code::Invalid, "a sameness group matches only services; write a peer's node as peer/PEER/node/NAME");
+  const std::string_view name = parsed.name.substr(is_node_source(parsed.name) ? kNodeSourcePrefix.size() : 0);
   if (name != kAnyService) MESH_TRY_STATUS(check_rule_name("source", source, name));
   return destination == kAnyService ? Status() : check_rule_name("destination", destination, destination);
 }

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "model/policy/intention_check.h"
+#include "model/policy/rule_source.h"
 
 namespace mesh::model {
 
@@ -20,8 +21,10 @@ Result<Intention> intention_of(const ServiceIntentions& entry, const IntentionSo
     return error(Code::Invalid, "{}: the type must be consul, not {}", pair, source.type);
   if (source.audit && source.action == IntentionAction::Deny)
     return error(Code::Invalid, "{}: Audit lets traffic through, which contradicts Action deny; remove one", pair);
+  const RuleSource caller{source.name, source.peer, source.sameness_group};
+  MESH_TRY(qualified, caller.text().context("{}", pair));
   Intention out;
-  out.source = source.name;
+  out.source = std::move(qualified);
   out.destination = entry.name;
   out.description = source.description;
   out.permissions = source.permissions;
@@ -55,7 +58,10 @@ ServiceIntentions service_intentions_of(const std::vector<const Intention*>& rul
   out.jwt = shared_jwt(rules);
   for (const Intention* rule : rules) {
     IntentionSource& source = out.sources.emplace_back();
-    source.name = rule->source;
+    const RuleSource caller = RuleSource::parse(rule->source);
+    source.name = caller.name;
+    source.peer = caller.peer;
+    source.sameness_group = caller.sameness_group;
     if (rule->permissions.empty()) source.action = rule->action;
     source.permissions = rule->permissions;
     source.description = rule->description;

@@ -27,7 +27,9 @@ inline constexpr std::string_view kServiceIntentions = "service-intentions";
   F(9, std::string, legacy_id, "LegacyID", "Consul prints these four; not kept", kOutput | kOmitEmpty)       \
   F(10, MapOf<std::string>, legacy_meta, "LegacyMeta", "", kOutput | kOmitEmpty)                             \
   F(11, std::string, legacy_create_time, "LegacyCreateTime", "", kOutput | kOmitEmpty)                       \
-  F(12, std::string, legacy_update_time, "LegacyUpdateTime", "", kOutput | kOmitEmpty)
+  F(12, std::string, legacy_update_time, "LegacyUpdateTime", "", kOutput | kOmitEmpty)                       \
+  F(13, std::string, peer, "Peer", "the caller's cluster; empty: this one", kOmitEmpty)                      \
+  F(14, std::string, sameness_group, "SamenessGroup", "instead of Peer", kOmitEmpty)
 struct IntentionSource {
   MESH_MESSAGE(IntentionSource, MESH_INTENTION_SOURCE_FIELDS)
 };

@@ -51,8 +51,6 @@ namespace {
 constexpr std::pair<std::string_view, std::string_view> kOtherKinds[] = {
     {"service-intentions", "manage intentions with /v1/connect/intentions or meshctl intentions"},
     {"file-system-certificate", "list the files on the gateway host, under `certificates:` in `ingress:`"},
-    {"exported-services", "a mesh has one datacenter, and peering is not supported"},
-    {"sameness-group", "a mesh has one datacenter, and peering is not supported"},
 };
 
 constexpr double kPercent = 100;
@@ -89,11 +87,14 @@ void fields_of_other_kinds(const ConfigEntry& entry, Faults& faults) {
       {"Parents", entry.kind == ConfigKind::TcpRoute ? entry.kind : ConfigKind::HttpRoute, !entry.parents.empty()},
       {"Hostnames", ConfigKind::HttpRoute, !entry.hostnames.empty()},
       {"Rules", ConfigKind::HttpRoute, !entry.rules.empty()},
-      {"Services", entry.kind == ConfigKind::TerminatingGateway ? entry.kind : ConfigKind::TcpRoute, !entry.services.empty()},
+      {"Services", entry.kind == ConfigKind::TerminatingGateway || entry.kind == ConfigKind::ExportedServices ? entry.kind : ConfigKind::TcpRoute, !entry.services.empty()},
       {"TransparentProxy", ConfigKind::Mesh, entry.transparent_proxy != TransparentProxy{}},
       {"HTTP", ConfigKind::Mesh, entry.http != MeshHttp{}},
       {"AllowEnablingPermissiveMutualTLS", ConfigKind::Mesh, entry.allow_permissive},
       {"ValidateClusters", ConfigKind::Mesh, entry.validate_clusters},
+      {"Members", ConfigKind::SamenessGroup, !entry.members.empty()},
+      {"IncludeLocal", ConfigKind::SamenessGroup, entry.include_local},
+      {"DefaultForFailover", ConfigKind::SamenessGroup, entry.default_for_failover},
       {"Certificate", ConfigKind::InlineCertificate, !entry.certificate.empty()},
       {"PrivateKey", ConfigKind::InlineCertificate, !entry.private_key.empty() || !entry.sealed_key.empty()},
   };
@@ -280,7 +281,7 @@ void upstreams_faults(const UpstreamConfig& config, Faults& faults) {
     const UpstreamSettings& one = config.overrides[i];
     const std::string at = fmt::format("UpstreamConfig.Overrides[{}]", i);
     faults.name(at + ".Name", one.name);
-    if (!names.insert(fold_name(one.name)).second) faults.add("{}: duplicate override for {}", at, one.name.substr(0, 64));
+    if (!names.insert(fold_name(ServiceKey{one.peer, one.name}.text())).second) faults.add("{}: duplicate override for {}", at, one.name.substr(0, 64));
     upstream_faults(at, one, faults);
   }
 }
@@ -304,8 +305,8 @@ void resolver_faults(const ConfigEntry& entry, Faults& faults) {
     service_faults(at, failover.service, failover.service_subset, faults);
     faults.at_most(at, failover.targets.size() + failover.datacenters.size(), kFailoverTargetsMax);
     for (const ServiceTarget& target : failover.targets) service_faults(at + ".Targets", target.service, target.service_subset, faults);
-    const bool one = !failover.service.empty() || !failover.service_subset.empty() || !failover.datacenters.empty();
-    if (one == !failover.targets.empty()) faults.add("{} needs either Targets, or one or more of Service, ServiceSubset and Datacenters", at);
+    const bool one = !failover.service.empty() || !failover.service_subset.empty() || !failover.datacenters.empty() || !failover.sameness_group.empty();
+    if (one == !failover.targets.empty()) faults.add("{} needs either Targets, or one or more of Service, ServiceSubset and Datacenters or SamenessGroup", at);
   }
   timeout_faults("RequestTimeout", entry.request_timeout, faults);
   balancer_faults(entry.load_balancer, faults);
@@ -399,6 +400,7 @@ std::vector<std::string> config_entry_faults(const ConfigEntry& entry) {
   if (entry.kind == ConfigKind::JwtProvider) jwt_provider_faults(entry, faults);
   gateway_entry_faults(entry, faults);
   mesh_entry_faults(entry, faults);
+  peer_field_faults(entry, faults);
   return faults.take();
 }
 
@@ -439,8 +441,9 @@ bool answers_itself(const RouteDestination& destination) { return destination.re
 
 UpstreamSettings upstream_settings(const UpstreamConfig& config, std::string_view service) {
   UpstreamSettings out = config.defaults;
+  const ServiceKey key = ServiceKey::parse(service);
   for (const UpstreamSettings& one : config.overrides) {
-    if (!same_name(one.name, service)) continue;
+    if (!same_name(one.name, key.name) || !same_name(one.peer, key.peer)) continue;
     if (one.limits) out.limits = one.limits;
     if (one.passive_health_check) out.passive_health_check = one.passive_health_check;
   }

@@ -13,6 +13,7 @@
 //   inline-certificate    a certificate for api-gateway listeners (model/routing/inline_certificate.h)
 //   terminating-gateway   routes to instances without an agent (model/routing/terminating_gateway.h)
 //   mesh                  settings for all services (model/routing/mesh_entry.h)
+//   exported-services, sameness-group   what peers may use, and named lists of peers (model/peering/exports.h)
 //
 // The first four are applied in this order; connections that are no HTTP know the resolver only. model/routing/route_chain.h reads them.
 // Plain values; any thread.
@@ -171,7 +172,9 @@ struct ServiceSubset {
 #define MESH_SERVICE_TARGET_FIELDS(F)                                                                        \
   F(1, std::string, service, "Service", "empty: this one", kOmitEmpty)                                       \
   F(2, std::string, service_subset, "ServiceSubset", "empty: its default one", kOmitEmpty)                   \
-  F(3, std::string, datacenter, "Datacenter", "empty: the own one; others cannot be joined yet", kOmitEmpty)
+  F(3, std::string, datacenter, "Datacenter", "a peer's name, or this datacenter's", kOmitEmpty)             \
+  F(4, std::string, peer, "Peer", "instead of Datacenter", kOmitEmpty)                                       \
+  F(5, std::string, sameness_group, "SamenessGroup", "Redirect only: its members in order", kOmitEmpty)
 struct ServiceTarget {
   MESH_MESSAGE(ServiceTarget, MESH_SERVICE_TARGET_FIELDS)
 };
@@ -180,8 +183,9 @@ struct ServiceTarget {
 #define MESH_SERVICE_FAILOVER_FIELDS(F)                                                                      \
   F(1, std::string, service, "Service", "", kOmitEmpty)                                                      \
   F(2, std::string, service_subset, "ServiceSubset", "", kOmitEmpty)                                         \
-  F(3, ListOf<std::string>, datacenters, "Datacenters", "others than the own one cannot be joined yet", kOmitEmpty) \
-  F(4, ListOf<ServiceTarget>, targets, "Targets", "in the order in which they are used", kOmitEmpty)
+  F(3, ListOf<std::string>, datacenters, "Datacenters", "peers, in the order in which they are used", kOmitEmpty) \
+  F(4, ListOf<ServiceTarget>, targets, "Targets", "in the order in which they are used", kOmitEmpty)         \
+  F(5, std::string, sameness_group, "SamenessGroup", "instead of Datacenters", kOmitEmpty)
 struct ServiceFailover {
   MESH_MESSAGE(ServiceFailover, MESH_SERVICE_FAILOVER_FIELDS)
 };
@@ -266,7 +270,8 @@ struct PassiveHealthCheck {
 #define MESH_UPSTREAM_SETTINGS_FIELDS(F)                                                                     \
   F(1, std::string, name, "Name", "of the service that is called; none in Defaults", kOmitEmpty)             \
   F(2, std::optional<UpstreamLimits>, limits, "Limits", "", kOmitEmpty)                                      \
-  F(3, std::optional<PassiveHealthCheck>, passive_health_check, "PassiveHealthCheck", "", kOmitEmpty)
+  F(3, std::optional<PassiveHealthCheck>, passive_health_check, "PassiveHealthCheck", "", kOmitEmpty)        \
+  F(4, std::string, peer, "Peer", "the peer that exports the service", kOmitEmpty)
 struct UpstreamSettings {
   MESH_MESSAGE(UpstreamSettings, MESH_UPSTREAM_SETTINGS_FIELDS)
 };
@@ -328,7 +333,10 @@ struct ProxyConfig {
   F(123, bool, validate_clusters, "ValidateClusters", "no effect", kOmitEmpty)                               \
   F(124, std::string, certificate, "Certificate", "inline-certificate only: PEM chain", kOmitEmpty)          \
   F(125, std::string, private_key, "PrivateKey", "PEM; never stored or returned", kOmitEmpty)                \
-  F(126, Bytes, sealed_key, "SealedKey", "PrivateKey, encrypted with the servers' ca.key", kBytes | kHidden)
+  F(126, Bytes, sealed_key, "SealedKey", "PrivateKey, encrypted with the servers' ca.key", kBytes | kHidden) \
+  F(127, ListOf<SamenessMember>, members, "Members", "sameness-group only, in failover order", kOmitEmpty)   \
+  F(128, bool, include_local, "IncludeLocal", "this cluster is the first member", kOmitEmpty)                \
+  F(129, bool, default_for_failover, "DefaultForFailover", "for services without a Failover", kOmitEmpty)
 struct ConfigEntry {
   MESH_MESSAGE(ConfigEntry, MESH_CONFIG_ENTRY_FIELDS)
 };
@@ -396,6 +404,7 @@ void keep_canary_status(const ConfigEntry& before, ConfigEntry& next);
 // Whether a route with it answers by itself: no instance is asked.
 [[nodiscard]] bool answers_itself(const RouteDestination& destination);
 
+// `service` is the text of a ServiceKey.
 // What the entry says of calls to a service: its override, and Defaults for what that leaves open. Nothing set: a message without both.
 [[nodiscard]] UpstreamSettings upstream_settings(const UpstreamConfig& config, std::string_view service);
 

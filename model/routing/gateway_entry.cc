@@ -121,7 +121,8 @@ void rule_faults(const std::string& at, const GatewayRule& rule, Faults& faults)
   filter_faults(at, rule.filters, rule.response_filters, faults);
   for (const GatewayBackend& backend : rule.services) {
     faults.name(at + ".Services.Name", backend.name);
-    if (backend != GatewayBackend{backend.name, backend.weight, backend.filters, backend.response_filters})
+    if (!backend.consumers.empty()) faults.add("{}.Services.Consumers is valid only in exported-services", at);
+    else if (backend != GatewayBackend{backend.name, backend.weight, backend.filters, backend.response_filters})
       faults.add("{}.Services: TLS and Host settings are valid only in a terminating-gateway", at);
     filter_faults(at + ".Services", backend.filters, backend.response_filters, faults);
   }

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "base/schema/message.h"
+#include "model/peering/export_entries.h"
 #include "model/routing/header_changes.h"
 #include "model/policy/intention.h"
 #include "model/routing/mesh_entry.h"
@@ -124,7 +125,8 @@ struct ResponseFilters {
   F(21, std::string, cert_file, "CertFile", "client certificate", kOmitEmpty)                                \
   F(22, std::string, key_file, "KeyFile", "client key", kOmitEmpty)                                          \
   F(23, std::string, sni, "SNI", "server name; default: the instance's address", kOmitEmpty)                 \
-  F(24, bool, keep_host, "DisableAutoHostRewrite", "forward the caller's Host header", kOmitEmpty)
+  F(24, bool, keep_host, "DisableAutoHostRewrite", "forward the caller's Host header", kOmitEmpty)           \
+  F(40, ListOf<ServiceConsumer>, consumers, "Consumers", "exported-services only", kOmitEmpty)
 struct GatewayBackend {
   MESH_MESSAGE(GatewayBackend, MESH_GATEWAY_BACKEND_FIELDS)
 };

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <functional>
 
+#include "model/peering/exports.h"
 #include "model/routing/gateway.h"
 #include "model/names.h"
 
@@ -35,17 +36,11 @@ class Walk {
 
   // The instances that stand for this target, and those that stand in for them.
   Result<std::vector<RouteTarget>> resolve(RouteTarget target) const {
-    MESH_TRY(first, follow(std::move(target)));
-    std::vector<RouteTarget> out = {first};
-    const auto resolver = first.datacenter.empty() ? entry(ConfigKind::ServiceResolver, first.service) : nullptr;
-    if (resolver == nullptr) return out;
-    auto failover = resolver->failover.find(first.subset);
-    if (failover == resolver->failover.end()) failover = resolver->failover.find(std::string(kAnyService));
-    if (failover == resolver->failover.end()) return out;
-    for (const ServiceTarget& next : targets_of(failover->second)) {
-      MESH_TRY(stand_in, follow(moved(first, next)));
-      if (std::find(out.begin(), out.end(), stand_in) == out.end()) out.push_back(std::move(stand_in));
-    }
+    std::vector<RouteTarget> out;
+    MESH_TRY_STATUS(add_target(std::move(target), out));
+    const RouteTarget first = out.front();
+    MESH_TRY(failover, failover_of(first));
+    for (const ServiceTarget& next : failover) MESH_TRY_STATUS(add_target(moved(first, next), out));
     return out;
   }
 
@@ -99,7 +94,51 @@ class Walk {
     return {};
   }
 
-  static std::vector<ServiceTarget> targets_of(const ServiceFailover& failover) {
+  // Appends the target after redirects. A redirect to a sameness group appends one target per member.
+  Status add_target(RouteTarget start, std::vector<RouteTarget>& out, std::size_t steps = 0) const {
+    if (steps > kStepsMax) return error(Code::Invalid, "the redirects of {} lead in a circle", start.text());
+    MESH_TRY(target, follow(std::move(start)));
+    const auto add = [&out](const RouteTarget& one) {
+      if (std::find(out.begin(), out.end(), one) == out.end()) out.push_back(one);
+    };
+    const auto resolver = target.datacenter.empty() ? entry(ConfigKind::ServiceResolver, target.service) : nullptr;
+    if (resolver == nullptr || resolver->redirect.sameness_group.empty()) {
+      add(target);
+      return {};
+    }
+    const ServiceTarget& to = resolver->redirect;
+    MESH_TRY(members, member_targets(to.sameness_group, to.service, to.service_subset));
+    for (const ServiceTarget& member : members) {
+      RouteTarget next = moved(target, member);
+      if (next == target) add(next);
+      else MESH_TRY_STATUS(add_target(std::move(next), out, steps + 1));
+    }
+    return {};
+  }
+
+  Result<std::vector<ServiceTarget>> member_targets(const std::string& group, const std::string& service,
+                                                    const std::string& subset) const {
+    std::vector<ServiceTarget> out;
+    for (std::string& peer : sameness_members(catalog_, group)) out.push_back({service, subset, {}, std::move(peer)});
+    if (out.empty()) return error(Code::Invalid, "there is no sameness-group {}", group);
+    return out;
+  }
+
+  Result<std::vector<ServiceTarget>> failover_of(const RouteTarget& target) const {
+    if (!target.datacenter.empty()) return std::vector<ServiceTarget>();
+    if (const auto resolver = entry(ConfigKind::ServiceResolver, target.service)) {
+      if (!resolver->redirect.sameness_group.empty()) return std::vector<ServiceTarget>();
+      auto failover = resolver->failover.find(target.subset);
+      if (failover == resolver->failover.end()) failover = resolver->failover.find(std::string(kAnyService));
+      if (failover != resolver->failover.end()) return targets_of(failover->second);
+    }
+    if (default_group_ == nullptr) return std::vector<ServiceTarget>();
+    return member_targets(default_group_->name, {}, {});
+  }
+
+  Result<std::vector<ServiceTarget>> targets_of(const ServiceFailover& failover) const {
+    if (!failover.sameness_group.empty())
+      return member_targets(failover.sameness_group, failover.service, failover.service_subset);
     if (!failover.targets.empty()) return failover.targets;
     std::vector<ServiceTarget> out;
     for (const std::string& datacenter : failover.datacenters) out.push_back({failover.service, failover.service_subset, datacenter});
@@ -111,6 +150,7 @@ class Walk {
   [[nodiscard]] RouteTarget moved(const RouteTarget& from, const ServiceTarget& to) const {
     RouteTarget out = from;
     if (!to.service.empty() && fold_name(to.service) != from.service) out = {fold_name(to.service), {}, from.datacenter};
+    if (!to.peer.empty()) out = {out.service, {}, fold_name(to.peer)};  // a peer defines its own subsets
     if (!to.service_subset.empty()) out.subset = to.service_subset;
     if (!to.datacenter.empty()) out.datacenter = same_name(to.datacenter, datacenter_) ? std::string() : to.datacenter;
     return out;
@@ -123,6 +163,7 @@ class Walk {
       const auto resolver = target.datacenter.empty() ? entry(ConfigKind::ServiceResolver, target.service) : nullptr;
       if (resolver == nullptr && !target.subset.empty() && target.datacenter.empty()) return error(Code::Invalid, "{} has no subsets, so no {}", target.service, target.subset);
       if (resolver == nullptr) return target;
+      if (!resolver->redirect.sameness_group.empty()) return checked(std::move(target), *resolver);
       RouteTarget next = moved(target, resolver->redirect);
       if (next.subset.empty() && next.service == target.service) next.subset = resolver->default_subset;
       if (next == target) return checked(std::move(target), *resolver);
@@ -138,6 +179,7 @@ class Walk {
 
   const Catalog& catalog_;
   const std::string datacenter_;
+  const ConfigEntry* const default_group_ = default_failover_group(catalog_);
 };
 
 // What a route says of retries and time; null: nothing.
@@ -235,7 +277,7 @@ Result<std::size_t> ingress_gateway_shares(const Walk& walk, const ConfigEntry& 
 
 std::string RouteTarget::text() const {
   std::string out = subset.empty() ? service : subset + '.' + service;
-  return datacenter.empty() ? out : out + " in " + datacenter;
+  return datacenter.empty() ? out : ServiceKey{fold_name(datacenter), out}.text();
 }
 
 Result<std::string> RouteWay::rewritten(std::string_view path) const {
@@ -258,8 +300,7 @@ void change(std::vector<std::pair<std::string, std::string>>& headers, const Hea
 
 void RouteChain::collect_services(std::set<std::string>& services) const {
   const auto add = [&services](const std::vector<RouteTarget>& list) {
-    for (const RouteTarget& target : list)
-      if (target.datacenter.empty()) services.insert(target.service);
+    for (const RouteTarget& target : list) services.insert(target.key().text());
   };
   add(opaque_);
   for (const Rule& rule : rules_) {
@@ -282,10 +323,12 @@ RouteChain::RouteChain(std::vector<Rule> rules, std::vector<HashPolicy> sticky_b
 }
 
 Result<std::shared_ptr<const RouteChain>> RouteChain::compile(const Catalog& catalog, std::string_view name) {
+  if (is_peer_key(name)) return std::shared_ptr<const RouteChain>();
   const std::string service = fold_name(name);
   const Walk walk(catalog);
   const auto router = walk.entry(ConfigKind::ServiceRouter, service);
-  if (router == nullptr && walk.entry(ConfigKind::ServiceSplitter, service) == nullptr && walk.entry(ConfigKind::ServiceResolver, service) == nullptr)
+  if (router == nullptr && walk.entry(ConfigKind::ServiceSplitter, service) == nullptr && walk.entry(ConfigKind::ServiceResolver, service) == nullptr &&
+      default_failover_group(catalog) == nullptr)
     return std::shared_ptr<const RouteChain>();
   MESH_TRY(opaque, walk.resolve(RouteTarget{service}));
   std::vector<Rule> rules;
@@ -305,7 +348,8 @@ Result<std::shared_ptr<const RouteChain>> RouteChain::compile(const Catalog& cat
 
 Result<std::shared_ptr<const RouteChain>> RouteChain::of(const Catalog& catalog, std::string_view service) {
   if (auto compiled = compile(catalog, service); !compiled.ok() || *compiled) return compiled;
-  const auto way = std::make_shared<const RouteWay>(RouteWay{{{fold_name(service)}}, {}});
+  const ServiceKey key = ServiceKey::parse(fold_name(service));
+  const auto way = std::make_shared<const RouteWay>(RouteWay{{RouteTarget{key.name, {}, key.peer}}, {}});
   auto chain = std::make_shared<RouteChain>(std::vector{Rule{nullptr, std::make_shared<const ServiceRoute>(), {{kDraws, way}}}});
   chain->opaque_ = way->targets;
   return std::shared_ptr<const RouteChain>(std::move(chain));
@@ -379,6 +423,9 @@ Status check_chains(const Catalog& catalog) {
   for (const ConfigEntry* entry : catalog.config_entries()) {
     const std::string service = fold_name(entry->name);
     parts.clear();
+    if (entry->default_for_failover && entry != default_failover_group(catalog))
+      return error(Code::Invalid, "the sameness groups {} and {} both set DefaultForFailover; only one can",
+                   default_failover_group(catalog)->name, entry->name);
     if (entry->kind == ConfigKind::ServiceResolver) {
       const auto targets = walk.resolve(RouteTarget{service});
       if (!targets.ok()) return Error(targets.error()).context("the resolver of {}", entry->name);
@@ -404,6 +451,11 @@ Status check_chains(const Catalog& catalog) {
 }
 
 Protocol default_protocol(const Catalog& catalog, std::string_view service) {
+  if (is_peer_key(service)) {
+    const ServiceKey key = ServiceKey::parse(service);
+    const Catalog* imported = catalog.imported(key.peer);
+    return imported == nullptr ? Protocol::Tcp : default_protocol(*imported, key.name);
+  }
   const ConfigEntry* own = catalog.config_entry(ConfigKind::ServiceDefaults, service);
   if (own != nullptr && own->protocol) return *own->protocol;
   const ConfigEntry* all = catalog.config_entry(ConfigKind::ProxyDefaults, kProxyDefaultsName);

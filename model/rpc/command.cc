@@ -1,5 +1,7 @@
 #include "model/rpc/command.h"
 
+#include "model/policy/rule_source.h"
+
 #include <algorithm>
 #include <utility>
 
@@ -89,6 +91,9 @@ Status status_of(const CommandResult& result) {
 // in the same moment.
 std::uint32_t level_of(const Command& command) {
   if (command.config_put && has_jwks_cluster(command.config_put->entry)) return 3;
+  if (command.config_put && has_peer_fields(command.config_put->entry)) return 3;
+  if (command.query_put && has_peer_fields(command.query_put->query)) return 3;
+  if (command.intention_upsert && RuleSource::parse(command.intention_upsert->intention.source).is_qualified()) return 3;
   switch (command.kind) {
     case CommandKind::SessionCreate:
     case CommandKind::SessionEnd:

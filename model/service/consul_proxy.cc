@@ -101,7 +101,11 @@ JsonValue parsed_or_null(std::string_view text) {
 
 void retain_proxy_json(const JsonValue& service, ServiceDefinition& definition) {
   definition.proxy.json = object_text(canonical_proxy(member_spelled(service, "Proxy")));
+  // The definition is saved to disk, where a downgraded agent may read it.
+  for (Upstream& one : definition.upstreams) one.datacenter = stored_datacenter(one.datacenter, one.peer);
   if (!definition.connect.sidecar) return;
+  for (ProxyUpstream& one : definition.connect.sidecar->proxy.upstreams)
+    one.datacenter = stored_datacenter(one.datacenter, one.peer);
   const JsonValue& sidecar = member_spelled(member_spelled(service, "Connect"), "SidecarService");
   definition.connect.sidecar->json = object_text(sidecar);
   definition.connect.sidecar->proxy.json = object_text(canonical_proxy(member_spelled(sidecar, "Proxy")));

@@ -8,6 +8,7 @@
 
 namespace mesh::model {
 
+MESH_MESSAGE_TABLE(QueryTarget, MESH_QUERY_TARGET_FIELDS)
 MESH_MESSAGE_TABLE(QueryFailover, MESH_QUERY_FAILOVER_FIELDS)
 MESH_MESSAGE_TABLE(ServiceQuery, MESH_SERVICE_QUERY_FIELDS)
 MESH_MESSAGE_TABLE(QueryTemplate, MESH_QUERY_TEMPLATE_FIELDS)
@@ -42,7 +43,31 @@ struct QueryVariables {
   }
 };
 
+Status check_query_sites(const PreparedQuery& query) {
+  const ServiceQuery& selection = query.selection;
+  const QueryFailover& failover = selection.failover;
+  if (!failover.targets.empty() && (failover.nearest != 0 || !failover.datacenters.empty()))
+    return error(Code::Invalid, "Targets cannot be populated with NearestN or Datacenters");
+  if (!selection.sameness_group.empty() && (!selection.peer.empty() || failover != QueryFailover{}))
+    return error(Code::Invalid, "Service.SamenessGroup cannot be combined with Peer or Failover");
+  std::vector<std::string_view> names{selection.peer, selection.sameness_group};
+  for (const QueryTarget& target : failover.targets) {
+    if (target.peer.empty() == target.datacenter.empty())
+      return error(Code::Invalid, "Service.Failover.Targets: specify exactly one of Peer and Datacenter");
+    names.emplace_back(target.peer);
+  }
+  for (const std::string_view name : names)
+    if (!name.empty() && !is_dns_label(name) && !query.is_template())
+      return error(Code::Invalid, "\"{}\" is not a valid Peer or SamenessGroup; use letters, digits and hyphens", name);
+  return {};
+}
+
 }  // namespace
+
+bool has_peer_fields(const PreparedQuery& query) {
+  const ServiceQuery& selection = query.selection;
+  return !selection.peer.empty() || !selection.sameness_group.empty() || !selection.failover.targets.empty();
+}
 
 Status check_query(const PreparedQuery& query) {
   if (encode(query).size() > kQueryBytesMax) return error(Code::Invalid, "the query exceeds {} bytes", kQueryBytesMax);
@@ -52,7 +77,7 @@ Status check_query(const PreparedQuery& query) {
   if (!query.dns.ttl.empty() && parse_duration(query.dns.ttl).value_or(Duration(-1)) < Duration{})
     return error(Code::Invalid, "DNS.TTL: \"{}\" is not a duration such as 10s", query.dns.ttl);
   MESH_TRY_STATUS(render_query(query, query.name));
-  return {};
+  return check_query_sites(query);
 }
 
 Result<PreparedQuery> render_query(const PreparedQuery& query, std::string_view name) {
@@ -64,7 +89,8 @@ Result<PreparedQuery> render_query(const PreparedQuery& query, std::string_view 
     variables.groups = regex.groups_in(name);
   }
   ServiceQuery& selection = out.selection;
-  std::vector<std::string*> texts{&selection.service, &selection.near};
+  std::vector<std::string*> texts{&selection.service, &selection.near, &selection.peer, &selection.sameness_group};
+  for (QueryTarget& target : selection.failover.targets) texts.insert(texts.end(), {&target.peer, &target.datacenter});
   for (auto* list : {&selection.tags, &selection.ignored_checks, &selection.failover.datacenters})
     for (std::string& text : *list) texts.push_back(&text);
   for (auto* pairs : {&selection.node_meta, &selection.service_meta})

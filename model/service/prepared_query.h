@@ -22,7 +22,7 @@ struct QueryTarget {
 #define MESH_QUERY_FAILOVER_FIELDS(F)          \
   F(1, std::uint32_t, nearest, "NearestN", "") \
   F(2, ListOf<std::string>, datacenters, "Datacenters", "", kEmptyNull) \
-  F(3, ListOf<QueryTarget>, targets, "Targets", "instead of NearestN and Datacenters", kEmptyNull)
+  F(3, ListOf<QueryTarget>, targets, "Targets", "instead of NearestN and Datacenters", kOmitEmpty)
 struct QueryFailover {
   MESH_MESSAGE(QueryFailover, MESH_QUERY_FAILOVER_FIELDS)
 };

@@ -120,23 +120,24 @@ void socket_faults(const std::string& field, const Upstream& upstream, Faults& f
 // Such an upstream must never reach the local service of the same name.
 bool is_in_other_tenancy(const ProxyUpstream& upstream) {
   const auto is_other = [](const std::string& name) { return !name.empty() && name != "default"; };
-  return !upstream.peer.empty() || is_other(upstream.ns) || is_other(upstream.partition);
+  return is_other(upstream.ns) || is_other(upstream.partition);
 }
 
 // Catalog rows omit the fields that 0.1 agents would drop, which would invalidate their cached catalog.
 void trim_for_catalog(std::vector<ProxyUpstream>& upstreams) {
-  std::erase_if(upstreams, is_in_other_tenancy);
+  std::erase_if(upstreams, [](const ProxyUpstream& one) { return !one.peer.empty() || is_in_other_tenancy(one); });
   for (ProxyUpstream& upstream : upstreams) upstream.ns = upstream.partition = upstream.socket_mode = "";
 }
 
 // Its own, then those that its sidecar was to open.
 std::vector<Upstream> upstreams_of(const ServiceDefinition& definition) {
   std::vector<Upstream> all = definition.upstreams;
+  for (Upstream& one : all) one.datacenter = stored_datacenter(one.datacenter, std::exchange(one.peer, {}));
   if (!definition.connect.sidecar) return all;
   for (const ProxyUpstream& one : definition.connect.sidecar->proxy.upstreams) {
     if ((!one.type.empty() && one.type != "service") || is_in_other_tenancy(one)) continue;
     const std::string ip = one.address.empty() ? "127.0.0.1" : one.address.find(':') == std::string::npos ? one.address : "[" + one.address + "]";
-    all.push_back({.name = one.name, .bind = one.port == 0 ? one.socket : fmt::format("{}:{}", ip, one.port), .datacenter = one.datacenter});
+    all.push_back({.name = one.name, .bind = one.port == 0 ? one.socket : fmt::format("{}:{}", ip, one.port), .datacenter = stored_datacenter(one.datacenter, one.peer)});
     if (all.back().bind.starts_with('/')) all.back().socket.mode = one.socket_mode;
   }
   return all;
@@ -149,6 +150,9 @@ void upstream_faults(const ServiceDefinition& definition, Faults& faults) {
   for (std::size_t i = 0; i < upstreams.size() && i < kServiceUpstreamsMax; ++i) {
     const std::string& bind = upstreams[i].bind;
     faults.name(fmt::format("upstreams[{}].name", i), upstreams[i].name);
+    if (i < definition.upstreams.size())
+      if (const std::string& peer = definition.upstreams[i].peer; !peer.empty() && !is_dns_label(peer))
+        faults.add("upstreams[{}].peer \"{}\" is not valid; use a name from 'meshctl peer list'", i, shown(peer));
     socket_faults(fmt::format("upstreams[{}].socket", i), upstreams[i], faults);
     if (bind.empty()) continue;
     const bool path = bind.starts_with('/');
@@ -348,12 +352,23 @@ std::vector<std::string> service_definition_faults(const ServiceDefinition& defi
   return faults.take();
 }
 
+std::string stored_datacenter(const std::string& datacenter, const std::string& peer) {
+  return peer.empty() ? datacenter : std::string(kPeerPrefix) + peer;
+}
+
+ServiceKey Upstream::key(std::string_view own_datacenter) const {
+  std::string site = fold_name(stored_datacenter(datacenter, peer));
+  if (same_name(site, own_datacenter)) site.clear();
+  if (is_peer_key(site) && site != kPeerPrefix) site.erase(0, kPeerPrefix.size());
+  return {std::move(site), fold_name(name)};
+}
+
 std::string_view connect_warning(const ServiceDefinition& definition) {
   const auto& upstreams = (definition.connect.sidecar ? definition.connect.sidecar->proxy : definition.proxy).upstreams;
   if (std::any_of(upstreams.begin(), upstreams.end(), is_in_other_tenancy))
-    return "upstreams with destination_peer, destination_namespace or destination_partition stay closed: "
-           "peers, namespaces and admin partitions are not supported";
-  if (definition.connect.sidecar) return "no sidecar is registered or needed: the agent carries this service's traffic, and opens the sidecar's upstreams, except those in another datacenter";
+    return "upstreams with destination_namespace or destination_partition stay closed: "
+           "namespaces and admin partitions are not supported";
+  if (definition.connect.sidecar) return "no sidecar is registered or needed: the agent carries this service's traffic, and opens the sidecar's upstreams";
   if (definition.kind == ServiceKind::TerminatingGateway) return {};
   if (definition.kind != ServiceKind::Typical) return "a Consul proxy or gateway is recorded in the catalog only: the agent carries the traffic and does not configure Envoy";
   return definition.connect.native ? "Connect.Native is recorded in the catalog only: the agent terminates mutual TLS and connects to the application without it" : "";

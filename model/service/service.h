@@ -77,12 +77,17 @@ struct UpstreamSocket {
   F(2, std::string, bind, "Bind", "address:port or unix socket for this service alone; empty: none", kOmitEmpty) \
   F(3, std::string, port_name, "PortName", "port of that service behind bind; default: its main one", kOmitEmpty) \
   F(4, std::string, datacenter, "Datacenter", "default: the own one", kOmitEmpty)                            \
-  F(5, UpstreamSocket, socket, "Socket", "permissions, if bind is a unix socket", kOmitEmpty)
+  F(5, UpstreamSocket, socket, "Socket", "permissions, if bind is a unix socket", kOmitEmpty)                \
+  F(6, std::string, peer, "Peer|DestinationPeer", "overrides datacenter", kOmitEmpty)
 struct Upstream {
   MESH_MESSAGE(Upstream, MESH_UPSTREAM_FIELDS)
 
   [[nodiscard]] ServiceKey key(std::string_view own_datacenter) const;  // folded
 };
+
+// The Datacenter to store for an upstream: "peer/west" if it names a peer. Release 0.1 skips the Peer field,
+// but leaves an upstream in another datacenter closed.
+[[nodiscard]] std::string stored_datacenter(const std::string& datacenter, const std::string& peer);
 
 // When a connection to the service ends although neither side has ended it. 0: never by this; see docs/reference/service-definitions.md.
 #define MESH_TIMEOUTS_FIELDS(F)                                                                              \
@@ -170,9 +175,9 @@ struct ServiceHttp {
   F(4, std::uint16_t, port, "LocalBindPort", "", kOmitEmpty)                                                \
   F(5, std::string, socket, "LocalBindSocketPath", "instead of these two", kOmitEmpty)                      \
   F(6, std::string, datacenter, "Datacenter", "default: the own one", kOmitEmpty)                           \
-  F(7, std::string, peer, "DestinationPeer", "if set, the upstream stays closed", kOmitEmpty)               \
-  F(8, std::string, ns, "DestinationNamespace", "likewise, unless it is default", kOmitEmpty)               \
-  F(9, std::string, partition, "DestinationPartition", "likewise, unless it is default", kOmitEmpty)        \
+  F(7, std::string, peer, "DestinationPeer", "overrides Datacenter", kOmitEmpty)                            \
+  F(8, std::string, ns, "DestinationNamespace", "only default is opened", kOmitEmpty)                       \
+  F(9, std::string, partition, "DestinationPartition", "only default is opened", kOmitEmpty)                \
   F(10, std::string, socket_mode, "LocalBindSocketMode", "octal permissions of the socket", kOmitEmpty)
 struct ProxyUpstream {
   MESH_MESSAGE(ProxyUpstream, MESH_PROXY_UPSTREAM_FIELDS)

@@ -9,7 +9,8 @@ Result<Applied> apply(Transaction& tx, const model::ConfigPutCommand& body) {
   const model::Catalog before = tx.catalog();
   model::ConfigEntry next = body.entry;
   if (next.kind == model::ConfigKind::Mesh) next.name = model::kMeshEntryName;
-  if (model::config_table(next.kind) != model::kTableConfig)
+  const bool is_group = next.kind == model::ConfigKind::SamenessGroup;
+  if (model::config_table(next.kind) != model::kTableConfig && !is_group && next.kind != model::ConfigKind::ExportedServices)
     MESH_TRY_STATUS(check_agents_enforce(tx.state(), kExtendedCatalogLevel, fmt::format("{} entries", enum_text(next.kind))));
   const Applied done{true, model::config_name(next.kind, next.name)};
   const model::ConfigEntry* existing = before.config_entry(next.kind, next.name);
@@ -29,6 +30,7 @@ Result<Applied> apply(Transaction& tx, const model::ConfigPutCommand& body) {
   next.updated_by = body.entry.updated_by;
   tx.upsert(model::config_table(next.kind), model::config_key(next.kind, next.name), next, existing);
   MESH_TRY_STATUS(model::check_chains(tx.catalog()));
+  if (is_group || has_peer_fields(next)) MESH_TRY_STATUS(check_peer_rules(tx.state()));
   update_mesh_name(tx, next.name);
   return done;
 }

@@ -1,4 +1,5 @@
 // Intentions.
+#include "model/policy/rule_source.h"
 #include "server/state/agent_levels.h"
 #include "server/fsm/apply.h"
 
@@ -30,6 +31,8 @@ Result<Applied> apply(Transaction& tx, const model::IntentionUpsertCommand& body
   next.updated_by = body.intention.updated_by;
   next.updated_at = tx.time();
   tx.upsert(model::kTableIntentions, id, std::move(next), existing);
+  if (!model::RuleSource::parse(body.intention.source).sameness_group.empty())
+    MESH_TRY_STATUS(check_peer_rules(tx.state()));
   return Applied{true, id};
 }
 

@@ -9,6 +9,7 @@
 #include "model/policy/intention_check.h"
 #include "model/kv/kv.h"
 #include "model/names.h"
+#include "model/policy/rule_source.h"
 #include "model/rpc/protocol.h"
 #include "model/identity/revocation.h"
 #include "model/rpc/txn.h"
@@ -120,6 +121,7 @@ Status validate_body(const model::KvCommand& body) {
 Status check_author(const std::string& by) { return check_text("the caller's name", by, kDescriptionBytesMax); }
 
 Status check_pair(const std::string& source, const std::string& destination) {
+  if (model::RuleSource::parse(source).is_qualified()) return model::check_can_match(source, destination);
   if (source != model::kAnyService && !source.starts_with("node/")) MESH_TRY_STATUS(check_name("the source", source));
   return destination == model::kAnyService ? Status() : check_name("the destination", destination);
 }
@@ -135,6 +137,8 @@ Status validate_body(const model::IntentionUpsertCommand& body) {
 Status validate_body(const model::GrantPutCommand& body) {
   MESH_TRY_STATUS(check_author(body.by));
   MESH_TRY_STATUS(model::check_can_match(body.grant.source, body.grant.destination));
+  if (!model::RuleSource::parse(body.grant.source).sameness_group.empty())
+    return error(Code::Invalid, "a grant cannot name a sameness group; use peer/PEER/NAME");
   if (body.grant.why.empty()) return error(Code::Invalid, "a grant needs a reason; specify --why TEXT");
   MESH_TRY_STATUS(check_text("the reason", body.grant.why, model::kGrantWhyBytesMax));
   if (body.life >= model::kGrantLifeMin && body.life <= model::kGrantLifeMax) return {};

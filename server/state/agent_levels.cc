@@ -5,9 +5,29 @@
 #include <algorithm>
 #include <vector>
 
+#include "model/peering/exports.h"
+#include "model/policy/rule_source.h"
 #include "server/state/levels.h"
 
 namespace mesh::server {
+namespace {
+
+std::string first_peer_rule(const model::Catalog& catalog) {
+  for (const model::ConfigEntry* entry : catalog.config_entries())
+    if (has_peer_fields(*entry))
+      return fmt::format("Peer or SamenessGroup in {}", config_name(entry->kind, entry->name));
+  for (const model::Intention* rule : catalog.intentions()) {
+    const std::string_view group = model::RuleSource::parse(rule->source).sameness_group;
+    if (!group.empty() && std::ranges::count(sameness_members(catalog, group), std::string()) != 0)
+      return fmt::format("the intention {} -> {} for local callers", rule->source, rule->destination);
+  }
+  bool found = false;
+  catalog.queries().each(
+      {}, [&found](const Bytes&, const model::PreparedQuery& query) { found = found || has_peer_fields(query); });
+  return found ? "Peer, SamenessGroup or Targets in a prepared query" : "";
+}
+
+}  // namespace
 
 std::uint32_t agent_level(const State& state, const model::Member& member) {
   // A server below the cluster's level does not start, so servers need not have reported.
@@ -33,7 +53,7 @@ std::string rule_beyond(const State& state, std::uint32_t level, WallTime now) {
   if (level < kRevocationLevel && catalog.revocations().size() != 0) return "certificate revocations";
   if (level < kExtendedCatalogLevel && !catalog.config_entries(model::ConfigKind::Mesh).empty())
     return "the mesh entry";
-  return {};
+  return level < kPeerFieldsLevel ? first_peer_rule(catalog) : std::string();
 }
 
 Status check_agents_enforce(const State& state, std::uint32_t level, std::string_view rule) {
@@ -53,8 +73,14 @@ Status check_agents_enforce(const State& state, std::uint32_t level, std::string
                more == 0 ? "" : fmt::format(" and {} more (see 'meshctl rollout')", more));
 }
 
+Status check_peer_rules(const State& state) {
+  const std::string rule = first_peer_rule(state.catalog());
+  return rule.empty() ? Status() : check_agents_enforce(state, kPeerFieldsLevel, rule);
+}
+
 Status check_restored_rules(const State& state) {
   if (level_in_force(state) < kAgentLevelsSince) return {};
+  MESH_TRY_STATUS(check_peer_rules(state));
   if (!state.catalog().config_entries(model::ConfigKind::Mesh).empty())
     MESH_TRY_STATUS(check_agents_enforce(state, kExtendedCatalogLevel, "the snapshot's mesh entry"));
   for (const model::Intention* rule : state.catalog().intentions())

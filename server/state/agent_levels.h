@@ -27,6 +27,7 @@ inline constexpr std::uint32_t kAgentLevelsSince = 3;  // the command level from
 inline constexpr std::uint32_t kNodeWildcardLevel = 3;
 inline constexpr std::uint32_t kRevocationLevel = 3;
 inline constexpr std::uint32_t kJwksClusterLevel = 3;
+inline constexpr std::uint32_t kPeerFieldsLevel = 3;
 // Entries in kTableExtendedConfig, coordinates and IDs of external nodes, Proxy objects, on-demand leaves.
 inline constexpr std::uint32_t kExtendedCatalogLevel = 3;
 
@@ -37,6 +38,10 @@ inline constexpr std::uint32_t kExtendedCatalogLevel = 3;
 
 // Unsupported, naming the hosts, if any member is below `level`. `rule` describes the rule for the message.
 [[nodiscard]] Status check_agents_enforce(const State& state, std::uint32_t level, std::string_view rule);
+
+// The same check for stored rules with peers or sameness groups that release 0.1 would misread. Exports and
+// intentions for remote callers are exempt, because that release accepts no remote caller.
+[[nodiscard]] Status check_peer_rules(const State& state);
 
 // The same check for the rules of a state that has just been restored.
 [[nodiscard]] Status check_restored_rules(const State& state);

@@ -15,8 +15,7 @@ namespace mesh::agent {
 namespace {
 
 // The caller that the certificate names, as intentions have it.
-Result<std::string> caller_in(const model::Catalog& catalog, const std::string& uri) {
-  MESH_TRY(id, model::SpiffeId::parse(uri).context("ClientCertURI"));
+Result<std::string> caller_in(const model::Catalog& catalog, const model::SpiffeId& id) {
   const model::Cluster* cluster = catalog.cluster();
   if (cluster == nullptr) return error(Code::Unavailable, "this agent has no catalog yet");
   if (id.trust_domain != model::trust_domain(cluster->id, cluster->domain))
@@ -27,13 +26,27 @@ Result<std::string> caller_in(const model::Catalog& catalog, const std::string& 
   return model::node_source(node);
 }
 
+Result<std::string> remote_caller(const model::Peering& peering, const model::SpiffeId& id, const AuthorizeBody& body) {
+  const model::PeerSite& site = *peering.remote;
+  if (!body.serial.empty() && !site.revoked_serials.empty()) {
+    MESH_TRY(serial, model::parse_serial(body.serial).context("ClientCertSerial"));
+    if (std::ranges::count(site.revoked_serials, serial) != 0) return error(Code::Denied, "certificate {} was revoked", serial);
+  }
+  if (id.kind != model::SpiffeId::Kind::Service)
+    return error(Code::Denied, "the certificate belongs to a node of the peer {}, not to a service", peering.name);
+  return model::ServiceKey{peering.name, id.name}.text();
+}
+
 // The serial number is optional, as in Consul.
 Result<std::string> unrevoked_caller(const model::Catalog& catalog, const AuthorizeBody& body) {
+  MESH_TRY(id, model::SpiffeId::parse(body.uri).context("ClientCertURI"));
+  for (const model::Peering* peering : catalog.peerings())
+    if (peering->is_trusted() && peering->remote->trust_domain == id.trust_domain) return remote_caller(*peering, id, body);
   if (!body.serial.empty() && catalog.revocations().size() != 0) {
     MESH_TRY(serial, model::parse_serial(body.serial).context("ClientCertSerial"));
     if (catalog.revocations().find(serial) != nullptr) return error(Code::Denied, "certificate {} was revoked", serial);
   }
-  return caller_in(catalog, body.uri);
+  return caller_in(catalog, id);
 }
 
 }  // namespace
@@ -103,6 +116,8 @@ void handlers::connect_authorize(std::unique_ptr<Call> call) {
     answer.authorized = decision.allowed;
     answer.reason = decision.rule.empty() ? "no intention matches, so the default action applies"
                                           : fmt::format("Matched intention: {}", decision.rule);
+    if (model::is_peer_key(*source) && !decision.allowed && decision.rule.empty())
+      answer.reason = "the service is not exported to this peer, or no intention allows the caller";
   } else {
     answer.reason = source.error().message;
   }

@@ -128,14 +128,18 @@ class Graph {
 
   std::string target(const model::RouteTarget& way) {
     const std::string& datacenter = way.datacenter.empty() ? datacenter_ : way.datacenter;
-    const std::string id = fmt::format("{}{}{}.default.default.{}", way.subset, way.subset.empty() ? "" : ".", way.service, datacenter);
+    // To Consul's clients, a partner is a peer and a sibling is a datacenter.
+    const model::Peering* peering = catalog_.peering(way.key().peer);
+    const bool is_peer = peering != nullptr && !peering->is_sibling();
+    const std::string id = fmt::format("{}{}{}.default.default.{}{}", way.subset, way.subset.empty() ? "" : ".", way.service, is_peer ? "external." : "", datacenter);
     targets_[id] = object([&](JsonWriter& out) {
       write_text(out, "ID", id);
       write_text(out, "Service", way.service);
       write_text(out, "ServiceSubset", way.subset);
-      place(out, datacenter);
+      place(out, is_peer ? std::string_view() : std::string_view(datacenter));
+      if (is_peer) write_text(out, "Peer", datacenter);
       const model::ConfigEntry* entry = catalog_.config_entry(model::ConfigKind::ServiceResolver, way.service);
-      const bool is_part = entry != nullptr && entry->subsets.contains(way.subset);
+      const bool is_part = way.datacenter.empty() && entry != nullptr && entry->subsets.contains(way.subset);
       out.key("Subset");
       write_json(out, is_part ? entry->subsets.at(way.subset) : model::ServiceSubset());
     });
@@ -164,7 +168,7 @@ Status handlers::discovery_chain(Reading& reading) {
   MESH_TRY_STATUS(reading.rights().require(to_read(model::AclResource::Service, service)));
   reading.use_service(service);
   MESH_TRY_STATUS(check_datacenter(reading.target().query.get("compile-dc").value_or(""), reading.view().datacenter));
-  if (!reading.newer(std::max(catalog.config_index(), catalog.service_index(service)))) return {};
+  if (!reading.newer(std::max({catalog.config_index(), catalog.peerings_index(), catalog.service_index(service)}))) return {};
   MESH_TRY(chain, model::RouteChain::compile(catalog, service));
   reading.json().begin_object();
   reading.json().key("Chain");

@@ -10,10 +10,12 @@
 #include "agent/http_api/v1/shapes.h"
 #include "base/ascii.h"
 #include "base/schema/message_json.h"
+#include "base/schema/message_tree.h"
 #include "base/uuid.h"
 #include "model/acl/attribution.h"
 #include "model/policy/authorize.h"
 #include "model/names.h"
+#include "model/policy/rule_source.h"
 
 namespace mesh::agent {
 namespace {
@@ -29,12 +31,22 @@ std::string plain_name(std::string_view text) {
   return std::string(text);
 }
 
+// Consul's clients write a peer's service as "peer:west/web".
+std::string source_name(std::string_view text) {
+  constexpr std::string_view kConsulPrefix = "peer:";
+  const std::size_t slash = text.find('/');
+  if (!text.starts_with(kConsulPrefix) || slash == std::string_view::npos) return plain_name(text);
+  const std::string_view peer = text.substr(0, slash).substr(kConsulPrefix.size());
+  return fmt::format("{}{}/{}", model::kPeerPrefix, peer, plain_name(text.substr(slash + 1)));
+}
+
 Result<Pair> pair_of(const Target& target) {
   Pair pair;
   for (const auto& [name, value] : {std::pair{"source", &pair.source}, std::pair{"destination", &pair.destination}}) {
     *value = plain_name(target.query.get(name).value_or(""));
     if (value->empty()) return error(Code::Invalid, "required query parameter '{}' is not set", name);
   }
+  pair.source = source_name(pair.source);
   return pair;
 }
 
@@ -48,13 +60,17 @@ void write_without_action(JsonWriter& out, const model::Intention& intention) {
   }
 }
 
-// With what Consul's clients expect beside: there is one namespace, and every source is one of ours.
+// With what Consul's clients expect beside: there is one namespace. SourceName stays qualified, so that a
+// client that ignores SourcePeer cannot write the rule back for the local service.
 void write_intention(JsonWriter& out, const model::Rights& rights, const model::Intention& stored) {
   const model::Intention intention = model::redacted(rights, stored);
   out.begin_object();
   if (intention.permissions.empty() || intention.action != model::IntentionAction::Deny) write_members(out, intention);
   else write_without_action(out, intention);
   if (intention.description.empty()) write_text(out, "Description", "");
+  const model::RuleSource source = model::RuleSource::parse(intention.source);
+  if (!source.peer.empty()) write_text(out, "SourcePeer", source.peer);
+  if (!source.sameness_group.empty()) write_text(out, "SourceSamenessGroup", source.sameness_group);
   write_text(out, "SourceNS", "default");
   write_text(out, "DestinationNS", "default");
   write_text(out, "SourceType", "consul");
@@ -83,20 +99,59 @@ void answer_id(Call& call, const model::CommandResult& result) {
   }));
 }
 
+bool matches_by_group(const model::Catalog& catalog, std::string_view rule_source, std::string_view source) {
+  const auto rule = model::RuleSource::parse(rule_source), caller = model::RuleSource::parse(source);
+  if (rule.sameness_group.empty() || !caller.sameness_group.empty() || model::is_node_source(caller.name)) return false;
+  return (rule.name == model::kAnyService || model::same_name(rule.name, caller.name)) &&
+         std::ranges::count(sameness_members(catalog, rule.sameness_group), model::fold_name(caller.peer)) != 0;
+}
+
+// Peerings, exports and sameness groups also determine which rules apply.
+std::uint64_t matching_index(const model::Catalog& catalog) {
+  return std::max({catalog.intentions_index(), catalog.peerings_index(), catalog.config_index()});
+}
+
 // In the order in which they are asked: the first decides.
 std::vector<const model::Intention*> rules_for(const model::Catalog& catalog, std::string_view name, bool by_source) {
   std::vector<const model::Intention*> out;
+  const std::string any = by_source ? model::wildcard_for(name) : std::string(model::kAnyService);
   for (const model::Intention* rule : catalog.intentions()) {
     const std::string& side = by_source ? rule->source : rule->destination;
-    const std::string_view any = by_source ? model::wildcard_for(name) : model::kAnyService;
-    if ((side == any && !is_inactive(*rule)) || model::same_name(side, name)) out.push_back(rule);
+    const bool wildcard = model::same_name(side, any) && !is_inactive(*rule);
+    if (wildcard || model::same_name(side, name) || matches_by_group(catalog, side, name)) out.push_back(rule);
   }
-  std::stable_sort(out.begin(), out.end(), [](const auto* a, const auto* b) { return a->precedence > b->precedence; });
+  const auto rank = [](const model::Intention* rule) {
+    return std::pair(rule->precedence, model::RuleSource::parse(rule->source).sameness_group.empty());
+  };
+  std::stable_sort(out.begin(), out.end(), [&](const auto* a, const auto* b) { return rank(a) > rank(b); });
+  const model::RuleSource caller = model::RuleSource::parse(name);
+  const model::Peering* peering = by_source ? catalog.peering(caller.peer) : nullptr;
+  if (peering == nullptr || !peering->is_sibling() || !model::name_fault(caller.name).empty()) return out;
+  for (const model::Intention* local : rules_for(catalog, caller.name, true))
+    if (std::ranges::count(out, local) == 0) out.push_back(local);
   return out;
 }
 
 bool has_action(const JsonValue& body) {
   return std::any_of(body.members().begin(), body.members().end(), [](const auto& member) { return same_text(member.first, "Action") && member.second.string().value_or("") != ""; });
+}
+
+bool is_site_field(std::string_view name) {
+  return same_spelling(name, "SourcePeer") || same_spelling(name, "SourceSamenessGroup");
+}
+
+// Qualifies the source with the body's SourcePeer or SourceSamenessGroup.
+Result<std::string> source_with_site(const JsonValue& body, std::string_view name) {
+  std::string source = source_name(name);
+  for (const auto& [field, value] : body.members()) {
+    if (!is_site_field(field) || value.is_null()) continue;
+    if (!value.is_string()) return error(Code::Invalid, "{}: must be a string", field);
+    model::RuleSource parts{source};
+    (same_spelling(field, "SourcePeer") ? parts.peer : parts.sameness_group) = *value.string();
+    MESH_TRY(qualified, parts.text().context("{}", field));
+    source = std::move(qualified);
+  }
+  return source;
 }
 
 Result<model::IntentionUpsertCommand> upsert_of(Call& call, const Pair* pair) {
@@ -109,10 +164,10 @@ Result<model::IntentionUpsertCommand> upsert_of(Call& call, const Pair* pair) {
     MESH_TRY(cas, call.target().number("cas"));
     command.cas = cas;
     command.intention.id.clear();
-    command.intention.source = pair->source;
+    MESH_TRY(source, source_with_site(json, pair->source));
+    command.intention.source = std::move(source);
     command.intention.destination = pair->destination;
   }
-  command.intention.source = plain_name(command.intention.source);
   command.intention.destination = plain_name(command.intention.destination);
   return command;
 }
@@ -128,7 +183,11 @@ void put(std::unique_ptr<Call> call, const Pair* pair, void (*answer)(Call&, con
 }  // namespace
 
 Result<model::Intention> intention_from_request(const JsonValue& json) {
-  MESH_TRY(intention, from_request_json<model::Intention>(json));
+  JsonMembers fields = json.members();
+  const bool has_site = std::erase_if(fields, [](const auto& field) { return is_site_field(field.first); }) != 0;
+  MESH_TRY(intention, from_request_json<model::Intention>(has_site ? JsonValue(std::move(fields)) : json));
+  MESH_TRY(source, source_with_site(json, intention.source));
+  intention.source = std::move(source);
   if (intention.permissions.empty() && !has_action(json)) return error(Code::Invalid, "Action: required, allow or deny, unless there are Permissions");
   if (intention.action == model::IntentionAction::Audit) {
     intention.action = model::IntentionAction::Allow;
@@ -166,7 +225,9 @@ Status handlers::intention_by_id(Reading& reading) {
 Status handlers::intention_check(Reading& reading) {
   MESH_TRY(pair, pair_of(reading.target()));
   MESH_TRY_STATUS(reading.rights().require(to_read_rules(pair.destination)));
-  if (!reading.newer(std::max({reading.catalog().intentions_index(), reading.catalog().grants_index(), reading.catalog().cluster_index()}))) return {};
+  if (model::is_peer_key(pair.destination))
+    return error(Code::Invalid, "the peer's intentions decide who can call {}; run the check in that cluster", pair.destination);
+  if (!reading.newer(std::max({matching_index(reading.catalog()), reading.catalog().grants_index(), reading.catalog().cluster_index()}))) return {};
   const model::Decision decision = model::rules_at(reading.catalog(), reading.view().made_at).decide(pair.source, pair.destination);
   JsonWriter& out = reading.json();
   out.begin_object();
@@ -188,14 +249,14 @@ Status handlers::intentions_match(Reading& reading) {
   if (by != "source" && by != "destination")
     return error(Code::Invalid, "required query parameter 'by' is not source or destination");
   if (query.get("name").value_or("").empty()) return error(Code::Invalid, "required query parameter 'name' is not set");
-  if (!reading.newer(reading.catalog().intentions_index())) return {};
+  if (!reading.newer(by == "source" ? matching_index(reading.catalog()) : reading.catalog().intentions_index())) return {};
   JsonWriter& out = reading.json();
   out.begin_object();
   for (const std::string_view name : query.all("name")) {
-    MESH_TRY_STATUS(reading.rights().require(to_read_rules(plain_name(name))));
+    MESH_TRY_STATUS(reading.rights().require(to_read_rules(model::RuleSource::parse(source_name(name)).name)));
     out.key(name);
     out.begin_list();
-    for (const model::Intention* rule : rules_for(reading.catalog(), plain_name(name), by == "source"))
+    for (const model::Intention* rule : rules_for(reading.catalog(), source_name(name), by == "source"))
       write_intention(out, reading.rights(), *rule);
     out.end_list();
   }

@@ -35,6 +35,7 @@ Rules rules_to(const model::Catalog& catalog, const std::string& destination) {
 Rules ending_rules(const model::Catalog& catalog, const std::string& destination) {
   Rules rules = rules_to(catalog, destination);
   std::reverse(rules.begin(), rules.end());
+  std::stable_sort(rules.begin(), rules.end(), [](const auto* a, const auto* b) { return specificity(*a) < specificity(*b); });
   return rules;
 }
 
@@ -77,9 +78,8 @@ Result<std::vector<model::Command>> writes_of(Call& call) {
     command.by = by;
     out.push_back(model::make_command(std::move(command)));
   }
-  std::stable_partition(out.begin(), out.end(), [](const model::Command& command) {  // and is written after them
-    const std::string& source = command.intention_upsert->intention.source;
-    return source != model::kAnyService && source != model::kAnyNode;
+  std::stable_sort(out.begin(), out.end(), [](const model::Command& a, const model::Command& b) {  // and is written after them
+    return specificity(a.intention_upsert->intention) > specificity(b.intention_upsert->intention);
   });
   for (const model::Intention* present : ending_rules(call.view().catalog, entry.name)) {
     if (!sources.contains(present->source)) out.push_back(end_of(*present, by));
