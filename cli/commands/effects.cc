@@ -2,9 +2,11 @@
 
 #include <algorithm>
 
+#include "cli/commands/policy.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/plan/intention_file.h"
+#include "model/policy/matching_rules.h"
 
 namespace mesh::cli {
 namespace {
@@ -33,14 +35,16 @@ Result<std::vector<std::string>> service_names(Client& client) {
 Result<std::vector<model::ChangedFlow>> changed_by(Client& client, std::vector<model::Intention> all, const std::vector<model::Flow>& flows) {
   MESH_TRY(cluster, client.get_json("/v1/mesh/cluster"));
   const auto default_action = enum_from_text<model::IntentionAction>(cell(cluster, "DefaultAction")).value_or(model::IntentionAction::Deny);
-  return changed_flows(std::move(all), default_action, flows);
+  MESH_TRY(sites, present_sites(client, all, flows));
+  return changed_flows(std::move(all), default_action, flows, sites);
 }
 
 Result<std::vector<std::string>> effects_of(Client& client, const model::Intention& one, const std::vector<model::Intention>& all, const std::vector<model::Flow>& flows) {
   std::vector<model::Flow> own = flows;
   if (is_inactive(one)) return std::vector<std::string>();
   const model::Intention* const rule = model::rule_for(all, one.source, one.destination);
-  std::erase_if(own, [&](const model::Flow& flow) { return model::rule_for(all, flow.source, flow.destination) != rule; });
+  MESH_TRY(sites, present_sites(client, all, flows));
+  std::erase_if(own, [&](const model::Flow& flow) { return deciding_rule(all, flow.source, flow.destination, sites) != rule; });
   if (own.empty()) return std::vector<std::string>();
   MESH_TRY(changed, changed_by(client, all, own));
   return describe_flows(changed);

@@ -26,8 +26,9 @@ Result<DefaultPreview> preview_default(Invocation& run, Client& client, model::I
     return preview;
   }
   MESH_TRY(intentions, present_intentions(client));
+  MESH_TRY(sites, present_sites(client, intentions, recorded->flows));
   Table table({"RESULT", "SOURCE", "DESTINATION", "METHOD", "PATH", "COUNT", "LAST"});
-  for (const auto& [flow, fate] : changed_by_default(std::move(intentions), action, recorded->flows)) {
+  for (const auto& [flow, fate] : changed_by_default(std::move(intentions), action, recorded->flows, sites)) {
     const std::string result(word_for(fate));
     table.add({result, flow.source, flow.destination, flow.method, flow.path, std::to_string(flow.count),
                format_time(floor<seconds>(flow.last_seen))});

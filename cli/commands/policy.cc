@@ -5,6 +5,7 @@
 #include "cli/output.h"
 #include "model/plan/config_entries.h"
 #include "cli/invocation.h"
+#include "model/policy/rule_source.h"
 
 namespace mesh::cli {
 
@@ -65,6 +66,27 @@ Result<model::IntentionAction> present_default(Client& client) {
   const std::string word = cell(response, "DefaultAction");
   if (const auto action = enum_from_text<model::IntentionAction>(word)) return *action;
   return error(Code::Corrupt, "the agent reports an unknown default action, \"{}\"", word);
+}
+
+Result<model::Catalog> present_sites(Client& client, const std::vector<model::Intention>& rules,
+                                     const std::vector<model::Flow>& flows) {
+  const auto is_qualified = [](const auto& one) { return model::RuleSource::parse(one.source).is_qualified(); };
+  model::Catalog sites;
+  if (std::ranges::none_of(rules, is_qualified) && std::ranges::none_of(flows, is_qualified)) return sites;
+  MESH_TRY(entries, entries_of(client, {"exported-services", "sameness-group"}));
+  for (const JsonValue& json : entries) {
+    MESH_TRY(entry, read_back(json));
+    MESH_TRY_STATUS(sites.change({config_table(entry.kind), config_key(entry.kind, entry.name), encode(entry)}, 1));
+  }
+  MESH_TRY(peerings, client.get_json("/v1/peerings"));
+  for (const JsonValue& json : peerings.items()) {
+    model::Peering peering{.name = cell(json, "Name"), .id = cell(json, "ID")};
+    peering.settings.mode = enum_from_text<model::PeerMode>(cell(json, "Mode")).value_or(model::PeerMode::Partner);
+    peering.status.state = enum_from_text<model::PeeringState>(cell(json, "State")).value_or(model::PeeringState::Pending);
+    if (peering.status.state != model::PeeringState::Pending) peering.remote.emplace();
+    MESH_TRY_STATUS(sites.change({model::kTablePeerings, peering.name, encode(peering)}, 1));
+  }
+  return sites;
 }
 
 Status write_entry(Client& client, const model::ConfigEntry& entry) {

@@ -7,6 +7,7 @@
 #include "cli/client.h"
 #include "model/plan/policy_file.h"
 #include "model/catalog/catalog.h"
+#include "model/telemetry/flow.h"
 
 namespace mesh::cli {
 
@@ -24,6 +25,9 @@ struct PresentEntries {
 [[nodiscard]] Result<PresentEntries> present_entries(Client& client);
 [[nodiscard]] Result<std::vector<model::Intention>> present_intentions(Client& client);
 [[nodiscard]] Result<model::IntentionAction> present_default(Client& client);
+// The peerings, exports and sameness groups, as far as they affect these rules and flows.
+[[nodiscard]] Result<model::Catalog> present_sites(Client& client, const std::vector<model::Intention>& rules,
+                                                   const std::vector<model::Flow>& flows);
 
 // Conflict: the present one has another ModifyIndex.
 [[nodiscard]] Status write_entry(Client& client, const model::ConfigEntry& entry);

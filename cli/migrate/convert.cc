@@ -161,10 +161,11 @@ void add_intention(const std::string& source, const std::string& destination, Re
 }
 
 Result<model::Intention> convert_legacy_intention(const JsonValue& json) {
-  MESH_TRY(site, read_strictly<model::IntentionSource>(JsonValue(JsonMembers{
-                     {"Peer", json_at(json, "SourcePeer")}, {"SamenessGroup", json_at(json, "SourceSamenessGroup")}})));
-  MESH_TRY(rule, read_strictly<model::Intention>(
-                     json_without(json, {"DefaultAddr", "DefaultPort", "SourcePeer", "SourceSamenessGroup"})));
+  MESH_TRY(site, read_strictly<model::IntentionSource>(
+                     JsonValue(JsonMembers{{"Peer", json_at(json, "SourcePeer")},
+                                           {"SamenessGroup", json_at(json, "SourceSamenessGroup")}})));
+  MESH_TRY(rule, read_strictly<model::Intention>(json_without(
+                     json, {"DefaultAddr", "DefaultPort", "SourcePeer", "SourceSamenessGroup"})));
   const model::RuleSource source{rule.source, site.peer, site.sameness_group};
   MESH_TRY(qualified, source.text());
   rule.source = std::move(qualified);

@@ -91,7 +91,7 @@ MESH_ENUM(AclKind, std::uint8_t, MESH_ACL_KIND_VALUES)
   F(11, ListOf<AclTemplatedPolicy>, templated, "TemplatedPolicies", "likewise", kOmitEmpty)                            \
   F(12, ListOf<AclRule>, rules, "ParsedRules", "rules_of() it, by the leader: all servers and agents read it alike", kHidden) \
   F(13, Bytes, secret_hash, "SecretHash", "of a token: SHA-256", kBytes | kHidden)                                     \
-  F(14, bool, local, "Local", "of a token: for this datacenter alone, as every one is", kOmitEmpty)                    \
+  F(14, bool, local, "Local", "of a token: it grants nothing in a request to any peer", kOmitEmpty)                    \
   F(15, std::optional<WallTime>, expires_at, "ExpirationTime", "of a token")                                           \
   F(16, WallTime, created_at, "CreateTime", "of a token: command time", kOutput | kOmitEmpty)                          \
   F(17, std::string, auth_method, "AuthMethod", "of a binding rule; that has made a token", kOmitEmpty)                \

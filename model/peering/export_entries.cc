@@ -69,7 +69,8 @@ bool names_peers(const ServiceTarget& target) {
 void target_site_faults(const std::string& at, const ServiceTarget& target, Faults& faults) {
   site_name_faults(at + ".Peer", target.peer, faults);
   site_name_faults(at + ".SamenessGroup", target.sameness_group, faults);
-  if (target.datacenter.empty() ? !target.peer.empty() && !target.sameness_group.empty() : names_peers(target))
+  if (target.datacenter.empty() ? !target.peer.empty() && !target.sameness_group.empty()
+                                : names_peers(target))
     faults.add("{}: Datacenter, Peer and SamenessGroup are mutually exclusive; specify only one", at);
 }
 

@@ -12,10 +12,11 @@
 namespace mesh::model {
 namespace {
 
-IntentionRules compile_intentions(const std::vector<Intention>& all, IntentionAction default_action) {
+IntentionRules compile_intentions(const std::vector<Intention>& all, IntentionAction default_action,
+                                  const Catalog& sites) {
   std::vector<const Intention*> rules;
   for (const Intention& one : all) rules.push_back(&one);
-  return {rules, default_action};
+  return {rules, default_action, {}, &sites};
 }
 
 std::vector<RouteTarget> distinct_targets(const RouteChain& chain) {
@@ -41,10 +42,10 @@ Result<std::vector<std::string>> proxy_defaults_effects(const Catalog& catalog, 
 }  // namespace
 
 std::vector<ChangedFlow> changed_flows(std::vector<Intention> all, IntentionAction default_action,
-                                       const std::vector<Flow>& flows) {
-  const IntentionRules rules = compile_intentions(all, default_action);
+                                       const std::vector<Flow>& flows, const Catalog& sites) {
+  const IntentionRules rules = compile_intentions(all, default_action, sites);
   std::transform(all.begin(), all.end(), all.begin(), without_tokens);
-  const IntentionRules with_tokens = compile_intentions(all, default_action);
+  const IntentionRules with_tokens = compile_intentions(all, default_action, sites);
   std::vector<ChangedFlow> changed;
   for (const Flow& flow : flows)
     if (const FlowFate fate = fate_of(flow, flow.refused != 0 ? rules : with_tokens); fate != FlowFate::Same)
@@ -53,10 +54,10 @@ std::vector<ChangedFlow> changed_flows(std::vector<Intention> all, IntentionActi
 }
 
 std::vector<ChangedFlow> changed_by_default(std::vector<Intention> all, IntentionAction action,
-                                            const std::vector<Flow>& flows) {
+                                            const std::vector<Flow>& flows, const Catalog& sites) {
   std::transform(all.begin(), all.end(), all.begin(), without_tokens);
-  const IntentionRules open = compile_intentions(all, IntentionAction::Allow);
-  const IntentionRules closed = compile_intentions(all, IntentionAction::Deny);
+  const IntentionRules open = compile_intentions(all, IntentionAction::Allow, sites);
+  const IntentionRules closed = compile_intentions(all, IntentionAction::Deny, sites);
   std::vector<ChangedFlow> changed;
   for (const Flow& flow : flows) {
     if (closed.decide(flow.source, flow.destination).audited()) continue;  // connects under either default

@@ -14,12 +14,14 @@ struct ChangedFlow {
 };
 
 // The flows whose recorded result would differ if `all` were the mesh's intentions.
+// `sites` supplies the peerings, exports and sameness groups.
 [[nodiscard]] std::vector<ChangedFlow> changed_flows(std::vector<Intention> all,
                                                      IntentionAction default_action,
-                                                     const std::vector<Flow>& flows);
+                                                     const std::vector<Flow>& flows, const Catalog& sites);
 // The flows that would be treated differently if the default were `action` instead of its opposite.
 [[nodiscard]] std::vector<ChangedFlow> changed_by_default(std::vector<Intention> all, IntentionAction action,
-                                                          const std::vector<Flow>& flows);
+                                                          const std::vector<Flow>& flows,
+                                                          const Catalog& sites);
 [[nodiscard]] std::string_view word_for(FlowFate fate);
 // One line per pair and result.
 [[nodiscard]] std::vector<std::string> describe_flows(const std::vector<ChangedFlow>& changed);

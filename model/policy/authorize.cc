@@ -3,11 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <tuple>
 
 #include "base/text/jwt.h"
 #include "model/catalog/catalog.h"
 #include "model/names.h"
+#include "model/policy/matching_rules.h"
 #include "model/policy/rule_source.h"
 
 namespace mesh::model {
@@ -79,10 +79,7 @@ IntentionRules::IntentionRules(const std::vector<const Intention*>& intentions, 
 // A rule that names a site overrides a group's rule for the same pair. Among groups, the strictest wins.
 void IntentionRules::add_sites(const Catalog& sites, std::vector<const Intention*> group_rules) {
   for (const Peering* peering : sites.peerings()) exports_.emplace(peering->name, ExportPolicy::of(sites, *peering));
-  const auto rank = [](const Intention* rule) {
-    return std::tuple(!denies_everything(*rule), rule->permissions.empty(), !rule->jwt, fold_name(rule->source));
-  };
-  std::sort(group_rules.begin(), group_rules.end(), [&](const auto* a, const auto* b) { return rank(a) < rank(b); });
+  std::sort(group_rules.begin(), group_rules.end(), decides_before);
   std::string key;
   for (const Intention* intention : group_rules) {
     const RuleSource source = RuleSource::parse(intention->source);

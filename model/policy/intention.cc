@@ -19,12 +19,14 @@ std::uint32_t intention_precedence(std::string_view source, std::string_view des
 }
 
 std::uint32_t specificity(const Intention& intention) {
-  // A peer's rule overrides every local rule for a sibling's callers. Only restrictions need to come first.
+  // A peer's rule overrides every local rule for a sibling's callers. A group can also
+  // include this cluster, so its rule comes first only if it restricts access.
   constexpr std::uint32_t kAboveLocal = 100;
   const RuleSource source = RuleSource::parse(intention.source);
   const bool restricts = intention.action == IntentionAction::Deny || !intention.permissions.empty() || intention.jwt;
+  const bool first = !source.peer.empty() || (source.is_qualified() && restricts);
   return 2 * intention_precedence(intention.source, intention.destination) +
-         (source.sameness_group.empty() ? 1U : 0U) + (source.is_qualified() && restricts ? kAboveLocal : 0U);
+         (source.sameness_group.empty() ? 1U : 0U) + (first ? kAboveLocal : 0U);
 }
 
 bool denies_everything(const Intention& intention) {

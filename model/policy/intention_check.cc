@@ -1,5 +1,6 @@
 #include "model/policy/intention_check.h"
 
+#include "base/uuid.h"
 #include "model/policy/authorize.h"
 #include "model/policy/rule_source.h"
 #include "model/routing/http_match.h"
@@ -56,8 +57,11 @@ Status check_rule(const Intention& intention) {
 Status check_can_match(std::string_view source, std::string_view destination) {
   const RuleSource parsed = RuleSource::parse(source);
   if (!parsed.sameness_group.empty() && is_node_source(parsed.name))
-    return error(Code::Invalid, "a sameness group matches only services; write a peer's node as peer/PEER/node/NAME");
+    return error(Code::Invalid, "a sameness group matches only services; write a peer's node as peer/PEER/node/ID");
   const std::string_view name = parsed.name.substr(is_node_source(parsed.name) ? kNodeSourcePrefix.size() : 0);
+  if (!parsed.peer.empty() && is_node_source(parsed.name) && name != kAnyService && !Uuid::parse(name).ok())
+    return error(Code::Invalid, "a peer's node is identified by its ID, not by \"{}\"; use the ID or peer/{}/node/*",
+                 name.substr(0, kServiceNameMax), parsed.peer);
   if (name != kAnyService) MESH_TRY_STATUS(check_rule_name("source", source, name));
   return destination == kAnyService ? Status() : check_rule_name("destination", destination, destination);
 }

@@ -30,7 +30,8 @@ Result<std::string> RuleSource::text() const {
     return error(Code::Invalid, "{} \"{}\" is not valid; use up to {} letters, digits and hyphens",
                  peer.empty() ? "SamenessGroup" : "Peer", site.substr(0, kDnsLabelMax), kDnsLabelMax);
   const RuleSource given = parse(name);
-  if (given.is_qualified() && (!same_name(given.peer, peer) || !same_name(given.sameness_group, sameness_group)))
+  if (given.is_qualified() &&
+      (!same_name(given.peer, peer) || !same_name(given.sameness_group, sameness_group)))
     return error(Code::Invalid, "the source {} does not belong to {}; specify the peer or group only once",
                  name.substr(0, kServiceNameMax), site);
   return fmt::format("{}{}/{}", peer.empty() ? kSamenessGroupPrefix : kPeerPrefix, site, given.name);

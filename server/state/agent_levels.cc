@@ -22,8 +22,9 @@ std::string first_peer_rule(const model::Catalog& catalog) {
       return fmt::format("the intention {} -> {} for local callers", rule->source, rule->destination);
   }
   bool found = false;
-  catalog.queries().each(
-      {}, [&found](const Bytes&, const model::PreparedQuery& query) { found = found || has_peer_fields(query); });
+  catalog.queries().each({}, [&found](const Bytes&, const model::PreparedQuery& query) {
+    found = found || has_peer_fields(query);
+  });
   return found ? "Peer, SamenessGroup or Targets in a prepared query" : "";
 }
 

@@ -70,7 +70,8 @@ def socket_only(suite, host):
     yield [f'addresses {{ http = "unix://{api}" }}',
            f'''client_addr = "{OTHER}", ports {{ http = {PORTS["http"]} }}, unix_sockets {{ mode = "0600" }}
                service {{ name = "web", connect {{ sidecar_service {{ proxy {{ {upstreams} }} }} }} }}''']
-    yield [listening(PORTS["http"]), soon(listening(21900, HERE)), *map(listening, (21901, 21902, 21903)),
+    yield [listening(PORTS["http"]), *[soon(listening(port, HERE)) for port in (21900, 21901)],
+           *map(listening, (21902, 21903)),
            *[soon(has_mode(path, 0o600)) for path in (api, agent, upstream)]]
 
 

@@ -256,7 +256,7 @@ CONNECT = [
           get("", "config/proxy-defaults/global", {"Config": {"protocol": "grpc"}}), get("", "discovery-chain/any", {"Chain": {"Protocol": "grpc"}}),
           get("", "discovery-chain/web", {"Chain": {"Protocol": "http"}}), delete("", "config/proxy-defaults/global")),
     put("what is for Envoy is refused by name", "config", {"Kind": "proxy-defaults", "Name": "global", "Config": {"envoy_listener_json": "{}"}}, Text("envoy_listener_json"), 400),
-    story("of a kind that is not here there is no entry", get("", "config/sameness-group", []), get("", "config/sameness-group/a", status=404), put("", "config", {"Kind": "sameness-group"}, Text("peering"), 400)),
+    story("of a kind that is not here there is no entry", get("", "config/file-system-certificate", []), get("", "config/file-system-certificate/a", status=404), put("", "config", {"Kind": "file-system-certificate"}, Text("gateway host"), 400)),
     put("an ingress-gateway is registered", REGISTER, {"Kind": "ingress-gateway", "Name": "edge", "Port": 8443}),
     put("its entry is written", "config", {"Kind": "ingress-gateway", "Name": "edge",
                                            "Listeners": [{"Port": 8080, "Protocol": "http", "Services": [{"Name": "web"}]}]}),

@@ -29,10 +29,10 @@ def service(field, **fields):
 
 
 BODIES = [
-    *[rejected(field, post, "connect/intentions", {**RULE, field: "other"}) for field in (
+    *[rejected(field, post, "connect/intentions", {**RULE, field: "an/other"}) for field in (
         "SourcePeer", "source_peer", "SourceNS", "DestinationNS", "SourcePartition", "DestinationPartition",
         "SourceSamenessGroup", "SourceType", "Permission")],
-    rejected("SourcePeer", put, f"connect/intentions/exact?{PAIR}", {**RULE, "SourcePeer": "default"}),
+    rejected("SourcePeer", put, f"connect/intentions/exact?{PAIR}", {**RULE, "SourcePeer": "*"}),
     rejected(r"Permissions\[0\].HTTP.Path:", post, "connect/intentions", permission("allow", Path="/a")),
     rejected("PUT,POST", post, "connect/intentions", permission("deny", Methods=["PUT,POST"])),
     rejected("Claims", post, "connect/intentions",
@@ -43,7 +43,7 @@ BODIES = [
     post("Consul's defaults are accepted", "connect/intentions", {
         **RULE, "SourceNS": "default", "SourcePartition": "default", "SourcePeer": "", "SourceType": "consul",
         "Hash": "AAAA", "DefaultPort": 0, "Precedence": 9, "CreatedAt": "0001-01-01T00:00:00Z"}),
-    *[rejected(f"Service.{field}", post, "query", {"Service": {"Service": "db", field: "other"}})
+    *[rejected(field, post, "query", {"Service": {"Service": "db", field: "an/other"}})
       for field in ("Peer", "Namespace", "SamenessGroup")],
     rejected("PeerName", put, "catalog/register", {"Node": "x", "Address": "127.0.0.1", "PeerName": "other"}),
     rejected("Partition", put, "catalog/deregister", {"Node": "s", "Partition": "other"}),
@@ -53,7 +53,8 @@ BODIES = [
     service("did you mean Exposure", Exposur="mesh"),
     service("Process.Uid", Process={"Uid": "33"}),
     service("AllowFrom", Ingress=[{"Bind": "127.0.0.1:1", "Service": "db", "AllowFrom": ["127.0.0.2"]}]),
-    service("DestinationPeer", Upstreams=[{"Name": "db", "DestinationPeer": "other"}]),
+    service("peer", Upstreams=[{"Name": "db", "DestinationPeer": "an/other"}]),
+    service("DestinationPear", Upstreams=[{"Name": "db", "DestinationPear": "other"}]),
     service("EnvoyExtensions", Connect={"SidecarService": {"Proxy": {"EnvoyExtensions": [{"Name": "x"}]}}}),
     put("harmless fields are ignored", "agent/service/register", {"Name": "web", "Locality": {"Zone": "a"}}),
     rejected("TTL", put, "acl/token", {"TTL": "1h"}),

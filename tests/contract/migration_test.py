@@ -56,10 +56,15 @@ DATA = [
     (SESSION, {"ID": uuid(108)}), (99, ["a future record"]),
 ]
 DELETED_LATER = [key("app/gone", "x", 5), token(110, "revoked"), sources("db", allow("batch"))]
+PEERED = [
+    sources("db", allow("shop", Peer="partner"), allow("shop", SamenessGroup="prod")),
+    (INTENTION, {"SourceName": "shop", "SourcePeer": "other", "DestinationName": "db", "Action": "allow"}),
+    entry({"Kind": "service-resolver", "Name": "shop", "Failover": {"*": {"SamenessGroup": "prod"}}}),
+    entry({"Kind": "sameness-group", "Name": "prod", "Members": [{"Peer": "partner"}]}),
+    entry({"Kind": "exported-services", "Name": "default",
+           "Services": [{"Name": "db", "Consumers": [{"Peer": "partner"}]}]}),
+]
 UNSUPPORTED = {
-    "partner": sources("db", allow("shop", Peer="partner")),
-    "other": (INTENTION, {"SourceName": "shop", "SourcePeer": "other", "DestinationName": "db",
-                          "Action": "allow"}),
     "512 KiB": key("large", "x" * (512 * 1024 + 1), 5),
     "legacy": token(111, "legacy", Rules='key "app/" { policy = "deny" }'),
     "ExpirationTime": token(112, "odd", ExpirationTime="unreadable"),
@@ -69,6 +74,7 @@ BLOCKERS = {
     "OnlyOnSundays": sources("db", allow("shop", OnlyOnSundays=1)),
     "differ only in case": sources("db", allow("shop"), {"Name": "Shop", "Action": "deny"}),
     "would mean a host": sources("db", allow("node/new")),
+    "would mean a peer": sources("db", allow("peer/west/web")),
     "also written in the mesh": sources("vault", allow("web")),
     "query of this name": (QUERY, {"ID": uuid(114), "Name": "own", "Service": {"Service": "db"}}),
     "not a known resource": (POLICY, {"ID": uuid(113), "Name": "new", "Rules": 'future = "deny"'}),
@@ -190,7 +196,10 @@ with Suite() as suite:
         put("", "mesh/migration/rows", "junk", status=400),
 
         migrate("import", "import --skip-unsupported",
-                snapshot([*DATA, *DELETED_LATER, *UNSUPPORTED.values()])),
+                snapshot([*DATA, *DELETED_LATER, *PEERED, *UNSUPPORTED.values()])),
+        *[get("a peer's rule stays remote", f"connect/intentions/exact?source={site}/shop&destination=db")
+          for site in ("peer/partner", "peer/other", "sameness-group/prod")],
+        get("", "config/exported-services/default", {"Services": [{"Name": "db"}]}),
         get("", "mesh/migration", {"Phase": "copying", "Counts": {"key": 4}}),
         *[get("the JWT requirement survives", f"connect/intentions/exact?source={source}&destination=api",
               {"JWT": JWT}) for source in ("web", "old")],

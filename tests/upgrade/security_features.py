@@ -28,7 +28,7 @@ class SecurityFeatures:
 
     def with_released_agents(self):
         return [self.new_rules_name_released_hosts, self.default_action, self.consul_additions_wait,
-                self.released_host_joins_and_restarts_offline]
+                self.peer_rules_stay_remote, self.released_host_joins_and_restarts_offline]
 
     def after_the_upgrade(self):
         return [self.new_rules_work, self.released_host_cannot_join, self.downgraded_host]
@@ -89,6 +89,34 @@ class SecurityFeatures:
         host.kill()
         self.server.ctl("cluster", "remove", host.name)
         return "the release can use a catalog cache that came from upgraded servers"
+
+    def peer_rules_stay_remote(self):
+        def send(host, method, path, body=None):
+            status, _, text = host.http.call(method, "/v1/" + path, body, {"X-Consul-Token": self.mesh.token})
+            return status, text.decode()
+
+        check = "connect/intentions/check?source=stranger&destination=exported"
+        before = send(self.released, "GET", check)
+        expect(before[0] == 200, before)
+        sources = [{"Name": name, "Peer": "west", "Action": "allow"} for name in ("stranger", "*")]
+        entries = [{"Kind": "exported-services", "Name": "default",
+                    "Services": [{"Name": "exported", "Consumers": [{"Peer": "west"}]}]},
+                   {"Kind": "service-intentions", "Name": "exported", "Sources": sources}]
+        for entry in entries:
+            response = send(self.server, "PUT", "config", entry)
+            expect(response[0] == 200, response)
+        for host in (self.released, self.server):
+            eventually("the rules arrive",
+                       lambda: "peer/west/*" in send(host, "GET", "connect/intentions")[1])
+        expect(send(self.released, "GET", check) == before, "a peer's rule matched a local caller")
+        redirect = {"Kind": "service-resolver", "Name": "exported", "Redirect": {"Peer": "west"}}
+        response = send(self.server, "PUT", "config", redirect)
+        expect(self.released.name in response[1], response)
+        for entry in entries:
+            expect(send(self.server, "DELETE", f"config/{entry['Kind']}/{entry['Name']}")[0] == 200, entry)
+        for host in (self.released, self.server):
+            eventually("they are gone", lambda: "peer/" not in send(host, "GET", "connect/intentions")[1])
+        return "the release applies no peer's rule to a local caller, and never receives a Peer field"
 
     def new_rules_work(self):
         self.server.ctl("intentions", "allow", "node/*", "vault")

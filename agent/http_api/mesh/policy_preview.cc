@@ -7,6 +7,7 @@
 #include "model/plan/intention_file.h"
 #include "model/plan/policy_file.h"
 #include "model/policy/intention_check.h"
+#include "model/policy/matching_rules.h"
 #include "model/routing/subset_instances.h"
 #include "net/url.h"
 
@@ -163,9 +164,10 @@ class PolicyPreview {
   void test_flows() {
     const model::IntentionAction fallback =
         request_.default_action.value_or(context_.catalog.default_action());
-    for (model::ChangedFlow& changed : changed_flows(after_, fallback, flows_)) {
+    for (model::ChangedFlow& changed : changed_flows(after_, fallback, flows_, context_.catalog)) {
       const auto edited_rule = [&](const std::vector<model::Intention>& rules) {
-        return affected_.find(folded_pair(rule_for(rules, changed.flow.source, changed.flow.destination)));
+        return affected_.find(folded_pair(
+            deciding_rule(rules, changed.flow.source, changed.flow.destination, context_.catalog)));
       };
       auto rule = edited_rule(after_);
       if (rule == affected_.end()) rule = edited_rule(stored_);
@@ -209,7 +211,8 @@ class PolicyPreview {
                          .method = "PUT",
                          .path = "/v1/mesh/intentions/default",
                          .body = to_json(wanted)};
-    if (current != wanted) change.effects = add_flows(changed_by_default(after_, *wanted.action, flows_));
+    if (current != wanted)
+      change.effects = add_flows(changed_by_default(after_, *wanted.action, flows_, context_.catalog));
     response_.changes.push_back(std::move(change));
   }
 

@@ -32,9 +32,9 @@ Result<std::string> remote_caller(const model::Peering& peering, const model::Sp
     MESH_TRY(serial, model::parse_serial(body.serial).context("ClientCertSerial"));
     if (std::ranges::count(site.revoked_serials, serial) != 0) return error(Code::Denied, "certificate {} was revoked", serial);
   }
-  if (id.kind != model::SpiffeId::Kind::Service)
-    return error(Code::Denied, "the certificate belongs to a node of the peer {}, not to a service", peering.name);
-  return model::ServiceKey{peering.name, id.name}.text();
+  if (id.kind == model::SpiffeId::Kind::Service) return model::ServiceKey{peering.name, id.name}.text();
+  if (std::ranges::count(site.removed_nodes, id.name) != 0) return error(Code::Denied, "the peer removed its node {}", id.name);
+  return model::ServiceKey{peering.name, model::node_source(id.name)}.text();
 }
 
 // The serial number is optional, as in Consul.

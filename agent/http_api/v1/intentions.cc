@@ -15,6 +15,7 @@
 #include "model/acl/attribution.h"
 #include "model/policy/authorize.h"
 #include "model/names.h"
+#include "model/policy/matching_rules.h"
 #include "model/policy/rule_source.h"
 
 namespace mesh::agent {
@@ -99,13 +100,6 @@ void answer_id(Call& call, const model::CommandResult& result) {
   }));
 }
 
-bool matches_by_group(const model::Catalog& catalog, std::string_view rule_source, std::string_view source) {
-  const auto rule = model::RuleSource::parse(rule_source), caller = model::RuleSource::parse(source);
-  if (rule.sameness_group.empty() || !caller.sameness_group.empty() || model::is_node_source(caller.name)) return false;
-  return (rule.name == model::kAnyService || model::same_name(rule.name, caller.name)) &&
-         std::ranges::count(sameness_members(catalog, rule.sameness_group), model::fold_name(caller.peer)) != 0;
-}
-
 // Peerings, exports and sameness groups also determine which rules apply.
 std::uint64_t matching_index(const model::Catalog& catalog) {
   return std::max({catalog.intentions_index(), catalog.peerings_index(), catalog.config_index()});
@@ -113,22 +107,12 @@ std::uint64_t matching_index(const model::Catalog& catalog) {
 
 // In the order in which they are asked: the first decides.
 std::vector<const model::Intention*> rules_for(const model::Catalog& catalog, std::string_view name, bool by_source) {
-  std::vector<const model::Intention*> out;
-  const std::string any = by_source ? model::wildcard_for(name) : std::string(model::kAnyService);
-  for (const model::Intention* rule : catalog.intentions()) {
-    const std::string& side = by_source ? rule->source : rule->destination;
-    const bool wildcard = model::same_name(side, any) && !is_inactive(*rule);
-    if (wildcard || model::same_name(side, name) || matches_by_group(catalog, side, name)) out.push_back(rule);
-  }
-  const auto rank = [](const model::Intention* rule) {
-    return std::pair(rule->precedence, model::RuleSource::parse(rule->source).sameness_group.empty());
-  };
-  std::stable_sort(out.begin(), out.end(), [&](const auto* a, const auto* b) { return rank(a) > rank(b); });
-  const model::RuleSource caller = model::RuleSource::parse(name);
-  const model::Peering* peering = by_source ? catalog.peering(caller.peer) : nullptr;
-  if (peering == nullptr || !peering->is_sibling() || !model::name_fault(caller.name).empty()) return out;
-  for (const model::Intention* local : rules_for(catalog, caller.name, true))
-    if (std::ranges::count(out, local) == 0) out.push_back(local);
+  std::vector<const model::Intention*> out = catalog.intentions();
+  if (by_source) return rules_matching_source(out, name, catalog);
+  std::erase_if(out, [name](const model::Intention* rule) {
+    return (rule->destination != model::kAnyService || is_inactive(*rule)) && !model::same_name(rule->destination, name);
+  });
+  std::stable_sort(out.begin(), out.end(), model::decides_before);
   return out;
 }
 

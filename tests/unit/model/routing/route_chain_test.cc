@@ -129,7 +129,7 @@ TEST_CASE("a resolver gives the default subset, another service, and who stands 
   ConfigEntry old = entry(ConfigKind::ServiceResolver, "old");
   old.redirect.service = "web";
   old.redirect.service_subset = "v2";
-  EXPECT_EQ(text(chain({web, old}, "old")->targets()), "v2.web backup v2.web in dc2");
+  EXPECT_EQ(text(chain({web, old}, "old")->targets()), "v2.web backup peer/dc2/v2.web");
 }
 
 TEST_CASE("a route changes path, headers, time and retries") {

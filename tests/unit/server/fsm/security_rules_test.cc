@@ -83,6 +83,37 @@ TEST_CASE("a jwt-provider's own CA and an older agent exclude each other") {
   EXPECT(upgraded.join(2, kUnreportedAgentLevel).message.find("JWKSCluster") != std::string::npos);
 }
 
+TEST_CASE("peer fields that an older agent would skip exclude it") {
+  model::ConfigPutCommand resolver{.entry = {.kind = model::ConfigKind::ServiceResolver, .name = "web"}};
+  resolver.entry.redirect.peer = "west";
+  const model::QueryPutCommand query{.query = {.selection = {.service = "web", .peer = "west"}}};
+  for (model::Command command : {model::make_command(resolver), model::make_command(query)}) {
+    EXPECT_EQ(model::level_of(command), kPeerFieldsLevel);
+    Cluster mixed;
+    REQUIRE_EQ(mixed.join(2, kUnreportedAgentLevel).code, 0);
+    EXPECT(mixed.run(command).message.find("host-2") != std::string::npos);
+    EXPECT(check_peer_rules(mixed.state()).ok());  // nothing was stored
+    Cluster upgraded;
+    REQUIRE_EQ(upgraded.run(command).code, 0);
+    EXPECT(upgraded.join(2, kUnreportedAgentLevel).message.find("SamenessGroup") != std::string::npos);
+  }
+}
+
+TEST_CASE("with an older agent, a group's rules may cover peers but not local callers") {
+  Cluster mixed;
+  REQUIRE_EQ(mixed.join(2, kUnreportedAgentLevel).code, 0);
+  model::ConfigPutCommand group{.entry = {.kind = model::ConfigKind::SamenessGroup, .name = "prod"}};
+  group.entry.members = {{.peer = "west"}};
+  EXPECT_EQ(mixed.run(group).code, 0);
+  EXPECT(mixed.write({.source = "peer/west/node/*", .destination = "db"}).ok());
+  EXPECT(mixed.write({.source = "sameness-group/prod/web", .destination = "db"}).ok());
+  group.entry.include_local = true;
+  EXPECT(mixed.run(group).message.find("host-2") != std::string::npos);
+  group.entry.name = "all";
+  EXPECT_EQ(mixed.run(group).code, 0);
+  EXPECT_FALSE(mixed.write({.source = "sameness-group/all/web", .destination = "db"}).ok());
+}
+
 TEST_CASE("an older agent that joins finds no coordinates or Proxy objects in the catalog") {
   Cluster cluster;
   model::RegisterCommand external = registration("far", "envoy");

@@ -47,7 +47,7 @@ TEST_CASE("other kinds than there are: what to use instead") {
   EXPECT_EQ(line(at.get("/v1/config/file-system-certificate")), "200 []");
   EXPECT(line(at.put("/v1/config", R"({"Kind":"file-system-certificate"})")).find("`certificates:`") != std::string::npos);
   EXPECT(line(at.get("/v1/config/nonsense/web")).starts_with("400 unsupported entry kind 'nonsense'; supported kinds: service-defaults"));
-  EXPECT_EQ(at.del("/v1/config/sameness-group/a").status, 400);
+  EXPECT_EQ(at.del("/v1/config/file-system-certificate/a").status, 400);
   EXPECT_EQ(line(at.put("/v1/config", R"({"Name":"web"})")), "400 Kind: required");
   EXPECT(at.commands.empty());
 }
