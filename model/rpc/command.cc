@@ -71,6 +71,15 @@ Command with_body(CommandKind kind, std::optional<Body> Command::*place, Body bo
   return command;
 }
 
+bool has_level_3_policy(const Command& command) {
+  if (const auto& put = command.config_put)
+    return config_table(put->entry.kind) != kTableConfig || has_jwks_cluster(put->entry) || has_peer_fields(put->entry);
+  if (const auto& put = command.intention_upsert)
+    return put->cas || put->intention.all_nodes.value_or(false) || RuleSource::parse(put->intention.source).is_qualified();
+  if (const auto& put = command.grant_put) return put->grant.all_nodes || is_peer_key(put->grant.source);
+  return command.query_put && has_peer_fields(command.query_put->query);
+}
+
 bool is_new(const Intention& intention) {
   const auto& permissions = intention.permissions;
   return intention.audit || !intention.updated_by.empty() || intention.jwt || std::any_of(permissions.begin(), permissions.end(), [](const Permission& one) { return one.jwt.has_value(); });
@@ -90,18 +99,17 @@ Status status_of(const CommandResult& result) {
 // A raise of the level is of none: a refused one stays in the log, which a server of the older release may get that joined
 // in the same moment.
 std::uint32_t level_of(const Command& command) {
-  if (command.config_put && has_jwks_cluster(command.config_put->entry)) return 3;
-  if (command.config_put && has_peer_fields(command.config_put->entry)) return 3;
-  if (command.query_put && has_peer_fields(command.query_put->query)) return 3;
-  if (command.intention_upsert && RuleSource::parse(command.intention_upsert->intention.source).is_qualified()) return 3;
+  if (has_level_3_policy(command)) return 3;
   switch (command.kind) {
     case CommandKind::SessionCreate:
     case CommandKind::SessionEnd:
+    case CommandKind::GrantPut:
     case CommandKind::GrantEnd:
     case CommandKind::RootReplace:
     case CommandKind::RootRevoke:
     case CommandKind::AclMode:
     case CommandKind::Txn:
+    case CommandKind::ConfigPut:
     case CommandKind::QueryPut:
     case CommandKind::QueryDelete:
     case CommandKind::AutopilotPut:
@@ -113,22 +121,16 @@ std::uint32_t level_of(const Command& command) {
     case CommandKind::IntentionDelete:
       return command.intention_delete->cas ? 3 : 1;
     case CommandKind::IntentionUpsert:
-      if (command.intention_upsert->cas) return 3;
-      if (command.intention_upsert->intention.all_nodes.value_or(false)) return 3;
       return is_new(command.intention_upsert->intention) || command.intention_upsert->only_new ? 2 : 1;
     case CommandKind::IntentionDefault:
     case CommandKind::CertificateRevoke:
     case CommandKind::AgentLevel:
     case CommandKind::ReplicationPut:
       return 3;
-    case CommandKind::ConfigPut:
-      return config_table(command.config_put->entry.kind) == kTableConfig ? 2 : 3;
     case CommandKind::ConfigDelete:
       return config_table(command.config_delete->kind) == kTableConfig ? 2 : 3;
     case CommandKind::LeafIssued:
       return command.leaf_issued->on_demand ? 3 : 1;
-    case CommandKind::GrantPut:
-      return command.grant_put->grant.all_nodes ? 3 : 2;
     case CommandKind::Kv:
       if (command.kv->op == KvOp::DeleteTree) return command.kv->index == 0 ? 1 : 2;
       return command.kv->op == KvOp::Lock || command.kv->op == KvOp::Unlock ? 2 : 1;
