@@ -117,10 +117,7 @@ void ContainerPart::publish_sockets() {
     const auto upstreams = model::instance_of(container.service, model::NodeId()).upstreams;
     for (std::size_t i = 0; i < std::min(upstreams.size(), sockets.upstreams.size()); ++i) {
       const model::Upstream& upstream = upstreams[i];
-      // A listener for another datacenter gets no route.
-      const bool local = upstream.datacenter.empty() || upstream.datacenter == agent_.view()->datacenter;
-      const std::string name = local ? upstream.name : upstream.name + "." + upstream.datacenter;
-      listen(sockets.upstreams[i], {model::fold_name(name), upstream.port_name});
+      listen(sockets.upstreams[i], {upstream.key(agent_.view()->datacenter).text(), upstream.port_name});
     }
     use(sockets.link);  // steering continues while the helper restarts
     if (auto udp = use(sockets.dns_udp), tcp = use(sockets.dns_tcp); udp && tcp) resolvers.emplace(udp, tcp);

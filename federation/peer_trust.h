@@ -1,7 +1,7 @@
 // What this cluster trusts about one peer: its roots, its name, and the certificates that it has withdrawn.
 // Bundles are never merged. A handshake with a peer uses bundle() alone, together with verify().
 //
-// Every chain that the CA issues already carries the cross-signed roots, so an ordinary TlsIdentity is
+// While a cluster has peers, its chains carry the cross-signed roots, so an ordinary TlsIdentity is
 // accepted by a peer that missed a rotation. Immutable; any thread.
 #pragma once
 
@@ -43,6 +43,9 @@ class PeerTrust {
   [[nodiscard]] bool has_root(const Bytes& key_hash) const;
   [[nodiscard]] bool is_removed(const std::string& node_id) const { return removed_.contains(node_id); }
   [[nodiscard]] bool is_revoked(const std::string& serial) const { return revoked_.contains(serial); }
+  [[nodiscard]] bool has_revocations() const { return !revoked_.empty(); }
+  // Whether the peer has announced that this root, which it has replaced, expires by `time`.
+  [[nodiscard]] bool root_expires_by(const Bytes& key_hash, WallTime time) const;
 
  private:
   PeerTrust() = default;

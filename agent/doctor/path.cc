@@ -21,16 +21,16 @@ void add_probe_targets(const proxy::ProxySnapshot& snapshot, const std::string& 
                        const model::RouteTarget& route, std::vector<proxy::ProbeTarget>& targets) {
   const auto service = find_endpoints(snapshot, route.text());
   if (service == nullptr) return;
+  const std::string key = route.key().text();
   for (const auto& [port, endpoints] : service->ports) {
     if (port.empty() && service->ports.size() > 1) continue;  // an alias of the main port
     const auto protocol = service->http_ports.contains(port) ? model::Protocol::Http : model::Protocol::Tcp;
-    if (!authorize_probe(snapshot, source, route.service, protocol).connect) continue;
+    if (!model::is_peer_key(key) && !authorize_probe(snapshot, source, key, protocol).connect) continue;
     const bool any_usable = std::any_of(endpoints.begin(), endpoints.end(),
                                         [](const auto& endpoint) { return endpoint.usable(); });
     for (const proxy::MeshEndpoint& endpoint : endpoints)
       if (endpoint.usable() || !any_usable)
-        targets.push_back(
-            {source, route.service, port, node_name(snapshot, endpoint.node_id.text()), endpoint});
+        targets.push_back({source, key, port, host_name(snapshot, key, endpoint.node_id.text()), endpoint});
   }
 }
 
@@ -47,6 +47,10 @@ std::string probe_error(const ProbeResult& result) {
 
 Finding connect_failure(const ProbeResult& result) {
   const proxy::ProbeTarget& target = result.target;
+  if (const model::ServiceKey key = model::ServiceKey::parse(target.service); !key.is_local())
+    return fault({"network", probed_instance(result)},
+                 fmt::format("cannot reach peer {}: {}", key.peer, probe_error(result)),
+                 "meshctl peer show " + key.peer);
   const std::string firewall = fmt::format("allow TCP port {} from this host to {} in the firewall",
                                            target.endpoint.mesh.port, target.node);
   return fault({"network", probed_instance(result)},
@@ -84,7 +88,9 @@ Finding request_failure(const ProbeResult& result) {
   if (result.reason == ReasonCode::DeniedByIntention || result.reason == ReasonCode::DeniedByDefault)
     return fault({"policy", probed_instance(result)},
                  fmt::format("the policy on {} denies the connection ({})", node, enum_text(result.reason)),
-                 "run 'meshctl rollout' to find the host whose policy is out of date");
+                 model::is_peer_key(result.target.service)
+                     ? "add an intention for this caller in the peer's cluster"
+                     : "run 'meshctl rollout' to find the host whose policy is out of date");
   return fault({"agent", probed_instance(result)},
                fmt::format("the agent on {} did not accept the probe: {}", node, probe_error(result)),
                fmt::format("run 'meshctl doctor' on {}", node));
@@ -170,7 +176,9 @@ Findings hop_findings(const ProbeResult& result, std::string_view interface) {
   Findings out;
   if (!target.endpoint.local) {
     out.push_back(ok({"network", probed_instance(result)},
-                     "connected to the agent at " + target.endpoint.mesh.to_string()));
+                     model::is_peer_key(target.service)
+                         ? "opened a connection to the peer"
+                         : "connected to the agent at " + target.endpoint.mesh.to_string()));
     if (result.step == ProbeStep::Handshake) return {out.front(), handshake_failure(result, interface)};
     out.push_back(ok({"tls", probed_instance(result)}, "mutual TLS succeeded as " + target.source));
   }

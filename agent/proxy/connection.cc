@@ -58,7 +58,7 @@ Connection::~Connection() = default;
 
 Status Connection::admit(const std::string& caller, const std::string& service, bool anyway) {
   destination_ = service;
-  Party party{caller, service};
+  Party party{budget_name(caller), service};
   MESH_TRY_STATUS(worker_.admit(party, anyway));
   party_ = std::move(party);
   report_use();
@@ -87,6 +87,7 @@ void Connection::note_audit(const model::Decision& decision) {
 
 void Connection::recheck() {
   if (finished_) return;
+  if (auto rejection = worker_.admission().recheck_export(source_, destination_)) return cut(std::move(*rejection));
   if (http_) return http_->recheck();
   if (instance_.empty()) return;
   const model::Decision decision = authorize_now();
@@ -294,7 +295,7 @@ model::LiveConnection Connection::live() const {
   out.side = side_of(direction_);
   out.source = source_;
   out.destination = destination_;
-  if (peer_) out.peer = node_name(snapshot, peer_->node_id);
+  if (peer_) out.peer = host_name(snapshot, direction_ == Direction::Inbound ? source_ : destination_, peer_->node_id);
   if (!instance_.empty()) {
     const model::Decision decision = authorize_now();
     out.rule = decision.rule.empty() ? "default" : decision.rule;

@@ -18,6 +18,7 @@ using model::FindingLevel;
 namespace {
 
 constexpr std::size_t kInstancesTold = 20;  // of a port
+constexpr std::string_view kExportFix = "check that the peer runs the service and exports it to this cluster";
 
 using Parts = std::vector<std::string>;
 std::string joined(const Parts& parts) { return fmt::format("{}", fmt::join(parts, "; ")); }
@@ -50,14 +51,18 @@ class Explanation {
   }
 
   model::Diagnosis take() {
+    if (model::is_peer_key(source_)) {
+      remote_caller();
+      return std::move(out_);
+    }
     caller();
-    if (!address() || !loaded(destination_)) return std::move(out_);
+    if (!site(destination_) || !address() || !loaded(destination_)) return std::move(out_);
     protocol();
     const std::vector<model::RouteTarget> targets = routes();
     for (const model::RouteTarget& target : targets) instances(target);
     std::set<std::string> services;
     for (const model::RouteTarget& target : targets)
-      if (services.insert(target.service).second) policy(target.service);
+      if (const std::string service = target.key().text(); services.insert(service).second) policy(service);
     return std::move(out_);
   }
 
@@ -79,6 +84,40 @@ class Explanation {
 
   [[nodiscard]] bool runs_here(const std::string& service) const {
     return std::any_of(snapshot_.instances->begin(), snapshot_.instances->end(), [&](const auto& entry) { return entry.second.service == service; });
+  }
+
+  [[nodiscard]] FindingLevel level_if_missing(const std::string& service) const {
+    return service == destination_ || first_choices_.contains(service) ? FindingLevel::Error : FindingLevel::Warning;
+  }
+
+  // False if the service is in a site that is not trusted.
+  bool site(const std::string& service) {
+    const std::string alias = model::ServiceKey::parse(service).peer;
+    if (alias.empty()) return true;
+    const RemoteSite* found = snapshot_.sites->of_key(service);
+    if (!sites_.insert(alias).second) return found != nullptr;
+    if (found == nullptr)
+      add(level_if_missing(service), "peer", alias, "is not an established peer", "meshctl peer list");
+    else if (!found->reachable)
+      add(FindingLevel::Warning, "peer", alias, "no mesh gateway has a link to it, so it is tried only if it is the last target", "meshctl peer show " + alias);
+    else
+      add(FindingLevel::Ok, "peer", alias, found->route != nullptr ? "is reached through the mesh gateways" : "its hosts are dialed directly");
+    return found != nullptr;
+  }
+
+  // The caller's site applies its own routes, so only this site's policy can be explained.
+  void remote_caller() {
+    const std::string alias = model::ServiceKey::parse(source_).peer;
+    if (snapshot_.sites->of_key(source_) == nullptr) return add(FindingLevel::Error, "peer", alias, "is not an established peer", "meshctl peer list");
+    add(FindingLevel::Ok, "caller", source_, fmt::format("is in peer {}; run explain there to check its routes", alias));
+    if (model::is_peer_key(destination_)) return add(FindingLevel::Error, "export", destination_, "an imported service cannot be exported", "peer the two sites with each other");
+    if (!snapshot_.rules->exports_to(source_, destination_))
+      return add(FindingLevel::Error, "export", destination_, "is not exported to " + alias, "add it to the exported-services entry");
+    add(FindingLevel::Ok, "export", destination_, "is exported to " + alias);
+    first_choices_.insert(destination_);
+    protocol();
+    instances({destination_});
+    policy(destination_);
   }
 
   void caller() {
@@ -110,6 +149,10 @@ class Explanation {
     }
     for (const auto& [port, address] : at) add(FindingLevel::Ok, "address", address, port.empty() ? "routes to the service" : fmt::format("routes to port {}", port));
     if (!at.empty()) return true;
+    if (model::is_peer_key(destination_)) {
+      add(FindingLevel::Error, "address", destination_, "is not imported (NO_ROUTE)", std::string(kExportFix));
+      return false;
+    }
     const std::size_t name_end = destination_.find_first_of(".:");
     const bool dialled = name_end != std::string::npos && find_endpoints(snapshot_, destination_) == nullptr;
     add(FindingLevel::Error, "address", destination_, "has no mesh address (NO_ROUTE)",
@@ -119,8 +162,7 @@ class Explanation {
 
   bool loaded(const std::string& service) {
     if (is_loaded(snapshot_, service)) return true;
-    const bool is_needed = service == destination_ || first_choices_.contains(service);
-    add(is_needed ? FindingLevel::Error : FindingLevel::Warning, "instances", service, "this agent has not loaded its instances (SERVICE_NOT_LOADED)",
+    add(level_if_missing(service), "instances", service, "this agent has not loaded its instances (SERVICE_NOT_LOADED)",
         "check the connection to the servers with 'meshctl doctor'; declare the service as an upstream to keep it loaded");
     return false;
   }
@@ -141,12 +183,13 @@ class Explanation {
   std::vector<model::RouteTarget> routes() {
     const auto chain = find_chain(snapshot_, destination_);
     if (chain == nullptr) first_choices_.insert(destination_);
-    if (chain == nullptr) return {model::RouteTarget{destination_}};
+    const model::ServiceKey key = model::ServiceKey::parse(destination_);
+    if (chain == nullptr) return {model::RouteTarget{key.name, {}, key.peer}};
     const auto known = find_endpoints(snapshot_, destination_);
     std::vector<model::RouteTarget> out;
     if (method_.empty() && (known == nullptr || known->http_ports.empty())) {
       out = chain->targets();
-      first_choices_.insert(out.front().service);
+      first_choices_.insert(out.front().key().text());
       if (out.size() > 1 || out.front() != model::RouteTarget{destination_}) add(FindingLevel::Ok, "routes", destination_, "goes to " + describe(out));
       return out;
     }
@@ -177,7 +220,7 @@ class Explanation {
     if (answers_itself(rule.route->destination)) return;
     for (const model::RouteChain::Share& share : rule.shares) {
       canary(*share.way);
-      first_choices_.insert(share.way->targets.front().service);
+      first_choices_.insert(share.way->targets.front().key().text());
       for (const model::RouteTarget& target : share.way->targets)
         if (std::find(out.begin(), out.end(), target) == out.end()) out.push_back(target);
     }
@@ -207,16 +250,18 @@ class Explanation {
   void instances(const model::RouteTarget& target) {
     const std::string name = target.text();
     const auto known = find_endpoints(snapshot_, name);
-    if (!target.datacenter.empty()) return add(FindingLevel::Warning, "instances", name, "routing to other datacenters is not supported", "remove the datacenter from the service-resolver");
-    if (!loaded(target.service)) return;
+    const std::string service = target.key().text();
+    if (!site(service) || !loaded(service)) return;
+    if (model::is_peer_key(service) && (known == nullptr || known->ports.empty()))
+      return add(level_if_missing(service), "instances", name, "has no imported instances (NO_HEALTHY_INSTANCE)", std::string(kExportFix));
     if (known == nullptr || known->ports.empty())
       return add(FindingLevel::Error, "instances", name, "has no instances (NO_HEALTHY_INSTANCE)",
                  target.subset.empty() ? "register and start an instance" : fmt::format("check the subset's filter: meshctl config show service-resolver {}", target.service));
     for (const auto& [port, all] : known->ports)
       if (!port.empty() || known->ports.size() == 1) port_instances(name, port, all);  // "": the main ones once more
-    if (known->http) requests(target.service, *known->http);
-    rate_limits(target.service, !known->http_ports.empty());
-    authorizer(target.service);
+    if (known->http) requests(service, *known->http);
+    rate_limits(service, !known->http_ports.empty());
+    authorizer(service);
   }
 
   void rate_limits(const std::string& service, bool speaks_http) {
@@ -261,7 +306,7 @@ class Explanation {
     const bool any = std::any_of(all.begin(), all.end(), [](const MeshEndpoint& one) { return one.usable(); });
     for (std::size_t i = 0; i < std::min(all.size(), kInstancesTold); ++i) {
       const MeshEndpoint& one = all[i];
-      const std::string where = fmt::format("{} on {}", one.instance_id, node_name(snapshot_, one.node_id.text()));
+      const std::string where = fmt::format("{} on {}", one.instance_id, host_name(snapshot_, name, one.node_id.text()));
       if (one.by_panic) add(FindingLevel::Warning, "instances", where, "is unhealthy but receives traffic because too few instances are healthy (PanicThreshold)", "meshctl health --state critical");
       else if (one.usable()) add(FindingLevel::Ok, "instances", where, one.local ? "healthy, on this host" : "healthy, at " + one.mesh.to_string());
       else add(FindingLevel::Warning, "instances", where, one.healthy ? "has weight 0" : "is not healthy", "meshctl health --state critical");
@@ -273,6 +318,10 @@ class Explanation {
   // Of the connection, or of the request that was asked about.
   void policy(const std::string& service) {
     std::string pair = fmt::format("{} -> {}", source_, service);
+    if (model::is_peer_key(service)) {
+      if (snapshot_.sites->of_key(service) == nullptr) return;
+      return add(FindingLevel::Ok, "policy", pair, "is decided by the peer's intentions; run explain there to check them");
+    }
     const bool by_request = !method_.empty();
     const model::HttpFacts facts = request();
     const model::Decision decision = authorize(snapshot_, source_, service, by_request ? &facts : nullptr);
@@ -302,6 +351,7 @@ class Explanation {
   const std::string& destination_;
   std::string method_;  // empty: a connection is explained
   std::set<std::string> first_choices_;  // services that are more than a failover
+  std::set<std::string> sites_;          // already reported
   std::string path_;  // in its normal form, and as a route rewrites it
   std::string path_fault_;  // why it has none
   std::string_view query_;

@@ -52,7 +52,7 @@ bool is_loaded(const ProxySnapshot& snapshot, const std::string& service) {
 
 bool offers_port(const ProxySnapshot& snapshot, const model::RouteTarget& target, const std::string& port) {
   if (const auto endpoints = find_endpoints(snapshot, target.text())) return endpoints->ports.contains(port);
-  const auto* name = snapshot.unloaded->find(target.service);
+  const auto* name = snapshot.unloaded->find(target.key().text());
   return name != nullptr && std::ranges::count((*name)->ports, port, &model::NamePort::name) != 0;
 }
 
@@ -118,6 +118,15 @@ std::string node_name(const ProxySnapshot& snapshot, const std::string& node_id)
   if (const model::NodeName* listed = snapshot.node_names->names.find(node_id)) return listed->name;
   const model::Node* node = snapshot.node_names->nodes.find(node_id);
   return node == nullptr ? node_id : node->name;
+}
+
+std::string host_name(const ProxySnapshot& snapshot, std::string_view service, const std::string& node_id) {
+  if (!model::is_peer_key(service)) return node_name(snapshot, node_id);
+  return model::ServiceKey{model::ServiceKey::parse(service).peer, model::node_source(node_id)}.text();
+}
+
+std::string agent_location(const ProxySnapshot& snapshot, std::string_view service, const MeshEndpoint& endpoint) {
+  return model::is_peer_key(service) ? host_name(snapshot, service, endpoint.node_id.text()) : endpoint.mesh.to_string();
 }
 
 std::shared_ptr<const net::TlsIdentity> identity_for(const ProxySnapshot& snapshot, const std::string& source) {

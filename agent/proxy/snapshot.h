@@ -6,6 +6,8 @@
 // Parts that did not change are shared between snapshots (same pointer), so a worker sees by pointer what changed.
 // No pointer in a published snapshot is null but tracing, demand and those of identities. Names of services are folded (lower case).
 //
+// A service or caller in another site is named by the text of its model::ServiceKey, such as "peer/west/web".
+//
 // Glossary: route = what a mesh address and port leads to; endpoint = an instance and the mesh port of its host; dial
 // address = where the program of a local instance listens. To add something that connections need, start here.
 #pragma once
@@ -24,6 +26,7 @@
 
 #include "agent/proxy/auth/process_rules.h"
 #include "agent/proxy/registered_address.h"
+#include "agent/proxy/remote_site.h"
 #include "agent/proxy/limits/request_rates.h"
 #include "base/persistent_map.h"
 #include "model/policy/authorize.h"
@@ -205,6 +208,7 @@ struct ProxySnapshot {
   std::shared_ptr<const RemovedNodes> removed;
   std::shared_ptr<const RevokedCertificates> revoked;
   std::shared_ptr<const Identities> identities;
+  std::shared_ptr<const RemoteSites> sites = std::make_shared<RemoteSites>();
   std::shared_ptr<const TokenProviders> tokens;
   std::shared_ptr<const Tracing> tracing;  // null: trace headers pass as they are
   bool incoming_tls13 = false;  // the mesh entry requires TLS 1.3 from other agents
@@ -246,6 +250,11 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 
 // Its name, or its id where the catalog does not know it (yet).
 [[nodiscard]] std::string node_name(const ProxySnapshot& snapshot, const std::string& node_id);
+
+// As node_name(), for a host of this service. A host in another site is "peer/west/node/ID".
+[[nodiscard]] std::string host_name(const ProxySnapshot& snapshot, std::string_view service, const std::string& node_id);
+// For messages: the address of the endpoint's agent, or its host_name() if that is in another site.
+[[nodiscard]] std::string agent_location(const ProxySnapshot& snapshot, std::string_view service, const MeshEndpoint& endpoint);
 
 // The identity with which a source ("web", "node/host-a") calls; null: there is none yet. A service never calls as its
 // node: what intentions say of the service would not hold then.

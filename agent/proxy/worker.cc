@@ -61,7 +61,8 @@ void Worker::take(ProxySnapshotPtr snapshot) {
   if (phase_ == Phase::Serving && before->binds != snapshot_->binds) update_binds();
   if (phase_ != Phase::Closed && before->containers != snapshot_->containers) update_container_listeners();
   if (before->rules != snapshot_->rules || before->instances != snapshot_->instances || before->tokens != snapshot_->tokens) recheck_all();
-  if (before->identities->trust != snapshot_->identities->trust || before->removed != snapshot_->removed || before->revoked != snapshot_->revoked)
+  if (before->identities->trust != snapshot_->identities->trust || before->removed != snapshot_->removed || before->revoked != snapshot_->revoked ||
+      before->sites != snapshot_->sites)
     recheck_peers(*before);
   if (before->endpoints != snapshot_->endpoints) update_endpoints(*before->endpoints);
   if (before->unloaded != snapshot_->unloaded) loader().on_snapshot();

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <list>
 
+#include "agent/proxy_config/site_feed.h"
 #include "model/routing/subset_instances.h"
 #include "model/routing/terminating_gateway.h"
 
@@ -25,11 +26,13 @@ std::uint32_t weight_of(const model::InstanceView& view) {
   return 0;
 }
 
-std::optional<MeshEndpoint> endpoint_of(const model::InstanceView& view, const model::Node& own) {
+// An imported node may have the ID, address or zone of a local one. A tunnel needs no address.
+std::optional<MeshEndpoint> endpoint_of(const model::InstanceView& view, const model::Node& own,
+                                        bool imported) {
   if (view.instance->owner != model::Owner::Agent) return std::nullopt;  // no agent takes connections for it
-  const bool local = view.node->id == own.id;
+  const bool local = !imported && view.node->id == own.id;
   const auto ip = net::IpAddress::parse(view.node->address);
-  if (!local && (!ip.ok() || view.node->mesh_port == 0)) return std::nullopt;
+  if (!local && ((!ip.ok() && !imported) || view.node->mesh_port == 0)) return std::nullopt;
   MeshEndpoint endpoint;
   endpoint.node_id = view.node->id;
   endpoint.instance_id = view.instance->id;
@@ -39,7 +42,7 @@ std::optional<MeshEndpoint> endpoint_of(const model::InstanceView& view, const m
   endpoint.local = local;
   endpoint.timeouts = view.instance->timeouts;
   endpoint.own_zone =
-      local || model::zone_of(own).empty() || model::zone_of(own) == model::zone_of(*view.node);
+      local || imported || model::zone_of(own).empty() || model::zone_of(own) == model::zone_of(*view.node);
   return endpoint;
 }
 
@@ -92,7 +95,7 @@ std::shared_ptr<const ServiceEndpoints> endpoints_of(const std::string& service,
   double usable = 0;
   double here = 0;  // of these
   for (const model::InstanceView& view : instances) {
-    auto endpoint = endpoint_of(view, own);
+    auto endpoint = endpoint_of(view, own, model::is_peer_key(service));
     if (endpoint && made->in_panic && !endpoint->healthy && is_worth_a_try(view)) {
       endpoint->weight = view.instance->weights.passing;
       endpoint->healthy = endpoint->by_panic = endpoint->weight != 0;
@@ -145,6 +148,24 @@ std::set<std::string> changed_entries(const model::Catalog& catalog, const model
   return names;
 }
 
+void add_changed_imported_entries(const model::Catalog& catalog, const model::Catalog& older,
+                                  std::set<std::string>& services) {
+  if (catalog.table_hash(model::kTableImportedConfig) == older.table_hash(model::kTableImportedConfig))
+    return;
+  for (const model::Peering* peering : catalog.peerings()) {
+    const std::string& alias = peering->name;
+    for (const ConfigKind kind : {ConfigKind::ServiceResolver, ConfigKind::ServiceDefaults})
+      for (const auto& name : changed_entries(catalog.stored_import(alias), older.stored_import(alias), kind))
+        services.insert(model::ServiceKey{alias, name}.text());
+  }
+}
+
+// A peer defines the subsets of its own services.
+const model::ConfigEntry* resolver_for(const model::Catalog& catalog, const model::ServiceKey& key) {
+  const model::Catalog* site = key.is_local() ? &catalog : catalog.imported(key.peer);
+  return site == nullptr ? nullptr : site->config_entry(ConfigKind::ServiceResolver, key.name);
+}
+
 bool holds_gateways_of(const model::Catalog& catalog, const std::string& service) {
   return std::ranges::all_of(
       model::terminating_gateway_names(catalog, service),
@@ -155,7 +176,7 @@ bool holds_gateways_of(const model::Catalog& catalog, const std::string& service
 bool can_serve_locally(model::SubsetInstances& instances, const model::ConfigEntry* resolver,
                        const model::Node& own) {
   const auto is_usable = [&own](const model::InstanceView& view) {
-    const auto endpoint = endpoint_of(view, own);
+    const auto endpoint = endpoint_of(view, own, false);
     return endpoint && endpoint->local && endpoint->usable();
   };
   if (std::ranges::none_of(instances.all(), is_usable)) return false;
@@ -167,7 +188,7 @@ bool can_serve_locally(model::SubsetInstances& instances, const model::ConfigEnt
 // The default protocol applies to the main port, which a mesh name identifies only if it has no other.
 std::shared_ptr<const model::Name> name_with_protocol(const model::Catalog& catalog,
                                                       const std::string& service) {
-  auto name = catalog.name_rows().share(service);
+  auto name = (model::is_peer_key(service) ? catalog.imported_name_rows() : catalog.name_rows()).share(service);
   const model::Protocol protocol = model::default_protocol(catalog, service);
   const auto is_main = [&name](const model::NamePort& port) { return port.name == name->ports.front().name; };
   if (protocol == model::Protocol::Tcp || !std::ranges::all_of(name->ports, is_main)) return name;
@@ -213,16 +234,17 @@ std::set<std::string> EndpointFeed::affected_services(const model::Catalog& cata
     if (catalog.config_entry(ConfigKind::TerminatingGateway, service) != nullptr) gateways.insert(service);
   if (!gateways.empty()) services.insert(external_.begin(), external_.end());
 
-  for (Bytes& name : catalog.keys_changed_since(previous_, model::kTableNames))
-    services.insert(std::move(name));
+  services.merge(changed_mesh_names(catalog, previous_));
+  add_changed_imported_entries(catalog, previous_, services);
   services.merge(changed_entries(catalog, previous_, ConfigKind::ServiceResolver));
   services.merge(changed_entries(catalog, previous_, ConfigKind::ServiceDefaults));
 
   const bool affects_all = catalog.is_partial() != previous_.is_partial() || own.id != own_.id ||
                            model::zone_of(own) != model::zone_of(own_) ||
                            !changed_entries(catalog, previous_, ConfigKind::ProxyDefaults).empty();
-  if (affects_all)
-    for (const model::Name* name : catalog.mesh_names()) services.insert(model::fold_name(name->service));
+  if (!affects_all) return services;
+  for (const auto& names : {catalog.mesh_names(), catalog.imported_names()})
+    for (const model::Name* name : names) services.insert(model::fold_name(name->service));
   return services;
 }
 
@@ -230,21 +252,24 @@ void EndpointFeed::remove(const std::string& service) {
   external_.erase(service);
   unloaded_.erase(service);
   if (!endpoints_.erase(service)) return;
-  if (const model::ConfigEntry* resolver = previous_.config_entry(ConfigKind::ServiceResolver, service))
+  const model::ServiceKey key = model::ServiceKey::parse(service);
+  if (const model::ConfigEntry* resolver = resolver_for(previous_, key))
     for (const auto& [subset, filter] : resolver->subsets)
-      endpoints_.erase(model::RouteTarget{service, subset}.text());
+      endpoints_.erase(model::RouteTarget{key.name, subset, key.peer}.text());
 }
 
 void EndpointFeed::rebuild(const model::Catalog& catalog, const std::string& service) {
   if (catalog.mesh_name(service) == nullptr) return;
   model::SubsetInstances instances(catalog, service);
   const bool held = catalog.holds(model::Topic::service(service));
-  const bool external = held && std::ranges::any_of(instances.all(), [](const model::InstanceView& view) {
-                          return is_external(*view.instance);
-                        });
+  const model::ServiceKey key = model::ServiceKey::parse(service);
+  const bool external =
+      held && key.is_local() && std::ranges::any_of(instances.all(), [](const model::InstanceView& view) {
+        return is_external(*view.instance);
+      });
   if (external) external_.insert(service);
-  const model::ConfigEntry* resolver = catalog.config_entry(ConfigKind::ServiceResolver, service);
-  const bool routable = held || (offline_ && can_serve_locally(instances, resolver, own_));
+  const model::ConfigEntry* resolver = resolver_for(catalog, key);
+  const bool routable = held || (offline_ && key.is_local() && can_serve_locally(instances, resolver, own_));
   if (!routable || (external && !holds_gateways_of(catalog, service))) {
     unloaded_.set(service, name_with_protocol(catalog, service));
     return;
@@ -260,7 +285,7 @@ void EndpointFeed::rebuild(const model::Catalog& catalog, const std::string& ser
         gateways.empty() ? std::vector<model::InstanceView>() : through_gateways(selected, gateways, storage);
     const auto& targets = gateways.empty() ? selected : routed;
     endpoints_.set(
-        model::RouteTarget{service, subset}.text(),
+        model::RouteTarget{key.name, subset, key.peer}.text(),
         endpoints_of(service, targets, http, protocol, held && is_panic(targets, resolver, subset), own_));
   };
   add(instances.all(), {});

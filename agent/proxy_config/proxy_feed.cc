@@ -4,10 +4,12 @@
 #include <set>
 
 #include "agent/proxy_config/dev_listeners.h"
+#include "agent/proxy_config/site_feed.h"
 #include "base/text/filter.h"
 #include "base/text/json.h"
 #include "base/schema/message_json.h"
 #include "model/names.h"
+#include "model/peering/exports.h"
 #include "model/service/selectors.h"
 
 namespace mesh::agent {
@@ -91,13 +93,12 @@ net::SocketAccess access_of(const model::UpstreamSocket& socket, const Accounts&
 
 std::optional<ServiceBind> bind_of(const model::ServiceInstance& owner, const model::Upstream& upstream,
                                    const ProxyFeedInput& input) {
-  if (upstream.bind.empty() || (!upstream.datacenter.empty() && upstream.datacenter != input.datacenter))
-    return std::nullopt;
+  if (upstream.bind.empty()) return std::nullopt;
   const auto at = upstream.bind.starts_with('/') ? net::Endpoint::parse("unix:" + upstream.bind)
                                                  : net::Endpoint::parse(upstream.bind);
   if (!at.ok()) return std::nullopt;
   return ServiceBind{*at, model::fold_name(owner.name),
-                     Route{model::fold_name(upstream.name), upstream.port_name, model::Protocol::Tcp}, nullptr,
+                     Route{upstream.key(input.datacenter).text(), upstream.port_name, model::Protocol::Tcp}, nullptr,
                      access_of(upstream.socket, input.accounts),
                      input.dev != nullptr && owner.process == model::ProcessMatch{}};
 }
@@ -175,7 +176,7 @@ bool same_parts(const proxy::ProxySnapshot& a, const proxy::ProxySnapshot& b) {
          a.routes == b.routes && a.endpoints == b.endpoints && a.chains == b.chains && a.request_limits == b.request_limits && a.cluster_limits == b.cluster_limits && a.authorizers == b.authorizers && a.upstreams == b.upstreams &&
          a.instances == b.instances && a.binds == b.binds && a.processes == b.processes && a.rules == b.rules && a.node_names == b.node_names &&
          a.removed == b.removed && a.revoked == b.revoked && a.identities == b.identities && a.tokens == b.tokens && a.tracing == b.tracing &&
-         a.registered == b.registered && a.containers == b.containers && a.unloaded == b.unloaded && a.demand == b.demand;
+         a.registered == b.registered && a.containers == b.containers && a.unloaded == b.unloaded && a.demand == b.demand && a.sites == b.sites;
 }
 
 }  // namespace
@@ -209,6 +210,7 @@ proxy::ProxySnapshotPtr ProxyFeed::update(const ProxyFeedInput& input) {
   share_node_names(input.catalog, next);
   take_removed(input, next);
   take_revoked(input, next);
+  if (changed(input, {model::kTablePeerings, model::kTableMeshGateways})) next.sites = remote_sites(input.catalog, next.sites, input.time);
   take_local(input, next);
   if (input.processes != nullptr) next.processes = input.processes;
   if (input.identities != nullptr) next.identities = input.identities;
@@ -216,6 +218,7 @@ proxy::ProxySnapshotPtr ProxyFeed::update(const ProxyFeedInput& input) {
   if (input.registered != nullptr) next.registered = input.registered;
   if (input.containers != nullptr) next.containers = input.containers;
   next.tracing = input.tracing;
+  take_default_failover(input, next);
   previous_ = input.catalog;
   if (last_ == nullptr || !same_parts(*last_, next)) last_ = std::make_shared<const proxy::ProxySnapshot>(std::move(next));
   return last_;
@@ -233,7 +236,7 @@ void ProxyFeed::take_demand(const ProxyFeedInput& input, proxy::ProxySnapshot& n
 }
 
 void ProxyFeed::take_routes(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const {
-  const std::vector<Bytes> services = input.catalog.keys_changed_since(previous_, model::kTableNames);
+  const std::set<std::string> services = changed_mesh_names(input.catalog, previous_);
   if (services.empty()) return;
   RouteTable routes = *next.routes;
   // Removals come first, because an address may have moved to another service.
@@ -295,8 +298,27 @@ void ProxyFeed::take_chains(const ProxyFeedInput& input, proxy::ProxySnapshot& n
   if (!upstreams.empty() || !next.upstreams->empty()) next.upstreams = std::make_shared<const proxy::UpstreamTable>(std::move(upstreams));
 }
 
+// A default sameness group gives every local service a chain, whether or not it has a config entry.
+void ProxyFeed::take_default_failover(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
+  if (!changed(input, {model::kTableNames}) && next.chains == last_->chains && next.binds == last_->binds &&
+      next.containers == last_->containers)
+    return;
+  if (model::default_failover_group(input.catalog) == nullptr) return;
+  proxy::ChainTable chains = *next.chains;
+  const auto add = [&](const std::string& service) {
+    if (auto chain = chains_.find(service)) chains.emplace(service, std::move(chain));
+  };
+  for (const model::Name* name : input.catalog.mesh_names()) add(model::fold_name(name->service));
+  for (const auto* binds : {next.binds.get(), next.containers.get()})
+    for (const ServiceBind& bind : *binds)
+      if (model::is_mesh_name(bind.to.service)) add(bind.to.service);  // it may run only in other sites
+  assign(next.chains, std::move(chains));
+}
+
 void ProxyFeed::take_rules(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const {
-  if (!changed(input, {model::kTableIntentions, model::kTableGrants, model::kTableCluster}) && input.time < next.rules->until()) return;
+  const bool exports_changed = input.catalog.peering_rows().size() != 0 && changed(input, {model::kTableExtendedConfig});
+  if (!changed(input, {model::kTableIntentions, model::kTableGrants, model::kTableCluster, model::kTablePeerings}) && !exports_changed &&
+      input.time < next.rules->until()) return;
   next.rules = std::make_shared<const model::IntentionRules>(model::rules_at(input.catalog, input.time));
 }
 

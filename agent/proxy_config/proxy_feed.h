@@ -86,6 +86,7 @@ class ProxyFeed {
   void take_routes(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const;
   [[nodiscard]] bool take_gateways(const ProxyFeedInput& input);  // whether they are others
   void take_chains(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
+  void take_default_failover(const ProxyFeedInput& input, proxy::ProxySnapshot& next);
   void take_rules(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const;
   void take_removed(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const;
   void take_revoked(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/telemetry/log.h"
+#include "model/peering/service_key.h"
 
 namespace mesh::agent {
 namespace {
@@ -20,11 +21,12 @@ constexpr std::array kPairMetrics = {"meshd_proxy_closed_total",
 }  // namespace
 
 // A call counts at its source, except that only the denying agent records why an HTTP request was denied.
+// A call from another site counts here, because its source reports to its own cluster.
 void TrafficSampler::add(Pairs& pairs, const MetricSample& series) {
   const auto label = [&series](std::size_t i) {
     return i < series.labels.size() ? series.labels[i].second : std::string_view();
   };
-  if (label(0) != "outbound" && series.name != kHttpFailuresMetric) return;
+  if (label(0) != "outbound" && series.name != kHttpFailuresMetric && !model::is_peer_key(label(1))) return;
   key_ = series.name;
   for (const auto& [name, text] : series.labels) key_.append(1, '\0').append(text);
   Previous& previous = previous_[key_];

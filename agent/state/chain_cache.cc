@@ -37,6 +37,9 @@ std::set<std::string> referenced_services(const model::Catalog& catalog, const s
 
 void ChainCache::update(const model::Catalog& catalog) {
   if (catalog.table_hash(model::kTableCluster) != catalog_.table_hash(model::kTableCluster)) chains_.clear();
+  constexpr model::ConfigKind kGroup = model::ConfigKind::SamenessGroup;  // any chain may depend on one
+  for (const Bytes& key : catalog.keys_changed_since(catalog_, model::config_table(kGroup)))
+    if (key.starts_with(model::config_key(kGroup, {}))) chains_.clear();
   std::vector<std::string> changed;
   for (const model::ConfigKind kind : kChainKinds) {
     const std::string prefix = model::config_key(kind, {});

@@ -19,8 +19,7 @@ class RequiredServices {
   }
 
   void add_local(const model::ServiceInstance& instance) {
-    for (const model::Upstream& upstream : instance.upstreams)
-      if (is_own_datacenter(upstream.datacenter)) add_destination(upstream.name);
+    for (const model::Upstream& upstream : instance.upstreams) add_upstream(upstream);
     for (const model::Ingress& ingress : instance.ingress) {
       add_destination(ingress.service);
       for (const auto& [server_name, service] : ingress.sni) add_destination(service);
@@ -44,16 +43,20 @@ class RequiredServices {
 
   void append_topics(model::TopicSet& topics) const {
     for (const std::string& service : services_) {
-      if (!model::is_mesh_name(service)) continue;  // the proxy cannot route to it
+      const model::ServiceKey key = model::ServiceKey::parse(service);
+      if (!model::is_mesh_name(key.name)) continue;  // the proxy cannot route to it
+      if (!key.is_local() && catalog_.peering(key.peer) == nullptr) continue;
       topics.insert(model::Topic::service(service));
+      if (!key.is_local()) continue;
       for (const std::string& gateway : model::terminating_gateway_names(catalog_, service))
         topics.insert(model::Topic::service(gateway));
     }
   }
 
  private:
-  [[nodiscard]] bool is_own_datacenter(const std::string& name) const {
-    return name.empty() || catalog_.cluster() == nullptr || name == catalog_.cluster()->datacenter;
+  void add_upstream(const model::Upstream& upstream) {
+    const model::Cluster* cluster = catalog_.cluster();
+    add_destination(cluster == nullptr ? upstream.name : upstream.key(cluster->datacenter).text());
   }
 
   void add_gateway_backends(const std::string& gateway) {

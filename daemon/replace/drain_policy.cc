@@ -16,7 +16,7 @@ Status check_rules_understood(const model::Catalog& catalog, const PolicyUpdate&
   for (const model::RowChange& row : update.rows) {
     const bool is_rule = row.table_id == model::kTableIntentions || row.table_id == model::kTableGrants ||
                          row.table_id == model::kTableRemovals || row.table_id == model::kTableConfig ||
-                         row.table_id == model::kTableRevocations ||
+                         row.table_id == model::kTableRevocations || row.table_id == model::kTablePeerings ||
                          row.table_id == model::kTableExtendedConfig;
     if (is_rule && catalog.row(row.table_id, row.key) != row.value)
       return error(Code::Unsupported, "the policy uses a feature of a newer release");

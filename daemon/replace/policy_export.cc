@@ -17,7 +17,7 @@ std::uint64_t policy_hash_of(const model::Catalog& catalog) {
   std::uint64_t sum = 0;
   for (const model::TableHash& table : catalog.table_hashes())
     if (table.table_id != model::kTableInstances && table.table_id != model::kTableChecks &&
-        table.table_id != model::kTableAddresses)
+        table.table_id != model::kTableAddresses && !model::is_import_table(table.table_id))
       sum += table.hash;
   return sum;
 }

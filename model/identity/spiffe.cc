@@ -15,6 +15,7 @@ constexpr std::string_view kScheme = "spiffe://";
 constexpr std::string_view kServicePath = "/ns/default/dc/";
 constexpr std::string_view kAgentPath = "/agent/client/dc/";
 constexpr std::string_view kServerPath = "/agent/server/dc/";
+constexpr std::string_view kPeerSniSuffix = ".peer";
 constexpr std::size_t kUriBytesMax = 512;
 
 // A UUID and the domain behind it.
@@ -78,7 +79,7 @@ Result<SpiffeId> identity_in(std::span<const std::string> uris, const ClusterNam
   if (id->trust_domain != cluster.trust_domain)
     return error(Code::Unauthenticated, "{} belongs to a mesh other than {}", uris.front(), cluster.trust_domain);
   if (!same_name(id->datacenter, cluster.datacenter))
-    return error(Code::Unauthenticated, "{} belongs to a datacenter other than {}; federation is not supported",
+    return error(Code::Unauthenticated, "{} belongs to a datacenter other than {}",
                  uris.front(), cluster.datacenter);
   return id;
 }
@@ -116,6 +117,20 @@ Result<Sni> parse_sni(std::string_view name) {
     if (is_dns_label(sni.service) && is_dns_label(sni.datacenter) && is_trust_domain(sni.trust_domain)) return sni;
   }
   return error(Code::Invalid, "\"{}\" is not a valid mesh server name", name.substr(0, kDnsNameMax));
+}
+
+std::string peer_sni(std::string_view service, std::string_view caller_trust_domain) {
+  return fold_name(fmt::format("{}.{}{}", service, caller_trust_domain.substr(0, Uuid::kTextBytes), kPeerSniSuffix));
+}
+
+std::optional<PeerSni> parse_peer_sni(std::string_view name) {
+  if (!name.ends_with(kPeerSniSuffix) || !is_folded(name)) return std::nullopt;
+  name.remove_suffix(kPeerSniSuffix.size());
+  const std::size_t dot = name.find('.');
+  if (dot == std::string_view::npos) return std::nullopt;
+  PeerSni sni{std::string(name.substr(0, dot)), std::string(name.substr(dot + 1))};
+  if (!is_dns_label(sni.service) || !Uuid::parse(sni.cluster_id).ok()) return std::nullopt;
+  return sni;
 }
 
 }  // namespace mesh::model

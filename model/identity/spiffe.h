@@ -8,6 +8,7 @@
 // what parses refuses anything else, so that ids may be compared as text. Pure functions; any thread.
 #pragma once
 
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -65,5 +66,14 @@ struct Sni {
 };
 // Any case, one trailing dot allowed. Errors: Invalid (not of that form).
 [[nodiscard]] Result<Sni> parse_sni(std::string_view name);
+
+// <service>.<caller's cluster ID>.peer: the server name that a caller in a peered cluster sends. It selects
+// the roots that verify the caller. No certificate contains it, and parse_sni() rejects it.
+struct PeerSni {
+  std::string service;
+  std::string cluster_id;
+};
+[[nodiscard]] std::string peer_sni(std::string_view service, std::string_view caller_trust_domain);
+[[nodiscard]] std::optional<PeerSni> parse_peer_sni(std::string_view name);
 
 }  // namespace mesh::model

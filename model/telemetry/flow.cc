@@ -2,6 +2,9 @@
 
 #include <algorithm>
 
+#include "model/names.h"
+#include "model/peering/service_key.h"
+#include "model/policy/authorize.h"
 #include "model/telemetry/path_template.h"
 
 namespace mesh::model {
@@ -13,6 +16,12 @@ MESH_MESSAGE_TABLE(FlowsRequest, MESH_FLOWS_REQUEST_FIELDS)
 MESH_MESSAGE_TABLE(FlowsResponse, MESH_FLOWS_RESPONSE_FIELDS)
 
 Verdict verdict_of(const Flow& flow) { return flow.refused != 0 ? Verdict::Refused : flow.granted != 0 ? Verdict::Granted : Verdict::Allowed; }
+
+bool is_valid_caller(std::string_view text) {
+  const ServiceKey key = ServiceKey::parse(text);
+  const std::size_t prefix = is_node_source(key.name) ? kNodeSourcePrefix.size() : 0;
+  return (key.is_local() || is_dns_label(key.peer)) && name_fault(std::string_view(key.name).substr(prefix)).empty();
+}
 
 FlowKey key_of(const Flow& flow) { return {flow.destination, flow.source, flow.method, verdict_of(flow), flow.path}; }
 
@@ -93,8 +102,12 @@ void FlowTable::turn(const Rows::iterator& row, const std::string& path) {
   if (!fresh) change(at->second, flow);
 }
 
+// Callers in other sites cannot push the local ones out of their half of the table.
 void FlowTable::make_room() {
-  const auto oldest = std::min_element(rows_.begin(), rows_.end(), [](const auto& a, const auto& b) { return a.second.flow.last_seen < b.second.flow.last_seen; });
+  const auto is_remote = [](const auto& row) { return is_peer_key(row.first.source); };
+  const bool spare_local = static_cast<std::size_t>(std::ranges::count_if(rows_, is_remote)) >= rows_max_ / 2;
+  const auto rank = [&](const auto& row) { return std::pair(spare_local && !is_remote(row), row.second.flow.last_seen); };
+  const auto oldest = std::min_element(rows_.begin(), rows_.end(), [&](const auto& a, const auto& b) { return rank(a) < rank(b); });
   rows_.erase(oldest);
   gone_at_ = ++revision_;
   ++left_out_;

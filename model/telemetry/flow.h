@@ -130,4 +130,7 @@ struct FlowsResponse {
   MESH_MESSAGE(FlowsResponse, MESH_FLOWS_RESPONSE_FIELDS)
 };
 
+// Whether the text names a service or a node, in this cluster or in a peer.
+[[nodiscard]] bool is_valid_caller(std::string_view text);
+
 }  // namespace mesh::model

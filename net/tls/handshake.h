@@ -101,6 +101,14 @@ struct TlsClientOptions {
   Grace grace{};                                  // for the server's leaf; not under a pinned root
   TlsVersion min_version = TlsVersion::Tls12;  // minimum_tls_version() applies too
   TlsVersion max_version = TlsVersion::Tls13;
+  bool verify_checks_name = false;  // `verify` identifies the server, so its certificate may lack server_name
+  bool may_reconnect = true;        // false if the stream's remote address is a relay, not the server
+};
+
+// How the clients of one trust domain are verified.
+struct ClientTrust {
+  std::shared_ptr<const TrustBundle> trust{};
+  TlsVerify verify{};
 };
 
 enum class ClientCertificate : std::uint8_t {
@@ -122,6 +130,9 @@ struct TlsServerOptions {
   Grace grace{};                    // for the client's leaf
   TlsVersion min_version = TlsVersion::Tls12;  // minimum_tls_version() applies too
   TlsVersion max_version = TlsVersion::Tls13;
+  // If this returns a bundle for the server name, the result replaces `trust` and `verify`, also for a resumed
+  // session, and `grace` does not apply.
+  std::function<ClientTrust(std::string_view server_name)> select_trust{};
 };
 
 // One handshake. on_done is called once, with a TlsStream that does not read yet, or with an error after which the stream

@@ -84,6 +84,7 @@ class HandshakeSession::Machine {
   void configure_client();
   void configure_server();
   void show(std::shared_ptr<const TlsIdentity> identity);
+  void select_trust(std::string_view server_name);
   void check(int code, const char* what);  // of the setup: keeps the first failure
   Progress run(HandshakeEffort effort);
   [[nodiscard]] bool enter_state();
@@ -254,6 +255,17 @@ void HandshakeSession::Machine::show(std::shared_ptr<const TlsIdentity> identity
   check(mbedtls_ssl_conf_own_cert(&config_, shown_->parts().chain.get(), key), "set the certificate");
 }
 
+// The configuration belongs to this handshake alone.
+void HandshakeSession::Machine::select_trust(std::string_view server_name) {
+  if (!server_.select_trust) return;
+  ClientTrust selected = server_.select_trust(server_name);
+  if (selected.trust == nullptr) return;
+  server_.trust = std::move(selected.trust);
+  server_.verify = std::move(selected.verify);
+  server_.grace = {};
+  mbedtls_ssl_conf_ca_chain(&config_, server_.trust->parts().roots.get(), nullptr);
+}
+
 // ---- running ----
 
 HandshakeSession::Progress HandshakeSession::Machine::step(ByteView in, Bytes& out, HandshakeEffort effort) {
@@ -377,7 +389,7 @@ HandshakeSession::Progress HandshakeSession::Machine::failed(int code) {
   if (is_client_ && offered_) tickets().forget(kept_as());  // the next attempt does not depend on it
   if (const std::optional<std::uint8_t> received = peer_alert(code)) {
     const auto alert = static_cast<Alert>(*received);
-    may_retry_ = is_client_ && offered_ && !negotiated_ && (alert == Alert::HandshakeFailure || alert == Alert::ProtocolVersion);
+    may_retry_ = is_client_ && client_.may_reconnect && offered_ && !negotiated_ && (alert == Alert::HandshakeFailure || alert == Alert::ProtocolVersion);
     failure = explain_alert(*received);
     return Progress::Failed;
   }
@@ -582,6 +594,7 @@ int HandshakeSession::Machine::on_server_name(void* self, mbedtls_ssl_context* s
     return -1;  // alert unrecognized_name
   }
   machine.session.server_name = text;
+  machine.select_trust(text);
   auto* key = const_cast<PkKey&>(*machine.shown_->parts().key).get();  // only read
   return mbedtls_ssl_set_hs_own_cert(ssl, machine.shown_->parts().chain.get(), key);
 }
@@ -630,6 +643,7 @@ int HandshakeSession::Machine::on_verify(void* self, mbedtls_x509_crt* certifica
   const Grace& grace = machine.is_client_ ? machine.client_.grace : machine.server_.grace;
   if (grace.covers(to_wall_time(certificate->valid_to), wall_now())) *flags &= ~std::uint32_t{MBEDTLS_X509_BADCERT_EXPIRED};
   if (machine.by_address_ && !is_for_address(*certificate, machine.client_.server_name)) *flags |= MBEDTLS_X509_BADCERT_CN_MISMATCH;
+  if (machine.client_.verify_checks_name && machine.client_.verify) *flags &= ~std::uint32_t{MBEDTLS_X509_BADCERT_CN_MISMATCH};
   if (pinned)
     *flags = (*flags & MBEDTLS_X509_BADCERT_CN_MISMATCH) | machine.judge_pinned(*certificate);
   else

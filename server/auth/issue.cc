@@ -80,7 +80,7 @@ void IdentityService::Issue::on_recorded(const Result<Bytes>& result) {
   const auto roots = service_.state().catalog().roots();
   order_->root = *active_root(roots);
   order_->sealed_key = *service_.state().sealed_key(order_->root.id);
-  order_->above = chain_above(roots, wanted_.subject);
+  order_->above = chain_above(roots, wanted_.subject, service_.state().catalog().peering_rows().size() != 0);
   service_.parts_.ca.sign(std::move(*order_), [this](Result<std::string> chain) { on_signed(std::move(chain)); });
 }
 

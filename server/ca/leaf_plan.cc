@@ -69,11 +69,14 @@ net::LeafSpec leaf_spec(const LeafPlan& plan, const net::CsrInfo& request) {
   return spec;
 }
 
-std::string chain_above(const std::vector<const model::CaRoot*>& roots, const LeafSubject& subject) {
+std::string chain_above(const std::vector<const model::CaRoot*>& roots, const LeafSubject& subject, bool has_peers) {
   const model::CaRoot& root = *active_root(roots);
   if (kind_of(subject) == IdentityKind::Server) return root.earlier + root.certificate;  // in this order: see lineage()
   const std::vector<std::string> earlier = split_certificates(root.earlier);
-  return roots.size() > 1 && !earlier.empty() ? earlier.front() : std::string();
+  if (!has_peers) return roots.size() > 1 && !earlier.empty() ? earlier.front() : std::string();
+  std::string cross_signed;
+  for (std::size_t i = 0; i < earlier.size() / 2; ++i) cross_signed += earlier[i];
+  return cross_signed;
 }
 
 }  // namespace mesh::server

@@ -37,6 +37,8 @@ struct LeafPlan {
 // What stands behind a leaf of the root that signs, PEM. While the root before it is trusted: how the one follows from the other, for
 // hosts that have not heard of it. With a server's leaf always, the roots before those, and the root itself: for who knows one of them by
 // its key's hash alone (a join token), or was away when they were replaced. REQUIRES a root that signs.
-[[nodiscard]] std::string chain_above(const std::vector<const model::CaRoot*>& roots, const LeafSubject& subject);
+// In a cluster with peers, every leaf carries all cross-signed roots, because a peer may have missed rotations.
+[[nodiscard]] std::string chain_above(const std::vector<const model::CaRoot*>& roots, const LeafSubject& subject,
+                                      bool has_peers = false);
 
 }  // namespace mesh::server

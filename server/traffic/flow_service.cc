@@ -20,8 +20,7 @@ constexpr std::size_t kPathBytesMax = model::kTemplateBytesMax + 2;  // with "/*
 
 // As an agent makes it: it has a text for each, and an intention could be about it.
 bool is_sound(const model::Flow& flow) {
-  const bool named = model::name_fault(flow.destination).empty() &&
-                     (model::is_node_source(flow.source) ? model::name_fault(std::string_view(flow.source).substr(model::kNodeSourcePrefix.size())).empty() : model::name_fault(flow.source).empty());
+  const bool named = model::name_fault(flow.destination).empty() && model::is_valid_caller(flow.source);
   return named && flow.method.size() <= kMethodBytesMax && flow.path.size() <= kPathBytesMax;
 }
 

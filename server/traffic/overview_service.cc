@@ -4,7 +4,9 @@
 #include "base/hash.h"
 #include "model/identity/token.h"
 #include "model/names.h"
+#include "model/peering/service_key.h"
 #include "model/policy/authorize.h"
+#include "model/telemetry/flow.h"
 
 namespace mesh::server {
 namespace {
@@ -15,9 +17,14 @@ constexpr DecodeLimits kTrafficReportLimits{.size_max = std::size_t{2} << 20,
 // An agent may report a pair only if it could host one of its ends.
 bool may_report_pair(const Caller& caller, const model::PairCounts& pair) {
   const std::string_view source = model::to_read_endpoint(pair.source).name;
-  if (!model::name_fault(source).empty() || !model::name_fault(pair.destination).empty()) return false;
+  const model::ServiceKey destination = model::ServiceKey::parse(pair.destination);
+  if (!model::is_valid_caller(pair.source) || !model::is_valid_caller(pair.destination) ||
+      model::is_node_source(destination.name))
+    return false;
   if (caller.kind != net::RpcPeer::Kind::Agent) return true;
-  if (model::service_allowed(caller.member->services, pair.destination)) return true;
+  if (destination.is_local() && model::service_allowed(caller.member->services, pair.destination))
+    return true;
+  if (model::is_peer_key(pair.source)) return false;
   return model::is_node_source(pair.source) ? model::same_name(source, caller.member->name)
                                             : model::service_allowed(caller.member->services, source);
 }

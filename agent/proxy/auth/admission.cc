@@ -64,6 +64,10 @@ Admission::Identity Admission::identify_process(const CallerFacts& facts, const 
 
 Result<Party> Admission::identify_peer(std::span<const std::string> uris,
                                        std::string_view server_name) const {
+  if (auto call = remote_call(server_name, *snapshot_)) {
+    MESH_TRY(caller, remote_source(uris, *call->site->trust));
+    return Party{std::move(caller), std::move(call->service)};
+  }
   MESH_TRY(source, source_of(uris, *snapshot_));
   MESH_TRY(service, service_of(server_name, {snapshot_->trust_domain, snapshot_->datacenter}));
   return Party{std::move(source), std::move(service)};
@@ -106,12 +110,26 @@ std::optional<EndReport> Admission::recheck_instance(std::string_view id, const 
 
 std::optional<EndReport> Admission::recheck_peer(const Peer& peer,
                                                  std::span<const Bytes> removed_roots) const {
-  const auto why = why_untrusted(peer, {removed_roots, *snapshot_->removed, snapshot_->revoked.get()});
+  const auto why = peer.peering_id.empty()
+                       ? why_untrusted(peer, {removed_roots, *snapshot_->removed, snapshot_->revoked.get()})
+                       : why_site_untrusted(peer, *snapshot_->sites);
   if (why.empty()) return std::nullopt;
   return EndReport{ReasonCode::PeerNoLongerTrusted, std::string(why), {}};
 }
 
-net::Address original_client(std::string_view reported, const net::Endpoint& agent) {
+std::optional<EndReport> Admission::recheck_export(const std::string& source,
+                                                   const std::string& service) const {
+  if (!model::is_peer_key(source) || snapshot_->rules->exports_to(source, service)) return std::nullopt;
+  return EndReport{ReasonCode::NoLongerAllowed, "the service is no longer exported to the peer", {}};
+}
+
+std::string budget_name(const std::string& caller) {
+  if (!model::is_peer_key(caller)) return caller;
+  return model::ServiceKey{model::ServiceKey::parse(caller).peer, std::string(model::kAnyService)}.text();
+}
+
+net::Address original_client(std::string_view reported, const net::Endpoint& agent, std::string_view source) {
+  if (model::is_peer_key(source)) return agent.address();
   const auto client = net::Address::parse(reported);
   if (client.ok() && !client->ip.is_loopback()) return *client;
   return {agent.address().ip, client.ok() ? client->port : std::uint16_t{0}};

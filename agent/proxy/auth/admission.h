@@ -75,6 +75,8 @@ class Admission {
                                                           const std::string& service) const;
   [[nodiscard]] std::optional<EndReport> recheck_peer(const Peer& peer,
                                                       std::span<const Bytes> removed_roots) const;
+  [[nodiscard]] std::optional<EndReport> recheck_export(const std::string& source,
+                                                        const std::string& service) const;
 
  private:
   const ProxySnapshotPtr& snapshot_;
@@ -85,7 +87,13 @@ class Admission {
   FlowTally flows_;
 };
 
+// The name under which a caller shares limits with others. Another site can create any number of identities,
+// so all of its callers count as one.
+[[nodiscard]] std::string budget_name(const std::string& caller);
+
 // The client address that another agent reported, with a loopback IP replaced by that agent's.
-[[nodiscard]] net::Address original_client(std::string_view reported, const net::Endpoint& agent);
+// A report from another site is ignored, because it could name an address in this site.
+[[nodiscard]] net::Address original_client(std::string_view reported, const net::Endpoint& agent,
+                                           std::string_view source);
 
 }  // namespace mesh::proxy

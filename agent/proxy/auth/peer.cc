@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "federation/peer_trust.h"
 #include "net/tls/identity.h"
 
 namespace mesh::proxy {
@@ -35,10 +36,42 @@ Result<std::string> service_of(std::string_view server_name, const model::Cluste
 }
 
 Peer peer_of(const net::CertificateInfo& certificate, Bytes root_key_hash, const model::ClusterName& cluster) {
-  Peer peer{std::move(root_key_hash), model::node_in(certificate.dns_names, cluster), certificate.serial};
+  Peer peer{std::move(root_key_hash), model::node_in(certificate.dns_names, cluster), certificate.serial, {}};
   const auto id = model::identity_in(certificate.uris, cluster);
   if (id.ok() && id->kind != SpiffeId::Kind::Service) peer.node_id = id->name;
   return peer;
+}
+
+Peer peer_of(const net::CertificateInfo& certificate, Bytes root_key_hash, const federation::PeerTrust& site) {
+  Peer peer = peer_of(certificate, std::move(root_key_hash), site.cluster());
+  peer.peering_id = site.peering_id();
+  return peer;
+}
+
+std::optional<RemoteCall> remote_call(std::string_view server_name, const ProxySnapshot& snapshot) {
+  auto sni = model::parse_peer_sni(server_name);
+  const RemoteSite* site = sni ? snapshot.sites->of_cluster(sni->cluster_id) : nullptr;
+  if (site == nullptr) return std::nullopt;
+  const model::ServiceKey any_caller{site->trust->alias(), std::string(model::kAnyService)};
+  if (!snapshot.rules->exports_to(any_caller.text(), sni->service)) return std::nullopt;
+  return RemoteCall{site, std::move(sni->service)};
+}
+
+Result<std::string> remote_source(std::span<const std::string> uris, const federation::PeerTrust& site) {
+  MESH_TRY(id, model::identity_in(uris, site.cluster()));
+  const bool is_service = id.kind == SpiffeId::Kind::Service;
+  return model::ServiceKey{site.alias(), is_service ? id.name : model::node_source(id.name)}.text();
+}
+
+std::string_view why_site_untrusted(const Peer& peer, const RemoteSites& sites) {
+  const RemoteSite* site = sites.of_peering(peer.peering_id);
+  if (site == nullptr) return "the peering was deleted";
+  if (site->trust->is_removed(peer.node_id)) return "the peer's node was removed from its cluster";
+  if (peer.serial.empty() ? site->trust->has_revocations() : site->trust->is_revoked(peer.serial))
+    return "the peer's certificate was revoked";
+  if (!site->trust->has_root(peer.root_key_hash) && std::ranges::count(site->expired_roots, peer.root_key_hash) == 0)
+    return "the peer's root CA is no longer trusted";
+  return {};
 }
 
 std::string_view why_untrusted(const Peer& peer, const TrustNow& now) {

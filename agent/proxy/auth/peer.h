@@ -30,16 +30,28 @@ namespace mesh::proxy {
 // The service that a server name asks for. Errors: Invalid (not of that form), NotFound (another domain or datacenter).
 [[nodiscard]] Result<std::string> service_of(std::string_view server_name, const model::ClusterName& cluster);
 
+// A connection from another site, as its server name describes it.
+struct RemoteCall {
+  const RemoteSite* site;  // points into the snapshot
+  std::string service;
+};
+// Empty unless the name is a model::PeerSni of a trusted site, and the service is exported to that site.
+[[nodiscard]] std::optional<RemoteCall> remote_call(std::string_view server_name, const ProxySnapshot& snapshot);
+// "peer/west/web", or "peer/west/node/ID": a node's name is not in its certificate. Errors: Unauthenticated.
+[[nodiscard]] Result<std::string> remote_source(std::span<const std::string> uris, const federation::PeerTrust& site);
+
 // What of the other agent's certificate is checked again while a connection is open. Not its end: a certificate is renewed
 // daily without a new connection, and a database's connections last longer.
 #define MESH_PEER_FIELDS(F)                                                                    \
   F(1, std::string, root_key_hash, "RootKeyHash", "of the root that it was found good by", kBytes) \
   F(2, std::string, node_id, "NodeID", "empty: it names none")                                 \
-  F(3, std::string, serial, "Serial", "empty: not known, as after a handover from release 0.1")
+  F(3, std::string, serial, "Serial", "empty: not known, as after a handover from release 0.1") \
+  F(4, std::string, peering_id, "PeeringID", "empty: it belongs to this cluster", kOmitEmpty)
 struct Peer {
   MESH_MESSAGE(Peer, MESH_PEER_FIELDS)
 };
 [[nodiscard]] Peer peer_of(const net::CertificateInfo& certificate, Bytes root_key_hash, const model::ClusterName& cluster);
+[[nodiscard]] Peer peer_of(const net::CertificateInfo& certificate, Bytes root_key_hash, const federation::PeerTrust& site);
 
 // Why the certificate does not count any more; empty: it does.
 struct TrustNow {
@@ -48,6 +60,8 @@ struct TrustNow {
   const RevokedCertificates* revoked = nullptr;
 };
 [[nodiscard]] std::string_view why_untrusted(const Peer& peer, const TrustNow& now);
+// The same for a peer with a peering ID. This cluster's roots, removals and revocations do not apply to it.
+[[nodiscard]] std::string_view why_site_untrusted(const Peer& peer, const RemoteSites& sites);
 // A peer whose serial number is not known counts as revoked if any certificate of its host is.
 [[nodiscard]] bool is_revoked(const Peer& peer, const RevokedCertificates* revoked);
 

@@ -14,10 +14,15 @@ bool Attempts::next(EndpointSelector& selector, const Asked& asked, MonoTime now
     more_ = at_ + 1 < count;
     if (used_up) continue;
     find_candidates(selector, asked, now);
+    if (const std::string& key = service(asked.service); model::is_peer_key(key)) {
+      const RemoteSite* site = selector.snapshot().sites->of_key(key);
+      unknown_site_ = site == nullptr;
+      // The last target is tried even without a link, because the catalog may be out of date.
+      if (unknown_site_ || (!site->reachable && more_ && !reached_)) continue;
+    }
     if (candidates_ != nullptr) chosen_ = candidates_->choose(std::span(tried_).subspan(tried_before_), now, selector.rng(), asked.sticky);
     if (has_chosen()) return true;
-    const bool own_datacenter = target_ == nullptr || target_->datacenter.empty();
-    needs_load_ = own_datacenter && !is_loaded(selector.snapshot(), service(asked.service));
+    needs_load_ = !is_loaded(selector.snapshot(), service(asked.service));
     if (reached_ || needs_load_) return false;
   }
   return false;
@@ -25,6 +30,8 @@ bool Attempts::next(EndpointSelector& selector, const Asked& asked, MonoTime now
 
 void Attempts::find_candidates(EndpointSelector& selector, const Asked& asked, MonoTime now) {
   target_ = asked.targets.empty() ? nullptr : &asked.targets[at_];
+  if (target_ != nullptr && !target_->datacenter.empty()) remote_service_ = target_->key().text();
+  unknown_site_ = false;
   const std::string routed = target_ == nullptr ? std::string() : target_->text();
   const std::string& pool = target_ == nullptr ? asked.service : routed;
   port_ = asked.port;
@@ -62,9 +69,9 @@ bool Attempts::is_last(std::size_t attempts_max) const {
 
 EndReport Attempts::nobody() const {
   if (needs_load_) return {model::ReasonCode::ServiceNotLoaded, "the service's instances are not loaded", {}};
-  const std::string_view why = target_ != nullptr && !target_->datacenter.empty() ? "routing to other datacenters is not supported"
-                               : candidates_ == nullptr                           ? "no instance is registered with this port"
-                                                                                  : "no instance is healthy";
+  const std::string_view why = unknown_site_            ? "no such peer"
+                               : candidates_ == nullptr ? "no instance is registered with this port"
+                                                        : "no instance is healthy";
   return {model::ReasonCode::NoHealthyInstance, target_ == nullptr ? std::string(why) : fmt::format("{}: {}", target_->text(), why), {}};
 }
 

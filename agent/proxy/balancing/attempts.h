@@ -58,7 +58,10 @@ class Attempts {
   // Its target is not the first one.
   [[nodiscard]] bool stands_in() const { return has_chosen() && at_ != 0; }
   // Of the instance; `asked` if no route says otherwise.
-  [[nodiscard]] const std::string& service(const std::string& asked) const { return target_ == nullptr ? asked : target_->service; }
+  [[nodiscard]] const std::string& service(const std::string& asked) const {
+    if (target_ == nullptr) return asked;
+    return target_->datacenter.empty() ? target_->service : remote_service_;
+  }
   [[nodiscard]] const std::string& port() const { return port_; }
 
  private:
@@ -66,6 +69,7 @@ class Attempts {
 
   std::size_t at_ = 0;                         // of the targets
   const model::RouteTarget* target_ = nullptr;
+  std::string remote_service_;                 // the key of target_, if it is in another site
   std::string port_;
   Candidates* candidates_ = nullptr;           // the selector's
   Candidate chosen_;
@@ -74,6 +78,7 @@ class Attempts {
   bool more_ = false;                          // targets behind this one
   bool reached_ = false;                       // an instance of this one
   bool needs_load_ = false;
+  bool unknown_site_ = false;
 };
 
 }  // namespace mesh::proxy

@@ -54,12 +54,14 @@ Step credit_retry_budget(StageContext& context) {
 }
 
 // The first target's instances declare the request's timeout, retries and gRPC settings.
-const std::string* unloaded_first_target(const StageContext& context, const model::RouteWay* way) {
-  const std::string& service = way == nullptr ? context.from.destination : way->targets.front().service;
-  if (is_loaded(*context.worker.snapshot(), service)) return nullptr;
-  if (way == nullptr) return &service;
-  const bool forwarded = !way->acts || !answers_itself(*way->acts);
-  return forwarded && way->targets.front().datacenter.empty() ? &service : nullptr;
+std::optional<std::string> unloaded_first_target(const StageContext& context, const model::RouteWay* way) {
+  const auto if_unloaded = [&context](const std::string& service) {
+    return is_loaded(*context.worker.snapshot(), service) ? std::nullopt : std::optional(service);
+  };
+  if (way == nullptr) return if_unloaded(context.from.destination);
+  if (way->acts && answers_itself(*way->acts)) return std::nullopt;
+  const model::RouteTarget& first = way->targets.front();
+  return first.datacenter.empty() ? if_unloaded(first.service) : if_unloaded(first.key().text());
 }
 
 }  // namespace
@@ -140,13 +142,13 @@ Step BreakerStage::operator()(StageContext& context) {
 
 // The stages up to `settings` run even after one has responded: a rejection is also traced, logged and
 // encoded for gRPC-Web.
-const std::string* HttpStages::on_arrival(StageContext& context) {
+std::optional<std::string> HttpStages::on_arrival(StageContext& context) {
   const bool outbound = context.from.direction == Direction::Outbound;
   if (outbound) check_ingress(context);
   trace(context);
-  if (!outbound) return nullptr;
+  if (!outbound) return std::nullopt;
   route(context);
-  return context.response ? nullptr : unloaded_first_target(context, route.way());
+  return context.response ? std::nullopt : unloaded_first_target(context, route.way());
 }
 
 void HttpStages::on_routed(StageContext& context) {

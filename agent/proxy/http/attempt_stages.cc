@@ -7,6 +7,7 @@
 #include "agent/proxy/tcp/caller_header.h"
 #include "agent/proxy/worker_context.h"
 #include "base/telemetry/log.h"
+#include "federation/peer_trust.h"
 #include "net/http/headers.h"
 
 namespace mesh::proxy {
@@ -49,9 +50,11 @@ net::HttpRequest head_for_application(const StageContext& context) {
   drop_payload_headers(*snapshot.tokens, head.headers);
   if (const TokenUse* tokens = context.call.stages().policy.token_use()) tokens->change(head);
   if (!context.instance->host_header.empty()) head.headers.set("host", context.instance->host_header);
-  if (context.instance->is_told_caller && !context.instance->mesh_http.sanitize_client_cert)
+  if (context.instance->is_told_caller && !context.instance->mesh_http.sanitize_client_cert) {
+    const RemoteSite* site = snapshot.sites->of_key(context.from.source);
     tell_caller({snapshot.trust_domain, snapshot.datacenter}, context.from.source, context.service(),
-                head.headers);
+                head.headers, site == nullptr ? nullptr : &site->trust->cluster());
+  }
   return head;
 }
 
@@ -112,6 +115,11 @@ Step resolve_port(StageContext& context) {
   return port.address != nullptr ? Step::Continue : context.respond(port.failure());
 }
 
+// See budget_name().
+const std::string& share_holder(const HttpOrigin& from) {
+  return model::is_peer_key(from.source) ? from.caller : from.source;
+}
+
 Step limit_rate(StageContext& context) {
   if (!context.instance->has_request_limits || context.call.repeats()) return Step::Continue;
   WorkerContext& worker = context.worker;
@@ -128,7 +136,7 @@ Step limit_rate(StageContext& context) {
   const std::string& path = plain ? *plain : request.path;
   const TokenUse* tokens = context.call.stages().policy.token_use();
   const std::string& caller =
-      tokens != nullptr && !tokens->consumer.empty() ? tokens->consumer : context.from.source;
+      tokens != nullptr && !tokens->consumer.empty() ? tokens->consumer : share_holder(context.from);
   const auto reject = [&](const std::string& scope, const RequestLimits::Limit& limit, Duration wait) {
     worker.metrics().families().http_rate_limited.with({context.from.source, service}).add();
     OwnAnswer response{.headers = {}, .grpc_status = net::grpc_status_of(Code::Overloaded)};
@@ -154,7 +162,7 @@ Bytes proxy_protocol_header(const StageContext& context) {
   const HttpOrigin& from = context.from;
   const std::string_view reported = context.request.head.headers.get(kSourceHeader).value_or("");
   const net::Endpoint client = from.direction == Direction::Inbound
-                                   ? net::Endpoint(original_client(reported, from.address))
+                                   ? net::Endpoint(original_client(reported, from.address, from.source))
                                    : from.address;
   return caller_header(context.instance->proxy_protocol, client, *context.address, from.source);
 }
@@ -169,7 +177,7 @@ Step forward_to_application(StageContext& context) {
   if (const HttpTrace* trace = context.call.trace()) trace->tell(SpanKind::Server, head.headers);
   const Bytes greeting = proxy_protocol_header(context);
   const std::string_view port = context.port.empty() ? std::string_view(instance.main_port) : context.port;
-  return open_upstream(context, context.worker.http().program(instance, port, greeting, from.source),
+  return open_upstream(context, context.worker.http().program(instance, port, greeting, share_holder(from)),
                        std::move(head));
 }
 
@@ -187,7 +195,8 @@ Step forward_to_agent(StageContext& context) {
   if (const HttpTrace* trace = context.call.trace()) trace->tell(SpanKind::Client, head.headers);
   const auto version =
       head.upgrade.empty() ? net::HttpPoolOptions::Version::Http2 : net::HttpPoolOptions::Version::Http1;
-  const auto& agent = context.worker.http().agent({from.source, context.service(), endpoint.mesh, version});
+  const auto& agent =
+      context.worker.http().agent(HttpPools::AgentKey::of(from.source, context.service(), endpoint, version));
   assign_recycled(context.attempt.endpoint, endpoint.instance_id, agent.location);
   return open_upstream(context, *agent.pool, std::move(head));
 }

@@ -5,6 +5,7 @@
 #include "base/ascii.h"
 #include "model/routing/http_match.h"
 #include "model/names.h"
+#include "model/peering/service_key.h"
 
 namespace mesh::proxy {
 
@@ -51,12 +52,15 @@ bool is_misdirected(const Outsider& client, std::string_view host) {
   return !client.only_host.empty() && !same_text(model::host_name(client.only_host), model::host_name(host));
 }
 
-void tell_caller(const model::ClusterName& cluster, const std::string& source, const std::string& service, net::HttpHeaders& headers) {
+void tell_caller(const model::ClusterName& cluster, const std::string& source, const std::string& service, net::HttpHeaders& headers,
+                 const model::ClusterName* source_cluster) {
   headers.remove_if([](const auto& field) { return model::same_to_programs(field.first, kClientCertHeader); });
-  const auto uri = [&](const std::string& name) { return model::SpiffeId{model::SpiffeId::Kind::Service, cluster.trust_domain, cluster.datacenter, name}.uri(); };
-  std::string told = model::is_mesh_name(service) ? fmt::format("By={};", uri(service)) : std::string();
+  const auto uri = [](const model::ClusterName& of, const std::string& name) { return model::SpiffeId{model::SpiffeId::Kind::Service, of.trust_domain, of.datacenter, name}.uri(); };
+  std::string told = model::is_mesh_name(service) ? fmt::format("By={};", uri(cluster, service)) : std::string();
   told += fmt::format("Subject=\"CN={}\"", source);
-  if (model::is_mesh_name(source)) told += ";URI=" + uri(source);
+  const model::ServiceKey caller = model::ServiceKey::parse(source);
+  const model::ClusterName* issuer = caller.is_local() ? &cluster : source_cluster;
+  if (issuer != nullptr && model::is_mesh_name(caller.name)) told += ";URI=" + uri(*issuer, caller.name);
   headers.add(kClientCertHeader, told);
 }
 

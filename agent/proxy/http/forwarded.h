@@ -30,6 +30,8 @@ void forward(const Outsider& client, const net::IpAddress& address, net::HttpHea
 [[nodiscard]] bool is_misdirected(const Outsider& client, std::string_view host);
 
 // For the program of `service`, in place of what the request has. source: a proven name; only a service has a URI.
-void tell_caller(const model::ClusterName& cluster, const std::string& source, const std::string& service, net::HttpHeaders& headers);
+// source_cluster is set for a caller in another site.
+void tell_caller(const model::ClusterName& cluster, const std::string& source, const std::string& service, net::HttpHeaders& headers,
+                 const model::ClusterName* source_cluster = nullptr);
 
 }  // namespace mesh::proxy

@@ -174,8 +174,8 @@ void HttpCall::recheck() {
 
 void HttpCall::start() {
   StageContext context = stage_context();
-  const std::string* unloaded = stages_.on_arrival(context);
-  if (unloaded == nullptr) return routed(context, {});
+  const std::optional<std::string> unloaded = stages_.on_arrival(context);
+  if (!unloaded) return routed(context, {});
   await_service(*unloaded, [this] {
     StageContext resumed = stage_context();
     routed(resumed, took());

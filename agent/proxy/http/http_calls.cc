@@ -127,7 +127,7 @@ void HttpCalls::switched(const HttpCall& call, net::HttpConnection client, net::
   Switched out{std::move(client), std::move(server), call.service(), call.current().instance, {call.request().head.method_text, call.request().path, {}, std::string(call.request().head.query())}, {}, {}, std::move(use), std::move(place)};
   out.websocket = net::is_websocket(call.request().head);
   if (from_.direction == Direction::Outbound && out.instance.empty())
-    out.peer = worker_.http().peer({from_.source, out.service, call.instances().endpoint().mesh, net::HttpPoolOptions::Version::Http1});
+    out.peer = worker_.http().peer(HttpPools::AgentKey::of(from_.source, out.service, call.instances().endpoint(), net::HttpPoolOptions::Version::Http1));
   for (const auto& [name, value] : call.request().head.headers.fields()) out.request.headers.insert(out.request.headers.end(), {std::string(name), std::string(value)});
   out.request.headers.insert(out.request.headers.end(), {"upgrade", call.request().head.upgrade});
   if (const LocalInstance* instance = find_instance(*worker_.snapshot(), call.current().instance)) out.timeouts = instance->timeouts;

@@ -88,14 +88,15 @@ std::shared_ptr<void> HttpPools::dial_program(const LocalInstance& instance, con
 
 const HttpPools::Agent& HttpPools::agent(const AgentKey& key) {
   if (const auto known = agents_.find(key); known != agents_.end()) return known->second;
-  const AgentCall call{std::string(key.source), std::string(key.service), key.host, key.version};
+  const AgentCall call{std::string(key.source), std::string(key.service), key.host, key.version, std::string(key.node_id)};
   Agent& added = agents_[call];
-  added.location = " at " + call.host.to_string();
+  added.location = " at " + (call.node_id.empty() ? call.host.to_string() : host_name(*worker_.snapshot(), call.service, call.node_id));
   net::HttpPoolOptions options;
   options.version = call.version;
   options.http2.header_case = true;
   options.http2.headers_bytes_max = kAgentHeadersBytesMax;
-  options.http2.request_silence_max = seconds(1);
+  // Between sites, retransmissions can take this long, so only the slower keepalive applies.
+  if (!model::is_peer_key(call.service)) options.http2.request_silence_max = seconds(1);
   options.http2.idle_time_max = kAgentIdleTimeMax;
   added.pool = std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, call](net::HttpClientPool::OnConnected done) {
     return dial_agent(call, std::move(done));
@@ -109,7 +110,7 @@ std::shared_ptr<void> HttpPools::dial_agent(const AgentCall& call, net::HttpClie
     HostTarget target;
     std::unique_ptr<HostDial> dial{};
   };
-  auto dial = std::make_shared<Dial>(Dial{target_for(*worker_.snapshot(), call.source, call.service, call.host)});
+  auto dial = std::make_shared<Dial>(Dial{target_for(*worker_.snapshot(), call.source, call.service, call.host, call.node_id)});
   HostTarget& target = dial->target;
   target.alpn = call.version == net::HttpPoolOptions::Version::Http2 ? kMeshHttpAlpn : kMeshUpgradeAlpn;
   target.deadline = worker_.loop().now() + worker_.limits().setup_time;
@@ -146,8 +147,8 @@ net::HttpClientPool& HttpPools::authorizer(std::uint16_t port) {
   return *found;
 }
 
-std::optional<Peer> HttpPools::peer(const AgentCall& call) const {
-  const auto found = agents_.find(call);
+std::optional<Peer> HttpPools::peer(const AgentKey& key) const {
+  const auto found = agents_.find(key);
   if (found == agents_.end() || found->second.peers.empty()) return std::nullopt;
   Peer newest = found->second.peers.back();
   if (found->second.peers.size() > 1) newest.serial.clear();  // the connection may use any of them

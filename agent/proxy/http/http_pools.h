@@ -45,6 +45,11 @@ class HttpPools {
     std::string_view service;
     net::Address host;
     net::HttpPoolOptions::Version version;
+    std::string_view node_id;  // empty in this cluster, where the address identifies the host
+
+    [[nodiscard]] static AgentKey of(std::string_view from, std::string_view to, const MeshEndpoint& endpoint, net::HttpPoolOptions::Version by) {
+      return {from, to, endpoint.mesh, by, model::is_peer_key(to) ? std::string_view(endpoint.node_id.text()) : std::string_view()};
+    }
     friend auto operator<=>(const AgentKey&, const AgentKey&) = default;
   };
   struct AgentCall {
@@ -52,7 +57,8 @@ class HttpPools {
     std::string service;
     net::Address host;
     net::HttpPoolOptions::Version version;
-    operator AgentKey() const { return {source, service, host, version}; }
+    std::string node_id;
+    operator AgentKey() const { return {source, service, host, version, node_id}; }
   };
   struct Agent {
     std::unique_ptr<net::HttpClientPool> pool;
@@ -63,7 +69,7 @@ class HttpPools {
   // Of a program at this port of the host, which is asked about requests (authorization.h).
   [[nodiscard]] net::HttpClientPool& authorizer(std::uint16_t port);
   // What the certificate proved with which that agent answered last.
-  [[nodiscard]] std::optional<Peer> peer(const AgentCall& call) const;
+  [[nodiscard]] std::optional<Peer> peer(const AgentKey& key) const;
 
   // Ends connections to agents whose certificate does not count any more (peer.h).
   void recheck_peers(std::span<const Bytes> removed_roots);

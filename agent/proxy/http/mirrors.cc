@@ -79,7 +79,7 @@ void Mirrors::leave(const Party& party) {
 
 std::shared_ptr<MirrorFeed> Mirrors::begin(const HttpOrigin& from, const HttpCall& original) {
   const std::shared_ptr<const model::RouteWay> way = original.way()->mirror;
-  const std::string& service = way->targets.front().service;
+  const std::string service = way->targets.front().key().text();
   auto made = std::make_unique<Mirror>(Mirror{{from.source, service}});
   if (running_.size() >= kMirrorsMax || !admit(made->party)) {
     count(service, false);

@@ -78,7 +78,7 @@ Step ActionStage::operator()(StageContext& context) {
   inject(to.fault, context);
   if (context.response) return Step::Respond;
   // What a mirrored program asks for is not mirrored to it again.
-  const bool mirrored = way->mirror && context.request.head.upgrade.empty() && way->mirror->targets.front().service != context.from.source;
+  const bool mirrored = way->mirror && context.request.head.upgrade.empty() && way->mirror->targets.front().key().text() != context.from.source;
   if (mirrored && concerned(to.request_mirror.percentage, context.worker.rng())) mirror_ = context.worker.mirrors().begin(context.from, context.call);
   return Step::Continue;
 }

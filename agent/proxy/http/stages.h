@@ -194,8 +194,8 @@ class ExternalAuthStage {
 };
 
 struct HttpStages {
-  // Returns the service that must be loaded before on_routed(), or null.
-  [[nodiscard]] const std::string* on_arrival(StageContext& context);
+  // Returns the service that must be loaded before on_routed(), if any.
+  [[nodiscard]] std::optional<std::string> on_arrival(StageContext& context);
   void on_routed(StageContext& context);
   // Continue means that the request was forwarded on context.upstream.
   [[nodiscard]] Step on_attempt(StageContext& context);

@@ -33,7 +33,8 @@ class PathProbe final : net::StreamObserver {
           [this](PrefaceStatus status) { on_status(std::move(status)); });
       return;
     }
-    host_ = target_for(*worker_.snapshot(), target.source, target.service, target.endpoint.mesh);
+    host_ = target_for(*worker_.snapshot(), target.source, target.service, target.endpoint.mesh,
+                       target.endpoint.node_id.text());
     if (host_.identity == nullptr || host_.trust == nullptr)
       return finish(ReasonCode::NoIdentity, fmt::format("{} has no certificate", target.source));
     host_.alpn = kMeshTcpAlpn;

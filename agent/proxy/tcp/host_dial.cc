@@ -4,6 +4,8 @@
 #include "agent/proxy/tcp/tcp_pool.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
+#include "federation/peer_trust.h"
+#include "federation/tunnel_dial.h"
 #include "model/identity/spiffe.h"
 #include "net/loop/loop.h"
 #include "net/tls/tls_stream.h"
@@ -11,6 +13,31 @@
 namespace mesh::proxy {
 
 using model::ReasonCode;
+
+namespace {
+
+void verify_as_local(const HostTarget& target, net::TlsClientOptions& options) {
+  options.server_name = model::service_sni(target.service, target.datacenter, target.trust_domain);
+  options.verify = [domain = model::ClusterName{target.trust_domain, target.datacenter},
+                    service = target.service](const net::CertificateInfo& certificate) {
+    return check_called(certificate.uris, domain, service);
+  };
+}
+
+void verify_as_remote(const HostTarget& target, net::TlsClientOptions& options) {
+  const federation::PeerTrustPtr& site = target.site->trust;
+  const std::string service = model::ServiceKey::parse(target.service).name;
+  options.server_name = model::peer_sni(service, target.trust_domain);
+  options.host = remote_host_key(site->peering_id(), target.node_id);
+  options.may_reconnect = target.site->route == nullptr;
+  options.verify_checks_name = true;
+  options.verify = [site, service](const net::CertificateInfo& certificate) {
+    const auto id = site->verify(certificate);
+    return id.ok() ? check_called(certificate.uris, site->cluster(), service) : Status{id.error()};
+  };
+}
+
+}  // namespace
 
 ReasonCode handshake_reason(const Error& error) {
   switch (error.code) {
@@ -24,16 +51,23 @@ ReasonCode handshake_reason(const Error& error) {
   }
 }
 
-HostTarget target_for(const ProxySnapshot& snapshot, const std::string& source, const std::string& service, const net::Address& host) {
+HostTarget target_for(const ProxySnapshot& snapshot, const std::string& source, const std::string& service, const net::Address& host,
+                      std::string_view node_id) {
   HostTarget target;
   target.host = host;
   target.service = service;
   target.trust_domain = snapshot.trust_domain;
   target.datacenter = snapshot.datacenter;
   target.identity = identity_for(snapshot, source);
-  target.trust = snapshot.identities->trust;
-  target.grace = snapshot.identities->grace;
-  target.revoked = snapshot.revoked;
+  if (!model::is_peer_key(service)) {
+    target.trust = snapshot.identities->trust;
+    target.grace = snapshot.identities->grace;
+    target.revoked = snapshot.revoked;
+  } else if (const RemoteSite* site = snapshot.sites->of_key(service)) {
+    target.site = std::shared_ptr<const RemoteSite>(snapshot.sites, site);
+    target.trust = site->trust->bundle();
+    target.node_id = node_id;
+  }
   target.tls13_only = snapshot.outgoing_tls13;
   return target;
 }
@@ -44,15 +78,24 @@ MonoTime attempt_deadline(const HostTarget& target, MonoTime now) {
 
 HostDial::HostDial(net::Loop& loop, net::HandshakePool& pool, const HostTarget& target, OnDone on_done)
     : loop_(loop), pool_(pool), target_(target), on_done_(std::move(on_done)), asked_at_(loop.now()) {
-  connect_ = std::make_unique<net::StreamConnect>(
-      loop, net::Endpoint(target.host), net::ConnectOptions{.deadline = attempt_deadline(target, asked_at_)},
-      [this](Result<std::unique_ptr<net::Stream>> result) { connected(std::move(result)); });
+  const MonoTime deadline = attempt_deadline(target, asked_at_);
+  const auto on_connected = [this](Result<std::unique_ptr<net::Stream>> result) { connected(std::move(result)); };
+  if (target.trust == nullptr) {  // an HTTP pool can outlive its peering
+    failure_timer_ = std::make_unique<net::Timer>(loop, [this] { connected(error(Code::Unavailable, "the peering was deleted")); });
+    failure_timer_->start_at(asked_at_);
+  } else if (target.site != nullptr && target.site->route != nullptr) {
+    tunnel_ = std::make_unique<federation::TunnelDial>(loop, *target.site->route, federation::TunnelKind::Data,
+                                                       target.node_id, deadline, on_connected);
+  } else {
+    connect_ = std::make_unique<net::StreamConnect>(loop, net::Endpoint(target.host), net::ConnectOptions{.deadline = deadline}, on_connected);
+  }
 }
 
 HostDial::~HostDial() = default;
 
 void HostDial::connected(Result<std::unique_ptr<net::Stream>> result) {
   connect_.reset();
+  tunnel_.reset();
   connect_time_ = loop_.now() - asked_at_;
   if (result.ok()) return shake_hands(std::move(*result));
   const auto reason = result.error().code == Code::Timeout ? ReasonCode::HostTimeout : ReasonCode::HostUnreachable;
@@ -65,13 +108,10 @@ void HostDial::shake_hands(std::unique_ptr<net::Stream> stream) {
   options.identity = target_.identity;
   options.trust = target_.trust;
   options.grace = target_.grace;
-  options.server_name = model::service_sni(target_.service, target_.datacenter, target_.trust_domain);
   options.alpn = {target_.alpn};
   if (target_.offer_pooling) options.alpn.emplace(options.alpn.begin(), kMeshTcpPooledAlpn);
-  options.verify = [domain = model::ClusterName{target_.trust_domain, target_.datacenter},
-                    service = target_.service](const net::CertificateInfo& certificate) {
-    return check_called(certificate.uris, domain, service);
-  };
+  if (target_.site != nullptr) verify_as_remote(target_, options);
+  else verify_as_local(target_, options);
   options.deadline = target_.deadline;
   options.time_begun = target_.attempt_time;
   options.party = target_.party;
@@ -92,7 +132,9 @@ void HostDial::secured(Result<std::unique_ptr<net::TlsStream>> result) {
   if (certificate == nullptr) return finish(DialFailure{ReasonCode::PeerUntrusted, "the destination agent presented no certificate", {}, true});
   if (target_.grace.covers(certificate->not_after, wall_now()))
     LOG_WARN("accepted an expired certificate (tls.grace)", {"destination", target_.service}, {"serial", certificate->serial});
-  Peer peer = peer_of(*certificate, (*result)->peer_root_key_hash(), {target_.trust_domain, target_.datacenter});
+  const Bytes& root = (*result)->peer_root_key_hash();
+  Peer peer = target_.site != nullptr ? peer_of(*certificate, root, *target_.site->trust)
+                                      : peer_of(*certificate, root, {target_.trust_domain, target_.datacenter});
   if (is_revoked(peer, target_.revoked.get()))  // before any application data is sent
     return finish(DialFailure{ReasonCode::PeerUntrusted, fmt::format("certificate {} was revoked", peer.serial), {}, true});
   const auto reusable_until = pooled ? std::optional(reuse_deadline(**result)) : std::nullopt;

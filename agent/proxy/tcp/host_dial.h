@@ -12,8 +12,13 @@
 #include "agent/proxy/snapshot.h"
 #include "base/function.h"
 #include "model/reason_code.h"
+#include "net/loop/timer.h"
 #include "net/socket/tcp.h"
 #include "net/tls/handshake.h"
+
+namespace mesh::federation {
+class TunnelDial;
+}
 
 namespace mesh::proxy {
 
@@ -31,8 +36,8 @@ struct DialFailure {
 
 struct HostTarget {
   net::Address host;
-  std::string service;
-  std::string trust_domain;
+  std::string service;       // the text of its model::ServiceKey
+  std::string trust_domain;  // of this cluster
   std::string datacenter;
   std::shared_ptr<const net::TlsIdentity> identity;  // the caller's
   std::shared_ptr<const net::TrustBundle> trust;
@@ -44,10 +49,13 @@ struct HostTarget {
   Duration attempt_time;  // for the host to answer: connect; handshake, once it has begun
   bool tls13_only = false;
   bool offer_pooling = false;  // offers mesh-tcp/2 in addition to alpn
+  std::shared_ptr<const RemoteSite> site{};  // null: this cluster, or a site that is no longer trusted
+  std::string node_id{};                     // identifies the host within `site`
 };
 
 // To the agent at this address, as this source (model/policy/authorize.h) that calls the service; alpn and times are for who asks.
-[[nodiscard]] HostTarget target_for(const ProxySnapshot& snapshot, const std::string& source, const std::string& service, const net::Address& host);
+[[nodiscard]] HostTarget target_for(const ProxySnapshot& snapshot, const std::string& source, const std::string& service, const net::Address& host,
+                                    std::string_view node_id);
 
 struct SecuredHost {
   std::unique_ptr<net::TlsStream> stream;
@@ -79,6 +87,8 @@ class HostDial {
   MonoTime asked_at_;
   Duration connect_time_{};
   std::unique_ptr<net::StreamConnect> connect_;
+  std::unique_ptr<federation::TunnelDial> tunnel_;
+  std::unique_ptr<net::Timer> failure_timer_;
   std::unique_ptr<net::TlsHandshake> handshake_;
 };
 

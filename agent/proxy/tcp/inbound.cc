@@ -5,6 +5,7 @@
 #include "agent/proxy/worker_context.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
+#include "federation/peer_trust.h"
 #include "net/tls/tls_stream.h"
 
 namespace mesh::proxy {
@@ -15,10 +16,21 @@ namespace {
 
 // Runs on any thread: holds the snapshot of the time of the accept.
 std::shared_ptr<const net::TlsIdentity> select_identity(const ProxySnapshot& snapshot, std::string_view server_name) {
-  const auto service = service_of(server_name, {snapshot.trust_domain, snapshot.datacenter});
+  const auto remote = remote_call(server_name, snapshot);
+  const auto service = remote ? Result<std::string>(remote->service) : service_of(server_name, {snapshot.trust_domain, snapshot.datacenter});
   if (!service.ok()) return nullptr;
   const auto found = snapshot.identities->services.find(*service);
   return found == snapshot.identities->services.end() ? nullptr : found->second;
+}
+
+net::ClientTrust select_site_trust(const ProxySnapshot& snapshot, std::string_view server_name) {
+  const auto remote = remote_call(server_name, snapshot);
+  if (!remote) return {};
+  const federation::PeerTrustPtr& site = remote->site->trust;
+  return {site->bundle(), [site](const net::CertificateInfo& certificate) {
+            const auto id = site->verify(certificate);
+            return id.ok() ? Status{} : Status{id.error()};
+          }};
 }
 
 }  // namespace
@@ -48,6 +60,8 @@ void InboundConnection::start() {
   options.verify = [snapshot](const net::CertificateInfo& certificate) {
     return check_caller(certificate.uris, {snapshot->trust_domain, snapshot->datacenter});
   };
+  if (!snapshot->sites->by_alias.empty())
+    options.select_trust = [snapshot](std::string_view server_name) { return select_site_trust(*snapshot, server_name); };
   options.deadline = worker_.loop().now() + worker_.limits().handshake_time;
   handshake_ = std::make_unique<net::TlsHandshake>(
       worker_.pool(), std::move(accepted_), std::move(options),
@@ -77,8 +91,10 @@ void InboundConnection::read_peer() {
   auto party = worker_.admission().identify_peer(peer->uris, stream_->server_name());
   if (!party.ok()) return cut({ReasonCode::PeerUntrusted, party.error().message, {}});
   source_ = std::move(party->caller);
-  if (auto fault = take_peer(*trust_, peer_of(*peer, stream_->peer_root_key_hash(), {snapshot.trust_domain, snapshot.datacenter})))
-    return cut(std::move(*fault));
+  const RemoteSite* site = snapshot.sites->of_key(source_);
+  const Bytes& root = stream_->peer_root_key_hash();
+  Peer proven = site != nullptr ? peer_of(*peer, root, *site->trust) : peer_of(*peer, root, {snapshot.trust_domain, snapshot.datacenter});
+  if (auto fault = take_peer(*trust_, std::move(proven))) return cut(std::move(*fault));
   if (snapshot.identities->grace.covers(peer->not_after, wall_now())) {
     worker_.metrics().families().graced.add();
     LOG_WARN("accepted an expired certificate (tls.grace)", {"source", source_}, {"serial", peer->serial});
@@ -152,7 +168,7 @@ void InboundConnection::call(const Preface& preface) {
   if (port.address == nullptr) return refuse(port.failure());
   timeouts_ = instance->timeouts;
   if (instance->proxy_protocol != model::ProxyProtocol::None)
-    early_.insert(0, caller_header(instance->proxy_protocol, original_client(preface.source_address, stream_->remote()), *port.address, source_));
+    early_.insert(0, caller_header(instance->proxy_protocol, original_client(preface.source_address, stream_->remote(), source_), *port.address, source_));
   connect_ = std::make_unique<ProgramDial>(worker_, *instance, *port.address, kNever,
                                            [this](Result<std::unique_ptr<net::ByteStream>> result) { dialled(std::move(result)); });
 }

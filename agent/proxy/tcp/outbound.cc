@@ -204,7 +204,7 @@ void OutboundConnection::local_connected(Result<std::unique_ptr<net::ByteStream>
 
 void OutboundConnection::try_remote(const MeshEndpoint& endpoint, bool is_last) {
   leave_local();
-  HostTarget target = target_for(*worker_.snapshot(), source_, destination_, endpoint.mesh);
+  HostTarget target = target_for(*worker_.snapshot(), source_, destination_, endpoint.mesh, endpoint.node_id.text());
   target.alpn = kMeshTcpAlpn;
   target.offer_pooling = true;
   target.deadline = tries_->deadline;
@@ -292,7 +292,7 @@ void OutboundConnection::on_dial_failed(DialFailure failure) {
   client_->pause_reading();
   if (failure.in_handshake) worker_.metrics().handshake_failed(Direction::Outbound, failure.reason);
   EndReport report{failure.reason, std::move(failure.text), std::move(failure.rule),
-                   fmt::format("{} at {}", tries_->attempts.endpoint().instance_id, tries_->attempts.endpoint().mesh.to_string())};
+                   fmt::format("{} at {}", tries_->attempts.endpoint().instance_id, agent_location(*worker_.snapshot(), destination_, tries_->attempts.endpoint()))};
   // Other instances would say the same.
   constexpr ReasonCode kPolicy[] = {ReasonCode::DeniedByIntention, ReasonCode::DeniedByDefault, ReasonCode::TokenRequired, ReasonCode::DeniedByAuthorizer};
   const bool policy = std::find(std::begin(kPolicy), std::end(kPolicy), report.reason) != std::end(kPolicy);

@@ -1,6 +1,7 @@
 #include "agent/proxy/tcp/remote_dial.h"
 
 #include "agent/proxy/worker_context.h"
+#include "federation/peer_trust.h"
 #include "net/loop/loop.h"
 #include "net/socket/tcp_limits.h"
 #include "net/tls/tls_stream.h"
@@ -8,6 +9,15 @@
 namespace mesh::proxy {
 
 using model::ReasonCode;
+
+namespace {
+
+std::string pool_host_of(const HostTarget& target) {
+  if (target.site == nullptr) return net::Endpoint(target.host).to_string();
+  return remote_host_key(target.site->trust->peering_id(), target.node_id);
+}
+
+}  // namespace
 
 RemoteDial::RemoteDial(WorkerContext& worker, const std::string& source, HostTarget target, const Preface& preface, DialObserver& observer)
     : worker_(worker),
@@ -17,7 +27,7 @@ RemoteDial::RemoteDial(WorkerContext& worker, const std::string& source, HostTar
       preface_(encode_preface(preface)),
       observer_(&observer),
       status_timer_(loop_, [this] { status_timed_out(); }) {
-  std::optional<PooledConnection> pooled = worker.tcp_pool().take({source, target_.service}, net::Endpoint(target_.host));
+  std::optional<PooledConnection> pooled = worker.tcp_pool().take({source, target_.service}, pool_host_of(target_));
   if (!pooled) {
     connect();
     return;
@@ -26,7 +36,8 @@ RemoteDial::RemoteDial(WorkerContext& worker, const std::string& source, HostTar
   stream_ = std::move(pooled->stream);
   peer_ = std::move(pooled->peer);
   lease_ = pooled->lease;
-  send_preface({}, std::min(target_.deadline, loop_.now() + worker.limits().pool_status_timeout));
+  const Duration distance = target_.site == nullptr ? Duration{} : 2 * target_.site->round_trip;
+  send_preface({}, std::min(target_.deadline, loop_.now() + worker.limits().pool_status_timeout + distance));
 }
 
 RemoteDial::~RemoteDial() = default;
@@ -107,7 +118,7 @@ void RemoteDial::on_failed(const Error& error) {
 
 // Only a new connection can tell a dead host from lost NAT state or a slow application.
 void RemoteDial::status_timed_out() {
-  if (reused_ && !net::is_delivered(stream_->descriptor())) worker_.tcp_pool().discard(net::Endpoint(target_.host));
+  if (reused_ && !net::is_delivered(stream_->descriptor())) worker_.tcp_pool().discard(pool_host_of(target_));
   if (reused_ && loop_.now() < target_.deadline) return connect();
   fail({ReasonCode::HostTimeout, "timed out waiting for the destination agent's status", {}});
 }

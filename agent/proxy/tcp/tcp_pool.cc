@@ -11,8 +11,14 @@ namespace mesh::proxy {
 
 namespace {
 
-std::string tcp_pool_key(const Party& party, const net::Endpoint& host) {
-  return fmt::format("{} {}:{}{}", host.to_string(), party.caller.size(), party.caller, party.service);
+std::string tcp_pool_key(const Party& party, std::string_view host) {
+  return fmt::format("{} {}:{}{}", host, party.caller.size(), party.caller, party.service);
+}
+
+std::string pooled_host(const PooledConnection& connection) {
+  const Peer& peer = connection.peer;
+  return peer.peering_id.empty() ? connection.stream->remote().to_string()
+                                 : remote_host_key(peer.peering_id, peer.node_id);
 }
 
 bool same_certificates(const Identities& a, const Identities& b) {
@@ -67,13 +73,13 @@ void TcpPool::on_data(Entry& entry, ByteView data) {
     return on_stream_(remove(entry), data);
   }
   if (data != kReadyForStream || !entry.key.empty()) return drop(entry);
-  entry.key = tcp_pool_key(entry.connection.party, entry.connection.stream->remote());
+  entry.key = tcp_pool_key(entry.connection.party, pooled_host(entry.connection));
   std::list<Entry*>& ready = ready_[entry.key];
   entry.ready_position = ready.insert(ready.end(), &entry);
   if (!is_valid(entry.connection.lease)) drop(entry);
 }
 
-std::optional<PooledConnection> TcpPool::take(const Party& party, const net::Endpoint& host) {
+std::optional<PooledConnection> TcpPool::take(const Party& party, std::string_view host) {
   const std::string key = tcp_pool_key(party, host);
   for (auto found = ready_.find(key); found != ready_.end(); found = ready_.find(key)) {
     Entry& entry = *found->second.back();
@@ -86,14 +92,15 @@ std::optional<PooledConnection> TcpPool::take(const Party& party, const net::End
   return std::nullopt;
 }
 
-void TcpPool::discard(const net::Endpoint& host) {
+void TcpPool::discard(std::string_view host) {
   for (auto next = entries_.begin(); next != entries_.end();) {
     Entry& entry = *next++;
-    if (!entry.key.empty() && entry.connection.stream->remote() == host) drop(entry);
+    if (!entry.key.empty() && pooled_host(entry.connection) == host) drop(entry);
   }
 }
 
 void TcpPool::update(const ProxySnapshot& before, const ProxySnapshot& after) {
+  if (before.sites != after.sites || before.rules != after.rules) drop_untrusted(after);
   if (same_certificates(*before.identities, *after.identities) && before.removed == after.removed &&
       before.revoked == after.revoked)
     return;
@@ -125,6 +132,18 @@ void TcpPool::drop(Entry& entry) {
   const bool ready = !entry.key.empty();
   const PooledConnection connection = remove(entry);
   if (ready) connection.stream->reset();
+}
+
+// A change in another site does not end the leases of other connections.
+void TcpPool::drop_untrusted(const ProxySnapshot& snapshot) {
+  for (auto next = entries_.begin(); next != entries_.end();) {
+    Entry& entry = *next++;
+    const PooledConnection& idle = entry.connection;
+    if (idle.peer.peering_id.empty()) continue;
+    const bool unexported = entry.direction == Direction::Inbound &&
+                            !snapshot.rules->exports_to(idle.party.caller, idle.party.service);
+    if (unexported || !why_site_untrusted(idle.peer, *snapshot.sites).empty()) drop(entry);
+  }
 }
 
 void TcpPool::drop_all() {

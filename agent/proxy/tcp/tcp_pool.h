@@ -58,9 +58,10 @@ class TcpPool {
     return options_.connections_max != 0 && is_valid(lease);
   }
   // The most recently used outbound connection that the destination has reported ready.
-  [[nodiscard]] std::optional<PooledConnection> take(const Party& party, const net::Endpoint& host);
+  // `host` is its address or, in another site, its remote_host_key().
+  [[nodiscard]] std::optional<PooledConnection> take(const Party& party, std::string_view host);
   // Closes the ready outbound connections to a host that did not respond on one of them.
-  void discard(const net::Endpoint& host);
+  void discard(std::string_view host);
 
   [[nodiscard]] std::uint64_t generation() const { return generation_; }
   // Ends every lease if a handshake could have another result now.
@@ -88,6 +89,7 @@ class TcpPool {
   void on_data(Entry& entry, ByteView data);
   PooledConnection remove(Entry& entry);
   void drop(Entry& entry);
+  void drop_untrusted(const ProxySnapshot& snapshot);
   void drop_all();
   void drop_idle();
 

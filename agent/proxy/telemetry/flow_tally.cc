@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "model/peering/service_key.h"
 #include "model/telemetry/path_template.h"
 
 namespace mesh::proxy {
@@ -48,7 +49,8 @@ void FlowTally::set_key(std::string_view source, std::string_view destination, s
 void FlowTally::add(bool audited) {
   if (!has_more()) has_more_.store(true, std::memory_order_relaxed);
   auto at = rows_.find(key_);
-  if (at == rows_.end() && rows_.size() < kFlowsTalliedMax) at = rows_.try_emplace(key_).first;
+  // Another site can create any number of callers, which must leave room for local ones.
+  if (at == rows_.end() && rows_.size() < (model::is_peer_key(key_) ? kFlowsTalliedMax / 2 : kFlowsTalliedMax)) at = rows_.try_emplace(key_).first;
   if (at == rows_.end()) {
     ++left_out_;
     return;

@@ -1,6 +1,7 @@
 #include "agent/proxy_config/proxy_feed.h"
 
 #include "model/catalog/tables.h"
+#include "net/tls/certificate.h"
 #include "tests/test.h"
 
 namespace mesh::agent::proxy_feed_test {
@@ -92,6 +93,73 @@ TEST_CASE("a mesh address leads to the service's endpoints, with the mesh port o
   }
   EXPECT_EQ(node_name(*snapshot, kOther.text()), "host-b");
   EXPECT_EQ(snapshot->node_name, "host-a");
+}
+
+std::string new_root() {
+  const WallTime start = WallTime() + hours(500'000);
+  return net::Signer::make_root({"west", "west.mesh", {start, start + hours(1)}}).value().certificate_pem;
+}
+
+model::Peering west_peering() {
+  model::Peering row;
+  row.name = "west";
+  row.id = "peering-1";
+  row.status.state = model::PeeringState::Active;
+  row.remote.emplace().roots = {new_root()};
+  return row;
+}
+
+RowChange row_of(const model::Peering& row) { return {model::kTablePeerings, row.name, encode(row)}; }
+
+RowChange from_west(RowChange row) {
+  row.table_id = model::import_table_of(row.table_id);
+  row.key = model::import_prefix("west") + row.key;
+  return row;
+}
+
+TEST_CASE("an imported service is routed while its peer is trusted, and its instances are never local") {
+  World world;
+  const std::string key = "peer/west/db";
+  const net::Address address{*net::IpAddress::parse("127.160.0.1"), 5432};
+  model::Peering west = west_peering();
+  world.apply({row_of(west), from_west(row_of(node(kOwn, "host-a", "10.0.0.1"))),
+               from_west(row_of(model::instance_of(definition("db", 5432), kOwn))),
+               {model::kTableImportedNames, key, encode(name(key, "127.160.0.1", 5432))}});
+  auto snapshot = world.update();
+  REQUIRE(find_route(*snapshot, address) != nullptr);
+  EXPECT_EQ(find_route(*snapshot, address)->service, key);
+  REQUIRE(find_endpoints(*snapshot, key) != nullptr);
+  EXPECT_FALSE(find_endpoints(*snapshot, key)->ports.at("main").at(0).local);
+  EXPECT(snapshot->sites->by_alias.at("west").route != nullptr);
+  EXPECT_FALSE(snapshot->sites->by_alias.at("west").reachable);
+
+  model::ConfigEntry resolver;
+  resolver.kind = model::ConfigKind::ServiceResolver;
+  resolver.name = "db";
+  resolver.subsets["v2"] = {};
+  world.apply({from_west({model::kTableConfig, model::config_key(resolver.kind, "db"), encode(resolver)})});
+  EXPECT(find_endpoints(*world.update(), "peer/west/v2.db") != nullptr);
+
+  west.status.state = model::PeeringState::Deleting;
+  world.apply({row_of(west)});
+  snapshot = world.update();
+  EXPECT(find_route(*snapshot, address) == nullptr);
+  EXPECT_EQ(snapshot->endpoints->size(), 1u);
+  EXPECT(snapshot->sites->by_alias.empty());
+}
+
+TEST_CASE("a peer's root counts as expired only if it disappears on schedule") {
+  for (const bool on_schedule : {true, false}) {
+    World world;
+    model::Peering west = west_peering();
+    const Bytes old_root = net::read_certificates(west.remote->roots.front()).value().front().key_hash;
+    west.remote->root_expiries[to_hex(old_root)] = WallTime() + minutes(on_schedule ? 1 : 60);
+    world.apply({row_of(west)});
+    EXPECT(world.update()->sites->by_alias.at("west").expired_roots.empty());
+    west.remote = west_peering().remote;
+    world.apply({row_of(west)});
+    EXPECT_EQ(world.update()->sites->by_alias.at("west").expired_roots == std::vector{old_root}, on_schedule);
+  }
 }
 
 TEST_CASE("local instances say where they are dialled") {
@@ -349,7 +417,8 @@ TEST_CASE("binds of upstreams are taken from local services") {
                    {"db", "127.0.0.1:9192", {}, "dc2"}};
   world.add_local(web);
   const auto& binds = *world.update()->binds;
-  REQUIRE_EQ(binds.size(), 2u);
+  REQUIRE_EQ(binds.size(), 3u);
+  EXPECT_EQ(binds[2].to.service, "peer/dc2/db");
   EXPECT_EQ(binds[0].at.to_string(), "127.0.0.1:9191");
   EXPECT_EQ(binds[0].owner, "web");
   EXPECT_EQ(binds[0].to.service, "db");

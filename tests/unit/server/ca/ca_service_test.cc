@@ -40,6 +40,24 @@ Status believed(const std::vector<std::string>& roots, const std::string& chain)
   return leaf.ok() ? Status() : Status(leaf.error());
 }
 
+TEST_CASE("in a cluster with peers, a service's chain verifies against each earlier root") {
+  std::vector<NewRoot> roots{make_root("cluster", "test.mesh", wall_now()).value()};
+  const auto signer = [&roots] { return net::Signer::from_pem(roots.back().row.certificate, roots.back().key_pem).value(); };
+  while (roots.size() <= kEarlierRootsMax) {
+    NewRoot next = make_root("cluster", "test.mesh", wall_now()).value();
+    next.row.earlier = lineage(signer().cross_sign(next.row.certificate).value(), roots.back().row, wall_now()).value();
+    roots.push_back(std::move(next));
+  }
+  const net::CsrInfo request = net::read_csr(net::make_csr(net::make_key_pem()).value()).value();
+  const net::Validity validity{wall_now() - hours(1), wall_now() + hours(1)};
+  const Bytes leaf = signer().sign_leaf({request.public_key, "spiffe://test.mesh/web", {}, "\x01", validity}).value();
+  LeafSubject subject;
+  subject.service = "web";
+  EXPECT(chain_above({&roots.back().row}, subject).empty());
+  const Bytes chain = leaf + chain_above({&roots.back().row}, subject, true);
+  for (const NewRoot& root : roots) EXPECT(net::TrustBundle::from_pem({root.row.certificate}).value()->verify(chain, wall_now()).ok());
+}
+
 TEST_CASE("a new root signs at once, hosts follow, and the old one is revoked when all have") {
   TempDir dir = TempDir::make().value();
   const CreatedCluster made = make_cluster(dir.file("server"), false);

@@ -134,7 +134,7 @@ TEST_CASE("admission rechecks policy, instances and peers against the latest sna
   EXPECT_FALSE(host.admission.recheck_instance("deregistered", "db").has_value());
   EXPECT_EQ(host.admission.recheck_instance("db-1", "cache").value().reason, ReasonCode::InstanceReplaced);
 
-  const Peer peer{"root", "node-b", "01"};
+  const Peer peer{"root", "node-b", "01", {}};
   const Bytes roots[] = {"root"};
   EXPECT_FALSE(host.admission.recheck_peer(peer, {}).has_value());
   REQUIRE(host.admission.recheck_peer(peer, roots).has_value());

@@ -250,7 +250,7 @@ TEST_CASE("a route's own time and retries are in force, and another datacenter i
   EXPECT_EQ(site.get("//x"), "200 GET //x ");  // nobody has compared the path
   resolver.redirect.datacenter = "dc2";
   configure(site.two.a, {resolver});
-  EXPECT_EQ(site.get("/"), "503 NO_HEALTHY_INSTANCE: db in dc2: routing to other datacenters is not supported\n");
+  EXPECT_EQ(site.get("/"), "503 NO_HEALTHY_INSTANCE: peer/dc2/db: no such peer\n");
 }
 
 struct Lines final : LogSink {
