@@ -188,7 +188,8 @@ bool can_serve_locally(model::SubsetInstances& instances, const model::ConfigEnt
 // The default protocol applies to the main port, which a mesh name identifies only if it has no other.
 std::shared_ptr<const model::Name> name_with_protocol(const model::Catalog& catalog,
                                                       const std::string& service) {
-  auto name = (model::is_peer_key(service) ? catalog.imported_name_rows() : catalog.name_rows()).share(service);
+  auto name =
+      (model::is_peer_key(service) ? catalog.imported_name_rows() : catalog.name_rows()).share(service);
   const model::Protocol protocol = model::default_protocol(catalog, service);
   const auto is_main = [&name](const model::NamePort& port) { return port.name == name->ports.front().name; };
   if (protocol == model::Protocol::Tcp || !std::ranges::all_of(name->ports, is_main)) return name;

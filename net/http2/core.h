@@ -26,6 +26,8 @@ struct Http2StreamState : Recycled {
   Http2Headers incoming;             // being received
   std::size_t incoming_bytes = 0;
   std::size_t held = 0;              // given to the observer, not consumed
+  std::uint32_t consumed = 0;        // counted only until its window grows
+  std::uint32_t borrowed_window = 0;
   HttpHeaders trailers;
   std::optional<Error> failure;      // why we reset it, if the observer shall hear
   bool head_received = false;        // further headers are trailers
@@ -55,6 +57,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
 
   // From the user.
   void submit_reset(Http2StreamState& state, Http2Error code);
+  void grow_window(Http2StreamState& state, std::size_t bytes);
   void consume(Http2StreamState& state, std::size_t bytes);
   void resume(Http2StreamState& state);
   void shut_down(MonoTime deadline);
@@ -108,6 +111,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   std::size_t charged_bytes = 0; // of these, to options.share
   std::size_t held_bytes = 0;    // of all streams
   std::size_t owed_bytes = 0;    // of the connection's window, not given back yet
+  std::uint32_t lent_window = 0;  // of Http2Options::spare_window_bytes
   std::vector<Http2StatePtr> writable;  // fell to the low mark in this flush
   bool flush_scheduled = false;
   int depth = 0;  // of calls into nghttp2 that call back

@@ -199,6 +199,7 @@ Http2StatePtr Http2Core::add(std::int32_t id) {
 void Http2Core::remove(const Http2StatePtr& state, Http2Error code) {
   last_found = nullptr;
   states.erase(state->id);
+  lent_window -= std::exchange(state->borrowed_window, 0);
   if (heading == state) heading.reset();
   state->core = nullptr;
   queued_bytes -= state->queue.bytes();
@@ -221,10 +222,21 @@ void Http2Core::release_held(Http2StreamState& state, std::size_t bytes) {
   nghttp2_session_consume_connection(nghttp2, std::exchange(owed_bytes, 0));
 }
 
+void Http2Core::grow_window(Http2StreamState& state, std::size_t bytes) {
+  if (state.borrowed_window != 0 || state.last_frame) return;
+  state.consumed += static_cast<std::uint32_t>(bytes);
+  const std::uint32_t extra = (options.spare_window_bytes - lent_window) / 2;
+  if (state.consumed < options.stream_window_bytes / 2 || extra < options.stream_window_bytes) return;
+  state.borrowed_window = extra;
+  lent_window += extra;
+  nghttp2_session_set_local_window_size(nghttp2, NGHTTP2_FLAG_NONE, state.id, static_cast<std::int32_t>(options.stream_window_bytes + extra));
+}
+
 void Http2Core::consume(Http2StreamState& state, std::size_t bytes) {
   bytes = std::min(bytes, state.held);
   if (bytes == 0) return;
   if (!state.last_frame) nghttp2_session_consume_stream(nghttp2, state.id, bytes);
+  if (options.spare_window_bytes != 0) grow_window(state, bytes);
   release_held(state, bytes);
   schedule_flush();
 }

@@ -163,6 +163,9 @@ struct Http2Options {
   Duration request_silence_max = Duration::zero();         // client: nothing for so long after a request: a ping, and after as long again the peer is dead. Zero: as above
   Duration idle_time_max = Duration::zero();               // without a stream; then shut_down(). Zero: no limit
   Duration settings_time_max = seconds(60);                // server: until the client's first SETTINGS
+  // For long round trips. A stream that has consumed half of its window borrows half of what is left of this,
+  // until it closes.
+  std::uint32_t spare_window_bytes = 0;
   Duration headers_time_max = Duration::zero();            // from the start of a header block to its end. Zero: no limit
   std::shared_ptr<StreamShare> share{};                    // counts what waits in streams; while it is full, those that wait with much are reset
   Counter received_bytes{};                                // of connections, framing included; default: not counted

@@ -97,6 +97,7 @@ const HttpPools::Agent& HttpPools::agent(const AgentKey& key) {
   options.http2.headers_bytes_max = kAgentHeadersBytesMax;
   // Between sites, retransmissions can take this long, so only the slower keepalive applies.
   if (!model::is_peer_key(call.service)) options.http2.request_silence_max = seconds(1);
+  else widen_windows(options.http2);
   options.http2.idle_time_max = kAgentIdleTimeMax;
   added.pool = std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, call](net::HttpClientPool::OnConnected done) {
     return dial_agent(call, std::move(done));

@@ -164,6 +164,27 @@ TEST_CASE("http2: what is not consumed fills the stream's window and stops its s
   REQUIRE(wait_for(pair.loop, [&] { return slow.writable == 1; }));
 }
 
+TEST_CASE("http2: a busy stream borrows half of the spare window") {
+  constexpr std::uint32_t kWindow = 64 * 1024;
+  Http2Options options;
+  options.stream_window_bytes = kWindow;
+  options.spare_window_bytes = 4 * kWindow;
+  Pair pair({}, options);
+  pair.server.consume_at_once = false;
+  std::vector<StreamRecord> senders(3);
+  std::size_t borrowed = 2;  // in windows
+  for (StreamRecord& sender : senders) {
+    StreamRecord& receiver = pair.ask(sender, false);
+    sender.stream->send(Bytes(8 * kWindow, 'x'));
+    REQUIRE(wait_for(pair.loop, [&] { return receiver.body.size() == kWindow; }));
+    receiver.stream->consume(kWindow);
+    REQUIRE(wait_for(pair.loop, [&] { return receiver.body.size() >= (2 + borrowed) * kWindow; }));
+    settle(pair.loop, 5);
+    EXPECT_EQ(receiver.body.size(), (2 + borrowed) * kWindow);
+    borrowed /= 2;
+  }
+}
+
 TEST_CASE("http2: all that waits unconsumed on one connection is bounded") {
   Http2Options options;
   options.stream_window_bytes = 64 * 1024;
