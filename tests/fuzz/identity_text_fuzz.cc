@@ -10,6 +10,9 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (const auto sni = parse_sni(text); sni.ok()) {
     CHECK(parse_sni(service_sni(sni->service, sni->datacenter, sni->trust_domain)).value() == *sni);
   }
+  if (const auto sni = parse_peer_sni(text)) {
+    CHECK(peer_sni(sni->service, sni->cluster_id) == text && !parse_sni(text).ok());
+  }
   if (const auto ticket = JoinTicket::parse(text); ticket.ok()) {
     CHECK(JoinTicket::parse(ticket->text()).value() == *ticket);
   }
