@@ -108,7 +108,7 @@
   M(PeerResyncVisibleEarly, "peering: a resync becomes visible batch by batch") \
   M(PeerSilenceIgnored, "peering: a silent stream stays ACTIVE") \
   M(PeerSiteNotUpdated, "peering: new roots and gateways of a peer are not stored") \
-  M(PeerRestoreUnnoticed, "peering: imported rows that a restore replaced are not repaired") \
+  M(PeerStoredRowsIgnored, "peering: a new or restored leader ignores the rows that were imported before") \
   M(PeerImportUnpaced, "peering: imports are written as fast as the peers send them") \
   M(PeerQuotaIgnored, "peering: the importer does not enforce the row quota") \
   M(PeerUnexportIgnored, "peering: a service that is no longer exported stays at the peer") \

@@ -9,6 +9,7 @@
 #include "net/rpc/rpc_tls.h"
 #include "server/auth/gateway_key_service.h"
 #include "server/bootstrap/create_cluster.h"
+#include "server/peering/peering_admin.h"
 #include "server/rpc/lookup_service.h"
 #include "server/rpc/relay_service.h"
 #include "server/state/levels.h"
@@ -146,6 +147,8 @@ void Server::make_services(const ServerOptions& options) {
   add_service<LookupService>();
   add_service<RateDuty>();
   add_service<RolloutService>();
+  peering_ = &add_service<PeeringService>();
+  add_service<PeeringAdmin>(*peering_, reads.watches());
 }
 
 ServiceParts Server::service_parts() {
@@ -206,7 +209,10 @@ void Server::set_identity(std::shared_ptr<const net::TlsIdentity> identity, std:
   tls_identity_ = std::move(identity);
   trust_ = std::move(trust);
   transport_.renew();
+  peering_->set_identity(tls_identity_, trust_);
 }
+
+void Server::accept_peer(federation::InboundControl connection) { peering_->accept(std::move(connection)); }
 
 // --- end
 

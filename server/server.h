@@ -15,6 +15,7 @@
 #include "base/function.h"
 #include "base/monitor.h"
 #include "base/result.h"
+#include "federation/inbound_control.h"
 #include "model/rpc/command.h"
 #include "net/loop/loop.h"
 #include "net/rpc/rpc.h"
@@ -38,6 +39,8 @@
 #include "storage/posix_disk.h"
 
 namespace mesh::server {
+
+class PeeringService;
 
 struct ServerOptions {
   std::string data_dir;
@@ -87,6 +90,9 @@ class Server final : private RaftHostObserver, private StateObserver {
 
   // Who we are to other servers, and whom we believe, from now on; nothing is dialled before. `identity` may be null.
   void set_identity(std::shared_ptr<const net::TlsIdentity> identity, std::shared_ptr<const net::TrustBundle> trust);
+
+  // Serves a connection from another cluster's server.
+  void accept_peer(federation::InboundControl connection);
 
   // What this host's gossip tells: that it runs, and each event of a member.
   void gossip_started() { health_->gossip_started(); }
@@ -156,6 +162,7 @@ class Server final : private RaftHostObserver, private StateObserver {
   std::vector<std::unique_ptr<Service>> services_;
   ClusterService* cluster_ = nullptr;  // in services_
   HealthDuty* health_ = nullptr;       // in services_
+  PeeringService* peering_ = nullptr;  // in services_
   std::unique_ptr<OwnRow> own_row_;
   std::unique_ptr<SnapshotDuty> snapshots_;
   net::Timer drain_timer_;

@@ -14,7 +14,7 @@ inline constexpr std::string_view kPeeringUpdatePath = "/mesh.Server/PeeringUpda
 inline constexpr std::string_view kPeeringDeletePath = "/mesh.Server/PeeringDelete";
 // PeeringReadRequest -> PeeringStatusResponse. Requires peering:read; served by the leader.
 inline constexpr std::string_view kPeeringStatusPath = "/mesh.Server/PeeringStatus";
-// PeeringReadRequest -> PeeringBarrierResponse. Fails immediately unless the peering is ACTIVE.
+// PeeringReadRequest -> PeeringBarrierResponse. Fails immediately if the peering is FAILING.
 inline constexpr std::string_view kPeeringBarrierPath = "/mesh.Server/PeeringBarrier";
 
 inline constexpr Duration kPeeringTokenTtl = hours(24);

@@ -70,7 +70,7 @@ std::size_t RpcHalf::deliver(ByteView data) {
 }
 
 std::size_t RpcHalf::count_unfinished() {
-  const std::size_t now = reader_.unfinished_bytes();
+  const std::size_t now = reader_.unfinished_bytes() + held_;
   *total_ += now - counted_;
   counted_ = now;
   return *total_;

@@ -35,6 +35,11 @@ class RpcHalf : public Http2StreamObserver {
   [[nodiscard]] bool complete() const { return ended_ && backlog_.empty(); }
   // No more of the peer's half is wanted.
   void stop_reading();
+  // A complete request still counts as unfinished while it waits for the end of its stream.
+  void count_held(std::size_t bytes) {
+    held_ = bytes;
+    (void)count_unfinished();
+  }
   [[nodiscard]] GrpcReader& reader() { return reader_; }
   // True inside once this is destroyed.
   [[nodiscard]] std::shared_ptr<bool> gone() const { return gone_; }
@@ -49,6 +54,7 @@ class RpcHalf : public Http2StreamObserver {
   GrpcReader reader_;
   UnfinishedTotal total_;
   std::size_t counted_ = 0;  // of total_
+  std::size_t held_ = 0;
   Bytes backlog_;            // not consumed
   bool ended_ = false;
   bool stopped_ = false;

@@ -76,6 +76,8 @@ struct RpcHttp2ListenerOptions {
   Duration keepalive_interval = seconds(5);
   Duration keepalive_time_max = seconds(5);
   MetricRegistry* metrics = nullptr;  // meshd_rpc_server_*; outlives the listener
+  // All connections belong to one client, and share kRpcUnfinishedBytesMax and a limit on open calls.
+  bool single_client = false;
 };
 
 // The server's end of many connections. Belongs to the loop of `server`'s handlers.

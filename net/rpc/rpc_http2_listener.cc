@@ -39,6 +39,8 @@ struct RpcHttp2Listener::Core {
   std::map<Connection*, std::unique_ptr<Connection>> connections;
   std::list<Connection*> joining;                       // of them, in the order in which they came
   std::map<IpAddress, std::size_t> joining_by_address;  // likewise
+  UnfinishedTotal unfinished = std::make_shared<std::size_t>(0);  // with options.single_client
+  std::size_t open_calls = 0;
   bool stopping = false;
   MonoTime stop_deadline = kNever;
   UniqueFunction<void()> on_stopped;
@@ -60,7 +62,7 @@ class RpcHttp2Listener::Core::Connection final : public Http2SessionObserver {
   [[nodiscard]] const IpAddress& from() const { return from_; }
   [[nodiscard]] const RpcPeer& peer() const { return peer_; }
   [[nodiscard]] bool joining() const { return peer_.kind == RpcPeer::Kind::Joining; }
-  [[nodiscard]] const UnfinishedTotal& unfinished() const { return unfinished_; }
+  [[nodiscard]] const UnfinishedTotal& unfinished() const { return core_.options.single_client ? core_.unfinished : unfinished_; }
   [[nodiscard]] bool room() const { return session_->queued_bytes() <= kRpcRepliesHighMarkBytes; }
 
  private:
@@ -200,12 +202,14 @@ class ServerCall final : public ServerEnd {
   };
 
   void on_message(ByteView) override {
-    if (!request_) request_ = reader().take_message();
-    else finish(error(Code::Invalid, "a unary call accepts only one request"));
+    if (request_) return finish(error(Code::Invalid, "a unary call accepts only one request"));
+    request_ = reader().take_message();
+    count_held(request_->size());
   }
   void on_complete() override {
     if (!request_) return finish(error(Code::Invalid, "a call needs a request"));
     auto self = std::static_pointer_cast<ServerCall>(shared_from_this());
+    count_held(0);
     RpcRequest request{connection_->peer(), std::move(*request_), deadline_};
     connection_->core().server.dispatch(path_, std::move(request), std::make_unique<Sink>(std::move(self)));
   }
@@ -360,7 +364,7 @@ RpcHttp2Listener::Core::Connection::~Connection() {
   }
 }
 
-void RpcHttp2Listener::Core::Connection::left(ServerEnd& end) { ends_.erase(&end); }
+void RpcHttp2Listener::Core::Connection::left(ServerEnd& end) { core_.open_calls -= ends_.erase(&end); }
 
 void RpcHttp2Listener::Core::Connection::on_request(std::unique_ptr<Http2Stream> stream, Http2Headers head, bool) {
   const auto refuse = [&](std::string_view http_status) {
@@ -381,6 +385,8 @@ void RpcHttp2Listener::Core::Connection::on_request(std::unique_ptr<Http2Stream>
     if (!timeout.ok()) return answer(timeout.error());
     within = std::min(*timeout, Duration(hours(24)));
   }
+  if (core_.options.single_client && core_.open_calls >= kStreamsMax)
+    return answer(error(Code::Overloaded, "more than {} open calls", kStreamsMax));
   std::shared_ptr<ServerEnd> end;
   switch (core_.server.shape(path)) {
     case RpcServer::Shape::None: return answer(error(Code::Unsupported, "this server has no method {}", path.substr(0, 128)));
@@ -390,6 +396,7 @@ void RpcHttp2Listener::Core::Connection::on_request(std::unique_ptr<Http2Stream>
     case RpcServer::Shape::Stream: end = std::make_shared<ServerStream>(*this, std::move(stream), std::move(path)); break;
   }
   ends_.emplace(end.get(), end);
+  ++core_.open_calls;
 }
 
 // ---- the listener ----

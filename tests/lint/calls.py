@@ -26,6 +26,7 @@ CORES = [
     "agent/proxy/balancing/candidates*", "agent/proxy/telemetry/mesh_tax*", "agent/proxy/auth/peer*", "agent/proxy/tcp/preface*", "agent/proxy/telemetry/trace_context*", "agent/proxy/telemetry/otlp*",
     "agent/proxy/limits/adaptive_limit*", "agent/proxy/balancing/answer_times*", "agent/proxy/limits/cluster_rates*", "server/traffic/rate_shares*",
     "agent/state/local_config*", "agent/proxy_config/publish_schedule*", "agent/proxy_config/proxy_feed*", "agent/reports/span_delivery*",
+    "server/peering/exporter*", "server/peering/import*", "server/peering/projection*", "server/peering/public_rows*", "server/peering/site*",
     "net/http1/parse*", "net/tls/handshake_schedule*",
     "server/rpc/topic_router*", "server/rpc/watch_snapshot*", "agent/state/used_topics*", "agent/state/required_topics*",
 ]
