@@ -47,7 +47,7 @@ class Answering {
     if (type == static_cast<std::uint16_t>(Type::Axfr) || type == static_cast<std::uint16_t>(Type::Ixfr)) {
       return finish(Rcode::NotImp, Note::Unsupported);
     }
-    const Location location = locate(query_.question.name, settings_);
+    const Location location = locate(query_.question.name, settings_, zone);
     place_ = location.place;
     if (place_ == Place::Outside) return outside();
     if (zone == nullptr) return finish(Rcode::ServFail, Note::NoCatalog);

@@ -30,8 +30,11 @@ std::uint16_t weight_of(const model::InstanceView& view) {
 std::uint32_t CatalogZone::serial() const { return static_cast<std::uint32_t>(catalog_.index()); }
 
 std::optional<Duration> CatalogZone::instances(const Asked& asked, std::vector<Instance>& out) const {
+  if (model::plain_service_name(asked.name).empty() && asked.listing != Listing::Query) return std::nullopt;
   if (asked.listing != Listing::Service || !asked.port.empty()) return find_instances(asked, out);
-  const auto [known, is_new] = services_.try_emplace(model::fold_name(asked.name));
+  const auto [known, is_new] = services_.try_emplace(
+      asked.peer.empty() ? model::fold_name(asked.name)
+                         : model::ServiceKey{model::fold_name(asked.peer), model::fold_name(asked.name)}.text());
   if (is_new) find_instances(asked, known->second);
   out.insert(out.end(), known->second.begin(), known->second.end());
   if (known->second.empty() || (is_new && miss_ != Miss::None)) services_.erase(known);  // there is no end of such names
@@ -48,48 +51,77 @@ void CatalogZone::require(const model::Topic& topic) const {
   if (!catalog_.holds(topic)) miss_ = std::max(miss_, sources_.demand != nullptr ? Miss::Loading : Miss::Unavailable);
 }
 
-const model::Catalog& CatalogZone::rows_for(const model::LookupRequest& request) const {
-  if (!catalog_.is_partial()) return catalog_;
+const model::Catalog& CatalogZone::rows_for(const model::Site& site, model::LookupRequest request) const {
+  if (!catalog_.is_partial()) return *site.rows;
+  request.peer = site.alias();
   const LookupResult result = sources_.look_up ? sources_.look_up(request) : LookupResult{};
   miss_ = std::max(miss_, result.miss);
   looked_up_ = result.rows;
-  return result.rows != nullptr ? *result.rows : catalog_;
+  looked_up_peer_ = site.peering;
+  return result.rows != nullptr ? *result.rows : *site.rows;
 }
 
-std::vector<model::InstanceView> CatalogZone::listed_instances(const Asked& asked) const {
+std::vector<model::InstanceView> CatalogZone::listed_instances(const model::Site& site, const Asked& asked) const {
   if (asked.listing == Listing::Service) {
-    if (may_read(model::AclResource::Service, asked.name)) require(model::Topic::service(asked.name));
-    return model::listed_instances_of(catalog_, asked.name);
+    if (site.may_read(rights_at(site), model::AclResource::Service, asked.name)) require(model::Topic::service(site.key(asked.name)));
+    for (const std::string& peer : asked.peer.empty() ? failover_peers() : std::span<const std::string>())
+      if (const auto next = model::find_site(catalog_, peer)) prefetch(*next, rights_at(*next), asked.name);
+    return model::listed_instances_of(*site.rows, asked.name);
   }
-  if (asked.listing == Listing::Connect) return rows_for({{}, model::fold_name(asked.name), {}}).connect_instances_of(asked.name);
-  const model::Catalog& gateways = rows_for({{}, {}, model::fold_name(asked.name)});
+  if (asked.listing == Listing::Connect) return rows_for(site, {{}, model::fold_name(asked.name), {}}).connect_instances_of(asked.name);
+  if (site.peering != nullptr) return {};  // gateway entries and prepared queries are not imported
+  const model::Catalog& gateways = rows_for(site, {{}, {}, model::fold_name(asked.name)});
   if (&gateways == &catalog_) return model::ingress_instances_of(catalog_, asked.name);
   std::vector<model::InstanceView> views;
   for (const model::ServiceSummary& gateway : gateways.services()) std::ranges::move(gateways.instances_of(gateway.name), std::back_inserter(views));
   return views;
 }
 
-std::vector<model::InstanceView> CatalogZone::queried_instances(const model::PreparedQuery& query) const {
+void CatalogZone::add_queried_instances(const model::PreparedQuery& query, const Asked& asked, std::vector<Instance>& out) const {
   const model::ServiceQuery& selection = query.selection;
-  model::Rights rights = model::query_rights(catalog_, query, viewpoint_.now).value_or(viewpoint_.rights);
-  if (const auto origin = agent::near_topic(viewpoint_.members, selection.near, catalog_, rights)) require(*origin);
-  if (selection.connect) return model::select_instances(rows_for({{}, model::fold_name(selection.service), {}}), selection, rights);
-  if (rights.allows(to_read(model::AclResource::Service, selection.service))) require(model::Topic::service(selection.service));
-  return model::select_instances(catalog_, selection, rights);
+  const model::Rights local = model::query_rights(catalog_, query, viewpoint_.now).value_or(viewpoint_.rights);
+  if (const auto origin = agent::near_topic(viewpoint_.members, selection.near, catalog_, local)) require(*origin);
+  const std::size_t before = out.size();
+  bool decided = false;
+  for (model::Site site : model::query_sites(catalog_, selection)) {
+    model::Rights rights = query.token_hash.empty() ? rights_at(site) : site.scoped(local);
+    if (decided) {
+      if (!selection.connect) prefetch(site, rights, selection.service);
+      continue;
+    }
+    if (selection.connect)
+      site.rows = &rows_for(site, {{}, model::fold_name(selection.service), {}});
+    else if (site.may_read(rights, model::AclResource::Service, selection.service))
+      require(model::Topic::service(site.key(selection.service)));
+    add_instances(site, model::select_instances(site, selection, rights), asked, selection.near, out);
+    decided = out.size() != before || miss_ != Miss::None;
+  }
 }
 
 std::optional<Duration> CatalogZone::find_instances(const Asked& asked, std::vector<Instance>& out) const {
-  std::vector<model::InstanceView> views;
-  std::string near = viewpoint_.near ? "_agent" : "";
-  std::optional<Duration> ttl;
-  if (asked.listing != Listing::Query) {
-    views = listed_instances(asked);
-    std::erase_if(views, [this](const auto& view) { return !may_read(model::AclResource::Service, view.instance->name) || !may_read(model::AclResource::Node, view.node->name); });
-  } else if (const auto query = model::find_query(catalog_, asked.name); query.ok()) {
-    views = queried_instances(*query);
-    if (!query->selection.near.empty()) near = query->selection.near;
-    ttl = parse_duration(query->dns.ttl);
+  if (asked.listing == Listing::Query && asked.peer.empty()) {
+    const auto query = model::find_query(catalog_, asked.name);
+    if (!query.ok()) return std::nullopt;
+    add_queried_instances(*query, asked, out);
+    return parse_duration(query->dns.ttl);
   }
+  const auto found = model::find_site(catalog_, asked.peer);
+  if (!found) return std::nullopt;
+  const model::Site& site = *found;
+  const model::Rights& rights = rights_at(site);
+  std::vector<model::InstanceView> views = listed_instances(site, asked);
+  std::erase_if(views, [&](const model::InstanceView& view) {
+    return !site.may_read(rights, model::AclResource::Service, view.instance->name) ||
+           !site.may_read(rights, model::AclResource::Node, view.node->name);
+  });
+  add_instances(site, views, asked, {}, out);
+  return std::nullopt;
+}
+
+void CatalogZone::add_instances(const model::Site& site, std::span<const model::InstanceView> views, const Asked& asked,
+                                std::string near, std::vector<Instance>& out) const {
+  if (near.empty() && viewpoint_.near) near = "_agent";
+  if (site.peering != nullptr) near.clear();  // coordinates are local
   out.reserve(out.size() + views.size());
   for (const model::InstanceView& view : views) {
     const model::ServicePort* port = asked.port.empty() ? nullptr : find_port(*view.instance, asked.port);
@@ -102,9 +134,10 @@ std::optional<Duration> CatalogZone::find_instances(const Asked& asked, std::vec
                    .health = asked.listing == Listing::Query ? Health::Passing : health_of(view.status),
                    .tags = view.instance->tags,
                    .zone = zone_of(*view.node),
-                   .distance = near.empty() ? Duration{} : nearness(near).distance_to(view.node->id)});
+                   .distance = near.empty() ? Duration{} : nearness(near).distance_to(view.node->id),
+                   .peer = site.alias()});
+    if (!translate_address(site, view, out.back())) out.pop_back();
   }
-  return ttl;
 }
 
 const agent::Nearness& CatalogZone::nearness(const std::string& near) const {
@@ -124,13 +157,13 @@ void CatalogZone::use_node(std::string_view name) const {
 
 std::optional<Node> CatalogZone::node(std::string_view name) const {
   const model::Node* node = catalog_.node_by_name(name);
-  if (node == nullptr && looked_up_ != nullptr) node = looked_up_->node_by_name(name);
+  if (node == nullptr && looked_up_ != nullptr && looked_up_peer_ == nullptr) node = looked_up_->node_by_name(name);
   if (node == nullptr || !may_read(model::AclResource::Node, name)) return std::nullopt;
   return Node{node->name, node->address, &node->meta};
 }
 
 std::optional<std::string_view> CatalogZone::mesh_address(std::string_view service) const {
-  const model::Name* name = catalog_.mesh_name(service);
+  const model::Name* name = catalog_.mesh_name(model::plain_service_name(service));
   if (name == nullptr) return std::nullopt;
   // A connection usually follows, for which the proxy needs the instances.
   if (sources_.demand != nullptr && used_.insert(name).second && may_read(model::AclResource::Service, service))
@@ -141,7 +174,8 @@ std::optional<std::string_view> CatalogZone::mesh_address(std::string_view servi
 void CatalogZone::names_of(std::string_view address, std::vector<std::string>& out) const {
   if (const auto value = model::mesh_address_value(address)) {
     if (const model::Name* name = catalog_.mesh_name_at(*value)) {
-      out.push_back(name->service);
+      const auto key = model::ServiceKey::parse(name->service);
+      out.push_back(key.is_local() ? key.name : key.name + '.' + key.peer);
       return;
     }
   }
@@ -151,7 +185,7 @@ void CatalogZone::names_of(std::string_view address, std::vector<std::string>& o
     const auto [first, last] = names.equal_range(address);
     for (auto each = first; each != last; ++each) out.push_back(each->second);
   };
-  const model::Catalog& rows = rows_for({std::string(address), {}, {}});
+  const model::Catalog& rows = rows_for({&catalog_, nullptr}, {std::string(address), {}, {}});
   if (&rows != &catalog_) return add_from(reverse_names(rows));
   if (miss_ == Miss::Loading) return;
   if (!reverse_names_) reverse_names_ = reverse_names(catalog_);

@@ -52,6 +52,12 @@ Dc datacenter_of(Labels suffix, const Settings& settings) {
   return same_text(suffix[0], settings.datacenter) ? Dc::Ours : Dc::Other;
 }
 
+// PEER, PEER.dc or PEER.peer.
+bool names_peer(Labels suffix, const Zone* zone) {
+  const bool qualified = suffix.size() == 2 && (same_text(suffix[1], "dc") || same_text(suffix[1], "peer"));
+  return (suffix.size() == 1 || qualified) && zone != nullptr && zone->has_peer(suffix[0]);
+}
+
 void locate_service(Labels parts, Location& out) {
   const bool underscores = parts.size() == 2 && parts[0].starts_with('_') && parts[1].starts_with('_');
   if (parts.size() == 1 && parts[0].starts_with('_')) {  // "_tcp.service": the way to _web._tcp.service
@@ -97,18 +103,24 @@ void locate_kind(std::string_view kind, Labels parts, Location& out) {
 }
 
 // No kind among the labels: a mesh name, or the datacenter on the way to a longer name.
-void locate_plain(Labels labels, const Settings& settings, Location& out) {
+void locate_plain(Labels labels, const Settings& settings, const Zone* zone, Location& out) {
   const std::size_t port = labels.size() > 1 && same_text(labels[1], "port") ? 2 : same_text(labels[0], "port") ? 1 : 0;
   const bool ours = datacenter_of(labels.subspan(port), settings) == Dc::Ours;
   if (labels.size() == 1) {
     out.place = same_text(labels[0], "dc") ? Place::Structure : Place::Mesh;
     out.name = labels[0];
+  } else if (names_peer(labels.subspan(port), zone)) {
+    out.place = Place::Structure;
+  } else if (labels.size() == 2 && names_peer(labels.last(1), zone)) {
+    out.place = Place::Mesh;
+    out.name = labels[0];
+    out.peer = labels[1];
   } else {
     out.place = ours ? Place::Structure : Place::Nowhere;
   }
 }
 
-void locate_inside(Labels labels, const Settings& settings, Location& out) {
+void locate_inside(Labels labels, const Settings& settings, const Zone* zone, Location& out) {
   if (labels.empty()) {
     out.place = Place::Apex;
     return;
@@ -122,14 +134,16 @@ void locate_inside(Labels labels, const Settings& settings, Location& out) {
       behind = behind.subspan(2);
     }
     const Dc dc = datacenter_of(behind, settings);
-    if (dc != Dc::Ours) {
+    out.names_site = !behind.empty();
+    if (dc != Dc::Ours && names_peer(behind, zone)) out.peer = behind[0];
+    if (dc != Dc::Ours && out.peer.empty()) {
       out.place = dc == Dc::Other ? Place::OtherDatacenter : Place::Nowhere;
     } else {
       locate_kind(kind ? labels[i] : "service", labels.first(kind ? i : i + 1), out);
     }
     return;
   }
-  locate_plain(labels, settings, out);
+  locate_plain(labels, settings, zone, out);
 }
 
 // "1.0.0.127.in-addr.arpa" and the nibbles of ip6.arpa (RFC 1035 section 3.5, RFC 3596 section 2.5); only whole
@@ -152,14 +166,14 @@ std::string reverse_address(Labels labels) {
 
 }  // namespace
 
-Location locate(const Name& name, const Settings& settings) {
+Location locate(const Name& name, const Settings& settings, const Zone* zone) {
   std::vector<std::string_view> labels(name.label_count());
   for (std::size_t i = 0; i < labels.size(); ++i) labels[i] = name.label(i);
   Location out;
   for (const Name& domain : settings.domains) {
     if (!name.is_within(domain)) continue;
     out.domain = &domain;
-    locate_inside(Labels(labels).first(labels.size() - domain.label_count()), settings, out);
+    locate_inside(Labels(labels).first(labels.size() - domain.label_count()), settings, zone, out);
     return out;
   }
   out.address = reverse_address(labels);

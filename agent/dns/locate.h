@@ -1,6 +1,7 @@
 // What a question's name means: the grammar of names under the domain. Pure; any thread.
 //
 //   NAME                          mesh address of a service        (NAME.virtual[.DC] is the same)
+//   NAME.PEER                     mesh address of an imported service
 //   NAME.service[.DC]             instances of a service
 //   TAG.NAME.service[.DC]         those with a tag (a tag may have dots)
 //   _NAME._TAG.service[.DC]       the same by RFC 2782; _tcp and _udp mean every tag; ".service" may be left out
@@ -10,7 +11,8 @@
 //   HEX.addr[.DC]                 the address that 8 or 32 hexadecimal digits spell
 //   x.y.z.w.in-addr.arpa, ...ip6.arpa   reverse names
 //
-// DC may also be written "DC.dc". To add a form, start at locate() in locate.cc.
+// DC is the local datacenter or a peer, and may also be written "DC.dc" or, for a peer, "DC.peer".
+// To add a form, start at locate() in locate.cc.
 #pragma once
 
 #include <cstdint>
@@ -45,9 +47,12 @@ struct Location {
   Listing listing = Listing::Service;
   std::string port;              // Service: its name; empty for the main one
   std::string address;           // Address, Reverse: 4 or 16 bytes
+  std::string peer;              // empty for this cluster
+  bool names_site = false;       // an explicit datacenter disables failover
 };
 
-[[nodiscard]] Location locate(const Name& name, const Settings& settings);
+// `zone` supplies the names of peers, and may be null.
+[[nodiscard]] Location locate(const Name& name, const Settings& settings, const Zone* zone);
 
 // The bytes of IP text (4 or 16), or empty if it is none.
 [[nodiscard]] std::string ip_bytes(std::string_view text);

@@ -44,7 +44,7 @@ Found add_cname(Lookup& lookup, std::string_view host, std::uint32_t ttl_s) {
     return Found::Alias;
   }
   const Question next{*target, lookup.question.type, lookup.question.klass};
-  const Location location = locate(next.name, lookup.settings);
+  const Location location = locate(next.name, lookup.settings, &lookup.zone);
   // CNAME itself was asked for; or ANY, for which any part of the truth will do (RFC 8482).
   const bool enough = lookup.wants(Type::Cname) || target->equals(lookup.question.name);
   if (location.domain == nullptr || enough || lookup.cname_depth + 1 >= kCnameChainMax) return Found::Alias;
@@ -55,8 +55,9 @@ Found add_cname(Lookup& lookup, std::string_view host, std::uint32_t ttl_s) {
   return Found::Alias;
 }
 
-std::optional<Name> under_domain(const Lookup& lookup, Name name, std::string_view kind) {
-  if (!name.append(kind) || !name.append(lookup.settings.datacenter) || !name.append(lookup.domain())) {
+std::optional<Name> under_domain(const Lookup& lookup, Name name, std::string_view kind, std::string_view peer = {}) {
+  const std::string_view site = peer.empty() ? lookup.settings.datacenter : peer;
+  if (!name.append(kind) || !name.append(site) || !name.append(lookup.domain())) {
     return std::nullopt;
   }
   return name;
@@ -105,8 +106,9 @@ Found resolve_apex(Lookup& lookup) {
 }
 
 Found resolve_node(Lookup& lookup) {
-  lookup.zone.use_node(lookup.location.name);
-  const auto node = lookup.zone.node(lookup.location.name);
+  const Location& at = lookup.location;
+  if (at.peer.empty()) lookup.zone.use_node(at.name);
+  const auto node = at.peer.empty() ? lookup.zone.node(at.name) : lookup.zone.peer_node(at.peer, at.name);
   if (!node) return Found::NoName;
   const std::uint32_t ttl_s = ttl_seconds(lookup.settings.node_ttl);
   std::string_view host = node->address;
@@ -117,8 +119,11 @@ Found resolve_node(Lookup& lookup) {
 }
 
 Found resolve_mesh(Lookup& lookup) {
-  const auto address = lookup.zone.mesh_address(lookup.location.name);
+  const Location& at = lookup.location;
+  const auto address = at.peer.empty() ? lookup.zone.mesh_address(at.name) : lookup.zone.peer_mesh_address(at.peer, at.name);
   if (!address) {
+    if (!at.peer.empty()) return Found::NoName;
+    if (lookup.zone.has_peers() && (same_text(at.name, "peer") || lookup.zone.has_peer(at.name))) return Found::NoData;
     // The datacenter's own name is the way to NAME.service.DC, and "port" to those of ports.
     return same_text(lookup.location.name, lookup.settings.datacenter) || same_text(lookup.location.name, "port") ? Found::NoData : Found::NoName;
   }
@@ -184,10 +189,10 @@ Found add_meta(Lookup& lookup, const Node& node, std::uint32_t ttl_s) {
   return node.meta->empty() ? Found::NoData : Found::Records;
 }
 
-std::optional<Name> node_name(const Lookup& lookup, std::string_view node) {
+std::optional<Name> node_name(const Lookup& lookup, std::string_view node, std::string_view peer) {
   auto name = Name::from_text(node);
   if (!name.ok() || name->label_count() == 0) return std::nullopt;
-  return under_domain(lookup, *name, "node");
+  return under_domain(lookup, *name, "node", peer);
 }
 
 std::optional<Name> address_name(const Lookup& lookup, std::string_view address_bytes) {

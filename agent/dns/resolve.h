@@ -56,7 +56,7 @@ struct Lookup {
 [[nodiscard]] Found add_meta(Lookup& lookup, const Node& node, std::uint32_t ttl_s);
 
 // NODE.node.DC.DOMAIN; the name of this agent if `node` is its own. Empty if `node` is no domain name.
-[[nodiscard]] std::optional<Name> node_name(const Lookup& lookup, std::string_view node);
+[[nodiscard]] std::optional<Name> node_name(const Lookup& lookup, std::string_view node, std::string_view peer = {});
 // HEX.addr.DC.DOMAIN.
 [[nodiscard]] std::optional<Name> address_name(const Lookup& lookup, std::string_view address_bytes);
 

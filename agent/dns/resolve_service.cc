@@ -27,6 +27,16 @@ void keep_usable(const Lookup& lookup, std::vector<Instance>& instances) {
   if (!lookup.settings.zone.empty() && !std::all_of(instances.begin(), instances.end(), is_far)) std::erase_if(instances, is_far);
 }
 
+void fail_over(const Lookup& lookup, std::vector<Instance>& instances) {
+  const Location& location = lookup.location;
+  if (location.names_site || location.listing != Listing::Service) return;
+  for (const std::string& peer : lookup.zone.failover_peers()) {
+    lookup.zone.instances({location.name, location.listing, location.port, peer}, instances);
+    keep_usable(lookup, instances);
+    if (!instances.empty()) return;
+  }
+}
+
 // Nearest first, equals in any order.
 void order_instances(Lookup& lookup, std::vector<Instance>& instances) {
   lookup.rng.shuffle(std::span(instances));
@@ -52,7 +62,7 @@ std::optional<Target> target_of(const Lookup& lookup, const Instance& instance) 
     target.name = *name;
     return target;
   }
-  auto name = instance.address.empty() ? node_name(lookup, instance.node) : std::nullopt;
+  auto name = instance.address.empty() ? node_name(lookup, instance.node, instance.peer) : std::nullopt;
   if (!name) name = address_name(lookup, target.address);
   if (!name) return std::nullopt;
   target.name = *name;
@@ -113,8 +123,9 @@ Found add_node_meta(Lookup& lookup, const std::vector<Instance>& instances, std:
   std::sort(nodes.begin(), nodes.end());
   nodes.erase(std::unique(nodes.begin(), nodes.end()), nodes.end());
   Found found = Found::NoData;
+  const std::string_view peer = instances.front().peer;  // a response has the instances of one site
   for (std::string_view name : nodes) {
-    const auto node = lookup.zone.node(name);
+    const auto node = peer.empty() ? lookup.zone.node(name) : lookup.zone.peer_node(peer, name);
     if (node && add_meta(lookup, *node, ttl_s) == Found::Records) found = Found::Records;
     if (lookup.truncated) break;
   }
@@ -126,8 +137,9 @@ Found add_node_meta(Lookup& lookup, const std::vector<Instance>& instances, std:
 Found resolve_service(Lookup& lookup) {
   const Location& location = lookup.location;
   std::vector<Instance> instances;
-  const std::optional<Duration> own_ttl = lookup.zone.instances({location.name, location.listing, location.port}, instances);
+  const std::optional<Duration> own_ttl = lookup.zone.instances({location.name, location.listing, location.port, location.peer}, instances);
   keep_usable(lookup, instances);
+  if (instances.empty()) fail_over(lookup, instances);
   if (instances.empty()) return Found::NoName;
   const std::uint32_t ttl_s = ttl_seconds(own_ttl ? *own_ttl : lookup.settings.ttl_of(location.name));
   if (lookup.question.type == static_cast<std::uint16_t>(Type::Txt)) return add_node_meta(lookup, instances, ttl_s);

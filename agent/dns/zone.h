@@ -29,6 +29,7 @@ struct Instance {
   std::span<const std::string> tags;
   std::string_view zone{};  // of its node
   Duration distance{};      // nearer ones come first; equal if that is not wanted
+  std::string_view peer{};  // empty for a local instance
 };
 
 // Which instances a name stands for: a service's own, those that speak Consul's Connect for it, those of the ingress gateways before it, or
@@ -39,6 +40,7 @@ struct Asked {
   std::string_view name;
   Listing listing = Listing::Service;
   std::string_view port{};  // only instances with a port of this name, and with that port; empty: the main one
+  std::string_view peer{};  // empty for this cluster
 };
 
 struct Node {
@@ -64,6 +66,18 @@ class Zone {
   // Appends the names that an address stands for, each relative to the domain ("a.node.dc1", "web.service", "web").
   // `address` is in the usual text form (RFC 5952 for IPv6).
   virtual void names_of(std::string_view address, std::vector<std::string>& out) const = 0;
+
+  [[nodiscard]] virtual bool has_peers() const { return false; }
+  [[nodiscard]] virtual bool has_peer(std::string_view /*alias*/) const { return false; }
+  // The peers to try, in order, for a service name without a datacenter that has no usable local instance.
+  [[nodiscard]] virtual std::span<const std::string> failover_peers() const { return {}; }
+  [[nodiscard]] virtual std::optional<Node> peer_node(std::string_view /*peer*/, std::string_view /*name*/) const {
+    return std::nullopt;
+  }
+  [[nodiscard]] virtual std::optional<std::string_view> peer_mesh_address(std::string_view /*peer*/,
+                                                                          std::string_view /*service*/) const {
+    return std::nullopt;
+  }
 
   // Comes before node() if the question is about that node.
   virtual void use_node(std::string_view /*name*/) const {}

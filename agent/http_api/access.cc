@@ -124,6 +124,9 @@ std::optional<model::Need> need_of(Access access, std::string_view node) {
     case Access::OperatorWrite: return by_rule(to_write(AclResource::Operator));
     case Access::KeyringRead: return by_rule(to_read(AclResource::Keyring));
     case Access::KeyringWrite: return by_rule(to_write(AclResource::Keyring));
+    case Access::MeshRead: return to_read(AclResource::Mesh);
+    case Access::PeeringRead: return to_read(AclResource::Peering);
+    case Access::PeeringWrite: return by_rule(to_write(AclResource::Peering));
     case Access::AclRead: return by_rule(to_read(AclResource::Acl));
     case Access::AclWrite: return by_rule(to_write(AclResource::Acl));
   }

@@ -34,7 +34,8 @@ struct ApiCaller {
 };
 
 // What a route needs. Rows: it shows those that the caller may read. Named: its handler, or the servers, ask for what it names.
-enum class Access : std::uint8_t { Free, Rows, Named, AgentRead, AgentWrite, AgentSecrets, OperatorRead, OperatorWrite, KeyringRead, KeyringWrite, AclRead, AclWrite };
+enum class Access : std::uint8_t { Free, Rows, Named, AgentRead, AgentWrite, AgentSecrets, OperatorRead, OperatorWrite, KeyringRead, KeyringWrite, AclRead, AclWrite,
+                                   MeshRead, PeeringRead, PeeringWrite };
 // None: of the first three. node: the name of this one; borrowed.
 [[nodiscard]] std::optional<model::Need> need_of(Access access, std::string_view node);
 

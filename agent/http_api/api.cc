@@ -6,6 +6,8 @@
 #include "agent/http_api/mesh/relay.h"
 #include "agent/http_api/read_headers.h"
 #include "agent/http_api/reading.h"
+#include "agent/http_api/sites.h"
+#include "agent/http_api/v1/peering_status.h"
 #include "base/telemetry/log.h"
 #include "base/near_miss.h"
 #include "model/catalog/snapshot_file.h"
@@ -186,22 +188,29 @@ void HttpApi::on_token(Request request, const Result<model::TokenCheckResponse>&
 void HttpApi::route(Request&& request) {
   const Route& route = *request.route;
   audit_.follow(request.route, request.http, request.target, request.caller, *request.exchange);
+  if (const Status site = resolve_site(route, *view_, request.target); !site.ok())
+    return request.exchange->reply(error_response(site.error()));
+  if (!request.target.sibling.empty())
+    return request.exchange->reply(error_response(no_path_to(request.target.sibling, "this agent cannot forward requests")));
   if (const ActHandler* handler = std::get_if<ActHandler>(&route.handler)) {
     auto call = std::make_unique<Call>(parts_, std::move(request.http), std::move(request.target), std::move(request.caller), view_, std::move(request.exchange));
     if (targets_other_node(route, *call)) return relay_to_node(route, std::move(call));
     const auto need = need_of(route.access, view_->local.node().name);
     if (!need || call->permits(*need)) (*handler)(std::move(call));
   } else if (route.blocking()) {
-    read_shared({&route, std::move(request.target), std::move(request.caller.client), std::move(request.exchange)});
+    read_shared({&route, std::move(request.target), std::move(request.caller.client), std::move(request.exchange)},
+                request.caller.token);
   } else {
     read_own(std::move(request));
   }
 }
 
-void HttpApi::read_shared(ReadForwarder::Read&& read) {
+void HttpApi::read_shared(ReadForwarder::Read&& read, std::string_view token) {
   net::HttpExchange& open = *read.exchange;  // lives as long as the read waits
-  const auto id = reads_.start(*read.route, std::move(read.target), view_,
-                               std::make_unique<ExchangeResponder>(parts_, std::move(read.client), std::move(read.exchange)));
+  std::unique_ptr<Responder> responder = std::make_unique<ExchangeResponder>(parts_, std::move(read.client), std::move(read.exchange));
+  if (read.route->access == Access::PeeringRead)
+    responder = with_stream_status(parts_, read.target, std::string(token), std::move(responder));
+  const auto id = reads_.start(*read.route, std::move(read.target), view_, std::move(responder));
   if (id) open.set_on_closed([this, id] { reads_.cancel(*id); });
 }
 

@@ -2,6 +2,7 @@
 #include <array>
 
 #include "agent/http_api/routes.h"
+#include "agent/http_api/sites.h"
 
 namespace mesh::agent {
 namespace {
@@ -19,7 +20,7 @@ constexpr std::array kParameters = {
     Parameter{"check", "a permission to test, RESOURCE:ACCESS[:NAME]; may be repeated"},
     Parameter{"connect", "return Connect-capable instances"},
     Parameter{"consistent", "have the leader confirm the read with a quorum"},
-    Parameter{"dc", "the datacenter, which must be the agent's own"},
+    Parameter{"dc", "the local datacenter or a [peer](peering-api.md#requests-for-other-datacenters)"},
     Parameter{"destination", "the destination service, or *"},
     Parameter{"drill", "dry run"},
     Parameter{"enable", "true or false"},
@@ -52,6 +53,7 @@ constexpr std::array kParameters = {
     Parameter{"only", "services or nodes"},
     Parameter{"passing", "only instances whose checks all pass"},
     Parameter{"path", "an HTTP request path; for tap, a prefix of the rewritten path"},
+    Parameter{"peer", "read this peer's imported rows"},
     Parameter{"policy", "filter by policy ID"},
     Parameter{"pretty", "indented JSON"},
     Parameter{"prune", "no effect; a removed node is always pruned"},
@@ -64,6 +66,7 @@ constexpr std::array kParameters = {
     Parameter{"replace-existing-checks", "remove the service's checks that the request omits"},
     Parameter{"revoked", "only revoked certificates"},
     Parameter{"role", "filter by role ID"},
+    Parameter{"sameness-group", "use the first member of this group that has a healthy instance; also spelled `sg`"},
     Parameter{"separator", "with `keys`, truncate each key after the first separator that follows the prefix"},
     Parameter{"service", "for events, a service name pattern; otherwise a service name"},
     Parameter{"servicename", "filter by service identity"},
@@ -101,6 +104,15 @@ std::string parameters_of(const Route& route) {
   return out;
 }
 
+std::string paths_with(Reach reach, std::string_view heading) {
+  std::set<std::string_view> paths;
+  for (const Route& route : routes())
+    if (reach_of(route) == reach) paths.insert(route.path);
+  std::string out = fmt::format("\n| {} |\n| --- |\n", heading);
+  for (const std::string_view path : paths) out += fmt::format("| `{}` |\n", path);
+  return out;
+}
+
 }  // namespace
 
 std::span<const Parameter> parameters() { return kParameters; }
@@ -122,6 +134,11 @@ std::string api_page() {
     out += "| " + method_of(route) + (marked ? " * | `" : " | `") + std::string(route.path) + "` | " +
            parameters_of(route) + " | " + needs_of(route) + " | " + std::string(route.doc) + " |\n";
   }
+  out +=
+      "\n## Other datacenters\n\n"
+      "These tables list the paths that accept a peer's name in `dc`. See the [peering API](peering-api.md).\n";
+  out += paths_with(Reach::Import, "Served from the import; `peer` also works");
+  out += paths_with(Reach::Sibling, "Forwarded to a sibling");
   out += "\n## Parameters\n\n| Parameter | Meaning |\n| --- | --- |\n";
   for (const Parameter& parameter : parameters()) {
     out += "| `" + std::string(parameter.name) + "` | " + std::string(parameter.doc) + " |\n";

@@ -23,7 +23,37 @@ Reading::~Reading() {
 model::Rights& Reading::rights() {
   if (rights_) return *rights_;
   bearer_ = target_.bearer;
-  return rights_.emplace(rights_of(view_, bearer_));
+  rights_.emplace(rights_of(view_, bearer_));
+  if (site_.peering != nullptr) rights_ = site_.scoped(*rights_);
+  return *rights_;
+}
+
+void Reading::enter(const model::Site& next) {
+  if (next.peering == site_.peering) return;
+  site_ = next;
+  rights_.reset();
+}
+
+std::size_t Reading::fail_over(std::span<const model::Site> sites, std::string_view name, const model::Rights& local,
+                               const std::function<bool()>& suffices) {
+  const model::Catalog& all = view_.catalog;
+  std::size_t chosen = sites.size();
+  for (std::size_t i = 0; i < sites.size(); ++i) {
+    const model::Site& each = sites[i];
+    const std::string key = each.key(name);
+    const bool loads = !catalog_wide_ && each.may_read(each.scoped(local), model::AclResource::Service, name);
+    if (i > chosen) {
+      // Loaded in advance, because the outage that causes a failover may include the servers.
+      if (loads && all.mesh_name(key) != nullptr && all.topic_count() < kApiTopicsMax) view_.use(model::Topic::service(key));
+      continue;
+    }
+    enter(each);
+    if (loads) use(model::Topic::service(key));
+    index_floor_ = std::max(index_floor_, all.service_health_index(key));
+    if (catalog_wide_) index_floor_ = std::max({index_floor_, catalog().instances_index(), catalog().checks_index()});
+    if (i + 1 == sites.size() || need() != ReadNeed::None || suffices()) chosen = i;
+  }
+  return chosen;
 }
 
 bool Reading::shows(const model::Node& node, const model::Check& check) {
@@ -31,7 +61,7 @@ bool Reading::shows(const model::Node& node, const model::Check& check) {
 }
 
 void Reading::use(const model::Topic& topic) {
-  if (catalog().topic_count() >= kApiTopicsMax && !catalog().holds(topic)) return require_server();
+  if (view_.catalog.topic_count() >= kApiTopicsMax && !view_.catalog.holds(topic)) return require_server();
   if (view_.use(topic) || need_ != ReadNeed::None) return;
   need_ = ReadNeed::Topic;
   missing_ = topic;
@@ -39,12 +69,16 @@ void Reading::use(const model::Topic& topic) {
 
 void Reading::use_service(std::string_view name) {
   catalog_wide_ = false;
-  if (rights().allows(to_read(model::AclResource::Service, name))) return use(model::Topic::service(name));
-  if (catalog().is_partial() && catalog().mesh_name(name) != nullptr) (void)shows(model::AclResource::Service, name);  // sets filtered()
+  if (site_.may_read(rights(), model::AclResource::Service, name)) return use(model::Topic::service(site_.key(name)));
+  if (view_.catalog.is_partial() && view_.catalog.mesh_name(site_.key(name)) != nullptr) (void)shows(model::AclResource::Service, name);  // sets filtered()
 }
 
 void Reading::use_node(std::string_view name_or_id) {
   catalog_wide_ = false;
+  if (site_.peering != nullptr) {
+    if (view_.catalog.is_partial()) require_server();  // imported nodes have no topics
+    return;
+  }
   const std::string_view id = catalog().node_id_of(name_or_id);
   if (id.empty()) return;
   const std::string_view name = catalog().node_name_of(id);
@@ -57,6 +91,7 @@ void Reading::use_near(std::string_view otherwise) {
 }
 
 std::string_view Reading::near(std::string_view otherwise) const {
+  if (site_.peering != nullptr) return {};  // coordinates are local, and a peer's node IDs may equal ours
   const std::string_view node = target_.query.get("near").value_or(otherwise);
   const std::string& origin = target_.bearer.origin;
   return !origin.empty() && (node == "_agent" || node == "_ip") ? std::string_view(origin) : node;
@@ -73,7 +108,7 @@ std::string Reading::take_response_body() {
 }
 
 bool Reading::newer(std::uint64_t index) {
-  index_ = std::max<std::uint64_t>(index, 1);
+  index_ = std::max(index, index_floor_);
   wanted_ = is_news_to(min_index_);
   if (!wanted_ || probing_ || need() != ReadNeed::None) return false;
   return !(catalog_wide_ && defer(catalog().node_count() + catalog().instance_count()));

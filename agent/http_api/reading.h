@@ -15,6 +15,7 @@
 #include "base/text/json.h"
 #include "base/result.h"
 #include "model/acl/rights.h"
+#include "model/catalog/discovery_sites.h"
 #include "net/shared_bytes.h"
 
 namespace mesh::agent {
@@ -44,10 +45,19 @@ class Reading {
   Reading& operator=(const Reading&) = delete;
 
   [[nodiscard]] const AgentView& view() const { return view_; }
-  [[nodiscard]] const model::Catalog& catalog() const { return view_.catalog; }
+  [[nodiscard]] const model::Catalog& catalog() const { return *site_.rows; }  // the site's
+  [[nodiscard]] const model::Site& site() const { return site_; }
   [[nodiscard]] const Target& target() const { return target_; }
   // Path argument i. REQUIRES the route's pattern has it.
   [[nodiscard]] const std::string& argument(std::size_t i) const { return target_.arguments.at(i); }
+  [[nodiscard]] std::string_view service() const { return model::plain_service_name(argument(0)); }
+
+  // Switches catalog(), rights() and the topics to a site.
+  void enter(const model::Site& next);
+  // Enters each site in turn until `suffices` returns true; the last one is not tested. Returns the number of
+  // sites passed over. Changes to those sites also wake a blocking query. `local` are the permissions to use.
+  std::size_t fail_over(std::span<const model::Site> sites, std::string_view name, const model::Rights& local,
+                        const std::function<bool()>& suffices);
 
   // These come before newer(), which returns false if rows are missing. The first two limit the read to one
   // topic. They load nothing for a caller who may not read the name, because the result is empty anyway.
@@ -62,7 +72,7 @@ class Reading {
   void allow_deferring() { may_defer_ = true; }
   // Makes this a trial run, which only determines need().
   void probe() { probing_ = true; }
-  [[nodiscard]] ReadNeed need() const { return catalog_wide_ && catalog().is_partial() ? ReadNeed::Server : need_; }
+  [[nodiscard]] ReadNeed need() const { return catalog_wide_ && view_.catalog.is_partial() ? ReadNeed::Server : need_; }
   [[nodiscard]] Rendered outcome() const { return {need(), missing_, index_, filtered(), repeats()}; }  // without the body
 
   // Says by which index the answer is known. False: the caller has seen that already, so no body is wanted now.
@@ -83,7 +93,7 @@ class Reading {
 
   [[nodiscard]] model::Rights& rights();
   // Whether the caller may read such a row.
-  [[nodiscard]] bool shows(model::AclResource resource, std::string_view name) { return rights().shows(to_read(resource, name)); }
+  [[nodiscard]] bool shows(model::AclResource resource, std::string_view name) { return rights().shows(site_.read_need(rights(), resource, name)); }
   [[nodiscard]] bool shows(const model::Node& node) { return shows(model::AclResource::Node, node.name); }
   [[nodiscard]] bool shows(const model::ServiceInstance& instance) { return shows(model::AclResource::Service, instance.name); }
   [[nodiscard]] bool shows(const model::Node& node, const model::Check& check);
@@ -104,6 +114,8 @@ class Reading {
  private:
   const AgentView& view_;
   const Target& target_;
+  model::Site site_{&view_.catalog, nullptr};
+  std::uint64_t index_floor_ = 1;
   std::uint64_t min_index_;
   std::uint64_t index_ = 0;
   bool wanted_ = true;

@@ -11,6 +11,7 @@
 // but no server is asked.
 // With a partial catalog, a Shared read goes to a server unless its handler names its topics (Reading::use_service).
 // Policy is like Shared, for handlers that read no nodes, instances or checks; it is always answered locally.
+// sites.cc says whether a route is local, served from a peer's import, or forwarded to a sibling.
 // Access: what the caller needs (access.h).
 // The order is that of docs/reference/api.md: `MESH_UPDATE=1 unit_http_api` writes it anew.
 #pragma once
@@ -67,7 +68,7 @@
   READ(Shared, Rows, Get, "/v1/health/node/:node", health_node, "filter", "Lists a node's checks")                     \
   READ(Shared, Rows, Get, "/v1/health/checks/:service", health_checks, "node-meta near filter",                        \
       "Lists a service's checks")                                                                                      \
-  READ(Shared, Rows, Get, "/v1/health/service/:service", health_service, "passing tag node-meta near filter merge-central-config", \
+  READ(Shared, Rows, Get, "/v1/health/service/:service", health_service, "passing tag node-meta near filter merge-central-config sameness-group", \
       "Lists a service's instances with their nodes and checks")                                                       \
   READ(Shared, Rows, Get, "/v1/health/connect/:service", health_connect, "passing tag node-meta near filter",          \
       "Lists a service's Connect-capable instances with their nodes and checks")                                       \
@@ -145,9 +146,22 @@
   ACT(Named, Put, "/v1/mesh/grants", grant_make, "source destination",                                                 \
       "Creates a grant with the duration `For` and the reason `Why`; returns its ID")                                  \
   ACT(Named, Delete, "/v1/mesh/grants", grant_end, "source destination", "Revokes a grant")                            \
-  READ(Policy, Rows, Get, "/v1/peerings", peering_list, "", "Always empty: a mesh has no peers")                       \
-  READ(Policy, Rows, Get, "/v1/exported-services", exported_services, "", "Always empty: a mesh has no peers")         \
-  READ(Policy, Rows, Get, "/v1/imported-services", imported_services, "", "Always empty: a mesh has no peers")         \
+  ACT(PeeringWrite, Post, "/v1/peering/token", peering_token, "",                                                      \
+      "Generates a single-use [peering token](peering-api.md); also requires `acl:write`")                             \
+  ACT(PeeringWrite, Post, "/v1/peering/establish", peering_establish, "",                                              \
+      "Peers with the cluster that generated `PeeringToken`; also requires `acl:write`")                               \
+  READ(Policy, PeeringRead, Get, "/v1/peering/:name", peering_show, "",                                                \
+      "Returns a peering and its status")                                                                              \
+  ACT(PeeringWrite, Put, "/v1/peering/:name", peering_update, "",                                                      \
+      "Changes a peering's settings; also requires `acl:write`")                                                       \
+  ACT(PeeringWrite, Delete, "/v1/peering/:name", peering_delete, "",                                                   \
+      "Deletes a peering and its imported services")                                                                   \
+  READ(Policy, PeeringRead, Get, "/v1/peerings", peering_list, "",                                                     \
+      "Lists peerings")                                                                                                \
+  READ(Shared, MeshRead, Get, "/v1/exported-services", exported_services, "",                                          \
+      "Lists exported services and the peers that receive them")                                                       \
+  READ(Shared, MeshRead, Get, "/v1/imported-services", imported_services, "",                                          \
+      "Lists imported services and the peers that they come from")                                                     \
   READ(Policy, Rows, Get, "/v1/config/:kind", config_list, "filter",                                                   \
       "Configuration entries of a kind: service-defaults, service-router, service-splitter, service-resolver, service-intentions, proxy-defaults, jwt-provider, ingress-gateway, api-gateway, http-route, tcp-route, inline-certificate, exported-services, sameness-group, terminating-gateway, mesh") \
   READ(Policy, Named, Get, "/v1/config/:kind/:name", config_show, "", "Returns a configuration entry")                 \

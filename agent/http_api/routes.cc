@@ -71,7 +71,6 @@ bool fits(std::string_view pattern, std::string_view path, std::vector<std::stri
 
 constexpr std::string_view kPaid = "a feature of Consul Enterprise, which this mesh does not have";
 constexpr std::string_view kLegacyAcl = "the legacy ACL system, removed in Consul 1.11, is not supported; use /v1/acl/token and /v1/acl/policy";
-constexpr std::string_view kNoPeers = "peering is not supported; a mesh is one datacenter";
 
 constexpr NotOffered kNotOffered[] = {
     {"/v1/acl/clone/*", kLegacyAcl},
@@ -95,7 +94,6 @@ constexpr NotOffered kNotOffered[] = {
     {"/v1/partition", kPaid},
     {"/v1/partition/:name", kPaid},
     {"/v1/partitions", kPaid},
-    {"/v1/peering/*", kNoPeers},
 };
 
 }  // namespace
@@ -105,6 +103,12 @@ Status Route::read(Reading& reading) const {
   const Bearer& bearer = reading.target().bearer;
   if (access != Access::Free && !bearer.may_do_all && !bearer.accessor.empty() && reading.rights().token() == nullptr) return model::acl_not_found();
   if (const auto need = need_of(access, reading.view().local.node().name)) MESH_TRY_STATUS(reading.rights().require(*need));
+  if (const std::string& peer = reading.target().peer; !peer.empty()) {
+    // Checked on every run, because the peering may be deleted while the read blocks.
+    const auto site = model::find_site(reading.view().catalog, peer);
+    if (!site) return no_path_to(peer, "the peering is not established");
+    reading.enter(*site);
+  }
   reading.set_catalog_wide(scope == Scope::Shared);
   const Status status = std::get<ReadHandler>(handler)(reading);
   // Any other error may be the result of missing rows.

@@ -7,6 +7,7 @@
 #include "agent/http_api/call.h"
 #include "agent/http_api/read_headers.h"
 #include "agent/http_api/reading.h"
+#include "agent/http_api/sites.h"
 #include "agent/http_api/v1/shapes.h"
 #include "base/mutant.h"
 #include "net/loop/loop.h"
@@ -51,8 +52,6 @@ std::optional<SharedReads::ReadId> SharedReads::start(const Route& route, Target
     responder->reply(error_response(why));
     return std::nullopt;
   };
-  const Status known = check_datacenter(target.query.get("dc").value_or(""), view_->datacenter);
-  if (!known.ok()) return refuse(known.error());
   auto options = read_options(target);
   if (!options.ok()) return refuse(options.error());
   if (const auto selection = Selection::of(target); !selection.ok()) return refuse(selection.error());  // now, not when something changes
@@ -81,6 +80,9 @@ void SharedReads::admit(Read&& read) {
     reading.probe();
     if (read.route->read(reading).ok() && reading.need() == ReadNeed::Server) return forward(read);
   }
+  const std::string peer = needs_peer_barrier(read) ? read.target.peer : std::string();
+  if (const Status active = peer.empty() ? Status() : check_peer_active(view_->catalog, peer); !active.ok())
+    return read.responder->reply(error_response(active.error()));
   read.barrier_done = stale;
   read.deadline = loop_.now() + kReadTime;
   deadlines_.emplace(read.deadline, id);
@@ -89,6 +91,8 @@ void SharedReads::admit(Read&& read) {
   reads_.emplace(id, std::move(read));
   if (stale) {
     advance(id);
+  } else if (!peer.empty()) {
+    servers_.peer_barrier(peer, deadline, [this, id](const Result<std::uint64_t>& index) { on_barrier(id, index); });
   } else {
     servers_.barrier(mode, deadline, [this, id](const Result<std::uint64_t>& index) { on_barrier(id, index); });
   }
@@ -100,6 +104,7 @@ void SharedReads::on_barrier(ReadId id, const Result<std::uint64_t>& index) {
   const auto found = reads_.find(id);
   if (found == reads_.end()) return;  // the client has gone
   if (!index.ok()) {
+    if (needs_peer_barrier(found->second)) return fail(id, no_path_to(found->second.target.peer, index.error().message));
     return fail(id, error(index.error().code, "No cluster leader: {}; use ?stale to read this agent's cached catalog",
                           index.error().message));
   }
@@ -236,13 +241,15 @@ void SharedReads::add_headers(const Read& read, std::uint64_t index, net::HttpRe
   ReadHeaders headers{.index = index,
                       .known_leader = view_->connected && !view_->leader.empty(),
                       .last_contact = stale ? age : Duration{0}};
+  const Duration peer_age = read.target.peer.empty() ? Duration{} : import_age(*view_, read.target.peer);
+  headers.last_contact = std::max(headers.last_contact, peer_age);
   if (is_shared(read)) headers.index += index_offset(view_->catalog.cluster());
   if (is_shared(read)) headers.mode = stale ? model::ReadMode::Stale : read.options.mode;
   add_read_headers(response, headers);
   if (!read.options.cached) return;
   // Agents hold all of it at any time; while they are connected it is of this moment.
   response.headers.add("X-Cache", "HIT");
-  response.headers.add("Age", std::to_string(view_->connected ? 0 : duration_cast<seconds>(age).count()));
+  response.headers.add("Age", std::to_string(std::max(view_->connected ? Duration{} : age, peer_age) / seconds(1)));
 }
 
 void SharedReads::fail(ReadId id, const Error& error) {
@@ -352,6 +359,8 @@ bool SharedReads::step_deadline() {
     fail(id, not_loaded(*view_, read.topic));
   } else if (read.need == ReadNeed::Thread) {
     fail(id, too_many_unread_responses(read.responder->client()));
+  } else if (!read.barrier_done && needs_peer_barrier(read)) {
+    fail(id, no_path_to(read.target.peer, "the consistent read was not confirmed in time"));
   } else if (!read.barrier_done || !view_->replica_ready) {
     fail(id, no_catalog());
   } else {

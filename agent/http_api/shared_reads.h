@@ -96,6 +96,9 @@ class SharedReads {
   void admit(Read&& read);
   void on_barrier(ReadId id, const Result<std::uint64_t>& index);
   [[nodiscard]] static bool is_shared(const Read& read) { return read.route->replicated(); }  // else neither servers nor catalog matter
+  [[nodiscard]] static bool needs_peer_barrier(const Read& read) {
+    return !read.target.peer.empty() && read.options.mode == model::ReadMode::Consistent;
+  }
   void advance(ReadId id);
   void wait_for_change(Read& read);
   void answer(ReadId id);

@@ -8,6 +8,11 @@
 
 namespace mesh::agent {
 
+std::string_view Target::sameness_group() const {
+  const std::string_view name = query.get("sameness-group").value_or("");
+  return name.empty() ? query.get("sg").value_or("") : name;
+}
+
 bool Target::flag(std::string_view name) const {
   const auto value = query.get(name);
   return value && *value != "0" && !model::same_name(*value, "false");
@@ -50,12 +55,11 @@ Result<ReadOptions> read_options(const Target& target) {
 
 Status check_place(const net::QueryParameters& query, const net::HttpHeaders& headers) {
   const auto check = [](std::string_view name, std::string_view value) -> Status {
-    const bool has_default = name != "peer" && name != "sg" && name != "sameness-group";
-    if (value.empty() || (has_default && (value == "default" || value == "*"))) return {};
-    return error(Code::Invalid, "{}: \"{}\" is not supported: a mesh has one namespace and partition, \"default\", and no peers", name, value);
+    if (value.empty() || value == "default" || value == "*") return {};
+    return error(Code::Invalid, "{}: \"{}\" is not supported: a mesh has one namespace and partition, \"default\"", name, value);
   };
   for (const auto& [parameter, value] : query.items())
-    if (const std::string_view name = parameter; name == "ns" || name == "partition" || name == "peer" || name == "sg" || name == "sameness-group")
+    if (const std::string_view name = parameter; name == "ns" || name == "partition")
       MESH_TRY_STATUS(check(name, value));
   for (const std::string_view name : {"X-Consul-Namespace", "X-Consul-Partition"}) MESH_TRY_STATUS(check(name, headers.get(name).value_or("")));
   return {};
@@ -63,7 +67,11 @@ Status check_place(const net::QueryParameters& query, const net::HttpHeaders& he
 
 Status check_datacenter(std::string_view dc, std::string_view own) {
   if (dc.empty() || model::same_name(dc, own)) return {};
-  return error(Code::Precondition, "No path to datacenter \"{}\": this mesh knows \"{}\" only", dc, own);
+  return no_path_to(dc, fmt::format("this request can only be served in \"{}\"", own));
+}
+
+Error no_path_to(std::string_view dc, std::string_view reason) {
+  return error(Code::Precondition, "No path to datacenter \"{}\": {}", dc, reason);
 }
 
 }  // namespace mesh::agent

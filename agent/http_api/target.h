@@ -32,7 +32,11 @@ struct Target {
   std::vector<std::string> arguments;  // decoded, in the order of the route's pattern
   net::QueryParameters query;
   Bearer bearer{};
+  // Set by resolve_site(); both are empty for a local request.
+  std::string peer{};     // the read uses this peer's import
+  std::string sibling{};  // the request is forwarded to this peer
 
+  [[nodiscard]] std::string_view sameness_group() const;
   // Whether a switch is on: present without a value, or with any other than 0 and false.
   [[nodiscard]] bool flag(std::string_view name) const;
   // A number; none if absent. Invalid names the parameter.
@@ -48,10 +52,11 @@ struct ReadOptions {
 };
 [[nodiscard]] Result<ReadOptions> read_options(const Target& target);
 
-// Invalid if a namespace, partition, peer or sameness group is asked for: there is but the default one.
+// Invalid if a namespace or partition is asked for: there is but the default one.
 [[nodiscard]] Status check_place(const net::QueryParameters& query, const net::HttpHeaders& headers);
 
 // Precondition with Consul's words if `dc` names another datacenter than `own`.
 [[nodiscard]] Status check_datacenter(std::string_view dc, std::string_view own);
+[[nodiscard]] Error no_path_to(std::string_view dc, std::string_view reason);
 
 }  // namespace mesh::agent

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "model/peering/protocol.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
 
@@ -155,6 +156,14 @@ void ServerClient::apply(model::Command command, std::string token, MonoTime dea
                                       if (said.ok()) done(std::move(result));
                                       else done(said.error());
                                     });
+}
+
+void ServerClient::peer_barrier(const std::string& peer, MonoTime deadline, Done<std::uint64_t> done) {
+  using Response = model::PeeringBarrierResponse;
+  share({model::kPeeringBarrierPath, encode(model::PeeringReadRequest{{}, peer})}, SIZE_MAX, deadline,
+        decoding<Response>([done = std::move(done)](const Result<Response>& response) mutable {
+          response.ok() ? done(response->index) : done(response.error());
+        }));
 }
 
 void ServerClient::barrier(model::ReadMode mode, MonoTime deadline, Done<std::uint64_t> done) {

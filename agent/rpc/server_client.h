@@ -62,6 +62,8 @@ class ServerClient {
 
   // The index that an answer of this mode must not be older than.
   void barrier(model::ReadMode mode, MonoTime deadline, Done<std::uint64_t> done);
+  // The local index at which the import has everything that the peer committed before this call.
+  void peer_barrier(const std::string& peer, MonoTime deadline, Done<std::uint64_t> done);
 
   // Of a read that waits for a change: what cancel() takes.
   std::optional<CallId> kv_read(model::KvReadRequest request, MonoTime deadline, Done<model::KvReadResponse> done);

@@ -21,7 +21,7 @@ bool query_selects(const ServiceQuery& query, const InstanceView& view) {
 }  // namespace
 
 std::vector<InstanceView> listed_instances_of(const Catalog& catalog, std::string_view service) {
-  std::vector<InstanceView> views = catalog.instances_of(service);
+  std::vector<InstanceView> views = catalog.instances_of(plain_service_name(service));
   if (same_name(service, kServerService)) std::ranges::move(catalog.server_instances(), std::back_inserter(views));
   return views;
 }
@@ -53,24 +53,20 @@ Result<PreparedQuery> find_query(const Catalog& catalog, std::string_view id_or_
   return render_query(*best, id_or_name);
 }
 
-std::vector<InstanceView> run_query(const Catalog& catalog, const PreparedQuery& query, Rights& caller, WallTime now) {
-  std::optional<Rights> own = query_rights(catalog, query, now);
-  return select_instances(catalog, query.selection, own ? *own : caller);
-}
-
 std::optional<Rights> query_rights(const Catalog& catalog, const PreparedQuery& query, WallTime now) {
   if (query.token_hash.empty()) return std::nullopt;
   const AclObject* token = catalog.token_with(query.token_hash);
   return Rights(catalog, token == nullptr ? std::string_view() : token->id, now);
 }
 
-std::vector<InstanceView> select_instances(const Catalog& catalog, const ServiceQuery& selection, Rights& rights) {
+std::vector<InstanceView> select_instances(const Site& site, const ServiceQuery& selection, Rights& rights) {
+  const Catalog& catalog = *site.rows;
   std::vector<InstanceView> views = selection.connect ? catalog.connect_instances_of(selection.service) : listed_instances_of(catalog, selection.service);
   for (InstanceView& view : views) {
     std::erase_if(view.checks, [&selection](const Check* check) { return lists_name(selection.ignored_checks, check->check_id); });
     view.status = worst_status(view.checks);
   }
-  std::erase_if(views, [&](const InstanceView& view) { return !query_selects(selection, view) || !shows(rights, view); });
+  std::erase_if(views, [&](const InstanceView& view) { return !query_selects(selection, view) || !shows(site, rights, view); });
   return views;
 }
 
@@ -80,13 +76,14 @@ std::vector<InstanceView> ingress_instances_of(const Catalog& catalog, std::stri
   };
   std::vector<InstanceView> all;
   for (const ConfigEntry* gateway : catalog.config_entries(ConfigKind::IngressGateway))
-    if (catalog.has_service(service) && std::any_of(gateway->listeners.begin(), gateway->listeners.end(), leads_there))
+    if (catalog.has_service(plain_service_name(service)) && std::any_of(gateway->listeners.begin(), gateway->listeners.end(), leads_there))
       for (InstanceView& view : catalog.instances_of(gateway->name)) all.push_back(std::move(view));
   return all;
 }
 
-bool shows(Rights& rights, const InstanceView& view) {
-  return rights.shows(to_read(AclResource::Service, view.instance->name)) && rights.shows(to_read(AclResource::Node, view.node->name));
+bool shows(const Site& site, Rights& rights, const InstanceView& view) {
+  return rights.shows(site.read_need(rights, AclResource::Service, view.instance->name)) &&
+         rights.shows(site.read_need(rights, AclResource::Node, view.node->name));
 }
 
 }  // namespace mesh::model

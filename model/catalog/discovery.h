@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "model/catalog/catalog.h"
+#include "model/catalog/discovery_sites.h"
 #include "model/acl/rights.h"
 
 namespace mesh::model {
@@ -18,16 +19,15 @@ namespace mesh::model {
 
 // The prepared query of this id or name, else the template with the longest name that begins it, rendered. NotFound.
 [[nodiscard]] Result<PreparedQuery> find_query(const Catalog& catalog, std::string_view id_or_name);
-// The instances that it selects and that its token, if it has one, else the caller may read.
-[[nodiscard]] std::vector<InstanceView> run_query(const Catalog& catalog, const PreparedQuery& query, Rights& caller, WallTime now);
-// The same in two steps: the rights of the query's token, if it has one, and the selection.
+// The permissions of the query's token, which replace the caller's. None if it has no token.
 [[nodiscard]] std::optional<Rights> query_rights(const Catalog& catalog, const PreparedQuery& query, WallTime now);
-[[nodiscard]] std::vector<InstanceView> select_instances(const Catalog& catalog, const ServiceQuery& selection, Rights& rights);
+// The readable instances that a query selects at one site. `rights` must come from Site::scoped().
+[[nodiscard]] std::vector<InstanceView> select_instances(const Site& site, const ServiceQuery& selection, Rights& rights);
 
 // Those of the ingress gateways whose entries lead to this service.
 [[nodiscard]] std::vector<InstanceView> ingress_instances_of(const Catalog& catalog, std::string_view service);
 
 // Its node and its service may be read.
-[[nodiscard]] bool shows(Rights& rights, const InstanceView& view);
+[[nodiscard]] bool shows(const Site& site, Rights& rights, const InstanceView& view);
 
 }  // namespace mesh::model

@@ -39,12 +39,14 @@ struct ApiReadChunk {
   MESH_MESSAGE(ApiReadChunk, MESH_API_READ_CHUNK_FIELDS)
 };
 
-// Exactly one of the first three fields is set.
+// Exactly one of Address, Connect, Ingress and Node is set.
 #define MESH_LOOKUP_REQUEST_FIELDS(F)                                                     \
   F(1, std::string, address, "Address", "nodes and instances with this address", kBytes)  \
   F(2, std::string, connect, "Connect", "Connect-capable instances of a service", kBytes) \
   F(3, std::string, ingress, "Ingress", "ingress gateways for a service", kBytes)         \
-  F(4, std::uint64_t, index, "Index", "of the agent's catalog")
+  F(4, std::uint64_t, index, "Index", "of the agent's catalog")                           \
+  F(5, std::string, peer, "Peer", "look up Connect or Node in this peer's import")        \
+  F(6, std::string, node, "Node", "a node name; requires Peer", kBytes)
 struct LookupRequest {
   MESH_MESSAGE(LookupRequest, MESH_LOOKUP_REQUEST_FIELDS)
 };

@@ -12,6 +12,28 @@ const model::ServiceInstance* instance_with_key(const model::Catalog& catalog, B
   return node == key ? nullptr : catalog.instance(node, key.substr(node.size() + 1));
 }
 
+// The rows have the peer's own keys. Imports are bounded by a quota, so they are scanned instead of indexed.
+std::vector<model::RowChange> find_imported(const model::Catalog& catalog,
+                                            const model::LookupRequest& request) {
+  const model::Catalog* site = catalog.imported(request.peer);
+  if (site == nullptr) return {};
+  std::set<std::pair<model::TableId, Bytes>> keys;
+  if (const model::Node* node = site->node_by_name(request.node))
+    keys.emplace(model::kTableNodes, node->id.text());
+  std::vector<model::InstanceView> views;
+  if (!request.connect.empty()) views = site->connect_instances_of(request.connect);
+  for (const model::InstanceView& view : views) {
+    keys.emplace(model::kTableNodes, view.node->id.text());
+    keys.emplace(model::kTableInstances, model::key_on_node(view.node->id, view.instance->id));
+    for (const model::Check* check : view.checks)
+      keys.emplace(model::kTableChecks, model::key_on_node(view.node->id, check->check_id));
+  }
+  std::vector<model::RowChange> rows;
+  for (const auto& [table, key] : keys)
+    if (auto value = site->row(table, key)) rows.push_back({table, key, std::move(value)});
+  return rows;
+}
+
 }  // namespace
 
 void LookupIndex::update(model::Catalog catalog) {
@@ -40,6 +62,7 @@ void LookupIndex::index_row(const model::Catalog& catalog, const Bytes& key, boo
 }
 
 model::ChangeSet LookupIndex::find(const model::LookupRequest& request) const {
+  if (!request.peer.empty()) return {catalog_.index(), find_imported(catalog_, request)};
   std::set<std::pair<model::TableId, Bytes>> rows;
   const auto add = [&](const Bytes& key) {
     const std::string_view node = model::node_of_key(key);

@@ -148,7 +148,7 @@ PARAMETERS = [
     get("a write is not done by GET", "agent/check/pass/service:web-1", status=405, headers={"allow": Text("PUT")}),
     ask("", "OPTIONS", "kv/a", headers={"allow": Text("GET", "PUT", "DELETE")}),
     get("", "no/such/path", status=404),
-    *[get(f"{path} is not offered, and says so", path, Text(r"\w+ \w+"), 501) for path in ("namespaces", "partitions", "peering/east")],
+    *[get(f"{path} is not offered, and says so", path, Text(r"\w+ \w+"), 501) for path in ("namespaces", "partitions")],
     get("", "catalog/nodes?ns=other", status=400),
     get("nor by a header", "catalog/nodes", status=400, send={"X-Consul-Namespace": "other"}),
     get("", "discovery-chain/web?compile-dc=mars", Text("No path to datacenter"), 500),

@@ -1,5 +1,7 @@
 #include "agent/http_api/remote/read_server.h"
 
+#include "agent/http_api/sites.h"
+
 namespace mesh::agent {
 namespace {
 
@@ -130,6 +132,8 @@ Status ReadServer::run(const model::ApiReadRequest& request, const std::shared_p
   MESH_TRY(query, net::QueryParameters::parse(request.query));
   Target target{{}, std::move(query), {request.viewer.accessor, request.viewer.unrestricted}};
   target.bearer.origin = request.origin;
+  MESH_TRY_STATUS(resolve_site(*route, *view_, target));
+  if (!target.sibling.empty()) return error(Code::Invalid, "dc: this read is not served from an import");
   for (const std::string& argument : request.arguments) {
     MESH_TRY(decoded, net::percent_decode(argument));
     target.arguments.push_back(std::move(decoded));

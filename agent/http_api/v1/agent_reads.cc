@@ -233,12 +233,4 @@ Status handlers::agent_checks(Reading& reading) {
   return {};
 }
 
-Status handlers::catalog_datacenters(Reading& reading) {
-  JsonWriter& out = reading.json();
-  out.begin_list();
-  out.string(reading.view().datacenter);
-  out.end_list();
-  return {};
-}
-
 }  // namespace mesh::agent

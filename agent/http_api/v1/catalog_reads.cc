@@ -30,7 +30,7 @@ void write_services_of(Reading& reading, const Selection& selection) {
     if (!selection.has(*node)) continue;
     for (const model::ServiceInstance* instance : registered ? catalog.instances_on(node->id) : listed_instances_on(catalog, node->id)) {
       const model::InstanceView view{.node = node, .instance = instance, .checks = {}};
-      if (!reading.shows(*node) || !reading.shows(*instance) || !selection.has_written([&](JsonWriter& json) { write_catalog_service(json, view); })) continue;
+      if (!reading.shows(*node) || !reading.shows(*instance) || !selection.has_written([&](JsonWriter& json) { write_catalog_service(json, view, reading.site().alias()); })) continue;
       services[instance->name].insert(instance->tags.begin(), instance->tags.end());
     }
   }
@@ -100,21 +100,44 @@ std::vector<model::InstanceView> connect_instances(const model::Catalog& catalog
 std::uint64_t any_instance_index(const model::Catalog& catalog) { return std::max({catalog.instances_index(), catalog.checks_index(), catalog.config_index()}); }
 
 // Those of the service that is asked for. index: of what `write` shows of them.
-Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonWriter&, const model::InstanceView&), InstancesOf find = model::listed_instances_of) {
+Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonWriter&, const model::InstanceView&, std::string_view peer), InstancesOf find = model::listed_instances_of) {
   if (!reading.newer(std::max(index, builtin_service_index(reading.catalog(), reading.argument(0))))) return {};
-  if (reading.defer(reading.catalog().instance_count(reading.argument(0)))) return {};
+  if (reading.defer(reading.catalog().instance_count(reading.service()))) return {};
   MESH_TRY(selection, Selection::of(reading));
   JsonWriter& out = reading.json();
   out.begin_list();
   std::vector<model::InstanceView> instances = find(reading.catalog(), reading.argument(0));
   reading.nearness().sort(instances, [](const model::InstanceView& view) { return std::string_view(view.node->id); });
-  if (reading.view().members == nullptr && reading.target().query.get("near") == "_agent")  // without gossip nobody has a coordinate
+  if (reading.view().members == nullptr && reading.site().peering == nullptr && reading.target().query.get("near") == "_agent")  // without gossip nobody has a coordinate
     std::stable_partition(instances.begin(), instances.end(), [&reading](const model::InstanceView& view) { return view.node->id == reading.view().local.node().id; });
   for (const model::InstanceView& view : instances) {
-    if (selection.has(view) && shows(reading.rights(), view)) selection.write(out, [&](JsonWriter& json) { write(json, view); });
+    if (selection.has(view) && shows(reading.site(), reading.rights(), view)) selection.write(out, [&](JsonWriter& json) { write(json, view, reading.site().alias()); });
   }
   out.end_list();
   return {};
+}
+
+// Lists the instances of the first member of the sameness group that has a healthy one.
+Status list_group_instances(Reading& reading, std::string_view group) {
+  const model::Catalog& catalog = reading.view().catalog;
+  reading.set_catalog_wide(false);
+  if (catalog.config_entry(model::ConfigKind::SamenessGroup, group) == nullptr)
+    return error(Code::Invalid, "sameness-group: there is no group \"{}\"", group);
+  const std::vector<model::Site> sites = model::group_sites(catalog, group);
+  if (sites.empty()) return error(Code::Unavailable, "no member of sameness group \"{}\" is reachable", group);
+  MESH_TRY(selection, Selection::of(reading));
+  const auto is_usable = [&](const model::InstanceView& view) {
+    return view.status != model::CheckStatus::Critical && selection.has(view) &&
+           shows(reading.site(), reading.rights(), view) &&
+           selection.has_written([&](JsonWriter& json) { write_health_entry(json, view, reading.site().alias()); });
+  };
+  const model::Rights local = reading.rights();
+  reading.fail_over(sites, reading.service(), local, [&] {
+    return std::ranges::any_of(model::listed_instances_of(reading.catalog(), reading.service()), is_usable);
+  });
+  if (reading.filter_is_spent()) return {};  // the dispatcher reports it
+  reading.use_near();
+  return list_instances(reading, std::max(catalog.config_index(), catalog.peerings_index()), write_health_entry);
 }
 
 }  // namespace
@@ -127,7 +150,7 @@ Status handlers::catalog_nodes(Reading& reading) {
   std::vector<const model::Node*> nodes = reading.catalog().nodes();
   reading.nearness().sort(nodes, [](const model::Node* node) { return std::string_view(node->id); });
   for (const model::Node* node : nodes) {
-    if (reading.shows(*node) && selection.has(*node)) selection.write(out, [&](JsonWriter& json) { write_node(json, *node); });
+    if (reading.shows(*node) && selection.has(*node)) selection.write(out, [&](JsonWriter& json) { write_node(json, *node, reading.site().alias()); });
   }
   out.end_list();
   return {};
@@ -156,13 +179,14 @@ Status handlers::catalog_services(Reading& reading) {
 Status handlers::catalog_service(Reading& reading) {
   reading.use_service(reading.argument(0));
   reading.use_near();
-  return list_instances(reading, reading.catalog().service_index(reading.argument(0)), write_catalog_service);
+  return list_instances(reading, reading.catalog().service_index(reading.service()), write_catalog_service);
 }
 
 Status handlers::health_service(Reading& reading) {
+  if (const auto group = reading.target().sameness_group(); !group.empty()) return list_group_instances(reading, group);
   reading.use_service(reading.argument(0));
   reading.use_near();
-  return list_instances(reading, reading.catalog().service_health_index(reading.argument(0)), write_health_entry);
+  return list_instances(reading, reading.catalog().service_health_index(reading.service()), write_health_entry);
 }
 
 Status handlers::catalog_connect(Reading& reading) { return list_instances(reading, reading.catalog().instances_index(), write_catalog_service, connect_instances); }
@@ -197,11 +221,11 @@ Status handlers::catalog_node(Reading& reading) {
   }
   out.begin_object();
   out.key("Node");
-  write_node(out, *node);
+  write_node(out, *node, reading.site().alias());
   out.key("Services");
   out.begin_object();
   for (const model::ServiceInstance* instance : listed_instances_on(reading.catalog(), node->id)) {
-    if (reading.shows(*instance)) selection.write(out, instance->id, [&](JsonWriter& json) { write_instance(json, *instance); });
+    if (reading.shows(*instance)) selection.write(out, instance->id, [&](JsonWriter& json) { write_instance(json, *instance, reading.site().alias()); });
   }
   out.end_object();
   out.end_object();
@@ -216,27 +240,18 @@ Status handlers::catalog_node_services(Reading& reading) {
   if (node != nullptr && !reading.shows(*node)) node = nullptr;
   out.begin_object();
   out.key("Node");
-  node != nullptr ? write_node(out, *node) : out.null();
+  node != nullptr ? write_node(out, *node, reading.site().alias()) : out.null();
   out.key("Services");
   out.begin_list();
   if (node != nullptr) {
     for (const model::ServiceInstance* instance : listed_instances_on(reading.catalog(), node->id)) {
-      if (reading.shows(*instance)) selection.write(out, [&](JsonWriter& json) { write_instance(json, *instance); });
+      if (reading.shows(*instance)) selection.write(out, [&](JsonWriter& json) { write_instance(json, *instance, reading.site().alias()); });
     }
   }
   out.end_list();
   out.end_object();
   return {};
 }
-
-// A mesh has no peers. The index is constant, so that watchers wait instead of polling.
-Status handlers::peering_list(Reading& reading) {
-  if (reading.newer(1)) reading.json().raw("[]");
-  return {};
-}
-
-Status handlers::exported_services(Reading& reading) { return peering_list(reading); }
-Status handlers::imported_services(Reading& reading) { return peering_list(reading); }
 
 Status handlers::operator_usage(Reading& reading) {
   const model::Catalog& catalog = reading.catalog();

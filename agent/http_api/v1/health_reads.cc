@@ -16,7 +16,7 @@ void write_checks(Reading& reading, const Selection& selection, std::vector<cons
   for (const model::Check* check : checks) {
     const model::Node* node = reading.catalog().node(check->node_id);
     if (node == nullptr || !reading.shows(*node, *check) || !selection.has(*node)) continue;
-    selection.write(out, [&](JsonWriter& json) { write_check(json, *check, node->name, reading.catalog().instance(node->id, check->service_id)); });
+    selection.write(out, [&](JsonWriter& json) { write_check(json, *check, node->name, reading.catalog().instance(node->id, check->service_id), reading.site().alias()); });
   }
   out.end_list();
 }
@@ -41,7 +41,7 @@ Status handlers::health_node(Reading& reading) {
 }
 
 Status handlers::health_checks(Reading& reading) {
-  const std::string& service = reading.argument(0);
+  const std::string_view service = reading.service();
   reading.use_service(service);
   reading.use_near();
   if (!reading.newer(reading.catalog().service_health_index(service)) || reading.defer(reading.catalog().instance_count(service))) return {};

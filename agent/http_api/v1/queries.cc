@@ -40,6 +40,33 @@ void write_query_command(std::unique_ptr<Call> call, Result<model::Command> comm
   });
 }
 
+// Covers everything except the registered instances, which Reading::fail_over() accounts for.
+std::uint64_t query_index(const model::Catalog& catalog, const model::PreparedQuery& query) {
+  const bool uses_peers = has_peer_fields(query) || query.selection.failover != model::QueryFailover{};
+  return std::max({catalog.queries_index(), builtin_service_index(catalog, query.selection.service),
+                   uses_peers ? catalog.peerings_index() : 0,
+                   query.selection.sameness_group.empty() ? 0 : catalog.config_index()});
+}
+
+void write_query_result(Reading& reading, const model::PreparedQuery& query,
+                        std::span<const model::InstanceView> views, std::size_t failovers) {
+  const std::string_view peer = reading.site().alias();
+  JsonWriter& out = reading.json();
+  out.begin_object();
+  write_text(out, "Service", query.selection.service);
+  out.key("Nodes");
+  out.begin_list();
+  for (const model::InstanceView& view : views) write_health_entry(out, view, peer);
+  out.end_list();
+  out.key("DNS");
+  write_json(out, query.dns);
+  write_text(out, "Datacenter", peer.empty() ? std::string_view(reading.view().datacenter) : peer);
+  if (!peer.empty()) write_text(out, "PeerName", peer);
+  out.key("Failovers");
+  out.unsigned_integer(failovers);
+  out.end_object();
+}
+
 }  // namespace
 
 void handlers::query_put(std::unique_ptr<Call> call) {
@@ -92,15 +119,19 @@ Status handlers::query_execute(Reading& reading) {
   MESH_TRY(limit, reading.target().number("limit"));
   query.selection.connect = query.selection.connect || reading.target().flag("connect");
   reading.set_catalog_wide(query.selection.connect);
-  const model::Rights rights = model::query_rights(catalog, query, reading.view().made_at).value_or(reading.rights());
-  if (!query.selection.connect && rights.allows(to_read(model::AclResource::Service, query.selection.service))) {
-    reading.use(model::Topic::service(query.selection.service));
-    reading.use_near(query.selection.near);
-  }
-  if (!reading.newer(std::max({catalog.queries_index(), catalog.service_health_index(query.selection.service),
-                               builtin_service_index(catalog, query.selection.service)}))) return {};
-  if (reading.defer(catalog.instance_count(query.selection.service))) return {};
-  std::vector<model::InstanceView> views = model::run_query(catalog, query, reading.rights(), reading.view().made_at);
+  const std::vector<model::Site> sites = model::query_sites(catalog, query.selection);
+  if (sites.empty()) return error(Code::Unavailable, "the query names no reachable datacenter or peer");
+  const std::string_view service = model::plain_service_name(query.selection.service);
+  const std::optional<model::Rights> own = model::query_rights(catalog, query, reading.view().made_at);
+  const auto select = [&] {
+    auto scoped = own ? std::optional(reading.site().scoped(*own)) : std::nullopt;
+    return model::select_instances(reading.site(), query.selection, scoped ? *scoped : reading.rights());
+  };
+  const std::size_t failovers =
+      reading.fail_over(sites, service, own.value_or(reading.rights()), [&] { return !select().empty(); });
+  if (!query.selection.connect) reading.use_near(query.selection.near);
+  if (!reading.newer(query_index(catalog, query)) || reading.defer(reading.catalog().instance_count(service))) return {};
+  std::vector<model::InstanceView> views = select();
   reading.vary();
   Rng(read_be32(net::random_bytes(4))).shuffle(std::span(views));
   reading.nearness(query.selection.near).sort(views, [](const model::InstanceView& view) { return std::string_view(view.node->id); });
@@ -108,19 +139,7 @@ Status handlers::query_execute(Reading& reading) {
   const std::string_view first = near == "_agent" ? std::string_view(reading.view().local.node().name) : near;  // with or without a coordinate
   std::stable_partition(views.begin(), views.end(), [first](const model::InstanceView& view) { return model::same_name(view.node->name, first); });
   if (limit.value_or(0) != 0 && *limit < views.size()) views.resize(*limit);
-  JsonWriter& out = reading.json();
-  out.begin_object();
-  write_text(out, "Service", query.selection.service);
-  out.key("Nodes");
-  out.begin_list();
-  for (const model::InstanceView& view : views) write_health_entry(out, view);
-  out.end_list();
-  out.key("DNS");
-  write_json(out, query.dns);
-  write_text(out, "Datacenter", reading.view().datacenter);
-  out.key("Failovers");
-  out.integer(0);
-  out.end_object();
+  write_query_result(reading, query, views, failovers);
   return {};
 }
 

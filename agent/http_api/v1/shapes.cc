@@ -26,6 +26,10 @@ void write_pairs(JsonWriter& out, const std::map<std::string, std::string>& pair
   out.end_object();
 }
 
+void write_peer_name(JsonWriter& out, std::string_view peer) {
+  if (!peer.empty()) write_text(out, "PeerName", peer);
+}
+
 void write_number(JsonWriter& out, std::string_view key, std::int64_t value) {
   out.key(key);
   out.integer(value);
@@ -33,16 +37,21 @@ void write_number(JsonWriter& out, std::string_view key, std::int64_t value) {
 
 }  // namespace
 
-void write_node(JsonWriter& out, const model::Node& node) {
-  if (!has_placeholder_id(node)) return write_json(out, node);
+void write_node(JsonWriter& out, const model::Node& node, std::string_view peer) {
+  if (peer.empty() && !has_placeholder_id(node)) return write_json(out, node);
   model::Node shown = node;
-  shown.id = {};
-  write_json(out, shown);
+  if (has_placeholder_id(node)) shown.id = {};
+  if (!peer.empty()) shown.datacenter = peer;
+  out.begin_object();
+  write_members(out, shown);
+  write_peer_name(out, peer);
+  out.end_object();
 }
 
-void write_instance(JsonWriter& out, const model::ServiceInstance& instance) {
+void write_instance(JsonWriter& out, const model::ServiceInstance& instance, std::string_view peer) {
   out.begin_object();
   write_instance_members(out, instance);
+  write_peer_name(out, peer);
   out.end_object();
 }
 
@@ -55,7 +64,7 @@ void write_instance_members(JsonWriter& out, const model::ServiceInstance& insta
   model::write_proxy(out, instance.proxy);
 }
 
-void write_check(JsonWriter& out, const model::Check& check, std::string_view node, const model::ServiceInstance* instance) {
+void write_check(JsonWriter& out, const model::Check& check, std::string_view node, const model::ServiceInstance* instance, std::string_view peer) {
   out.begin_object();
   write_text(out, "Node", node);
   if (check.type.empty() && !model::check_type(check.definition).empty()) {
@@ -67,6 +76,7 @@ void write_check(JsonWriter& out, const model::Check& check, std::string_view no
   }
   out.key("ServiceTags");
   instance == nullptr ? out.raw("[]") : write_texts(out, instance->tags);
+  write_peer_name(out, peer);
   out.end_object();
 }
 
@@ -82,27 +92,28 @@ void write_local_check(JsonWriter& out, const LocalState& local, const model::Ch
   write_check(out, check, local.node().name, service == nullptr ? nullptr : &service->instance);
 }
 
-void write_health_entry(JsonWriter& out, const model::InstanceView& view) {
+void write_health_entry(JsonWriter& out, const model::InstanceView& view, std::string_view peer) {
   out.begin_object();
   out.key("Node");
-  write_node(out, *view.node);
+  write_node(out, *view.node, peer);
   out.key("Service");
-  write_instance(out, *view.instance);
+  write_instance(out, *view.instance, peer);
   out.key("Checks");
   out.begin_list();
-  for (const model::Check* check : view.checks) write_check(out, *check, view.node->name, check->service_id.empty() ? nullptr : view.instance);
+  for (const model::Check* check : view.checks) write_check(out, *check, view.node->name, check->service_id.empty() ? nullptr : view.instance, peer);
   out.end_list();
   out.end_object();
 }
 
-void write_catalog_service(JsonWriter& out, const model::InstanceView& view) {
+void write_catalog_service(JsonWriter& out, const model::InstanceView& view, std::string_view peer) {
   const model::Node& node = *view.node;
   const model::ServiceInstance& instance = *view.instance;
   out.begin_object();
   write_text(out, "ID", has_placeholder_id(node) ? std::string_view() : std::string_view(node.id));
   write_text(out, "Node", node.name);
   write_text(out, "Address", node.address);
-  write_text(out, "Datacenter", node.datacenter);
+  write_text(out, "Datacenter", peer.empty() ? std::string_view(node.datacenter) : peer);
+  write_peer_name(out, peer);
   out.key("TaggedAddresses");
   write_pairs(out, node.tagged_addresses);
   out.key("NodeMeta");

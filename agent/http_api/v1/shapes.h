@@ -25,20 +25,21 @@ inline void write_text(JsonWriter& out, std::string_view key, std::string_view v
 }
 
 // Use these instead of write_json(): they hide placeholder node IDs and expand the Proxy object.
-void write_node(JsonWriter& out, const model::Node& node);
-void write_instance(JsonWriter& out, const model::ServiceInstance& instance);
+// `peer` is the alias that labels an imported row.
+void write_node(JsonWriter& out, const model::Node& node, std::string_view peer = {});
+void write_instance(JsonWriter& out, const model::ServiceInstance& instance, std::string_view peer = {});
 void write_instance_members(JsonWriter& out, const model::ServiceInstance& instance);
 
 // HealthCheck: the row with the node's name and the tags of its instance; null: it is a check of the node.
-void write_check(JsonWriter& out, const model::Check& check, std::string_view node, const model::ServiceInstance* instance);
+void write_check(JsonWriter& out, const model::Check& check, std::string_view node, const model::ServiceInstance* instance, std::string_view peer = {});
 // As agents show what is registered with them.
 void write_local_service(JsonWriter& out, const model::ServiceInstance& instance, std::string_view datacenter);
 void write_local_check(JsonWriter& out, const LocalState& local, const model::Check& check);
 
 // {"Node": ..., "Service": ..., "Checks": [...]} of health/service.
-void write_health_entry(JsonWriter& out, const model::InstanceView& view);
+void write_health_entry(JsonWriter& out, const model::InstanceView& view, std::string_view peer = {});
 // The flat object of catalog/service.
-void write_catalog_service(JsonWriter& out, const model::InstanceView& view);
+void write_catalog_service(JsonWriter& out, const model::InstanceView& view, std::string_view peer = {});
 // An entry of agent/members.
 void write_member(JsonWriter& out, const Member& member, std::string_view datacenter);
 // What the catalog says of a node as such an entry, for agents that do not gossip.

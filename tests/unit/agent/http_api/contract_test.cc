@@ -124,7 +124,8 @@ const std::vector<Behaviour> kOperators = {
     {"who has no token is anonymous", "Nomad, Terraform, consul-k8s", get("/v1/acl/token/self"), 200, R"("SecretID":"anonymous")"},
     {"tokens that an agent does not need are taken", "consul acl set-agent-token", put("/v1/agent/token/agent", R"({"Token":""})"), 200, "="},
     {"a query that is not there, in these very words", "dapr, Terraform", get("/v1/query/web/execute"), 404, "=Query not found"},
-    {"what is not offered says so", "Terraform", get("/v1/peering/east"), 501, "peering is not supported"},
+    {"what is not offered says so", "Terraform", get("/v1/namespaces"), 501, "Consul Enterprise"},
+    {"an unknown peering", "Terraform", get("/v1/peering/east"), 404, "Peering not found"},
     {"and what Consul sells", "Go api", get("/v1/namespaces"), 501, "Enterprise"},
 };
 

@@ -49,7 +49,7 @@ TEST_CASE("each parameter of a route is described, and none is described in vain
   std::set<std::string> known;
   for (const Parameter& parameter : parameters()) known.emplace(parameter.name);
   EXPECT_EQ(known.size(), parameters().size());
-  std::set<std::string> used = {"index", "wait", "stale", "consistent", "cached", "dc", "pretty"};
+  std::set<std::string> used = {"index", "wait", "stale", "consistent", "cached", "dc", "peer", "pretty"};
   for (const Route& route : routes()) {
     std::istringstream names{std::string(route.parameters)};
     for (std::string name; names >> name;) used.insert(name);

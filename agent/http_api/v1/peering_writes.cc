@@ -1,0 +1,125 @@
+// Handlers that create, change and delete peerings. The servers validate and authorize each request again.
+#include "agent/http_api/call.h"
+#include "agent/http_api/routes.h"
+#include "base/schema/message_tree.h"
+#include "model/names.h"
+#include "model/peering/api.h"
+
+namespace mesh::agent {
+namespace {
+
+// Distinguishes an empty list or object from an omitted one.
+bool sets_peering_field(const JsonValue& json, std::string_view name) {
+  return std::ranges::any_of(json.members(), [name](const auto& member) {
+    return same_spelling(member.first, name) && !member.second.is_null();
+  });
+}
+
+Result<model::PeeringWriteRequest> peering_request(const Call& call, std::string_view method) {
+  MESH_TRY(json, call.json_body());
+  MESH_TRY(body, from_request_json<model::PeeringBody>(json));
+  MESH_TRY_STATUS(call.check_datacenter(body.datacenter));
+  model::PeeringWriteRequest request;
+  request.name = model::fold_name(method == model::kPeeringUpdatePath ? call.argument(0) : body.name);
+  if (request.name.empty()) return error(Code::Invalid, "PeerName is required");
+  if (!body.name.empty() && !model::same_name(body.name, request.name))
+    return error(Code::Invalid, "PeerName: a peering cannot be renamed");
+  // /v1/peering/NAME could not address these.
+  if (request.name == "token" || request.name == "establish")
+    return error(Code::Invalid, "PeerName: \"{}\" is reserved; choose another name", request.name);
+  if (method == model::kPeeringEstablishPath && body.peering_token.empty())
+    return error(Code::Invalid, "PeeringToken is required");
+  request.peering_token = body.peering_token;
+  request.ttl = body.ttl;
+
+  const model::Peering* current = call.view().catalog.peering(request.name);
+  if (current != nullptr && current->status.state == model::PeeringState::Deleting) current = nullptr;
+  model::PeeringSettings settings = current != nullptr ? current->settings : model::PeeringSettings{};
+  settings.mode = body.mode.value_or(settings.mode);
+  settings.network = body.network.value_or(settings.network);
+  settings.role = body.role.value_or(settings.role);
+  settings.rows_max = body.rows_max.value_or(settings.rows_max);
+  if (sets_peering_field(json, "Meta")) settings.meta = body.meta;
+  if (sets_peering_field(json, "ServerExternalAddresses"))
+    settings.external_addresses = body.external_addresses;
+  if (sets_peering_field(json, "RemoteAddresses")) settings.remote_addresses = body.remote_addresses;
+  request.settings = std::move(settings);
+  return request;
+}
+
+// Responds once this agent's catalog shows the write.
+void finish_peering_write(std::unique_ptr<Call> call, std::string_view method, const Result<Bytes>& encoded) {
+  if (!encoded.ok() && encoded.error().code == Code::Unsupported)
+    return call->fail(error(Code::Unsupported, "peering requires that every server is upgraded: {}",
+                            encoded.error().message));
+  if (!encoded.ok()) return call->fail(encoded.error());
+  const auto response = decode<model::PeeringWriteResponse>(*encoded);
+  if (!response.ok()) return call->fail(response.error());
+  model::CommandResult written;
+  written.index = response->index;
+  const model::GeneratedPeeringToken generated{response->peering_token, response->expires_at};
+  show_when_held(std::move(call), written,
+                 [method, generated](Call& done, const AgentView&, const model::CommandResult&) {
+                   if (method == model::kPeeringTokenPath) return done.reply_message(generated);
+                   method == model::kPeeringDeletePath ? done.ok() : done.reply_json("{}");
+                 });
+}
+
+void send_peering_write(std::unique_ptr<Call> call, std::string_view method,
+                        model::PeeringWriteRequest request) {
+  request.token = call->caller().token;
+  ServerClient& servers = call->parts().servers;
+  const MonoTime deadline =
+      call->deadline(method == model::kPeeringEstablishPath ? model::kPeeringEstablishTimeout : kWriteTime);
+  servers.request({method}, encode(request), deadline,
+                  [call = std::move(call), method](const Result<Bytes>& encoded) mutable {
+                    finish_peering_write(std::move(call), method, encoded);
+                  });
+}
+
+void write_peering_at(std::unique_ptr<Call> call, std::string_view method, std::uint64_t index) {
+  CatchUp& catch_up = call->parts().catch_up;
+  const MonoTime deadline = call->deadline(kReadTime);
+  catch_up.await(index, deadline, [call = std::move(call), method](const Result<AgentViewPtr>& view) mutable {
+    if (!view.ok()) return call->fail(view.error());
+    call->set_view(*view);
+    auto request = peering_request(*call, method);
+    request.ok() ? send_peering_write(std::move(call), method, std::move(*request))
+                 : call->fail(request.error());
+  });
+}
+
+// Omitted settings are copied from this agent's catalog, so it must be current first.
+void write_peering(std::unique_ptr<Call> call, std::string_view method) {
+  if (!call->permits(by_rule(to_write(model::AclResource::Acl)))) return;
+  ServerClient& servers = call->parts().servers;
+  const MonoTime deadline = call->deadline(kReadTime);
+  servers.barrier(model::ReadMode::Consistent, deadline,
+                  [call = std::move(call), method](const Result<std::uint64_t>& index) mutable {
+                    index.ok() ? write_peering_at(std::move(call), method, *index)
+                               : call->fail(index.error());
+                  });
+}
+
+}  // namespace
+
+void handlers::peering_token(std::unique_ptr<Call> call) {
+  write_peering(std::move(call), model::kPeeringTokenPath);
+}
+
+void handlers::peering_establish(std::unique_ptr<Call> call) {
+  write_peering(std::move(call), model::kPeeringEstablishPath);
+}
+
+void handlers::peering_update(std::unique_ptr<Call> call) {
+  write_peering(std::move(call), model::kPeeringUpdatePath);
+}
+
+void handlers::peering_delete(std::unique_ptr<Call> call) {
+  if (const Status here = call->check_datacenter(); !here.ok()) return call->fail(here.error());
+  model::PeeringWriteRequest request;
+  request.name = model::fold_name(call->argument(0));
+  send_peering_write(std::move(call), model::kPeeringDeletePath, std::move(request));
+}
+
+}  // namespace mesh::agent

@@ -1,0 +1,144 @@
+#include "agent/http_api/sites.h"
+
+#include "tests/unit/agent/http_api/api_fixture.h"
+#include "tests/unit/agent/peer_rows.h"
+
+namespace mesh::agent::sites_test {
+
+struct Peered {
+  Peered() {
+    at.put_example();
+    west = rows.add_peer("west", model::PeerMode::Sibling, 10);
+    rows.add_peer("north", model::PeerMode::Sibling, 90);
+    rows.add_peer("acme", model::PeerMode::Partner);
+    for (const char* alias : {"west", "north", "acme"}) rows.import_shop(alias, "10.9.0.1");
+    rows.set_reachable({"west", "north", "acme"});
+    at.publish();
+  }
+  std::size_t count(const std::string& path) {
+    const auto response = at.get(path);
+    REQUIRE_EQ(response.status, 200);
+    return json_of(response).items().size();
+  }
+  // The response of a blocking query that was waiting when `change` ran.
+  net::HttpResponse after(const std::string& path, const std::function<void()>& change) {
+    const auto read = at.start(path + "&stale&index=" + header_of(at.get(path), "X-Consul-Index"));
+    REQUIRE(at.wait([&] { return at.waiting() == 1; }));
+    change();
+    at.publish();
+    REQUIRE(at.wait([&] { return read->done; }));
+    return *read->response;
+  }
+
+  ApiFixture at;
+  PeerRows rows{at.catalog};
+  model::Peering west;
+};
+
+std::string text_at(const net::HttpResponse& response, std::string_view key) {
+  const JsonValue json = json_of(response);
+  const JsonValue* value = (json.is_list() && !json.items().empty() ? json.items()[0] : json).find(key);
+  return std::string(value == nullptr ? "" : value->string().value_or(""));
+}
+
+TEST_CASE("imports are labeled with the alias and separate from local rows") {
+  Peered mesh;
+  EXPECT_EQ(text_at(mesh.at.get("/v1/catalog/service/shop?dc=WEST"), "Datacenter"), "west");
+  EXPECT_EQ(text_at(mesh.at.get("/v1/catalog/nodes?peer=acme"), "PeerName"), "acme");
+  for (const char* name : {"shop", "web?peer=west", "peer%2Fwest%2Fshop", "PEER%2Fwest%2Fshop"})
+    EXPECT_EQ(mesh.count(std::string("/v1/health/service/") + name), 0U);
+  EXPECT_EQ(mesh.at.get("/v1/catalog/datacenters").body, R"(["dc1","west","north"])");
+  EXPECT_EQ(mesh.count("/v1/imported-services"), 3U);
+}
+
+TEST_CASE("a request for another site never acts on the local cluster") {
+  Peered mesh;
+  mesh.at.open_like_dev();
+  EXPECT_EQ(mesh.at.put("/v1/kv/a?dc=acme").status, 403);
+  EXPECT_EQ(mesh.at.put("/v1/kv/a?peer=west").status, 400);
+  EXPECT_EQ(mesh.at.get("/v1/operator/keyring?dc=west").status, 400);
+  EXPECT_EQ(mesh.at.get("/v1/operator/keyring?dc=wset").status, 500);
+  EXPECT_EQ(mesh.at.get("/v1/catalog/nodes?dc=west&peer=acme").status, 400);
+  EXPECT_EQ(mesh.at.get("/v1/agent/self?dc=west").status, 200);
+  EXPECT((mesh.at.commands.empty() && mesh.at.keyring.empty()));
+  for (const Route& route : routes()) {
+    if (reach_of(route) == Reach::Import) EXPECT(route.scope == Scope::Shared);
+    for (const char* prefix : {"/v1/acl", "/v1/connect/ca", "/v1/operator", "/v1/snapshot", "/v1/peering"})
+      if (route.path.starts_with(prefix)) EXPECT(reach_of(route) == Reach::Local);
+  }
+}
+
+TEST_CASE("a rule for a name covers a sibling's service but not a partner's") {
+  Peered mesh;
+  mesh.at.set_default(model::IntentionAction::Deny);
+  mesh.at.put_token("named", R"(service "shop" { policy = "read" } node "far" { policy = "read" })");
+  mesh.at.put_token("workload", R"(service "api" { policy = "write" })");
+  EXPECT_EQ(mesh.count("/v1/health/service/shop?peer=west&token=named"), 1U);
+  EXPECT_EQ(mesh.count("/v1/health/service/shop?peer=acme&token=named"), 0U);
+  EXPECT_EQ(mesh.count("/v1/health/service/shop?peer=west&token=workload"), 0U);
+  EXPECT_EQ(mesh.count("/v1/health/service/shop?peer=acme&token=workload"), 1U);
+}
+
+TEST_CASE("a failing peer's import reports its age and rejects consistent reads") {
+  Peered mesh;
+  mesh.west.status.state = model::PeeringState::Failing;
+  mesh.west.status.stale_since = wall_now() - minutes(2);
+  mesh.rows.put(mesh.west);
+  mesh.at.publish();
+  const auto response = mesh.at.get("/v1/catalog/nodes?dc=west");
+  EXPECT_EQ(text_at(response, "Node"), "far");
+  EXPECT(std::stoll(header_of(response, "X-Consul-LastContact")) > 60'000);
+  EXPECT(mesh.at.get("/v1/catalog/nodes?dc=west&consistent").body.ends_with("FAILING"));
+}
+
+TEST_CASE("a blocking query follows an import until the peering is deleted") {
+  Peered mesh;
+  const std::string path = "/v1/catalog/service/shop?peer=west";
+  EXPECT_EQ(text_at(mesh.after(path, [&] { mesh.rows.import_shop("west", "10.9.0.2"); }), "Address"),
+            "10.9.0.2");
+  mesh.west.status.state = model::PeeringState::Deleting;
+  mesh.west.status.stale_since = wall_now();
+  EXPECT_EQ(mesh.after(path, [&] { mesh.rows.put(mesh.west); }).status, 500);
+  EXPECT_FALSE(text_at(mesh.at.get("/v1/peering/west"), "DeletedAt").empty());
+}
+
+TEST_CASE("a query fails over to the nearest reachable site, and back") {
+  Peered mesh;
+  mesh.rows.add_query({1, {"unknown", "acme"}, {}});
+  mesh.at.publish();
+  const std::string path = "/v1/query/any/execute?limit=1";
+  EXPECT_EQ(text_at(mesh.at.get(path), "Datacenter"), "west");
+  const auto site_after = [&](const std::function<void()>& change) {
+    return text_at(mesh.after(path, change), "Datacenter");
+  };
+  EXPECT_EQ(site_after([&] { mesh.rows.set_reachable({"north", "acme"}); }), "north");
+  EXPECT_EQ(site_after([&] { mesh.rows.set_reachable({"acme"}); }), "acme");
+  EXPECT_EQ(site_after([&] { mesh.at.put_service(kHostA, "shop", "shop"); }), "dc1");
+}
+
+TEST_CASE("a sameness group returns its first member with a healthy instance") {
+  Peered mesh;
+  mesh.rows.add_group("acme");
+  mesh.at.publish();
+  EXPECT_EQ(mesh.count("/v1/health/service/shop?sameness-group=all"), 1U);
+  EXPECT_EQ(mesh.count("/v1/health/service/web?sg=all"), 2U);
+  EXPECT_EQ(mesh.at.get("/v1/health/service/web?sg=unknown").status, 400);
+}
+
+TEST_CASE("a partial catalog waits for each site's topic before failing over") {
+  Peered mesh;
+  mesh.rows.add_query({0, {"west", "north"}, {}});
+  mesh.rows.load(model::Topic::node(kHostA));
+  mesh.at.publish();
+  const auto read = mesh.at.start("/v1/query/any/execute?stale");
+  REQUIRE(mesh.at.wait([&] { return mesh.at.waiting() == 1; }));
+  for (const char* key : {"shop", "peer/west/shop"}) {
+    EXPECT_EQ(mesh.at.waiting(), 1U);
+    mesh.rows.load(model::Topic::service(key));
+    mesh.at.publish();
+  }
+  REQUIRE(mesh.at.wait([&] { return read->done; }));
+  EXPECT_EQ(text_at(*read->response, "Datacenter"), "west");
+}
+
+}  // namespace mesh::agent::sites_test
