@@ -1,5 +1,6 @@
 #include "net/crypto/digest.h"
 
+#include <nettle/hmac.h>
 #include <nettle/sha2.h>
 
 #include "net/crypto/crypto.h"
@@ -18,6 +19,15 @@ Bytes Sha256Digest::finish() {
   Bytes out(kSha256Bytes, '\0');
   sha256_digest(context_.get(), out.size(), reinterpret_cast<std::uint8_t*>(out.data()));
   return out;
+}
+
+Bytes hmac_sha256(ByteView key, ByteView message) {
+  hmac_sha256_ctx state{};
+  hmac_sha256_set_key(&state, key.size(), reinterpret_cast<const std::uint8_t*>(key.data()));
+  hmac_sha256_update(&state, message.size(), reinterpret_cast<const std::uint8_t*>(message.data()));
+  Bytes mac(SHA256_DIGEST_SIZE, '\0');
+  hmac_sha256_digest(&state, mac.size(), reinterpret_cast<std::uint8_t*>(mac.data()));
+  return mac;
 }
 
 }  // namespace mesh::net

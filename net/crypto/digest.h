@@ -21,4 +21,7 @@ class Sha256Digest {
   std::unique_ptr<sha256_ctx> context_;
 };
 
+// RFC 2104.
+[[nodiscard]] Bytes hmac_sha256(ByteView key, ByteView message);
+
 }  // namespace mesh::net

@@ -210,7 +210,8 @@ void Http2Core::remove(const Http2StatePtr& state, Http2Error code) {
     if (options.idle_time_max != Duration::zero()) arm_timer();
   }
   Http2StreamObserver* to = std::exchange(state->observer, nullptr);
-  if (to == nullptr || (state->remote_ended && state->local_ended)) return;
+  if (to == nullptr) return;
+  if (state->remote_ended && state->local_ended) return to->on_both_ended();
   to->on_reset(code, state->failure ? *state->failure
                                     : error(Code::Unavailable, "the peer reset the stream: {}", http2_error_name(code)));
 }
@@ -493,6 +494,14 @@ void Http2Stream::consume(std::size_t bytes) {
   if (state_->core != nullptr) state_->core->consume(*state_, bytes);
 }
 
+void Http2Stream::grant(std::size_t bytes) {
+  Http2Core* core = state_->core;
+  if (bytes == 0 || core == nullptr || state_->last_frame) return;
+  nghttp2_submit_window_update(core->nghttp2, NGHTTP2_FLAG_NONE, state_->id, static_cast<std::int32_t>(bytes));
+  core->release_held(*state_, std::min(bytes, state_->held));
+  core->schedule_flush();
+}
+
 std::size_t Http2Stream::queued_bytes() const { return state_->queue.bytes(); }
 
 // ---- the session's handle ----
@@ -549,6 +558,7 @@ bool Http2Session::takes_extended_connect() const {
 
 void Http2Session::shut_down(MonoTime deadline) { core_->shut_down(deadline); }
 void Http2Session::close(Error why) { core_->close_later(std::move(why)); }
+MonoTime Http2Session::last_received() const { return core_->last_received; }
 std::size_t Http2Session::streams() const { return core_->states.size(); }
 std::size_t Http2Session::incomplete_header_bytes() const { return core_->heading == nullptr ? 0 : core_->heading->incoming_bytes; }
 std::size_t Http2Session::queued_bytes() const { return core_->queued_bytes; }

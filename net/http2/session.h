@@ -82,6 +82,8 @@ class Http2StreamObserver {
   virtual void on_data(ByteView data) = 0;
   // The peer's half is complete.
   virtual void on_end() = 0;
+  // Our half is complete too, and nothing of it is queued. No other call follows.
+  virtual void on_both_ended() {}
   // The queue has fallen to the low mark after send() had said false.
   virtual void on_writable() {}
   // The stream broke before both halves were complete: reset by the peer with this code, refused, or the connection is
@@ -118,6 +120,8 @@ class Http2Stream : public Recycled {
   void reset(Http2Error code);
   // So many bytes of on_data are dealt with: the peer may send as many more.
   void consume(std::size_t bytes);
+  // Instead of consume(), for a receiver that sizes its own window: sends exactly this much credit.
+  void grant(std::size_t bytes);
 
   [[nodiscard]] std::size_t queued_bytes() const;
 
@@ -202,6 +206,7 @@ class Http2Session {
   // Now: every stream is reset with this reason, then on_closed, both from the loop's next turn.
   void close(Error why);
 
+  [[nodiscard]] MonoTime last_received() const;
   [[nodiscard]] std::size_t streams() const;
   [[nodiscard]] std::size_t queued_bytes() const;  // output of all streams
   [[nodiscard]] std::size_t incomplete_header_bytes() const;

@@ -40,6 +40,8 @@ void clear_tcp_limits(int descriptor) {
   (void)setsockopt(descriptor, IPPROTO_TCP, TCP_USER_TIMEOUT, &none, sizeof none);
 }
 
+void limit_unsent(int descriptor, int bytes) { set_option(descriptor, TCP_NOTSENT_LOWAT, bytes); }
+
 void set_on_close(int descriptor, OnClose what) {
   const linger option{.l_onoff = what == OnClose::Reset ? 1 : 0, .l_linger = 0};
   (void)setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &option, sizeof option);

@@ -19,6 +19,8 @@ struct TcpLimits {
 void limit_tcp(int descriptor, const Endpoint& remote, const TcpLimits& limits);
 // Undoes the settings that a later limit_tcp() would not replace.
 void clear_tcp_limits(int descriptor);
+// Limits the bytes that wait in the kernel before being sent (TCP_NOTSENT_LOWAT). Bytes in flight do not count.
+void limit_unsent(int descriptor, int bytes);
 
 // How the peer learns that the last descriptor of a socket was closed, which the death of the process does too.
 enum class OnClose : std::uint8_t { End, Reset };

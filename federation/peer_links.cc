@@ -1,0 +1,220 @@
+#include "federation/peer_links.h"
+
+#include <algorithm>
+
+#include "base/telemetry/log.h"
+#include "net/loop/loop.h"
+
+namespace mesh::federation {
+namespace {
+
+constexpr std::string_view kServerAuthority = "server";
+
+bool has_free_stream(const net::Http2Session& session) {
+  return session.streams() < std::min<std::size_t>(session.streams_allowed(), kLinkStreamsMax);
+}
+
+}  // namespace
+
+// The choice is random, so that a peer's retry gets past a server that has lost its leader.
+GatewayDial::Target GatewayContext::servers(const model::Peering& peering, HeaderKind kind) const {
+  GatewayDial::Target target{.header = {.kind = kind, .id = peering.id}, .key = peering.tunnel_key};
+  if (options.on_control) target.addresses.push_back(local.to_string());
+  for (const bool failed : {false, true}) {
+    for (const model::MeshGateway* gateway : catalog.mesh_gateways()) {
+      const bool is_server = !gateway->dedicated || catalog.server_on(gateway->node_id) != nullptr;
+      if (is_server && gateway->failed == failed && !model::same_name(gateway->node_id, options.node_id))
+        target.addresses.push_back(gateway->address);
+    }
+    if (!failed) target.preferred = target.addresses.size();
+  }
+  return target;
+}
+
+PeerLinks::PeerLinks(const GatewayContext& context, const std::string& alias, Rng rng)
+    : context_(context), alias_(alias), metrics_(context.metrics, alias), schedule_(rng),
+      data_(context.loop, metrics_, context.options.peer_buffer_bytes_max),
+      control_(context.loop, metrics_, kPeerControlBufferBytesMax),
+      wait_until_(context.loop.now() + context.options.link_wait),
+      timer_(context.loop, [this] { maintain(); }) {
+  // A restart must not cause a failover, so the previous process's report stands until the wait ends.
+  const model::MeshGateway* own = context.catalog.mesh_gateway(context.options.node_id);
+  linked_ = own != nullptr && std::ranges::count(own->linked_peers, alias) != 0;
+}
+
+PeerLinks::~PeerLinks() {
+  for (const Gauge* gauge : {&metrics_.links, &metrics_.tunnels, &metrics_.buffered_bytes}) gauge->set(0);
+}
+
+void PeerLinks::update(const model::Peering& peering, const PeerTrustPtr& trust) {
+  const bool trust_changed = trust != credentials_.trust;
+  credentials_ = {context_.options.cluster_id, context_.identity, trust};
+  if (trust_changed) each_link(&Link::recheck_trust);
+  update_exports(peering);
+  if (retired_ || !context_.is_ready()) return;
+  schedule_.set_addresses(link_addresses(context_.catalog, peering, context_.options.node_id));
+  each_link([this](Link& link) {
+    if (link.is_dialed() && !schedule_.wants(link.slot())) link.drain();
+  });
+  timer_.start_after({});
+}
+
+// Only a policy change resets tunnels. Connections to a deregistered instance may finish, as within a site.
+void PeerLinks::update_exports(const model::Peering& peering) {
+  const model::Catalog& catalog = context_.catalog;
+  const model::ExportPolicy before = std::exchange(exports_, model::ExportPolicy::of(catalog, peering));
+  if (before == exports_) return;
+  data_.reset_to_nodes([&](const std::string& node_id) {
+    return !model::may_reach_node(catalog, exports_, node_id) && model::may_reach_node(catalog, before, node_id);
+  });
+}
+
+// Control tunnels never finish, and servers reopen them.
+void PeerLinks::retire() {
+  retired_ = true;
+  schedule_.set_addresses({});
+  waiting_.clear();
+  each_link([](Link& link) {
+    link.slot().data ? link.drain() : link.close(error(Code::Cancelled, "the gateway is restarting"));
+  });
+}
+
+// `visit` may destroy the link.
+void PeerLinks::each_link(const std::function<void(Link&)>& visit) {
+  for (auto next = links_.begin(); next != links_.end();) visit(*next++);
+}
+
+Link& PeerLinks::add_link() { return links_.emplace_back(static_cast<Link::Owner&>(*this), credentials_, metrics_); }
+
+// At the limit, closes the oldest draining link so that the next attempt succeeds.
+bool PeerLinks::make_room_for_link() {
+  if (links_.size() < kPeerLinksMax) return true;
+  metrics_.link_failures.add();
+  if (const auto oldest = std::ranges::find_if(links_, &Link::is_down); oldest != links_.end())
+    oldest->close(error(Code::Overloaded, "the peer has {} links", kPeerLinksMax));
+  return false;
+}
+
+void PeerLinks::accept_link(HeaderKind kind, std::unique_ptr<net::TlsStream> stream) {
+  if (make_room_for_link()) add_link().accept(kind, std::move(stream));
+}
+
+void PeerLinks::on_link_up(Link& link) {
+  schedule_.on_up(link.slot(), context_.loop.now());
+  if (link.is_outbound()) wait_until_ = context_.loop.now() + context_.options.link_wait;  // the others follow
+  timer_.start_after({});
+}
+
+void PeerLinks::on_link_down(Link& link) {
+  schedule_.on_down(link.slot(), context_.loop.now());
+  if (link.was_up() && link.is_outbound())
+    wait_until_ = std::max(wait_until_, link.session().last_received() + context_.options.link_wait);
+  timer_.start_after({});
+}
+
+// Failed dials are normal if the peer is behind NAT, so they matter only while there is no link at all.
+void PeerLinks::on_link_closed(Link& link, const Status& why) {
+  if (!why.ok() && !retired_ && (link.was_up() || !linked_)) {
+    metrics_.link_failures.add();
+    if (const MonoTime now = context_.loop.now(); now >= std::max(next_warning_, wait_until_)) {
+      LOG_WARN("a link to a peer failed", {"peer", alias_}, {"error", why.error()});
+      next_warning_ = now + minutes(1);
+    }
+  }
+  links_.remove_if([&](const Link& each) { return &each == &link; });
+}
+
+// A link that has missed a ping is avoided long before it is closed.
+Link* PeerLinks::best_link(bool data) {
+  const auto cost = [now = context_.loop.now()](const Link& link) {
+    const net::Http2Session& session = link.session();
+    return std::tuple(!has_free_stream(session), now - session.last_received() > kLinkSuspectAfter, session.streams());
+  };
+  Link* best = nullptr;
+  for (Link& link : links_) {
+    if (!link.is_up() || !link.is_outbound() || link.slot().data != data) continue;
+    if (best == nullptr || cost(link) < cost(*best)) best = &link;
+  }
+  return best;
+}
+
+bool PeerLinks::is_full(bool data) const {
+  if (!data) return control_.size() >= kPeerControlTunnelsMax;
+  const std::size_t share = context_.options.tunnels_max / context_.catalog.peering_rows().size();
+  return data_.size() + waiting_.size() >= std::min(share, kPeerTunnelsMax);
+}
+
+void PeerLinks::open_tunnel(std::unique_ptr<net::Stream> socket, std::string node_id) {
+  const bool data = !node_id.empty();
+  const Link* link = best_link(data);
+  if (link == nullptr && context_.loop.now() < wait_until_ && !is_full(true)) {
+    waiting_.push_back({std::move(socket), std::move(node_id)});
+    timer_.start_at(std::min(timer_.deadline(), wait_until_));
+  } else if (link == nullptr) {
+    metrics_.no_link.add();
+    socket->write_owned(encode_tunnel_status(TunnelStatus::NoLink));
+  } else if (is_full(data) || !has_free_stream(link->session())) {
+    metrics_.overloaded.add();
+    socket->write_owned(encode_tunnel_status(TunnelStatus::Overloaded));
+  } else {
+    socket->write_owned(encode_tunnel_status(TunnelStatus::Ok));
+    (data ? data_ : control_).open(std::move(socket), link->session(), data ? node_id : kServerAuthority);
+  }
+}
+
+void PeerLinks::on_tunnel(Link& link, std::unique_ptr<net::Http2Stream> stream, std::string_view authority) {
+  const model::Catalog& catalog = context_.catalog;
+  const bool data = link.slot().data;
+  if (is_full(data)) {
+    metrics_.overloaded.add();
+    return reject_tunnel(*stream, "503");
+  }
+  if (!data && authority == kServerAuthority)
+    return control_.accept_to_server(std::move(stream), context_.servers(*catalog.peering(alias_), HeaderKind::DeliverControl));
+  const model::Node* node = data ? catalog.node(authority) : nullptr;
+  if (node == nullptr || !model::may_reach_node(catalog, exports_, authority)) {
+    metrics_.denied.add();
+    return reject_tunnel(*stream, "403");
+  }
+  const auto ip = net::IpAddress::parse(node->address);
+  if (!ip.ok() || node->mesh_port == 0) {
+    metrics_.unreachable.add();
+    return reject_tunnel(*stream, "502");
+  }
+  data_.accept_to_node(std::move(stream), std::string(authority), {*ip, node->mesh_port});
+}
+
+void PeerLinks::maintain() {
+  const MonoTime now = context_.loop.now();
+  each_link([](Link& link) {  // a session that runs out of stream IDs shuts down without a callback
+    if (link.was_up() && !link.is_up() && !link.is_down()) link.drain();
+  });
+  for (const LinkSlot& slot : schedule_.take_due(now)) {
+    if (make_room_for_link())
+      add_link().dial(context_.loop, context_.pool, slot);
+    else
+      schedule_.on_down(slot, now);
+  }
+  for (Request& request : std::exchange(waiting_, {})) open_tunnel(std::move(request.socket), std::move(request.node_id));
+  if (now >= next_sweep_) {
+    data_.reset_broken();
+    control_.reset_broken();
+    next_sweep_ = now + milliseconds(500);
+  }
+  set_linked(best_link(true) != nullptr || (linked_ && now < wait_until_));
+  metrics_.links.set(static_cast<double>(std::ranges::count_if(links_, &Link::is_up)));
+  metrics_.tunnels.set(static_cast<double>(data_.size() + control_.size()));
+  metrics_.buffered_bytes.set(static_cast<double>(data_.buffered_bytes() + control_.buffered_bytes()));
+  timer_.start_at(std::min({schedule_.next_due(), next_sweep_, now < wait_until_ ? wait_until_ : kNever}));
+}
+
+void PeerLinks::set_linked(bool linked) {
+  if (std::exchange(linked_, linked) == linked || retired_) return;
+  if (linked)
+    LOG_INFO("the mesh gateway is linked to a peer", {"peer", alias_});
+  else
+    LOG_WARN("the mesh gateway has lost its last link to a peer", {"peer", alias_});
+  context_.on_links_changed();
+}
+
+}  // namespace mesh::federation

@@ -1,0 +1,52 @@
+// The data or control tunnels of one peer. A tunnel relays between a local socket and a stream of a link.
+#pragma once
+
+#include <functional>
+#include <list>
+#include <memory>
+
+#include "federation/gateway_dial.h"
+#include "federation/gateway_metrics.h"
+#include "federation/receive_window.h"
+#include "net/http2/session.h"
+
+namespace mesh::federation {
+
+inline constexpr Duration kTunnelConnectTimeout = seconds(5);
+
+class TunnelSet {
+ public:
+  // Above `buffer_bytes_max`, the tunnel that buffers most is reset.
+  TunnelSet(net::Loop& loop, const PeerLinkMetrics& metrics, std::size_t buffer_bytes_max);
+  ~TunnelSet();  // resets all tunnels
+
+  void open(std::unique_ptr<net::Stream> socket, net::Http2Session& link, std::string_view authority);
+  void accept_to_node(std::unique_ptr<net::Http2Stream> stream, std::string node_id, const net::Address& to);
+  void accept_to_server(std::unique_ptr<net::Http2Stream> stream, GatewayDial::Target servers);
+
+  // Resets the accepted tunnels whose node ID matches.
+  void reset_to_nodes(const std::function<bool(const std::string&)>& matches);
+  // Finds failures of sockets that are not being read.
+  void reset_broken();
+
+  [[nodiscard]] std::size_t size() const { return tunnels_.size(); }
+  [[nodiscard]] std::size_t buffered_bytes() const { return buffered_bytes_; }
+
+ private:
+  class Tunnel;
+  using Tunnels = std::list<std::unique_ptr<Tunnel>>;
+  Tunnel& add();
+  void enforce_buffer_limit();
+
+  net::Loop& loop_;
+  const PeerLinkMetrics& metrics_;
+  std::size_t buffer_bytes_max_;
+  std::size_t buffered_bytes_ = 0;
+  WindowBudget windows_;
+  Tunnels tunnels_;
+};
+
+// Responds to a CONNECT request with an error status.
+void reject_tunnel(net::Http2Stream& stream, std::string_view status);
+
+}  // namespace mesh::federation
