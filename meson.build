@@ -92,6 +92,7 @@ together = get_option('batch') > 1 ? ['unity=on', 'unity_size=@0@'.format(get_op
 subdir('base')
 subdir('model')
 subdir('net')
+subdir('federation')
 subdir('gossip')
 subdir('raft')
 subdir('storage')

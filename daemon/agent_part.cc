@@ -141,26 +141,29 @@ Status AgentPart::open_mesh() {
                                .on_servers = [this](const std::vector<std::string>& servers) { servers_told(servers); },
                                .handed = std::move(member.handed),
                                .dns = dns_,
-                               .on_dns_answers = [this](UniqueFd raw) { api_.answer_steered_through(std::move(raw)); }},
+                               .on_dns_answers = [this](UniqueFd raw) { api_.answer_steered_through(std::move(raw)); },
+                               .on_peer_connection = options_.on_peer_connection},
                               *channel_, *agent_->disk(), rng_.fork()));
   mesh_->set_container_listeners(containers_->listeners());
   mesh_->update(agent_->view());
   return {};
 }
 
-Status AgentPart::open_dev_proxy(net::HandshakePool& pool) {
+Status AgentPart::open_dev_proxy(net::HandshakePool& pool,
+                                 UniqueFunction<void(const proxy::Identities&)> on_identities) {
   const agent::NodeFiles files(options_.config.data_dir);
   MESH_TRY(node, files.read());
   auto opened = std::make_unique<MeshPart>(loop_, pool, metrics_);
   MESH_TRY_STATUS(opened->open({.config = options_.config,
                                 .files = files,
                                 .node = std::move(node),
-                                .on_identities = [](const proxy::Identities&) {},
+                                .on_identities = std::move(on_identities),
                                 .on_servers = {},
                                 .handed = {},
                                 .dns = {},
                                 .on_dns_answers = {},
-                                .dev = true},
+                                .dev = true,
+                                .on_peer_connection = options_.on_peer_connection},
                                *channel_, *agent_->disk(), rng_.fork()));
   mesh_ = std::move(opened);
   mesh_->update(agent_->view());

@@ -51,6 +51,7 @@ class AgentPart {
     std::optional<Membership> membership = {};
     UniqueFunction<agent::ReloadResult()> reload = {};  // reads the configuration again; on the agent loop; may be empty
     ConfigReader read_config = {};  // for the doctor, on its thread; may be empty
+    federation::InboundControlHandler on_peer_connection{};  // set only on a server
   };
   // A channel to the servers, for one loop. Called from open(), once for each loop that needs one.
   using Connect = UniqueFunction<std::unique_ptr<net::RpcChannel>(net::Loop&)>;
@@ -68,7 +69,7 @@ class AgentPart {
   Status start();
   // Opens the data plane of `meshd dev`. After an error the agent continues without one. REQUIRES start(), a data
   // directory and no membership.
-  Status open_dev_proxy(net::HandshakePool& pool);
+  Status open_dev_proxy(net::HandshakePool& pool, UniqueFunction<void(const proxy::Identities&)> on_identities);
   // What local applications still need before they can use mesh names; empty if nothing. REQUIRES start().
   [[nodiscard]] std::string_view pending_startup() const;
   // Calls `done` on the agent loop once the API loop has processed everything sent to it so far.

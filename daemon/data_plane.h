@@ -7,6 +7,7 @@
 
 #include "agent/callers/caller_proof.h"
 #include "agent/proxy/proxy.h"
+#include "daemon/gateway_thread.h"
 #include "daemon/process/loop_thread.h"
 
 namespace mesh::daemon {
@@ -22,6 +23,7 @@ struct DataPlane {
   std::unique_ptr<KernelCallerProof> proof;
   std::list<LoopThread> workers;
   std::unique_ptr<proxy::Proxy> proxy;
+  std::unique_ptr<GatewayThread> gateway;  // null unless this host is a mesh gateway
 };
 
 }  // namespace mesh::daemon

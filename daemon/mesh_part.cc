@@ -102,6 +102,8 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
   traffic_ = std::make_unique<agent::TrafficReports>(loop_, servers, metrics_);
   if (allows_remote_diagnostics(options.config)) traffic_->start();
   rates_ = std::make_unique<agent::RateReports>(loop_, servers, proxy_->cluster_rates(), metrics_);
+  federation_ = std::make_unique<FederationPart>(loop_, servers, metrics_, options.config,
+                                                 std::move(options.on_peer_connection), rng.fork());
   const bool server = options.node.record.kind == model::JoinKind::Server;
   keeper_ = std::make_unique<agent::CertificateKeeper>(
       loop_, servers, disk, metrics_, std::move(rng),
@@ -110,12 +112,14 @@ Status MeshPart::open(Options options, net::RpcChannel& servers, net::BlockingWo
                                         .on_change =
                                             [this](const agent::IdentitiesPtr& identities) {
                                               on_identities_(*identities);
+                                              federation_->set_identity(identities->node);
                                               publish();
                                             },
                                         .on_servers = std::move(options.on_servers),
                                         .own_server = server,
                                         .grace = options.config.tls_grace});
   on_identities_(*keeper_->identities());
+  federation_->set_identity(keeper_->identities()->node);
   for (LoopThread& worker : workers_) worker.start();
   return {};
 }
@@ -166,6 +170,7 @@ void MeshPart::update(const agent::AgentViewPtr& view) {
   const auto topics = [](const agent::AgentViewPtr& of) { return of->catalog.table_hash(model::kTableTopics); };
   if (view_ != nullptr && topics(view) != topics(view_)) schedule_.expedite();
   newest_view_ = view;
+  if (federation_ != nullptr) federation_->update(view);
   update_when_due();
 }
 
@@ -275,6 +280,7 @@ std::unique_ptr<DataPlane> MeshPart::release_data_plane() {
   released->proof = std::move(proof_);
   released->workers.swap(workers_);
   released->proxy = std::move(proxy_);
+  released->gateway = federation_->release();
   return released;
 }
 
@@ -291,6 +297,7 @@ void MeshPart::stop() {
   rates_.reset();
   steer_.reset();
   keeper_.reset();
+  federation_.reset();
   traces_.reset();
   token_keys_.reset();
   tls_files_.reset();

@@ -35,6 +35,7 @@
 #include "daemon/process/burst_memory.h"
 #include "agent/callers/caller_proof.h"
 #include "daemon/data_plane.h"
+#include "daemon/federation_part.h"
 #include "daemon/steer/client/egress_log.h"
 #include "daemon/process/loop_thread.h"
 #include "agent/capture/registered_writer.h"
@@ -49,7 +50,7 @@ namespace mesh::daemon {
 class MeshPart {
  public:
   struct Options {
-    const model::Config& config;  // with bind filled in
+    const model::Config& config;  // with bind filled in; outlives this object
     agent::NodeFiles files;
     agent::NodeIdentity node;
     // On the agent loop, for each change of the node's certificate or the trusted roots, and once from open().
@@ -61,6 +62,7 @@ class MeshPart {
     // `meshd dev`: no steering, and listeners only on loopback. One user typically runs every service, so the
     // upstream listener identifies the caller unless its service has a `process` rule.
     bool dev = false;
+    federation::InboundControlHandler on_peer_connection{};  // set only on a server
   };
 
   MeshPart(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics);
@@ -134,6 +136,7 @@ class MeshPart {
   mutable MonoTime next_whoami_walk_{};
   std::list<LoopThread> workers_;
   std::unique_ptr<proxy::Proxy> proxy_;
+  std::unique_ptr<FederationPart> federation_;
   std::unique_ptr<agent::CanaryReports> canaries_;
   std::unique_ptr<agent::FlowHistory> flows_;
   std::unique_ptr<agent::TrafficReports> traffic_;

@@ -24,6 +24,7 @@ daemon_lib = static_library('daemon', 'agent_part.cc', 'commands/agent_verbs.cc'
   'host_config.cc', 'commands/join.cc', 'process/line_log.cc', 'mesh_part.cc', 'node_process.cc', 'process/notify.cc', 'process/parcel.cc', 'process/process.cc', 'process/process_metrics.cc',
   'container_part.cc', 'https_files.cc', 'startup.cc',
   'address_watch.cc', 'clone_guard.cc', 'commands/identity_verbs.cc', 'readiness.cc', 'process/reexec.cc', 'commands/run_agent.cc', 'server_discovery.cc',
+  'federation_part.cc', 'gateway_thread.cc',
   replace_sources,
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h', dependencies: daemon_deps)
 daemon = declare_dependency(link_with: [daemon_lib, commit_lib], dependencies: daemon_deps)

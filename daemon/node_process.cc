@@ -191,6 +191,7 @@ Status NodeProcess::open(AgentPart::Connect connect, Hooks hooks) {
                                                    [this](const Error& why) { process_.fail(why); }, std::move(hooks.describe_link),
                                                    std::move(handed_), &*clones_, [this] { return address_->lost_address(); }});
   options.agent.shared_catalog = std::move(hooks.shared_catalog);
+  options.on_peer_connection = std::move(hooks.on_peer_connection);
   options.read_config = read_config_;
   options.reload = [this] { return reload(); };
   return agent_.open(std::move(options), std::move(connect), rng_.fork());

@@ -42,6 +42,7 @@ class NodeProcess {
     UniqueFunction<void(const gossip::MemberEvent&)> on_member_event = {};
     UniqueFunction<std::string()> describe_link;
     std::shared_ptr<const Monitor<model::Catalog>> shared_catalog{};
+    federation::InboundControlHandler on_peer_connection{};
   };
   // REQUIRES prepare().
   Status open(AgentPart::Connect connect, Hooks hooks);

@@ -62,6 +62,12 @@ void ServerPart::set_identities(const proxy::Identities& identities) {
   });
 }
 
+federation::InboundControlHandler ServerPart::peer_handler() {
+  return [this, raft = loop().ref()](federation::InboundControl accepted) {
+    (void)raft.post([this, connection = std::move(accepted)]() mutable { server_->accept_peer(std::move(connection)); });
+  };
+}
+
 void ServerPart::gossip_started() {
   loop().post([this] { server_->gossip_started(); });
 }

@@ -12,6 +12,7 @@
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "daemon/process/loop_thread.h"
+#include "federation/inbound_control.h"
 #include "model/config/config.h"
 #include "net/rpc/rpc.h"
 #include "net/rpc/rpc_local.h"
@@ -48,6 +49,8 @@ class ServerPart {
   [[nodiscard]] server::Server& server() { return *server_; }
   // A channel for callers of this process on client_loop.
   [[nodiscard]] std::unique_ptr<net::RpcChannel> connect(net::Loop& client_loop) const;
+  // Takes connections from peer clusters, on any thread.
+  [[nodiscard]] federation::InboundControlHandler peer_handler();
   // For the agent of this process, which holds no copy of its own.
   [[nodiscard]] std::shared_ptr<const Monitor<model::Catalog>> shared_catalog() const { return catalog_; }
 

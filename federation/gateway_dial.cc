@@ -78,7 +78,7 @@ GatewayDial::GatewayDial(net::Loop& loop, Target target, MonoTime deadline, OnDo
   const std::span preferred = std::span(target_.addresses).first(target_.preferred);
   if (preferred.size() > 1) {
     const auto random = static_cast<std::uint8_t>(net::random_bytes(1).front());
-    std::ranges::rotate(preferred, preferred.begin() + random % std::ssize(preferred));
+    std::rotate(preferred.begin(), preferred.begin() + random % std::ssize(preferred), preferred.end());
   }
   if (target_.addresses.empty())
     timer_.start_after({});

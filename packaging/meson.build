@@ -29,7 +29,8 @@ install_data('monitoring/README.md', 'monitoring/meshd.dashboard.json', 'monitor
 foreach folder : ['ansible', 'cloud-init']
   install_subdir(folder, install_dir: get_option('prefix') / get_option('datadir') / 'meshd')
 endforeach
-install_data('firewall/meshd.xml', 'firewall/meshd-server.xml', install_dir: get_option('prefix') / 'lib/firewalld/services')
+install_data('firewall/meshd.xml', 'firewall/meshd-server.xml', 'firewall/meshd-gateway.xml',
+  install_dir: get_option('prefix') / 'lib/firewalld/services')
 # Side by side, as in the source tree, so that their relative links resolve.
 foreach folder : ['docs', 'examples']
   install_subdir(meson.project_source_root() / folder, exclude_directories: ['__pycache__'],

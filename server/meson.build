@@ -29,5 +29,5 @@ server_lib = static_library('server',
   'traffic/fair_traffic_table.cc', 'traffic/overview_service.cc', 'rpc/relay_service.cc',
   'rpc/api_read_service.cc', 'rpc/lookup_index.cc', 'rpc/lookup_service.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h',
-  dependencies: [base, model, net, gossip_driver, raft, storage, rate_shares])
-server = declare_dependency(link_with: server_lib, include_directories: root, dependencies: [base, model, net, gossip_driver, raft, storage, rate_shares])
+  dependencies: [base, model, net, federation, gossip_driver, raft, storage, rate_shares])
+server = declare_dependency(link_with: server_lib, include_directories: root, dependencies: [base, model, net, federation, gossip_driver, raft, storage, rate_shares])

@@ -68,6 +68,7 @@ void CatalogLink::replica_changed() {
   for (const model::TableId table : {model::kTableNames, model::kTableServers, model::kTableConfig, model::kTableExtendedConfig,
                                      model::kTableQueries, model::kTableNodeNames, model::kTablePeerings, model::kTableImportedNames})
     hash += replica_.catalog().table_hash(table);
+  if (replica_.catalog().mesh_gateway(local_.node().id) != nullptr) ++hash;
   if (std::exchange(common_hash_, hash) != hash) replica_.topics_changed();
   send(sync_.on_replica(parts_.loop.now(), replica_.catalog()));
   on_change_();

@@ -89,6 +89,7 @@ class RequiredServices {
 std::optional<model::TopicSet> required_topics(const model::Catalog& catalog, const LocalState& local,
                                                model::TopicSet used, ChainCache& chains) {
   if (runs_external_checks(local.node())) return std::nullopt;
+  if (catalog.mesh_gateway(local.node().id) != nullptr) return std::nullopt;  // peers may name any node
   chains.update(catalog);
   RequiredServices services(catalog, chains);
   for (const model::Topic& topic : used)

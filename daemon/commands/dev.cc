@@ -47,6 +47,7 @@ model::Config isolated_config(model::Config config, std::string data_dir) {
   config.run_dir.clear();  // no agent.sock
   config.bind = config.advertise = std::string(kAddress);
   config.ports.mesh = 0;
+  if (config.ports.gateway == model::kMeshGatewayPort) config.ports.gateway = 0;
   config.proxy_threads = 1;  // see ServiceBind::exclusive
   return config;
 }
@@ -77,6 +78,7 @@ class Dev {
     AgentPart::Options options{config_, agent_options(config_, cluster)};
     options.config.node = options.agent.node.name;
     options.agent.shared_catalog = server_.shared_catalog();
+    options.on_peer_connection = server_.peer_handler();
     return agent_.open(std::move(options), [this](net::Loop& loop) { return server_.connect(loop); }, rng_.fork());
   }
 
@@ -85,8 +87,9 @@ class Dev {
     server_.gossip_started();  // with nobody
     Status status = agent_.start();
     if (status.ok()) {
+      const auto on_identities = [this](const proxy::Identities& next) { server_.set_identities(next); };
       // Some sandboxes lack the socket diagnostics that the proxy needs. The API and DNS are still useful there.
-      if (const Status opened = agent_.open_dev_proxy(pool_); !opened.ok())
+      if (const Status opened = agent_.open_dev_proxy(pool_, on_identities); !opened.ok())
         LOG_ERROR("cannot start the proxy; serving only the HTTP API and DNS", {"error", opened.error()});
       status = process_.run();
     }

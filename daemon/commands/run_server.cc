@@ -44,7 +44,8 @@ Status serve_as_server(const ConfigReader& read_config, Reexec& reexec) {
                              .on_servers = {},
                              .on_member_event = [&server](const gossip::MemberEvent& event) { server.on_member(event); },
                              .describe_link = [] { return "the server is in this process"; },
-                             .shared_catalog = server.shared_catalog()}));
+                             .shared_catalog = server.shared_catalog(),
+                             .on_peer_connection = server.peer_handler()}));
   server.server().add_service<server::ApiReadService>(node.api().serve_reads(server.loop()));
   server.gossip_started();
   server.server().set_on_stream_end([&node](const std::string& node_id) {

@@ -30,6 +30,7 @@ class DrainPolicy {
   void release_containers();
   // The next few services that this proxy uses, which the main process must load.
   [[nodiscard]] std::vector<std::string> take_used_services();
+  [[nodiscard]] const model::Catalog& catalog() const { return catalog_; }
   void flush_traces(MonoTime deadline, UniqueFunction<void()> done) {
     traces_.finish(deadline, std::move(done));
   }

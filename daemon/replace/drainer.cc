@@ -19,6 +19,7 @@ Drainer::Drainer(net::Loop& loop, Options options)
   poll_timer_.start_after({});
   silence_timer_.start_after(kPolicySilenceMax);
   drain_timer_.start_after(options_.timeout);
+  if (options_.gateway != nullptr) options_.gateway->retire();
   options_.proxy.retire(
       loop.ref(), [this](std::vector<proxy::HandedConnection> connections) { queue(std::move(connections)); },
       [this] {
@@ -28,7 +29,9 @@ Drainer::Drainer(net::Loop& loop, Options options)
 }
 
 void Drainer::stop(std::string_view reason) {
-  if (drained_ || std::exchange(stopping_, true)) return;
+  if (std::exchange(stopping_, true)) return;
+  if (has_tunnels()) LOG_WARN("closing the tunnels that are still draining", {"why", reason});
+  if (drained_) return;
   LOG_WARN("closing the connections that are still draining", {"why", reason},
            {"connections", options_.proxy.open_connections()});
   options_.proxy.retire_by(loop_.now() + seconds(1));
@@ -83,6 +86,7 @@ Status Drainer::on_policy(const RestartPacket& packet) {
   if (packet.message.policy_version != policy_version_) {
     MESH_TRY(update, decode_memory_file<PolicyUpdate>(packet.attachment.get()));
     MESH_TRY_STATUS(options_.policy.apply(update));
+    if (options_.gateway != nullptr) options_.gateway->update(options_.policy.catalog());
     policy_version_ = packet.message.policy_version;
   }
   poll_pending_ = false;
@@ -106,6 +110,7 @@ void Drainer::flush() {
   while (main_ != nullptr && !parcels_.empty() && main_->send(message, parcels_.front().get()).ok())
     parcels_.pop_front();
   if (!drained_ || !parcels_.empty() || options_.on_registered || !options_.on_done) return;
+  if (has_tunnels() && !stopping_) return;
   LOG_INFO("the replaced process has finished draining", {"took", loop_.now() - started_});
   main_.reset();
   options_.policy.flush_traces(loop_.now() + seconds(1), std::exchange(options_.on_done, nullptr));

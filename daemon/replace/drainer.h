@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "agent/proxy/handed_connection.h"
+#include "daemon/gateway_thread.h"
 #include "daemon/replace/drain_policy.h"
 #include "daemon/replace/protocol.h"
 #include "net/loop/timer.h"
@@ -23,6 +24,7 @@ class Drainer {
  public:
   struct Options {
     proxy::Proxy& proxy;
+    GatewayThread* gateway;  // may be null; its tunnels cannot be moved, so they finish here
     DrainPolicy& policy;
     std::string socket_path;
     Duration timeout;
@@ -43,6 +45,7 @@ class Drainer {
   [[nodiscard]] Status on_policy(const RestartPacket& packet);
   void queue(std::vector<proxy::HandedConnection> connections);
   void flush();
+  [[nodiscard]] bool has_tunnels() const { return options_.gateway != nullptr && !options_.gateway->is_drained(); }
   void fail_closed(const Error& reason);
 
   net::Loop& loop_;

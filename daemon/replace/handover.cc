@@ -153,6 +153,7 @@ void Handover::commit(const model::RestartMessage& serving) {
   malloc_trim(0);  // return the memory of the agent and the server
   drainer_ = std::make_unique<Drainer>(
       loop_, Drainer::Options{.proxy = *remains_.data_plane->proxy,
+                              .gateway = remains_.data_plane->gateway.get(),
                               .policy = *policy_,
                               .socket_path = main_socket_path(info_.run_dir),
                               .timeout = serving.drain_timeout,

@@ -17,6 +17,8 @@
 #include "model/config/join_source.h"
 #include "model/names.h"
 #include "model/routing/header_changes.h"
+#include "model/peering/commands.h"
+#include "model/peering/site_validation.h"
 
 namespace mesh::model {
 
@@ -58,6 +60,7 @@ constexpr Setting kSettings[] = {
     {"rpc-port", "ports.rpc", "PORT", "Server RPC port"},
     {"gossip-port", "ports.gossip", "PORT", "Gossip port"},
     {"mesh-port", "ports.mesh", "PORT", "Port for inbound mesh traffic"},
+    {"gateway-port", "ports.gateway", "PORT", "Mesh gateway port, open only while the cluster has a peering"},
     {"log-level", "log.level", "LEVEL", "debug, info, warn or error"},
     {"log-format", "log.format", "FORMAT", "text or json"},
 };
@@ -146,6 +149,7 @@ class Checker {
     node_parts(file);
     if (file.limits) limits(*file.limits);
     restart(file.restart);
+    peering(file.peering);
     if (file.snapshots) snapshots(*file.snapshots);
     if (file.tls) tls(*file.tls);
     if (file.autopilot) autopilot(*file.autopilot);
@@ -210,6 +214,7 @@ class Checker {
     port("rpc", ports.rpc);
     port("gossip", ports.gossip);
     port("mesh", ports.mesh);
+    port("gateway", ports.gateway);
   }
 
   void limits(const ConfigLimits& limits) {
@@ -223,6 +228,16 @@ class Checker {
       find(at("limits", "proxy_threads"), fmt::format("limits.proxy_threads: {} is more than {}", *limits.proxy_threads, kProxyThreadsMax), "0: one for each core");
     if (limits.busy_poll_us && *limits.busy_poll_us > kBusyPollUsMax)
       find(at("limits", "busy_poll_us"), fmt::format("limits.busy_poll_us: {} is more than {}", *limits.busy_poll_us, kBusyPollUsMax), "try 50, or 0 to disable busy polling");
+  }
+
+  void peering(const ConfigPeering& wanted) {
+    if (wanted.advertise.size() > kMeshGatewayAddressesMax)
+      find(at("peering", "advertise"), fmt::format("peering.advertise: {} addresses are too many", wanted.advertise.size()),
+           fmt::format("list at most {}", kMeshGatewayAddressesMax));
+    for (const std::string& entry : wanted.advertise)
+      if (!is_peer_address(entry))
+        find(at("peering", "advertise"), fmt::format("peering.advertise: \"{}\" is not a valid HOST:PORT", entry),
+             "write it as gateway.example.com:8304");
   }
 
   void restart(const ConfigRestart& wanted) {
@@ -519,6 +534,9 @@ Config effective_config(const ConfigFile& file) {
   take(config.ports.rpc, ports.rpc);
   take(config.ports.gossip, ports.gossip);
   take(config.ports.mesh, ports.mesh);
+  take(config.ports.gateway, ports.gateway);
+  take(config.peering_gateway, file.peering.gateway);
+  config.peering_advertise = file.peering.advertise;
   if (file.server) take(config.lease_reads, file.server->lease_reads);
   if (file.tls) take(config.tls_nettle, file.tls->nettle);
   if (file.tls) take(config.tls_grace, file.tls->grace);

@@ -37,7 +37,8 @@ inline constexpr FieldFlags kReloadable = 128;
   F(3, std::optional<std::int32_t>, dns, "DNS", "DNS over UDP and TCP; default 8600")                      \
   F(4, std::optional<std::int32_t>, rpc, "RPC", "server RPC; default 8300")                                \
   F(5, std::optional<std::int32_t>, gossip, "Gossip", "gossip; default 8301")                              \
-  F(6, std::optional<std::int32_t>, mesh, "Mesh", "inbound mesh traffic; default 8303")
+  F(6, std::optional<std::int32_t>, mesh, "Mesh", "inbound mesh traffic; default 8303")                    \
+  F(7, std::optional<std::int32_t>, gateway, "Gateway", "mesh gateway; default 8304")
 struct ConfigPorts {
   MESH_MESSAGE(ConfigPorts, MESH_CONFIG_PORTS_FIELDS)
 };
@@ -180,6 +181,13 @@ struct ConfigHttp {
   MESH_MESSAGE(ConfigHttp, MESH_CONFIG_HTTP_FIELDS)
 };
 
+#define MESH_CONFIG_PEERING_FIELDS(F)                                                       \
+  F(1, std::optional<bool>, gateway, "Gateway", "be a dedicated mesh gateway; default false") \
+  F(2, ListOf<std::string>, advertise, "Advertise", "HOST:PORT at which peers reach this gateway")
+struct ConfigPeering {
+  MESH_MESSAGE(ConfigPeering, MESH_CONFIG_PEERING_FIELDS)
+};
+
 // Secrets; empty: none.
 #define MESH_CONFIG_TOKENS_FIELDS(F)                                                                  \
   F(1, std::string, for_anybody, "Default", "of callers without one, instead of the anonymous token") \
@@ -225,7 +233,8 @@ struct AgentTokens {
   F(110, ConfigCheckTls, check_tls, "CheckTLS", "TLS files for health checks", kReloadable) \
   F(120, std::optional<bool>, conf_dir_all_formats, "ConfDirAllFormats", "also load *.yml, *.json and *.hcl", kReloadable) \
   F(135, ConfigUi, ui, "UI", "the web UI") \
-  F(140, ListOf<std::string>, container_engines, "ContainerEngines", "API sockets of Docker or Podman", kReloadable)
+  F(140, ListOf<std::string>, container_engines, "ContainerEngines", "API sockets of Docker or Podman", kReloadable) \
+  F(150, ConfigPeering, peering, "Peering", "this host's mesh gateway")
 struct ConfigFile {
   MESH_MESSAGE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
 };
@@ -262,6 +271,7 @@ struct Config {
     std::int32_t rpc = 8300;
     std::int32_t gossip = 8301;
     std::int32_t mesh = 8303;
+    std::int32_t gateway = 8304;
     friend bool operator==(const Ports&, const Ports&) = default;
   };
   std::shared_ptr<const ConfigFile> written{};  // the merged sources, without defaults
@@ -307,6 +317,8 @@ struct Config {
   bool io_uring = true;
   Duration restart_drain_timeout = minutes(15);
   std::uint32_t restart_max_draining = 32;
+  bool peering_gateway = false;
+  std::vector<std::string> peering_advertise{};
   std::string log_level = "info";
   std::string log_format = "text";
   double log_requests = 0;

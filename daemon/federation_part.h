@@ -1,0 +1,48 @@
+// Runs this host's mesh gateway while the cluster has a peering, and maintains its catalog row. Agent loop.
+#pragma once
+
+#include "agent/rpc/server_client.h"
+#include "agent/view.h"
+#include "daemon/gateway_thread.h"
+#include "model/config/config.h"
+#include "net/loop/timer.h"
+
+namespace mesh::daemon {
+
+class FederationPart {
+ public:
+  // `on_control` is set only on a server.
+  FederationPart(net::Loop& loop, net::RpcChannel& servers, MetricRegistry& metrics, const model::Config& config,
+                 federation::InboundControlHandler on_control, Rng rng);
+
+  void update(const agent::AgentViewPtr& view);
+  void set_identity(std::shared_ptr<const net::TlsIdentity> identity);
+  // Null if no gateway runs. REQUIRES that the agent loop never runs again.
+  [[nodiscard]] std::unique_ptr<GatewayThread> release();
+
+ private:
+  void reconcile();
+  [[nodiscard]] Status start_gateway();
+  void publish_row();
+
+  net::Loop& loop_;
+  MetricRegistry& metrics_;
+  const model::Config& config_;
+  federation::InboundControlHandler on_control_;
+  Rng rng_;
+  agent::ServerClient servers_;
+  agent::AgentViewPtr view_;  // null while the cluster has no peering
+  std::shared_ptr<const net::TlsIdentity> identity_;
+  std::unique_ptr<GatewayThread> gateway_;
+  std::string address_;
+  std::optional<std::vector<std::string>> linked_;  // no value before the gateway's first report
+  std::shared_ptr<bool> running_;                   // reports of a stopped gateway find this expired
+  bool writing_ = false;
+  net::Timer start_retry_{loop_, [this] { reconcile(); }};
+  net::Timer write_pause_{loop_, [this] {
+                            writing_ = false;
+                            publish_row();
+                          }};
+};
+
+}  // namespace mesh::daemon

@@ -1,0 +1,35 @@
+#include "daemon/gateway_thread.h"
+
+#include "model/catalog/catalog.h"
+
+namespace mesh::daemon {
+
+GatewayThread::GatewayThread(MetricRegistry& metrics, federation::MeshGatewayOptions options)
+    : gateway_(thread_.loop(), pool_, metrics, guard_server(std::move(options))) {}
+
+federation::MeshGatewayOptions GatewayThread::guard_server(federation::MeshGatewayOptions options) {
+  if (!options.on_control) return options;
+  options.on_control = [this, handler = options.on_control](federation::InboundControl connection) {
+    if (has_server_) handler(std::move(connection));
+  };
+  return options;
+}
+
+// An inherited listener may have connections waiting, so the catalog comes before the first loop iteration.
+Result<net::Endpoint> GatewayThread::start(const net::Endpoint& where, const model::Catalog& catalog,
+                                           std::shared_ptr<const net::TlsIdentity> identity) {
+  MESH_TRY(local, gateway_.listen(where));
+  gateway_.update(catalog, std::move(identity));
+  thread_.start();
+  return local;
+}
+
+void GatewayThread::update(const model::Catalog& catalog, std::shared_ptr<const net::TlsIdentity> identity) {
+  thread_.loop().post([this, catalog, node = std::move(identity)] { gateway_.update(catalog, node); });
+}
+
+void GatewayThread::retire() {
+  thread_.loop().post([this] { gateway_.retire([this] { drained_ = true; }); });
+}
+
+}  // namespace mesh::daemon
