@@ -12,15 +12,22 @@ constexpr Duration kGatewayRetry = seconds(5);
 constexpr Duration kGatewayWritePause = milliseconds(250);
 
 bool same_gateway_report(const model::MeshGateway& a, const model::MeshGateway& b) {
-  return a.address == b.address && a.external_addresses == b.external_addresses && a.dedicated == b.dedicated &&
-         std::is_permutation(a.linked_peers.begin(), a.linked_peers.end(), b.linked_peers.begin(), b.linked_peers.end());
+  return a.address == b.address && a.external_addresses == b.external_addresses &&
+         a.dedicated == b.dedicated &&
+         std::is_permutation(a.linked_peers.begin(), a.linked_peers.end(), b.linked_peers.begin(),
+                             b.linked_peers.end());
 }
 
 }  // namespace
 
 FederationPart::FederationPart(net::Loop& loop, net::RpcChannel& servers, MetricRegistry& metrics,
-                               const model::Config& config, federation::InboundControlHandler on_control, Rng rng)
-    : loop_(loop), metrics_(metrics), config_(config), on_control_(std::move(on_control)), rng_(rng),
+                               const model::Config& config, federation::InboundControlHandler on_control,
+                               Rng rng)
+    : loop_(loop),
+      metrics_(metrics),
+      config_(config),
+      on_control_(std::move(on_control)),
+      rng_(rng),
       servers_(loop, servers, rng_.fork()) {}
 
 void FederationPart::update(const agent::AgentViewPtr& view) {
@@ -41,7 +48,8 @@ std::unique_ptr<GatewayThread> FederationPart::release() {
 }
 
 void FederationPart::reconcile() {
-  const bool is_gateway = (on_control_ || config_.peering_gateway) && config_.ports.gateway != model::kPortOff;
+  const bool is_gateway =
+      (on_control_ || config_.peering_gateway) && config_.ports.gateway != model::kPortOff;
   if (view_ == nullptr || !is_gateway) {
     gateway_.reset();
     running_.reset();
@@ -50,7 +58,8 @@ void FederationPart::reconcile() {
     gateway_->update(view_->catalog, identity_);
   } else if (start_retry_.deadline() == kNever) {
     if (const Status started = start_gateway(); !started.ok()) {
-      LOG_ERROR("cannot start the mesh gateway; free its port or change ports.gateway", {"error", started.error()});
+      LOG_ERROR("cannot start the mesh gateway; free its port or change ports.gateway",
+                {"error", started.error()});
       start_retry_.start_after(kGatewayRetry);
     }
   }
@@ -66,7 +75,8 @@ Status FederationPart::start_gateway() {
                                          .seed = rng_.next(),
                                          .tunnels_max = allow_descriptors() / 4,
                                          .on_control = on_control_};
-  options.on_linked = [this, back = loop_.ref(), running = std::weak_ptr(running_)](std::vector<std::string> peers) {
+  options.on_linked = [this, back = loop_.ref(),
+                       running = std::weak_ptr(running_)](std::vector<std::string> peers) {
     (void)back.post([this, running, linked = std::move(peers)] {
       if (running.expired()) return;
       linked_ = linked;
@@ -74,7 +84,8 @@ Status FederationPart::start_gateway() {
     });
   };
   auto gateway = std::make_unique<GatewayThread>(metrics_, std::move(options));
-  MESH_TRY(local, gateway->start({bind, static_cast<std::uint16_t>(config_.ports.gateway)}, view_->catalog, identity_));
+  MESH_TRY(local, gateway->start({bind, static_cast<std::uint16_t>(config_.ports.gateway)}, view_->catalog,
+                                 identity_));
   gateway_ = std::move(gateway);
   address_ = net::Address{advertise, local.address().port}.to_string();
   LOG_INFO("the mesh gateway is listening", {"address", local.to_string()});
@@ -100,7 +111,8 @@ void FederationPart::publish_row() {
   servers_.apply(model::make_command(std::move(put)), loop_.now() + kGatewayRetry,
                  [this](const Result<model::CommandResult>& result) {
                    if (!result.ok()) LOG_WARN("cannot register this mesh gateway", {"error", result.error()});
-                   const bool rejected = !result.ok() && result.error().code != Code::Timeout && result.error().code != Code::Unavailable;
+                   const bool rejected = !result.ok() && result.error().code != Code::Timeout &&
+                                         result.error().code != Code::Unavailable;
                    write_pause_.start_after(rejected ? kGatewayRetry : kGatewayWritePause);
                  });
 }

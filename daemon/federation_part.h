@@ -12,8 +12,8 @@ namespace mesh::daemon {
 class FederationPart {
  public:
   // `on_control` is set only on a server.
-  FederationPart(net::Loop& loop, net::RpcChannel& servers, MetricRegistry& metrics, const model::Config& config,
-                 federation::InboundControlHandler on_control, Rng rng);
+  FederationPart(net::Loop& loop, net::RpcChannel& servers, MetricRegistry& metrics,
+                 const model::Config& config, federation::InboundControlHandler on_control, Rng rng);
 
   void update(const agent::AgentViewPtr& view);
   void set_identity(std::shared_ptr<const net::TlsIdentity> identity);

@@ -5,7 +5,8 @@
 
 namespace mesh::federation {
 
-EstablishRelay::EstablishRelay(std::unique_ptr<net::Stream> client, GatewayDial::Target servers, UniqueFunction<void()> on_done)
+EstablishRelay::EstablishRelay(std::unique_ptr<net::Stream> client, GatewayDial::Target servers,
+                               UniqueFunction<void()> on_done)
     : on_done_(std::move(on_done)),
       dial_(client->loop(), std::move(servers), client->loop().now() + kTunnelConnectTimeout,
             [this](Result<std::unique_ptr<net::Stream>> server) { on_connected(std::move(server)); }),

@@ -12,7 +12,8 @@ inline constexpr std::size_t kEstablishBytesMax = 2 * 1024 * 1024;  // in each d
 class EstablishRelay {
  public:
   // Sends the status to the client. `on_done` must destroy the relay.
-  EstablishRelay(std::unique_ptr<net::Stream> client, GatewayDial::Target servers, UniqueFunction<void()> on_done);
+  EstablishRelay(std::unique_ptr<net::Stream> client, GatewayDial::Target servers,
+                 UniqueFunction<void()> on_done);
 
  private:
   struct Side final : net::StreamObserver {

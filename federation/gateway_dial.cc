@@ -19,7 +19,9 @@ class GatewayDial::Attempt final : net::StreamObserver {
     const auto url = net::HttpUrl::parse("http://" + address_);
     if (!url.ok()) return fail("is not a valid HOST:PORT");
     reach_.emplace(dial_.loop_, net::HostPort{url->host, url->port}, dial_.deadline_,
-                   [this](const Result<net::Endpoint>& found) { found.ok() ? connect(*found) : on_failed(found.error()); });
+                   [this](const Result<net::Endpoint>& found) {
+                     found.ok() ? connect(*found) : on_failed(found.error());
+                   });
   }
 
  private:
@@ -46,7 +48,8 @@ class GatewayDial::Attempt final : net::StreamObserver {
   }
 
   void on_status(TunnelStatus status) {
-    const bool bad_token = status == TunnelStatus::Denied && dial_.target_.header.kind == HeaderKind::Establish;
+    const bool bad_token =
+        status == TunnelStatus::Denied && dial_.target_.header.kind == HeaderKind::Establish;
     if (status != TunnelStatus::Ok)
       return fail(tunnel_status_text(status), bad_token ? Code::Unauthenticated : Code::Unavailable);
     stream_->pause_reading();
@@ -73,7 +76,10 @@ class GatewayDial::Attempt final : net::StreamObserver {
 };
 
 GatewayDial::GatewayDial(net::Loop& loop, Target target, MonoTime deadline, OnDone on_done)
-    : loop_(loop), target_(std::move(target)), deadline_(deadline), on_done_(std::move(on_done)),
+    : loop_(loop),
+      target_(std::move(target)),
+      deadline_(deadline),
+      on_done_(std::move(on_done)),
       timer_(loop, [this] { advance(); }) {
   const std::span preferred = std::span(target_.addresses).first(target_.preferred);
   if (preferred.size() > 1) {
@@ -91,7 +97,8 @@ GatewayDial::~GatewayDial() = default;
 void GatewayDial::advance() {
   if (target_.addresses.empty()) return finish(error(Code::Unavailable, "no mesh gateway is running"));
   if (failures_ == target_.addresses.size() || loop_.now() >= deadline_)
-    return finish(error_.value_or(error(Code::Timeout, "mesh gateway {} did not respond", target_.addresses.front())));
+    return finish(
+        error_.value_or(error(Code::Timeout, "mesh gateway {} did not respond", target_.addresses.front())));
   if (attempts_.size() == target_.addresses.size()) return timer_.start_at(deadline_);
   start_attempt();
 }

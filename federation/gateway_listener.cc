@@ -23,7 +23,8 @@ GatewayListener::GatewayListener(MetricRegistry& metrics, Handler handler)
     : rejections_(gateway_rejections(metrics)), handler_(std::move(handler)) {}
 
 Result<net::Endpoint> GatewayListener::listen(net::Loop& loop, const net::Endpoint& where) {
-  MESH_TRY(socket, net::StreamListener::listen(loop, where, {}, [this](auto stream) { on_accept(std::move(stream)); }));
+  MESH_TRY(socket, net::StreamListener::listen(loop, where, {},
+                                               [this](auto stream) { on_accept(std::move(stream)); }));
   socket_ = std::move(socket);
   return socket_->local();
 }
@@ -37,13 +38,18 @@ void GatewayListener::on_accept(std::unique_ptr<net::Stream> stream) {
   const auto position = pending_.emplace(pending_.end(), *this, std::move(stream));
   position->position_ = position;
   if (pending_.size() <= kGatewayPendingMax) return;
-  const auto busiest = std::ranges::max_element(pending_by_source_, {}, [](const auto& entry) { return entry.second; });
-  const auto victim = busiest->second == 1 ? pending_.begin() : std::ranges::find(pending_, busiest->first, &Connection::source_);
+  const auto busiest =
+      std::ranges::max_element(pending_by_source_, {}, [](const auto& entry) { return entry.second; });
+  const auto victim = busiest->second == 1
+                          ? pending_.begin()
+                          : std::ranges::find(pending_, busiest->first, &Connection::source_);
   victim->drop(tunnel_status_label(TunnelStatus::Overloaded));
 }
 
 GatewayListener::Connection::Connection(GatewayListener& listener, std::unique_ptr<net::Stream> stream)
-    : listener_(listener), stream_(std::move(stream)), source_(gateway_source(stream_->remote().address().ip)),
+    : listener_(listener),
+      stream_(std::move(stream)),
+      source_(gateway_source(stream_->remote().address().ip)),
       timeout_(stream_->loop(), [this] { drop("timeout"); }) {
   ++listener_.pending_by_source_[source_];
   timeout_.start_after(kLinkSetupTimeout);
@@ -86,7 +92,8 @@ std::unique_ptr<net::Stream> GatewayListener::Connection::release() {
   return stream;
 }
 
-void GatewayListener::Connection::secure(net::HandshakePool& pool, net::TlsServerOptions options, OnSecured on_secured) {
+void GatewayListener::Connection::secure(net::HandshakePool& pool, net::TlsServerOptions options,
+                                         OnSecured on_secured) {
   stream_->write_owned(encode_tunnel_status(TunnelStatus::Ok));
   timeout_.start_after(kLinkSetupTimeout);
   handshake_ = std::make_unique<net::TlsHandshake>(

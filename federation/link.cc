@@ -54,7 +54,8 @@ net::TlsServerOptions link_server_options(const LinkCredentials& credentials) {
 
 void Link::dial(net::Loop& loop, net::HandshakePool& pool, const LinkSlot& to) {
   slot_ = to;
-  GatewayDial::Target target{.addresses = {to.address}, .header = {.kind = link_kind(to), .id = credentials_.cluster_id}};
+  GatewayDial::Target target{.addresses = {to.address},
+                             .header = {.kind = link_kind(to), .id = credentials_.cluster_id}};
   dial_ = std::make_unique<GatewayDial>(loop, std::move(target), loop.now() + kLinkSetupTimeout,
                                         [this, &pool](Result<std::unique_ptr<net::Stream>> stream) {
                                           if (!stream.ok()) return on_closed(stream.error());
@@ -95,18 +96,21 @@ void Link::start_session(std::unique_ptr<net::TlsStream> stream) {
   root_key_hash_ = stream->peer_root_key_hash();
   stream->forget_handshake();
   if (!credentials_.trust->has_root(root_key_hash_) || !credentials_.trust->verify_gateway(leaf_).ok())
-    return close(error(Code::Unauthenticated, "the gateway's certificate was withdrawn during the handshake"));
+    return close(
+        error(Code::Unauthenticated, "the gateway's certificate was withdrawn during the handshake"));
   net::limit_unsent(stream->descriptor(), kLinkUnsentBytes);
   using Role = net::Http2Session::Role;
   net::Http2SessionObserver& observer = *this;
-  session_ = std::make_unique<net::Http2Session>(std::move(stream), is_outbound() ? Role::Client : Role::Server,
-                                                 link_session_options(metrics_), observer);
+  session_ =
+      std::make_unique<net::Http2Session>(std::move(stream), is_outbound() ? Role::Client : Role::Server,
+                                          link_session_options(metrics_), observer);
 }
 
 // Open tunnels survive the end of a root: their two ends authenticate each other, and decide for themselves.
 void Link::recheck_trust() {
   if (session_ == nullptr) return;
-  if (const Status valid = credentials_.trust->verify_gateway(leaf_); !valid.ok()) return close(valid.error());
+  if (const Status valid = credentials_.trust->verify_gateway(leaf_); !valid.ok())
+    return close(valid.error());
   if (!credentials_.trust->has_root(root_key_hash_)) drain();
 }
 

@@ -33,7 +33,8 @@ class Link final : net::Http2SessionObserver {
     virtual void on_link_down(Link& link) = 0;
     // Follows on_link_down(). The owner destroys the link.
     virtual void on_link_closed(Link& link, const Status& why) = 0;
-    virtual void on_tunnel(Link& link, std::unique_ptr<net::Http2Stream> stream, std::string_view authority) = 0;
+    virtual void on_tunnel(Link& link, std::unique_ptr<net::Http2Stream> stream,
+                           std::string_view authority) = 0;
   };
 
   // The owner keeps `credentials` current. The link must be started with dial() or accept().

@@ -31,7 +31,8 @@ std::vector<std::string> link_addresses(const model::Catalog& catalog, const mod
 }
 
 void LinkSchedule::set_addresses(const std::vector<std::string>& addresses) {
-  std::erase_if(slots_, [&](const auto& entry) { return std::ranges::count(addresses, entry.first.address) == 0; });
+  std::erase_if(slots_,
+                [&](const auto& entry) { return std::ranges::count(addresses, entry.first.address) == 0; });
   for (const std::string& address : addresses)
     for (const bool data : {false, true})
       for (const bool reverse : {false, true}) slots_.emplace(LinkSlot{address, data, reverse}, State{});

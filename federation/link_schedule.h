@@ -29,7 +29,8 @@ struct LinkSlot {
 // The addresses that the gateway on this node should dial. Servers stand in while no dedicated gateway has a
 // link, because the peer accepts a new gateway only after learning about it over a link.
 [[nodiscard]] std::vector<std::string> link_addresses(const model::Catalog& catalog,
-                                                      const model::Peering& peering, std::string_view node_id);
+                                                      const model::Peering& peering,
+                                                      std::string_view node_id);
 
 // Each address has four slots. The forward control link is dialed first, and the others only while it is up,
 // so an unreachable address costs one attempt at a time.

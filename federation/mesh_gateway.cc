@@ -14,8 +14,10 @@ namespace mesh::federation {
 class MeshGateway::Impl {
  public:
   explicit Impl(GatewayContext context)
-      : context_(std::move(context)), rng_(context_.options.seed),
-        listener_(context_.metrics, [this](Connection& from, const TunnelHeader& header) { dispatch(from, header); }),
+      : context_(std::move(context)),
+        rng_(context_.options.seed),
+        listener_(context_.metrics,
+                  [this](Connection& from, const TunnelHeader& header) { dispatch(from, header); }),
         drain_timer_(context_.loop, [this] { drain(); }) {
     context_.on_links_changed = [this] { report(); };
   }
@@ -28,8 +30,9 @@ class MeshGateway::Impl {
   void update(const model::Catalog& catalog, std::shared_ptr<const net::TlsIdentity> identity) {
     const auto inputs = [this] {
       const model::Catalog& current = context_.catalog;
-      return std::tuple(current.table_hash(model::kTablePeerings), current.table_hash(model::kTableMeshGateways),
-                        current.table_hash(model::kTableExtendedConfig), current.is_partial(), context_.identity);
+      return std::tuple(
+          current.table_hash(model::kTablePeerings), current.table_hash(model::kTableMeshGateways),
+          current.table_hash(model::kTableExtendedConfig), current.is_partial(), context_.identity);
     };
     const auto before = inputs();
     context_.catalog = catalog;
@@ -64,7 +67,8 @@ class MeshGateway::Impl {
     Peer& peer = peers_[peering.id];
     peer.alias = peering.name;
     if (!peering.is_trusted() || (retired_ && peer.links == nullptr)) return peer.links.reset();
-    const auto trust = PeerTrust::of(peering, peer.links == nullptr ? nullptr : peer.links->credentials().trust);
+    const auto trust =
+        PeerTrust::of(peering, peer.links == nullptr ? nullptr : peer.links->credentials().trust);
     if (!trust.ok()) {
       LOG_ERROR("the mesh gateway cannot trust a peer", {"error", trust.error()});
       return peer.links.reset();
@@ -78,7 +82,8 @@ class MeshGateway::Impl {
     for (const auto& [id, peer] : peers_)
       if (peer.links != nullptr && peer.links->is_linked()) linked.push_back(peer.alias);
     std::ranges::sort(linked);
-    if (std::exchange(reported_, linked) != linked && context_.options.on_linked) context_.options.on_linked(linked);
+    if (std::exchange(reported_, linked) != linked && context_.options.on_linked)
+      context_.options.on_linked(linked);
   }
 
   void dispatch(Connection& from, const TunnelHeader& header) {
@@ -90,7 +95,8 @@ class MeshGateway::Impl {
     const model::Peering& peering = *context_.catalog.peering(peer.alias);
     if (header.kind == HeaderKind::Establish) return accept_establish(from, peer, peering);
     if (!from.is_signed(header, peering.tunnel_key)) return from.reject(TunnelStatus::Denied);
-    if (header.kind == HeaderKind::DeliverEstablish) return deliver(from, {.peering_id = header.id, .establish = true});
+    if (header.kind == HeaderKind::DeliverEstablish)
+      return deliver(from, {.peering_id = header.id, .establish = true});
     if (peer.links == nullptr) return from.reject(TunnelStatus::NoLink);
     if (header.kind == HeaderKind::DeliverControl) return deliver(from, {.peering_id = header.id});
     peer.links->open_tunnel(from.release(), header.node_id);
@@ -122,7 +128,8 @@ class MeshGateway::Impl {
       return from.reject(TunnelStatus::Overloaded);
     if (context_.options.on_control) return deliver(from, {.peering_id = peering.id, .establish = true});
     const auto position = relays_.emplace(relays_.end());
-    *position = std::make_unique<EstablishRelay>(from.release(), context_.servers(peering, HeaderKind::DeliverEstablish),
+    *position = std::make_unique<EstablishRelay>(from.release(),
+                                                 context_.servers(peering, HeaderKind::DeliverEstablish),
                                                  [this, position] { relays_.erase(position); });
   }
 
@@ -162,7 +169,8 @@ class MeshGateway::Impl {
   net::Timer drain_timer_;
 };
 
-MeshGateway::MeshGateway(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics, MeshGatewayOptions options)
+MeshGateway::MeshGateway(net::Loop& loop, net::HandshakePool& pool, MetricRegistry& metrics,
+                         MeshGatewayOptions options)
     : impl_(std::make_unique<Impl>(GatewayContext{loop, pool, metrics, std::move(options)})) {}
 
 MeshGateway::~MeshGateway() = default;

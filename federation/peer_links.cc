@@ -32,7 +32,10 @@ GatewayDial::Target GatewayContext::servers(const model::Peering& peering, Heade
 }
 
 PeerLinks::PeerLinks(const GatewayContext& context, const std::string& alias, Rng rng)
-    : context_(context), alias_(alias), metrics_(context.metrics, alias), schedule_(rng),
+    : context_(context),
+      alias_(alias),
+      metrics_(context.metrics, alias),
+      schedule_(rng),
       data_(context.loop, metrics_, context.options.peer_buffer_bytes_max),
       control_(context.loop, metrics_, kPeerControlBufferBytesMax),
       wait_until_(context.loop.now() + context.options.link_wait),
@@ -65,7 +68,8 @@ void PeerLinks::update_exports(const model::Peering& peering) {
   const model::ExportPolicy before = std::exchange(exports_, model::ExportPolicy::of(catalog, peering));
   if (before == exports_) return;
   data_.reset_to_nodes([&](const std::string& node_id) {
-    return !model::may_reach_node(catalog, exports_, node_id) && model::may_reach_node(catalog, before, node_id);
+    return !model::may_reach_node(catalog, exports_, node_id) &&
+           model::may_reach_node(catalog, before, node_id);
   });
 }
 
@@ -84,7 +88,9 @@ void PeerLinks::each_link(const std::function<void(Link&)>& visit) {
   for (auto next = links_.begin(); next != links_.end();) visit(*next++);
 }
 
-Link& PeerLinks::add_link() { return links_.emplace_back(static_cast<Link::Owner&>(*this), credentials_, metrics_); }
+Link& PeerLinks::add_link() {
+  return links_.emplace_back(static_cast<Link::Owner&>(*this), credentials_, metrics_);
+}
 
 // At the limit, closes the oldest draining link so that the next attempt succeeds.
 bool PeerLinks::make_room_for_link() {
@@ -101,7 +107,8 @@ void PeerLinks::accept_link(HeaderKind kind, std::unique_ptr<net::TlsStream> str
 
 void PeerLinks::on_link_up(Link& link) {
   schedule_.on_up(link.slot(), context_.loop.now());
-  if (link.is_outbound()) wait_until_ = context_.loop.now() + context_.options.link_wait;  // the others follow
+  if (link.is_outbound())
+    wait_until_ = context_.loop.now() + context_.options.link_wait;  // the others follow
   timer_.start_after({});
 }
 
@@ -128,7 +135,8 @@ void PeerLinks::on_link_closed(Link& link, const Status& why) {
 Link* PeerLinks::best_link(bool data) {
   const auto cost = [now = context_.loop.now()](const Link& link) {
     const net::Http2Session& session = link.session();
-    return std::tuple(!has_free_stream(session), now - session.last_received() > kLinkSuspectAfter, session.streams());
+    return std::tuple(!has_free_stream(session), now - session.last_received() > kLinkSuspectAfter,
+                      session.streams());
   };
   Link* best = nullptr;
   for (Link& link : links_) {
@@ -170,7 +178,8 @@ void PeerLinks::on_tunnel(Link& link, std::unique_ptr<net::Http2Stream> stream, 
     return reject_tunnel(*stream, "503");
   }
   if (!data && authority == kServerAuthority)
-    return control_.accept_to_server(std::move(stream), context_.servers(*catalog.peering(alias_), HeaderKind::DeliverControl));
+    return control_.accept_to_server(std::move(stream),
+                                     context_.servers(*catalog.peering(alias_), HeaderKind::DeliverControl));
   const model::Node* node = data ? catalog.node(authority) : nullptr;
   if (node == nullptr || !model::may_reach_node(catalog, exports_, authority)) {
     metrics_.denied.add();
@@ -195,7 +204,8 @@ void PeerLinks::maintain() {
     else
       schedule_.on_down(slot, now);
   }
-  for (Request& request : std::exchange(waiting_, {})) open_tunnel(std::move(request.socket), std::move(request.node_id));
+  for (Request& request : std::exchange(waiting_, {}))
+    open_tunnel(std::move(request.socket), std::move(request.node_id));
   if (now >= next_sweep_) {
     data_.reset_broken();
     control_.reset_broken();

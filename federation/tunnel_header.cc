@@ -14,18 +14,25 @@ struct TunnelStatusName {
 
 TunnelStatusName tunnel_status_name(TunnelStatus status) {
   switch (status) {
-    case TunnelStatus::Ok: return {"ok", "accepted the connection"};
-    case TunnelStatus::Denied: return {"denied", "does not know this peering, or its token has expired"};
-    case TunnelStatus::NoLink: return {"no_link", "has no link to the peer"};
-    case TunnelStatus::Overloaded: return {"overloaded", "is overloaded"};
-    case TunnelStatus::NotReady: return {"not_ready", "is not ready"};
-    case TunnelStatus::Malformed: return {"malformed", "did not understand the request"};
+    case TunnelStatus::Ok:
+      return {"ok", "accepted the connection"};
+    case TunnelStatus::Denied:
+      return {"denied", "does not know this peering, or its token has expired"};
+    case TunnelStatus::NoLink:
+      return {"no_link", "has no link to the peer"};
+    case TunnelStatus::Overloaded:
+      return {"overloaded", "is overloaded"};
+    case TunnelStatus::NotReady:
+      return {"not_ready", "is not ready"};
+    case TunnelStatus::Malformed:
+      return {"malformed", "did not understand the request"};
   }
   return {"unknown", "rejected the connection"};
 }
 
 bool is_tunnel_id(std::string_view text) {
-  return text.find_first_not_of("0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-") == std::string_view::npos;
+  return text.find_first_not_of("0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-") ==
+         std::string_view::npos;
 }
 
 }  // namespace

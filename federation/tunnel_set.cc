@@ -39,7 +39,8 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
   }
 
   void accept(std::unique_ptr<net::Http2Stream> stream, GatewayDial::Target servers) {
-    dial_ = std::make_unique<GatewayDial>(set_.loop_, std::move(servers), set_.loop_.now() + kTunnelConnectTimeout,
+    dial_ = std::make_unique<GatewayDial>(set_.loop_, std::move(servers),
+                                          set_.loop_.now() + kTunnelConnectTimeout,
                                           await_socket(std::move(stream)));
   }
 
@@ -167,7 +168,10 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
 };
 
 TunnelSet::TunnelSet(net::Loop& loop, const PeerLinkMetrics& metrics, std::size_t buffer_bytes_max)
-    : loop_(loop), metrics_(metrics), buffer_bytes_max_(buffer_bytes_max), windows_(buffer_bytes_max / 2, buffered_bytes_) {}
+    : loop_(loop),
+      metrics_(metrics),
+      buffer_bytes_max_(buffer_bytes_max),
+      windows_(buffer_bytes_max / 2, buffered_bytes_) {}
 
 TunnelSet::~TunnelSet() = default;
 
@@ -177,11 +181,13 @@ TunnelSet::Tunnel& TunnelSet::add() {
   return **position;
 }
 
-void TunnelSet::open(std::unique_ptr<net::Stream> socket, net::Http2Session& link, std::string_view authority) {
+void TunnelSet::open(std::unique_ptr<net::Stream> socket, net::Http2Session& link,
+                     std::string_view authority) {
   add().open(std::move(socket), link, authority);
 }
 
-void TunnelSet::accept_to_node(std::unique_ptr<net::Http2Stream> stream, std::string node_id, const net::Address& to) {
+void TunnelSet::accept_to_node(std::unique_ptr<net::Http2Stream> stream, std::string node_id,
+                               const net::Address& to) {
   add().accept(std::move(stream), std::move(node_id), to);
 }
 
@@ -200,7 +206,8 @@ void TunnelSet::reset_broken() {
 
 void TunnelSet::enforce_buffer_limit() {
   while (buffered_bytes_ > buffer_bytes_max_) {
-    LOG_WARN("a peer's tunnel buffers are full; resetting the tunnel with the largest backlog", {"limit", buffer_bytes_max_});
+    LOG_WARN("a peer's tunnel buffers are full; resetting the tunnel with the largest backlog",
+             {"limit", buffer_bytes_max_});
     metrics_.overloaded.add();
     tunnels_.erase(std::ranges::max_element(tunnels_, {}, &Tunnel::buffered));
   }

@@ -45,7 +45,9 @@ class Drainer {
   [[nodiscard]] Status on_policy(const RestartPacket& packet);
   void queue(std::vector<proxy::HandedConnection> connections);
   void flush();
-  [[nodiscard]] bool has_tunnels() const { return options_.gateway != nullptr && !options_.gateway->is_drained(); }
+  [[nodiscard]] bool has_tunnels() const {
+    return options_.gateway != nullptr && !options_.gateway->is_drained();
+  }
   void fail_closed(const Error& reason);
 
   net::Loop& loop_;
