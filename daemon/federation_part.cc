@@ -4,6 +4,7 @@
 
 #include "base/telemetry/log.h"
 #include "daemon/process/descriptors.h"
+#include "federation/gateway_metrics.h"
 
 namespace mesh::daemon {
 namespace {
@@ -28,7 +29,9 @@ FederationPart::FederationPart(net::Loop& loop, net::RpcChannel& servers, Metric
       config_(config),
       on_control_(std::move(on_control)),
       rng_(rng),
-      servers_(loop, servers, rng_.fork()) {}
+      servers_(loop, servers, rng_.fork()) {
+  if (on_control_) federation::register_gateway_metrics(metrics);
+}
 
 void FederationPart::update(const agent::AgentViewPtr& view) {
   if (!view->replica_ready) return;

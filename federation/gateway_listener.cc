@@ -20,7 +20,7 @@ net::IpAddress gateway_source(const net::IpAddress& ip) {
 }  // namespace
 
 GatewayListener::GatewayListener(MetricRegistry& metrics, Handler handler)
-    : rejections_(gateway_rejections(metrics)), handler_(std::move(handler)) {}
+    : rejections_(register_gateway_metrics(metrics).rejections), handler_(std::move(handler)) {}
 
 Result<net::Endpoint> GatewayListener::listen(net::Loop& loop, const net::Endpoint& where) {
   MESH_TRY(socket, net::StreamListener::listen(loop, where, {},

@@ -11,33 +11,37 @@ MetricOptions by_peer(const char* name, const char* help, const char* label = nu
 
 }  // namespace
 
-PeerLinkMetrics::PeerLinkMetrics(MetricRegistry& registry, std::string_view peer) {
-  const auto gauge = [&](const char* name, const char* help) {
-    return registry.gauges(by_peer(name, help)).with({peer});
-  };
-  links = gauge("meshd_mesh_gateway_links", "Links that accept new tunnels");
-  tunnels = gauge("meshd_mesh_gateway_tunnels", "Open tunnels");
-  buffered_bytes = gauge("meshd_mesh_gateway_buffered_bytes", "Bytes waiting for slow readers");
-  const auto failures =
-      registry.counters(by_peer("meshd_mesh_gateway_link_failures_total", "Failed dials and lost links"));
-  link_failures = failures.with({peer});
-  const auto bytes =
-      registry.counters(by_peer("meshd_mesh_gateway_bytes_total", "Bytes on links", "direction"));
-  sent_bytes = bytes.with({peer, "sent"});
-  received_bytes = bytes.with({peer, "received"});
-  const auto results = registry.counters(
-      by_peer("meshd_mesh_gateway_tunnel_events_total", "Tunnels opened, rejected or reset", "event"));
-  opened = results.with({peer, "opened"});
-  denied = results.with({peer, "denied"});
-  unreachable = results.with({peer, "unreachable"});
-  no_link = results.with({peer, "no_link"});
-  overloaded = results.with({peer, "overloaded"});
+GatewayMetrics register_gateway_metrics(MetricRegistry& registry) {
+  GatewayMetrics all;
+  all.buffered_bytes = registry.gauges(
+      by_peer("meshd_mesh_gateway_buffered_bytes", "Bytes in tunnels that are waiting for slow readers"));
+  all.bytes = registry.counters(
+      by_peer("meshd_mesh_gateway_bytes_total", "Bytes on links to the peer, by direction", "direction"));
+  all.link_failures = registry.counters(by_peer("meshd_mesh_gateway_link_failures_total",
+                                                "Lost links, and failed dials while the peer has no link"));
+  all.links =
+      registry.gauges(by_peer("meshd_mesh_gateway_links", "Links to the peer that accept new tunnels"));
+  all.rejections = registry.counters(
+      {"meshd_mesh_gateway_rejected_total", "Connections rejected before authentication", {"reason"}});
+  all.events = registry.counters(by_peer("meshd_mesh_gateway_tunnel_events_total",
+                                         "Tunnels opened, rejected or reset, by event", "event"));
+  all.tunnels = registry.gauges(by_peer("meshd_mesh_gateway_tunnels", "Open tunnels to and from the peer"));
+  return all;
 }
 
-CounterFamily gateway_rejections(MetricRegistry& registry) {
-  return registry.counters({.name = "meshd_mesh_gateway_rejected_total",
-                            .help = "Connections rejected before authentication",
-                            .labels = {"reason"}});
+PeerLinkMetrics::PeerLinkMetrics(MetricRegistry& registry, std::string_view peer) {
+  const GatewayMetrics all = register_gateway_metrics(registry);
+  links = all.links.with({peer});
+  tunnels = all.tunnels.with({peer});
+  buffered_bytes = all.buffered_bytes.with({peer});
+  link_failures = all.link_failures.with({peer});
+  sent_bytes = all.bytes.with({peer, "sent"});
+  received_bytes = all.bytes.with({peer, "received"});
+  opened = all.events.with({peer, "opened"});
+  denied = all.events.with({peer, "denied"});
+  unreachable = all.events.with({peer, "unreachable"});
+  no_link = all.events.with({peer, "no_link"});
+  overloaded = all.events.with({peer, "overloaded"});
 }
 
 }  // namespace mesh::federation

@@ -5,6 +5,14 @@
 
 namespace mesh::federation {
 
+struct GatewayMetrics {
+  GaugeFamily links, tunnels, buffered_bytes;
+  CounterFamily link_failures, bytes, events, rejections;
+};
+
+// Repeated calls return the same families.
+GatewayMetrics register_gateway_metrics(MetricRegistry& registry);
+
 struct PeerLinkMetrics {
   PeerLinkMetrics(MetricRegistry& registry, std::string_view peer);
 
@@ -12,7 +20,5 @@ struct PeerLinkMetrics {
   Counter link_failures, sent_bytes, received_bytes;
   Counter opened, denied, unreachable, no_link, overloaded;
 };
-
-[[nodiscard]] CounterFamily gateway_rejections(MetricRegistry& registry);
 
 }  // namespace mesh::federation

@@ -40,6 +40,7 @@ fuzz_targets = {
   'tls_record': [net],
   'tls_stream': [net],
   'trace_context': [agent_proxy],
+  'tunnel_header': [federation],
   'wire': [model],
   'yaml': [model],
 }

@@ -11,6 +11,8 @@ from tree import CODE, Finding, code_with_directives, includes, line_of
 
 CORES = [
     "raft/*",
+    "federation/link_schedule.*",
+    "federation/receive_window.*",
     "gossip/*",
     "model/*",
     # The log runs in the simulator on a simulated disk: it reaches the real one through storage/disk.h only.

@@ -179,3 +179,7 @@ unit_daemon = executable('unit_daemon',
   'daemon/process/burst_memory_test.cc', 'daemon/steer/capture_list_test.cc', 'daemon/process/descriptors_test.cc', 'daemon/steer/client/egress_log_test.cc', 'agent/membership/gossip_part_test.cc', 'agent/membership/gossip_peers_test.cc', 'daemon/process/parcel_test.cc', 'daemon/process/line_log_test.cc', 'daemon/steer/steer_checks_test.cc', 'daemon/steer/client/steer_client_test.cc', 'daemon/steer/steer_protocol_test.cc', 'daemon/steer/client/steering_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [daemon, steer, steering, unit_test_dep])
 test('unit_daemon', unit_daemon)
+
+unit_federation = executable('unit_federation', 'federation/link_rules_test.cc', 'federation/mesh_gateway_test.cc',
+  include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [federation, unit_test_dep])
+test('unit_federation', unit_federation)

@@ -56,6 +56,18 @@ TEST_CASE("the servers can be found by name during an outage") {
   EXPECT_EQ(host.services(), "consul");
 }
 
+TEST_CASE("a mesh gateway needs the complete catalog") {
+  Host host;
+  model::Node node;
+  node.id = model::NodeId("00000000-0000-4000-8000-000000000001");
+  model::MeshGateway gateway;
+  gateway.node_id = node.id;
+  REQUIRE(host.catalog.change({model::kTableMeshGateways, node.id.text(), encode(gateway)}, 1).ok());
+  EXPECT_EQ(host.services(), "");
+  host.local = LocalState(node);
+  EXPECT_EQ(host.services(), "*");
+}
+
 TEST_CASE("a used service requires every target of its routes and their gateways") {
   Host host;
   host.write(R"({"Kind": "service-router", "Name": "api",

@@ -104,6 +104,18 @@ TEST_CASE("a service that gets no name in DNS is valid, with a warning") {
   EXPECT(has(warnings[0], "letters, digits and hyphens"));
 }
 
+TEST_CASE("mesh gateway settings are loaded and validated") {
+  Folder folder;
+  folder.write("meshd.yaml", "ports: {gateway: 443}\npeering: {gateway: true, advertise: [\"gw.example.com:443\"]}\n");
+  const auto loaded = load_config(folder.sources());
+  REQUIRE(loaded.ok());
+  EXPECT(loaded->peering_gateway);
+  EXPECT_EQ(loaded->ports.gateway, 443);
+  EXPECT_EQ(loaded->peering_advertise.at(0), "gw.example.com:443");
+  folder.write("meshd.yaml", "peering: {advertise: [gw.example.com]}\n");
+  EXPECT(has(load_config(folder.sources()).error().message, "\"gw.example.com\" is not a valid HOST:PORT"));
+}
+
 TEST_CASE("single values are checked where they stand") {
   Folder folder;
   folder.write("meshd.yaml",
