@@ -509,6 +509,18 @@ Config::Traces effective_traces(const ConfigTraces& traces) {
   return {traces.to.value_or(""), traces.ratio.value_or(Config::Traces{}.ratio), traces.headers, traces.compression.value_or(TraceCompression::None), client_tls_files(traces)};
 }
 
+Config::Ports effective_ports(const ConfigPorts& ports) {
+  Config::Ports out;
+  take(out.http, ports.http);
+  take(out.https, ports.https);
+  take(out.dns, ports.dns);
+  take(out.rpc, ports.rpc);
+  take(out.gossip, ports.gossip);
+  take(out.mesh, ports.mesh);
+  take(out.gateway, ports.gateway);
+  return out;
+}
+
 }  // namespace
 
 Config effective_config(const ConfigFile& file) {
@@ -527,14 +539,7 @@ Config effective_config(const ConfigFile& file) {
   config.http_config = file.http_config;
   config.ui = file.ui;
   config.ui.enabled = file.ui.is_enabled();
-  const ConfigPorts ports = file.ports.value_or(ConfigPorts{});
-  take(config.ports.http, ports.http);
-  take(config.ports.https, ports.https);
-  take(config.ports.dns, ports.dns);
-  take(config.ports.rpc, ports.rpc);
-  take(config.ports.gossip, ports.gossip);
-  take(config.ports.mesh, ports.mesh);
-  take(config.ports.gateway, ports.gateway);
+  if (file.ports) config.ports = effective_ports(*file.ports);
   take(config.peering_gateway, file.peering.gateway);
   config.peering_advertise = file.peering.advertise;
   if (file.server) take(config.lease_reads, file.server->lease_reads);
