@@ -40,6 +40,7 @@ model::PeerWatchRequest Importer::open(const model::Peering& peering, MonoTime n
 void Importer::closed(const Error& why, MonoTime now) {
   open_ = false;
   received_ = {};
+  site_.reset();  // it must not overwrite a newer site from a repeated join
   stream_error_ = model::printable_peer_text(why.message);
   reopen_at_ = now + retry_;
   retry_ = std::min(2 * retry_, kPeerRetryMax);

@@ -19,10 +19,10 @@ constexpr Duration kFirstGatewayWait = seconds(3);
 constexpr Duration kGoodbyeTimeout = milliseconds(400);
 
 template <class M>
-Permission<M> peering_permission(Wish wish, model::AclAccess access) {
-  return {[wish, access](const State& state, const net::RpcPeer& peer, M& message) -> Result<Caller> {
+Permission<M> peering_permission(Wish wish, model::Need need) {
+  return {[wish, need](const State& state, const net::RpcPeer& peer, M& message) -> Result<Caller> {
             MESH_TRY(caller, authorized(state, peer, message.token, wish));
-            MESH_TRY_STATUS(caller.rights.require({model::AclResource::Peering, access}));
+            MESH_TRY_STATUS(caller.rights.require(need));
             return caller;
           },
           Freshness::Local};
@@ -47,9 +47,10 @@ PeeringAdmin::PeeringAdmin(ServiceParts parts, PeeringService& peers, WatchHub& 
 void PeeringAdmin::serve(RpcService& rpc) {
   using W = model::PeeringWriteRequest;
   using R = model::PeeringReadRequest;
-  const auto may_trust = peering_permission<W>(Wish::ManageTokens, model::AclAccess::Write);
-  const auto may_write = peering_permission<W>(Wish::ReadCatalog, model::AclAccess::Write);
-  const auto may_read = peering_permission<R>(Wish::ReadCatalog, model::AclAccess::Read);
+  const model::Need change = by_rule(to_write(model::AclResource::Peering));
+  const auto may_trust = peering_permission<W>(Wish::ManageTokens, change);
+  const auto may_write = peering_permission<W>(Wish::ReadCatalog, change);
+  const auto may_read = peering_permission<R>(Wish::ReadCatalog, to_read(model::AclResource::Peering));
   Destination& leader = rpc.leader();
   const DecodeLimits limits = model::kPeerDecodeLimits;
   rpc.add<W>({model::kPeeringTokenPath, may_trust, retry_safe, leader, limits}, this,

@@ -142,7 +142,7 @@ void Projection::project_config(const std::string& service) {
 
 // An oversized row is sent empty, so that the importer reports it as rejected and the stream continues.
 void Projection::put(model::RowChange row) {
-  if (size_of_change(row) > kImportRowBytesMax) row.value = Bytes();
+  if (size_of_change(row) > kImportRowBytesMax) row.value.emplace();
   rows_.apply(std::move(row));
 }
 

@@ -18,8 +18,7 @@ bool is_cheap_filter(const std::string& filter) {
 
 // A peer's rows must meet the rules for local registrations.
 Status validate_as_registration(const model::NodeId& node_id, model::RegisterCommand body) {
-  if (!Uuid::parse(node_id).ok() || model::fold_name(node_id) != node_id.text())
-    return error(Code::Invalid, "the node ID is not a lower-case UUID");
+  if (!Uuid::parse(node_id).ok()) return error(Code::Invalid, "the node ID is not a UUID");
   return validate(model::make_command(std::move(body)));
 }
 
@@ -123,6 +122,7 @@ model::RowChange public_row(const model::ServiceInstance& instance) {
   out.timeouts = timeouts;
   out.limits = instance.limits;
   out.http = instance.http;
+  if (instance.connect->native) out.connect.edit().native = true;
   out.owner = instance.owner;
   out.create_index = instance.create_index;
   out.modify_index = instance.modify_index;  // the newest instance's HTTP settings apply

@@ -23,6 +23,7 @@ fuzz_targets = {
   'jwt': [agent_proxy, nettle, dependency('hogweed')],
   'log_record': [storage, sim_disk],
   'path': [model],
+  'peer_message': [server, sim_site],
   'preface': [agent_proxy],
   'raft_message': [raft],
   'raft_opening': [server],

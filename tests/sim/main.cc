@@ -46,7 +46,7 @@ struct Options {
 };
 
 constexpr std::string_view kUsage =
-    "usage: sim [--seeds N] [--first S] [--what raft|members|locks|gossip|mesh|all] [--trace] [--twice] [--stop-at-failure]\n"
+    "usage: sim [--seeds N] [--first S] [--what raft|members|locks|gossip|mesh|peering|all] [--trace] [--twice] [--stop-at-failure]\n"
     "           [--minimise SEED] [--cuts CUTS] [--commit ID] [--mutant NAME] [--list-mutants]\n";
 
 std::optional<std::uint64_t> parse_number(std::string_view text) {
@@ -270,7 +270,7 @@ int run(const std::vector<std::string_view>& words) {
   Outcome sum;
   const std::array asked{run_subject<RaftSubject>(*options, sum), run_subject<MemberSubject>(*options, sum),
                          run_subject<LockSubject>(*options, sum), run_subject<GossipSubject>(*options, sum),
-                         run_subject<MeshSubject>(*options, sum)};
+                         run_subject<MeshSubject>(*options, sum), run_subject<PeeringSubject>(*options, sum)};
   if (std::find(asked.begin(), asked.end(), true) == asked.end()) {
     fmt::print(stderr, "{}", kUsage);
     return kUsageExit;

@@ -13,6 +13,7 @@
 #include "tests/sim/gossip_pool.h"
 #include "tests/sim/member_cluster.h"
 #include "tests/sim/mesh/mesh_cluster.h"
+#include "tests/sim/peering/scenarios.h"
 #include "tests/sim/raft_cluster.h"
 
 namespace mesh::sim {
@@ -153,6 +154,26 @@ struct MeshSubject {
   void print() const {
     fmt::print("{} agents, {} changes of the catalog, {} leaders\n", agents, changes, leaders);
     fmt::print("ms, median / 99 % / most: catalog, copies and hosts agree after the faults {}, all know of a service {}\n", spread(settled), spread(known));
+  }
+};
+
+struct PeeringSubject {
+  static constexpr std::string_view kName = "peering";
+  using Report = PeeringReport;
+  static Report run(std::uint64_t seed, const Cuts& cuts) { return run_peering(seed, cuts); }
+
+  std::uint64_t writes = 0;
+  std::vector<Duration> healed, imported, waits;
+
+  void add(const Report& report) {
+    writes += report.import_writes;
+    (report.many_peers ? imported : healed).push_back(report.converged_after);
+    waits.push_back(report.longest_local_wait);
+  }
+  void print() const {
+    fmt::print("{} import writes\n", writes);
+    fmt::print("ms, median / 99 % / most: a partition heals {}, 16 peers converge {}, a local write waits {}\n",
+               spread(healed), spread(imported), spread(waits));
   }
 };
 
