@@ -14,6 +14,8 @@ net::RpcPeer caller_in(const model::ForwardRequest& request, const std::string& 
       return {PeerKind::Agent, request.caller_id, request.caller_key};
     case model::ForwardKind::Server:
       return {PeerKind::Server, request.caller_id, request.caller_key};
+    case model::ForwardKind::Sibling:
+      return {PeerKind::Sibling, request.caller_id};
     case model::ForwardKind::Joining:
       break;
   }

@@ -19,6 +19,8 @@
 #include "server/auth/identity_service.h"
 #include "server/auth/login_service.h"
 #include "server/ca/ca_service.h"
+#include "server/forwarding/forward_service.h"
+#include "server/forwarding/policy_read_service.h"
 #include "server/kv/session_service.h"
 #include "server/membership/reap_duty.h"
 #include "server/rpc/read_service.h"
@@ -149,6 +151,8 @@ void Server::make_services(const ServerOptions& options) {
   add_service<RolloutService>();
   peering_ = &add_service<PeeringService>();
   add_service<PeeringAdmin>(*peering_, reads.watches());
+  add_service<ForwardService>(*peering_, rpc_);
+  add_service<PolicyReadService>();
 }
 
 ServiceParts Server::service_parts() {

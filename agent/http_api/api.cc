@@ -85,6 +85,7 @@ HttpApi::HttpApi(net::Loop& loop, AgentControl& control, ServerClient& servers, 
       reads_(loop, servers, std::move(rng), options.metrics) {
   parts_.mesh = &mesh_;
   parts_.forwarder = &forwarder_;
+  parts_.siblings = &siblings_;
   reads_.render_with(mesh_.listings, mesh_.services);
   if (options.metrics == nullptr) return;
   requests_ = options.metrics->counter({.name = "meshd_http_requests_total", .help = "Requests to the HTTP API."});
@@ -191,7 +192,8 @@ void HttpApi::route(Request&& request) {
   if (const Status site = resolve_site(route, *view_, request.target); !site.ok())
     return request.exchange->reply(error_response(site.error()));
   if (!request.target.sibling.empty())
-    return request.exchange->reply(error_response(no_path_to(request.target.sibling, "this agent cannot forward requests")));
+    return siblings_.serve(route, std::make_unique<Call>(parts_, std::move(request.http), std::move(request.target),
+                                                         std::move(request.caller), view_, std::move(request.exchange)));
   if (const ActHandler* handler = std::get_if<ActHandler>(&route.handler)) {
     auto call = std::make_unique<Call>(parts_, std::move(request.http), std::move(request.target), std::move(request.caller), view_, std::move(request.exchange));
     if (targets_other_node(route, *call)) return relay_to_node(route, std::move(call));

@@ -15,6 +15,7 @@
 #include "agent/http_api/mesh/relay_target.h"
 #include "agent/http_api/remote/read_forwarder.h"
 #include "agent/http_api/remote/read_server.h"
+#include "agent/http_api/remote/siblings.h"
 #include "agent/http_api/shared_reads.h"
 #include "agent/http_api/static_files.h"
 #include "base/telemetry/metrics.h"
@@ -88,6 +89,7 @@ class HttpApi final : public net::HttpHandler {
   Counter requests_;
   CounterFamily refusals_;
   MeshParts mesh_{parts_.loop};
+  Siblings siblings_;
   std::unique_ptr<RelayTarget> relay_target_;
   ReadForwarder forwarder_{parts_, [this](ReadForwarder::Read read) { read_shared(std::move(read)); }};
   std::unique_ptr<ReadServer> read_server_;  // null except in a server process

@@ -76,6 +76,13 @@ Call::Call(ApiParts& parts, net::HttpRequest&& request, Target&& target, ApiCall
 
 Call::~Call() { log_refusal(rights_, target_.bearer); }
 
+void Call::use_sibling(ServerClient& client, AgentViewPtr view, Duration timeout) {
+  sibling_ = &client;
+  view_ = std::move(view);
+  rights_ = {};
+  patience_end_ = deadline(timeout);
+}
+
 bool Call::permits(const model::Need& need) {
   const Status permitted = rights_.require(need);
   if (!permitted.ok()) fail(permitted.error());
@@ -102,14 +109,14 @@ MonoTime Call::deadline(Duration from_now) const { return std::min(parts_.loop.n
 
 void Call::reply(net::HttpResponse response) {
   CHECK(exchange_ != nullptr, "a call answered twice");
-  add_policy_header(response, view_->catalog);
+  if (!is_forwarded()) add_policy_header(response, view_->catalog);
   responder_ != nullptr ? responder_->reply(std::move(response)) : exchange_->reply(std::move(response));
   exchange_.reset();
 }
 
 void Call::send(net::HttpResponse headers, net::SharedBytes body) {
   CHECK(exchange_ != nullptr, "a call answered twice");
-  add_policy_header(headers, view_->catalog);
+  if (!is_forwarded()) add_policy_header(headers, view_->catalog);
   if (responder_ == nullptr) return send_body(parts_.loop, parts_.responses, take_exchange(), std::move(headers), std::move(body));
   responder_->send(std::move(headers), body);
   exchange_.reset();
@@ -184,11 +191,11 @@ Status check_cas_level(const model::Catalog& catalog, const model::Command& comm
 void apply_then(std::unique_ptr<Call> call, model::Command command, Then then) {
   if (const Status here = call->check_datacenter(); !here.ok()) return call->fail(here.error());
   if (const Status may = check_permissions(*call, command); !may.ok()) return call->fail(may.error());
-  if (const Status known = check_cas_level(call->view().catalog, command); !known.ok())
+  if (const Status known = check_cas_level(call->view().catalog, command); !known.ok() && !call->is_forwarded())
     return call->fail(known.error());
   if (!command.kv && command.by.empty()) command.by = user_of(*call);
   (void)call->take_body();  // the command has it
-  ServerClient& servers = call->parts().servers;
+  ServerClient& servers = call->servers();
   const MonoTime deadline = call->deadline(kWriteTime);
   std::string token = call->caller().token;
   const std::uint32_t level = command.level;
@@ -209,6 +216,7 @@ void apply_and_show(std::unique_ptr<Call> call, model::Command command, ShowWrit
 }
 
 void show_when_held(std::unique_ptr<Call> call, const model::CommandResult& result, ShowWritten answer) {
+  if (call->is_forwarded()) return answer(*call, call->view(), result);  // the index is the sibling's
   Call& waits = *call;
   const MonoTime deadline = waits.deadline(kReadTime);
   waits.parts().catch_up.await(result.index, deadline, [call = std::move(call), result, answer = std::move(answer)](const Result<AgentViewPtr>& view) mutable {
@@ -231,30 +239,47 @@ void read_stored(std::unique_ptr<Call> call, model::KvReadRequest&& request, voi
   read_stored_then(std::move(call), std::move(request), [answer](std::unique_ptr<Call> done, model::KvReadResponse&& response) { answer(*done, std::move(response)); });
 }
 
-void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest&& request, ThenStored then, RenderStored render) {
-  if (const Status may = check_permissions(*call, request); !may.ok()) return call->fail(may.error());
-  const MonoTime deadline = call->deadline(request.min_index != 0 ? request.wait + request.wait / 16 + kBlockingSlack : kReadTime);
-  ServerClient& servers = call->parts().servers;
+// A template, so that KV reads do not allocate their callbacks.
+template <class Start, class Continuation>
+static void run_server_read(std::unique_ptr<Call> call, std::optional<Duration> wait, Start start, Continuation then) {
+  const MonoTime deadline = call->deadline(wait ? *wait + *wait / 16 + kBlockingSlack : kReadTime);
+  ServerClient& servers = call->servers();
   FairQuota& watches = call->parts().watches;
   const std::string& client = call->caller().client;
-  const FairQuota::Slot slot = request.min_index != 0 ? watches.acquire(client) : nullptr;
-  if (request.min_index != 0 && slot == nullptr)
+  const FairQuota::Slot slot = wait ? watches.acquire(client) : nullptr;
+  if (wait && slot == nullptr)
     return call->fail(error(Code::Overloaded,
                             "too many blocking queries on keys and sessions from {} ({}); watch a prefix or retry later",
                             client, watches.held_by(client)));
   const bool uses_default = !call->caller().trusted && call->caller().token == call->parts().access.tokens.for_anybody;
   Call& open = *call;  // lives as long as the read
-  const auto id = servers.kv_read_encoded(request, deadline, [call = std::move(call), then = std::move(then), uses_default, slot, render](Result<Bytes>&& encoded) mutable {
+  const auto id = start(servers, deadline, [call = std::move(call), then = std::move(then), uses_default, slot](Result<Bytes>&& encoded) mutable {
     // A blocking query must not deliver data with a default token that was removed while it waited.
     if (uses_default && call->caller().token != call->parts().access.tokens.for_anybody)
       return call->fail(error(Code::Unavailable, "the agent's default token changed; retry the request"));
     if (!encoded.ok()) return call->fail(encoded.error());
-    if (KvRenderer& renderer = call->parts().mesh->kv; render != nullptr && renderer.accepts(encoded->size()))
-      return renderer.add(std::move(call), std::move(*encoded), render, std::move(then));
-    auto result = decode<model::KvReadResponse>(*encoded);
-    result.ok() ? then(std::move(call), std::move(result).value()) : call->fail(result.error());
+    then(std::move(call), std::move(*encoded));
   });
   if (id) open.set_on_closed([&servers, id] { servers.cancel(*id); });
+}
+
+void read_from_servers(std::unique_ptr<Call> call, std::optional<Duration> wait, StartRead start,
+                       UniqueFunction<void(std::unique_ptr<Call>, Bytes&&)> then) {
+  run_server_read(std::move(call), wait, std::move(start), std::move(then));
+}
+
+void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest&& request, ThenStored then, RenderStored render) {
+  if (const Status may = check_permissions(*call, request); !may.ok()) return call->fail(may.error());
+  const auto start = [&request](ServerClient& servers, MonoTime deadline, ServerClient::Done<Bytes> done) {
+    return servers.kv_read_encoded(request, deadline, std::move(done));
+  };
+  const auto wait = request.min_index != 0 ? std::optional(request.wait) : std::nullopt;
+  run_server_read(std::move(call), wait, start, [then = std::move(then), render](std::unique_ptr<Call> done, Bytes&& encoded) mutable {
+    if (KvRenderer& renderer = done->parts().mesh->kv; render != nullptr && renderer.accepts(encoded.size()))
+      return renderer.add(std::move(done), std::move(encoded), render, std::move(then));
+    auto result = decode<model::KvReadResponse>(encoded);
+    result.ok() ? then(std::move(done), std::move(result).value()) : done->fail(result.error());
+  });
 }
 
 void add_stored_headers(const Call& call, net::HttpResponse& response, const model::KvReadResponse& answer) {

@@ -85,6 +85,7 @@ struct HostParts {
 
 struct MeshParts;
 class ReadForwarder;
+class Siblings;
 
 // What handlers may use; all of it outlives every call.
 struct ApiParts {
@@ -103,6 +104,7 @@ struct ApiParts {
   std::shared_ptr<char> history_reads = std::make_shared<char>();  // each one under way holds it
   MeshParts* mesh = nullptr;  // set by HttpApi
   ReadForwarder* forwarder = nullptr;  // likewise
+  Siblings* siblings = nullptr;        // likewise
   RightsCache rights{};
   Transfers responses{loop};  // large bodies that are being sent
 };
@@ -156,6 +158,10 @@ class Call {
   // Sends the response to another agent instead of the exchange.
   void respond_through(std::unique_ptr<Responder> responder) { responder_ = std::move(responder); }
   void set_view(AgentViewPtr view) { view_ = std::move(view); }
+  // Sends the call's reads and writes to the sibling that the view names. Only servers check their permissions.
+  void use_sibling(ServerClient& client, AgentViewPtr view, Duration timeout);
+  [[nodiscard]] bool is_forwarded() const { return sibling_ != nullptr; }
+  [[nodiscard]] ServerClient& servers() const { return is_forwarded() ? *sibling_ : parts_.servers; }
 
   // Each ends the call. REQUIRES not yet answered.
   void reply(net::HttpResponse response);
@@ -193,6 +199,7 @@ class Call {
   model::Rights rights_;
   std::unique_ptr<net::HttpExchange> exchange_;
   std::unique_ptr<Responder> responder_;
+  ServerClient* sibling_ = nullptr;
   MonoTime patience_end_ = kNever;
 };
 
@@ -216,6 +223,11 @@ using ShowWritten = UniqueFunction<void(Call&, const AgentView&, const model::Co
 void apply_and_show(std::unique_ptr<Call> call, model::Command command, ShowWritten answer);
 // Its second half.
 void show_when_held(std::unique_ptr<Call> call, const model::CommandResult& result, ShowWritten answer);
+
+// Runs a read that `start` sends. A blocking query, which has a `wait`, counts against the client's quota.
+using StartRead = UniqueFunction<std::optional<ServerClient::CallId>(ServerClient&, MonoTime, ServerClient::Done<Bytes>)>;
+void read_from_servers(std::unique_ptr<Call> call, std::optional<Duration> wait, StartRead start,
+                       UniqueFunction<void(std::unique_ptr<Call>, Bytes&&)> then);
 
 // What only the servers keep: entries, sessions. The request with freshness, wait and token as the caller wants them; then its
 // answer, which `answer` writes with the headers of a read. Ends the call.

@@ -180,10 +180,15 @@ std::optional<ServerClient::CallId> ServerClient::kv_read(model::KvReadRequest r
 std::optional<ServerClient::CallId> ServerClient::kv_read_encoded(const model::KvReadRequest& request, MonoTime deadline, Done<Bytes> on_reply) {
   const bool waits = request.min_index != 0;
   const bool of_one_key = request.subject == model::KvSubject::Keys && !request.recurse && !request.keys_only;
-  if (waits && waits_ < kServerWaitsMax) return begin({model::kKvReadPath}, encode(request), deadline, true, std::move(on_reply));
+  if (waits || !of_one_key) return read({model::kKvReadPath}, encode(request), waits, deadline, std::move(on_reply));
+  share({model::kKvReadPath, encode(request)}, kSharersOfKeyMax, deadline, std::move(on_reply));
+  return std::nullopt;
+}
+
+std::optional<ServerClient::CallId> ServerClient::read(net::RpcMethod method, Bytes body, bool waits, MonoTime deadline, Done<Bytes> on_reply) {
+  if (waits && waits_ < kServerWaitsMax) return begin(method, std::move(body), deadline, true, std::move(on_reply));
   if (waits) refuse(error(Code::Overloaded, "too many pending KV and session reads on this agent ({}); try again later", waits_), std::move(on_reply));
-  else if (of_one_key) share({model::kKvReadPath, encode(request)}, kSharersOfKeyMax, deadline, std::move(on_reply));
-  else start({model::kKvReadPath}, encode(request), deadline, std::move(on_reply));
+  else start(method, std::move(body), deadline, std::move(on_reply));
   return std::nullopt;
 }
 

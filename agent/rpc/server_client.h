@@ -108,6 +108,8 @@ class ServerClient {
 
   // Any method that is safe to retry.
   void request(net::RpcMethod method, Bytes body, MonoTime deadline, Done<Bytes> done) { start(method, std::move(body), deadline, std::move(done)); }
+  // Any read. If it is a blocking query, the result is for cancel().
+  std::optional<CallId> read(net::RpcMethod method, Bytes body, bool waits, MonoTime deadline, Done<Bytes> on_reply);
   // For streams, and for calls that must not be retried.
   [[nodiscard]] net::RpcChannel& channel() const { return channel_; }
 

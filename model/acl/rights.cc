@@ -67,6 +67,32 @@ Rights Rights::in_datacenter(std::string_view peer) const {
   return remote;
 }
 
+Rights Rights::of_rules(std::vector<AclRule> granted) {
+  auto policy = std::make_shared<AclObject>();
+  policy->kind = AclKind::Policy;
+  policy->rules = std::move(granted);
+  Rights rights;
+  rights.all_ = false;
+  rights.add(std::move(policy));
+  return rights;
+}
+
+Rights Rights::of_sibling(const Catalog& catalog, const AclObjectPtr& role, Rights caller) {
+  Rights rights = role == nullptr ? Rights(catalog, kAnonymousAccessor, {}) : Rights();
+  rights.all_ = rights.never_had_tokens_ = false;
+  rights.remote_caller_ = std::make_shared<const Rights>(std::move(caller));
+  if (role == nullptr) return rights;
+  rights.add(role);
+  for (const AclLink& policy : role->policies) rights.add(catalog.acl_object(AclKind::Policy, policy.id));
+  return rights;
+}
+
+std::vector<AclRule> Rights::rules() const {
+  std::vector<AclRule> all;
+  for (const AclObjectPtr& source : sources_) all.insert(all.end(), source->rules.begin(), source->rules.end());
+  return all;
+}
+
 void Rights::add(AclObjectPtr source) {
   if (source != nullptr && std::find(sources_.begin(), sources_.end(), source) == sources_.end()) sources_.push_back(std::move(source));
 }
@@ -88,6 +114,7 @@ bool Rights::shows(const Need& need) {
 
 bool Rights::holds(const Need& need, bool by_default) const {
   if (all_) return true;
+  if (remote_caller_ != nullptr && !remote_caller_->allows(need)) return false;
   by_default = by_default && (!need.by_rule || never_had_tokens_);
   const auto grants = [&](const AclRule* one) {
     if (one == nullptr || one->access == AclAccess::Deny) return one == nullptr && by_default;
@@ -121,13 +148,19 @@ const AclRule* Rights::rule_for(AclResource resource, std::string_view name, boo
 
 // It begins with Consul's words.
 std::string Rights::explain(const Need& need) const {
+  if (remote_caller_ != nullptr && !remote_caller_->allows(need)) return remote_caller_->explain(need);
   const AclObject* own = token();
   if (own == nullptr) return acl_not_found().message;
   const bool anonymous = own->id == kAnonymousAccessor, named = has_names(need.resource), prefix = need.of != Need::Of::Name;
   const std::string permission = fmt::format("{}:{}", enum_text(need.resource), enum_text(need.access));
   std::string text = anonymous ? "anonymous token" : fmt::format("token with AccessorID '{}'", own->id);
+  if (own->kind == AclKind::Role) text = fmt::format("the peering's role '{}'", own->name);
+  if (own->kind == AclKind::Policy) text = "the token";
   text += fmt::format(" lacks permission '{}'", permission);
   if (named) text += fmt::format(" on \"{}\"{}", need.name, prefix ? " and all names with that prefix" : "");
+  if (own->kind == AclKind::Role) return text;
+  if (own->kind == AclKind::Policy) return text + "; it needs a rule that applies to the target datacenter";
+  if (remote_caller_ != nullptr) return text + "; send a token, and give the peering a role in the target cluster";
   if (anonymous) text += "; send a token (X-Consul-Token, meshctl --secret-file), or run as root or a member of group mesh on a server";
   if (anonymous && need.by_rule) return text;  // to grant it to everybody is never the way
   const std::string_view who = anonymous ? kAnonymousSecret : std::string_view(own->id);

@@ -42,6 +42,12 @@ class Rights {
   // The token's permissions for a request to this peer. `Datacenters` is compared with the peer's name
   // instead of ours, and a local token has no permissions.
   [[nodiscard]] Rights in_datacenter(std::string_view peer) const;
+  // Exactly what these rules grant, whatever the ACL mode.
+  [[nodiscard]] static Rights of_rules(std::vector<AclRule> granted);
+  // What both the role and `caller` allow. A null role stands for the anonymous token.
+  [[nodiscard]] static Rights of_sibling(const Catalog& catalog, const AclObjectPtr& role, Rights caller);
+  [[nodiscard]] std::vector<AclRule> rules() const;
+  [[nodiscard]] bool is_unrestricted() const { return all_; }
 
   // Denied: who lacks what, and the command that would grant it.
   [[nodiscard]] Status require(const Need& need);
@@ -66,6 +72,7 @@ class Rights {
   bool never_had_tokens_ = false;
   AclMode mode_ = AclMode::Deny;
   std::vector<AclObjectPtr> sources_;  // the token first
+  std::shared_ptr<const Rights> remote_caller_;  // set by of_sibling()
   std::string refusal_;
   bool refused_ = false;
   bool filtered_ = false;

@@ -83,7 +83,8 @@ MESH_ENUM(KvSubject, std::uint8_t, MESH_KV_SUBJECT_VALUES)
   F(7, Duration, wait, "Wait", "at most")                                                         \
   F(8, std::string, token, "Token", "see ApplyRequest", kHidden)                                  \
   F(9, KvSubject, subject, "Subject", "")                                                         \
-  F(10, TxnCommand, txn, "Txn", "")
+  F(10, TxnCommand, txn, "Txn", "") \
+  F(11, std::string, peering_id, "PeeringID", "set by the server if a sibling sent the request", kHidden)
 struct KvReadRequest {
   MESH_MESSAGE(KvReadRequest, MESH_KV_READ_REQUEST_FIELDS)
 };
@@ -445,7 +446,8 @@ struct CaResponse {
 
 // A unary call that one server passes on to another (the leader) for somebody else. From servers only. The receiver
 // decides by the original caller; only what it was told by its own transport would a server say of itself.
-#define MESH_FORWARD_KIND_VALUES(E) E(0, Local, "local") E(1, Joining, "joining") E(2, Agent, "agent") E(3, Server, "server")
+#define MESH_FORWARD_KIND_VALUES(E) E(0, Local, "local") E(1, Joining, "joining") E(2, Agent, "agent") E(3, Server, "server") \
+  E(4, Sibling, "sibling")
 MESH_ENUM(ForwardKind, std::uint8_t, MESH_FORWARD_KIND_VALUES)
 #define MESH_FORWARD_REQUEST_FIELDS(F)                                                            \
   F(1, std::string, path, "Path", "of the inner call")                                            \

@@ -43,9 +43,9 @@ struct RpcMethod {
 };
 
 struct RpcPeer {
-  enum class Kind : std::uint8_t { Local, Joining, Agent, Server };
+  enum class Kind : std::uint8_t { Local, Joining, Agent, Server, Sibling };
   Kind kind = Kind::Local;
-  std::string id;  // node id of an agent or server; empty for Local and Joining
+  std::string id;  // node id of an agent or server; peering ID of a sibling; empty for Local and Joining
   // Of the certificate that proved it, SHA-256 each; empty: none was shown to this process.
   Bytes key_hash{};
   Bytes root_key_hash{};  // of the root that it was found good by

@@ -34,8 +34,14 @@ bool has_imported_version(const State& state, const model::KvReadRequest& reques
   return row != nullptr && row->modify_index() == request.min_index;
 }
 
+Result<model::Rights> reader_rights(const State& state, const model::KvReadRequest& request) {
+  if (request.peering_id.empty()) return rights_of(state, request.token);
+  MESH_TRY(caller, sibling_caller(state, request.peering_id, request.token));
+  return std::move(caller.rights);
+}
+
 Result<model::Rights> rights_for(const State& state, const model::KvReadRequest& request) {
-  MESH_TRY(rights, rights_of(state, request.token));
+  MESH_TRY(rights, reader_rights(state, request));
   MESH_TRY_STATUS(model::permit(rights, state.catalog(), request));
   return rights;
 }

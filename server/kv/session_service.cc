@@ -8,7 +8,7 @@ namespace mesh::server {
 
 namespace {
 
-constexpr DecodeLimits kRenewMax{.size_max = 4 * 1024};
+constexpr DecodeLimits kRenewMax{.size_max = 64 * 1024};  // a sibling's request includes ACL rules
 
 }  // namespace
 

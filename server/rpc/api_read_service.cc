@@ -55,6 +55,20 @@ void ApiReadService::serve(RpcService& rpc) {
   rpc.add<model::ApiReadRequest>(
       {model::kApiReadPath, {Wish::ReadCatalog, Freshness::Recheck}, retry_safe, rpc.any_server(), limits},
       this, &ApiReadService::start);
+  rpc.add<model::FireEventRequest>({model::kFireEventPath,
+                                    {Wish::ServeSibling, Freshness::Recheck},
+                                    retry_unsafe,
+                                    rpc.any_server(),
+                                    limits},
+                                   this, &ApiReadService::fire_event);
+}
+
+void ApiReadService::fire_event(Request<model::FireEventRequest>& request, net::RpcReply reply) {
+  const Status permitted =
+      request.caller.rights.require(to_write(model::AclResource::Event, request.message.name));
+  if (!permitted.ok()) return reply.finish(permitted.error());
+  net::RpcRequest local{{}, encode(request.message), request.deadline};
+  events_.send(events_.add(model::kFireEventPath, std::move(local), std::move(reply)), *local_agent_);
 }
 
 void ApiReadService::on_changes(const model::ChangeSet& changes) {

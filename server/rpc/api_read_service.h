@@ -1,4 +1,5 @@
 // Connects an agent's forwarded API read to the agent in this process, which has the complete catalog.
+// That agent also fires the events that siblings send.
 //
 // Thread: the raft loop.
 #pragma once
@@ -6,7 +7,9 @@
 #include <list>
 
 #include "base/byte_quota.h"
+#include "model/peering/forwarding.h"
 #include "model/rpc/remote_read.h"
+#include "server/peering/call_relay.h"
 #include "server/rpc/service_parts.h"
 
 namespace mesh::server {
@@ -27,6 +30,7 @@ class ApiReadService final : public Service {
   struct Pipe;
 
   void start(Request<model::ApiReadRequest>& request, PendingStream pending);
+  void fire_event(Request<model::FireEventRequest>& request, net::RpcReply reply);
 
   ServiceParts parts_;
   std::unique_ptr<net::RpcChannel> local_agent_;
@@ -34,6 +38,7 @@ class ApiReadService final : public Service {
   ByteQuota request_bytes_{kApiReadRequestsBytesMax};
   std::list<Pipe> pipes_;
   std::uint64_t changed_at_ = 0;  // the last change to a catalog table
+  CallRelay events_;
 };
 
 }  // namespace mesh::server

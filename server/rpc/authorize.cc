@@ -1,8 +1,10 @@
 #include "server/rpc/authorize.h"
 
 #include "base/clock.h"
+#include "base/text/base64.h"
 #include "model/names.h"
 #include "model/acl/permit.h"
+#include "model/peering/forwarding.h"
 #include "model/rpc/protocol.h"
 #include "net/crypto/crypto.h"
 #include "server/state/members.h"
@@ -16,7 +18,7 @@ using Kind = net::RpcPeer::Kind;
 // What every caller has to be before anything else is asked.
 Status check_standing(const Caller& caller) {
   if (caller.kind == Kind::Joining) return not_joined();
-  if (caller.kind == Kind::Local) return {};
+  if (caller.kind == Kind::Local || caller.peering != nullptr) return {};
   const auto claimed = caller.kind == Kind::Server ? model::JoinKind::Server : model::JoinKind::Agent;
   if (caller.member == nullptr || caller.member->kind != claimed) {
     return error(Code::Denied, "node {} is not a member of this cluster; if it joined after a restored "
@@ -113,7 +115,30 @@ Result<model::Rights> rights_of(const State& state, std::string_view secret) {
   return model::Rights(state.catalog(), found ? std::string_view(found->accessor_id) : model::kAnonymousAccessor, wall_now());
 }
 
+Result<Caller> sibling_caller(const State& state, std::string_view peering_id, std::string_view token) {
+  const model::Catalog& catalog = state.catalog();
+  Caller caller{.kind = Kind::Sibling, .node_id = {}, .for_token = true};
+  for (const model::Peering* peering : catalog.peerings())
+    if (peering->id == peering_id) caller.peering = peering;
+  if (caller.peering == nullptr) return error(Code::Denied, "the peering has ended");
+  MESH_TRY_STATUS(model::check_sibling(caller.peering, caller.peering->name));
+  MESH_TRY(encoded, base64_decode(token));
+  MESH_TRY(delegation, decode<model::Delegation>(encoded, model::kSiblingDecodeLimits));
+  if (delegation.rules.size() > model::kDelegatedRulesMax)
+    return error(Code::Invalid, "the token has {} rules, but a forwarded request can carry {}; use a smaller token",
+                 delegation.rules.size(), model::kDelegatedRulesMax);
+  model::AclObjectPtr role;
+  if (const std::string& name = caller.peering->settings.role; delegation.authenticated && !name.empty()) {
+    role = catalog.acl_named(model::AclKind::Role, name);
+    if (role == nullptr) return error(Code::Denied, "Permission denied: the peering's role '{}' does not exist", name);
+  }
+  if (delegation.authenticated && !delegation.unrestricted) caller.rights = model::Rights::of_rules(std::move(delegation.rules));
+  caller.rights = model::Rights::of_sibling(catalog, role, std::move(caller.rights));
+  return caller;
+}
+
 Result<Caller> caller_of(const State& state, const net::RpcPeer& peer, std::string_view token) {
+  if (peer.kind == Kind::Sibling) return sibling_caller(state, peer.id, token);
   Caller caller{.kind = peer.kind, .node_id = peer.id, .for_token = !token.empty()};
   if (peer.kind == Kind::Agent || peer.kind == Kind::Server) caller.member = state.member(peer.id);
   if (caller.member != nullptr) MESH_TRY_STATUS(check_key(*caller.member, peer));
@@ -149,6 +174,8 @@ Status authorize(Caller caller, Wish wish) {
       return caller.rights.require(by_rule(to_write(AclResource::Keyring)));
     case Wish::LeadCluster:
       return caller.rights.require(by_rule(to_write(AclResource::Operator)));
+    case Wish::ServeSibling:
+      return caller.peering != nullptr ? Status() : error(Code::Denied, "only siblings may call this method");
     case Wish::Forward:
       break;
   }
@@ -164,6 +191,7 @@ Result<Caller> authorized(const State& state, const net::RpcPeer& peer, std::str
 Status authorize(Caller caller, const State& state, const model::Command& command) {
   if (repeats_leave(caller, command)) return {};
   MESH_TRY_STATUS(check_standing(caller));
+  if (caller.peering != nullptr) MESH_TRY_STATUS(model::check_forwardable(command));
   if (is_internal(command)) {
     return error(Code::Denied, "commands of kind '{}' are internal to the servers", enum_text(command.kind));
   }

@@ -5,6 +5,7 @@
 //   Agent    its own node's registrations, of services that its join token allows; reading the catalog; certificates for
 //            its node and services; results of external checks; leaving. Beside that what the anonymous token may
 //   Joining  the Join call
+//   Sibling  what both the peering's role and the remote caller's token allow (server/forwarding)
 //
 // A call with a token is somebody's who asked one of these: it may what the token may (model/acl/rights.h), and nothing else. A member that
 // was revoked may do nothing but ask for that again.
@@ -30,11 +31,15 @@ struct Caller {
   const model::Member* member = nullptr;  // of that node; null: none
   model::Rights rights{};                 // of the token that came with the call, else of such a caller
   bool for_token = false;                 // one came
+  const model::Peering* peering = nullptr;  // for a sibling
 };
 
 // The caller as the state knows it. `token`: the secret that came with the call, or nothing. Errors: Denied (check_key, rights_of). The
 // result points into the state.
 [[nodiscard]] Result<Caller> caller_of(const State& state, const net::RpcPeer& peer, std::string_view token);
+
+// The caller of a forwarded request, whose token field holds a model::Delegation.
+[[nodiscard]] Result<Caller> sibling_caller(const State& state, std::string_view peering_id, std::string_view token);
 
 // The secret that counts for a call: the one that came with it, or what stands for such a caller.
 [[nodiscard]] std::string_view secret_for(const net::RpcPeer& peer, std::string_view token);
@@ -60,6 +65,7 @@ enum class Wish : std::uint8_t {
   ManageRoots,
   SaveState,     // all of it, with what is nobody else's to read
   LeadCluster,   // say which server leads
+  ServeSibling,
   Forward,
 };
 

@@ -19,6 +19,8 @@ model::ForwardKind kind_of(net::RpcPeer::Kind kind) {
       return model::ForwardKind::Agent;
     case net::RpcPeer::Kind::Server:
       return model::ForwardKind::Server;
+    case net::RpcPeer::Kind::Sibling:
+      return model::ForwardKind::Sibling;
     case net::RpcPeer::Kind::Joining:
       break;
   }

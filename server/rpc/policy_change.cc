@@ -13,6 +13,7 @@ constexpr std::uint32_t kAuthorLevel = 2;  // from which on rows tell who made t
 
 // "uid 0 (ann) on host-a, with token ops". The first part is the word of that host's agent.
 std::string name_of(const State& state, const Caller& caller, const std::string& own_node, const std::string& user) {
+  if (caller.peering != nullptr) return fmt::format("peer {}: {}", caller.peering->name, user);
   const std::string& node_id = caller.node_id.empty() ? own_node : caller.node_id;
   const model::Member* member = state.member(node_id);
   const model::Node* node = state.catalog().node(node_id);

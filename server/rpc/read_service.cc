@@ -61,6 +61,7 @@ void ReadService::barrier(const Request<model::BarrierRequest>& request, net::Rp
 
 void ReadService::kv_read(Request<model::KvReadRequest>& request, net::RpcReply reply) {
   request.message.token = std::string(secret_for(request.peer, request.message.token));
+  request.message.peering_id = request.caller.peering != nullptr ? request.peer.id : std::string();
   const model::ReadMode mode = request.message.mode;
   auto respond = [this, query = std::move(request.message), node_id = request.peer.id,
                   reply = std::move(reply)](const Result<raft::Index>& index) mutable {

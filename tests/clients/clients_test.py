@@ -42,6 +42,7 @@ FAMILIES = {
     "ansible": "ansible_modules.Ansible",
     "consul": "consul_cli.ConsulCli",
     "consul-lock": "consul_lock.ConsulLock",
+    "datacenter": "remote_datacenter.RemoteDatacenter",
     "migration": "consul_migration.ConsulMigration",
     "vault": "vault_pair.Vault",
     "nomad": "nomad_job.Nomad",

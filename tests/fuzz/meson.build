@@ -16,6 +16,7 @@ fuzz_targets = {
   'hcl': [model],
   'http1_request': [net],
   'http1_response': [net],
+  'forwarding': [agent_http_api, server],
   'http_api': [agent_http_api, server],
   'http_stream': [net],
   'identity_text': [model],

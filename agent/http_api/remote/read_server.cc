@@ -1,6 +1,8 @@
 #include "agent/http_api/remote/read_server.h"
 
 #include "agent/http_api/sites.h"
+#include "base/uuid.h"
+#include "model/peering/forwarding.h"
 
 namespace mesh::agent {
 namespace {
@@ -9,6 +11,28 @@ constexpr Duration kOriginCatchUpTimeout = seconds(1);
 constexpr auto kOtherForwardableRoutes =
     std::to_array<std::string_view>({"/v1/coordinate/nodes", "/v1/coordinate/node/:node", "/v1/mesh/changes",
                                      "/v1/mesh/history/state", "/v1/mesh/migration/rows"});
+
+Result<gossip::UserEvent> parse_sibling_event(ByteView body) {
+  MESH_TRY(request, decode<model::FireEventRequest>(body));
+  MESH_TRY(event, decode<gossip::UserEvent>(request.event));
+  event.name = request.name;  // the name that the server authorized
+  event.version = 1;
+  event.ltime = 0;
+  if (!Uuid::parse(event.id).ok()) return error(Code::Invalid, "the event's ID is not a UUID");
+  MESH_TRY_STATUS(gossip::check_event(event));
+  for (const std::string& filter : {event.node_filter, event.service_filter, event.tag_filter})
+    MESH_TRY_STATUS(check_event_filter(filter));
+  return event;
+}
+
+void fire_sibling_event(FireEvent& fire, const net::RpcRequest& request, net::RpcReply reply) {
+  auto event = parse_sibling_event(request.body);
+  if (!event.ok()) return reply.finish(event.error());
+  if (!fire) return reply.finish(error(Code::Unsupported, "this agent cannot fire events"));
+  fire(std::move(*event), [pending = std::move(reply)](const Result<gossip::UserEvent>& fired) mutable {
+    fired.ok() ? pending.finish(encode(*fired)) : pending.finish(fired.error());
+  });
+}
 
 }  // namespace
 
@@ -91,6 +115,7 @@ class ReadServer::ChunkResponder final : public Responder {
 ReadServer::ReadServer(ApiParts& parts, SharedReads& reads)
     : parts_(parts), reads_(reads), listener_(parts.loop, rpc_) {
   rpc_.handle_stream({model::kApiReadPath}, std::bind_front(&ReadServer::accept, this));
+  rpc_.handle({model::kFireEventPath}, std::bind_front(fire_sibling_event, std::ref(parts.host.fire)));
 }
 
 // The streams end with Unavailable, so the agents retry on another server.

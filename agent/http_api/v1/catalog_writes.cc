@@ -1,6 +1,7 @@
 // Handlers that write to the catalog through the servers: what they write is no agent's (docs/services.md).
 #include "agent/http_api/v1/bodies.h"
 #include "agent/http_api/call.h"
+#include "agent/http_api/remote/siblings.h"
 #include "agent/http_api/routes.h"
 #include "base/schema/message_tree.h"
 #include "model/names.h"
@@ -73,6 +74,8 @@ template <class Body>
 void write_from(std::unique_ptr<Call> call) {
   auto body = call->body_as<Body>();
   if (!body.ok()) return call->fail(body.error());
+  if (const std::string alias = model::fold_name(body->datacenter); call->view().catalog.peering(alias) != nullptr)
+    call->parts().siblings->redirect(*call, alias);
   if (const Status known = call->check_datacenter(body->datacenter); !known.ok()) return call->fail(known.error());
   if constexpr (std::is_same_v<Body, CatalogRegistration>) {
     const JsonValue json = call->json_body().value();

@@ -5,6 +5,7 @@
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
 #include "agent/membership/user_events.h"
+#include "model/peering/forwarding.h"
 #include "net/crypto/random_uuid.h"
 
 namespace mesh::agent {
@@ -29,12 +30,23 @@ Result<gossip::UserEvent> event_of(Call& call) {
   return event;
 }
 
+void fire_in_sibling(std::unique_ptr<Call> call, const gossip::UserEvent& event) {
+  const model::FireEventRequest request{call->caller().token, event.name, encode(event)};
+  ServerClient& servers = call->servers();
+  const MonoTime deadline = call->deadline(kWriteTime);
+  servers.request({model::kFireEventPath}, encode(request), deadline,
+                  [respond = answer_with_message(std::move(call))](const Result<Bytes>& fired) {
+                    respond(fired.ok() ? decode<gossip::UserEvent>(*fired) : fired.error());
+                  });
+}
+
 }  // namespace
 
 void handlers::event_fire(std::unique_ptr<Call> call) {
   if (!call->permits(to_write(model::AclResource::Event, call->argument(0)))) return;
   Result<gossip::UserEvent> event = event_of(*call);
   if (!event.ok()) return call->fail(event.error());
+  if (call->is_forwarded()) return fire_in_sibling(std::move(call), *event);
   FireEvent& fire = call->parts().host.fire;
   if (!fire) return call->fail(error(Code::Unsupported, "this agent cannot fire events"));
   fire(std::move(*event), answer_with_message(std::move(call)));

@@ -90,7 +90,7 @@ Result<std::vector<model::Command>> writes_of(Call& call) {
 void write_all(std::unique_ptr<Call> call, std::vector<model::Command> commands, std::size_t next,
                std::string_view answer) {
   if (next == commands.size()) return call->reply_json(std::string(answer));
-  ServerClient& servers = call->parts().servers;
+  ServerClient& servers = call->servers();
   const MonoTime deadline = call->deadline(kWriteTime);
   std::string token = call->caller().token;
   model::Command command = std::move(commands[next]);

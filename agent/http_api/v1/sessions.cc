@@ -34,6 +34,8 @@ Result<model::SessionCreateCommand> session_of(const Call& call) {
     MESH_TRY(given, call.body_as<SessionBody>());
     body = std::move(given);
   }
+  if (body.node.empty() && call.is_forwarded())
+    return error(Code::Invalid, "Node: required, because this agent is not a node of \"{}\"", call.view().datacenter);
   model::SessionCreateCommand command;
   model::Session& session = command.session;
   session.name = std::move(body.name);
@@ -91,7 +93,7 @@ void handlers::session_renew(std::unique_ptr<Call> call) {
   model::SessionRenewRequest request;
   request.id = call->argument(0);
   request.token = call->caller().token;
-  ServerClient& servers = call->parts().servers;
+  ServerClient& servers = call->servers();
   const MonoTime deadline = call->deadline(kWriteTime);
   servers.renew_session(request, deadline, [call = std::move(call)](const Result<model::SessionRenewResponse>& renewed) {
     renewed.ok() ? call->reply(list_of(*call, {renewed->session})) : call->fail(renewed.error());

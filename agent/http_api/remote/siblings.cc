@@ -1,0 +1,179 @@
+#include "agent/http_api/remote/siblings.h"
+
+#include "agent/http_api/reading.h"
+#include "agent/http_api/remote/sibling_responses.h"
+#include "base/schema/message_tree.h"
+#include "model/peering/forwarding.h"
+#include "model/policy/service_intentions.h"
+#include "net/crypto/crypto.h"
+
+namespace mesh::agent {
+namespace {
+
+// Handlers see the sibling's name and rows, and none of the local catalog.
+AgentViewPtr sibling_view(const AgentView& own, const std::string& alias, model::Catalog catalog) {
+  return std::make_shared<const AgentView>(AgentView{.datacenter = alias,
+                                                     .domain = own.domain,
+                                                     .local = LocalState(own.local.node()),
+                                                     .catalog = std::move(catalog),
+                                                     .replica_ready = true,
+                                                     .connected = true,
+                                                     .leader = {}});
+}
+
+// Handlers that use only Call::servers() and the rows of needed_policy().
+bool runs_on_sibling(ActHandler handler) {
+  using namespace handlers;
+  constexpr ActHandler kHandlers[] = {kv_get,
+                                      kv_put,
+                                      kv_delete,
+                                      txn,
+                                      event_fire,
+                                      session_create,
+                                      session_destroy,
+                                      session_renew,
+                                      session_info,
+                                      session_node,
+                                      session_list,
+                                      catalog_register,
+                                      catalog_deregister,
+                                      config_put,
+                                      config_delete,
+                                      query_put,
+                                      query_delete,
+                                      intention_create,
+                                      intention_update,
+                                      intention_delete,
+                                      intention_exact_put,
+                                      intention_exact_delete,
+                                      intention_default_put};
+  return std::ranges::count(kHandlers, handler) != 0;
+}
+
+model::PolicyReadRequest config_selection(std::string_view kind, std::string_view name) {
+  const auto known = model::config_kind(kind);
+  model::PolicyReadRequest request;
+  if (kind == model::kServiceIntentions) request.subject = model::PolicySubject::Intentions;
+  request.kind = known.ok() ? *known : model::ConfigKind::None;
+  request.name = name;
+  return request;
+}
+
+// The rows that a handler reads, or nothing if it reads none or needs more than a sibling can provide.
+std::optional<model::PolicyReadRequest> needed_policy(const Route& route, const Call& call) {
+  using namespace handlers;
+  using model::PolicySubject;
+  const auto is = [&route](decltype(Route::handler) handler) { return route.handler == handler; };
+  if (is(config_list)) return config_selection(call.argument(0), {});
+  if (is(config_show) || (is(config_delete) && call.argument(0) == model::kServiceIntentions))
+    return config_selection(call.argument(0), call.argument(1));
+  if (is(config_put)) {
+    // Writing service-intentions deletes the rules that the entry omits.
+    const auto json = call.json_body();
+    const auto is_intentions = [](const auto& field) {
+      return same_spelling(field.first, "Kind") && field.second.string() == model::kServiceIntentions;
+    };
+    if (!json.ok() || std::ranges::none_of(json->members(), is_intentions)) return std::nullopt;
+    const auto entry = from_json<model::ServiceIntentions>(*json, {.allow_idle = true});
+    return config_selection(model::kServiceIntentions, entry.ok() ? entry->name : std::string());
+  }
+  if (is(intention_exact)) {
+    const std::string_view name = call.target().query.get("destination").value_or("");
+    return config_selection(model::kServiceIntentions, name.starts_with("default/") ? "" : name);
+  }
+  if (is(intentions_list) || is(intention_by_id)) return config_selection(model::kServiceIntentions, {});
+  if (is(intention_default)) return model::PolicyReadRequest{.subject = PolicySubject::Default};
+  if (is(query_list)) return model::PolicyReadRequest{.subject = PolicySubject::Queries};
+  if (is(query_show))
+    return model::PolicyReadRequest{.subject = PolicySubject::Queries, .name = call.argument(0)};
+  return std::nullopt;
+}
+
+void run_with_policy(const Route& route, std::unique_ptr<Call> call, ByteView encoded) {
+  const auto policy = decode<model::PolicyReadResponse>(encoded);
+  if (!policy.ok()) return call->fail(policy.error());
+  auto catalog = load_sibling_policy(policy->rows);
+  if (!catalog.ok()) return call->fail(catalog.error());
+  call->set_view(sibling_view(call->view(), call->target().sibling, std::move(*catalog)));
+  if (const auto* write = std::get_if<ActHandler>(&route.handler)) return (*write)(std::move(call));
+
+  Target target = call->target();
+  target.bearer.may_do_all = true;  // the rows are already filtered
+  Reading reading(call->view(), target, 0);
+  const Status status = route.read(reading);
+  net::HttpResponse response = status.ok() ? json_response({}, {}) : error_response(status.error());
+  add_stored_headers(*call, response,
+                     {.index = policy->rows.index,
+                      .known_leader = policy->known_leader,
+                      .last_contact = policy->last_contact,
+                      .filtered = policy->filtered});
+  if (!status.ok()) return call->reply(std::move(response));
+  call->send(std::move(response), net::share(reading.take_response_body()));
+}
+
+}  // namespace
+
+// Wraps each request, so that our servers pass it on.
+struct Siblings::Client final : net::RpcChannel {
+  Client(ApiParts& parts, std::string name)
+      : own(parts.servers.channel()),
+        alias(std::move(name)),
+        servers(parts.loop, *this, Rng(std::hash<Bytes>()(net::random_bytes(16)))) {}
+
+  std::unique_ptr<net::RpcCall> call(net::RpcMethod method, Bytes request, MonoTime deadline,
+                                     OnReply on_reply) override {
+    const model::SiblingRequest wrapped{alias, std::string(method.path), std::move(request)};
+    return own.call({model::kSiblingPath}, encode(wrapped), deadline,
+                    [method, done = std::move(on_reply)](Result<Bytes> result) mutable {
+                      const Status valid =
+                          result.ok() ? check_sibling_response(method.path, *result) : Status();
+                      valid.ok() ? done(std::move(result)) : done(valid.error());
+                    });
+  }
+
+  // Streams are not forwarded, so the server rejects this one.
+  std::unique_ptr<net::RpcStream> open(net::RpcMethod /*method*/, Bytes /*request*/,
+                                       net::RpcStreamObserver& observer) override {
+    return own.open({model::kSiblingPath}, {}, observer);
+  }
+
+  net::RpcChannel& own;
+  std::string alias;
+  ServerClient servers;
+};
+
+void Siblings::redirect(Call& call, const std::string& alias) {
+  std::shared_ptr<Client>& client = clients_[alias];
+  if (client == nullptr) client = std::make_shared<Client>(call.parts(), alias);
+  call.use_sibling(client->servers, sibling_view(call.view(), alias, {}), model::kSiblingRequestTimeMax);
+}
+
+void Siblings::serve(const Route& route, std::unique_ptr<Call> call) {
+  const auto* handler = std::get_if<ActHandler>(&route.handler);
+  auto request = needed_policy(route, *call);
+  if (handler != nullptr ? !runs_on_sibling(*handler) : !request)
+    return call->fail(error(Code::Invalid,
+                            "dc: {} is never forwarded; send the request to an agent of \"{}\"", route.path,
+                            call->target().sibling));
+  redirect(*call, call->target().sibling);
+  if (!request) return (*handler)(std::move(call));
+
+  const auto options = handler == nullptr ? read_options(call->target()) : ReadOptions();
+  if (!options.ok()) return call->fail(options.error());
+  request->token = call->caller().token;
+  request->mode = options->mode;
+  request->min_index = options->min_index;
+  const auto wait = options->min_index != 0 ? std::optional(options->wait) : std::nullopt;
+  request->wait = wait.value_or(Duration{});
+  read_from_servers(
+      std::move(call), wait,
+      [&](ServerClient& servers, MonoTime deadline, ServerClient::Done<Bytes> done) {
+        return servers.read({model::kPolicyReadPath}, encode(*request), wait.has_value(), deadline,
+                            std::move(done));
+      },
+      [&route](std::unique_ptr<Call> done, Bytes&& encoded) {
+        run_with_policy(route, std::move(done), encoded);
+      });
+}
+
+}  // namespace mesh::agent
