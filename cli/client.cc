@@ -138,6 +138,8 @@ std::unique_ptr<net::Http1Call> Client::start(net::HttpMethod method, std::strin
                            .method_text = std::string(net::method_name(method)),
                            .target = std::string(path),
                            .body = std::move(body)};
+  if (!datacenter_.empty())
+    request.target += (path.find('?') == path.npos ? "?dc=" : "&dc=") + url_escape(datacenter_);
   request.headers.add(model::kPatienceHeader, format_duration(timeout));
   if (std::string login = login_name(); !login.empty()) request.headers.add(model::kLoginHeader, login);
   if (!token_.empty()) request.headers.add("X-Consul-Token", token_);

@@ -65,6 +65,10 @@ class Client {
   // nobody listens, or the process cannot be seen from here.
   [[nodiscard]] Result<pid_t> agent_process() const;
 
+  // Adds ?dc= to all later requests, unless the name is empty.
+  void set_datacenter(std::string name) { datacenter_ = std::move(name); }
+  [[nodiscard]] const std::string& datacenter() const { return datacenter_; }
+
   [[nodiscard]] Duration timeout() const { return timeout_; }
   // Returns when the answer to the last GET may have changed; after a second without an index, without an agent, or if there were several.
   void await_change();
@@ -87,6 +91,7 @@ class Client {
   net::Endpoint agent_;
   Duration timeout_;
   std::string token_;
+  std::string datacenter_;
   bool answered_ = false;
   std::string error_body_;
   std::string last_read_;  // path of the last GET

@@ -66,7 +66,9 @@ Result<Client*> Invocation::client(Duration patience) {
   options.timeout = limit;
   MESH_TRY(token, token_of(*this));
   options.token = std::move(token);
+  MESH_TRY_STATUS(reject_empty_flag(*this, "dc"));
   MESH_TRY(made, Client::make(options));
+  made->set_datacenter(flag("dc"));
   client_ = std::move(made);
   return client_.get();
 }

@@ -55,6 +55,7 @@ e2e_tests = {
   'debug': {'needs': needs_bpf + ['[programs]']},
   'demo': {'args': [build_root, 'root'], 'needs': needs_bpf + ['[demo]'], 'full': true, 'alone': true},
   'demo_unprivileged': {'script': 'demo', 'args': [build_root, 'unprivileged'], 'needs': ['[demo-dev]']},
+  'peer_cli': {'full': true},
   'tls': {'needs': []},
   'dev': {'args': [meshd, meshctl], 'needs': []},
   'dns': {},

@@ -3,6 +3,7 @@
 #include "cli/commands/commands.h"
 #include "cli/commands/effects.h"
 #include "cli/commands/policy.h"
+#include "model/names.h"
 #include "model/plan/config_entries.h"
 #include "model/plan/intention_file.h"
 #include "cli/policy/intention_notes.h"
@@ -16,8 +17,37 @@ class Applying {
  public:
   Applying(Invocation& run, Client& client) : run_(run), client_(client) {}
 
-  // Intentions before all that may open a way, but after the providers that they name.
-  Status write(const model::PolicyFile& file) {
+  struct Plan {
+    model::Catalog after;
+    std::vector<model::EntryChange> changes;
+    std::vector<model::Intention> intentions, rules;
+  };
+
+  // Validates the file against every datacenter before writing to any. An empty name is the local one.
+  Status apply(const model::PolicyFile& file, const std::vector<std::string>& datacenters) {
+    std::vector<Plan> plans;
+    for (const std::string& name : datacenters) {
+      client_.set_datacenter(name);
+      auto planned = plan(file);
+      if (!planned.ok()) return in_datacenter(planned.error());
+      plans.push_back(std::move(*planned));
+    }
+    for (std::size_t i = 0; i < plans.size(); ++i) {
+      client_.set_datacenter(datacenters[i]);
+      MESH_TRY_STATUS(in_datacenter(write(std::move(plans[i]))));
+    }
+    return {};
+  }
+
+  JsonList take_told() { return std::move(told_); }
+
+ private:
+  Status in_datacenter(Status status) const {
+    if (client_.datacenter().empty()) return status;
+    return std::move(status).context("in datacenter {}", client_.datacenter());
+  }
+
+  Result<Plan> plan(const model::PolicyFile& file) {
     MESH_TRY(present, present_entries(client_));
     const std::vector<model::ConfigEntry> wanted = whole_entries(file, present.entries);
     MESH_TRY(after, run_.has("diff") ? catalog_with(present.catalog, wanted) : model::Catalog());
@@ -25,6 +55,12 @@ class Applying {
     MESH_TRY(intentions, file.intentions.empty() ? std::vector<model::Intention>() : present_intentions(client_));
     MESH_TRY_STATUS(check_plain_allows(file, intentions));
     MESH_TRY(rules, prepared_rules(file.intentions, intentions));
+    return Plan{std::move(after), std::move(changes), std::move(intentions), std::move(rules)};
+  }
+
+  // Intentions before all that may open a way, but after the providers that they name.
+  Status write(Plan planned) {
+    auto& [after, changes, intentions, rules] = planned;
     std::fputs(inactive_rule_notes(rules).c_str(), stderr);
     const auto others = std::stable_partition(changes.begin(), changes.end(), [](const model::EntryChange& one) { return one.entry.kind == model::ConfigKind::JwtProvider; });
     MESH_TRY_STATUS(write_entries({changes.begin(), others}, after));
@@ -37,9 +73,6 @@ class Applying {
     return write_entries({others, changes.end()}, after);
   }
 
-  JsonList take_told() { return std::move(told_); }
-
- private:
   Status write_entries(std::span<const model::EntryChange> changes, const model::Catalog& after) {
     for (const model::EntryChange& change : changes) {
       if (is_written(change)) MESH_TRY_STATUS(write_entry(client_, change.entry));
@@ -54,6 +87,7 @@ class Applying {
   template <class Subject, class All>
   [[nodiscard]] std::vector<std::string> effects(const model::PolicyChange& change, const Subject& subject, const All& all) {
     if (!run_.has("diff") || change.kind == model::PolicyChange::Kind::Same) return {};
+    if (run_.has("dc")) return {};  // flows are not shared between datacenters
     if (!seen_) seen_ = read_flows(run_, {});
     const auto lines = seen_->ok() ? effects_of(client_, subject, all, (*seen_)->flows) : seen_->error();
     return lines.ok() ? *lines : std::vector{fmt::format("cannot predict the effects: {}", lines.error().message)};
@@ -62,9 +96,12 @@ class Applying {
   void tell(const std::string& name, const model::PolicyChange& change, const std::vector<std::string>& effects) {
     const std::string_view what = change.word();
     const std::vector<std::string>& lines = change.lines;
-    told_.push_back(JsonValue(JsonMembers{{"Name", JsonValue(name)}, {"Change", JsonValue(std::string(what))}, {"Lines", JsonValue(JsonList(lines.begin(), lines.end()))},
-                                          {"Effects", JsonValue(JsonList(effects.begin(), effects.end()))}}));
+    JsonMembers row{{"Name", JsonValue(name)}, {"Change", JsonValue(std::string(what))}, {"Lines", JsonValue(JsonList(lines.begin(), lines.end()))},
+                    {"Effects", JsonValue(JsonList(effects.begin(), effects.end()))}};
+    if (run_.has("dc")) row.emplace_back("Datacenter", JsonValue(client_.datacenter()));
+    told_.emplace_back(std::move(row));
     if (run_.json()) return;
+    if (run_.has("dc")) run_.print(client_.datacenter() + ": ");
     const std::vector<std::string>& gone = change.fields_gone;
     run_.print(fmt::format("{}: {}{}\n", printable(name), what, gone.empty() ? "" : fmt::format(", removing {}", fmt::join(gone, ", "))));
     for (const std::string& line : lines)
@@ -78,12 +115,28 @@ class Applying {
   std::optional<Result<model::FlowsResponse>> seen_;
 };
 
+Result<std::vector<std::string>> datacenters_to_apply(const Invocation& run) {
+  if (!run.has("dc")) return std::vector<std::string>(1);
+  if (run.has("wait"))
+    return error(Code::Invalid, "--wait and --dc are mutually exclusive; run 'meshctl rollout --wait' in each datacenter");
+  std::vector<std::string> names;
+  const std::string list = fmt::format("{}", fmt::join(run.flags("dc"), ","));
+  for (std::size_t start = 0; start <= list.size();) {
+    const std::string name = model::fold_name(list.substr(start, list.find(',', start) - start));
+    if (name.empty()) return error(Code::Invalid, "--dc: '{}' contains an empty name", list);
+    if (std::ranges::find(names, name) == names.end()) names.push_back(name);
+    start += name.size() + 1;
+  }
+  return names;
+}
+
 Status apply_file(Invocation& run) {
   if (!run.has("file")) return error(Code::Invalid, "'apply' needs --file FILE, or --file - for standard input");
+  MESH_TRY(datacenters, datacenters_to_apply(run));
   MESH_TRY(file, policy_file_at(run.flag("file")));
   MESH_TRY(client, run.client());
   Applying applying(run, *client);
-  Status written = applying.write(file);
+  Status written = applying.apply(file, datacenters);
   if (run.json()) run.print_json(JsonValue(applying.take_told()));  // also of what was written before a failure
   return written.ok() && run.has("wait") ? show_rollout(run) : written;
 }
@@ -116,7 +169,8 @@ std::vector<Command> apply_commands() {
                       "in the file are unchanged. See docs/routing.md.",
            .flags = {{.name = "file", .value = "FILE", .help = "YAML or JSON, - for standard input (also -f)", .letter = "f"},
                      {.name = "diff", .help = "preview the changes and their effects on instances and callers"},
-                     wait_flag()},
+                     wait_flag(),
+                     {.name = "dc", .value = "NAMES", .help = "comma-separated datacenters to apply to: this one or its siblings", .repeated = true}},
            .examples = {{"meshctl apply -f web.yaml", "apply the file and report which entries and intentions changed"},
                         {"meshctl apply -f web.yaml --diff", "show the changed fields without writing anything"}},
            .run = apply_file}};

@@ -21,6 +21,7 @@ class Client;
 [[nodiscard]] std::vector<Command> snapshot_commands();
 [[nodiscard]] std::vector<Command> backup_commands();
 [[nodiscard]] std::vector<Command> migrate_commands();
+[[nodiscard]] std::vector<Command> peer_commands();
 [[nodiscard]] std::vector<Command> token_commands();
 [[nodiscard]] std::vector<Command> join_token_commands();  // token list, token revoke
 [[nodiscard]] Command wait_command();
@@ -90,6 +91,8 @@ class Client;
 // Who called whom, as the leader knows it, of the time that --since says; service: that calls or is called, empty: all.
 [[nodiscard]] Result<model::FlowsResponse> read_flows(Invocation& run, std::string_view service);
 [[nodiscard]] Flag since_flag();
+// Invocation::client() sends all of the command's requests to that datacenter.
+[[nodiscard]] Flag dc_flag();
 [[nodiscard]] Flag remote_node_flag();
 // "&node=NAME" for --node, or empty. Errors: Unsupported (an older agent).
 [[nodiscard]] Result<std::string> remote_node_query(const Invocation& run, Client& client);

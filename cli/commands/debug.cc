@@ -31,6 +31,7 @@ constexpr auto kBundleRoutes = std::to_array<std::pair<std::string_view, std::st
     {"checks.json", "/v1/agent/checks"},
     {"connections.json", "/v1/mesh/connections"},
     {"intentions.json", "/v1/connect/intentions?stale"},
+    {"peerings.json", "/v1/peerings?stale"},
     {"cluster.json", "/v1/mesh/cluster"},
 });
 constexpr auto kBundleEntryKinds = std::to_array<std::string_view>(

@@ -192,7 +192,8 @@ std::vector<Command> doctor_commands() {
            .details = "Shows the source identity, the destination address, the instances and the policy\n"
                       "decision, using the same data and code as this host's proxy.\n\n"
                       "Exit status: 4 if policy denies the call, 1 if another step fails.",
-           .arguments = {{.name = "SOURCE", .help = "source service, or node/NAME"}, {.name = "DESTINATION", .help = "destination service"},
+           .arguments = {{.name = "SOURCE", .help = "source service, node/NAME or peer/PEER/SERVICE"},
+                         {.name = "DESTINATION", .help = "destination service, or peer/PEER/SERVICE"},
                          {.name = "METHOD", .help = "HTTP method, such as GET", .optional = true},
                          {.name = "PATH", .help = "request path and optional query; required with METHOD", .optional = true}},
            .flags = {{.name = "header", .value = "NAME:VALUE", .help = "request header; repeatable (also -H)", .repeated = true, .letter = "H"},

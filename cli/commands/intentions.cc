@@ -242,7 +242,7 @@ Status check(Invocation& run) {
 }
 
 std::vector<Argument> pair_arguments() {
-  return {{.name = "SOURCE", .help = "calling service, * for any service, or node/NAME or node/* for other processes"},
+  return {{.name = "SOURCE", .help = "calling service, * for any service, peer/PEER/SERVICE, or node/NAME or node/* for other processes"},
           {.name = "DESTINATION", .help = "destination service, or * for any service"}};
 }
 

@@ -66,7 +66,7 @@ Status health(Invocation& run) {
 std::vector<Command> nodes_commands() {
   return {{.path = "nodes",
            .summary = "List the nodes in the catalog",
-           .flags = {watch_flag()},
+           .flags = {watch_flag(), dc_flag()},
            .examples = {{"meshctl nodes", "print each node's name, address and ID"}},
            .run = nodes}};
 }
@@ -86,7 +86,8 @@ std::vector<Command> health_commands() {
                      {.name = "state",
                       .value = "STATE",
                       .help = "only checks in this state",
-                      .choices = {"any", "passing", "warning", "critical"}}},
+                      .choices = {"any", "passing", "warning", "critical"}},
+                     dc_flag()},
            .examples = {{"meshctl health --state critical", "list the failing checks"}},
            .run = health}};
 }

@@ -47,7 +47,8 @@ Result<PresentEntries> present_entries(Client& client) {
   }
   MESH_TRY(self, client.get_json("/v1/agent/self"));
   const JsonValue* config = self.find("Config");
-  out.catalog = catalog_of(out.entries, config == nullptr ? std::string() : cell(*config, "Datacenter"));
+  const std::string local = config == nullptr ? std::string() : cell(*config, "Datacenter");
+  out.catalog = catalog_of(out.entries, client.datacenter().empty() ? local : client.datacenter());
   return out;
 }
 

@@ -5,6 +5,7 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/config/config.h"
+#include "model/peering/service_key.h"
 
 namespace mesh::cli {
 namespace {
@@ -54,7 +55,9 @@ std::string instance_address(const JsonValue& entry, const JsonValue& service) {
 Status show_service(Invocation& run) {
   MESH_TRY(client, run.client());
   const std::string& name = run.argument(0);
-  MESH_TRY(entries, client->get_json("/v1/health/service/" + url_escape(name) + (run.has("stale") ? "?stale" : "")));
+  const auto key = run.has("dc") ? model::ServiceKey{.name = name} : model::ServiceKey::parse(name);
+  if (!key.is_local()) client->set_datacenter(key.peer);
+  MESH_TRY(entries, client->get_json("/v1/health/service/" + url_escape(key.name) + (run.has("stale") ? "?stale" : "")));
   if (entries.items().empty()) return error(Code::NotFound, "there is no service '{}'", name);
   if (run.json()) {
     run.print_json(entries);
@@ -110,14 +113,14 @@ std::vector<Command> services_commands() {
   return {
       {.path = "services list",
        .summary = "List services and their tags",
-       .flags = {watch_flag()},
+       .flags = {watch_flag(), dc_flag()},
        .examples = {{"meshctl services list", "list every service in the catalog"}},
        .run = list_services},
       services_import_command(),
       {.path = "services show",
        .summary = "List a service's instances and their health",
-       .arguments = {{.name = "NAME", .help = "name of the service"}},
-       .flags = {watch_flag(), {.name = "stale", .help = "use the agent's cached catalog, even without a leader"}},
+       .arguments = {{.name = "NAME", .help = "name of the service, or peer/PEER/SERVICE"}},
+       .flags = {watch_flag(), {.name = "stale", .help = "use the agent's cached catalog, even without a leader"}, dc_flag()},
        .examples = {{"meshctl services show web", "print one line per instance of web"}},
        .run = show_service},
       {.path = "services register",

@@ -142,6 +142,7 @@ std::vector<Command> kv_transfer_commands() {
       {.path = "kv export",
        .summary = "Print keys as JSON in Consul's export format",
        .arguments = {{.name = "PREFIX", .help = "key prefix (default: all keys)", .optional = true}},
+       .flags = {dc_flag()},
        .examples = {{"meshctl kv export app/ > app.json", "save the keys, flags and values under app/"}},
        .run = export_keys},
       {.path = "kv import",
@@ -149,7 +150,8 @@ std::vector<Command> kv_transfer_commands() {
        .details = "Validates the complete file before writing. Existing keys are overwritten, and\n"
                   "none are deleted. An interrupted import can be repeated.",
        .arguments = {{.name = "FILE", .help = "the export, or - for standard input"}},
-       .flags = {{.name = "prefix", .value = "PREFIX", .help = "import the keys under this folder"}},
+       .flags = {{.name = "prefix", .value = "PREFIX", .help = "import the keys under this folder"},
+                 dc_flag()},
        .examples = {{"meshctl kv import app.json --prefix staging", "write app/color as staging/app/color"}},
        .run = import_keys}};
 }

@@ -113,6 +113,7 @@ class Bundles(Lab):
         expect(json.loads(files["manifest.json"])["Missing"] == {}, files["manifest.json"])
         node_id = self.b.http.json("/v1/agent/self")["Config"]["NodeID"]
         useful = {"doctor.json": "heartbeat is critical", "members.json": self.b.host.address,
+                  "peerings.json": "[]",
                   "services.json": "billing", "cluster.json": "leader", "intentions.json": self.client,
                   "service-router.json": "web", "metrics.txt": "meshd_proxy_http_request_seconds_bucket",
                   "configuration.json": self.a.host.path("data"), "log.txt": node_id,
