@@ -5,6 +5,7 @@
 #include "agent/doctor/cluster.h"
 #include "agent/doctor/findings.h"
 #include "agent/doctor/look.h"
+#include "agent/doctor/peering.h"
 #include "agent/doctor/services.h"
 #include "agent/doctor/traffic.h"
 
@@ -60,6 +61,8 @@ doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) 
     doctor::append(out, doctor::gateway_findings(input.view->local, *input.snapshot));
   doctor::test_reachability(input.network);
   doctor::append(out, doctor::peer_findings(*input.view, input.network, interface));
+  const WallTime server_time = input.facts.now - input.facts.clock_ahead.value_or(Duration{});
+  doctor::append(out, doctor::peering_findings(input.view->catalog, server_time));
   return out;
 }
 
@@ -94,7 +97,7 @@ void Doctor::examine(agent::ExamineDone done) {
 }
 
 void Doctor::run_checks() {
-  enum Section : std::uint8_t { Host, Servers, Traffic, Count };
+  enum Section : std::uint8_t { Host, Outdated, Servers, Traffic, Count };
   const MonoTime now = loop_.now();
   next_run_ = now + kDoctorIntervalMin;
   DoctorInput input = gather_();
@@ -105,7 +108,16 @@ void Doctor::run_checks() {
                                                            waiter(result);
                                                        });
   // The host checks report a missing connection or leader.
-  if (input.servers == nullptr || !input.view->connected || input.view->leader.empty()) {
+  const bool has_leader = input.servers != nullptr && input.view->connected && !input.view->leader.empty();
+  if (!has_leader || input.view->catalog.peerings().empty()) {
+    report->set(Outdated, {});
+  } else {
+    input.servers->rollout(now + kLeaderStatusTimeout, [report](const Result<model::Rollout>& result) {
+      report->set(Outdated,
+                  result.ok() ? doctor::outdated_host_findings(result->outdated) : doctor::Findings());
+    });
+  }
+  if (!has_leader) {
     report->set(Servers, {});
   } else {
     input.servers->leader_status(

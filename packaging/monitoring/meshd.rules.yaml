@@ -124,6 +124,13 @@ groups:
         annotations:
           summary: "Connections from {{ $labels.source }} to {{ $labels.destination }} cannot reach an instance"
           action: "Run `meshctl services show {{ $labels.destination }}` to check the instances and their health."
+      - alert: MeshPeeringFailing
+        expr: max by (job, peer) (meshd_peering_failing) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The services imported from {{ $labels.peer }} are not being updated"
+          action: "Run `meshctl doctor` in both clusters. The link may be down, or the peer may have no leader or exceed its quota."
       - alert: MeshCallsDenied
         expr: |
           sum by (job, source, destination) (rate(meshd_proxy_closed_total{reason=~"DENIED_.*|CALLER_.*|NO_IDENTITY"}[15m])) > 0

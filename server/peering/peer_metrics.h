@@ -10,6 +10,7 @@ struct PeerMetrics {
   PeerMetrics(MetricRegistry* registry, std::string_view alias);
 
   Gauge healthy;
+  Gauge failing;  // unlike !healthy, excludes an unused token and a deleted peering
   Gauge over_quota;
   Gauge imported_rows;
   Counter received_bytes;

@@ -21,6 +21,7 @@ struct PeerSession {
         state(peering.status.state),
         metrics(context.metrics, alias),
         listener(context, peering.id) {}
+  ~PeerSession() { metrics.failing.set(0); }  // the series outlives the peering until it expires
 
   std::string alias;
   model::PeeringState state;
@@ -114,6 +115,7 @@ void PeeringThread::Worker::update_session(const model::Peering& peering) {
       LOG_INFO("a peering changed state", {"peer", peering.name}, {"state", enum_text(state)});
   }
   session.metrics.healthy.set(state == model::PeeringState::Active ? 1 : 0);
+  session.metrics.failing.set(peering.is_trusted() && state != model::PeeringState::Active ? 1 : 0);
   session.metrics.over_quota.set(peering.status.over_quota ? 1 : 0);
 
   const auto trust = federation::PeerTrust::of(peering, session.trust);

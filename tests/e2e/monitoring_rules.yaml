@@ -96,3 +96,19 @@ tests:
             exp_annotations:
               summary: "a: connections, handshakes or log lines are being dropped"
               action: "Look up the metric's limit in docs/reference/limits.md. The agent log names the service; other services are not affected."
+  - name: a failing peering alerts across a server replacement
+    interval: 1m
+    input_series:
+      - {series: 'meshd_peering_failing{job="meshd",instance="a",peer="west"}', values: "0 1 1 1 stale"}
+      - {series: 'meshd_peering_failing{job="meshd",instance="b",peer="west"}', values: "_x4 1x4 0"}
+      - {series: 'meshd_peering_failing{job="meshd",instance="b",peer="north"}', values: "_x4 0x5"}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: MeshPeeringFailing}
+      - eval_time: 6m
+        alertname: MeshPeeringFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: meshd, peer: west}
+            exp_annotations:
+              summary: "The services imported from west are not being updated"
+              action: "Run `meshctl doctor` in both clusters. The link may be down, or the peer may have no leader or exceed its quota."
+      - {eval_time: 9m, alertname: MeshPeeringFailing}

@@ -1,0 +1,125 @@
+#include "agent/doctor/peering.h"
+
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <span>
+
+#include "model/peering/commands.h"
+#include "model/peering/exports.h"
+#include "model/policy/rule_source.h"
+
+namespace mesh::agent::doctor {
+namespace {
+
+using model::PeeringState;
+
+std::string abbreviated_names(std::span<const std::string> names) {
+  const std::size_t shown = std::min<std::size_t>(names.size(), 8);
+  const std::string rest = shown == names.size() ? "" : fmt::format(" and {} more", names.size() - shown);
+  return fmt::format("{}{}", fmt::join(names.first(shown), ", "), rest);
+}
+
+model::Finding pending_peering_finding(const model::Peering& peering, WallTime now) {
+  const Place place{"peering", peering.name};
+  const Duration left = peering.token_expires_at.value_or(now) - now;
+  if (left > Duration{})
+    return ok(place, "waiting for the peer to join; the token expires in " + rounded(left));
+  return warning(
+      place, "the token expired before the peer joined",
+      fmt::format("create another with 'meshctl peer token {}', or delete the peer", peering.name));
+}
+
+model::Finding peering_quota_finding(const model::Peering& peering) {
+  const std::size_t quota =
+      peering.settings.rows_max != 0 ? peering.settings.rows_max : model::kImportRowsDefault;
+  std::string fix = "export fewer services from the peer";
+  if (quota < model::kImportRowsMax)
+    fix += fmt::format(", or run 'meshctl peer update {} --max-rows {}'", peering.name,
+                       std::clamp<std::size_t>(2 * quota, model::kImportRowsDefault, model::kImportRowsMax));
+  return warning({"peering", peering.name},
+                 fmt::format("its exports exceed the quota of {} rows, so imports are not updated", quota),
+                 fix);
+}
+
+// Never an error: local traffic does not depend on a peer, and deployment scripts stop on errors.
+model::Finding peering_state_finding(const model::Catalog& catalog, const model::Peering& peering,
+                                     WallTime now) {
+  const Place place{"peering", peering.name};
+  const model::PeeringStatus& status = peering.status;
+  if (status.state == PeeringState::Pending) return pending_peering_finding(peering, now);
+  if (status.state == PeeringState::Deleting) return ok(place, "being deleted");
+  if (status.state == PeeringState::Terminated)
+    return warning(place, "the peer deleted the peering",
+                   fmt::format("run 'meshctl peer delete {}'", peering.name));
+  std::string detail;
+  if (status.stale_since)
+    detail += "; imports have been stale for " + rounded(std::max(now - *status.stale_since, Duration{}));
+  if (!status.error.empty()) detail += "; last error: " + status.error;
+  if (!catalog.peer_reachable(peering.name))
+    return warning(
+        place, "no gateway has a link to the peer" + detail,
+        fmt::format("start the gateways of both clusters, and open their port (TCP {} by default) in "
+                    "one direction; 'meshctl peer show {}' lists the addresses",
+                    model::kMeshGatewayPort, peering.name));
+  if (status.over_quota) return peering_quota_finding(peering);
+  if (status.state == PeeringState::Active) return ok(place, "linked, and imports are current");
+  return warning(place,
+                 fmt::format("the link works, but the peering is {}{}", enum_text(status.state), detail),
+                 "run 'meshctl doctor' in the other cluster; its servers need a leader");
+}
+
+// The destinations of the intentions and grants that allow at least one of the peer's callers.
+std::set<std::string, model::NameLess> destinations_open_to(const model::Catalog& catalog,
+                                                            const std::string& peer, WallTime now) {
+  const auto names_peer = [&](std::string_view text) {
+    const auto source = model::RuleSource::parse(text);
+    if (source.sameness_group.empty()) return model::same_name(source.peer, peer);
+    return std::ranges::any_of(model::sameness_members(catalog, source.sameness_group),
+                               [&](const std::string& member) { return model::same_name(member, peer); });
+  };
+  std::set<std::string, model::NameLess> destinations;
+  for (const model::Intention* rule : catalog.intentions())
+    if (names_peer(rule->source) && !denies_everything(*rule)) destinations.insert(rule->destination);
+  for (const model::Grant* grant : catalog.grants())
+    if (names_peer(grant->source) && is_in_force(*grant, now)) destinations.insert(grant->destination);
+  return destinations;
+}
+
+Findings unusable_export_findings(const model::Catalog& catalog, const model::Peering& peering,
+                                  WallTime now) {
+  if (peering.is_sibling()) return {};  // local rules apply to its callers
+  const auto allowed = destinations_open_to(catalog, peering.name, now);
+  if (allowed.contains(model::kAnyService)) return {};
+  const auto policy = model::ExportPolicy::of(catalog, peering);
+  std::vector<std::string> closed;
+  for (const std::string& service : policy.listed_services())
+    if (!allowed.contains(service)) closed.push_back(service);
+  if (policy.exports_all_services() && allowed.empty()) closed.emplace_back(model::kAnyService);
+  if (closed.empty()) return {};
+  return {warning({"exports", peering.name},
+                  "exported, but no intention allows any of the peer's callers: " + abbreviated_names(closed),
+                  fmt::format("allow a caller with an intention from peer/{0}/CALLER, or run "
+                              "'meshctl peer unexport {0} {1}'",
+                              peering.name, shell_word(closed.front())))};
+}
+
+}  // namespace
+
+Findings peering_findings(const model::Catalog& catalog, WallTime now) {
+  Findings out;
+  for (const model::Peering* peering : catalog.peerings()) {
+    out.push_back(peering_state_finding(catalog, *peering, now));
+    append(out, unusable_export_findings(catalog, *peering, now));
+  }
+  return out;
+}
+
+Findings outdated_host_findings(const std::vector<std::string>& hosts) {
+  if (hosts.empty()) return {};
+  return {warning({"peering", "this cluster"},
+                  "hosts with an older release can neither call nor serve peers: " + abbreviated_names(hosts),
+                  "upgrade them; 'meshctl rollout' has the complete list")};
+}
+
+}  // namespace mesh::agent::doctor

@@ -1,0 +1,86 @@
+#include "agent/doctor/peering.h"
+
+#include "model/plan/config_entries.h"
+#include "tests/test.h"
+
+namespace mesh::agent::doctor::peering_test {
+
+using model::PeeringState;
+
+constexpr WallTime kNow{hours(1000)};
+
+struct Cluster {
+  void put(model::TableId table, Bytes key, Bytes value) {
+    REQUIRE(catalog.change({table, std::move(key), std::move(value)}, 1).ok());
+  }
+  void add_rule(const std::string& source, model::IntentionAction action) {
+    put(model::kTableIntentions, source,
+        encode(model::Intention{.id = source, .source = source, .destination = "db", .action = action}));
+  }
+  std::string warnings() {
+    put(model::kTablePeerings, west.name, encode(west));
+    put(model::kTableMeshGateways, std::string(gateway.node_id), encode(gateway));
+    std::string text;
+    for (const model::Finding& finding : peering_findings(catalog, kNow))
+      if (finding.level != model::FindingLevel::Ok) text += finding.what + ": " + finding.fix;
+    return text;
+  }
+  bool warns(std::string_view text) { return warnings().find(text) != std::string::npos; }
+
+  model::Catalog catalog;
+  model::Peering west{.name = "west",
+                      .id = "1",
+                      .remote = model::PeerSite{.cluster_id = "w"},
+                      .status = {.state = PeeringState::Active}};
+  model::MeshGateway gateway{.node_id = model::NodeId{"00000001-0000-4000-8000-000000000000"},
+                             .linked_peers = {"west"}};
+};
+
+TEST_CASE("a failing peering is reported with its cause") {
+  Cluster cluster;
+  EXPECT(peering_findings(cluster.catalog, kNow).empty());
+  EXPECT_EQ(cluster.warnings(), "");
+  cluster.west.status = {
+      .state = PeeringState::Failing, .stale_since = kNow - seconds(30), .error = "timeout"};
+  EXPECT(cluster.warns("FAILING; imports have been stale for 30s; last error: timeout"));
+  cluster.west.status.over_quota = true;
+  EXPECT(cluster.warns("'meshctl peer update west --max-rows 40000'"));
+  cluster.west.settings.rows_max = 200'000;
+  EXPECT(!cluster.warns("--max-rows"));
+  cluster.gateway.linked_peers.clear();
+  EXPECT(cluster.warns("no gateway has a link"));
+  cluster.west.status.state = PeeringState::Terminated;
+  EXPECT(cluster.warns("'meshctl peer delete west'"));
+}
+
+TEST_CASE("a pending peering is a problem only after its token expires") {
+  Cluster cluster;
+  cluster.west = {.name = "west", .id = "1", .token_expires_at = kNow + seconds(1)};
+  EXPECT_EQ(cluster.warnings(), "");
+  cluster.west.token_expires_at = kNow;
+  EXPECT(cluster.warns("token expired"));
+}
+
+TEST_CASE("an export needs an intention that allows the peer or its group") {
+  for (const char* source : {"peer/West/web", "peer/west/*", "sameness-group/prod/web"}) {
+    model::ConfigEntry exports{.kind = model::ConfigKind::ExportedServices, .name = "default"};
+    exports.services.push_back({.name = "db", .consumers = {{.peer = "west"}}});
+    model::ConfigEntry group{.kind = model::ConfigKind::SamenessGroup, .name = "prod"};
+    group.members.push_back({.peer = "west"});
+    Cluster cluster;
+    cluster.catalog = model::catalog_of({exports, group}, "dc1");
+    cluster.add_rule("*", model::IntentionAction::Allow);
+    cluster.add_rule("peer/east/web", model::IntentionAction::Allow);
+    cluster.add_rule(source, model::IntentionAction::Deny);
+    EXPECT(cluster.warns("'meshctl peer unexport west db'"));
+    cluster.add_rule(source, model::IntentionAction::Allow);
+    EXPECT_EQ(cluster.warnings(), "");
+  }
+}
+
+TEST_CASE("a long list of outdated hosts is abbreviated") {
+  EXPECT(outdated_host_findings({}).empty());
+  EXPECT(outdated_host_findings(std::vector<std::string>(10, "a")).at(0).what.ends_with("a and 2 more"));
+}
+
+}  // namespace mesh::agent::doctor::peering_test
