@@ -37,6 +37,7 @@ class Shop:
     check_interval = "2s"
 
     def __init__(self, network, programs):
+        self.network = network
         self.hosts = [MeshHost(host, programs) for host in network.hosts]
         self.server, self.agent = self.hosts[:2]
         self.api = self.server.http

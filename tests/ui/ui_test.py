@@ -15,8 +15,9 @@ import sys
 
 from browser import ActionChains, Browser, Keys
 from harness import Daemon, Http, Steps, expect
-from mesh import end, open_port
+from mesh import MeshHost, end, open_port
 from shop import KEYS, running_shop
+from sites import peer
 from views import visit_dialogs, visit_views
 
 MARKUP = "<img src=x onerror=alert(1)><b>bold</b>"
@@ -144,6 +145,30 @@ def every_view_and_its_command(shop, page):
             status, out, errors = shop.server.host.run(
                 [shop.server.programs.meshctl, *words, "--address", shop.server.socket], check=False)
             expect(status == 0 or (out and not errors), f"{command}: {errors}")
+
+
+def peers(shop, page):
+    shop.network.add_host(len(shop.network.hosts))
+    west = MeshHost(shop.network.hosts[-1], shop.server.programs)
+    west.be_first()
+    west.http.put("/v1/agent/service/register",
+                  {"Name": "ledger", "Port": 1, "Protocol": "http", "Tags": [MARKUP]})
+    peer(shop.server, west, [])
+    west.ctl("peer", "export", "east", "ledger")
+    page.open("peers", "Active", "partner")
+    page.click("west")
+    page.click("peer/west/ledger")
+    page.see("Instances of ledger", west.name, MARKUP)
+
+    def call_is_drawn():
+        shop.agent.curl("http://ledger.west.mesh/", check=False)
+        return "in another cluster" in page.text()
+    page.open("graph?service=peer/west/ledger")
+    page.wait("the graph has the remote service", call_is_drawn)
+    end([west])
+    page.open("peers/west", "Failing", "Down")
+    shop.server.ctl("peer", "delete", "west", "--yes")
+    page.see("Peer not found")
 
 
 def every_view_behind_nginx(shop, page):
@@ -529,7 +554,7 @@ GROUPS = {
                  live_updates_show_markup_as_text, allow_the_denied_call],
     "views": [every_view_and_its_command, every_view_behind_nginx, graph_stays_still,
               allow_from_an_edge_and_undo, long_lists_scroll_and_sort, routes_and_canary, ten_windows,
-              many_taps, unused_files_take_no_heap, empty_graph_names_the_setting, servers_down],
+              many_taps, peers, unused_files_take_no_heap, empty_graph_names_the_setting, servers_down],
     "editing": [switch_to_the_keyboard, values_flags_and_locks_survive, create_search_and_delete_a_key,
                 entry_errors_and_conflict, allow_from_an_edge_and_undo, intention_conflict,
                 clear_a_description, simultaneous_acl_edits_and_undo, suggestions_and_http_rules,

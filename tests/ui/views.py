@@ -13,6 +13,7 @@ VIEWS = {
     "nodes/shop-c?tab=doctor": "the agent is listening",
     "nodes/shop-c?tab=connections": "checkout → payments",
     "nodes/shop-c?tab=history": "service:payments",
+    "peers": "No peers",
     "graph": "2 of 3 healthy",
     "graph?selected=reports → orders": "DENIED_BY_DEFAULT",
     "graph?service=checkout&selected=payments": "connection pool exhausted",

@@ -99,3 +99,9 @@ export function matchText(match: HttpMatch = {}): string {
     .join(" ")
     .trim();
 }
+
+/** Splits "peer/west/web". Undefined for a local name. */
+export function remoteName(text: string) {
+  const [, peer, name] = /^peer\/([^/]+)\/(.+)$/.exec(text) ?? [];
+  return peer && name ? { peer, name } : undefined;
+}

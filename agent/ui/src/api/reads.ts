@@ -1,4 +1,5 @@
 // Queries that several screens share.
+import { remoteName } from "../format";
 import { useStore } from "../store";
 import { ApiError, site, url, type Params } from "./client";
 import { LINK_PROBLEMS, link } from "./live";
@@ -74,7 +75,9 @@ export const useCertificates = () =>
 /** A node that runs `source`, preferably this agent's. Undefined while loading. */
 export function useNodeOf(source: string): string | undefined {
   const isNode = source.startsWith("node/");
-  const { data, error } = useInstances(!isNode && source);
+  const isRemote = !!remoteName(source);
+  const { data, error } = useInstances(!isNode && !isRemote && source);
+  if (isRemote) return site.Node;
   if (isNode) return source.slice("node/".length);
   if (source && !data && !error) return undefined;
   const alive = data?.filter((each) =>

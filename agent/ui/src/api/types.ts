@@ -369,3 +369,20 @@ export interface AclObject {
   ExpirationTTL?: string;
   ModifyIndex?: number;
 }
+
+export interface Peering {
+  Name: string;
+  State: string;
+  Mode: string;
+  Network: string;
+  Role?: string;
+  Reachable: boolean;
+  RoundTripMillis: number;
+  Error?: string;
+  StaleSince?: string;
+  TokenExpiresAt?: string;
+  PeerServerName?: string;
+  PeerServerAddresses?: string[];
+  /** Absent without a leader. */
+  StreamStatus?: { ImportedServices: string[] | null; ExportedServices: string[] | null };
+}

@@ -4,6 +4,7 @@ const PATHS = {
   overview: "M2 2h5v7H2zM2 11.5h5V14H2zM9.5 2H14v3H9.5zM9.5 7.5H14V14H9.5z",
   services: "M8 1.5l5.5 3v7l-5.5 3-5.5-3v-7zM2.5 4.7L8 7.8l5.5-3.1M8 7.8v6.5",
   nodes: "M2 2.5h12V7H2zM2 9h12v4.5H2zM4.5 4.75h.5M4.5 11.25h.5",
+  peers: `${RING}M1.75 8h12.5M8 1.75c-3.5 3.5-3.5 9 0 12.5 3.5-3.5 3.5-9 0-12.5`,
   graph: "M1.5 6h4v4h-4zM10.5 1.5h4v4h-4zM10.5 10.5h4v4h-4zM5.5 8H8M10.5 3.5H8v9h2.5",
   traffic: "M1.5 8.5H4L6 3l4 10 2-4.5h2.5",
   explain: `${RING}M6.2 6.4A1.8 1.8 0 1 1 8 8.2v.6M8 11.2v.1`,

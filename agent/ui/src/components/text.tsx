@@ -1,7 +1,7 @@
 // Inline values: states, names, times and diffs.
 import type { ComponentChildren } from "preact";
 import type { Counts, Pair } from "../api/types";
-import { count, plural, span } from "../format";
+import { count, plural, remoteName, span } from "../format";
 import { href } from "../router";
 import { clock, useStore } from "../store";
 import { Icon } from "./icon";
@@ -10,8 +10,11 @@ export type Tone = "good" | "warn" | "bad" | "neutral";
 
 const STATES: [Tone, string[]][] = [
   ["good", ["passing", "ok", "allow", "allowed", "newly allowed", "alive", "active", "signing", "done"]],
-  ["warn", ["warning", "audit", "audited", "granted", "partly denied"]],
-  ["bad", ["critical", "error", "deny", "denied", "failed", "rolled-back", "revoked"]],
+  ["warn", ["warning", "audit", "audited", "granted", "partly denied", "establishing"]],
+  [
+    "bad",
+    ["critical", "error", "deny", "denied", "failed", "rolled-back", "revoked", "failing", "terminated"],
+  ],
 ];
 
 export const toneOf = (state: string) => STATES.find(([, names]) => names.includes(state))?.[0] ?? "neutral";
@@ -49,12 +52,17 @@ export const HealthBar = ({ counts }: { counts: Counts }) => (
 
 export const NodeLink = ({ name }: { name: string }) => <a href={href("nodes", {}, name)}>{name}</a>;
 
-/** False for wildcards and for placeholders such as "(hidden)". */
-export const isConcrete = (name: string) => /^[^(*]+$/.test(name);
+/** False for wildcards, sameness groups and placeholders such as "(hidden)". */
+export const isConcrete = (name: string) => /^[^(*]+$/.test(name) && !name.startsWith("sameness-group/");
 
-/** Links to a service, or to the node of a caller named node/NAME. */
+/** Links to a local or imported service, or to the node of a caller named node/NAME. */
 export function ServiceLink({ name }: { name: string }) {
   if (!isConcrete(name)) return <span>{name === "*" ? "* (all services)" : name || "(unknown)"}</span>;
+  const remote = remoteName(name);
+  if (remote) {
+    const service = !remote.name.startsWith("node/") && remote.name;
+    return <a href={href("peers", { service }, remote.peer)}>{name}</a>;
+  }
   return (
     <a href={href(name.startsWith("node/") ? "nodes" : "services", {}, name.replace(/^node\//, ""))}>
       {name}

@@ -3,7 +3,7 @@ import { useMemo, useRef, useState } from "preact/hooks";
 import type { Counts, Flow, Pair, Rates } from "../api/types";
 import { Icon } from "../components/icon";
 import { pairText, toneOf, type Tone } from "../components/text";
-import { rate } from "../format";
+import { rate, remoteName } from "../format";
 import { NAME_LENGTH_MAX, NODE_HEIGHT, layOut } from "./graph-layout";
 import { HIGH_ERROR_RATE } from "./rates";
 
@@ -142,11 +142,13 @@ export function GraphCanvas({ edges, health, selected, find, onSelect }: Props) 
   function drawNode([name, { x, y }]: [string, { x: number; y: number }]) {
     const counts = health.get(name);
     const tone = toneOf(counts?.Status ?? "");
+    const remote = remoteName(name);
+    const kind = name.startsWith("node/") ? "host processes" : "no health data";
     const text = counts?.Status
       ? `${counts.Passing} of ${counts.Instances} healthy`
-      : name.startsWith("node/")
-        ? "host processes"
-        : "no health data";
+      : remote
+        ? "in another cluster"
+        : kind;
     return (
       <g
         key={name}
@@ -158,7 +160,7 @@ export function GraphCanvas({ edges, health, selected, find, onSelect }: Props) 
           {name}: {text}
         </title>
         <rect width={layout.nodeWidth} height={NODE_HEIGHT} rx={9} />
-        <Icon name={counts ? tone : "nodes"} x={10} y={16} />
+        <Icon name={counts ? tone : remote ? "peers" : "nodes"} x={10} y={16} />
         <text class="name" x={34} y={21}>
           {name.length > NAME_LENGTH_MAX ? `${name.slice(0, 15)}…${name.slice(-12)}` : name}
         </text>

@@ -72,7 +72,7 @@ export function IntentionDialog(props: {
         <Field
           label="Source"
           suggest="services"
-          placeholder="Service, node/NAME or *"
+          placeholder="Service, node/NAME, peer/PEER/SERVICE or *"
           readOnly={!!props.source}
           value={source}
           onChange={setSource}

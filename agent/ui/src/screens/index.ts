@@ -10,6 +10,7 @@ import { IntentionsScreen } from "./intentions";
 import { KvScreen } from "./kv";
 import { NodeScreen, NodesScreen } from "./nodes";
 import { OverviewScreen } from "./overview";
+import { PeerScreen, PeersScreen } from "./peers";
 import { ServiceScreen, ServicesScreen } from "./services";
 import { TrafficScreen } from "./traffic";
 
@@ -26,6 +27,7 @@ export const SCREENS: Screen[] = [
   { id: "overview", title: "Overview", Main: OverviewScreen },
   { id: "services", title: "Services", Main: ServicesScreen, Detail: ServiceScreen },
   { id: "nodes", title: "Nodes", Main: NodesScreen, Detail: NodeScreen },
+  { id: "peers", title: "Peers", Main: PeersScreen, Detail: PeerScreen },
   { id: "graph", title: "Graph", Main: GraphScreen, section: "Investigate" },
   { id: "traffic", title: "Traffic", Main: TrafficScreen },
   { id: "explain", title: "Explain", Main: ExplainScreen },
