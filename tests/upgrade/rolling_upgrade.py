@@ -12,6 +12,7 @@ E2E = Path(__file__).resolve().parent.parent / "e2e"
 sys.path.insert(0, str(E2E))
 import dataset  # noqa: E402
 from echo_clients import OpenConnection, connects, eventually, rejected  # noqa: E402
+from federation_features import FederationFeatures  # noqa: E402
 from fleet_features import FleetFeatures  # noqa: E402
 from harness import PYTHON, expect, run  # noqa: E402
 from hosts import Load, failures_text  # noqa: E402
@@ -60,6 +61,7 @@ class RollingUpgrade(Servers):
                 MeshApiFeatures(self).remote_diagnostics_need_opt_in,
                 MeshApiFeatures(self).relay_with_released_agents,
                 ReplicationFeatures(self).subscriptions_with_released_agents,
+                *FederationFeatures(self).steps(),
                 *features.with_released_agents(), self.other_agents, self.compare_data, self.stop_load,
                 *features.after_the_upgrade(), self.restore_and_probe_with_released_agents]
 

@@ -22,10 +22,12 @@ from loss import LossSteps  # noqa: E402
 from make import MakeSteps  # noqa: E402
 from mesh import Programs, end  # noqa: E402
 from policy import PolicySteps  # noqa: E402
+from second_site import SecondSiteSteps  # noqa: E402
 from traffic import TrafficSteps  # noqa: E402
 from world import World  # noqa: E402
 
-PARTS = {"dev": "One host with meshd dev", "traffic": "Traffic", "policy": "Authorization", "loss": "Server failures"}
+PARTS = {"dev": "One host with meshd dev", "traffic": "Traffic", "policy": "Authorization", "loss": "Server failures",
+         "federation": "Federation"}
 
 
 def run_all(steps, title, named_steps, daemons):
@@ -54,7 +56,8 @@ def run_parts(steps, figures, options, cleanup):
     network = cleanup.enter_context(Network("demo", 5))
     world = World(network, Programs(options.build).installed(os.path.join(network.folder, "bin")), figures)
     groups = [("A mesh of five hosts", MakeSteps)]
-    for part, group in (("traffic", TrafficSteps), ("policy", PolicySteps), ("loss", LossSteps)):
+    for part, group in (("traffic", TrafficSteps), ("policy", PolicySteps), ("loss", LossSteps),
+                        ("federation", SecondSiteSteps)):
         if part in options.only:
             groups.append((PARTS[part], group))
     if not all(run_all(steps, title, group(world).steps(), world.daemons) for title, group in groups):
@@ -69,8 +72,8 @@ def run_parts(steps, figures, options, cleanup):
 
 
 def stop_mesh(world):
-    end(world.hosts)
-    return "all five daemons exited cleanly"
+    end(world.hosts + world.remote_hosts)
+    return "all daemons exited cleanly"
 
 
 def print_figures(figures):

@@ -26,6 +26,7 @@ class World:
         self.hosts = [MeshHost(host, programs, user=AGENT_USER) for host in network.hosts]
         self.servers, self.others = self.hosts[:SERVERS], self.hosts[SERVERS:]
         self.a, self.b, self.c, self.d, self.e = self.hosts
+        self.remote_hosts = []  # of the second site
         self.programs = {}
         self.token = ""  # the management token
         self.psql = find("psql")
@@ -40,7 +41,7 @@ class World:
         return self.programs
 
     def daemons(self):
-        return [program for host in self.hosts for program in (host.daemon, host.steer) if program]
+        return [program for host in self.hosts + self.remote_hosts for program in (host.daemon, host.steer) if program]
 
     def pages(self, host, times=8, url="http://web.mesh/", user=None):
         """How many answers each nginx gave to as many calls of curl; a failed call raises."""
