@@ -30,7 +30,7 @@ struct JwtLogin {
   F(1, std::string, type, "Type", "jwt")                                                                \
   F(2, std::string, display_name, "DisplayName", "for people", kOmitEmpty)                              \
   F(3, Duration, token_life, "MaxTokenTTL", "of the tokens that it makes; 0: until logout", kOmitEmpty) \
-  F(4, std::string, locality, "TokenLocality", "local or global: there is one datacenter", kOmitEmpty)  \
+  F(4, std::string, locality, "TokenLocality", "local, or global to reach siblings, too", kOmitEmpty)   \
   F(5, JwtLogin, config, "Config", "")
 struct AuthMethod {
   MESH_MESSAGE(AuthMethod, MESH_AUTH_METHOD_FIELDS)
