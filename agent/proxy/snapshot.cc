@@ -56,9 +56,27 @@ bool offers_port(const ProxySnapshot& snapshot, const model::RouteTarget& target
   return name != nullptr && std::ranges::count((*name)->ports, port, &model::NamePort::name) != 0;
 }
 
+namespace {
+
+// Whether the first resolver target with instances is an imported service that speaks HTTP on this port.
+bool resolves_to_remote_http(const ProxySnapshot& snapshot, const Route& route) {
+  const auto chain = find_chain(snapshot, route.service);
+  if (chain == nullptr) return false;
+  for (const model::RouteTarget& target : chain->targets()) {
+    const auto endpoints = find_endpoints(snapshot, target.text());
+    if (endpoints == nullptr || endpoints->ports.empty()) continue;
+    const std::string port = endpoints->ports.contains(route.port) ? route.port : std::string();
+    return !target.datacenter.empty() && endpoints->http_ports.contains(port);
+  }
+  return false;
+}
+
+}  // namespace
+
 bool leads_to_http(const ProxySnapshot& snapshot, const Route& route) {
   const auto endpoints = find_endpoints(snapshot, route.service);
-  if (endpoints == nullptr || !endpoints->ports.contains(route.port)) return route.protocol != model::Protocol::Tcp;
+  if (endpoints == nullptr || !endpoints->ports.contains(route.port))
+    return route.protocol != model::Protocol::Tcp || resolves_to_remote_http(snapshot, route);
   return endpoints->http_ports.contains(route.port);
 }
 

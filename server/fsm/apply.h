@@ -84,6 +84,8 @@ void update_mesh_gateways(Transaction& tx);
 void update_mesh_name(Transaction& tx, std::string_view service);
 // Whether that would change nothing if this instance came as well; it spares a walk over all the others.
 [[nodiscard]] bool fits_mesh_name(const model::Catalog& catalog, const model::ServiceInstance& instance);
+// Gives each name that has no local instance the ports of the imported services that it routes to.
+void update_names_routed_to_peers(Transaction& tx);
 
 inline constexpr std::uint32_t kMeshAddressFirst = 0x7f800005;  // 127.128.0.5
 inline constexpr std::uint32_t kMeshAddressLast = 0x7fbffffe;   // 127.191.255.254

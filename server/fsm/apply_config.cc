@@ -32,6 +32,7 @@ Result<Applied> apply(Transaction& tx, const model::ConfigPutCommand& body) {
   MESH_TRY_STATUS(model::check_chains(tx.catalog()));
   if (is_group || has_peer_fields(next)) MESH_TRY_STATUS(check_peer_rules(tx.state()));
   update_mesh_name(tx, next.name);
+  update_names_routed_to_peers(tx);
   return done;
 }
 
@@ -43,6 +44,7 @@ Result<Applied> apply(Transaction& tx, const model::ConfigDeleteCommand& body) {
   if (body.cas && body.index != existing->modify_index) return Applied{false, done.id};
   tx.erase(model::config_table(body.kind), model::config_key(body.kind, body.name));
   update_mesh_name(tx, body.name);
+  update_names_routed_to_peers(tx);
   const Status left = model::check_chains(tx.catalog());
   return left.ok() ? Result<Applied>(done) : error(Code::Conflict, "{} is still needed: {}", done.id, left.error().message);
 }

@@ -182,7 +182,13 @@ Result<Applied> apply(Transaction& tx, const model::PeerImportCommand& body) {
   tx.state().staged_imports().each(model::import_prefix(body.name), collect);
   collect({}, batch);
   drop_staged_imports(tx, body.name);
+  const auto port_sources = [&tx] {
+    return std::pair(tx.catalog().table_hash(model::kTableImportedNames),
+                     tx.catalog().table_hash(model::kTableImportedConfig));
+  };
+  const auto before = port_sources();
   MESH_TRY_STATUS(commit_import(tx, *peering, rows));
+  if (port_sources() != before) update_names_routed_to_peers(tx);
   return Applied{true, body.id};
 }
 

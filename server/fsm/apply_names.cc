@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "model/names.h"
+#include "model/routing/route_chain.h"
 #include "server/fsm/apply.h"
 
 namespace mesh::server {
@@ -57,6 +58,54 @@ bool is_routed(const model::Catalog& catalog, std::string_view service) {
   return false;
 }
 
+// The keys of the services that a name routes to, starting with its resolver's targets in failover order.
+std::vector<std::string> routed_services(const model::Catalog& catalog, std::string_view service) {
+  std::vector<std::string> keys;
+  const auto chain = model::RouteChain::of(catalog, service);
+  if (!chain.ok()) return keys;
+  for (const model::RouteTarget& target : (*chain)->targets()) keys.push_back(target.key().text());
+  std::set<std::string> others;
+  (*chain)->collect_services(others);
+  for (const std::string& key : keys) others.erase(key);
+  keys.insert(keys.end(), others.begin(), others.end());
+  return keys;
+}
+
+// A default protocol applies to the main port, which a mesh name identifies only if it has no other.
+std::vector<model::NamePort> imported_ports(const model::Catalog& catalog, std::string_view service,
+                                            const std::string& target) {
+  const model::Name* name = model::is_peer_key(target) ? catalog.mesh_name(target) : nullptr;
+  if (name == nullptr) return {};
+  std::vector<model::NamePort> ports = name->ports;
+  model::Protocol protocol = model::default_protocol(catalog, service);
+  if (protocol == model::Protocol::Tcp) protocol = model::default_protocol(catalog, target);
+  if (std::ranges::all_of(ports, [&](const model::NamePort& port) { return port.name == ports[0].name; }))
+    for (model::NamePort& port : ports)
+      if (port.protocol == model::Protocol::Tcp) port.protocol = protocol;
+  return ports;
+}
+
+// Existing ports stay, because callers keep dialing them after the last local instance has gone. A peer
+// cannot change their protocol while they also lead to a local service.
+void add_imported_ports(const model::Catalog& catalog, model::Name& name) {
+  if (catalog.imported_name_rows().size() == 0) return;
+  std::map<std::uint16_t, model::NamePort> offered;
+  bool has_local_target = false;
+  for (const std::string& key : routed_services(catalog, name.service)) {
+    has_local_target = has_local_target || (!model::is_peer_key(key) && catalog.has_service(key));
+    for (const model::NamePort& port : imported_ports(catalog, name.service, key))
+      offered.try_emplace(port.mesh_port, port);
+  }
+  for (const auto& [number, port] : offered) {
+    const auto at = std::ranges::lower_bound(name.ports, number, {}, &model::NamePort::mesh_port);
+    if (at == name.ports.end() || at->mesh_port != number) {
+      if (name.ports.size() < model::kImportedNamePortsMax) name.ports.insert(at, port);
+    } else if (at->name == port.name && !has_local_target) {
+      at->protocol = port.protocol;
+    }
+  }
+}
+
 }  // namespace
 
 bool fits_mesh_name(const model::Catalog& catalog, const model::ServiceInstance& instance) {
@@ -73,17 +122,29 @@ void update_mesh_name(Transaction& tx, std::string_view service) {
   const model::Name* existing = before.name_rows().find(key);
   const bool runs = before.has_service(service);
   const bool routed = is_routed(before, service);
-  if (!runs && (existing == nullptr || (existing->released_at && !routed))) return;
+  if (!runs && !routed && (existing == nullptr || existing->released_at)) return;
   model::Name name = existing == nullptr ? model::Name{} : *existing;
   name.service = key;
   name.released_at = runs || routed ? std::nullopt : std::optional(tx.time());
   if (runs) name.ports = mesh_ports_of(before.instances_of(service));
+  else if (routed) add_imported_ports(before, name);
   if (existing == nullptr) {
+    if (!runs && name.ports.empty()) return;
     const auto address = allocate(tx);
     if (!address) return;
     name.address = model::mesh_address_text(*address);
   }
   tx.upsert(model::kTableNames, key, std::move(name), existing);
+}
+
+void update_names_routed_to_peers(Transaction& tx) {
+  const model::Catalog before = tx.catalog();
+  if (before.imported_name_rows().size() == 0) return;
+  std::set<std::string> services;
+  for (const model::ConfigEntry* entry : before.config_entries())
+    if (!before.has_service(entry->name)) services.insert(model::fold_name(entry->name));
+  for (const std::string& service : services)
+    if (is_routed(before, service)) update_mesh_name(tx, service);
 }
 
 }  // namespace mesh::server

@@ -164,6 +164,7 @@ Result<Applied> apply(Transaction& tx, const model::RestoreCommand& body) {
       break;
     case model::RestoreOp::Commit:
       MESH_TRY_STATUS(commit(tx, body));
+      update_names_routed_to_peers(tx);
       break;
     case model::RestoreOp::Abort:
       if (last_chunk(tx, body.restore_id) != nullptr) drop_staged(tx);

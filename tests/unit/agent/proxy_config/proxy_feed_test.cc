@@ -148,6 +148,25 @@ TEST_CASE("an imported service is routed while its peer is trusted, and its inst
   EXPECT(snapshot->sites->by_alias.empty());
 }
 
+TEST_CASE("an upstream that is redirected to a peer uses the imported service's protocol") {
+  World world;
+  const std::string key = "peer/west/shop";
+  model::ConfigEntry resolver;
+  resolver.kind = model::ConfigKind::ServiceResolver;
+  resolver.name = "shop";
+  resolver.redirect.peer = "west";
+  world.apply({row_of(west_peering()), from_west(row_of(node(kOwn, "host-a", "10.0.0.1"))),
+               {model::kTableImportedNames, key, encode(name(key, "127.160.0.1", 80))},
+               {model::kTableConfig, model::config_key(resolver.kind, "shop"), encode(resolver)}});
+  model::ServiceInstance instance = model::instance_of(definition("shop", 80), kOwn);
+  for (const auto protocol : {model::Protocol::Tcp, model::Protocol::Http}) {
+    instance.ports.at(0).protocol = protocol;
+    world.apply({from_west(row_of(instance))});
+    const proxy::Route route{"shop", {}, model::Protocol::Tcp};
+    EXPECT_EQ(leads_to_http(*world.update(), route), protocol == model::Protocol::Http);
+  }
+}
+
 TEST_CASE("a peer's root counts as expired only if it disappears on schedule") {
   for (const bool on_schedule : {true, false}) {
     World world;

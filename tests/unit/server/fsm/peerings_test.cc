@@ -315,4 +315,39 @@ TEST_CASE("random imports wake their readers and survive restarts, journals and 
   }
 }
 
+TEST_CASE("a name that only routes to a peer gets a mesh address and the ports of the import") {
+  Peered at;
+  const auto import_port = [&](std::uint16_t port) {
+    model::RowChange row = instance_row("web");
+    auto instance = decode<model::ServiceInstance>(*row.value).value();
+    instance.ports.emplace_back().port = port;
+    row.value = encode(instance);
+    REQUIRE(at.send({node_row(), row}).applied);
+  };
+  model::ConfigPutCommand put;
+  put.entry.kind = model::ConfigKind::ServiceResolver;
+  put.entry.name = "web";
+  SUBCASE("a redirect that is written before the import") {
+    put.entry.redirect.datacenter = "west";
+    REQUIRE(at.run(put).applied);
+    EXPECT(at.catalog().mesh_name("web") == nullptr);
+    import_port(9000);
+  }
+  SUBCASE("a failover that is written after the import") {
+    import_port(9000);
+    EXPECT(at.catalog().mesh_name("web") == nullptr);
+    put.entry.failover["*"].datacenters = {"west"};
+    REQUIRE(at.run(put).applied);
+  }
+  REQUIRE(at.catalog().mesh_name("web") != nullptr);
+  const std::string address = at.catalog().mesh_name("web")->address;
+  import_port(8000);
+  const model::Name name = *at.catalog().mesh_name("web");
+  EXPECT_EQ(name.address, address);
+  EXPECT_EQ(name.ports.at(0).mesh_port, 8000);
+  EXPECT_EQ(name.ports.at(1).mesh_port, 9000);
+  REQUIRE(at.run(model::ConfigDeleteCommand{put.entry.kind, "web"}).applied);
+  EXPECT(at.catalog().mesh_name("web") == nullptr);
+}
+
 }  // namespace mesh::server::peerings_test
