@@ -53,8 +53,10 @@ model::TrafficReport TrafficSampler::sample(const MetricRegistry& metrics) {
     metrics.each_of(name, [&](const MetricSample& series) { add(pairs, series); });
   std::erase_if(previous_, [this](const auto& series) { return series.second.round != round_; });
   model::TrafficReport report;
+  std::size_t remote = 0;
   for (const auto& [names, counts] : pairs) {
     if (counts == model::TrafficCounts{} || report.pairs.size() == model::kTrafficReportPairsMax) continue;
+    if (model::is_peer_key(names.first) && ++remote > model::kTrafficReportPairsMax / 2) continue;
     model::PairCounts& pair = report.pairs.emplace_back(model::PairCounts{names.first, names.second});
     pair.counts.reserve(counts.size());
     for (const double count : counts) pair.counts.push_back(static_cast<std::uint64_t>(count));

@@ -136,6 +136,9 @@ class Family {
   [[nodiscard]] LabelValues key_of(std::initializer_list<std::string_view> values) const;
   const std::shared_ptr<Series>& find_or_make(std::initializer_list<std::string_view> values);
   [[nodiscard]] std::shared_ptr<Series> make_series();
+  [[nodiscard]] bool is_untrusted(const LabelValues& key) const {
+    return options_.is_untrusted && options_.is_untrusted(key);
+  }
   [[nodiscard]] std::uint32_t cells_per_series() const;
 
   void append_name(std::string& out, std::string_view suffix, const LabelValues& values, std::string_view le) const;
@@ -154,6 +157,7 @@ class Family {
   mutable std::mutex mutex_;
   std::map<LabelValues, std::shared_ptr<Series>> series_;  // guarded by mutex_
   std::vector<std::uint32_t> free_cells_;                  // the first of each removed series; guarded by mutex_
+  std::size_t untrusted_series_ = 0;                       // guarded by mutex_
 };
 
 template <class Handle>
@@ -170,6 +174,7 @@ bool Family::remove(std::initializer_list<std::string_view> values) {
   const auto found = series_.find(key_of(values));
   if (found == series_.end()) return false;
   free_cells_.push_back(found->second->first_cell);
+  if (is_untrusted(found->first)) --untrusted_series_;
   series_.erase(found);
   return true;
 }
@@ -182,6 +187,7 @@ void Family::expire() {
     Series& series = *entry.second;
     if (!std::exchange(series.unused, entry.second.use_count() == 1)) return false;
     free_cells_.push_back(series.first_cell);
+    if (is_untrusted(entry.first)) --untrusted_series_;
     return true;
   });
 }
@@ -196,11 +202,13 @@ LabelValues Family::key_of(std::initializer_list<std::string_view> values) const
 const std::shared_ptr<Series>& Family::find_or_make(std::initializer_list<std::string_view> values) {
   LabelValues key = key_of(values);
   if (const auto found = series_.find(key); found != series_.end()) return found->second;
-  if (series_.size() >= options_.series_max && !key.empty()) {
+  const bool over_share = is_untrusted(key) && untrusted_series_ >= options_.series_max / 2;
+  if ((series_.size() >= options_.series_max || over_share) && !key.empty()) {
     overflow_.add();
     key.assign(key.size(), std::string(kOther));
     if (const auto found = series_.find(key); found != series_.end()) return found->second;
   }
+  if (is_untrusted(key)) ++untrusted_series_;
   return series_.emplace(std::move(key), make_series()).first->second;
 }
 

@@ -47,6 +47,8 @@ struct MetricOptions {
   std::vector<std::string> labels = {};
   std::size_t series_max = kSeriesMaxDefault;
   bool expires = false;  // see MetricRegistry::expire()
+  // Series whose label values an outside party chooses. Together they get at most half of series_max.
+  std::function<bool(const std::vector<std::string>& values)> is_untrusted = {};
 };
 
 // Upper bounds (inclusive, ascending) of a histogram in raw integers, and how many raw units make an exported one.

@@ -1,5 +1,7 @@
 #include "server/traffic/fair_traffic_table.h"
 
+#include "model/peering/service_key.h"
+
 namespace mesh::server {
 
 bool FairTrafficTable::admit(const std::string& member, const model::PairCounts& pair, WallTime now) {
@@ -8,7 +10,9 @@ bool FairTrafficTable::admit(const std::string& member, const model::PairCounts&
     known->second.renewed = now;
     return true;
   }
-  FairQuota::Slot slot = quota_.acquire(member);
+  // A peer can invent callers at many members, so all remote callers draw on one separate share.
+  const std::string holder = model::is_peer_key(pair.source) ? std::string(model::kPeerPrefix) : member;
+  FairQuota::Slot slot = quota_.acquire(holder);
   if (slot == nullptr) return false;
   leases_.emplace(std::move(key), Lease{std::move(slot), now});
   return true;

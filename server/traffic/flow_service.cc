@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "model/policy/authorize.h"
 #include "model/names.h"
+#include "model/peering/service_key.h"
 #include "model/telemetry/path_template.h"
 #include "model/identity/token.h"
 
@@ -45,7 +46,7 @@ void FlowService::on_role() {
   if (std::exchange(term_, term) == term) return;
   agents_.clear();
   flows_.clear();
-  rows_ = 0;
+  rows_ = remote_rows_ = 0;
 }
 
 Result<model::FlowReportResponse> FlowService::take(const Request<model::FlowReport>& request) {
@@ -74,6 +75,10 @@ void FlowService::put(Agent& agent, const model::Flow& flow, WallTime now) {
       return;
     }
   if (rows_ >= kReportsKeptMax || agent.rows.size() >= model::kFlowsOfAgentMax) return left_out_.add();
+  if (model::is_peer_key(flow.source)) {
+    if (remote_rows_ >= kReportsKeptMax / 2) return left_out_.add();
+    ++remote_rows_;
+  }
   if (at == flows_.end()) at = flows_.try_emplace(key_of(flow)).first;
   at->second.emplace(agent.node, seen);
   agent.rows.push_back(at);
@@ -85,6 +90,7 @@ void FlowService::forget(Agent& agent, WallTime before) {
     const auto seen = row->second.find(agent.node);
     if (seen->second.last >= before) return false;
     row->second.erase(seen);
+    if (model::is_peer_key(row->first.source)) --remote_rows_;
     if (row->second.empty()) flows_.erase(row);
     return true;
   });
@@ -119,10 +125,12 @@ Result<model::FlowsResponse> FlowService::read(const Request<model::FlowsRequest
   const model::FlowsRequest& asked = request.message;
   const WallTime since = asked.since == Duration{} ? WallTime{} : wall_now() - asked.since;
   model::FlowsResponse response;
+  std::size_t remote = 0;
   for (const auto& [key, nodes] : flows_) {
     if (!asked.service.empty() && !model::same_name(asked.service, key.source) && !model::same_name(asked.service, key.destination)) continue;
     if (std::none_of(nodes.begin(), nodes.end(), [&](const auto& each) { return each.second.last >= since; })) continue;
-    if (response.flows.size() < model::kFlowsToldMax) response.flows.push_back(sum_of(key, nodes));
+    const bool over_share = model::is_peer_key(key.source) && ++remote > model::kFlowsToldMax / 2;
+    if (!over_share && response.flows.size() < model::kFlowsToldMax) response.flows.push_back(sum_of(key, nodes));
     else ++response.left_out;
   }
   return response;

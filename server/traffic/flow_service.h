@@ -53,6 +53,7 @@ class FlowService final : public Service {
   Flows flows_;
   WallTime next_expiry_{};
   std::size_t rows_ = 0;
+  std::size_t remote_rows_ = 0;  // with a caller in a peer; these get half of the table and of a response
   Counter left_out_;
 };
 

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "model/peering/service_key.h"
+
 namespace mesh::proxy {
 
 namespace {
@@ -26,7 +28,12 @@ const Handles& remembered(std::unordered_map<std::string, Handles>& known, std::
 
 // Labels with names of services, which come and go.
 MetricOptions expiring(std::string name, std::string help, std::vector<std::string> labels, std::size_t series_max = kPairSeriesMax) {
-  return {.name = std::move(name), .help = std::move(help), .labels = std::move(labels), .series_max = series_max, .expires = true};
+  const auto source = static_cast<std::size_t>(std::find(labels.begin(), labels.end(), "source") - labels.begin());
+  const auto has_remote_caller = [source](const std::vector<std::string>& values) {
+    return source < values.size() && model::is_peer_key(values[source]);
+  };
+  return {.name = std::move(name), .help = std::move(help), .labels = std::move(labels), .series_max = series_max,
+          .expires = true, .is_untrusted = has_remote_caller};
 }
 
 MetricOptions pairs(std::string name, std::string help, std::vector<std::string> more = {}) {

@@ -45,6 +45,20 @@ TEST_CASE("a histogram counts each bound inclusively and cumulatively") {
   EXPECT(has_line(text, "meshd_wait_seconds_count 4"));
 }
 
+TEST_CASE("untrusted label values get half of a family, and regain it when they expire") {
+  MetricRegistry registry;
+  MetricOptions options{.name = "meshd_u_total", .help = "U.", .labels = {"s"}, .series_max = 4, .expires = true};
+  options.is_untrusted = [](const std::vector<std::string>& values) { return values[0].starts_with('x'); };
+  const auto family = registry.counters(options);
+  for (const char* name : {"x1", "x2", "x3", "x4", "local"}) family.with({name}).add();
+  EXPECT(has_line(registry.prometheus_text(), "meshd_u_total{s=\"local\"} 1"));
+  EXPECT(has_line(registry.prometheus_text(), "meshd_u_total{s=\"other\"} 2"));
+  registry.expire();
+  registry.expire();
+  family.with({"x5"}).add();
+  EXPECT(has_line(registry.prometheus_text(), "meshd_u_total{s=\"x5\"} 1"));
+}
+
 TEST_CASE("label values beyond the bound share one series and are counted") {
   MetricRegistry registry;
   const auto family =

@@ -31,4 +31,16 @@ TEST_CASE("one member cannot fill the traffic history, and regains its share whe
   REQUIRE_EQ(report("busy", "c", 10).pairs.size(), 10U);
 }
 
+TEST_CASE("callers in a peer do not use up a member's share of the traffic history") {
+  const WallTime now = WallTime() + hours(1000);
+  FairTrafficTable table(now);
+  model::TrafficReport report;
+  for (std::size_t i = 0; i < model::kTrafficPairsMax; ++i)
+    report.pairs.push_back({"peer/west/" + std::to_string(i), "api", {1}});
+  report.pairs.push_back({"web", "db", {1}});
+  table.add("host", std::move(report), now);
+  const model::TrafficQuery query{.since = minutes(1), .destination = "db"};
+  REQUIRE_EQ(table.read(query, model::Rights(), now + seconds(20)).pairs.size(), 1U);
+}
+
 }  // namespace mesh::server::fair_traffic_table_test

@@ -58,6 +58,19 @@ TEST_CASE("a leader wants all of an agent first, and takes each row as the agent
   EXPECT_EQ(rig.flows(), (std::vector<std::string>{"/a 5", "/b 2"}));
 }
 
+TEST_CASE("callers in peers get half of a response") {
+  Rig rig;
+  std::vector<model::Flow> remote(model::kFlowsToldMax / 2, flow("/remote", 1));
+  for (std::size_t n = 0; n < remote.size(); ++n) remote[n].source = "peer/west/" + std::to_string(n);
+  EXPECT(rig.report(true, remote).ok());
+  rig.at.act_as({net::RpcPeer::Kind::Local, "server-2"});
+  remote[0].source = "peer/west/more";
+  EXPECT(rig.report(true, {remote[0], flow("/local", 1)}).ok());
+  const auto rows = rig.flows();
+  REQUIRE_EQ(rows.size(), remote.size() + 1);
+  EXPECT_EQ(rows.back(), "/local 1");
+}
+
 TEST_CASE("one agent has so many rows, of names and paths as agents have them; the known ones are always brought up to date") {
   Rig rig;
   std::vector<model::Flow> all;
