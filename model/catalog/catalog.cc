@@ -119,6 +119,15 @@ std::vector<InstanceView> Catalog::instances_of(std::string_view service) const 
   return out;
 }
 
+std::vector<InstanceView> Catalog::unjoined_instances_of(std::string_view service, std::size_t count_max) const {
+  std::vector<InstanceView> out;
+  for (auto it = by_service_.lower_bound({{service}}); it != by_service_.end(); ++it) {
+    if (out.size() == count_max || !same_name(it->row->name, service)) break;
+    out.push_back({nullptr, &*it->row, {}, CheckStatus::Passing});
+  }
+  return out;
+}
+
 void Catalog::join_checks(InstanceView& view) const {
   const auto add = [&](std::string_view service_id) {
     by_instance_.each_in({view.node->id, {service_id}}, [&](const Check& found) { view.checks.push_back(&found); });

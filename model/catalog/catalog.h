@@ -166,6 +166,8 @@ class Catalog {
   [[nodiscard]] bool has_service(std::string_view name) const;
   // In order of node id and service id. Instances whose node has no row are left out.
   [[nodiscard]] std::vector<InstanceView> instances_of(std::string_view service) const;
+  // The first instances of a local service, without nodes or checks.
+  [[nodiscard]] std::vector<InstanceView> unjoined_instances_of(std::string_view service, std::size_t count_max) const;
   // As Consul has them: its instances that are Connect.Native, and the connect-proxies before it. Linear in all instances.
   [[nodiscard]] std::vector<InstanceView> connect_instances_of(std::string_view service) const;
   [[nodiscard]] const ServiceInstance* instance(std::string_view node_id, std::string_view service_id) const;

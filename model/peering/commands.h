@@ -17,6 +17,9 @@ inline constexpr std::size_t kImportBatchBytesMax = std::size_t{256} << 10;  // 
 inline constexpr std::size_t kImportNodeChecksMax = 32;                      // checks of the node itself
 inline constexpr std::size_t kImportedNamesMax = 4096;  // per peer, including those in quarantine
 inline constexpr std::size_t kImportedNamePortsMax = 128;
+inline constexpr std::size_t kImportedNameInstancesMax = 4096;  // those that contribute ports
+inline constexpr std::size_t kImportNodeInstancesMax = 8192;
+inline constexpr std::size_t kImportNodeRowsMax = 32'768;  // instances and checks
 inline constexpr std::size_t kMeshGatewaysMax = 64;
 inline constexpr std::size_t kMeshGatewayAddressesMax = 16;
 // An agent can be a gateway only if its join token allows this service.

@@ -21,7 +21,7 @@ std::vector<model::Name> update_imported_names(Transaction& tx, std::string_view
     const model::Name* existing = tx.catalog().imported_name_rows().find(key);
     model::Name name = existing == nullptr ? model::Name{} : *existing;
     name.service = key;
-    name.ports = mesh_ports_of(site.instances_of(service));
+    name.ports = mesh_ports_of(site.unjoined_instances_of(service, model::kImportedNameInstancesMax));
     if (name.ports.size() > model::kImportedNamePortsMax) name.ports.resize(model::kImportedNamePortsMax);
     name.released_at = name.released_at.value_or(tx.time());
     if (site.has_service(service)) name.released_at.reset();
@@ -143,6 +143,21 @@ Status put_imported_row(Transaction& tx, std::string_view alias, const model::Ro
   return row.value ? check_imported_row(tx.catalog().stored_import(alias), row) : Status();
 }
 
+// A change to one row of a node can touch all of its other rows.
+Status check_imported_node_sizes(const model::Catalog& site, const ImportRows& rows) {
+  std::set<std::string_view> nodes;
+  for (const auto& [place, value] : rows)
+    if (value && place.first != model::kTableConfig) nodes.insert(model::node_of_key(place.second));
+  for (const std::string_view node_id : nodes) {
+    const std::size_t instances = site.instances_on(node_id).size();
+    if (instances > model::kImportNodeInstancesMax ||
+        instances + site.checks_on(node_id).size() > model::kImportNodeRowsMax)
+      return error(Code::Overloaded, "imported node {} has more than {} instances or {} rows", node_id,
+                   model::kImportNodeInstancesMax, model::kImportNodeRowsMax);
+  }
+  return {};
+}
+
 Status commit_import(Transaction& tx, const model::Peering& peering, const ImportRows& rows) {
   const model::Catalog before = tx.catalog().stored_import(peering.name);
   for (const bool adding : {false, true})
@@ -155,12 +170,15 @@ Status commit_import(Transaction& tx, const model::Peering& peering, const Impor
   if (after.import_rows() > std::max(quota.rows, before.import_rows()) ||
       after.import_bytes() > std::max(quota.bytes, before.import_bytes()))
     return over_import_quota(peering);
-  const auto changed = [&](model::TableId table) {
-    return after.table_hash(table) != before.table_hash(table);
-  };
-  if (changed(model::kTableNodes) || changed(model::kTableInstances))
-    allocate_imported_names(tx, peering.name,
-                            update_imported_names(tx, peering.name, after.services_changed_since(before)));
+  MESH_TRY_STATUS(check_imported_node_sizes(after, rows));
+  std::set<std::string> services;
+  for (const Bytes& key : after.keys_changed_since(before, model::kTableInstances)) {
+    const std::string_view node_id = model::node_of_key(key);
+    for (const model::Catalog* site : {&before, &after})
+      if (const auto* instance = site->instance(node_id, key.substr(node_id.size() + 1)))
+        services.insert(model::fold_name(instance->name));
+  }
+  allocate_imported_names(tx, peering.name, update_imported_names(tx, peering.name, services));
   return {};
 }
 
@@ -195,8 +213,14 @@ Result<Applied> apply(Transaction& tx, const model::PeerImportCommand& body) {
 bool erase_import_batch(Transaction& tx, std::string_view alias) {
   drop_staged_imports(tx, alias);
   const model::Catalog before = tx.catalog().stored_import(alias);
-  model::RowCursor cursor;
+  // Instances go first, because removing a node touches every instance that is still on it.
+  model::RowCursor cursor{model::kTableInstances, {}, false};
   std::vector<model::RowChange> rows = before.next_rows(cursor, model::kImportBatchBytesMax);
+  if (cursor.done) {
+    cursor = {};
+    for (model::RowChange& row : before.next_rows(cursor, model::kImportBatchBytesMax))
+      if (row.table_id == model::kTableNodes) rows.push_back(std::move(row));
+  }
   rows.resize(std::min(rows.size(), model::kImportBatchRowsMax));
   for (const model::RowChange& row : rows)
     tx.erase(import_table_of(row.table_id), model::import_prefix(alias) + row.key);

@@ -180,13 +180,13 @@ void Importer::plan_batches(const model::Catalog& imported, const model::Peering
     stored_.rows = SiteRows::of(imported);
   if (wanted_.rows.hash() == stored_.rows.hash()) {
     stored_ = wanted_;
+    order_ = ImportOrder::AdditionsFirst;
     rows_error_.reset();
     return;
   }
   staged_ = wanted_;
-  for (model::PeerImportCommand& batch :
-       model::import_batches(peering, staged_.rows.changes_since(stored_.rows)))
-    batches_.push_back(std::move(batch));
+  for (auto& step : import_steps(imported, staged_.rows.changes_since(stored_.rows), order_))
+    std::ranges::move(model::import_batches(peering, std::move(step)), std::back_inserter(batches_));
 }
 
 void Importer::finished(const Status& status, MonoTime now) {
@@ -198,12 +198,17 @@ void Importer::finished(const Status& status, MonoTime now) {
   if (writing_ != Writing::Rows) return;
   if (!status.ok()) {
     batches_.clear();
+    // The old and new rows may not fit together.
+    if (status.error().code == Code::Overloaded &&
+        std::exchange(order_, ImportOrder::RemovalsFirst) == ImportOrder::AdditionsFirst)
+      return;
     // Conflict: the staged rows were discarded.
     const bool lasting = rejected && status.error().code != Code::Conflict;
     if (lasting) rows_error_ = status.error();
     rows_at_ = now + (lasting ? kPeerRejectedRetry : kPeerRetryMin);
   } else if (batches_.empty()) {
     stored_ = std::exchange(staged_, {});
+    order_ = ImportOrder::AdditionsFirst;
     rows_error_.reset();
   }
 }

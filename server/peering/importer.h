@@ -6,6 +6,7 @@
 
 #include "model/peering/peer_messages.h"
 #include "model/rpc/command.h"
+#include "server/peering/import_steps.h"
 #include "server/peering/site_rows.h"
 
 namespace mesh::server {
@@ -85,6 +86,7 @@ class Importer {
   Version staged_;
   Version stored_;
   std::deque<model::PeerImportCommand> batches_;
+  ImportOrder order_ = ImportOrder::AdditionsFirst;
   Writing writing_ = Writing::State;
   MonoTime site_at_{};  // the earliest time for the next write of each kind
   MonoTime rows_at_{};

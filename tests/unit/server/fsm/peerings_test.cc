@@ -190,6 +190,14 @@ TEST_CASE("an import over its quota is rejected, and existing rows can still cha
   }
 }
 
+TEST_CASE("the instances of an imported node are limited") {
+  Peered at;
+  for (const auto& batch :
+       import_batches(*at.catalog().peering("west"), web_rows(model::kImportNodeInstancesMax)))
+    REQUIRE(at.run(batch).applied);
+  EXPECT(failed_with(at.send({instance_row("db", "extra")}), Code::Overloaded));
+}
+
 TEST_CASE("a malformed imported row rejects its whole batch") {
   Peered at;
   const std::uint64_t hash = at.catalog().hash();

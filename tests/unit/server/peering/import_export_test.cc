@@ -126,6 +126,50 @@ TEST_CASE("peering: an export over the quota keeps the old rows and still delive
   EXPECT(rig.imported().has_service("s2"));
 }
 
+TEST_CASE("peering: a large change is applied in bounded steps, also close to the quota") {
+  for (const std::uint32_t quota : {0U, 1300U}) {
+    ImportRig rig(quota);
+    const auto export_nodes = [](model::PeerUpdate& update, std::size_t first) {
+      for (std::size_t node = first; node < first + 12; ++node) {
+        const model::RegisterCommand body = sim::site_services(node, 10, 50);
+        update.rows.push_back(public_row(body.node));
+        for (const auto& service : body.services) update.rows.push_back(public_row(service));
+        for (const auto& check : body.checks) update.rows.push_back(public_row(check));
+      }
+    };
+    model::PeerUpdate update;
+    export_nodes(update, 10);
+    REQUIRE(rig.inject(update).ok());
+    for (model::RowChange& row : update.rows) row.value.reset();
+    export_nodes(update, 30);
+    REQUIRE(rig.importer->receive(encode(update), rig.now).ok());
+    while (const auto command = rig.importer->next_command(rig.east.catalog(), rig.east.peering(rig.west),
+                                                           rig.now, sim::kSiteEpoch)) {
+      const model::Catalog before = rig.imported();
+      rig.importer->finished(rig.east.apply(*command), rig.now);
+      EXPECT(rig.imported().changes_since(before).size() <= kImportStepCostMax);
+      const auto views = rig.imported().instances_of("s10");
+      if (quota == 0) EXPECT(views.size() >= 12);
+      for (const model::InstanceView& view : views) EXPECT(view.checks.size() == 1);
+    }
+    EXPECT(rig.imported().import_rows() == 3 + 12 * 101);
+    EXPECT(rig.imported().instances_of("s10").at(0).node->name == "node30");
+    EXPECT(!rig.status().over_quota);
+  }
+}
+
+TEST_CASE("peering: a node check costs more on a node with many instances") {
+  const model::RegisterCommand body = sim::site_services(0, 0, 400);
+  std::vector<model::RowChange> rows;
+  for (const auto& service : body.services) rows.push_back(public_row(service));
+  EXPECT(import_steps({}, rows, ImportOrder::AdditionsFirst).size() == 1);
+  for (model::Check check : std::span(body.checks).first(model::kImportNodeChecksMax)) {
+    check.service_id.clear();
+    rows.push_back(public_row(check));
+  }
+  EXPECT(import_steps({}, rows, ImportOrder::AdditionsFirst).size() > 1);
+}
+
 TEST_CASE("peering: the site of a closed stream does not overwrite that of a repeated join") {
   ImportRig rig;
   rig.importer->closed(error(Code::Unavailable, "no link"), rig.now);
