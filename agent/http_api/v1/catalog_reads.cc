@@ -30,7 +30,7 @@ void write_services_of(Reading& reading, const Selection& selection) {
     if (!selection.has(*node)) continue;
     for (const model::ServiceInstance* instance : registered ? catalog.instances_on(node->id) : listed_instances_on(catalog, node->id)) {
       const model::InstanceView view{.node = node, .instance = instance, .checks = {}};
-      if (!reading.shows(*node) || !reading.shows(*instance) || !selection.has_written([&](JsonWriter& json) { write_catalog_service(json, view, reading.site().alias()); })) continue;
+      if (!reading.shows(*node) || !reading.shows(*instance) || !selection.has_written([&](JsonWriter& json) { write_catalog_service(json, view, import_label(reading)); })) continue;
       services[instance->name].insert(instance->tags.begin(), instance->tags.end());
     }
   }
@@ -100,7 +100,7 @@ std::vector<model::InstanceView> connect_instances(const model::Catalog& catalog
 std::uint64_t any_instance_index(const model::Catalog& catalog) { return std::max({catalog.instances_index(), catalog.checks_index(), catalog.config_index()}); }
 
 // Those of the service that is asked for. index: of what `write` shows of them.
-Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonWriter&, const model::InstanceView&, std::string_view peer), InstancesOf find = model::listed_instances_of) {
+Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonWriter&, const model::InstanceView&, const ImportLabel&), InstancesOf find = model::listed_instances_of) {
   if (!reading.newer(std::max(index, builtin_service_index(reading.catalog(), reading.argument(0))))) return {};
   if (reading.defer(reading.catalog().instance_count(reading.service()))) return {};
   MESH_TRY(selection, Selection::of(reading));
@@ -111,7 +111,7 @@ Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonW
   if (reading.view().members == nullptr && reading.site().peering == nullptr && reading.target().query.get("near") == "_agent")  // without gossip nobody has a coordinate
     std::stable_partition(instances.begin(), instances.end(), [&reading](const model::InstanceView& view) { return view.node->id == reading.view().local.node().id; });
   for (const model::InstanceView& view : instances) {
-    if (selection.has(view) && shows(reading.site(), reading.rights(), view)) selection.write(out, [&](JsonWriter& json) { write(json, view, reading.site().alias()); });
+    if (selection.has(view) && shows(reading.site(), reading.rights(), view)) selection.write(out, [&](JsonWriter& json) { write(json, view, import_label(reading)); });
   }
   out.end_list();
   return {};
@@ -129,7 +129,7 @@ Status list_group_instances(Reading& reading, std::string_view group) {
   const auto is_usable = [&](const model::InstanceView& view) {
     return view.status != model::CheckStatus::Critical && selection.has(view) &&
            shows(reading.site(), reading.rights(), view) &&
-           selection.has_written([&](JsonWriter& json) { write_health_entry(json, view, reading.site().alias()); });
+           selection.has_written([&](JsonWriter& json) { write_health_entry(json, view, import_label(reading)); });
   };
   const model::Rights local = reading.rights();
   reading.fail_over(sites, reading.service(), local, [&] {
@@ -150,7 +150,7 @@ Status handlers::catalog_nodes(Reading& reading) {
   std::vector<const model::Node*> nodes = reading.catalog().nodes();
   reading.nearness().sort(nodes, [](const model::Node* node) { return std::string_view(node->id); });
   for (const model::Node* node : nodes) {
-    if (reading.shows(*node) && selection.has(*node)) selection.write(out, [&](JsonWriter& json) { write_node(json, *node, reading.site().alias()); });
+    if (reading.shows(*node) && selection.has(*node)) selection.write(out, [&](JsonWriter& json) { write_node(json, *node, import_label(reading)); });
   }
   out.end_list();
   return {};
@@ -221,11 +221,11 @@ Status handlers::catalog_node(Reading& reading) {
   }
   out.begin_object();
   out.key("Node");
-  write_node(out, *node, reading.site().alias());
+  write_node(out, *node, import_label(reading));
   out.key("Services");
   out.begin_object();
   for (const model::ServiceInstance* instance : listed_instances_on(reading.catalog(), node->id)) {
-    if (reading.shows(*instance)) selection.write(out, instance->id, [&](JsonWriter& json) { write_instance(json, *instance, reading.site().alias()); });
+    if (reading.shows(*instance)) selection.write(out, instance->id, [&](JsonWriter& json) { write_instance(json, *instance, import_label(reading)); });
   }
   out.end_object();
   out.end_object();
@@ -240,12 +240,12 @@ Status handlers::catalog_node_services(Reading& reading) {
   if (node != nullptr && !reading.shows(*node)) node = nullptr;
   out.begin_object();
   out.key("Node");
-  node != nullptr ? write_node(out, *node, reading.site().alias()) : out.null();
+  node != nullptr ? write_node(out, *node, import_label(reading)) : out.null();
   out.key("Services");
   out.begin_list();
   if (node != nullptr) {
     for (const model::ServiceInstance* instance : listed_instances_on(reading.catalog(), node->id)) {
-      if (reading.shows(*instance)) selection.write(out, [&](JsonWriter& json) { write_instance(json, *instance, reading.site().alias()); });
+      if (reading.shows(*instance)) selection.write(out, [&](JsonWriter& json) { write_instance(json, *instance, import_label(reading)); });
     }
   }
   out.end_list();

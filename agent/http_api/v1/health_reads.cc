@@ -16,7 +16,7 @@ void write_checks(Reading& reading, const Selection& selection, std::vector<cons
   for (const model::Check* check : checks) {
     const model::Node* node = reading.catalog().node(check->node_id);
     if (node == nullptr || !reading.shows(*node, *check) || !selection.has(*node)) continue;
-    selection.write(out, [&](JsonWriter& json) { write_check(json, *check, node->name, reading.catalog().instance(node->id, check->service_id), reading.site().alias()); });
+    selection.write(out, [&](JsonWriter& json) { write_check(json, *check, node->name, reading.catalog().instance(node->id, check->service_id), import_label(reading)); });
   }
   out.end_list();
 }

@@ -26,8 +26,8 @@ void write_pairs(JsonWriter& out, const std::map<std::string, std::string>& pair
   out.end_object();
 }
 
-void write_peer_name(JsonWriter& out, std::string_view peer) {
-  if (!peer.empty()) write_text(out, "PeerName", peer);
+void write_peer_name(JsonWriter& out, const ImportLabel& peer) {
+  if (!peer.alias.empty()) write_text(out, "PeerName", peer.alias);
 }
 
 void write_number(JsonWriter& out, std::string_view key, std::int64_t value) {
@@ -35,22 +35,40 @@ void write_number(JsonWriter& out, std::string_view key, std::int64_t value) {
   out.integer(value);
 }
 
+template <class Row>
+Row with_local_indexes(Row row, const ImportLabel& peer) {
+  if (peer.alias.empty()) return row;
+  row.create_index = peer.create_index;
+  row.modify_index = peer.modify_index;
+  return row;
+}
+
 }  // namespace
 
-void write_node(JsonWriter& out, const model::Node& node, std::string_view peer) {
-  if (peer.empty() && !has_placeholder_id(node)) return write_json(out, node);
-  model::Node shown = node;
+ImportLabel import_label(const Reading& reading) {
+  const model::Peering* peering = reading.site().peering;
+  if (peering == nullptr) return {};
+  return {peering->name, peering->create_index, reading.index()};
+}
+
+void write_node(JsonWriter& out, const model::Node& node, const ImportLabel& peer) {
+  if (peer.alias.empty() && !has_placeholder_id(node)) return write_json(out, node);
+  model::Node shown = with_local_indexes(node, peer);
   if (has_placeholder_id(node)) shown.id = {};
-  if (!peer.empty()) shown.datacenter = peer;
+  if (!peer.alias.empty()) shown.datacenter = peer.alias;
   out.begin_object();
   write_members(out, shown);
   write_peer_name(out, peer);
   out.end_object();
 }
 
-void write_instance(JsonWriter& out, const model::ServiceInstance& instance, std::string_view peer) {
+void write_instance(JsonWriter& out, const model::ServiceInstance& instance, const ImportLabel& peer) {
   out.begin_object();
-  write_instance_members(out, instance);
+  if (peer.alias.empty()) {
+    write_instance_members(out, instance);
+  } else {
+    write_instance_members(out, with_local_indexes(instance, peer));
+  }
   write_peer_name(out, peer);
   out.end_object();
 }
@@ -64,10 +82,12 @@ void write_instance_members(JsonWriter& out, const model::ServiceInstance& insta
   model::write_proxy(out, instance.proxy);
 }
 
-void write_check(JsonWriter& out, const model::Check& check, std::string_view node, const model::ServiceInstance* instance, std::string_view peer) {
+void write_check(JsonWriter& out, const model::Check& check, std::string_view node, const model::ServiceInstance* instance, const ImportLabel& peer) {
   out.begin_object();
   write_text(out, "Node", node);
-  if (check.type.empty() && !model::check_type(check.definition).empty()) {
+  if (!peer.alias.empty()) {
+    write_members(out, with_local_indexes(check, peer));
+  } else if (check.type.empty() && !model::check_type(check.definition).empty()) {
     model::Check typed = check;
     typed.type = model::check_type(check.definition);
     write_members(out, typed);
@@ -92,7 +112,7 @@ void write_local_check(JsonWriter& out, const LocalState& local, const model::Ch
   write_check(out, check, local.node().name, service == nullptr ? nullptr : &service->instance);
 }
 
-void write_health_entry(JsonWriter& out, const model::InstanceView& view, std::string_view peer) {
+void write_health_entry(JsonWriter& out, const model::InstanceView& view, const ImportLabel& peer) {
   out.begin_object();
   out.key("Node");
   write_node(out, *view.node, peer);
@@ -105,14 +125,14 @@ void write_health_entry(JsonWriter& out, const model::InstanceView& view, std::s
   out.end_object();
 }
 
-void write_catalog_service(JsonWriter& out, const model::InstanceView& view, std::string_view peer) {
+void write_catalog_service(JsonWriter& out, const model::InstanceView& view, const ImportLabel& peer) {
   const model::Node& node = *view.node;
   const model::ServiceInstance& instance = *view.instance;
   out.begin_object();
   write_text(out, "ID", has_placeholder_id(node) ? std::string_view() : std::string_view(node.id));
   write_text(out, "Node", node.name);
   write_text(out, "Address", node.address);
-  write_text(out, "Datacenter", peer.empty() ? std::string_view(node.datacenter) : peer);
+  write_text(out, "Datacenter", peer.alias.empty() ? std::string_view(node.datacenter) : peer.alias);
   write_peer_name(out, peer);
   out.key("TaggedAddresses");
   write_pairs(out, node.tagged_addresses);
@@ -144,9 +164,9 @@ void write_catalog_service(JsonWriter& out, const model::InstanceView& view, std
   write_json(out, *instance.connect);
   write_text(out, "ServiceOwner", enum_text(instance.owner));
   out.key("CreateIndex");
-  out.unsigned_integer(instance.create_index);
+  out.unsigned_integer(peer.alias.empty() ? instance.create_index : peer.create_index);
   out.key("ModifyIndex");
-  out.unsigned_integer(instance.modify_index);
+  out.unsigned_integer(peer.alias.empty() ? instance.modify_index : peer.modify_index);
   out.end_object();
 }
 

@@ -24,22 +24,29 @@ inline void write_text(JsonWriter& out, std::string_view key, std::string_view v
   out.string(value);
 }
 
+// How imported rows are shown. Their stored indexes are the peer's, which mean nothing in this cluster.
+struct ImportLabel {
+  std::string_view alias{};  // empty for local rows
+  std::uint64_t create_index = 0;
+  std::uint64_t modify_index = 0;
+};
+[[nodiscard]] ImportLabel import_label(const Reading& reading);
+
 // Use these instead of write_json(): they hide placeholder node IDs and expand the Proxy object.
-// `peer` is the alias that labels an imported row.
-void write_node(JsonWriter& out, const model::Node& node, std::string_view peer = {});
-void write_instance(JsonWriter& out, const model::ServiceInstance& instance, std::string_view peer = {});
+void write_node(JsonWriter& out, const model::Node& node, const ImportLabel& peer = {});
+void write_instance(JsonWriter& out, const model::ServiceInstance& instance, const ImportLabel& peer = {});
 void write_instance_members(JsonWriter& out, const model::ServiceInstance& instance);
 
 // HealthCheck: the row with the node's name and the tags of its instance; null: it is a check of the node.
-void write_check(JsonWriter& out, const model::Check& check, std::string_view node, const model::ServiceInstance* instance, std::string_view peer = {});
+void write_check(JsonWriter& out, const model::Check& check, std::string_view node, const model::ServiceInstance* instance, const ImportLabel& peer = {});
 // As agents show what is registered with them.
 void write_local_service(JsonWriter& out, const model::ServiceInstance& instance, std::string_view datacenter);
 void write_local_check(JsonWriter& out, const LocalState& local, const model::Check& check);
 
 // {"Node": ..., "Service": ..., "Checks": [...]} of health/service.
-void write_health_entry(JsonWriter& out, const model::InstanceView& view, std::string_view peer = {});
+void write_health_entry(JsonWriter& out, const model::InstanceView& view, const ImportLabel& peer = {});
 // The flat object of catalog/service.
-void write_catalog_service(JsonWriter& out, const model::InstanceView& view, std::string_view peer = {});
+void write_catalog_service(JsonWriter& out, const model::InstanceView& view, const ImportLabel& peer = {});
 // An entry of agent/members.
 void write_member(JsonWriter& out, const Member& member, std::string_view datacenter);
 // What the catalog says of a node as such an entry, for agents that do not gossip.

@@ -51,6 +51,19 @@ TEST_CASE("imports are labeled with the alias and separate from local rows") {
   EXPECT_EQ(mesh.count("/v1/imported-services"), 3U);
 }
 
+TEST_CASE("imported rows show local indexes") {
+  Peered mesh;
+  for (const char* path : {"catalog/nodes", "catalog/service/shop", "health/service/shop"}) {
+    const auto response = mesh.at.get(fmt::format("/v1/{}?dc=west", path));
+    const std::string key = "\"ModifyIndex\":";
+    const std::string& body = response.body;
+    REQUIRE(body.find(key) != std::string::npos);
+    for (auto found = body.find(key); found != std::string::npos; found = body.find(key, found + 1))
+      EXPECT_EQ(std::stoull(body.substr(found + key.size())),
+                std::stoull(header_of(response, "X-Consul-Index")));
+  }
+}
+
 TEST_CASE("a request for another site never acts on the local cluster") {
   Peered mesh;
   mesh.at.open_like_dev();
