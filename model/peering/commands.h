@@ -52,7 +52,8 @@ struct KeyedPeerSite {
   F(3, std::optional<PeeringSettings>, settings, "Settings", "")            \
   F(4, Bytes, token_hash, "TokenHash", "replaces any unused token", kBytes) \
   F(5, Duration, token_life, "TokenLife", "from the time of the command")   \
-  F(6, std::optional<KeyedPeerSite>, remote, "Remote", "")
+  F(6, std::optional<KeyedPeerSite>, remote, "Remote", "")                  \
+  F(7, std::uint32_t, kept_settings, "KeptSettings", "see merge_peering_settings")
 struct PeeringPutCommand {
   MESH_MESSAGE(PeeringPutCommand, MESH_PEERING_PUT_FIELDS)
 };

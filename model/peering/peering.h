@@ -58,6 +58,18 @@ struct PeeringSettings {
   MESH_MESSAGE(PeeringSettings, MESH_PEERING_SETTINGS_FIELDS)
 };
 
+// The bits of a mask that lists the settings that a write leaves unchanged. They are stored in the log.
+inline constexpr std::uint32_t kKeepPeerMode = 1;
+inline constexpr std::uint32_t kKeepPeerNetwork = 2;
+inline constexpr std::uint32_t kKeepPeerRole = 4;
+inline constexpr std::uint32_t kKeepPeerRowsMax = 8;
+inline constexpr std::uint32_t kKeepPeerExternalAddresses = 16;
+inline constexpr std::uint32_t kKeepPeerRemoteAddresses = 32;
+inline constexpr std::uint32_t kKeepPeerMeta = 64;
+[[nodiscard]] PeeringSettings merge_peering_settings(PeeringSettings current,
+                                                     const std::optional<PeeringSettings>& update,
+                                                     std::uint32_t kept);
+
 // Written by the leader on a transition, not for each heartbeat.
 #define MESH_PEERING_STATUS_FIELDS(F)                                                  \
   F(1, PeeringState, state, "State", "ACTIVE only while the imported data is current") \

@@ -125,7 +125,7 @@ Result<Applied> apply(Transaction& tx, const model::PeeringPutCommand& body) {
   }
   if (peering.status.state == PeeringState::Deleting)
     return error(Code::Conflict, "peering {} is being deleted; retry later", body.name);
-  if (body.settings) peering.settings = *body.settings;
+  peering.settings = model::merge_peering_settings(peering.settings, body.settings, body.kept_settings);
   if (body.remote) {
     MESH_TRY_STATUS(set_remote_site(tx.catalog(), peering, *body.remote));
     set_peering_state(peering, PeeringState::Establishing, tx.time());

@@ -71,6 +71,7 @@ Result<model::PeeringPutCommand> PeeringAdmin::prepare_put(const model::PeeringW
   if (request.settings) MESH_TRY_STATUS(model::validate_peering_settings(*request.settings));
   body.name = request.name;
   body.settings = request.settings;
+  body.kept_settings = request.kept_settings;
   if (const model::Peering* existing = catalog().peering(request.name)) {
     body.name = existing->name;
     body.id = existing->id;
@@ -150,8 +151,9 @@ Result<model::PeeringPutCommand> PeeringAdmin::prepare_join(const model::Peering
 void PeeringAdmin::establish(Write& request, net::RpcReply reply) {
   auto body = prepare_join(request.message);
   if (!body.ok()) return reply.finish(body.error());
-  if (const model::Peering* existing = catalog().peering(body->name); existing != nullptr && !body->settings)
-    request.message.settings = existing->settings;
+  if (const model::Peering* existing = catalog().peering(body->name))
+    request.message.settings =
+        model::merge_peering_settings(existing->settings, body->settings, body->kept_settings);
   call_thread(kPeeringJoinPath, encode(request.message), request.deadline,
               [this, put = std::move(*body), done = std::move(reply)](const Result<Bytes>& response) mutable {
                 if (!response.ok()) return done.finish(response.error());

@@ -15,6 +15,19 @@ bool sets_peering_field(const JsonValue& json, std::string_view name) {
   });
 }
 
+// The state machine merges the other settings, so concurrent writes do not undo each other.
+std::uint32_t omitted_peering_settings(const model::PeeringBody& body, const JsonValue& json) {
+  std::uint32_t kept = 0;
+  if (!body.mode) kept |= model::kKeepPeerMode;
+  if (!body.network) kept |= model::kKeepPeerNetwork;
+  if (!body.role) kept |= model::kKeepPeerRole;
+  if (!body.rows_max) kept |= model::kKeepPeerRowsMax;
+  if (!sets_peering_field(json, "ServerExternalAddresses")) kept |= model::kKeepPeerExternalAddresses;
+  if (!sets_peering_field(json, "RemoteAddresses")) kept |= model::kKeepPeerRemoteAddresses;
+  if (!sets_peering_field(json, "Meta")) kept |= model::kKeepPeerMeta;
+  return kept;
+}
+
 Result<model::PeeringWriteRequest> peering_request(const Call& call, std::string_view method) {
   MESH_TRY(json, call.json_body());
   MESH_TRY(body, from_request_json<model::PeeringBody>(json));
@@ -32,18 +45,16 @@ Result<model::PeeringWriteRequest> peering_request(const Call& call, std::string
   request.peering_token = body.peering_token;
   request.ttl = body.ttl;
 
-  const model::Peering* current = call.view().catalog.peering(request.name);
-  if (current != nullptr && current->status.state == model::PeeringState::Deleting) current = nullptr;
-  model::PeeringSettings settings = current != nullptr ? current->settings : model::PeeringSettings{};
+  model::PeeringSettings settings;
   settings.mode = body.mode.value_or(settings.mode);
   settings.network = body.network.value_or(settings.network);
   settings.role = body.role.value_or(settings.role);
   settings.rows_max = body.rows_max.value_or(settings.rows_max);
-  if (sets_peering_field(json, "Meta")) settings.meta = body.meta;
-  if (sets_peering_field(json, "ServerExternalAddresses"))
-    settings.external_addresses = body.external_addresses;
-  if (sets_peering_field(json, "RemoteAddresses")) settings.remote_addresses = body.remote_addresses;
+  settings.meta = body.meta;
+  settings.external_addresses = body.external_addresses;
+  settings.remote_addresses = body.remote_addresses;
   request.settings = std::move(settings);
+  request.kept_settings = omitted_peering_settings(body, json);
   return request;
 }
 
@@ -77,28 +88,11 @@ void send_peering_write(std::unique_ptr<Call> call, std::string_view method,
                   });
 }
 
-void write_peering_at(std::unique_ptr<Call> call, std::string_view method, std::uint64_t index) {
-  CatchUp& catch_up = call->parts().catch_up;
-  const MonoTime deadline = call->deadline(kReadTime);
-  catch_up.await(index, deadline, [call = std::move(call), method](const Result<AgentViewPtr>& view) mutable {
-    if (!view.ok()) return call->fail(view.error());
-    call->set_view(*view);
-    auto request = peering_request(*call, method);
-    request.ok() ? send_peering_write(std::move(call), method, std::move(*request))
-                 : call->fail(request.error());
-  });
-}
-
-// Omitted settings are copied from this agent's catalog, so it must be current first.
 void write_peering(std::unique_ptr<Call> call, std::string_view method) {
   if (!call->permits(by_rule(to_write(model::AclResource::Acl)))) return;
-  ServerClient& servers = call->parts().servers;
-  const MonoTime deadline = call->deadline(kReadTime);
-  servers.barrier(model::ReadMode::Consistent, deadline,
-                  [call = std::move(call), method](const Result<std::uint64_t>& index) mutable {
-                    index.ok() ? write_peering_at(std::move(call), method, *index)
-                               : call->fail(index.error());
-                  });
+  auto request = peering_request(*call, method);
+  if (!request.ok()) return call->fail(request.error());
+  send_peering_write(std::move(call), method, std::move(*request));
 }
 
 }  // namespace

@@ -85,6 +85,23 @@ TEST_CASE("a peering token works once, for one cluster, until it expires") {
   }
 }
 
+TEST_CASE("a write changes only the peering settings that it names") {
+  Peered at;
+  const auto put = [&](const model::PeeringSettings& settings, std::uint32_t kept) {
+    REQUIRE(at.run(model::PeeringPutCommand{
+                       .name = "west", .id = at.id, .settings = settings, .kept_settings = kept})
+                .applied);
+  };
+  model::PeeringSettings expected{
+      .mode = model::PeerMode::Sibling, .role = "reader", .remote_addresses = {"192.0.2.1:8304"}};
+  put(expected, 0);
+  put({.mode = model::PeerMode::Partner}, ~model::kKeepPeerMode);
+  put({.mode = model::PeerMode::Sibling, .rows_max = 7}, ~model::kKeepPeerRowsMax);
+  put({}, ~model::kKeepPeerRemoteAddresses);
+  expected = {.role = "reader", .rows_max = 7};
+  EXPECT(at.catalog().peering("west")->settings == expected);
+}
+
 TEST_CASE("released servers never receive a peering command") {
   EXPECT_EQ(make_command(model::PeeringPutCommand{}).level, 3);
   EXPECT_EQ(make_command(model::PeerImportCommand{}).level, 3);
