@@ -56,11 +56,20 @@ class MeshGateway::Impl {
  private:
   using Connection = GatewayListener::Connection;
 
+  struct RateLimit {
+    [[nodiscard]] bool admit(MonoTime now, int per_second) {
+      if (now >= period_end) *this = {now + seconds(1), 0};
+      return ++count <= per_second;
+    }
+    MonoTime period_end;
+    int count;
+  };
+
   struct Peer {
     std::string alias;
     std::unique_ptr<PeerLinks> links;  // null unless the peering is trusted
-    MonoTime establish_period_end;
-    int establish_count;
+    RateLimit joins;
+    RateLimit control;
   };
 
   void update_peer(const model::Peering& peering) {
@@ -98,8 +107,12 @@ class MeshGateway::Impl {
     if (header.kind == HeaderKind::DeliverEstablish)
       return deliver(from, {.peering_id = header.id, .establish = true});
     if (peer.links == nullptr) return from.reject(TunnelStatus::NoLink);
-    if (header.kind == HeaderKind::DeliverControl) return deliver(from, {.peering_id = header.id});
-    peer.links->open_tunnel(from.release(), header.node_id);
+    if (header.kind != HeaderKind::DeliverControl)
+      return peer.links->open_tunnel(from.release(), header.node_id);
+    // A delivered descriptor waits in the queues of two other threads, even after its tunnel has closed.
+    if (!peer.control.admit(context_.loop.now(), kControlTunnelsPerSecond))
+      return from.reject(TunnelStatus::Overloaded);
+    deliver(from, {.peering_id = header.id});
   }
 
   [[nodiscard]] PeerLinks* links_of(const std::string& peering_id) const {
@@ -120,11 +133,7 @@ class MeshGateway::Impl {
 
   void accept_establish(Connection& from, Peer& peer, const model::Peering& peering) {
     if (peering.token_expires_at.value_or(WallTime{}) <= wall_now()) return from.reject(TunnelStatus::Denied);
-    if (const MonoTime now = context_.loop.now(); now >= peer.establish_period_end) {
-      peer.establish_period_end = now + seconds(1);
-      peer.establish_count = 0;
-    }
-    if (++peer.establish_count > kEstablishPerSecond || relays_.size() >= kEstablishRelaysMax)
+    if (!peer.joins.admit(context_.loop.now(), kEstablishPerSecond) || relays_.size() >= kEstablishRelaysMax)
       return from.reject(TunnelStatus::Overloaded);
     if (context_.options.on_control) return deliver(from, {.peering_id = peering.id, .establish = true});
     const auto position = relays_.emplace(relays_.end());

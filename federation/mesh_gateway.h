@@ -29,7 +29,8 @@ namespace mesh::federation {
 inline constexpr std::size_t kPeerTunnelsMax = 16'384;
 inline constexpr std::size_t kPeerBufferBytesMax = 256 * 1024 * 1024;
 inline constexpr Duration kLinkWait = seconds(3);
-inline constexpr int kEstablishPerSecond = 10;  // for each peering
+inline constexpr int kEstablishPerSecond = 10;       // for each peering
+inline constexpr int kControlTunnelsPerSecond = 20;  // from one peer to one server
 inline constexpr std::size_t kEstablishRelaysMax = 32;
 
 struct MeshGatewayOptions {

@@ -487,7 +487,12 @@ void Http2Stream::end_with(HttpHeaders trailers) {
 
 void Http2Stream::reset(Http2Error code) {
   state_->observer = nullptr;
-  if (state_->core != nullptr) state_->core->submit_reset(*state_, code);
+  Http2Core* core = state_->core;
+  if (core == nullptr) return;
+  core->submit_reset(*state_, code);
+  // Freed now, because the reset is not sent while the peer is not reading.
+  core->queued_bytes -= state_->queue.bytes();
+  state_->queue.clear();
 }
 
 void Http2Stream::consume(std::size_t bytes) {

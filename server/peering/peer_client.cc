@@ -46,7 +46,8 @@ void PeerClient::step(const model::Peering& peering) {
     connecting_ = true;
     connection_.with_channel(std::bind_front(&PeerClient::open_stream, this));
   }
-  if (const auto probe = importer_->next_probe(now)) stream_->send(net::share(encode(*probe)));
+  if (const auto probe = importer_->next_probe(now); probe && stream_ != nullptr)
+    stream_->send(net::share(encode(*probe)));
   finish_barriers(peering);
 }
 

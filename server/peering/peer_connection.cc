@@ -27,6 +27,7 @@ void PeerConnection::start_tls(Result<std::unique_ptr<net::Stream>> stream) {
   tls.trust = trust_->bundle();
   tls.server_name = model::server_sni(trust_->cluster().datacenter, trust_->cluster().trust_domain);
   tls.party = trust_->cluster_id();
+  tls.may_reconnect = false;  // the stream leads to a gateway
   tls.alpn = {"h2"};
   tls.verify = [trust = trust_](const net::CertificateInfo& leaf) { return trust->verify_server(leaf); };
   tls.deadline = context_.loop.now() + kPeerCallTimeout;

@@ -226,10 +226,9 @@ class Federation:
         return f"{left} and {returned}"
 
     def await_links(self):
+        links = ["ss", "-Htn", "state", "established", "dst", "203.0.113.2"]
         for gateway in self.east.gateways:
-            eventually(f"{gateway.name} has links",
-                       lambda: gateway.host.run(["ss", "-Htn", "state", "established", "dst", "203.0.113.2"])[1]
-                       .count("\n") >= 4)
+            eventually(f"{gateway.name} has links", lambda: gateway.host.run(links)[1].count("\n") >= 4)
         await_active(self.east.server, self.west.server)
 
     def gateway_killed(self):

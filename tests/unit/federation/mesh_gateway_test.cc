@@ -147,6 +147,20 @@ DOCTEST_TEST_CASE_FIXTURE(Sites, "a dedicated gateway passes control tunnels to 
   EXPECT_FALSE(server.linked);
 }
 
+DOCTEST_TEST_CASE_FIXTURE(Sites, "a server receives a peer's control tunnels at a limited rate") {
+  start();
+  REQUIRE(wait_for(loop, [&] { return west.hosts[0].linked; }));
+  constexpr int kTunnels = 4 * kControlTunnelsPerSecond;
+  const MonoTime started = loop.now();
+  std::vector<StreamPtr> tunnels(kTunnels);
+  for (StreamPtr& tunnel : tunnels) tunnel = dial(west.route(), "").value();
+  REQUIRE(wait_for(loop, [&] {
+    return static_cast<double>(east.delivered.size()) + east.metric("rejected_total", "overloaded") >=
+           kTunnels;
+  }));
+  EXPECT_LE(std::ssize(east.delivered), (1 + (loop.now() - started) / seconds(1)) * kControlTunnelsPerSecond);
+}
+
 DOCTEST_TEST_CASE_FIXTURE(Sites, "a joining server is admitted only while a token is valid") {
   east.add_host();
   east.add_host(NodeKind::Agent);

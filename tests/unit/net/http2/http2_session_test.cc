@@ -164,6 +164,16 @@ TEST_CASE("http2: what is not consumed fills the stream's window and stops its s
   REQUIRE(wait_for(pair.loop, [&] { return slow.writable == 1; }));
 }
 
+TEST_CASE("http2: a reset frees the stream's queue before it is sent") {
+  Pair pair({}, {});
+  StreamRecord sender;
+  const StreamRecord& receiver = pair.ask(sender, false);
+  sender.stream->send(Bytes(100'000, 'x'));
+  sender.stream->reset(Http2Error::Cancel);
+  EXPECT_EQ(sender.stream->queued_bytes(), 0U);
+  REQUIRE(wait_for(pair.loop, [&] { return receiver.reset == Http2Error::Cancel; }));
+}
+
 TEST_CASE("http2: a busy stream borrows half of the spare window") {
   constexpr std::uint32_t kWindow = 64 * 1024;
   Http2Options options;

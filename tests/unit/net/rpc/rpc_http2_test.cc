@@ -280,6 +280,35 @@ TEST_CASE("rpc over HTTP/2: requests that are not gRPC, or wrong gRPC, are refus
   EXPECT_FALSE(raw.closed.has_value());
 }
 
+TEST_CASE("rpc over HTTP/2: one client's complete requests count as unfinished until their streams end") {
+  RpcHttp2ListenerOptions options;
+  options.single_client = true;
+  Rig rig(options);
+  const std::vector<Http2Header> head = {{":method", "POST"}, {":scheme", "http"}, {":authority", "x"},
+                                         {":path", kWho.path}, {"content-type", "application/grpc"}};
+  const SharedBytes body = share(framed(Bytes(kRpcMessageBytesMax - 1024, 'x')));
+  std::vector<std::unique_ptr<RawClient>> holders(kRpcUnfinishedBytesMax / kRpcMessageBytesMax);
+  std::vector<std::unique_ptr<Http2Stream>> held;
+  for (auto& holder : holders) {
+    holder = std::make_unique<RawClient>(rig.client, rig.where());
+    held.push_back(holder->session->request(head, *holder, false));
+    held.back()->send(body);
+    REQUIRE(wait_for(rig.client, [&] { return held.back()->queued_bytes() == 0; }));
+    // This response shows that the server has read everything before it.
+    EXPECT_EQ(holder->call(rig.client, kWho.path, framed("x")).grpc_status, "0");
+  }
+  RawClient other(rig.client, rig.where());
+  const Bytes request = framed(Bytes(8192, 'x'));
+  EXPECT_EQ(other.call(rig.client, kWho.path, request).grpc_status, "8");
+
+  RawClient& first = *holders.front();
+  first.reply = {};
+  held.front()->end();
+  REQUIRE(wait_for(rig.client, [&] { return first.reply.ended; }));
+  EXPECT_EQ(first.reply.grpc_status, "0");
+  EXPECT_EQ(other.call(rig.client, kWho.path, request).grpc_status, "0");
+}
+
 TEST_CASE("rpc over HTTP/2: answers that are not gRPC, or wrong gRPC, become errors") {
   const auto with_body = [](Bytes body, std::vector<Http2Header> trailers) {
     return outcome_of([=](Http2Stream& stream) {
