@@ -146,7 +146,7 @@ class Federation:
             expect(site.app.dig(f"db.{site.other}.mesh") != site.app.dig("db.mesh"), "addresses collide")
             expect(not site.app.dig(f"secret.{site.other}.mesh"), "an unexported service resolves")
             expect(not site.app.http.json("/v1/health/service/secret", peer=site.other), "secret is listed")
-            expect(not site.app.dig(f"db.service.{site.other}.consul"), "DNS gave an overlapping address")
+            expect(not site.app.dig(f"db.service.{site.other}.mesh"), "DNS gave an overlapping address")
 
     def local_rules_admit_no_partner(self):
         for source in ("*", "web"):
@@ -176,7 +176,7 @@ class Federation:
 
     def health_change(self):
         def addresses():
-            return self.west.app.dig("flag.service.east.consul")
+            return self.west.app.dig("flag.service.east.mesh")
         eventually("DNS returns the WAN address", lambda: addresses() == ["203.0.113.99"])
         self.east.app.http.put("/v1/agent/check/fail/service:flag")
         return timed("remote DNS dropped the instance", lambda: not addresses())
