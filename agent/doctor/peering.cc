@@ -14,6 +14,9 @@ namespace {
 
 using model::PeeringState;
 
+// A peering fails a few seconds before the gateways report the loss of their links.
+constexpr Duration kLinkReportDelay = seconds(20);
+
 std::string abbreviated_names(std::span<const std::string> names) {
   const std::size_t shown = std::min<std::size_t>(names.size(), 8);
   const std::string rest = shown == names.size() ? "" : fmt::format(" and {} more", names.size() - shown);
@@ -64,6 +67,9 @@ model::Finding peering_state_finding(const model::Catalog& catalog, const model:
                     model::kMeshGatewayPort, peering.name));
   if (status.over_quota) return peering_quota_finding(peering);
   if (status.state == PeeringState::Active) return ok(place, "linked, and imports are current");
+  if (status.stale_since && now - *status.stale_since < kLinkReportDelay)
+    return warning(place, "the peer is not responding" + detail,
+                   "check the network between the clusters, and run 'meshctl doctor' in the other one");
   return warning(place,
                  fmt::format("the link works, but the peering is {}{}", enum_text(status.state), detail),
                  "run 'meshctl doctor' in the other cluster; its servers need a leader");

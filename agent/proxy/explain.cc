@@ -112,7 +112,7 @@ class Explanation {
     add(FindingLevel::Ok, "caller", source_, fmt::format("is in peer {}; run explain there to check its routes", alias));
     if (model::is_peer_key(destination_)) return add(FindingLevel::Error, "export", destination_, "an imported service cannot be exported", "peer the two sites with each other");
     if (!snapshot_.rules->exports_to(source_, destination_))
-      return add(FindingLevel::Error, "export", destination_, "is not exported to " + alias, "add it to the exported-services entry");
+      return add(FindingLevel::Error, "export", destination_, "is not exported to " + alias, fmt::format("meshctl peer export {} {}", alias, destination_));
     add(FindingLevel::Ok, "export", destination_, "is exported to " + alias);
     first_choices_.insert(destination_);
     protocol();
@@ -141,6 +141,18 @@ class Explanation {
         fmt::format("set process.user or process.unit in the definition of {}", source_));
   }
 
+  // "db.mesh" is db, and "db.east.mesh" is peer/east/db if east is a peer.
+  [[nodiscard]] std::string dialed_service(std::size_t name_end) const {
+    std::string name = destination_.substr(0, name_end);
+    for (std::size_t dot = name_end; dot != std::string::npos;) {
+      const std::size_t label = dot + 1;
+      dot = destination_.find_first_of(".:", label);
+      std::string key = model::RouteTarget{name, {}, destination_.substr(label, dot - label)}.key().text();
+      if (model::is_peer_key(key) && snapshot_.sites->of_key(key) != nullptr) return key;
+    }
+    return name;
+  }
+
   // False: the destination is no service's name, and nothing more can be said.
   bool address() {
     std::map<std::string, std::string> at;  // by port name
@@ -156,7 +168,7 @@ class Explanation {
     const std::size_t name_end = destination_.find_first_of(".:");
     const bool dialled = name_end != std::string::npos && find_endpoints(snapshot_, destination_) == nullptr;
     add(FindingLevel::Error, "address", destination_, "has no mesh address (NO_ROUTE)",
-        dialled ? fmt::format("use the service name, without a domain or port: {}", destination_.substr(0, name_end)) : "register the service, or check its name with 'meshctl services list'");
+        dialled ? fmt::format("use the service name, without a domain or port: {}", dialed_service(name_end)) : "register the service, or check its name with 'meshctl services list'");
     return !dialled;
   }
 
@@ -179,6 +191,25 @@ class Explanation {
   // The request, as routes and permissions see it.
   [[nodiscard]] model::HttpFacts request() const { return {method_, path_, headers_, query_, nullptr, source_}; }
 
+  [[nodiscard]] bool can_serve(const model::RouteTarget& target) const {
+    const RemoteSite* remote = snapshot_.sites->of_key(target.key().text());
+    const auto known = find_endpoints(snapshot_, target.text());
+    if (known == nullptr || (remote != nullptr && !remote->reachable)) return false;
+    return std::ranges::any_of(known->ports, [](const auto& port) { return std::ranges::any_of(port.second, &MeshEndpoint::usable); });
+  }
+
+  // While a peer takes the traffic, problems of the targets before it do not fail a call.
+  void choose_among(const std::vector<model::RouteTarget>& targets) {
+    auto chosen = std::ranges::find_if(targets, [this](const auto& target) { return can_serve(target); });
+    if (chosen == targets.end() || !model::is_peer_key(chosen->key().text())) chosen = targets.begin();
+    first_choices_.insert(chosen->key().text());
+    for (auto skipped = targets.begin(); skipped != chosen; ++skipped) failed_over_.insert(skipped->text());
+  }
+
+  [[nodiscard]] FindingLevel level_if_down(const std::string& target) const {
+    return failed_over_.contains(target) ? FindingLevel::Warning : FindingLevel::Error;
+  }
+
   // To whom it goes, by all that is written of the service; each target once.
   std::vector<model::RouteTarget> routes() {
     const auto chain = find_chain(snapshot_, destination_);
@@ -189,7 +220,7 @@ class Explanation {
     std::vector<model::RouteTarget> out;
     if (method_.empty() && (known == nullptr || known->http_ports.empty())) {
       out = chain->targets();
-      first_choices_.insert(out.front().key().text());
+      choose_among(out);
       if (out.size() > 1 || out.front() != model::RouteTarget{destination_}) add(FindingLevel::Ok, "routes", destination_, "goes to " + describe(out));
       return out;
     }
@@ -220,7 +251,7 @@ class Explanation {
     if (answers_itself(rule.route->destination)) return;
     for (const model::RouteChain::Share& share : rule.shares) {
       canary(*share.way);
-      first_choices_.insert(share.way->targets.front().key().text());
+      choose_among(share.way->targets);
       for (const model::RouteTarget& target : share.way->targets)
         if (std::find(out.begin(), out.end(), target) == out.end()) out.push_back(target);
     }
@@ -255,7 +286,7 @@ class Explanation {
     if (model::is_peer_key(service) && (known == nullptr || known->ports.empty()))
       return add(level_if_missing(service), "instances", name, "has no imported instances (NO_HEALTHY_INSTANCE)", std::string(kExportFix));
     if (known == nullptr || known->ports.empty())
-      return add(FindingLevel::Error, "instances", name, "has no instances (NO_HEALTHY_INSTANCE)",
+      return add(level_if_down(name), "instances", name, "has no instances (NO_HEALTHY_INSTANCE)",
                  target.subset.empty() ? "register and start an instance" : fmt::format("check the subset's filter: meshctl config show service-resolver {}", target.service));
     for (const auto& [port, all] : known->ports)
       if (!port.empty() || known->ports.size() == 1) port_instances(name, port, all);  // "": the main ones once more
@@ -312,7 +343,7 @@ class Explanation {
       else add(FindingLevel::Warning, "instances", where, one.healthy ? "has weight 0" : "is not healthy", "meshctl health --state critical");
     }
     if (all.size() > kInstancesTold) add(FindingLevel::Ok, "instances", name, fmt::format("and {} more", all.size() - kInstancesTold));
-    if (!any) add(FindingLevel::Error, "instances", name, fmt::format("no instance is usable on port {} (NO_HEALTHY_INSTANCE)", port), "meshctl health --state critical");
+    if (!any) add(level_if_down(name), "instances", name, fmt::format("no instance is usable on port {} (NO_HEALTHY_INSTANCE)", port), "meshctl health --state critical");
   }
 
   // Of the connection, or of the request that was asked about.
@@ -341,7 +372,7 @@ class Explanation {
                  fmt::format("to keep allowing it, run 'meshctl intentions allow {} {}' before the audit ends", source_, service));
     if (decision.allowed) return add(FindingLevel::Ok, "policy", pair, "allowed by " + by);
     const bool stands_by = !first_choices_.contains(service);
-    add(stands_by ? FindingLevel::Warning : FindingLevel::Error, "policy", pair, fmt::format("denied by {} ({}){}", by, enum_text(decision.reason), stands_by ? ", so it cannot be a failover target" : ""),
+    add(stands_by ? FindingLevel::Warning : FindingLevel::Error, "policy", pair, fmt::format("denied by {} ({}){}", by, enum_text(decision.reason), stands_by && service != destination_ ? ", so it cannot be a failover target" : ""),
         fmt::format(fmt::runtime(decision.by_request ? "see its permissions: meshctl intentions show {} {}" : "meshctl intentions allow {} {}"), source_, service));
   }
 
@@ -351,6 +382,7 @@ class Explanation {
   const std::string& destination_;
   std::string method_;  // empty: a connection is explained
   std::set<std::string> first_choices_;  // services that are more than a failover
+  std::set<std::string> failed_over_;    // targets whose traffic a peer takes
   std::set<std::string> sites_;          // already reported
   std::string path_;  // in its normal form, and as a route rewrites it
   std::string path_fault_;  // why it has none

@@ -43,6 +43,8 @@ TEST_CASE("a failing peering is reported with its cause") {
   cluster.west.status = {
       .state = PeeringState::Failing, .stale_since = kNow - seconds(30), .error = "timeout"};
   EXPECT(cluster.warns("FAILING; imports have been stale for 30s; last error: timeout"));
+  cluster.west.status.stale_since = kNow - seconds(11);
+  EXPECT(cluster.warns("the peer is not responding"));
   cluster.west.status.over_quota = true;
   EXPECT(cluster.warns("'meshctl peer update west --max-rows 40000'"));
   cluster.west.settings.rows_max = 200'000;
