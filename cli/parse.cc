@@ -80,6 +80,8 @@ Error no_such_command(std::span<const std::string> words, const Program& program
     if (same > known) known = same, next.clear();
     if (same == known && std::find(next.begin(), next.end(), path[same]) == next.end()) next.push_back(path[same]);
   }
+  if (known == 0 && words.front() == "peering")  // Consul's name, which is closer to "keyring"
+    return error(Code::Invalid, "unknown command 'peering'; see 'meshctl peer --help'");
   if (known == 0)
     return error(Code::Invalid, "unknown command '{}'{}", words.front(),
                  suggestion_or(words.front(), next, fmt::format("; see '{} --help'", program.name)));
@@ -126,6 +128,9 @@ void describe_argument(CLI::App& app, Sinks& sinks, const Argument& argument) {
 Error unknown_word(const Program& program, const Command& command, const std::vector<std::string>& extras) {
   const std::string& word = extras.front();
   const bool takes_file = std::any_of(command.flags.begin(), command.flags.end(), [](const Flag& flag) { return flag.name == "file"; });
+  const bool takes_token = std::ranges::any_of(command.flags, [](const Flag& flag) { return flag.name == "token-file"; });
+  if (takes_token && !word.starts_with('-'))  // the word may be a secret, so it is not repeated
+    return error(Code::Invalid, "'{}' has too many arguments; pass a token with --token-file FILE", command.path);
   if (!word.starts_with('-'))
     return error(Code::Invalid, "'{}' does not take the argument '{}'{}", command.path, word, takes_file ? "; specify a file with --file" : "");
   std::vector<std::string> known;

@@ -10,6 +10,7 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/policy/grant.h"
+#include "model/policy/rule_source.h"
 #include "model/names.h"
 
 namespace mesh::cli {
@@ -122,6 +123,19 @@ Status check_replaces(const Invocation& run, Client& client, std::string_view bo
                                "permissions", run.argument(0), run.argument(1));
 }
 
+// A rule may precede its peering, so an unknown peer is only a warning.
+Status check_peers_of_pair(const Invocation& run, Client& client) {
+  if (!model::RuleSource::parse(run.argument(1)).peer.empty())
+    return error(Code::Invalid, "the destination '{}' is in another cluster; write the intention there, "
+                                "with the source peer/NAME/SERVICE", run.argument(1));
+  const std::string peer(model::RuleSource::parse(run.argument(0)).peer);
+  if (peer.empty()) return {};
+  const auto peering = client.get_json("/v1/peering/" + url_escape(peer));
+  if (!peering.ok() && peering.error().code == Code::NotFound)
+    fmt::print(stderr, "warning: there is no peer '{}' yet; see 'meshctl peer list'\n", printable(peer));
+  return {};
+}
+
 Status set(Invocation& run, std::string_view action) {
   MESH_TRY_STATUS(reject_empty_flag(run, "path"));
   if (run.has("claim") && !run.has("jwt")) return error(Code::Invalid, "--claim needs --jwt PROVIDER to identify the token issuer");
@@ -141,6 +155,7 @@ Status set(Invocation& run, std::string_view action) {
   out.key("Description");
   out.string(run.flag("description"));
   out.end_object();
+  MESH_TRY_STATUS(check_peers_of_pair(run, *client));
   MESH_TRY_STATUS(check_replaces(run, *client, body));
   MESH_TRY(answer, client->call(net::HttpMethod::Put, "/v1/connect/intentions/exact?" + pair_query(run), std::move(body)));
   run.show(JsonValue(true), fmt::format("{} -> {}: {}{}{}\n", run.argument(0), run.argument(1), action, run.has("jwt") ? " with a token" : "",
@@ -155,6 +170,7 @@ Status grant(Invocation& run) {
   if (run.has("description")) return error(Code::Invalid, "--description applies only to permanent intentions; with --for, use --why");
   if (run.has("path") || run.has("method") || run.has("jwt")) return error(Code::Invalid, "--for temporarily allows all traffic and cannot be combined with --path, --method or --jwt");
   MESH_TRY(client, run.client());
+  MESH_TRY_STATUS(check_peers_of_pair(run, *client));
   std::string body;
   JsonWriter out(body);
   out.begin_object();

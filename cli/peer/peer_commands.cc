@@ -1,6 +1,8 @@
 // `meshctl peer`: creates, inspects and deletes peerings, and exports services to them.
 #include <fmt/ranges.h>
 
+#include <climits>
+
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/schema/message_json.h"
@@ -12,6 +14,7 @@
 #include "cli/peer/export_edit.h"
 #include "model/names.h"
 #include "model/peering/api.h"
+#include "model/peering/token.h"
 
 namespace mesh::cli {
 namespace {
@@ -56,6 +59,41 @@ Result<JsonValue> post_peering(Invocation& run, std::string_view path, JsonMembe
   return parse_json(response.body);
 }
 
+// Not an error, because the role can be created later.
+void warn_of_missing_role(Invocation& run) {
+  const std::string name = run.flag("role");
+  auto client = run.client();
+  if (name.empty() || !client.ok()) return;
+  const auto role = (*client)->get_json("/v1/acl/role/name/" + url_escape(name));
+  if (role.ok() || role.error().code != Code::NotFound) return;
+  fmt::print(stderr, "warning: the ACL role '{}' does not exist; create it with 'meshctl acl role set'\n",
+             printable(name));
+}
+
+// A new token keeps the settings of the previous one, which can grant more than the command line suggests.
+void warn_of_retained_mode(Invocation& run) {
+  if (run.has("mode")) return;
+  const auto peering = read_peering(run);
+  if (!peering.ok() || cell(*peering, "Mode") != enum_text(model::PeerMode::Sibling)) return;
+  fmt::print(stderr,
+             "warning: {0} remains a sibling and sees every service; to change that, run "
+             "'meshctl peer update {0} --mode partner'\n",
+             cell(*peering, "Name"));
+}
+
+// The file holds the output of `peer token`, with or without --json.
+Result<std::string> read_peer_token(const std::string& path) {
+  if (path.starts_with(model::kPeeringTokenPrefix) && path.size() > NAME_MAX)
+    return error(Code::Invalid, "--token-file takes a file name, not the token; use - for standard input");
+  MESH_TRY(bytes, read_input_file(path == "-" ? "/dev/stdin" : path, kPeerTokenFileBytesMax));
+  std::string token = decode_secret_text(bytes);
+  if (token.empty())
+    return error(Code::Invalid, "the token is empty; run 'meshctl peer token NAME' on the other cluster");
+  const auto json = parse_json(token);
+  if (json.ok() && json->find("PeeringToken") != nullptr) return cell(*json, "PeeringToken");
+  return token;
+}
+
 Status generate_peer_token(Invocation& run) {
   MESH_TRY(body, peering_settings(run));
   if (run.has("life")) {
@@ -64,6 +102,8 @@ Status generate_peer_token(Invocation& run) {
     body.emplace_back("TTL", JsonValue(run.flag("life")));
   }
   MESH_TRY(token, post_peering(run, "/v1/peering/token", std::move(body)));
+  warn_of_missing_role(run);
+  warn_of_retained_mode(run);
   run.show(token, cell(token, "PeeringToken") + "\n");
   return {};
 }
@@ -73,12 +113,15 @@ Status join_peer(Invocation& run) {
   if (path.empty())
     return error(Code::Invalid, "'peer join' needs --token-file FILE, or --token-file - for standard input");
   MESH_TRY(body, peering_settings(run));
-  MESH_TRY(bytes, read_input_file(path == "-" ? "/dev/stdin" : path, kPeerTokenFileBytesMax));
-  std::string token = decode_secret_text(bytes);
-  if (token.empty())
-    return error(Code::Invalid, "the token is empty; run 'meshctl peer token NAME' on the other cluster");
+  MESH_TRY(token, read_peer_token(path));
   body.emplace_back("PeeringToken", JsonValue(std::move(token)));
-  MESH_TRY_STATUS(post_peering(run, "/v1/peering/establish", std::move(body)));
+  if (const auto joined = post_peering(run, "/v1/peering/establish", std::move(body)); !joined.ok()) {
+    Error failure = joined.error();
+    if (failure.message.find("cannot connect to peer") != std::string::npos)
+      failure.message += "; check the firewall, or give the peer's public address with --remote-address";
+    return failure;
+  }
+  warn_of_missing_role(run);
   MESH_TRY(peering, read_peering(run).context("the peering was created, but reading it failed"));
   const std::string name = cell(peering, "Name");
   std::string text = fmt::format("Peered with {} as a {}.\n", name, cell(peering, "Mode"));
@@ -158,6 +201,7 @@ Status update_peer(Invocation& run) {
   MESH_TRY(client, run.client());
   MESH_TRY_STATUS(
       client->call(net::HttpMethod::Put, peering_path(run), json_text(JsonValue(std::move(body)))));
+  warn_of_missing_role(run);
   return show_peer(run);
 }
 

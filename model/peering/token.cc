@@ -13,8 +13,6 @@ MESH_MESSAGE_TABLE(PeeringToken, MESH_PEERING_TOKEN_FIELDS)
 
 namespace {
 
-constexpr std::string_view kPeeringTokenPrefix = "meshpeer1.";
-
 std::string peering_token_text(ByteView body) {
   return fmt::format("{}{}.{:016x}", kPeeringTokenPrefix, base64url_encode(body), xxh3_64(body));
 }

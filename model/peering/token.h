@@ -5,6 +5,8 @@
 
 namespace mesh::model {
 
+inline constexpr std::string_view kPeeringTokenPrefix = "meshpeer1.";
+
 inline constexpr std::size_t kPeeringSecretBytes = 32;
 inline constexpr std::size_t kPeeringTokenBytesMax = std::size_t{128} << 10;
 

@@ -37,7 +37,7 @@ class PeerCli:
 
     def steps(self):
         return [self.start, self.bad_input, self.join, self.exports, self.remote_names, self.update,
-                self.sibling_keys, self.apply_to_both, self.delete]
+                self.sibling_keys, self.apply_to_both, self.mistakes, self.explain_failover, self.delete]
 
     def exported(self):
         entry = self.east.http.json("/v1/config/exported-services/default")
@@ -103,9 +103,10 @@ class PeerCli:
         contains(self.west.ctl("peer", "show", "east"), "Imported services:  db")
         contains(self.west.ctl("services", "list", "--dc", "east"), "db")
         for words in (("services", "show", "db", "--dc", "east"), ("services", "show", "peer/east/db"),
-                      ("nodes", "--dc", "east"), ("health", "--dc", "east"),
-                      ("explain", "web", "peer/east/db")):
+                      ("nodes", "--dc", "east"), ("health", "--dc", "east")):
             contains(self.west.ctl(*words), self.east.name)
+        node_id = self.east.http.json("/v1/catalog/nodes")[0]["ID"]
+        contains(self.west.ctl("explain", "web", "peer/east/db"), f"db on peer/east/node/{node_id}: healthy")
         for words in (("intentions", "list"), ("explain", "peer/west/web", "db")):
             contains(self.east.ctl(*words), "peer/west/web", "allow")
         eventually("a flow appears", lambda: "db" in self.east.ctl("flows", "--service", "peer/west/web"))
@@ -145,6 +146,32 @@ class PeerCli:
             found = [(row["Datacenter"], row["Change"]) for row in rows]
             expect(found == [("dc1", "same")] * 2 + [("west", change)] * 2, rows)
         contains(self.west.ctl("apply", "-f", policy), "service-defaults/api: same", "web -> api: same")
+
+    def mistakes(self):
+        def stderr(*words):
+            command = [self.east.programs.meshctl, *words, "--address", self.east.socket]
+            return self.east.host.run(command, check=False)[2]
+
+        expect("Token" not in self.east.ctl("peer", "show", "west"), "a used token is shown as valid")
+        contains(stderr("peering", "list"), "meshctl peer --help")
+        contains(stderr("peer", "update", "late", "--mode", "sibling", "--role", "typo"), "'typo' does not")
+        contains(stderr("peer", "token", "late"), "remains a sibling")
+        contains(stderr("intentions", "allow", "peer/wset/web", "db"), "no peer 'wset'")
+        contains(stderr("intentions", "allow", "db", "peer/west/web"), "write the intention there")
+        output = self.east.ctl("peer", "token", "late", "--json")
+        contains(stderr("peer", "join", "me", "--token-file", write(self.east, "json", output)), "itself")
+        token = json.loads(output)["PeeringToken"]
+        for words in ([token], ["--token-file", token]):
+            message = stderr("peer", "join", "me", *words)
+            expect("--token-file" in message and token not in message, message)
+
+    def explain_failover(self):
+        for name in ("db.east.mesh:5432", "db.service.east.mesh"):
+            contains(self.west.ctl("explain", "web", name, check=False), "port: peer/east/db")
+        resolver = '{kind: service-resolver, name: db, failover: {"*": {targets: [{peer: east}]}}}'
+        self.west.ctl("apply", "-f", write(self.west, "resolver.yaml", "---\n" + resolver))
+        eventually("web fails over", lambda: connects(self.west, "db", 5432, WEB_USER))
+        contains(self.west.ctl("explain", "web", "db"), "has no instances", " 0 errors")
 
     def delete(self):
         contains(rejected(self.east, "peer", "delete", "west"), "--yes")

@@ -15,7 +15,7 @@ model::PeeringInfo peering_info(const model::Catalog& catalog, const model::Peer
   info.name = peering.name;
   info.create_index = peering.create_index;
   info.modify_index = peering.modify_index;
-  info.token_expires_at = peering.token_expires_at;
+  if (peering.used_token_hash.empty()) info.token_expires_at = peering.token_expires_at;
   info.reachable = catalog.peer_reachable(peering.name);
 
   info.meta = peering.settings.meta;
