@@ -123,7 +123,7 @@ Loop::~Loop() {
       },
       &alive);
   CHECK(alive == 0, "loop {} is destroyed before {} of its objects", name_, alive);
-  uv_run(&h.loop, UV_RUN_DEFAULT);  // close callbacks, and name lookups that nobody hears
+  uv_run(&h.loop, UV_RUN_DEFAULT);  // close callbacks
   CHECK(uv_loop_close(&h.loop) == 0, "loop {} does not close", name_);
 }
 

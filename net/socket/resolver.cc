@@ -3,8 +3,12 @@
 #include <uv.h>
 
 #include <algorithm>
+#include <array>
+#include <deque>
 #include <string_view>
 
+#include "base/monitor.h"
+#include "base/os/thread.h"
 #include "net/loop/loop.h"
 #include "net/socket/sockets.h"
 #include "net/loop/timer.h"
@@ -15,6 +19,7 @@ namespace {
 
 constexpr std::size_t kAddressesMax = 64;
 constexpr std::size_t kHostBytesMax = 255;
+constexpr std::size_t kLookupThreads = 4;
 
 struct AddressListDelete {
   void operator()(addrinfo* list) const { uv_freeaddrinfo(list); }
@@ -44,7 +49,62 @@ Result<std::vector<IpAddress>> to_addresses(const std::string& host, int status,
   return addresses;
 }
 
+// A lookup cannot be interrupted, and a loop cannot close while it has a request in libuv's pool. These
+// threads belong to the process instead.
+class LookupThreads {
+ public:
+  LookupThreads() {
+    for (Thread& thread : threads_) thread = Thread("resolver", [this] { serve(); });
+  }
+  ~LookupThreads() {
+    queue_.change([](Queue& queue) { queue.closed = true; });
+  }
+
+  void add(UniqueFunction<void()> job) {
+    queue_.change([&job](Queue& queue) { queue.jobs.push_back(std::move(job)); }, Monitor<Queue>::Wake::One);
+  }
+
+ private:
+  struct Queue {
+    std::deque<UniqueFunction<void()>> jobs;
+    bool closed = false;
+  };
+
+  void serve() {
+    for (;;) {
+      UniqueFunction<void()> job;
+      queue_.wait([&job](Queue& queue, MonoTime) -> std::optional<MonoTime> {
+        if (queue.closed) return std::nullopt;
+        if (queue.jobs.empty()) return kNever;
+        job = std::move(queue.jobs.front());
+        queue.jobs.pop_front();
+        return std::nullopt;
+      });
+      if (!job) return;
+      job();
+    }
+  }
+
+  Monitor<Queue> queue_;
+  std::array<Thread, kLookupThreads> threads_;
+};
+
 }  // namespace
+
+// libuv encodes international names. It needs a loop even for a synchronous call.
+Result<std::vector<IpAddress>> system_lookup(const std::string& host) {
+  uv_loop_t loop{};
+  if (const int status = uv_loop_init(&loop); status != 0) return to_addresses(host, status, nullptr);
+  addrinfo hints{};
+  hints.ai_family = AF_UNSPEC;
+  hints.ai_socktype = SOCK_STREAM;
+  hints.ai_flags = AI_ADDRCONFIG;
+  uv_getaddrinfo_t request{};
+  const int status = uv_getaddrinfo(&loop, &request, nullptr, host.c_str(), nullptr, &hints);
+  const AddressList list(request.addrinfo);
+  uv_loop_close(&loop);
+  return to_addresses(host, status, list.get());
+}
 
 struct Resolve::Operation {
   Operation(Loop& on_loop, std::string name, OnDone done)
@@ -52,13 +112,7 @@ struct Resolve::Operation {
           finish(error(Code::Timeout, "while resolving {}: timed out", host));
         }) {}
 
-  // What libuv's worker keeps; it may finish after the operation was destroyed.
-  struct Request {
-    uv_getaddrinfo_t uv;
-    std::weak_ptr<Operation> operation;
-  };
-
-  static void start(const std::shared_ptr<Operation>& operation);
+  static void start(const std::shared_ptr<Operation>& operation, Lookup lookup);
   void finish(Result<std::vector<IpAddress>> result) {
     if (!on_done) return;
     timer.stop();
@@ -72,7 +126,7 @@ struct Resolve::Operation {
   Timer timer;
 };
 
-void Resolve::Operation::start(const std::shared_ptr<Operation>& operation) {
+void Resolve::Operation::start(const std::shared_ptr<Operation>& operation, Lookup lookup) {
   const auto answer_later = [&operation](Result<std::vector<IpAddress>> result) {
     operation->loop.defer([weak = std::weak_ptr(operation), result = std::move(result)]() mutable {
       if (auto alive = weak.lock()) alive->finish(std::move(result));
@@ -84,30 +138,21 @@ void Resolve::Operation::start(const std::shared_ptr<Operation>& operation) {
     return answer_later(std::vector<IpAddress>{IpAddress::parse("::1").value(), IpAddress::loopback()});
   if (operation->host.empty() || operation->host.size() > kHostBytesMax)
     return answer_later(error(Code::NotFound, "a host name must be 1 to {} bytes long", kHostBytesMax));
-  auto* request = new Request{{}, operation};
-  request->uv.data = request;
-  addrinfo hints{};
-  hints.ai_family = AF_UNSPEC;
-  hints.ai_socktype = SOCK_STREAM;
-  hints.ai_flags = AI_ADDRCONFIG;
-  const int code = uv_getaddrinfo(
-      operation->loop.raw(), &request->uv,
-      [](uv_getaddrinfo_t* uv, int status, addrinfo* list) {
-        const AddressList own_list(list);
-        const std::unique_ptr<Request> own(static_cast<Request*>(uv->data));
-        if (auto alive = own->operation.lock()) alive->finish(to_addresses(alive->host, status, list));
-      },
-      operation->host.c_str(), nullptr, &hints);
-  if (code == 0) return;
-  delete request;
-  answer_later(to_addresses(operation->host, code, nullptr));
+  static LookupThreads threads;
+  threads.add([weak = std::weak_ptr(operation), back = operation->loop.ref(), name = operation->host,
+               run = std::move(lookup)]() mutable {
+    if (weak.expired()) return;
+    back.post([weak, result = run(name)]() mutable {
+      if (auto alive = weak.lock()) alive->finish(std::move(result));
+    });
+  });
 }
 
-Resolve::Resolve(Loop& loop, const std::string& host, MonoTime deadline, OnDone on_done)
+Resolve::Resolve(Loop& loop, const std::string& host, MonoTime deadline, OnDone on_done, Lookup lookup)
     : operation_(std::make_shared<Operation>(loop, host, std::move(on_done))) {
   CHECK(deadline != kNever, "a lookup needs a deadline");
   operation_->timer.start_at(deadline);
-  Operation::start(operation_);
+  Operation::start(operation_, std::move(lookup));
 }
 
 Resolve::~Resolve() = default;

@@ -1,4 +1,4 @@
-// Host names to addresses by the system's resolver (getaddrinfo on libuv's worker threads). Loop thread only.
+// Host names to addresses by the system's resolver (getaddrinfo on shared threads). Loop thread only.
 #pragma once
 
 #include <memory>
@@ -14,14 +14,19 @@ namespace mesh::net {
 
 class Loop;
 
+// Blocks on the system's resolver. Any thread.
+[[nodiscard]] Result<std::vector<IpAddress>> system_lookup(const std::string& host);
+
 // One lookup. A literal address is answered without asking anyone, and so is localhost with all names below it, by the
 // loopback addresses (RFC 6761, section 6.3): not every host has it in /etc/hosts. on_done: addresses in the system's order, at least
 // one; NotFound (no such name), Unavailable (resolver failed) or Timeout. Destroying cancels (the worker may finish
-// unheard).
+// unheard), and the loop can be destroyed without waiting for it.
 class Resolve {
  public:
   using OnDone = UniqueFunction<void(Result<std::vector<IpAddress>>)>;
-  Resolve(Loop& loop, const std::string& host, MonoTime deadline, OnDone on_done);
+  using Lookup = UniqueFunction<Result<std::vector<IpAddress>>(const std::string&)>;
+  Resolve(Loop& loop, const std::string& host, MonoTime deadline, OnDone on_done,
+          Lookup lookup = &system_lookup);
   ~Resolve();
   Resolve(const Resolve&) = delete;
   Resolve& operator=(const Resolve&) = delete;

@@ -2,6 +2,7 @@
 
 #include <optional>
 
+#include "base/mailbox.h"
 #include "net/socket/resolver.h"
 #include "tests/unit/net/net_fixture.h"
 
@@ -108,6 +109,30 @@ TEST_CASE("localhost and what is below it is this host, whatever /etc/hosts says
     REQUIRE_EQ((*answer)->size(), 2U);
     for (const IpAddress& address : **answer) EXPECT(address.is_loopback());
   }
+}
+
+TEST_CASE("a pending lookup delays neither other lookups nor the destruction of its loop") {
+  const auto release = std::make_shared<Mailbox<int>>(1);
+  {
+    Loop loop("test");
+    const MonoTime deadline = loop.now() + kTestPatience;
+    bool running = false;
+    const auto block = [release, deadline, &running, back = loop.ref()](const std::string&) {
+      back.post([&running] { running = true; });
+      std::vector<int> none;
+      release->wait_until(none, deadline);
+      release->close();
+      return Result<std::vector<IpAddress>>(error(Code::Timeout, "no response"));
+    };
+    const Resolve slow(loop, "slow.invalid", deadline, [](auto) { FAIL("cancelled"); }, block);
+    std::optional<Result<std::vector<IpAddress>>> found;
+    // The system parses this short form without a DNS query.
+    const Resolve fast(loop, "127.1", deadline, [&found](auto result) { found = std::move(result); });
+    REQUIRE(wait_for(loop, [&] { return running && found.has_value(); }));
+    EXPECT((found->ok() && (*found)->front().is_loopback()));
+  }
+  EXPECT(!release->closed());
+  release->close();
 }
 
 }  // namespace mesh::net::udp_test
