@@ -22,6 +22,10 @@ bool is_transient_write_error(const Error& why) {
   return why.code == Code::Unavailable || why.code == Code::Timeout || why.code == Code::Cancelled;
 }
 
+Duration site_write_cost(const model::PeerSite& site) {
+  return Throttle::cost(encode(site).size(), kPeerSiteBytesPerSecondMax);
+}
+
 }  // namespace
 
 Importer::Importer(const model::Peering& peering, MonoTime now) : alias_(peering.name) {
@@ -145,7 +149,11 @@ std::optional<model::Command> Importer::next_command(const model::Catalog& catal
   const bool transition =
       status.state != peering.status.state || status.over_quota != peering.status.over_quota;
   // A new error text or round-trip time alone is not urgent.
-  if (status != peering.status && now >= status_at_ + (transition ? Duration() : kPeerRejectedRetry)) {
+  const MonoTime due = status_at_ + (transition ? Duration() : kPeerRejectedRetry);
+  // A status change sends the whole row too. Only the start of a failure is exempt from the byte rate.
+  const bool fails = status.state == model::PeeringState::Failing && status.state != peering.status.state;
+  if (status != peering.status && now >= due && (fails || now >= status_throttle_.ready_at())) {
+    if (peering.remote) status_throttle_.charge(now, site_write_cost(*peering.remote));
     writing_ = Writing::State;
     status_at_ = now + kPeerRowUpdateInterval;
     return model::make_command(model::PeeringUpdateCommand{alias_, peering.id, std::nullopt, status});
@@ -164,6 +172,8 @@ std::optional<model::Command> Importer::site_command(const model::Catalog& catal
     site_error_.clear();
     return std::nullopt;
   }
+  if (now < site_throttle_.ready_at()) return std::nullopt;
+  site_throttle_.charge(now, site_write_cost(*site_));
   writing_ = Writing::Site;
   site_at_ = now + kPeerRowUpdateInterval;
   auto keyed = keyed_site(catalog, *site_);

@@ -8,6 +8,7 @@
 #include "model/rpc/command.h"
 #include "server/peering/import_steps.h"
 #include "server/peering/site_rows.h"
+#include "server/peering/throttle.h"
 
 namespace mesh::server {
 
@@ -16,6 +17,8 @@ inline constexpr Duration kPeerRetryMin = milliseconds(100);
 inline constexpr Duration kPeerRetryMax = seconds(2);
 inline constexpr Duration kPeerRejectedRetry = seconds(10);     // after invalid data or a rejected import
 inline constexpr Duration kPeerRowUpdateInterval = seconds(1);  // every agent receives the peering's row
+inline constexpr std::size_t kPeerSiteBytesPerSecondMax = std::size_t{8} << 10;
+inline constexpr Duration kPeerSiteBurst = minutes(2);  // lets occasional revocations through without delay
 
 class Importer {
  public:
@@ -91,6 +94,8 @@ class Importer {
   MonoTime site_at_{};  // the earliest time for the next write of each kind
   MonoTime rows_at_{};
   MonoTime status_at_{};
+  Throttle site_throttle_{kPeerSiteBurst};  // separate, so that neither kind of write starves the other
+  Throttle status_throttle_{kPeerSiteBurst};
 
   std::string stream_error_;
   std::string quota_error_;

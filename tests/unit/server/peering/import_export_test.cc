@@ -228,6 +228,24 @@ TEST_CASE("peering: invalid rows are skipped, and a resolver keeps only its subs
   EXPECT(stored->redirect.service.empty());
 }
 
+TEST_CASE("peering: rewrites of a large site row are limited by bytes, and the last one is stored") {
+  ImportRig rig;
+  model::PeerSite site = local_site(rig.west.catalog(), {});
+  const auto remove_node = [&site] {
+    site.removed_nodes.push_back(fmt::format("00000000-0000-4000-8000-{:012}", site.removed_nodes.size()));
+  };
+  while (site.removed_nodes.size() < 4000) remove_node();
+  for (int update = 0; update < 10; ++update) {
+    remove_node();
+    REQUIRE(rig.inject({.site = site}).ok());
+    if (update < 3) EXPECT(rig.east.peering(rig.west).remote == site);
+  }
+  EXPECT(rig.east.peering(rig.west).remote != site);
+  rig.now += Throttle::cost(encode(site).size(), kPeerSiteBytesPerSecondMax);
+  rig.store();
+  EXPECT(rig.east.peering(rig.west).remote == site);
+}
+
 TEST_CASE("peering: a peer cannot claim our root or answer a probe in advance") {
   ImportRig rig;
   model::PeerSite site = local_site(rig.west.catalog(), {});
