@@ -89,7 +89,7 @@ class HttpApi final : public net::HttpHandler {
   Counter requests_;
   CounterFamily refusals_;
   MeshParts mesh_{parts_.loop};
-  Siblings siblings_;
+  Siblings siblings_{parts_.loop};
   std::unique_ptr<RelayTarget> relay_target_;
   ReadForwarder forwarder_{parts_, [this](ReadForwarder::Read read) { read_shared(std::move(read)); }};
   std::unique_ptr<ReadServer> read_server_;  // null except in a server process

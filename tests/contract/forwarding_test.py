@@ -18,6 +18,7 @@ service_prefix "" { policy = "write" intentions = "write" }
 mesh = "write"
 """
 APP_RULES = 'key_prefix "app/" { policy = "write" }'
+MANY_SOURCES = [f"s{number:060}" for number in range(100)]  # too large to process on the API loop
 DEFAULTS = {"Kind": "service-defaults", "Name": "db", "Protocol": "http"}
 
 
@@ -128,6 +129,8 @@ def policy(pair):
         get("", "config/service-defaults/db?dc=west", status=403, token="@stranger"),
         put("", "config", intentions("local"), True),
         put("", "config?dc=west", intentions("a", "b"), True),
+        put("", "config?dc=west", intentions(*MANY_SOURCES), True),
+        get("a large list", "connect/intentions?dc=west", Has({"SourceName": MANY_SOURCES[-1]})),
         put("replacing the entry deletes omitted rules", "config?dc=west", intentions("b"), True),
         get("", "connect/intentions?dc=west", [{"SourceName": "b", "UpdatedBy": Text("^peer east: ")}]),
         get("", "connect/intentions/exact?dc=west&source=b&destination=db", {"Action": "allow"}),

@@ -1,5 +1,6 @@
 #include "agent/http_api/remote/siblings.h"
 
+#include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/reading.h"
 #include "agent/http_api/remote/sibling_responses.h"
 #include "base/schema/message_tree.h"
@@ -89,46 +90,97 @@ std::optional<model::PolicyReadRequest> needed_policy(const Route& route, const 
   return std::nullopt;
 }
 
-void run_with_policy(const Route& route, std::unique_ptr<Call> call, ByteView encoded) {
-  const auto policy = decode<model::PolicyReadResponse>(encoded);
-  if (!policy.ok()) return call->fail(policy.error());
-  auto catalog = load_sibling_policy(policy->rows);
-  if (!catalog.ok()) return call->fail(catalog.error());
-  call->set_view(sibling_view(call->view(), call->target().sibling, std::move(*catalog)));
-  if (const auto* write = std::get_if<ActHandler>(&route.handler)) return (*write)(std::move(call));
+// Loads a PolicyReadResponse and, for a read, renders it. Owns its inputs, so it can run on any thread.
+struct SiblingPolicyJob {
+  const Route& route;
+  Target target;
+  AgentViewPtr view;  // receives the rows if the route is a write
+  Bytes encoded;
+  model::KvReadResponse freshness{};
+  Result<Bytes> body = Bytes();
 
-  Target target = call->target();
-  target.bearer.may_do_all = true;  // the rows are already filtered
-  Reading reading(call->view(), target, 0);
-  const Status status = route.read(reading);
-  net::HttpResponse response = status.ok() ? json_response({}, {}) : error_response(status.error());
-  add_stored_headers(*call, response,
-                     {.index = policy->rows.index,
-                      .known_leader = policy->known_leader,
-                      .last_contact = policy->last_contact,
-                      .filtered = policy->filtered});
-  if (!status.ok()) return call->reply(std::move(response));
-  call->send(std::move(response), net::share(reading.take_response_body()));
+  Status run() {
+    MESH_TRY(policy, decode<model::PolicyReadResponse>(encoded));
+    MESH_TRY(catalog, load_sibling_policy(policy.rows));
+    const AgentViewPtr loaded = sibling_view(*view, target.sibling, std::move(catalog));
+    if (std::holds_alternative<ActHandler>(route.handler)) {
+      view = loaded;
+      return {};
+    }
+    freshness = {.index = policy.rows.index,
+                 .known_leader = policy.known_leader,
+                 .last_contact = policy.last_contact,
+                 .filtered = policy.filtered};
+    target.bearer.may_do_all = true;  // the rows are already filtered
+    Reading reading(*loaded, target, 0);
+    const Status status = route.read(reading);
+    body = status.ok() ? Result<Bytes>(reading.take_response_body()) : status.error();
+    return {};
+  }
+};
+
+void finish_with_policy(SiblingPolicyJob& job, std::unique_ptr<Call> call) {
+  call->set_view(job.view);
+  if (const auto* write = std::get_if<ActHandler>(&job.route.handler)) return (*write)(std::move(call));
+
+  net::HttpResponse response = job.body.ok() ? json_response({}, {}) : error_response(job.body.error());
+  add_stored_headers(*call, response, job.freshness);
+  if (!job.body.ok()) return call->reply(std::move(response));
+  ByteQuota& bodies = call->parts().mesh->bodies;
+  const std::string& client = call->caller().client;
+  if (!bodies.has_room(client)) return call->fail(too_many_unread_responses(client));
+  call->send(std::move(response), bodies.hold(client, std::move(*job.body)));
+}
+
+void run_with_policy(SiblingWorker& worker, const Route& route, std::unique_ptr<Call> call, Bytes encoded) {
+  const std::string alias = call->target().sibling;
+  const auto job = std::make_shared<SiblingPolicyJob>(
+      SiblingPolicyJob{route, call->target(), sibling_view(call->view(), alias, {}), std::move(encoded)});
+  worker.run(
+      alias, job->encoded.size(), [job] { return job->run(); },
+      [job, waiting = std::move(call)](const Status& status) mutable {
+        status.ok() ? finish_with_policy(*job, std::move(waiting)) : waiting->fail(status.error());
+      });
 }
 
 }  // namespace
 
 // Wraps each request, so that our servers pass it on.
 struct Siblings::Client final : net::RpcChannel {
-  Client(ApiParts& parts, std::string name)
+  // Destroying it also discards a response that is being validated.
+  struct Pending final : net::RpcCall {
+    std::shared_ptr<OnReply> on_reply;
+    std::unique_ptr<net::RpcCall> inner;
+  };
+
+  Client(ApiParts& parts, SiblingWorker& shared, std::string name)
       : own(parts.servers.channel()),
+        worker(shared),
         alias(std::move(name)),
         servers(parts.loop, *this, Rng(std::hash<Bytes>()(net::random_bytes(16)))) {}
 
   std::unique_ptr<net::RpcCall> call(net::RpcMethod method, Bytes request, MonoTime deadline,
                                      OnReply on_reply) override {
     const model::SiblingRequest wrapped{alias, std::string(method.path), std::move(request)};
-    return own.call({model::kSiblingPath}, encode(wrapped), deadline,
-                    [method, done = std::move(on_reply)](Result<Bytes> result) mutable {
-                      const Status valid =
-                          result.ok() ? check_sibling_response(method.path, *result) : Status();
-                      valid.ok() ? done(std::move(result)) : done(valid.error());
-                    });
+    auto pending = std::make_unique<Pending>();
+    pending->on_reply = std::make_shared<OnReply>(std::move(on_reply));
+    pending->inner = own.call({model::kSiblingPath}, encode(wrapped), deadline,
+                              [this, method, weak = std::weak_ptr(pending->on_reply)](Result<Bytes> result) {
+                                if (result.ok()) return validate(method, std::move(*result), weak);
+                                if (const auto done = weak.lock()) (*done)(std::move(result));
+                              });
+    return pending;
+  }
+
+  void validate(net::RpcMethod method, Bytes encoded, const std::weak_ptr<OnReply>& on_reply) {
+    const auto response = std::make_shared<Bytes>(std::move(encoded));
+    worker.run(
+        alias, response->size(),
+        [method, response] { return check_sibling_response(method.path, *response); },
+        [response, on_reply](const Status& valid) {
+          if (const auto done = on_reply.lock())
+            (*done)(valid.ok() ? Result<Bytes>(std::move(*response)) : valid.error());
+        });
   }
 
   // Streams are not forwarded, so the server rejects this one.
@@ -138,13 +190,14 @@ struct Siblings::Client final : net::RpcChannel {
   }
 
   net::RpcChannel& own;
+  SiblingWorker& worker;
   std::string alias;
   ServerClient servers;
 };
 
 void Siblings::redirect(Call& call, const std::string& alias) {
   std::shared_ptr<Client>& client = clients_[alias];
-  if (client == nullptr) client = std::make_shared<Client>(call.parts(), alias);
+  if (client == nullptr) client = std::make_shared<Client>(call.parts(), worker_, alias);
   call.use_sibling(client->servers, sibling_view(call.view(), alias, {}), model::kSiblingRequestTimeMax);
 }
 
@@ -171,8 +224,8 @@ void Siblings::serve(const Route& route, std::unique_ptr<Call> call) {
         return servers.read({model::kPolicyReadPath}, encode(*request), wait.has_value(), deadline,
                             std::move(done));
       },
-      [&route](std::unique_ptr<Call> done, Bytes&& encoded) {
-        run_with_policy(route, std::move(done), encoded);
+      [this, &route](std::unique_ptr<Call> done, Bytes&& encoded) {
+        run_with_policy(worker_, route, std::move(done), std::move(encoded));
       });
 }
 
