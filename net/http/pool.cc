@@ -12,6 +12,8 @@ constexpr std::size_t kStreamsMax = 100;  // of a connection by HTTP/2, as RFC 9
 constexpr std::size_t kSpillConnectionsMax = 4;    // with so many, no other is made to get out of the way of bulk
 constexpr Duration kSpillPause = minutes(1);       // nor for so long after one has failed or ended: the server may want no more
 constexpr std::size_t kEarlyBytesMax = 64 * 1024;  // taken of a body before there is a connection
+constexpr std::size_t kRenewalConnectionsMax = 32;  // long streams keep replaced connections open
+constexpr int kRenewalAttemptsPerAge = 10;
 
 // A request that waits for a connection, and what it becomes.
 struct Waiting {
@@ -78,6 +80,8 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
     Sessions::iterator place;
     MonoTime idle_since;
     bool closing = false;
+    bool aged = false;  // used only if no other connection is free
+    MonoTime renew_at = idle_since + pool.options.age_max;
   };
 
   Core(Loop& on_loop, const HttpPoolOptions& with, Connect how)
@@ -89,6 +93,8 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   std::unique_ptr<HttpStream> request(HttpRequest&& head, bool ends, HttpStreamObserver& observer);
   void connect_more();
   void connect_one();
+  void renew(Kept& one);
+  [[nodiscard]] bool may_spill() const;
   void connected(std::uint64_t id, Result<std::unique_ptr<ByteStream>> result);
   void freed(Kept& one);
   void closed(Kept& one);
@@ -112,12 +118,17 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
 
 HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade) const {
   Kept* with_bulk = nullptr;
+  Kept* aged = nullptr;
   for (const auto& one : sessions) {
     if (one->closing || !one->session->free() || one->session->streams() >= kStreamsMax || (for_upgrade && !one->session->knows_upgrades())) continue;
+    if (one->aged) {
+      if (aged == nullptr || one->renew_at > aged->renew_at) aged = one.get();
+      continue;
+    }
     if (!one->session->carries_bulk()) return one.get();
     if (with_bulk == nullptr) with_bulk = one.get();
   }
-  return with_bulk;
+  return with_bulk != nullptr ? with_bulk : aged;
 }
 
 // For the server to say whether it takes any: another connection would have to wait for that, too.
@@ -129,8 +140,23 @@ std::unique_ptr<HttpStream> HttpClientPool::Core::ask(Kept& one, HttpRequest&& h
   auto stream = one.session->request(std::move(head), ends, observer);
   if (!one.session->free()) sessions.splice(sessions.end(), sessions, one.place);
   // This one does not wait for another connection; those after it have one.
-  if (one.session->carries_bulk() && connecting.empty() && loop.now() >= spill_at && sessions.size() < std::min(kSpillConnectionsMax, options.connections_max)) connect_one();
+  if (one.session->carries_bulk() && connecting.empty() && loop.now() >= spill_at && may_spill())
+    connect_one();
+  if (options.age_max != Duration::zero() && loop.now() >= one.renew_at) renew(one);
   return stream;
+}
+
+bool HttpClientPool::Core::may_spill() const {
+  const auto current = std::ranges::count_if(sessions, [](const auto& one) { return !one->aged; });
+  return static_cast<std::size_t>(current) < kSpillConnectionsMax &&
+         sessions.size() < options.connections_max;
+}
+
+void HttpClientPool::Core::renew(Kept& one) {
+  one.renew_at = loop.now() + options.age_max / kRenewalAttemptsPerAge;
+  if (sessions.size() >= std::min(kRenewalConnectionsMax, options.connections_max)) return;
+  one.aged = true;
+  if (connecting.empty()) connect_one();
 }
 
 std::unique_ptr<HttpStream> HttpClientPool::Core::request(HttpRequest&& head, bool ends, HttpStreamObserver& observer) {
@@ -221,7 +247,7 @@ void HttpClientPool::Core::freed(Kept& one) {
 void HttpClientPool::Core::closed(Kept& one) {
   const auto keep = shared_from_this();
   const bool unheard = !one.closing && !one.session->knows_upgrades() && upgrade_waits();
-  spill_at = loop.now() + kSpillPause;
+  if (!one.aged) spill_at = loop.now() + kSpillPause;
   loop.destroy_later(std::move(*one.place));
   sessions.erase(one.place);
   if (unheard) return fail_waiting(error(Code::Unavailable, "the server closed the connection before sending its HTTP/2 settings"));

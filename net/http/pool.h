@@ -26,6 +26,9 @@ struct HttpPoolOptions {
   std::size_t idle_max = 256;
   std::size_t connections_max = 1024;  // more requests wait
   Duration wait_time_max = seconds(10);  // then they are reset: Overloaded, Again::Elsewhere
+  // HTTP/2: a request on an older connection opens a replacement in the background. The old connection serves
+  // until that is ready, finishes its streams and closes when idle. Zero: no limit.
+  Duration age_max{};
 };
 
 class HttpClientPool {

@@ -5,6 +5,7 @@
 #include "agent/proxy/auth/authorization.h"
 #include "agent/proxy/tcp/host_dial.h"
 #include "agent/proxy/tcp/program_dial.h"
+#include "agent/proxy/tcp/relay.h"
 #include "agent/proxy/worker_context.h"
 #include "base/recycling.h"
 #include "net/tls/tls_stream.h"
@@ -98,6 +99,8 @@ const HttpPools::Agent& HttpPools::agent(const AgentKey& key) {
   // Between sites, retransmissions can take this long, so only the slower keepalive applies.
   if (!model::is_peer_key(call.service)) options.http2.request_silence_max = seconds(1);
   else widen_windows(options.http2);
+  if (model::is_peer_key(call.service) && call.version == net::HttpPoolOptions::Version::Http2)
+    options.age_max = kSiteConnectionAgeMax;
   options.http2.idle_time_max = kAgentIdleTimeMax;
   added.pool = std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, call](net::HttpClientPool::OnConnected done) {
     return dial_agent(call, std::move(done));

@@ -30,6 +30,9 @@ inline constexpr Duration kNoPings = hours(24 * 365);
 // Of an error of agent(): our own handshakes are what is short, no other instance would do better.
 inline constexpr Code kOverloadedHere = Code::Precondition;
 
+// Well below the default restart.drain_timeout, so that requests leave a replaced gateway before it exits.
+inline constexpr Duration kSiteConnectionAgeMax = minutes(5);
+
 // Lets busy streams fill a link between sites, while stalled streams still cannot block the others.
 inline constexpr std::uint32_t kSiteSpareWindowBytes = 16 * 1024 * 1024;
 inline void widen_windows(net::Http2Options& options) {

@@ -557,6 +557,49 @@ TEST_CASE("requests wait for a connection with their first bytes; HTTP/1.1 takes
   }
 }
 
+TEST_CASE("an old connection is replaced without delaying or failing a request") {
+  Loop loop("test");
+  HttpServer old_server;
+  HttpServer new_server;
+  old_server.handle = [](HttpRecord&) {};
+  std::vector<std::unique_ptr<HttpServerSession>> serving;
+  HttpClientPool::OnConnected dial;
+  const HttpPoolOptions options{.version = HttpPoolOptions::Version::Http2, .age_max = Duration(1)};
+  HttpClientPool pool(loop, options, [&dial](HttpClientPool::OnConnected done) {
+    dial = std::move(done);
+    return std::shared_ptr<void>();
+  });
+  const auto connect_to = [&](HttpServer& server) {
+    REQUIRE(static_cast<bool>(dial));
+    StreamPair pair(loop);
+    serving.push_back(serve_http2(std::move(pair.b), http2_options_for_passing_on(), server));
+    std::exchange(dial, nullptr)(std::unique_ptr<ByteStream>(std::move(pair.a)));
+  };
+  std::vector<std::unique_ptr<HttpRecord>> all;
+  const auto request = [&] {
+    HttpRecord& one = *all.emplace_back(std::make_unique<HttpRecord>());
+    one.stream = pool.request(http_request("GET", "/"), true, one);
+    EXPECT_EQ(one.stream->waits(), all.size() == 1);
+  };
+  request();
+  connect_to(old_server);
+  settle(loop);
+  request();
+  REQUIRE(static_cast<bool>(dial));
+  std::exchange(dial, nullptr)(error(Code::Unavailable, "the first replacement fails"));
+  request();
+  connect_to(new_server);
+  REQUIRE(wait_for(loop, [&] { return old_server.requests.size() == 3; }));
+  for (std::size_t n = 0; n < 3; ++n) {
+    old_server.requests[n]->stream->answer({}, true);
+    REQUIRE(wait_for(loop, [&] { return all[n]->over(); }));
+    request();
+    REQUIRE(wait_for(loop, [&] { return all.back()->over(); }));
+  }
+  EXPECT_EQ(new_server.requests.size(), 3U);
+  for (const auto& one : all) EXPECT(!one->reset);
+}
+
 TEST_CASE("a request does not wait for ever while all connections are taken") {
   Pooled pooled({.connections_max = 1, .wait_time_max = milliseconds(200)});
   HttpRecord endless;
