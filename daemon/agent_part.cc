@@ -28,12 +28,14 @@ void warn_of(const model::Config& config) {
 Error not_joined() { return error(Code::Precondition, "this host has not joined a mesh, so its agent proxies no connections"); }
 
 // Templates written for Consul read these addresses and the segment key.
-void add_tagged_addresses(model::Node& node) {
-  const std::string family = node.address.find(':') == std::string::npos ? "_ipv4" : "_ipv6";
-  for (const char* tag : {"lan", "wan"}) {
-    node.tagged_addresses.emplace(tag, node.address);
-    node.tagged_addresses.emplace(tag + family, node.address);
-  }
+void add_tagged_addresses(model::Node& node, const std::string& wan) {
+  const auto add = [&node](const std::string& tag, const std::string& address) {
+    node.tagged_addresses.emplace(tag, address);
+    node.tagged_addresses.emplace(tag + (address.find(':') == std::string::npos ? "_ipv4" : "_ipv6"),
+                                  address);
+  };
+  add("lan", node.address);
+  add("wan", wan.empty() ? node.address : wan);
 }
 
 void add_segment_meta(MapOf<std::string>& meta) {
@@ -63,7 +65,7 @@ Status AgentPart::open(Options options, Connect connect, Rng rng) {
   builtin_meta_ = options_.agent.node.meta;
   options_.agent.node.meta.insert(options_.config.meta.begin(), options_.config.meta.end());
   add_segment_meta(options_.agent.node.meta);
-  add_tagged_addresses(options_.agent.node);
+  add_tagged_addresses(options_.agent.node, options_.config.advertise_wan);
   rng_ = rng.fork();
   channel_ = connect(loop_);
   agent_ = std::make_unique<agent::Agent>(loop_, *channel_, rng.fork(), options_.agent,

@@ -134,6 +134,7 @@ class Checker {
     folder("run_dir", file.run_dir);
     address("bind", file.bind);
     address("advertise", file.advertise);
+    address("advertise_wan", file.advertise_wan);
     address("client", file.client);
     address("addresses.http", file.addresses.http);
     address("addresses.https", file.addresses.https);
@@ -534,6 +535,7 @@ Config effective_config(const ConfigFile& file) {
   take(config.run_dir, file.run_dir);
   take(config.bind, file.bind);
   take(config.advertise, file.advertise);
+  take(config.advertise_wan, file.advertise_wan);
   take(config.client, file.client);
   config.addresses = file.addresses;
   config.unix_sockets = file.unix_sockets;

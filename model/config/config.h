@@ -234,7 +234,8 @@ struct AgentTokens {
   F(120, std::optional<bool>, conf_dir_all_formats, "ConfDirAllFormats", "also load *.yml, *.json and *.hcl", kReloadable) \
   F(135, ConfigUi, ui, "UI", "the web UI") \
   F(140, ListOf<std::string>, container_engines, "ContainerEngines", "API sockets of Docker or Podman", kReloadable) \
-  F(150, ConfigPeering, peering, "Peering", "this host's mesh gateway")
+  F(150, ConfigPeering, peering, "Peering", "this host's mesh gateway") \
+  F(151, std::optional<std::string>, advertise_wan, "AdvertiseWAN", "the node's wan tagged address")
 struct ConfigFile {
   MESH_MESSAGE(ConfigFile, MESH_CONFIG_FILE_FIELDS)
 };
@@ -319,6 +320,7 @@ struct Config {
   std::uint32_t restart_max_draining = 32;
   bool peering_gateway = false;
   std::vector<std::string> peering_advertise{};
+  std::string advertise_wan{};  // empty: advertise
   std::string log_level = "info";
   std::string log_format = "text";
   double log_requests = 0;

@@ -50,7 +50,7 @@ std::string address_setting_error(std::string_view key, std::string_view value) 
       return fmt::format("{}: \"{}\" is not an IP address", key, word);
     }
   }
-  const std::size_t limit = key == "bind" || key == "advertise" ? 1 : kListenAddressesMax;
+  const std::size_t limit = key == "bind" || key.starts_with("advertise") ? 1 : kListenAddressesMax;
   if (words.size() <= limit) return {};
   return fmt::format("{}: \"{}\" has {} addresses; the limit is {}", key, value, words.size(), limit);
 }
@@ -59,6 +59,7 @@ Status resolve_addresses(ConfigFile& file, ListInterfaces list_interfaces) {
   const std::pair<std::string_view, std::optional<std::string>*> listeners[] = {
       {"bind", &file.bind},
       {"advertise", &file.advertise},
+      {"advertise_wan", &file.advertise_wan},
       {"client", &file.client},
       {"addresses.http", &file.addresses.http},
       {"addresses.https", &file.addresses.https},

@@ -7,6 +7,7 @@
 #include "base/text/hcl.h"
 #include "base/text/time_text.h"
 #include "model/config/address_template.h"
+#include "model/config/config_addresses.h"
 #include "model/config/consul_services.h"
 #include "model/config/consul_writer.h"
 #include "model/config/join_source.h"
@@ -191,6 +192,13 @@ class ConsulTranslator {
     else if (!advertised.empty())
       writer(*advertise).warn(advertise->mark, fmt::format("without a specific bind_addr, meshd listens only on {}", kDefault),
                               "set bind if advertise_addr belongs to another interface");
+    const ConsulSetting* wan = take("advertise_addr_wan");
+    const std::string ip = addresses_in(wan, "the advertised address").ip;
+    if (ip.empty()) return;
+    if (const std::string why = address_setting_error("advertise_wan", ip); !why.empty())
+      ignore(*wan, why);
+    else
+      put(*wan, "advertise_wan", ip);
   }
 
   void join_entries(const ConsulSetting& setting) {

@@ -24,6 +24,7 @@ from sites import Wan, await_active, peer, peering_state
 WEB_USER = 4001
 DB_PORT, SECRET_PORT, GRPC_PORT = 5432, 5433, 9090
 ROUND_TRIP = 0.1
+WEST_WAN = "203.0.113.98"
 EXPORTED = ("db", "site", "rpc", "flag")
 GRPC = str(Path(__file__).with_name("grpc_calls.py"))
 P256 = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes")
@@ -60,6 +61,8 @@ class Site:
         self.server.be_first("allow")
         self.app.add_service_file("services", SERVICES)
         self.app.add_service_file("log", f"log: {{requests: 1, requests_to: {self.access_log}}}\n")
+        if self.name == "west":
+            self.app.add_service_file("wan", f"advertise_wan: {WEST_WAN}\n")
         for gateway in self.gateways:
             gateway.add_service_file("gateway", "peering: {gateway: true}\n")
         for host in self.hosts[1:]:
@@ -146,7 +149,9 @@ class Federation:
             expect(site.app.dig(f"db.{site.other}.mesh") != site.app.dig("db.mesh"), "addresses collide")
             expect(not site.app.dig(f"secret.{site.other}.mesh"), "an unexported service resolves")
             expect(not site.app.http.json("/v1/health/service/secret", peer=site.other), "secret is listed")
-            expect(not site.app.dig(f"db.service.{site.other}.mesh"), "DNS gave an overlapping address")
+        expect(not self.west.app.dig("db.service.east.mesh"), "DNS gave an overlapping address")
+        eventually("DNS returns the host's WAN address",
+                   lambda: self.east.app.dig("db.service.west.mesh") == [WEST_WAN])
 
     def local_rules_admit_no_partner(self):
         for source in ("*", "web"):

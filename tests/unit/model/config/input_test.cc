@@ -94,6 +94,14 @@ TEST_CASE("address templates select as go-sockaddr does") {
   EXPECT_EQ(outcome_of(parse("bind: '{{ GetInterfaceIP `eth9` }}'")), Code::Unavailable);
 }
 
+TEST_CASE("the WAN address is one IP address, under either name") {
+  EXPECT_EQ(valid("advertise_wan: 203.0.113.7").advertise_wan, "203.0.113.7");
+  EXPECT_EQ(valid(R"(advertise_addr_wan = "{{ GetPublicIP }}")").advertise_wan, "198.20.0.1");
+  EXPECT(valid(R"(advertise_addr_wan = "example.com")").advertise_wan.empty());
+  expect_error("advertise_wan: example.com", "not an IP address");
+  expect_error("advertise_wan: 203.0.113.7 203.0.113.8", "the limit is 1");
+}
+
 TEST_CASE("values that Consul starts with are applied or reported") {
   const Config config = valid(R"(Log_Level = "WARNING", alt_domain = ""
     advertise_addr = "{{ GetPublicIP }}"
