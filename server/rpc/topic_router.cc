@@ -15,10 +15,26 @@ Status check_topics(std::span<const model::Topic> topics) {
   return {};
 }
 
-TopicRouter::TopicRouter(const model::Catalog& catalog) : catalog_(catalog) { derive_all(); }
-
-void TopicRouter::derive_all() {
+TopicRouter::TopicRouter(const model::Catalog& catalog) : catalog_(catalog) {
   catalog_.each_key(model::kTableNodes, [this](const Bytes& id) { derive(id); });
+}
+
+// Between slices, route() indexes every node that changes.
+bool TopicRouter::index_addresses(std::size_t rows_max) {
+  if (!next_to_index_) return true;
+  derives_addresses_ = true;
+  const auto& nodes = catalog_.node_rows().rows();
+  std::size_t rows = 0;
+  for (auto node = nodes.lower_bound(*next_to_index_); node != nodes.end(); ++node) {
+    if (rows >= rows_max) {
+      next_to_index_ = node->first;
+      return false;
+    }
+    derive(node->first);
+    rows += 1 + catalog_.instances_on(node->first).size();
+  }
+  next_to_index_.reset();
+  return true;
 }
 
 void TopicRouter::derive(std::string_view node_id) {
@@ -45,10 +61,8 @@ std::vector<model::TableHash> TopicRouter::table_hashes() const {
 
 WatchSnapshot::Plan TopicRouter::add(StreamId stream, const model::WatchRequest& request) {
   const model::TopicSet& topics = topics_[stream] = {request.topics.begin(), request.topics.end()};
-  const bool with_addresses = topics.contains(model::Topic::addresses());
-  if (with_addresses && !std::exchange(derives_addresses_, true)) derive_all();
   WatchSnapshot::Plan plan{.catalog = catalog_, .derived = derived_, .hashes = table_hashes()};
-  plan_tables(request, with_addresses, plan);
+  plan_tables(request.known_hashes, !request.known_topics.empty(), topics, plan);
 
   std::map<model::Topic, std::uint64_t> known;
   for (const model::TopicHash& held : request.known_topics) {
@@ -66,17 +80,18 @@ WatchSnapshot::Plan TopicRouter::add(StreamId stream, const model::WatchRequest&
   return plan;
 }
 
-void TopicRouter::plan_tables(const model::WatchRequest& request, bool with_addresses,
-                              WatchSnapshot::Plan& plan) const {
+void TopicRouter::plan_tables(const std::vector<model::TableHash>& known, bool is_partial,
+                              const model::TopicSet& topics, WatchSnapshot::Plan& plan) const {
+  const bool with_addresses = topics.contains(model::Topic::addresses());
   for (const model::TableDescriptor& table : model::table_descriptors()) {
     if (table.audience == model::Audience::Servers || (table.id == model::kTableAddresses && !with_addresses))
       continue;
     if (table.audience == model::Audience::Subscribers || table.id == model::kTableTopics) {
-      if (!request.known_topics.empty()) plan.kept.push_back({table.id, 0});
+      if (is_partial) plan.kept.push_back({table.id, 0});
       continue;
     }
     const std::uint64_t hash = hash_in(plan.hashes, table.id);
-    if (hash != 0 && hash == hash_in(request.known_hashes, table.id)) {
+    if (hash != 0 && hash == hash_in(known, table.id)) {
       plan.kept.push_back({table.id, hash});
     } else {
       plan.tables.push_back(table.id);
@@ -86,26 +101,42 @@ void TopicRouter::plan_tables(const model::WatchRequest& request, bool with_addr
 
 // The snapshot is queued behind every delta so far, so by then the agent has its present topics up to date.
 WatchSnapshot::Plan TopicRouter::set_topics(StreamId stream, std::vector<model::Topic> topics) {
-  const model::TopicSet& present = topics_.at(stream);
-  model::WatchRequest request;
-  request.topics = std::move(topics);
-  for (const model::TableHash& table : table_hashes())
+  model::TopicSet& present = topics_.at(stream);
+  if (!std::is_sorted(topics.begin(), topics.end())) std::sort(topics.begin(), topics.end());
+  topics.erase(std::unique(topics.begin(), topics.end()), topics.end());
+  WatchSnapshot::Plan plan{.catalog = catalog_, .derived = derived_, .hashes = table_hashes()};
+  std::set_difference(topics.begin(), topics.end(), present.begin(), present.end(),
+                      std::back_inserter(plan.added));
+  std::set_difference(present.begin(), present.end(), topics.begin(), topics.end(),
+                      std::back_inserter(plan.removed));
+  std::vector<model::TableHash> known;
+  for (const model::TableHash& table : plan.hashes)
     if (table.table_id != model::kTableAddresses || present.contains(model::Topic::addresses()))
-      request.known_hashes.push_back(table);
-  for (const model::Topic& topic : present)
-    request.known_topics.push_back({topic, catalog_.topic_hash(topic)});
-  remove(stream);
-  return add(stream, request);
+      known.push_back(table);
+  for (const model::Topic& topic : plan.removed) {
+    present.erase(topic);
+    unsubscribe(stream, topic);
+  }
+  for (const model::Topic& topic : plan.added) {
+    present.insert(topic);
+    streams_[topic].insert(stream);
+  }
+  // Topics share rows, so the agent also verifies those that it retains.
+  for (const model::Topic& topic : present) plan.topic_hashes.push_back({topic, catalog_.topic_hash(topic)});
+  plan_tables(known, true, present, plan);
+  return plan;
 }
 
 void TopicRouter::remove(StreamId stream) {
   const auto removed = topics_.extract(stream);
   if (removed.empty()) return;
-  for (const model::Topic& topic : removed.mapped()) {
-    const auto found = streams_.find(topic);
-    found->second.erase(stream);
-    if (found->second.empty()) streams_.erase(found);
-  }
+  for (const model::Topic& topic : removed.mapped()) unsubscribe(stream, topic);
+}
+
+void TopicRouter::unsubscribe(StreamId stream, const model::Topic& topic) {
+  const auto found = streams_.find(topic);
+  found->second.erase(stream);
+  if (found->second.empty()) streams_.erase(found);
 }
 
 TopicRouter::Deliveries TopicRouter::route(const model::WatchMessage& delta, const model::Catalog& catalog) {

@@ -16,10 +16,15 @@ class TopicRouter {
 
   explicit TopicRouter(const model::Catalog& catalog);
 
+  // Extends the address index by about `rows_max` nodes and instances. Returns true once it is complete,
+  // which it must be before a stream subscribes to it.
+  [[nodiscard]] bool index_addresses(std::size_t rows_max);
+
   // Both return a snapshot of only the tables and topics that the agent lacks.
   [[nodiscard]] WatchSnapshot::Plan add(StreamId stream, const model::WatchRequest& request);
   [[nodiscard]] WatchSnapshot::Plan set_topics(StreamId stream, std::vector<model::Topic> topics);
   void remove(StreamId stream);
+  [[nodiscard]] bool has(StreamId stream) const { return topics_.contains(stream); }
 
   // `delta` is the message for complete replicas, and `catalog` its result. The rows of each topic are
   // encoded once, and streams with the same affected topics share a message.
@@ -30,14 +35,16 @@ class TopicRouter {
  private:
   using Shares = std::map<model::Topic, Bytes>;
 
-  void plan_tables(const model::WatchRequest& request, bool with_addresses, WatchSnapshot::Plan& plan) const;
+  void plan_tables(const std::vector<model::TableHash>& known, bool is_partial, const model::TopicSet& topics,
+                   WatchSnapshot::Plan& plan) const;
+  void unsubscribe(StreamId stream, const model::Topic& topic);
   void derive(std::string_view node_id);
-  void derive_all();
   [[nodiscard]] Deliveries combine(const model::WatchMessage& common, const Shares& shares) const;
 
   model::Catalog catalog_;
   model::Catalog derived_;
-  bool derives_addresses_ = false;  // from the first subscription to them
+  bool derives_addresses_ = false;                     // from the first subscription to them
+  std::optional<Bytes> next_to_index_{std::in_place};  // a node ID; none once the index is complete
   std::map<StreamId, model::TopicSet> topics_;
   std::map<model::Topic, std::set<StreamId>> streams_;
 };

@@ -13,6 +13,13 @@ namespace {
 
 constexpr DecodeLimits kWatchUpdateLimits{.size_max = std::size_t{2} << 20, .memory_max = std::size_t{2} << 20};
 
+// Each update is charged time, always less than an agent pauses after it. A stream may run this far ahead.
+constexpr Duration kWatchUpdateBurst = seconds(1);
+
+Duration cost_of_update(std::size_t topics, std::size_t bytes) {
+  return microseconds(static_cast<std::int64_t>(10 + 50 * topics + bytes / 10));
+}
+
 net::SharedBytes shared(const model::WatchMessage& message) {
   return std::make_shared<const Bytes>(encode(message));
 }
@@ -70,6 +77,7 @@ class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
   const Feed feed;
   const bool has_topics;
   const std::string node_id;
+  MonoTime charged_until{};
 
  private:
   struct Item {
@@ -119,7 +127,8 @@ class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
 };
 
 WatchHub::WatchHub(net::Loop& loop, Source source, MetricRegistry* metrics)
-    : loop_(loop), source_(std::move(source)), timer_(loop, [this] { on_timer(); }), burst_timer_(loop, [this] { resume_snapshots(); }) {
+    : loop_(loop), source_(std::move(source)), timer_(loop, [this] { on_timer(); }), burst_timer_(loop, [this] { resume_snapshots(); }),
+      index_timer_(loop, [this] { continue_indexing(); }) {
   if (metrics != nullptr) {
     streams_ = metrics->gauge({"meshd_watch_streams", "Agents watching the catalog on this server"});
     cut_off_ = metrics->counter({"meshd_watch_cut_off_total", "Watch streams closed because the agent was too slow"});
@@ -268,13 +277,13 @@ void WatchHub::send_heartbeats(bool to_partial) {
   if (!to_partial || !router_) return;
   bytes = heartbeat(Feed::Topics, source_.applied_index());
   for (auto& [id, subscriber] : subscribers_)
-    if (subscriber->feed == Feed::Topics) (void)subscriber->push(bytes);
+    if (router_->has(id)) (void)subscriber->push(bytes);
 }
 
 void WatchHub::release_waiting(std::uint64_t index) {
   TopicRouter::Deliveries due;
   std::erase_if(waiting_, [&](const auto& entry) {
-    if (entry.second > index) return false;
+    if (entry.second > index || !router_->has(entry.first)) return false;
     due.emplace_back(entry.first, heartbeat(Feed::Topics, index));
     return true;
   });
@@ -318,7 +327,7 @@ void WatchHub::subscribe(const model::WatchRequest& request, std::unique_ptr<net
   Subscriber& subscriber = *owned;
   subscribers_.emplace(subscriber.id, std::move(owned));
   streams_.set(static_cast<double>(subscribers_.size()));
-  if (feed == Feed::Topics) return (void)subscriber.push(router_->add(subscriber.id, request));
+  if (feed == Feed::Topics) return (void)send_topics(subscriber, request);
   complete_.insert(subscriber.id);
   if (feed == Feed::Complete && !can_resume(request)) {
     (void)subscriber.push(WatchSnapshot::complete(catalog_));
@@ -331,13 +340,49 @@ void WatchHub::subscribe(const model::WatchRequest& request, std::unique_ptr<net
   (void)subscriber.push(heartbeat(feed, source_.applied_index()));
 }
 
+bool WatchHub::send_topics(Subscriber& subscriber, model::WatchRequest request) {
+  const bool needs_index = std::ranges::count(request.topics, model::Topic::addresses()) != 0;
+  if (needs_index && !router_->index_addresses(deferred_.empty() ? limits_.index_slice_rows : 0)) {
+    if (deferred_.empty()) index_timer_.start_after(kSnapshotPause);
+    deferred_[subscriber.id] = std::move(request);
+    return true;
+  }
+  return subscriber.push(router_->has(subscriber.id) ? router_->set_topics(subscriber.id, std::move(request.topics))
+                                                     : router_->add(subscriber.id, request));
+}
+
+// The deferred streams are then served in slices too.
+void WatchHub::continue_indexing() {
+  if (deferred_.empty()) return;
+  index_timer_.start_after(kSnapshotPause);
+  if (!router_->index_addresses(limits_.index_slice_rows)) return;
+  for (std::size_t topics = 0; topics < limits_.index_slice_rows && !deferred_.empty();) {
+    auto next = deferred_.extract(deferred_.begin());
+    topics += next.mapped().topics.size();
+    Subscriber& subscriber = *subscribers_.at(next.key());
+    if (send_topics(subscriber, std::move(next.mapped()))) continue;
+    subscriber.end(error(Code::Overloaded, "too many requests are waiting: subscribe again"));
+    remove(subscriber);
+  }
+  release_waiting(source_.applied_index());
+}
+
 Status WatchHub::update(Subscriber& subscriber, ByteView bytes) {
   if (subscriber.feed != Feed::Topics) return {};
   MESH_TRY(request, decode<model::WatchUpdate>(bytes, kWatchUpdateLimits));
   MESH_TRY_STATUS(check_topics(request.topics));
+  subscriber.charged_until = std::max(subscriber.charged_until, loop_.now()) + cost_of_update(request.topics.size(), bytes.size());
+  if (subscriber.charged_until > loop_.now() + kWatchUpdateBurst)
+    return error(Code::Overloaded, "subscription updates are too frequent: subscribe again");
   bool room = true;
-  if (!request.topics.empty()) room = subscriber.push(router_->set_topics(subscriber.id, std::move(request.topics)));
-  if (request.index > source_.applied_index()) {
+  if (!request.topics.empty() && deferred_.contains(subscriber.id)) {
+    deferred_.at(subscriber.id).topics = std::move(request.topics);
+  } else if (!request.topics.empty()) {
+    model::WatchRequest change;
+    change.topics = std::move(request.topics);
+    room = send_topics(subscriber, std::move(change));
+  }
+  if (request.index > (router_->has(subscriber.id) ? source_.applied_index() : 0)) {
     waiting_[subscriber.id] = request.index;
   } else if (request.index != 0) {
     room = room && subscriber.push(heartbeat(Feed::Topics, source_.applied_index()));
@@ -367,6 +412,7 @@ void WatchHub::remove(Subscriber& subscriber) {
   subscriber.stop_observing();
   complete_.erase(subscriber.id);
   waiting_.erase(subscriber.id);
+  deferred_.erase(subscriber.id);
   if (router_) router_->remove(subscriber.id);
   loop_.destroy_later(std::move(subscribers_.extract(subscriber.id).mapped()));
   streams_.set(static_cast<double>(subscribers_.size()));

@@ -40,6 +40,7 @@ class WatchHub {
   // Snapshots for all streams together pause after this many bytes, so that they cannot delay Raft.
   static constexpr std::size_t kSnapshotBurstBytes = std::size_t{512} << 10;
   static constexpr Duration kSnapshotPause = milliseconds(1);
+  static constexpr std::size_t kIndexSliceRows = 2048;
   static constexpr Duration kHeartbeatInterval = seconds(1);
 
   struct Limits {
@@ -49,6 +50,7 @@ class WatchHub {
     std::size_t snapshot_piece_bytes = kSnapshotPieceBytes;
     std::size_t snapshot_burst_bytes = kSnapshotBurstBytes;
     std::size_t subscriptions_threshold = model::kSubscriptionsThreshold;
+    std::size_t index_slice_rows = kIndexSliceRows;
   };
 
   // What heartbeats tell, and who hears that a subscriber's side ended its stream (it may be gone).
@@ -108,6 +110,9 @@ class WatchHub {
   void deliver(const TopicRouter::Deliveries& deliveries);
   void release_waiting(std::uint64_t index);
   void resume_snapshots();
+  // False if too many snapshots are queued.
+  [[nodiscard]] bool send_topics(Subscriber& subscriber, model::WatchRequest request);
+  void continue_indexing();
   [[nodiscard]] Status check(const model::WatchRequest& request) const;
   [[nodiscard]] Status update(Subscriber& subscriber, ByteView bytes);
   void end_if(const std::function<bool(const Subscriber&)>& matches, const Error& why);
@@ -134,12 +139,14 @@ class WatchHub {
   bool prefers_topics_ = false;                  // also for agents that have a complete catalog
   std::map<StreamId, std::uint64_t> waiting_;    // for an index that is not applied yet
   std::deque<StreamId> paused_;                  // in a snapshot, until the next burst
+  std::map<StreamId, model::WatchRequest> deferred_;  // until the address index is complete
   std::size_t burst_bytes_ = 0;
   std::shared_ptr<Monitor<model::Catalog>> shared_;
   Gauge streams_;
   Counter cut_off_;
   net::Timer timer_;
   net::Timer burst_timer_;
+  net::Timer index_timer_;
 };
 
 }  // namespace mesh::server

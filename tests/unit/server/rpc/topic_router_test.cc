@@ -108,6 +108,7 @@ TEST_CASE("a service that vanished while it was not loaded wakes its blocking qu
   rig.run(registration("a", "web"));
   rig.subscribe(1, {Topic::service("web")});
   const std::uint64_t seen = rig.replicas[1].service_health_index("web");
+  REQUIRE(rig.router.index_addresses(100));
   rig.subscribe(1, {Topic::addresses()});
   model::DeregisterCommand removal;
   removal.node = "a";
@@ -137,6 +138,8 @@ std::vector<Topic> draw_topics(Rng& rng, const model::Catalog& catalog) {
 TEST_CASE("replicas hold exactly their topics through random changes, subscriptions and outages") {
   Rng rng(7);
   Rig rig;
+  for (int step = 0; step < 50; ++step) rig.run(random_command(rng));
+  while (!rig.router.index_addresses(1)) rig.run(random_command(rng));
   std::set<TopicRouter::StreamId> connected;
   for (int step = 0; step < 600; ++step) {
     rig.run(random_command(rng));

@@ -318,4 +318,62 @@ TEST_CASE("the agent in the server's process shares its rows, and keeps them if 
   EXPECT(slot->read([](const model::Catalog& shared) { return shared.node_by_name("a"); }) == rig.applier.catalog().node_by_name("a"));
 }
 
+TEST_CASE("the address index is built in slices and sent only when complete") {
+  HubRig rig;
+  rig.hub->set_limits({.index_slice_rows = 1});
+  rig.applier.run(model::ReplicationPutCommand{model::Replication::Subscriptions});
+  for (const char* node : {"a", "b", "c"}) rig.applier.run(registration(node, "db"));
+  model::WatchRequest request;
+  request.topics = {model::Topic::addresses()};
+  const auto fresh = rig.open(request);
+  const auto updated = rig.subscribe_to("web");
+  updated->observer->on_message(encode(model::WatchUpdate{request.topics, 0}));
+  fresh->observer->on_message(encode(model::WatchUpdate{{}, rig.applier.index}));
+  rig.applier.run(registration("d", "db"));
+  EXPECT(fresh->messages.empty());
+  const auto indexed = [](const Seen& seen) {
+    std::ptrdiff_t rows = 0;
+    for (std::size_t i = 0; i < seen.messages.size(); ++i)
+      rows += std::ranges::count(seen.at(i).rows, model::kTableAddresses, &model::RowChange::table_id);
+    return rows;
+  };
+  const auto nodes = std::ssize(rig.applier.catalog().nodes());
+  REQUIRE(rig.loop.run_until([&] { return indexed(*fresh) == nodes && indexed(*updated) == nodes; }, seconds(30)));
+  EXPECT_EQ(fresh->kinds().back(), WatchKind::Heartbeat);
+}
+
+TEST_CASE("excessive updates end the stream") {
+  HubRig rig;
+  rig.applier.run(model::ReplicationPutCommand{model::Replication::Subscriptions});
+  const auto seen = rig.subscribe_to("web");
+  const Bytes update = encode(model::WatchUpdate{std::vector(model::kTopicsMax, model::Topic::service("db")), 0});
+  int sent = 0;
+  for (; sent < 100 && !seen->end; ++sent) seen->observer->on_message(update);
+  EXPECT(sent > 4);
+  REQUIRE(seen->end.has_value());
+  EXPECT(seen->end->error().message.starts_with("subscription updates are too frequent"));
+}
+
+TEST_CASE("a mutated update ends its stream if and only if it is invalid, and affects no other") {
+  HubRig rig;
+  rig.applier.run(model::ReplicationPutCommand{model::Replication::Subscriptions});
+  rig.applier.run(registration("a", "db"));
+  const auto bystander = rig.subscribe_to("db");
+  Rng rng(11);
+  for (int step = 0; step < 200; ++step) {
+    Bytes bytes = encode(model::WatchUpdate{{model::Topic::service("db"), model::Topic::addresses()}, 1});
+    bytes[rng.below(bytes.size())] = static_cast<char>(rng.below(256));
+    if (rng.below(4) == 0) bytes.resize(rng.below(bytes.size()));
+    const auto decoded = decode<model::WatchUpdate>(bytes);
+    const bool valid = decoded.ok() && check_topics(decoded->topics).ok();
+    const auto seen = rig.subscribe_to("db");
+    seen->observer->on_message(bytes);
+    REQUIRE_EQ(seen->end.has_value(), !valid);
+    if (valid) seen->observer->on_closed();
+  }
+  EXPECT_EQ(rig.hub->subscribers(), 1);
+  rig.applier.run(registration("a", "db", "db-2"));
+  EXPECT_EQ(bystander->kinds().back(), WatchKind::Delta);
+}
+
 }  // namespace mesh::server::watch_hub_test
