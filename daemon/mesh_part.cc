@@ -229,7 +229,8 @@ void MeshPart::publish() {
                             .accounts = callers_->accounts(),
                             .dev = dev_ ? &*dev_ : nullptr,
                             .containers = container_listeners_,
-                            .demand = view_->demand});
+                            .demand = view_->demand,
+                            .offline = !view_->connected});
   publish_timer_.start_at(agent::PublishSchedule::rebuild_time(loop_.now(), now, next->rules->until()));
   if (next == published_) return;
   published_ = next;

@@ -151,10 +151,40 @@ bool holds_gateways_of(const model::Catalog& catalog, const std::string& service
       [&](const std::string& name) { return catalog.holds(model::Topic::service(name)); });
 }
 
+// A subset with no known instance would appear to be down, and its requests would fail over.
+bool can_serve_locally(model::SubsetInstances& instances, const model::ConfigEntry* resolver,
+                       const model::Node& own) {
+  const auto is_usable = [&own](const model::InstanceView& view) {
+    const auto endpoint = endpoint_of(view, own);
+    return endpoint && endpoint->local && endpoint->usable();
+  };
+  if (std::ranges::none_of(instances.all(), is_usable)) return false;
+  return resolver == nullptr || std::ranges::all_of(resolver->subsets, [&](const auto& subset) {
+           return std::ranges::any_of(instances.in(subset.second), is_usable);
+         });
+}
+
+// The default protocol applies to the main port, which a mesh name identifies only if it has no other.
+std::shared_ptr<const model::Name> name_with_protocol(const model::Catalog& catalog,
+                                                      const std::string& service) {
+  auto name = catalog.name_rows().share(service);
+  const model::Protocol protocol = model::default_protocol(catalog, service);
+  const auto is_main = [&name](const model::NamePort& port) { return port.name == name->ports.front().name; };
+  if (protocol == model::Protocol::Tcp || !std::ranges::all_of(name->ports, is_main)) return name;
+  auto copy = std::make_shared<model::Name>(*name);
+  for (model::NamePort& port : copy->ports) port.protocol = protocol;
+  return copy;
+}
+
 }  // namespace
 
-void EndpointFeed::update(const model::Catalog& catalog, const model::Node& own, proxy::ProxySnapshot& next) {
-  const std::set<std::string> services = affected_services(catalog, own);
+void EndpointFeed::update(const model::Catalog& catalog, const model::Node& own, bool offline,
+                          proxy::ProxySnapshot& next) {
+  std::set<std::string> services = affected_services(catalog, own);
+  if (offline != offline_ && catalog.is_partial())
+    for (const model::ServiceInstance* instance : catalog.instances_on(own.id.text()))
+      services.insert(model::fold_name(instance->name));
+  offline_ = offline;
   own_ = own;
   for (const std::string& service : services) {
     remove(service);
@@ -175,7 +205,7 @@ std::set<std::string> EndpointFeed::affected_services(const model::Catalog& cata
     const model::Topic topic = model::Topic::service(service);
     const bool held = catalog.holds(topic);
     return held == previous_.holds(topic) &&
-           (!held || catalog.topic_hash(topic) == previous_.topic_hash(topic));
+           ((!held && !offline_) || catalog.topic_hash(topic) == previous_.topic_hash(topic));
   });
 
   std::set<std::string> gateways = changed_entries(catalog, previous_, ConfigKind::TerminatingGateway);
@@ -213,12 +243,13 @@ void EndpointFeed::rebuild(const model::Catalog& catalog, const std::string& ser
                           return is_external(*view.instance);
                         });
   if (external) external_.insert(service);
-  if (!held || (external && !holds_gateways_of(catalog, service))) {
-    unloaded_.set(service, catalog.name_rows().share(service));
+  const model::ConfigEntry* resolver = catalog.config_entry(ConfigKind::ServiceResolver, service);
+  const bool routable = held || (offline_ && can_serve_locally(instances, resolver, own_));
+  if (!routable || (external && !holds_gateways_of(catalog, service))) {
+    unloaded_.set(service, name_with_protocol(catalog, service));
     return;
   }
 
-  const model::ConfigEntry* resolver = catalog.config_entry(ConfigKind::ServiceResolver, service);
   const model::Protocol protocol = model::default_protocol(catalog, service);
   const auto http = http_of(instances.all());
   const auto gateways =
@@ -228,8 +259,9 @@ void EndpointFeed::rebuild(const model::Catalog& catalog, const std::string& ser
     const auto routed =
         gateways.empty() ? std::vector<model::InstanceView>() : through_gateways(selected, gateways, storage);
     const auto& targets = gateways.empty() ? selected : routed;
-    endpoints_.set(model::RouteTarget{service, subset}.text(),
-                   endpoints_of(service, targets, http, protocol, is_panic(targets, resolver, subset), own_));
+    endpoints_.set(
+        model::RouteTarget{service, subset}.text(),
+        endpoints_of(service, targets, http, protocol, held && is_panic(targets, resolver, subset), own_));
   };
   add(instances.all(), {});
   if (resolver == nullptr) return;

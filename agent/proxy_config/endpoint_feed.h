@@ -13,7 +13,9 @@ namespace mesh::agent {
 class EndpointFeed {
  public:
   // Sets next.endpoints and next.unloaded. The catalog need not descend from the previous one.
-  void update(const model::Catalog& catalog, const model::Node& own, proxy::ProxySnapshot& next);
+  // While `offline`, this host's own services use the instances that a partial catalog happens to have.
+  void update(const model::Catalog& catalog, const model::Node& own, bool offline,
+              proxy::ProxySnapshot& next);
 
  private:
   [[nodiscard]] std::set<std::string> affected_services(const model::Catalog& catalog,
@@ -23,6 +25,7 @@ class EndpointFeed {
 
   model::Catalog previous_;
   model::Node own_;
+  bool offline_ = false;
   proxy::EndpointTable endpoints_;
   proxy::UnloadedServices unloaded_;
   std::set<std::string> external_;  // services with external instances, which depend on their gateways

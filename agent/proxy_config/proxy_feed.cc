@@ -203,7 +203,7 @@ proxy::ProxySnapshotPtr ProxyFeed::update(const ProxyFeedInput& input) {
   next.node_name = input.local.node().name;
   take_routes(input, next);
   take_chains(input, next);
-  endpoints_.update(input.catalog, input.local.node(), next);
+  endpoints_.update(input.catalog, input.local.node(), input.offline, next);
   take_demand(input, next);
   take_rules(input, next);
   share_node_names(input.catalog, next);
@@ -257,6 +257,7 @@ bool ProxyFeed::take_gateways(const ProxyFeedInput& input) {
 }
 
 void ProxyFeed::take_chains(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
+  chains_.update(input.catalog);
   const bool other_gateways = take_gateways(input);
   if (!changed(input, {model::kTableConfig, model::kTableExtendedConfig, model::kTableCluster}) && !other_gateways) return;
   const model::ConfigEntry* settings = input.catalog.config_entry(model::ConfigKind::Mesh, {});
@@ -272,8 +273,7 @@ void ProxyFeed::take_chains(const ProxyFeedInput& input, proxy::ProxySnapshot& n
   for (const model::ConfigEntry* entry : input.catalog.config_entries()) {
     const std::string service = model::fold_name(entry->name);
     if (chains.contains(service)) continue;
-    auto chain = model::RouteChain::compile(input.catalog, service);
-    if (chain.ok() && *chain) chains.emplace(service, std::move(*chain));  // the servers have checked it
+    if (auto chain = chains_.find(service)) chains.emplace(service, std::move(chain));
   }
   next.chains = std::make_shared<const proxy::ChainTable>(std::move(chains));
   proxy::RequestLimitTable limits;

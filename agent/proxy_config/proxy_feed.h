@@ -16,6 +16,7 @@
 
 #include "agent/callers/accounts.h"
 #include "agent/proxy_config/endpoint_feed.h"
+#include "agent/state/chain_cache.h"
 #include "agent/state/demand.h"
 #include "agent/state/local_state.h"
 #include "agent/proxy/snapshot.h"
@@ -67,6 +68,7 @@ struct ProxyFeedInput {
   DevListeners* dev = nullptr;  // set only in `meshd dev`
   std::shared_ptr<const std::vector<proxy::ServiceBind>> containers{};
   std::shared_ptr<CatalogDemand> demand{};
+  bool offline = false;  // no server is connected
 };
 
 // Where the programs of a service with this declared address are dialled: the address, loopback without one. Nothing for a
@@ -98,6 +100,7 @@ class ProxyFeed {
   Accounts accounts_;                            // likewise
   std::shared_ptr<const proxy::Identities> identities_;  // likewise
   std::map<std::string, std::vector<model::GatewayPort>> gateways_;  // the local services that are, by folded name
+  ChainCache chains_;
   EndpointFeed endpoints_;
   proxy::ProxySnapshotPtr last_;
 };

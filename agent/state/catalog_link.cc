@@ -35,8 +35,8 @@ void CatalogLink::restore(model::Catalog catalog, MonoTime fresh_at) {
   replica_.restore(std::move(catalog), fresh_at);
 }
 
-model::TopicSet CatalogLink::wanted_topics() const {
-  model::TopicSet topics = required_topics(replica_.catalog(), local_, used_.topics()).value_or(model::TopicSet());
+model::TopicSet CatalogLink::wanted_topics() {
+  model::TopicSet topics = required_topics(replica_.catalog(), local_, used_.topics(), chains_).value_or(model::TopicSet());
   std::erase_if(topics, [](const model::Topic& topic) { return !topic.is_valid(); });
   if (topics.size() > model::kTopicsMax) topics.clear();
   return topics;
@@ -63,6 +63,7 @@ void CatalogLink::set_local(const LocalState& local) {
 }
 
 void CatalogLink::replica_changed() {
+  chains_.update(replica_.catalog());
   std::uint64_t hash = 0;
   for (const model::TableId table : {model::kTableNames, model::kTableServers, model::kTableConfig, model::kTableExtendedConfig,
                                      model::kTableQueries, model::kTableNodeNames})

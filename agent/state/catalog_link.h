@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "agent/state/chain_cache.h"
 #include "agent/state/demand.h"
 #include "agent/state/local_state.h"
 #include "agent/state/replica.h"
@@ -49,7 +50,7 @@ class CatalogLink {
   [[nodiscard]] const std::shared_ptr<CatalogDemand>& demand() const { return demand_; }  // null with a shared catalog
 
  private:
-  [[nodiscard]] model::TopicSet wanted_topics() const;
+  [[nodiscard]] model::TopicSet wanted_topics();
   void take_demand();
   void expire_topics();
   void replica_changed();
@@ -62,6 +63,7 @@ class CatalogLink {
   Replica replica_;
   bool leaving_ = false;
   LocalState local_;
+  ChainCache chains_;
   UsedTopics used_;
   std::uint64_t common_hash_ = 0;  // of the tables on which required_topics() depends
   std::shared_ptr<CatalogDemand> demand_;

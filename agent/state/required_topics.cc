@@ -8,15 +8,14 @@ namespace {
 
 class RequiredServices {
  public:
-  explicit RequiredServices(const model::Catalog& catalog) : catalog_(catalog) {}
+  RequiredServices(const model::Catalog& catalog, ChainCache& chains) : catalog_(catalog), chains_(chains) {}
 
   // A service that this host calls, with all targets of its routes.
   void add_destination(std::string_view name) {
     const std::string service = model::fold_name(name);
     if (service.empty() || !destinations_.insert(service).second) return;
     services_.insert(service);
-    const auto chain = model::RouteChain::compile(catalog_, service);
-    if (chain.ok() && *chain != nullptr) (*chain)->collect_services(services_);
+    if (const auto chain = chains_.find(service)) chain->collect_services(services_);
   }
 
   void add_local(const model::ServiceInstance& instance) {
@@ -77,6 +76,7 @@ class RequiredServices {
   }
 
   const model::Catalog& catalog_;
+  ChainCache& chains_;
   std::set<std::string> destinations_;
   std::set<std::string> services_;
 };
@@ -84,9 +84,10 @@ class RequiredServices {
 }  // namespace
 
 std::optional<model::TopicSet> required_topics(const model::Catalog& catalog, const LocalState& local,
-                                               model::TopicSet used) {
+                                               model::TopicSet used, ChainCache& chains) {
   if (runs_external_checks(local.node())) return std::nullopt;
-  RequiredServices services(catalog);
+  chains.update(catalog);
+  RequiredServices services(catalog, chains);
   for (const model::Topic& topic : used)
     if (topic.is_service()) services.add_destination(topic.name());
   for (const auto& [id, service] : local.services()) {

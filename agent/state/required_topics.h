@@ -3,6 +3,7 @@
 
 #include <optional>
 
+#include "agent/state/chain_cache.h"
 #include "agent/state/local_state.h"
 #include "model/catalog/catalog.h"
 
@@ -11,6 +12,7 @@ namespace mesh::agent {
 // The topics in `used`, and those that they and the local services depend on. No value means that this
 // host needs the complete catalog. The result does not depend on health, or on other nodes' instances.
 [[nodiscard]] std::optional<model::TopicSet> required_topics(const model::Catalog& catalog,
-                                                             const LocalState& local, model::TopicSet used);
+                                                             const LocalState& local, model::TopicSet used,
+                                                             ChainCache& chains);
 
 }  // namespace mesh::agent

@@ -106,7 +106,8 @@ void DrainPolicy::publish() {
                              .tokens = token_keys_.first_look() ? before.tokens : token_keys_.providers(),
                              .tracing = traces_.tracing(),
                              .registered = before.registered,
-                             .demand = demand_});
+                             .demand = demand_,
+                             .offline = !last_.view->connected});
   if (built == built_) return;
   built_ = std::move(built);
   auto next = std::make_shared<proxy::ProxySnapshot>(*built_);

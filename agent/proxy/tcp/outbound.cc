@@ -41,7 +41,16 @@ void OutboundConnection::start() {
 
 // caller: for whom the connection counts.
 void OutboundConnection::call(const std::string& caller) {
-  if (!is_loaded(*snapshot_, destination_)) return await_service(destination_, [this, caller] { call(caller); });
+  if (!is_loaded(*snapshot_, destination_)) {
+    auto done = [this, caller](std::optional<EndReport> failure) {
+      loading_.reset();
+      snapshot_ = worker_.snapshot();
+      if (failure) return call_unloaded(caller, std::move(*failure));
+      call(caller);
+    };
+    loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::set{destination_}, std::move(done));
+    return;
+  }
   Status place = admit(caller, destination_);
   if (place.ok() && leads_to_http(*snapshot_, {destination_, port_, declared_protocol_})) {
     snapshot_.reset();
@@ -59,6 +68,18 @@ void OutboundConnection::call(const std::string& caller) {
   tries_->chain = find_chain(*snapshot_, destination_);
   tries_->deadline = worker_.loop().now() + worker_.limits().setup_time;
   next_attempt();
+}
+
+// An HTTP client stays connected, so that each of its requests gets a response with the reason.
+void OutboundConnection::call_unloaded(const std::string& caller, EndReport failure) {
+  std::set<model::Protocol> protocols;
+  if (const auto* name = snapshot_->unloaded->find(destination_))
+    for (const model::NamePort& port : (*name)->ports)
+      if (port_.empty() || port.name == port_) protocols.insert(port.protocol);
+  if (protocols.empty() || protocols.contains(model::Protocol::Tcp) || !admit(caller, destination_).ok())
+    return refuse(std::move(failure));
+  snapshot_.reset();
+  serve_http(port_, std::move(client_), std::move(early_));
 }
 
 void OutboundConnection::await_service(const std::string& service, UniqueFunction<void()> then) {
@@ -108,9 +129,10 @@ void OutboundConnection::greeted(IngressGreeting::Outcome outcome) {
   early_ = std::move(guest.early);
   outsider_ = std::make_shared<const Outsider>(std::move(guest.outsider));
   destination_ = std::move(guest.service);
+  const std::string caller = fmt::format("{} for {}", source_, net::host_network(client_->remote().address().ip));
   if (outsider_->tls && !is_loaded(*snapshot_, destination_))  // ALPN was negotiated without knowing its protocol
-    return refuse({ReasonCode::ServiceNotLoaded, fmt::format("the instances of {} are not loaded", destination_), {}});
-  call(fmt::format("{} for {}", source_, net::host_network(client_->remote().address().ip)));
+    return call_unloaded(caller, {ReasonCode::ServiceNotLoaded, fmt::format("the instances of {} are not loaded", destination_), {}});
+  call(caller);
 }
 
 // ---- where to ----

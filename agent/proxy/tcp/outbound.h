@@ -47,6 +47,7 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   void greet();
   void await_service(const std::string& service, UniqueFunction<void()> then);
   void greeted(IngressGreeting::Outcome outcome);
+  void call_unloaded(const std::string& caller, EndReport failure);
   void call(const std::string& caller);
   std::optional<EndReport> find_way(const net::Stream& client);
   // dialled: the stream's own address; becomes what it was before a redirect.

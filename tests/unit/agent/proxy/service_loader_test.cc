@@ -197,4 +197,17 @@ TEST_CASE("the number of waiters is limited") {
   EXPECT_EQ(failure, "the instances of db are not loaded: too many clients are waiting");
 }
 
+TEST_CASE("a new connection to an HTTP port that does not load gets a 503, and recovers") {
+  StandbySite site;
+  Unloaded db(site.two.a, "db", milliseconds(5));
+  auto row = std::make_shared<model::Name>();
+  row->ports = {{80, "main", model::Protocol::Http}};
+  site.two.a.next.unloaded = table_of<UnloadedServices>({{"db", row}});
+  site.two.a.publish();
+  site.connect();
+  EXPECT(site.get("/").starts_with("503 SERVICE_NOT_LOADED"));
+  db.load();
+  EXPECT_EQ(site.get("/"), "200 GET / ");
+}
+
 }  // namespace mesh::proxy::service_loader_test

@@ -193,4 +193,41 @@ TEST_CASE("incremental feeds agree with feeds built from scratch") {
   EXPECT(terminated > 100);
 }
 
+TEST_CASE("without a server, a host routes to its own healthy instance of an unloaded service") {
+  model::Node own;
+  own.id = node_id(0);
+  own.name = "host";
+  model::ServiceInstance instance;
+  instance.node_id = own.id;
+  instance.id = "web";
+  instance.name = "web";
+  instance.owner = model::Owner::Agent;
+  instance.weights.passing = 1;
+  instance.ports = {{"main", 80, model::Protocol::Http, 0}};
+  model::Name name;
+  name.service = "web";
+  name.address = "127.128.0.1";
+  const Topic topic = Topic::node(own.id.text());
+  Catalog catalog;
+  REQUIRE(catalog.change({model::kTableTopics, topic.key, encode(topic)}, 1).ok());
+  REQUIRE(catalog.change({model::kTableNodes, own.id.text(), encode(own)}, 1).ok());
+  REQUIRE(
+      catalog.change({model::kTableInstances, model::key_on_node(own.id, "web"), encode(instance)}, 1).ok());
+  REQUIRE(catalog.change({model::kTableNames, "web", encode(name)}, 1).ok());
+  EndpointFeed feed;
+  proxy::ProxySnapshot snapshot;
+  for (const bool offline : {false, true, false, true}) {
+    feed.update(catalog, own, offline, snapshot);
+    REQUIRE_EQ(is_loaded(snapshot, "web"), offline);
+  }
+  EXPECT(find_endpoints(snapshot, "web")->ports.at("main").at(0).local);
+  model::Check check;
+  check.node_id = own.id;
+  check.check_id = "disk";
+  check.status = model::CheckStatus::Critical;
+  REQUIRE(catalog.change({model::kTableChecks, model::key_on_node(own.id, "disk"), encode(check)}, 1).ok());
+  feed.update(catalog, own, true, snapshot);
+  EXPECT_FALSE(is_loaded(snapshot, "web"));
+}
+
 }  // namespace mesh::agent::incremental_feed_test

@@ -33,8 +33,8 @@ struct Host {
     INFO((added.ok() ? "" : added.error().message));
     REQUIRE(added.ok());
   }
-  [[nodiscard]] std::string services(const model::TopicSet& used = {}) const {
-    const auto topics = required_topics(catalog, local, used);
+  [[nodiscard]] std::string services(const model::TopicSet& used = {}) {
+    const auto topics = required_topics(catalog, local, used, chains);
     if (!topics) return "*";
     std::string names;
     for (const Topic& topic : *topics)
@@ -43,6 +43,7 @@ struct Host {
   }
 
   model::Catalog catalog;
+  ChainCache chains;
   LocalState local{model::Node{}};
 };
 
@@ -111,10 +112,26 @@ TEST_CASE("an alias check requires its node, and is not evaluated without it") {
   REQUIRE(host.local.add_check(alias, Source::Api).ok());
   EXPECT(is_alias_loaded(alias, host.catalog));  // the node is known not to exist
   REQUIRE(host.catalog.change({model::kTableNodeNames, "b", encode(model::NodeName{"host-b"})}, 1).ok());
-  EXPECT(required_topics(host.catalog, host.local, {})->contains(Topic::node("b")));
+  EXPECT(required_topics(host.catalog, host.local, {}, host.chains)->contains(Topic::node("b")));
   EXPECT_FALSE(is_alias_loaded(alias, host.catalog));
   load(Topic::node("b"));
   EXPECT(is_alias_loaded(alias, host.catalog));
+}
+
+TEST_CASE("a chain is recompiled only when an entry that it reaches changes") {
+  Host host;
+  const model::TopicSet used{Topic::service("api")};
+  host.write(R"({"Kind": "service-resolver", "Name": "api", "Redirect": {"Service": "Old"}})");
+  host.write(R"({"Kind": "service-resolver", "Name": "old", "Redirect": {"Service": "new"}})");
+  EXPECT_EQ(host.services(used), "api new");
+  const auto chain = host.chains.find("api");
+  host.write(R"({"Kind": "service-resolver", "Name": "other", "Redirect": {"Service": "api"}})");
+  EXPECT_EQ(host.services(used), "api new");
+  EXPECT(host.chains.find("api") == chain);
+  host.write(R"({"Kind": "service-resolver", "Name": "new", "Failover": {"*": {"Service": "standby"}}})");
+  EXPECT_EQ(host.services(used), "api new standby");
+  host.catalog = {};
+  EXPECT_EQ(host.services(used), "api");
 }
 
 }  // namespace mesh::agent::required_topics_test
