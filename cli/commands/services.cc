@@ -54,7 +54,7 @@ std::string instance_address(const JsonValue& entry, const JsonValue& service) {
 Status show_service(Invocation& run) {
   MESH_TRY(client, run.client());
   const std::string& name = run.argument(0);
-  MESH_TRY(entries, client->get_json("/v1/health/service/" + url_escape(name)));
+  MESH_TRY(entries, client->get_json("/v1/health/service/" + url_escape(name) + (run.has("stale") ? "?stale" : "")));
   if (entries.items().empty()) return error(Code::NotFound, "there is no service '{}'", name);
   if (run.json()) {
     run.print_json(entries);
@@ -117,7 +117,7 @@ std::vector<Command> services_commands() {
       {.path = "services show",
        .summary = "List a service's instances and their health",
        .arguments = {{.name = "NAME", .help = "name of the service"}},
-       .flags = {watch_flag()},
+       .flags = {watch_flag(), {.name = "stale", .help = "use the agent's cached catalog, even without a leader"}},
        .examples = {{"meshctl services show web", "print one line per instance of web"}},
        .run = show_service},
       {.path = "services register",
