@@ -1,6 +1,7 @@
 // Requests to the HTTP API, through its server, router and handlers into a local state and a state machine, each seeing what those before it
 // wrote. An answer is well-formed, and what it calls JSON is JSON. Input: requests with NUL between them, each "METHOD TARGET", lines of
 // headers, an empty line, the body; the framing is added here.
+// If the first line is "ApiRead" or "Lookup", the rest of the input is that RPC's encoded request instead.
 //
 // For speed most inputs go from the parser straight to the router, and a site that nothing has changed serves the next input, too: a crash
 // that its input alone does not repeat needs the inputs before it.
@@ -12,6 +13,7 @@
 #include "net/rpc/rpc_local.h"
 #include "server/kv/kv_reads.h"
 #include "server/fsm/state_machine.h"
+#include "server/rpc/lookup_index.h"
 #include "server/rpc/validate.h"
 #include "tests/fuzz/stream_feed.h"
 #include "tests/random_command.h"
@@ -80,6 +82,22 @@ void check_json(const net::HttpHeaders& headers, ByteView body) {
   CHECK(!is_json || body.empty() || parse_json(body).ok(), "no JSON: {}", body);
 }
 
+struct ChunkChecker final : net::RpcStreamObserver {
+  void on_message(ByteView message) override {
+    const auto chunk = decode<model::ApiReadChunk>(message);
+    CHECK(chunk.ok() && chunk->headers.size() % 2 == 0, "a chunk is malformed");
+    announced += chunk->size;
+    received += chunk->data.size();
+  }
+  void on_end(Status status) override {
+    CHECK(!status.ok() || received == announced, "{} bytes instead of {}", received, announced);
+    ended = true;
+  }
+
+  std::uint64_t announced = 0, received = 0;
+  bool ended = false;
+};
+
 class Site final : agent::AgentControl, server::StateObserver {
  public:
   Site(net::Loop& loop, const Holdings& first) : loop_(loop), machine_(first.machine), local_(first.local) {
@@ -126,6 +144,22 @@ class Site final : agent::AgentControl, server::StateObserver {
     return output;
   }
 
+  void forward_read(ByteView request) {
+    if (forwarded_ == nullptr) forwarded_ = api_.serve_reads(loop_);
+    ChunkChecker checker;
+    const auto stream = forwarded_->open({model::kApiReadPath}, Bytes(request), checker);
+    for (int turns = 0; turns < 8 && !checker.ended; ++turns) net::turn(loop_);
+    changed_ = changed_ || !checker.ended;
+  }
+
+  void look_up(ByteView encoded) const {
+    const auto request = decode<model::LookupRequest>(encoded);
+    if (!request.ok()) return;
+    server::LookupIndex index;
+    index.update(machine_.state().catalog());
+    CHECK(model::Catalog().with_changes(index.find(*request)).ok(), "an agent cannot load the rows");
+  }
+
  private:
   template <class Request, class Handler>
   void serve(std::string_view path, Handler handler) {
@@ -170,6 +204,7 @@ class Site final : agent::AgentControl, server::StateObserver {
   std::unique_ptr<net::RpcChannel> channel_ = listener_.connect(loop_);
   agent::ServerClient servers_{loop_, *channel_, Rng(machine_.state().catalog().index())};
   agent::HttpApi api_{loop_, *this, servers_, Rng(2), {}};
+  std::unique_ptr<net::RpcChannel> forwarded_;
 };
 
 ByteView take_until(ByteView& text, char end) {
@@ -239,7 +274,12 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   static Bench bench;
   const bool by_server = LLVMFuzzerMutate == nullptr || size % kByServerEvery == 0;
   if (!bench.site) bench.site.emplace(bench.loop, bench.first);
-  for (ByteView input(reinterpret_cast<const char*>(data), size); !input.empty();) {
+  ByteView input(reinterpret_cast<const char*>(data), size), rest = input;
+  if (const ByteView method = take_until(rest, '\n'); method == "ApiRead" || method == "Lookup") {
+    method == "Lookup" ? bench.site->look_up(rest) : bench.site->forward_read(rest);
+    input = {};
+  }
+  while (!input.empty()) {
     const Bytes wire = on_the_wire(take_until(input, '\0'));
     by_server ? check_answer(bench.site->ask_server(wire)) : bench.site->ask_router(wire);
   }
