@@ -190,6 +190,7 @@ Status ApiLoop::open_dns(const model::Config& config, std::uint64_t seed) {
   MESH_TRY(settings, dns_settings(config));
   dns_settings_ = std::move(settings);
   lookups_ = std::make_unique<dns::ServerLookups>(loop(), *servers_, [this] { dns_->retry_waiting(); });
+  reverse_index_ = std::make_unique<dns::ReverseIndex>(loop(), [this] { dns_->retry_waiting(); });
   dns_ = std::make_unique<dns::Server>(loop(), dns_settings_, dns::ServerOptions{.seed = seed, .metrics = &metrics_});
   if (config.ports.dns == model::kPortOff) return {};
   for (const std::string& address : config.dns_addresses()) {
@@ -254,7 +255,11 @@ void ApiLoop::publish(agent::AgentViewPtr view) {
 
 void ApiLoop::show_zone() {
   if (!view_->replica_ready) return;
-  dns_->set_zone(make_zone({view_->demand, [this](const auto& request) { return lookups_->find(request, view_->connected); }}));
+  reverse_index_->set_catalog(view_->catalog);
+  const auto look_up = [this](const auto& request) {
+    return lookups_->find(request, view_->connected, view_->catalog.index());
+  };
+  dns_->set_zone(make_zone({view_->demand, look_up, reverse_index_.get()}));
 }
 
 std::shared_ptr<const dns::Zone> ApiLoop::make_zone(dns::Sources sources) const {
@@ -294,6 +299,7 @@ void ApiLoop::stop() {
   follow_again_.reset();
   dns_.reset();
   lookups_.reset();
+  reverse_index_.reset();
   http_.reset();
   https_files_.reset();
   api_.reset();

@@ -10,6 +10,7 @@
 
 #include "agent/agent.h"
 #include "agent/dns/catalog_zone.h"
+#include "agent/dns/reverse_index.h"
 #include "agent/dns/server.h"
 #include "agent/dns/server_lookups.h"
 #include "agent/http_api/api.h"
@@ -104,6 +105,7 @@ class ApiLoop {
   std::unique_ptr<HttpsFiles> https_files_;         // likewise
   std::unique_ptr<net::HttpOriginServer> http_;
   std::unique_ptr<dns::ServerLookups> lookups_;
+  std::unique_ptr<dns::ReverseIndex> reverse_index_;
   std::unique_ptr<dns::Server> dns_;
   std::vector<net::Address> dns_addresses_;  // constant after open()
   dns::Settings dns_settings_;

@@ -77,7 +77,7 @@ class Answering {
 
   // Reverse lookups of other networks' addresses keep working without a server.
   Outcome not_loaded(const Location& location, Miss miss) {
-    write_failure(query_, Rcode::ServFail, recursion_, reply_);
+    write_not_loaded(query_, recursion_, reply_);
     const bool forward = place_ == Place::Reverse && !is_mesh_address(location.address) && recursion_ && query_.header.recursion_desired();
     const Step step = miss == Miss::Loading ? Step::Wait : forward ? Step::Forward : Step::Reply;
     return {.step = step, .rcode = Rcode::ServFail, .note = Note::NotLoaded, .place = place_};
@@ -140,6 +140,20 @@ void write_failure(const Query& query, Rcode rcode, bool recursion_available, By
   if (query.has_question) writer.question(query.question);
   writer.finish(query.header, {.recursion_available = recursion_available, .rcode = rcode},
                 static_cast<std::uint16_t>(kUdpPayloadMax));
+}
+
+void write_not_loaded(const Query& query, bool recursion_available, Bytes& reply) {
+  constexpr std::uint16_t kExtendedErrorOption = 15, kNotReady = 14;
+  constexpr std::string_view kText = "the agent has not loaded this name";
+  write_failure(query, Rcode::ServFail, recursion_available, reply);
+  if (!query.edns) return;
+  Bytes option;
+  append_be16(option, kExtendedErrorOption);
+  append_be16(option, static_cast<std::uint16_t>(sizeof kNotReady + kText.size()));
+  append_be16(option, kNotReady);
+  option += kText;
+  store_be16(&reply[reply.size() - 2], option.size());  // the reply ends with the OPT record's data length
+  reply += option;
 }
 
 }  // namespace mesh::dns

@@ -65,5 +65,7 @@ struct Outcome {
 
 // A reply of just the header and question, for failures beyond this function (SERVFAIL of a recursor).
 void write_failure(const Query& query, Rcode rcode, bool recursion_available, Bytes& reply);
+// SERVFAIL, with the Extended DNS Error "Not Ready" (RFC 8914) if the query has EDNS.
+void write_not_loaded(const Query& query, bool recursion_available, Bytes& reply);
 
 }  // namespace mesh::dns

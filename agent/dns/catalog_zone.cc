@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "agent/dns/reverse_index.h"
 #include "base/text/time_text.h"
 #include "model/catalog/discovery.h"
 #include "model/names.h"
@@ -144,6 +145,8 @@ void CatalogZone::names_of(std::string_view address, std::vector<std::string>& o
       return;
     }
   }
+  const bool large = catalog_.node_count() + catalog_.instance_count() > kScannedRowsMax;
+  if (large && sources_.addresses != nullptr && !catalog_.is_partial()) return add_indexed_names(address, out);
   const auto add_from = [&](const Names& names) {
     const auto [first, last] = names.equal_range(address);
     for (auto each = first; each != last; ++each) out.push_back(each->second);
@@ -154,6 +157,26 @@ void CatalogZone::names_of(std::string_view address, std::vector<std::string>& o
   if (!reverse_names_) reverse_names_ = reverse_names(catalog_);
   add_from(*reverse_names_);
   if (!out.empty()) miss_ = Miss::None;  // without a server, the names in loaded topics still resolve
+}
+
+void CatalogZone::add_indexed_names(std::string_view address, std::vector<std::string>& out) const {
+  const auto keys = sources_.addresses->find(std::string(address));
+  if (!keys) {
+    miss_ = std::max(miss_, Miss::Loading);
+    return;
+  }
+  for (const ByteView key : *keys) {
+    const std::string_view id = model::node_of_key(key);
+    const model::Node* host = catalog_.node(id);
+    if (host == nullptr || !may_read(model::AclResource::Node, host->name)) continue;
+    if (id == key) {
+      out.push_back(host->name + ".node." + host->datacenter);
+      continue;
+    }
+    const model::ServiceInstance* instance = catalog_.instance(id, key.substr(id.size() + 1));
+    if (instance != nullptr && may_read(model::AclResource::Service, instance->name))
+      out.push_back(instance->name + ".service");
+  }
 }
 
 // Addresses of nodes and own addresses of instances; about a microsecond per node, once per version that is asked.

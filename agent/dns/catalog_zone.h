@@ -19,6 +19,8 @@
 
 namespace mesh::dns {
 
+class ReverseIndex;
+
 // Who looks at the catalog.
 struct Viewpoint {
   model::Rights rights{};
@@ -32,10 +34,11 @@ struct LookupResult {
   Miss miss = Miss::Unavailable;
 };
 
-// Where a partial catalog gets the rows that it lacks. Either may be null.
+// Where the zone gets rows that its catalog lacks or cannot find quickly. Each may be null.
 struct Sources {
   std::shared_ptr<agent::CatalogDemand> demand = nullptr;
   std::function<LookupResult(const model::LookupRequest&)> look_up{};
+  ReverseIndex* addresses = nullptr;  // of the same catalog version
 };
 
 class CatalogZone final : public Zone {
@@ -57,6 +60,7 @@ class CatalogZone final : public Zone {
   [[nodiscard]] std::vector<model::InstanceView> listed_instances(const Asked& asked) const;
   [[nodiscard]] std::vector<model::InstanceView> queried_instances(const model::PreparedQuery& query) const;
   [[nodiscard]] Names reverse_names(const model::Catalog& rows) const;
+  void add_indexed_names(std::string_view address, std::vector<std::string>& out) const;
   // Both record a miss, after which the rows are incomplete.
   void require(const model::Topic& topic) const;
   [[nodiscard]] const model::Catalog& rows_for(const model::LookupRequest& request) const;

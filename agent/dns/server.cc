@@ -236,7 +236,8 @@ void Server::forward(ByteView packet, bool over_tcp, UniqueFunction<void(Bytes)>
     // The name may be in the catalog, so only a positive response is passed on.
     if (!reply.ok() || (unsure && Reader(*reply).header().value_or(Header{}).answer_count == 0)) {
       Bytes failure;
-      write_failure(parse_query(query), Rcode::ServFail, true, failure);
+      if (unsure) write_not_loaded(parse_query(query), true, failure);
+      else write_failure(parse_query(query), Rcode::ServFail, true, failure);
       reply = std::move(failure);
     }
     on_reply(std::move(reply).value());

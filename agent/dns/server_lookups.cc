@@ -15,8 +15,8 @@ Result<model::Catalog> catalog_from(const Result<Bytes>& response) {
 
 }  // namespace
 
-LookupResult ServerLookups::find(const model::LookupRequest& request, bool connected) {
-  Bytes key = encode(request);
+LookupResult ServerLookups::find(const model::LookupRequest& request, bool connected, std::uint64_t index) {
+  const Bytes key = encode(request);
   const bool busy = in_flight_ >= kLookupsInFlightMax;
   if (!entries_.contains(key)) {
     if (!connected) return {};
@@ -30,7 +30,9 @@ LookupResult ServerLookups::find(const model::LookupRequest& request, bool conne
   if (!fresh && connected && !busy && !entry.in_flight) {
     entry.in_flight = true;
     ++in_flight_;
-    servers_.request({model::kLookupPath}, std::move(key), loop_.now() + kLookupTimeout,
+    model::LookupRequest indexed = request;
+    indexed.index = index;
+    servers_.request({model::kLookupPath}, encode(indexed), loop_.now() + kLookupTimeout,
                      [this, &entry](const Result<Bytes>& response) { on_response(entry, response); });
   }
   if (!fresh && connected) return {nullptr, Miss::Loading};

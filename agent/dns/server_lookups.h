@@ -20,7 +20,8 @@ class ServerLookups {
   ServerLookups(net::Loop& loop, agent::ServerClient& servers, UniqueFunction<void()> on_result)
       : loop_(loop), servers_(servers), on_result_(std::move(on_result)) {}
 
-  [[nodiscard]] LookupResult find(const model::LookupRequest& request, bool connected);
+  // Only a server whose catalog has reached `index` responds.
+  [[nodiscard]] LookupResult find(const model::LookupRequest& request, bool connected, std::uint64_t index);
 
  private:
   struct Entry {

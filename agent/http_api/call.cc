@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/read_headers.h"
 #include "base/text/time_text.h"
 #include "model/acl/permit.h"
@@ -230,7 +231,7 @@ void read_stored(std::unique_ptr<Call> call, model::KvReadRequest&& request, voi
   read_stored_then(std::move(call), std::move(request), [answer](std::unique_ptr<Call> done, model::KvReadResponse&& response) { answer(*done, std::move(response)); });
 }
 
-void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest&& request, ThenStored then) {
+void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest&& request, ThenStored then, RenderStored render) {
   if (const Status may = check_permissions(*call, request); !may.ok()) return call->fail(may.error());
   const MonoTime deadline = call->deadline(request.min_index != 0 ? request.wait + request.wait / 16 + kBlockingSlack : kReadTime);
   ServerClient& servers = call->parts().servers;
@@ -243,22 +244,30 @@ void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest&& request
                             client, watches.held_by(client)));
   const bool uses_default = !call->caller().trusted && call->caller().token == call->parts().access.tokens.for_anybody;
   Call& open = *call;  // lives as long as the read
-  const auto id = servers.kv_read(std::move(request), deadline, [call = std::move(call), then = std::move(then), uses_default, slot](Result<model::KvReadResponse>&& result) mutable {
+  const auto id = servers.kv_read_encoded(request, deadline, [call = std::move(call), then = std::move(then), uses_default, slot, render](Result<Bytes>&& encoded) mutable {
     // A blocking query must not deliver data with a default token that was removed while it waited.
     if (uses_default && call->caller().token != call->parts().access.tokens.for_anybody)
       return call->fail(error(Code::Unavailable, "the agent's default token changed; retry the request"));
+    if (!encoded.ok()) return call->fail(encoded.error());
+    if (KvRenderer& renderer = call->parts().mesh->kv; render != nullptr && renderer.accepts(encoded->size()))
+      return renderer.add(std::move(call), std::move(*encoded), render, std::move(then));
+    auto result = decode<model::KvReadResponse>(*encoded);
     result.ok() ? then(std::move(call), std::move(result).value()) : call->fail(result.error());
   });
   if (id) open.set_on_closed([&servers, id] { servers.cancel(*id); });
 }
 
-void reply_stored(Call& call, net::HttpResponse response, const model::KvReadResponse& answer) {
+void add_stored_headers(const Call& call, net::HttpResponse& response, const model::KvReadResponse& answer) {
   const auto options = read_options(call.target());  // as it was asked for
   add_read_headers(response, {.index = answer.index,
                               .known_leader = answer.known_leader,
                               .last_contact = answer.last_contact,
                               .mode = options.ok() ? std::optional(options->mode) : std::nullopt});
   add_filtered_header(response, answer.filtered, call.target().bearer);
+}
+
+void reply_stored(Call& call, net::HttpResponse response, const model::KvReadResponse& answer) {
+  add_stored_headers(call, response, answer);
   call.reply(std::move(response));
 }
 

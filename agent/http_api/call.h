@@ -222,7 +222,10 @@ void show_when_held(std::unique_ptr<Call> call, const model::CommandResult& resu
 [[nodiscard]] Result<model::KvReadRequest> stored_request(const Call& call);
 void read_stored(std::unique_ptr<Call> call, model::KvReadRequest&& request, void (*answer)(Call&, model::KvReadResponse));
 using ThenStored = UniqueFunction<void(std::unique_ptr<Call>, model::KvReadResponse&&)>;
-void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest&& request, ThenStored then);
+// Writes the body of a large 200 response on another thread. Returns false to leave the response to `then`.
+using RenderStored = bool (*)(JsonWriter&, const model::KvReadResponse&, const model::Catalog&);
+void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest&& request, ThenStored then, RenderStored render = nullptr);
+void add_stored_headers(const Call& call, net::HttpResponse& response, const model::KvReadResponse& answer);
 void reply_stored(Call& call, net::HttpResponse response, const model::KvReadResponse& answer);
 
 // A completion without a value that answers the call: 200 with an empty body, or the error.

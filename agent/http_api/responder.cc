@@ -53,6 +53,8 @@ void Responder::forward(const Route& /*route*/, const Target& /*target*/, Durati
       error_response(error(Code::Unavailable, "this read needs the complete catalog; send it to a server")));
 }
 
+void Responder::interrupt(const Error& why) { reply(error_response(why)); }
+
 void send_body(net::Loop& loop, Transfers& transfers, std::unique_ptr<net::HttpExchange> exchange,
                net::HttpResponse headers, net::SharedBytes body) {
   if (body->size() <= kUnstreamedBytesMax) {

@@ -25,6 +25,8 @@ class Responder {
   virtual void send(net::HttpResponse headers, const net::SharedBytes& body);
   // Hands the read to a server. `wait` is what remains of a blocking query's time. The default fails.
   virtual void forward(const Route& route, const Target& target, Duration wait);
+  // Fails a read that can succeed if it is repeated. An agent that forwarded it does so automatically.
+  virtual void interrupt(const Error& why);
 
   [[nodiscard]] const std::string& client() const { return client_; }  // for quotas
 

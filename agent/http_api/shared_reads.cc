@@ -336,7 +336,7 @@ void SharedReads::finish_all(std::string_view reason) {
   while (!deadlines_.empty()) {
     const ReadId id = deadlines_.begin()->second;
     if (waits_for_change(reads_.at(id)) || reads_.at(id).need == ReadNeed::Thread) end_wait(id);
-    if (reads_.contains(id)) fail(id, error(Code::Unavailable, "{}", reason));
+    if (reads_.contains(id)) take(id).responder->interrupt(error(Code::Unavailable, "{}", reason));
   }
   finishing_ = false;
   arm();

@@ -165,9 +165,12 @@ void ServerClient::barrier(model::ReadMode mode, MonoTime deadline, Done<std::ui
 }
 
 std::optional<ServerClient::CallId> ServerClient::kv_read(model::KvReadRequest request, MonoTime deadline, Done<model::KvReadResponse> done) {
+  return kv_read_encoded(request, deadline, decoding(std::move(done)));
+}
+
+std::optional<ServerClient::CallId> ServerClient::kv_read_encoded(const model::KvReadRequest& request, MonoTime deadline, Done<Bytes> on_reply) {
   const bool waits = request.min_index != 0;
   const bool of_one_key = request.subject == model::KvSubject::Keys && !request.recurse && !request.keys_only;
-  Done<Bytes> on_reply = decoding(std::move(done));
   if (waits && waits_ < kServerWaitsMax) return begin({model::kKvReadPath}, encode(request), deadline, true, std::move(on_reply));
   if (waits) refuse(error(Code::Overloaded, "too many pending KV and session reads on this agent ({}); try again later", waits_), std::move(on_reply));
   else if (of_one_key) share({model::kKvReadPath, encode(request)}, kSharersOfKeyMax, deadline, std::move(on_reply));

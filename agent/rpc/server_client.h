@@ -65,6 +65,7 @@ class ServerClient {
 
   // Of a read that waits for a change: what cancel() takes.
   std::optional<CallId> kv_read(model::KvReadRequest request, MonoTime deadline, Done<model::KvReadResponse> done);
+  std::optional<CallId> kv_read_encoded(const model::KvReadRequest& request, MonoTime deadline, Done<Bytes> on_reply);
   // Its completion is destroyed without a call; nothing happens if it has fired.
   void cancel(CallId id);
   // NotFound: it has ended.

@@ -39,11 +39,12 @@ struct ApiReadChunk {
   MESH_MESSAGE(ApiReadChunk, MESH_API_READ_CHUNK_FIELDS)
 };
 
-// Exactly one field is set.
+// Exactly one of the first three fields is set.
 #define MESH_LOOKUP_REQUEST_FIELDS(F)                                                     \
   F(1, std::string, address, "Address", "nodes and instances with this address", kBytes)  \
   F(2, std::string, connect, "Connect", "Connect-capable instances of a service", kBytes) \
-  F(3, std::string, ingress, "Ingress", "ingress gateways for a service", kBytes)
+  F(3, std::string, ingress, "Ingress", "ingress gateways for a service", kBytes)         \
+  F(4, std::uint64_t, index, "Index", "of the agent's catalog")
 struct LookupRequest {
   MESH_MESSAGE(LookupRequest, MESH_LOOKUP_REQUEST_FIELDS)
 };

@@ -13,6 +13,10 @@ void LookupService::serve(RpcService& rpc) {
 }
 
 void LookupService::look_up(Request<model::LookupRequest>& request, net::RpcReply reply) {
+  // The agent's index also counts log entries that are not commands.
+  if (std::max(parts_.host.core().applied().value(), parts_.state().catalog().index()) <
+      request.message.index)
+    return reply.finish(error(Code::Unavailable, "the server is behind this agent"));
   FairQuota::Slot slot = reply.room() ? quota_.acquire(request.caller.node_id) : nullptr;
   if (slot == nullptr) return reply.finish(error(Code::Overloaded, "too many DNS lookups; retry later"));
   if (worker_ == nullptr) worker_ = std::make_unique<net::BlockingWorker>(parts_.loop.ref(), "lookups");

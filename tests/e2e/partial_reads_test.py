@@ -255,6 +255,7 @@ class PartialReads:
         expect("bulk" in self.agent.http.json("/v1/catalog/services"), "a listing omits the service")
         expect(unread.read() == local, "the forwarded response differs")
         stalled.close()
+        expect("edge" in str(dig(self.server, "-x", "192.0.2.78")), "no reverse name in a large catalog")
 
     def server_crash(self):
         watch = self.watch("/v1/health/state/any", "survivor")
@@ -272,6 +273,7 @@ class PartialReads:
         failures = [self.pool.submit(dig, self.agent, name, "ANY") for name in [
             "unused.service.mesh", "far-9.node.mesh", "web.connect.mesh", "200.2.0.192.in-addr.arpa"]]
         expect(len(self.agent.http.json("/v1/health/service/web?stale")) == 2, "web lost instances")
+        expect(len(self.agent.ctl_json("services", "show", "web", "--stale")) == 2, "meshctl needs a server")
         expect(self.agent.http.json("/v1/config/ingress-gateway?stale"), "no configuration entries")
         for status, records in dig(self.agent, "queue.service.mesh", "far-5.node.mesh", "-x", "192.0.2.1"):
             expect(status == "NOERROR" and records, f"a loaded name gave {status}")

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "agent/http_api/call.h"
+#include "agent/http_api/kv_renderer.h"
 #include "agent/http_api/mesh/ui_sessions.h"
 #include "agent/http_api/render_queue.h"
 #include "model/acl/viewer.h"
@@ -46,6 +47,7 @@ struct MeshParts {
   UiSessions sessions;
   ByteQuota bodies{kLargeResponsesBytesMax};  // rendered off the loop and not yet sent
   ApiJobs jobs{bodies};
+  KvRenderer kv{bodies};
   RenderQueue listings, services;
   Transfers relays;
   FairQuota relay_quota{kRelayedRequestsMax};

@@ -78,6 +78,9 @@ class ReadServer::ChunkResponder final : public Responder {
   void send(net::HttpResponse headers, const net::SharedBytes& body) override {
     if (const auto open = response_.lock()) open->start(headers, body);
   }
+  void interrupt(const Error& why) override {
+    if (const auto open = response_.lock()) open->end(error(Code::Unavailable, "{}", why.message));
+  }
 
  private:
   std::weak_ptr<Response> response_;
@@ -121,6 +124,9 @@ Status ReadServer::run(const model::ApiReadRequest& request, const std::shared_p
   const auto is_argument = [](char c) { return c == ':' || c == '*' || c == '+'; };
   if (std::ssize(request.arguments) != std::ranges::count_if(route->path, is_argument))
     return error(Code::Invalid, "wrong number of arguments for {}", route->path);
+  // Even a stale read must not use older ACLs than the agent has.
+  if (view_->catalog.index() < request.index)
+    return error(Code::Unavailable, "the server is behind this agent");
   MESH_TRY(query, net::QueryParameters::parse(request.query));
   Target target{{}, std::move(query), {request.viewer.accessor, request.viewer.unrestricted}};
   target.bearer.origin = request.origin;
@@ -134,9 +140,6 @@ Status ReadServer::run(const model::ApiReadRequest& request, const std::shared_p
     return {};
   }
 
-  // Other routes have no consistency mode with which a caller could accept stale data.
-  if (view_->catalog.index() < request.index)
-    return error(Code::Unavailable, "the server is behind this agent");
   net::HttpRequest http;
   http.body = request.body;
   ApiCaller caller;

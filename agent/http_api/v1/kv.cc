@@ -54,6 +54,11 @@ void write_entries_or_keys(JsonWriter& out, const model::KvReadResponse& answer)
   out.end_list();
 }
 
+bool render_kv_listing(JsonWriter& out, const model::KvReadResponse& answer, const model::Catalog& /*catalog*/) {
+  write_entries_or_keys(out, answer);
+  return true;
+}
+
 // Values are in base64 there.
 std::size_t json_bytes(const model::KvReadResponse& answer) {
   std::size_t bytes = 0;
@@ -128,7 +133,9 @@ void delete_tree(std::unique_ptr<Call> call, model::KvCommand command) {
 void handlers::kv_get(std::unique_ptr<Call> call) {
   auto request = read_request(*call);
   if (!request.ok()) return call->fail(request.error());
-  read_stored(std::move(call), std::move(request).value(), answer_read);
+  const RenderStored render = request->recurse || request->keys_only ? &render_kv_listing : nullptr;
+  const auto respond = [](std::unique_ptr<Call> done, model::KvReadResponse&& response) { answer_read(*done, std::move(response)); };
+  read_stored_then(std::move(call), std::move(request).value(), respond, render);
 }
 
 void handlers::kv_put(std::unique_ptr<Call> call) {

@@ -101,20 +101,22 @@ model::TxnError in_consul_words(model::TxnError failure) {
   return failure;
 }
 
-net::HttpResponse txn_response(const Call& call, const model::TxnOutcome& outcome) {
+void write_txn_outcome(JsonWriter& out, const model::Catalog& catalog, const model::TxnOutcome& outcome) {
   const bool failed = !outcome.errors.empty();
-  net::HttpResponse response = call.json([&](JsonWriter& out) {
-    out.begin_object();
-    out.key(failed ? "Results" : "Errors");
-    out.null();
-    out.key(failed ? "Errors" : "Results");
-    out.begin_list();
-    for (const model::TxnError& one : outcome.errors) write_json(out, in_consul_words(one));
-    for (const model::TxnRow& row : outcome.rows) write_txn_row(out, call.view().catalog, outcome, row);
-    out.end_list();
-    out.end_object();
-  });
-  if (failed) response.status = 409;
+  out.begin_object();
+  out.key(failed ? "Results" : "Errors");
+  out.null();
+  out.key(failed ? "Errors" : "Results");
+  out.begin_list();
+  for (const model::TxnError& one : outcome.errors) write_json(out, in_consul_words(one));
+  for (const model::TxnRow& row : outcome.rows) write_txn_row(out, catalog, outcome, row);
+  out.end_list();
+  out.end_object();
+}
+
+net::HttpResponse txn_response(const Call& call, const model::TxnOutcome& outcome) {
+  net::HttpResponse response = call.json([&](JsonWriter& out) { write_txn_outcome(out, call.view().catalog, outcome); });
+  if (!outcome.errors.empty()) response.status = 409;
   return response;
 }
 
@@ -141,6 +143,12 @@ void answer_txn(std::unique_ptr<Call> call, const model::CommandResult& result) 
   });
 }
 
+bool render_txn_read(JsonWriter& out, const model::KvReadResponse& answer, const model::Catalog& catalog) {
+  if (!answer.txn.errors.empty() || !missing_txn_topics(catalog, answer.txn).empty()) return false;
+  write_txn_outcome(out, catalog, answer.txn);
+  return true;
+}
+
 void answer_txn_read(std::unique_ptr<Call> call, model::KvReadResponse answer) {
   model::TopicSet topics = missing_txn_topics(call->view().catalog, answer.txn);
   if (topics.empty()) return reply_stored(*call, txn_response(*call, answer.txn), answer);
@@ -161,7 +169,7 @@ void handlers::txn(std::unique_ptr<Call> call) {
   request->subject = model::KvSubject::Txn;
   request->min_index = 0;
   request->txn = std::move(*txn);
-  read_stored_then(std::move(call), std::move(*request), &answer_txn_read);
+  read_stored_then(std::move(call), std::move(*request), &answer_txn_read, &render_txn_read);
 }
 
 }  // namespace mesh::agent

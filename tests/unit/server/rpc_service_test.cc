@@ -8,6 +8,8 @@
 #include "model/rpc/relay.h"
 #include "model/telemetry/flow.h"
 #include "model/telemetry/traffic_history.h"
+#include "server/rpc/api_read_service.h"
+#include "server/rpc/lookup_service.h"
 #include "tests/test.h"
 #include "tests/unit/server/cluster_rig.h"
 #include "tests/unit/server/join_rig.h"
@@ -147,6 +149,64 @@ TEST_CASE("built-in methods deny hosts that are not members") {
       EXPECT(failed_with(f.rig.call<Answer>(path, body), Code::Denied));
     }
   }
+}
+
+TEST_CASE("a server that is behind the agent does not serve its lookup") {
+  Fixture f;
+  model::LookupRequest request;
+  request.address = "10.0.0.1";
+  request.index = f.rig.server->host().core().applied().value();
+  EXPECT(f.rig.call<model::ChangeSet>(model::kLookupPath, request).ok());
+  request.index += 1000;
+  EXPECT(failed_with(f.rig.call<model::ChangeSet>(model::kLookupPath, request), Code::Unavailable));
+}
+
+TEST_CASE("one node gets half of the pending lookups") {
+  Fixture f;
+  REQUIRE(f.rig.join(f.rig.join_request(f.rig.ticket())).ok());
+  const auto node = f.rig.listener->connect(f.rig.loop, {Kind::Agent, std::string(kNode)});
+  std::vector<std::unique_ptr<net::RpcCall>> calls;
+  std::size_t served = 0, rejected = 0;
+  const auto look_up = [&](net::RpcChannel& channel) {
+    calls.push_back(channel.call({model::kLookupPath}, {}, f.rig.loop.now() + kPatience,
+                                 [&](const Result<Bytes>& rows) { ++(rows.ok() ? served : rejected); }));
+  };
+  // All requests are queued on the loop before the first result.
+  for (std::size_t i = 0; i <= kLookupsPendingMax / 2; ++i) look_up(*node);
+  look_up(*f.rig.channel);
+  REQUIRE(f.rig.wait([&] { return served + rejected == calls.size(); }));
+  look_up(*node);
+  REQUIRE(f.rig.wait([&] { return served + rejected == calls.size(); }));
+  EXPECT_EQ(rejected, 1U);
+}
+
+TEST_CASE("a node at its limit of forwarded reads does not block other nodes") {
+  struct Rejections final : net::RpcStreamObserver {
+    void on_message(ByteView /*chunk*/) override {}
+    void on_end(Status status) override {
+      count += !status.ok() && status.error().code == Code::Overloaded ? 1 : 0;
+    }
+    int count = 0;
+  } rejections;
+  Fixture f;
+  net::RpcServer local_agent;
+  net::LocalRpcListener listener(f.rig.loop, local_agent);
+  std::vector<std::unique_ptr<net::RpcServerStream>> accepted;
+  local_agent.handle_stream({model::kApiReadPath},
+                            [&](const net::RpcRequest&, std::unique_ptr<net::RpcServerStream> stream) {
+                              accepted.push_back(std::move(stream));
+                            });
+  f.rig.server->add_service<ApiReadService>(listener.connect(f.rig.loop));
+  REQUIRE(f.rig.join(f.rig.join_request(f.rig.ticket())).ok());
+  const auto node = f.rig.listener->connect(f.rig.loop, {Kind::Agent, std::string(kNode)});
+  std::vector<std::unique_ptr<net::RpcStream>> reads;
+  while (reads.size() <= model::kApiReadsPerNodeMax)
+    reads.push_back(node->open({model::kApiReadPath}, {}, rejections));
+  REQUIRE(f.rig.wait([&] { return rejections.count == 1 && accepted.size() == model::kApiReadsPerNodeMax; }));
+  reads.push_back(f.rig.channel->open({model::kApiReadPath}, {}, rejections));
+  reads.front().reset();  // frees one of the node's slots
+  reads.push_back(node->open({model::kApiReadPath}, {}, rejections));
+  EXPECT(f.rig.wait([&] { return accepted.size() == model::kApiReadsPerNodeMax + 2; }));
 }
 
 }  // namespace mesh::server::rpc_service_test

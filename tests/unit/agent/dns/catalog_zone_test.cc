@@ -1,5 +1,6 @@
 #include "agent/dns/catalog_zone.h"
 
+#include "agent/dns/reverse_index.h"
 #include "agent/dns/answer.h"
 #include "base/schema/wire.h"
 #include "tests/test.h"
@@ -105,6 +106,52 @@ TEST_CASE("a warning changes the weight, a critical check hides the instance but
   const model::Catalog critical = small_catalog(model::CheckStatus::Critical);
   EXPECT(ask(critical, "web.service.mesh", "A").starts_with("NXDOMAIN aa | -"));
   EXPECT_EQ(ask(critical, "web.mesh", "A"), "NOERROR aa | web.mesh. 0 A 127.128.0.5 | - | -");
+}
+
+TEST_CASE("the response for an unloaded name has an Extended DNS Error") {
+  model::Catalog catalog;
+  const model::Topic topic = model::Topic::service("other");
+  put(catalog, model::kTableTopics, topic.key, topic);
+  const CatalogZone zone(catalog);
+  Settings settings;
+  settings.domains = {Name::from_text("mesh").value()};
+  Rng rng(1);
+  Bytes reply;
+  (void)answer(make_query({.name = "web.service.mesh", .edns_size = 1232}), {}, &zone, settings, rng, reply);
+  EXPECT(describe_reply(reply).starts_with("SERVFAIL"));
+  EXPECT(reply.ends_with(Bytes({0, 40, 0, 15, 0, 36, 0, 14}) + "the agent has not loaded this name"));
+}
+
+TEST_CASE("the reverse index of a large catalog is built off the loop and follows changes") {
+  using Names = std::vector<std::string>;
+  net::Loop loop("dns");
+  bool ready = false;
+  ReverseIndex index(loop, [&] { ready = true; });
+  model::Catalog catalog = small_catalog(model::CheckStatus::Passing);
+  const auto put_at = [&](const std::string& id, const char* address) {
+    model::ServiceInstance instance = *catalog.instance(kNode.text(), "web-1");
+    instance.id = id;
+    instance.address = address;
+    put(catalog, model::kTableInstances, model::key_on_node(kNode.text(), id), instance);
+    index.set_catalog(catalog);
+  };
+  const auto names = [&](const char* address, Miss miss = Miss::None, const model::Rights& rights = {}) {
+    const CatalogZone zone(catalog, {rights}, {nullptr, {}, &index});
+    Names found;
+    zone.names_of(address, found);
+    EXPECT(zone.take_miss() == miss);
+    return found;
+  };
+  for (std::size_t i = 0; i < kScannedRowsMax; ++i) put_at(std::to_string(i), "");
+  EXPECT(names("10.0.0.21", Miss::Loading).empty());
+  put_at("web-1", "10.0.0.22");
+  REQUIRE(loop.run_until([&] { return ready; }, seconds(20)));
+  EXPECT(names("10.0.0.21").empty());
+  EXPECT(names("10.0.0.22") == Names{"web.service"});
+  put_at("web-1", "10.0.0.1");
+  EXPECT(names("10.0.0.22").empty());
+  EXPECT(names("10.0.0.1") == Names({"host-a.node.dc1", "web.service"}));
+  EXPECT(names("10.0.0.1", Miss::None, model::Rights(catalog, "unknown", {})).empty());
 }
 
 }  // namespace mesh::dns::catalog_zone_test

@@ -100,6 +100,7 @@ class ApiFixture final : public AgentControl {
   std::shared_ptr<proxy::Taps> taps = std::make_shared<proxy::Taps>();
   MetricRegistry metrics;
 
+  [[nodiscard]] HttpApi& api() { return *api_; }
   void release_waiting() { api_->release_waiting(); }
   [[nodiscard]] std::size_t waiting() const { return api_->waiting_reads(); }
 

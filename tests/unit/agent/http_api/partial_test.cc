@@ -75,4 +75,66 @@ TEST_CASE("blocking queries on a large service receive the complete streamed res
   EXPECT_EQ(parse_json(body, {.size_max = body.size()})->items().size(), kInlineRowsMax + 1);
 }
 
+TEST_CASE("large KV listings and transactions keep their rows and headers") {
+  ApiFixture at;
+  at.open_like_dev();
+  model::KvEntry entry;
+  entry.key = "k";
+  entry.value.assign(kInlineKvBytesMax, 'v');
+  at.kv_answer.index = 7;
+  at.kv_answer.entries = {entry, entry};
+  at.kv_answer.txn.rows.emplace_back().kv = entry;
+  const net::HttpResponse listing = at.get("/v1/kv/k?recurse&pretty");
+  EXPECT_EQ(header_of(listing, "X-Consul-Index"), "7");
+  EXPECT(listing.body == at.get("/v1/kv/k?pretty").body);  // which is rendered on the loop
+  const Bytes read = R"([{"KV":{"Verb":"get","Key":"k"}}])";
+  EXPECT(at.put("/v1/txn", read).body == R"({"Errors":null,"Results":[{"KV":)" + to_json(entry) + "}]}");
+  at.kv_answer.txn.errors.emplace_back();
+  EXPECT_EQ(at.put("/v1/txn", read).status, 409);
+}
+
+struct ForwardedRead final : net::RpcStreamObserver {
+  ForwardedRead(net::RpcChannel& channel, const char* query, std::uint64_t index) {
+    model::ApiReadRequest request;
+    request.route = "/v1/catalog/nodes";
+    request.query = query;
+    request.index = index;
+    stream = channel.open({model::kApiReadPath}, encode(request), *this);
+  }
+  void on_message(ByteView /*chunk*/) override { responded = true; }
+  void on_end(Status status) override {
+    ended = true;
+    retryable = !responded && !status.ok() && status.error().code == Code::Unavailable;
+  }
+
+  bool responded = false, ended = false, retryable = false;
+  std::unique_ptr<net::RpcStream> stream;
+};
+
+TEST_CASE("a server that is behind the agent does not serve its stale read") {
+  ApiFixture at;
+  at.put_example();
+  const auto channel = at.api().serve_reads(at.loop);
+  ForwardedRead current(*channel, "stale", at.catalog.index());
+  ForwardedRead ahead(*channel, "stale", at.catalog.index() + 1);
+  REQUIRE(at.wait([&] { return current.ended && ahead.ended; }));
+  EXPECT(current.responded);
+  EXPECT(ahead.retryable);
+}
+
+TEST_CASE("a forwarded read at a barrier can be retried after a shutdown or reload") {
+  for (const bool shutdown : {true, false}) {
+    ApiFixture at;
+    at.barrier_index = at.catalog.index() + 1;
+    const auto channel = at.api().serve_reads(at.loop);
+    ForwardedRead read(*channel, "consistent", 0);
+    REQUIRE(at.wait([&] { return at.waiting() == 1; }));
+    model::AgentTokens tokens;
+    tokens.for_anybody = kGoodToken;
+    shutdown ? at.release_waiting() : at.api().reload_tokens({}, tokens);
+    REQUIRE(at.wait([&] { return read.ended; }));
+    EXPECT(read.retryable);
+  }
+}
+
 }  // namespace mesh::agent::partial_test

@@ -1,0 +1,61 @@
+#include "agent/dns/reverse_index.h"
+
+namespace mesh::dns {
+namespace {
+
+std::string address_of_row(const model::Catalog& catalog, model::TableId table, ByteView key) {
+  if (table == model::kTableNodes) {
+    const model::Node* node = catalog.node(key);
+    return node == nullptr ? std::string() : node->address;
+  }
+  const std::string_view node = model::node_of_key(key);
+  const model::ServiceInstance* instance = catalog.instance(node, key.substr(node.size() + 1));
+  return instance == nullptr ? std::string() : instance->address;
+}
+
+}  // namespace
+
+void ReverseIndex::update(Entries& entries, const model::Catalog& before, const model::Catalog& after) {
+  for (const model::TableId table : {model::kTableNodes, model::kTableInstances}) {
+    for (const Bytes& key : after.keys_changed_since(before, table)) {
+      entries.erase({address_of_row(before, table, key), key});
+      std::string address = address_of_row(after, table, key);
+      if (!address.empty()) entries.emplace(std::move(address), key);
+    }
+  }
+}
+
+void ReverseIndex::set_catalog(model::Catalog catalog) {
+  if (catalog.is_partial()) entries_.reset();
+  if (entries_) update(*entries_, catalog_, catalog);
+  catalog_ = std::move(catalog);
+}
+
+std::optional<std::vector<Bytes>> ReverseIndex::find(const std::string& address) {
+  if (!entries_) {
+    if (builder_ == nullptr) build();
+    return std::nullopt;
+  }
+  std::vector<Bytes> keys;
+  for (auto it = entries_->lower_bound({address, {}}); it != entries_->end() && it->first == address; ++it)
+    keys.push_back(it->second);
+  return keys;
+}
+
+void ReverseIndex::build() {
+  builder_ = std::make_unique<net::BlockingWorker>(loop_.ref(), "dns-index");
+  builder_->run(
+      [indexed = catalog_] {
+        Entries entries;
+        update(entries, model::Catalog(), indexed);
+        return entries;
+      },
+      [this, indexed = catalog_](Entries entries) {
+        builder_.reset();
+        entries_ = std::move(entries);
+        set_catalog(std::exchange(catalog_, indexed));  // applies the changes made during the build
+        on_ready_();
+      });
+}
+
+}  // namespace mesh::dns
