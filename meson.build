@@ -12,6 +12,9 @@ add_project_arguments(cpp.get_supported_arguments([
   '-Wno-sign-conversion',  # clang counts it to -Wconversion, GCC does not: one set of rules for both
 ]), language: 'cpp')
 add_project_arguments('-D_FILE_OFFSET_BITS=64', language: ['c', 'cpp'])
+# Errors are values, so unwinding code would only cost compile time. Targets that call yaml-cpp, CLI11 or
+# doctest add -fexceptions.
+add_project_arguments('-fno-exceptions', language: 'cpp')
 # Where sources are compiled together GCC takes their file-local types for a header's. Of real headers tests/lint asks.
 add_project_arguments(cpp.get_supported_arguments('-Wno-subobject-linkage'), language: 'cpp')
 if get_option('dcheck')

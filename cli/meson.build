@@ -1,3 +1,5 @@
+cli_parse = static_library('cli_parse', 'parse.cc', cpp_args: '-fexceptions',
+  include_directories: root, implicit_include_directories: false, dependencies: base)
 cli_lib = static_library('cli',
   'adopt/config_file.cc',
   'adopt/peers.cc',
@@ -71,12 +73,12 @@ cli_lib = static_library('cli',
   'migrate/mirror.cc',
   'migrate/msgpack.cc',
   'output.cc',
-  'parse.cc',
   'program.cc',
   'resolver/resolver_files.cc',
   'resolver/resolver_look.cc',
   'resolver/resolver_plan.cc',
   'self.cc',
+  objects: cli_parse.extract_all_objects(recursive: false),
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../base/pch/pch.h', dependencies: [base, model, net])
 cli = declare_dependency(link_with: cli_lib, include_directories: root, dependencies: [base, model, net])
 

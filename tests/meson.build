@@ -16,7 +16,7 @@ if get_option('unit_tests')
   if not cpp.has_header('doctest/doctest.h')
     error('no doctest/doctest.h: install doctest-dev, or set -Dunit_tests=false')
   endif
-  doctest = declare_dependency()
+  doctest = declare_dependency(compile_args: '-fexceptions')
   subdir('unit')
 endif
 subdir('torture')

@@ -387,20 +387,23 @@ consteval FieldRow row(std::uint32_t number, std::string_view name, std::string_
           .container = Shape::kOps};
 }
 
+// Never defined: reaching a call during constant evaluation is a compile error.
+void invalid_table(const char* reason);
+
 // Fails to compile when the numbers do not ascend inside protobuf's ranges, or when kBytes is set on what is no string.
 consteval MessageTable checked(std::string_view name, std::span<const FieldRow> rows) {
   std::uint32_t last = 0;
   for (const FieldRow& row : rows) {
     const bool reserved = row.number >= 19000 && row.number <= 19999;
     const bool bytes_of_text = (row.flags & kBytes) == 0 || row.element->kind == FieldKind::Text;
-    if (row.number <= last || row.number >= (1U << 29) || reserved || !bytes_of_text) throw "bad field list";
+    if (row.number <= last || row.number >= (1U << 29) || reserved || !bytes_of_text) invalid_table("bad field list");
     last = row.number;
   }
   return {name, rows};
 }
 
 consteval EnumTable checked(std::string_view name, std::span<const EnumRow> rows) {
-  if (rows.empty() || rows[0].value != 0) throw "the first value of an enum in a field table is 0";
+  if (rows.empty() || rows[0].value != 0) invalid_table("the first value of an enum in a field table is 0");
   return {name, rows};
 }
 

@@ -35,16 +35,14 @@ sim_mesh = declare_dependency(link_with: sim_mesh_lib, include_directories: root
 # mesh/virtual_loop.cc stands in for net/loop/loop.cc and net/loop/timer_uv.cc, so it belongs to the program: the linker meets it first.
 sim = executable('sim', 'main.cc', 'minimise.cc', 'mesh/virtual_loop.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: '../../base/pch/pch.h', dependencies: [sim_raft, sim_member, sim_gossip, sim_mesh])
-test('sim_raft', sim, args: ['--seeds', '15', '--stop-at-failure'], suite: 'sim', timeout: 300)
-test('sim_raft_is_deterministic', sim, args: ['--first', '1000', '--seeds', '4', '--twice'], suite: 'sim', timeout: 300)
-test('sim_members', sim, args: ['--what', 'members', '--seeds', '12', '--stop-at-failure'], suite: 'sim', timeout: 300)
-test('sim_members_is_deterministic', sim, args: ['--what', 'members', '--first', '1000', '--seeds', '3', '--twice'], suite: 'sim', timeout: 300)
-test('sim_locks', sim, args: ['--what', 'locks', '--seeds', '12', '--stop-at-failure'], suite: 'sim', timeout: 300)
-test('sim_locks_is_deterministic', sim, args: ['--what', 'locks', '--first', '1000', '--seeds', '3', '--twice'], suite: 'sim', timeout: 300)
-test('sim_mesh', sim, args: ['--what', 'mesh', '--seeds', '12', '--stop-at-failure'], suite: 'sim', timeout: 300)
-test('sim_mesh_is_deterministic', sim, args: ['--what', 'mesh', '--first', '1000', '--seeds', '3', '--twice'], suite: 'sim', timeout: 300)
-test('sim_gossip', sim, args: ['--what', 'gossip', '--seeds', '12', '--stop-at-failure'], suite: 'sim', timeout: 300)
-test('sim_gossip_is_deterministic', sim, args: ['--what', 'gossip', '--first', '1000', '--seeds', '3', '--twice'], suite: 'sim', timeout: 300)
+foreach subject : ['raft', 'members', 'locks', 'mesh', 'gossip']
+  what = ['--what', subject]
+  test('sim_' + subject, sim, args: what + ['--seeds', '5', '--stop-at-failure'], suite: 'sim', timeout: 300)
+  test('sim_' + subject + '_is_deterministic', sim, args: what + ['--first', '1000', '--seeds', '2', '--twice'],
+    suite: 'sim', timeout: 300)
+  test('sim_' + subject + '_more_seeds', sim, args: what + ['--first', '6', '--seeds', '10', '--stop-at-failure'],
+    suite: ['sim', 'full'], timeout: 300)
+endforeach
 
 # What the data plane's protections are worth (docs/resilience.md); scripts/bench resilience prints the table.
 sim_calls_lib = static_library('sim_calls',

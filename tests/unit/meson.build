@@ -1,7 +1,8 @@
 # One executable per folder under test, so that a change in one layer links little.
 test_main = static_library('test_main', 'main.cc', dependencies: doctest)
 # Tests are not optimised, nor do they guard their own stack: what they test does, and compiling them takes longer than running them.
-unit_test_dep = declare_dependency(link_whole: test_main, compile_args: ['-O0'] + cpp.get_supported_arguments('--param=asan-stack=0'), dependencies: doctest)
+unit_test_dep = declare_dependency(link_whole: test_main, compile_args: ['-O0'] + cpp.get_supported_arguments('--param=asan-stack=0',
+  '--param=asan-instrumentation-with-call-threshold=0'), dependencies: doctest)
 
 unit_base = executable('unit_base',
   'base/os/file_test.cc',
