@@ -57,6 +57,11 @@ void ApiReadService::serve(RpcService& rpc) {
       this, &ApiReadService::start);
 }
 
+void ApiReadService::on_changes(const model::ChangeSet& changes) {
+  if (std::ranges::any_of(changes.rows, model::is_catalog_table, &model::RowChange::table_id))
+    changed_at_ = changes.index;
+}
+
 void ApiReadService::start(Request<model::ApiReadRequest>& request, PendingStream pending) {
   const model::Member* member = request.caller.member;
   const std::string& node = request.message.origin = member == nullptr ? parts_.node_id : member->name;
@@ -67,6 +72,9 @@ void ApiReadService::start(Request<model::ApiReadRequest>& request, PendingStrea
         error(Code::Overloaded, "too many forwarded reads from node {}; retry later", node));
   auto stream = pending.take();
   if (stream == nullptr) return;
+  // The local agent would learn of later entries, such as KV writes, only with its next heartbeat.
+  std::uint64_t& index = request.message.index;
+  if (index <= parts_.host.core().applied().value()) index = std::min(index, changed_at_);
   Bytes encoded = encode(request.message);
   Pipe& pipe = pipes_.emplace_front(*this);
   pipe.position = pipes_.begin();

@@ -20,6 +20,8 @@ class ApiReadService final : public Service {
   ~ApiReadService() override;
 
   void serve(RpcService& rpc) override;
+  void on_changes(const model::ChangeSet& changes) override;
+  void on_loaded() override { changed_at_ = parts_.state().catalog().index(); }
 
  private:
   struct Pipe;
@@ -31,6 +33,7 @@ class ApiReadService final : public Service {
   FairQuota quota_{kApiReadsMax};
   ByteQuota request_bytes_{kApiReadRequestsBytesMax};
   std::list<Pipe> pipes_;
+  std::uint64_t changed_at_ = 0;  // the last change to a catalog table
 };
 
 }  // namespace mesh::server

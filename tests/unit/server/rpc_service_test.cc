@@ -161,6 +161,39 @@ TEST_CASE("a server that is behind the agent does not serve its lookup") {
   EXPECT(failed_with(f.rig.call<model::ChangeSet>(model::kLookupPath, request), Code::Unavailable));
 }
 
+TEST_CASE("a forwarded read waits for catalog changes, but not for KV writes") {
+  struct Ignored final : net::RpcStreamObserver {
+    void on_message(ByteView /*chunk*/) override {}
+    void on_end(Status /*status*/) override {}
+  } ignored;
+  Fixture f;
+  net::RpcServer local_agent;
+  net::LocalRpcListener listener(f.rig.loop, local_agent);
+  std::optional<std::uint64_t> received;
+  local_agent.handle_stream({model::kApiReadPath},
+                            [&](const net::RpcRequest& request, std::unique_ptr<net::RpcServerStream>) {
+                              received = decode<model::ApiReadRequest>(request.body).value().index;
+                            });
+  f.rig.server->add_service<ApiReadService>(listener.connect(f.rig.loop));
+  const auto awaited_for = [&](std::uint64_t index) {
+    model::ApiReadRequest request;
+    request.index = index;
+    received.reset();
+    const auto read = f.rig.channel->open({model::kApiReadPath}, encode(request), ignored);
+    REQUIRE(f.rig.wait([&] { return received.has_value(); }));
+    return *received;
+  };
+  model::IntentionUpsertCommand rule;
+  rule.intention.source = "web";
+  rule.intention.destination = "db";
+  const std::uint64_t changed = f.rig.apply(rule).value().index;
+  model::KvCommand write;
+  write.key = "unrelated";
+  const std::uint64_t written = f.rig.apply(write).value().index;
+  EXPECT_EQ(awaited_for(written), changed);
+  EXPECT_EQ(awaited_for(written + 1000), written + 1000);
+}
+
 TEST_CASE("one node gets half of the pending lookups") {
   Fixture f;
   REQUIRE(f.rig.join(f.rig.join_request(f.rig.ticket())).ok());
