@@ -47,6 +47,7 @@ e2e_tests = {
   'capture_nftables': {'script': 'capture', 'args': [build_root, 'nftables']},
   'clone': {},
   'cluster': {},
+  'cluster_flood': {'script': 'cluster', 'args': [build_root, 'flood'], 'alone': true, 'priority': -1},
   'connections': {},
   'containers_churn': {'script': 'containers', 'args': [build_root, 'churn'], 'needs': needs_bpf + ['[containers]'],
     'full': true, 'timeout': 1500, 'priority': 1},

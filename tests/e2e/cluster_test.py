@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Three servers and an agent: join by server token, the leader killed, a majority gone, servers that leave.
 
-    cluster_test.py BUILD-FOLDER
+    cluster_test.py BUILD-FOLDER [flood]
+
+The part 'flood' requires that no election happens, so it must not share the machine with other tests.
 """
 
 import base64
@@ -219,7 +221,9 @@ class ThreeServers(Servers):
         return f"{leader.name} led and left without a trace; {other.name} may not leave: {body.strip()}"
 
     def steps(self):
-        return [self.init, self.join, self.refused_join, self.agent_joins, self.tokens_are_guessed, self.leader_dies, self.killed_returns,
+        if sys.argv[2:] == ["flood"]:
+            return [self.init, self.join, self.agent_joins, self.tokens_are_guessed]
+        return [self.init, self.join, self.refused_join, self.agent_joins, self.leader_dies, self.killed_returns,
                 self.majority_gone, self.majority_back, self.damaged_start, self.dead_one_removed, self.leader_leaves]
 
 
