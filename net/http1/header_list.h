@@ -18,7 +18,7 @@ namespace mesh::net {
 // Compares a.size() characters.
 [[nodiscard]] bool same_letters(std::string_view a, const char* b);
 [[nodiscard]] inline bool equals_ignore_case(std::string_view a, std::string_view b) {
-  return a.size() == b.size() && same_letters(a, b.data());
+  return a.size() == b.size() && same_letters(a, b.data());  // NOLINT(*-stringview-data-usage): sizes match
 }
 
 class HttpHeaders {

@@ -255,7 +255,9 @@ class PartialReads:
         expect("bulk" in self.agent.http.json("/v1/catalog/services"), "a listing omits the service")
         expect(unread.read() == local, "the forwarded response differs")
         stalled.close()
-        expect("edge" in str(dig(self.server, "-x", "192.0.2.78")), "no reverse name in a large catalog")
+        for address in ("192.0.2.78", "192.0.2.79"):  # the first builds the index, the second updates it
+            self.register(6, "edge", Address=address)
+            expect("edge" in str(dig(self.server, "-x", address)), "no reverse name in a large catalog")
 
     def server_crash(self):
         watch = self.watch("/v1/health/state/any", "survivor")
