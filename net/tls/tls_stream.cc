@@ -449,7 +449,7 @@ HandedStream TlsStream::hand_over() {
   parts_->reading = false;
   handed.state.tls = HandedTls{parts_->writer.key(), parts_->reader.key(), parts_->backlog, parts_->end_came && !parts_->end_told, parts_->bare_end,
                                parts_->reads_marker};
-  handed.state.write_ended = parts_->write_ended;  // the next process does not wait for the peer's end
+  handed.state.write_ended |= parts_->write_ended;  // the next process does not wait for the peer's end
   return handed;
 }
 const Endpoint& TlsStream::local() const { return parts_->below->local(); }
