@@ -235,8 +235,10 @@ Result<model::KvReadRequest> stored_request(const Call& call) {
   return request;
 }
 
-void read_stored(std::unique_ptr<Call> call, model::KvReadRequest&& request, void (*answer)(Call&, model::KvReadResponse)) {
-  read_stored_then(std::move(call), std::move(request), [answer](std::unique_ptr<Call> done, model::KvReadResponse&& response) { answer(*done, std::move(response)); });
+void read_stored(std::unique_ptr<Call> call, model::KvReadRequest&& request, void (*answer)(Call&, model::KvReadResponse),
+                 RenderStored render) {
+  const auto respond = [answer](std::unique_ptr<Call> done, model::KvReadResponse&& response) { answer(*done, std::move(response)); };
+  read_stored_then(std::move(call), std::move(request), respond, render);
 }
 
 // A template, so that KV reads do not allocate their callbacks.

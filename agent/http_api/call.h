@@ -232,10 +232,11 @@ void read_from_servers(std::unique_ptr<Call> call, std::optional<Duration> wait,
 // What only the servers keep: entries, sessions. The request with freshness, wait and token as the caller wants them; then its
 // answer, which `answer` writes with the headers of a read. Ends the call.
 [[nodiscard]] Result<model::KvReadRequest> stored_request(const Call& call);
-void read_stored(std::unique_ptr<Call> call, model::KvReadRequest&& request, void (*answer)(Call&, model::KvReadResponse));
 using ThenStored = UniqueFunction<void(std::unique_ptr<Call>, model::KvReadResponse&&)>;
 // Writes the body of a large 200 response on another thread. Returns false to leave the response to `then`.
 using RenderStored = bool (*)(JsonWriter&, const model::KvReadResponse&, const model::Catalog&);
+void read_stored(std::unique_ptr<Call> call, model::KvReadRequest&& request, void (*answer)(Call&, model::KvReadResponse),
+                 RenderStored render);
 void read_stored_then(std::unique_ptr<Call> call, model::KvReadRequest&& request, ThenStored then, RenderStored render = nullptr);
 void add_stored_headers(const Call& call, net::HttpResponse& response, const model::KvReadResponse& answer);
 void reply_stored(Call& call, net::HttpResponse response, const model::KvReadResponse& answer);

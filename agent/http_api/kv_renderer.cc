@@ -20,6 +20,7 @@ void KvRenderer::add(std::unique_ptr<Call> call, Bytes encoded, RenderStored ren
     if (pretty) body += '\n';
     response.entries.clear();
     response.keys.clear();
+    response.sessions.clear();
     response.txn.rows.clear();
     return Output{std::move(response), std::move(body)};
   };

@@ -134,8 +134,7 @@ void handlers::kv_get(std::unique_ptr<Call> call) {
   auto request = read_request(*call);
   if (!request.ok()) return call->fail(request.error());
   const RenderStored render = request->recurse || request->keys_only ? &render_kv_listing : nullptr;
-  const auto respond = [](std::unique_ptr<Call> done, model::KvReadResponse&& response) { answer_read(*done, std::move(response)); };
-  read_stored_then(std::move(call), std::move(request).value(), respond, render);
+  read_stored(std::move(call), std::move(request).value(), answer_read, render);
 }
 
 void handlers::kv_put(std::unique_ptr<Call> call) {

@@ -48,12 +48,19 @@ Result<model::SessionCreateCommand> session_of(const Call& call) {
   return command;
 }
 
+void write_sessions(JsonWriter& out, const std::vector<model::Session>& sessions) {
+  out.begin_list();
+  for (const model::Session& session : sessions) write_json(out, session);
+  out.end_list();
+}
+
 net::HttpResponse list_of(const Call& call, const std::vector<model::Session>& sessions) {
-  return call.json([&sessions](JsonWriter& out) {
-    out.begin_list();
-    for (const model::Session& session : sessions) write_json(out, session);
-    out.end_list();
-  });
+  return call.json([&sessions](JsonWriter& out) { write_sessions(out, sessions); });
+}
+
+bool render_sessions(JsonWriter& out, const model::KvReadResponse& response, const model::Catalog& /*catalog*/) {
+  write_sessions(out, response.sessions);
+  return true;
 }
 
 void answer_sessions(Call& call, model::KvReadResponse answer) {
@@ -66,7 +73,7 @@ void read_sessions(std::unique_ptr<Call> call, model::KvSubject subject) {
   if (!request.ok()) return call->fail(request.error());
   request->subject = subject;
   if (subject != model::KvSubject::Sessions) request->key = call->argument(0);
-  read_stored(std::move(call), std::move(request).value(), answer_sessions);
+  read_stored(std::move(call), std::move(request).value(), answer_sessions, render_sessions);
 }
 
 }  // namespace

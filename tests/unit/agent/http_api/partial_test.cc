@@ -93,6 +93,19 @@ TEST_CASE("large KV listings and transactions keep their rows and headers") {
   EXPECT_EQ(at.put("/v1/txn", read).status, 409);
 }
 
+TEST_CASE("a large session list keeps its rows and headers") {
+  ApiFixture at;
+  at.open_like_dev();
+  model::Session session;
+  session.name.assign(512, 'n');
+  at.kv_answer.index = 7;
+  at.kv_answer.sessions.assign(kInlineKvBytesMax / 512 + 1, session);
+  const net::HttpResponse listing = at.get("/v1/session/list");
+  EXPECT_EQ(header_of(listing, "X-Consul-Index"), "7");
+  EXPECT(listing.body.starts_with("[" + to_json(session) + ","));
+  EXPECT_EQ(listing.body.size(), (to_json(session).size() + 1) * at.kv_answer.sessions.size() + 1);
+}
+
 struct ForwardedRead final : net::RpcStreamObserver {
   ForwardedRead(net::RpcChannel& channel, const char* query, std::uint64_t index) {
     model::ApiReadRequest request;
