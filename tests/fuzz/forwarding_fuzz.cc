@@ -10,7 +10,10 @@
 #include "server/rpc/validate.h"
 #include "tests/random_command.h"
 
-namespace mesh::server::forwarding_fuzz {
+using namespace mesh;
+using namespace mesh::server;
+
+namespace {
 
 void commit(StateMachine& machine, model::Command command) {
   const std::uint64_t index = machine.state().catalog().index() + 1;
@@ -88,11 +91,11 @@ Status receive_policy(ByteView input) {
   return {};
 }
 
-}  // namespace mesh::server::forwarding_fuzz
+}  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const mesh::ByteView input(reinterpret_cast<const char*>(data), size);
-  (void)mesh::server::forwarding_fuzz::receive_request(input);
-  (void)mesh::server::forwarding_fuzz::receive_policy(input);
+  (void)receive_request(input);
+  (void)receive_policy(input);
   return 0;
 }
