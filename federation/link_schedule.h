@@ -3,6 +3,7 @@
 
 #include <map>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/rng.h"
@@ -23,6 +24,7 @@ struct LinkSlot {
   bool data = false;      // otherwise control
   bool reverse = false;   // the acceptor opens the streams
 
+  // NOLINTNEXTLINE(modernize-use-nullptr): it mistakes the implicit comparison with 0 for a pointer
   friend auto operator<=>(const LinkSlot&, const LinkSlot&) = default;
 };
 

@@ -2,6 +2,7 @@
 // "peer" is the agent at the other end of a connection. Immutable; any thread.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>

@@ -97,7 +97,7 @@ struct SiblingPolicyJob {
   AgentViewPtr view;  // receives the rows if the route is a write
   Bytes encoded;
   model::KvReadResponse freshness{};
-  Result<Bytes> body = Bytes();
+  Result<Bytes> body{Bytes()};
 
   Status run() {
     MESH_TRY(policy, decode<model::PolicyReadResponse>(encoded));

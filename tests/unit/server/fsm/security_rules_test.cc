@@ -87,7 +87,7 @@ TEST_CASE("peer fields that an older agent would skip exclude it") {
   model::ConfigPutCommand resolver{.entry = {.kind = model::ConfigKind::ServiceResolver, .name = "web"}};
   resolver.entry.redirect.peer = "west";
   const model::QueryPutCommand query{.query = {.selection = {.service = "web", .peer = "west"}}};
-  for (model::Command command : {model::make_command(resolver), model::make_command(query)}) {
+  for (const model::Command& command : {model::make_command(resolver), model::make_command(query)}) {
     EXPECT_EQ(model::level_of(command), kPeerFieldsLevel);
     Cluster mixed;
     REQUIRE_EQ(mixed.join(2, kUnreportedAgentLevel).code, 0);
