@@ -86,7 +86,7 @@ Status FederationPart::start_gateway() {
       publish_row();
     });
   };
-  auto gateway = std::make_unique<GatewayThread>(metrics_, std::move(options));
+  auto gateway = std::make_unique<GatewayThread>(metrics_, std::move(options), config_.io_uring);
   MESH_TRY(local, gateway->start({bind, static_cast<std::uint16_t>(config_.ports.gateway)}, view_->catalog,
                                  identity_));
   gateway_ = std::move(gateway);

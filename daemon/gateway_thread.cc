@@ -4,8 +4,10 @@
 
 namespace mesh::daemon {
 
-GatewayThread::GatewayThread(MetricRegistry& metrics, federation::MeshGatewayOptions options)
-    : gateway_(thread_.loop(), pool_, metrics, guard_server(std::move(options))) {}
+GatewayThread::GatewayThread(MetricRegistry& metrics, federation::MeshGatewayOptions options, bool io_uring)
+    : gateway_(thread_.loop(), pool_, metrics, guard_server(std::move(options))) {
+  if (io_uring) (void)thread_.loop().batch_sends();  // the proxy logs it if the kernel lacks io_uring
+}
 
 federation::MeshGatewayOptions GatewayThread::guard_server(federation::MeshGatewayOptions options) {
   if (!options.on_control) return options;

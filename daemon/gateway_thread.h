@@ -12,7 +12,7 @@ namespace mesh::daemon {
 
 class GatewayThread {
  public:
-  GatewayThread(MetricRegistry& metrics, federation::MeshGatewayOptions options);
+  GatewayThread(MetricRegistry& metrics, federation::MeshGatewayOptions options, bool io_uring);
   ~GatewayThread() { thread_.stop(); }
 
   // Returns the bound address.

@@ -151,8 +151,9 @@ struct Ends {
     at_a.received.clear();
     at_b.received.clear();
     a->write("ping");
-    b->write("pong");
-    return wait_for(loop, [this] { return at_b.received == "ping" && at_a.received == "pong"; });
+    if (!wait_for(loop, [this] { return at_b.received == "ping"; })) return false;
+    b->write("pong");  // as in TLS, the client sends first
+    return wait_for(loop, [this] { return at_a.received == "pong"; });
   }
   [[nodiscard]] bool closes_cleanly() {
     a->shutdown_write();

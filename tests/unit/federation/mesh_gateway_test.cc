@@ -49,16 +49,28 @@ DOCTEST_TEST_CASE_FIXTURE(Sites, "a tunnel carries bulk data after a half-close,
   net::check_reset(loop, aborted);
 }
 
+DOCTEST_TEST_CASE_FIXTURE(Sites, "batched writes leave no backlog behind") {
+  (void)loop.batch_sends();
+  east.options.peer_buffer_bytes_max = 1;
+  start();
+  Ends ends(dial(west.route()), east);
+  ends.b->write("ready");  // the far gateway has connected, so it need not hold the next bytes
+  REQUIRE(wait_for(loop, [&] { return ends.at_a.received == "ready"; }));
+  EXPECT(ends.exchanges());
+  EXPECT(ends.closes_cleanly());
+}
+
 DOCTEST_TEST_CASE_FIXTURE(Sites, "a stalled reader blocks no other tunnel and loses nothing") {
   start();
   Ends stalled(dial(west.route()), east);
+  const std::uint64_t header_bytes = stalled.a->bytes_written_total();
   stalled.b->pause_reading();
   REQUIRE(flood_until(stalled, [&] { return east.metric("buffered_bytes") > 0; }));
   EXPECT(Ends(dial(west.route()), east).exchanges());
   EXPECT(Ends(dial(west.route(), ""), east).exchanges());
   stalled.b->resume_reading();
   REQUIRE(stalled.closes_cleanly());
-  EXPECT_EQ(stalled.at_b.received.size(), stalled.a->bytes_written_total());
+  EXPECT_EQ(stalled.at_b.received.size(), stalled.a->bytes_written_total() - header_bytes);
 }
 
 DOCTEST_TEST_CASE_FIXTURE(Sites, "limits reject a new tunnel and reset the largest backlog") {
