@@ -17,6 +17,7 @@ from harness import Daemon, expect, run, wait_until
 GATEWAY_PORT = 8304
 ROUTER = "10.77.0.1"
 PUBLIC = ("203.0.113.1", "203.0.113.2")
+BRIDGE_FILTER = "/proc/sys/net/bridge/bridge-nf-call-iptables"
 NAT = """table ip wan {
   chain inbound { type nat hook prerouting priority -100; }
   chain outbound { type nat hook postrouting priority 100; oifname "wan" masquerade; }
@@ -51,6 +52,8 @@ class Wan:
             network.in_bridge("addr", "add", f"{address}/24", "dev", "wan")
             network.in_bridge("link", "set", "wan", "txqueuelen", "10000", "up")
             on_router(network, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward")
+            # With br_netfilter loaded, the NAT would also track traffic inside the site.
+            on_router(network, "sh", "-c", f"test ! -e {BRIDGE_FILTER} || echo 0 >{BRIDGE_FILTER}")
             on_router(network, "nft", NAT)
             for host in network.hosts:
                 network.ip("-n", host.namespace, "route", "add", "203.0.113.0/24", "via", ROUTER)
