@@ -38,6 +38,11 @@ void RolloutService::record_level(const std::string& node_id, std::uint32_t leve
 Result<model::Rollout> RolloutService::read(const Request<NoMessage>& /*request*/) const {
   const State& state = parts_.state();
   const std::uint64_t hash = policy_hash(state.catalog());
+  // Release 0.1 does not receive this table. rule_beyond() finds the entries that it would have to enforce.
+  const std::uint64_t older_hash = hash - state.catalog().table_hash(model::kTableExtendedConfig);
+  const auto is_current = [&](const model::RolloutReport& report) {
+    return report.hash == (report.level < kExtendedCatalogLevel ? older_hash : hash);
+  };
   model::Rollout rollout;
   std::map<std::uint32_t, bool> enforces;  // by agent level: whether it enforces every rule
   state.members().each({}, [&](const Bytes& id, const model::Member& member) {
@@ -48,7 +53,7 @@ Result<model::Rollout> RolloutService::read(const Request<NoMessage>& /*request*
     const auto [known, first] = enforces.try_emplace(level);
     if (first) known->second = rule_beyond(state, level, state.time()).empty();
     const auto told = told_.find(id);
-    if (told != told_.end() && told->second.report.hash == hash && known->second) return void(++rollout.applied);
+    if (told != told_.end() && is_current(told->second.report) && known->second) return void(++rollout.applied);
     const model::Check* health = state.catalog().check(id, model::kSerfHealth);
     model::RolloutNode node{.name = member.name, .alive = health != nullptr && health->status != model::CheckStatus::Critical};
     if (told != told_.end()) node.index = told->second.report.index, node.age = parts_.loop.now() - told->second.at;
