@@ -1,7 +1,11 @@
 """Steps of rolling_upgrade.py that peer the cluster while released agents are members."""
 
+import re
+from concurrent.futures import ThreadPoolExecutor
+
 import dataset
 from echo_clients import connects, eventually
+from federation_test import tls_response
 from harness import expect
 from mesh import MeshHost, end
 from security_features import ECHO_PORT
@@ -23,7 +27,8 @@ class FederationFeatures:
 
     def steps(self):
         return [self.peer_with_released_agents, self.remote_rules_admit_no_local_caller,
-                self.local_rules_admit_no_remote_caller, self.delete_the_peer]
+                self.local_rules_admit_no_remote_caller, self.remote_certificate_with_a_local_name,
+                self.delete_the_peer]
 
     def set_rules(self, verb, *sources):
         for source in sources:
@@ -34,6 +39,19 @@ class FederationFeatures:
     def reachable_from(self, host):
         suffix = ".east" if host is self.west else ""
         return {name for name in self.destinations if connects(host, name + suffix, ECHO_PORT, CALLER_USER)}
+
+    def failed_handshakes(self):
+        metrics = self.released.http.call("GET", "/metrics")[2].decode()
+        return sum(map(int, re.findall(r"handshake_failures_total\S+INSTANCE_UNKNOWN\S+ (\d+)", metrics)))
+
+    def expect_release_rejects_west(self):
+        """A connection that fails before it reaches the released agent does not count."""
+        before = self.failed_handshakes()
+
+        def rejected():
+            expect("on-released" not in self.reachable_from(self.west), "the release admitted a peer")
+            return self.failed_handshakes() > before
+        eventually("the released agent rejects a handshake", rejected)
 
     def peer_with_released_agents(self):
         network = self.mesh.network
@@ -68,13 +86,27 @@ class FederationFeatures:
         self.set_rules("allow", "caller", "*")
         eventually("the local caller connects", lambda: len(self.reachable_from(self.server)) == 2)
         expect(not self.reachable_from(self.west), "a local rule admitted a partner")
+        self.expect_release_rejects_west()
         self.server.ctl("peer", "update", "west", "--mode", "sibling")
         for network in ("gateways", "direct"):
             self.west.ctl("peer", "update", "east", "--network", network)
             eventually("a sibling connects", lambda: "on-upgraded" in self.reachable_from(self.west))
-            expect("on-released" not in self.reachable_from(self.west), f"{network}: the release admitted it")
-        self.set_rules("delete", "caller", "*")
+            self.expect_release_rejects_west()
         return "the released agent rejects a partner and a sibling, through gateways and directly"
+
+    def remote_certificate_with_a_local_name(self):
+        """The release rejects a peer's proxy for its server name, before it sees the certificate."""
+        domain = self.server.http.json("/v1/connect/ca/roots")["TrustDomain"]
+        for name, host in self.destinations.items():
+            request = bytes([1, 0, len(name) + 2, 0x0a, len(name)]) + name.encode() + b"ping"
+            for caller in (self.server, self.west):
+                identity = [caller.host.path("data", "certs", "caller.pem")]
+                with ThreadPoolExecutor(1) as thread:  # the call moves its thread into the host's network
+                    response = thread.submit(tls_response, host, 8303, f"{name}.dc1.{domain}", "mesh-tcp/1",
+                                             identity, request).result()
+                expect((b"ping" in response) == (caller is self.server),
+                       f"{name} sent {caller.name} {response!r}")
+        self.set_rules("delete", "caller", "*")
 
     def delete_the_peer(self):
         self.server.ctl("peer", "delete", "west", "--yes")
