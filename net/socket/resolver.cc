@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <deque>
+#include <map>
 #include <string_view>
 
 #include "base/monitor.h"
@@ -19,7 +20,9 @@ namespace {
 
 constexpr std::size_t kAddressesMax = 64;
 constexpr std::size_t kHostBytesMax = 255;
-constexpr std::size_t kLookupThreads = 4;
+constexpr std::size_t kLookupThreads = 6;
+constexpr std::size_t kLoopLookupThreads = 2;
+constexpr std::size_t kLoopLookupsMax = 4096;
 
 struct AddressListDelete {
   void operator()(addrinfo* list) const { uv_freeaddrinfo(list); }
@@ -50,7 +53,8 @@ Result<std::vector<IpAddress>> to_addresses(const std::string& host, int status,
 }
 
 // A lookup cannot be interrupted, and a loop cannot close while it has a request in libuv's pool. These
-// threads belong to the process instead.
+// threads belong to the process instead. Each loop gets only some of them, so slow names in a peer's list of
+// gateways cannot delay health checks.
 class LookupThreads {
  public:
   LookupThreads() {
@@ -60,28 +64,54 @@ class LookupThreads {
     queue_.change([](Queue& queue) { queue.closed = true; });
   }
 
-  void add(UniqueFunction<void()> job) {
-    queue_.change([&job](Queue& queue) { queue.jobs.push_back(std::move(job)); }, Monitor<Queue>::Wake::One);
+  struct Job {
+    std::weak_ptr<void> owner;
+    UniqueFunction<void()> run;
+  };
+
+  // Returns false if too many lookups of this loop are waiting.
+  [[nodiscard]] bool add(const Loop* loop, Job job) {
+    return queue_.change([&](Queue& queue) {
+      std::deque<Job>& jobs = queue.loops[loop].waiting;
+      if (jobs.size() == kLoopLookupsMax) std::erase_if(jobs, [](const Job& old) { return old.owner.expired(); });
+      if (jobs.size() == kLoopLookupsMax) return false;
+      jobs.push_back(std::move(job));
+      return true;
+    });
   }
 
  private:
+  struct LoopJobs {
+    std::deque<Job> waiting;
+    std::size_t running = 0;
+  };
   struct Queue {
-    std::deque<UniqueFunction<void()>> jobs;
+    std::map<const Loop*, LoopJobs> loops;  // a key may outlive its loop
     bool closed = false;
   };
 
   void serve() {
     for (;;) {
-      UniqueFunction<void()> job;
-      queue_.wait([&job](Queue& queue, MonoTime) -> std::optional<MonoTime> {
+      Job job;
+      const Loop* served = nullptr;
+      queue_.wait([&](Queue& queue, MonoTime) -> std::optional<MonoTime> {
         if (queue.closed) return std::nullopt;
-        if (queue.jobs.empty()) return kNever;
-        job = std::move(queue.jobs.front());
-        queue.jobs.pop_front();
-        return std::nullopt;
+        for (auto& [loop, jobs] : queue.loops) {
+          if (jobs.waiting.empty() || jobs.running == kLoopLookupThreads) continue;
+          job = std::move(jobs.waiting.front());
+          jobs.waiting.pop_front();
+          ++jobs.running;
+          served = loop;
+          return std::nullopt;
+        }
+        return kNever;
       });
-      if (!job) return;
-      job();
+      if (served == nullptr) return;
+      if (!job.owner.expired()) job.run();
+      queue_.change([served](Queue& queue) {
+        LoopJobs& jobs = queue.loops[served];
+        if (--jobs.running == 0 && jobs.waiting.empty()) queue.loops.erase(served);
+      });
     }
   }
 
@@ -139,13 +169,14 @@ void Resolve::Operation::start(const std::shared_ptr<Operation>& operation, Look
   if (operation->host.empty() || operation->host.size() > kHostBytesMax)
     return answer_later(error(Code::NotFound, "a host name must be 1 to {} bytes long", kHostBytesMax));
   static LookupThreads threads;
-  threads.add([weak = std::weak_ptr(operation), back = operation->loop.ref(), name = operation->host,
-               run = std::move(lookup)]() mutable {
-    if (weak.expired()) return;
+  auto job = [weak = std::weak_ptr(operation), back = operation->loop.ref(), name = operation->host,
+              run = std::move(lookup)]() mutable {
     back.post([weak, result = run(name)]() mutable {
       if (auto alive = weak.lock()) alive->finish(std::move(result));
     });
-  });
+  };
+  if (!threads.add(&operation->loop, {operation, std::move(job)}))
+    answer_later(error(Code::Unavailable, "while resolving {}: too many lookups are waiting", operation->host));
 }
 
 Resolve::Resolve(Loop& loop, const std::string& host, MonoTime deadline, OnDone on_done, Lookup lookup)

@@ -1,8 +1,10 @@
 #include "net/socket/udp.h"
 
+#include <list>
 #include <optional>
 
 #include "base/mailbox.h"
+#include "base/monitor.h"
 #include "net/socket/resolver.h"
 #include "tests/unit/net/net_fixture.h"
 
@@ -133,6 +135,25 @@ TEST_CASE("a pending lookup delays neither other lookups nor the destruction of 
   }
   EXPECT(!release->closed());
   release->close();
+}
+
+TEST_CASE("slow lookups of one loop are bounded and do not delay another loop") {
+  Loop busy("busy"), other("other");
+  const MonoTime deadline = busy.now() + 2 * kTestPatience;
+  const auto released = std::make_shared<Monitor<bool>>(false);
+  const auto block = [released](const std::string&) {
+    released->wait([](bool done, MonoTime) { return done ? std::nullopt : std::optional(kNever); });
+    return Result<std::vector<IpAddress>>(error(Code::Timeout, "no response"));
+  };
+  bool rejected = false, found = false;
+  const auto note = [&rejected](auto result) { rejected = result.error().code == Code::Unavailable; };
+  std::list<Resolve> slow;
+  for (int count = 0; count < 4200; ++count) slow.emplace_back(busy, "slow.invalid", deadline, note, block);
+  EXPECT(wait_for(busy, [&] { return rejected; }));
+  const Resolve fast(other, "127.1", deadline, [&found](auto result) { found = result.ok(); });
+  EXPECT(wait_for(other, [&] { return found; }));
+  slow.clear();
+  released->change([](bool& done) { done = true; });
 }
 
 }  // namespace mesh::net::udp_test
