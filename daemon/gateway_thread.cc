@@ -31,7 +31,12 @@ void GatewayThread::update(const model::Catalog& catalog, std::shared_ptr<const 
 }
 
 void GatewayThread::retire() {
-  thread_.loop().post([this] { gateway_.retire([this] { drained_ = true; }); });
+  thread_.loop().post([this] {
+    gateway_.retire([this](std::optional<std::size_t> tunnels) {
+      draining_tunnels_ = tunnels.value_or(0);
+      drained_ = !tunnels;
+    });
+  });
 }
 
 }  // namespace mesh::daemon

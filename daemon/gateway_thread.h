@@ -23,12 +23,14 @@ class GatewayThread {
   void detach_server() { has_server_ = false; }
   void retire();
   [[nodiscard]] bool is_drained() const { return drained_; }
+  [[nodiscard]] std::size_t draining_tunnels() const { return draining_tunnels_; }
 
  private:
   [[nodiscard]] federation::MeshGatewayOptions guard_server(federation::MeshGatewayOptions options);
 
   std::atomic<bool> has_server_ = true;
   std::atomic<bool> drained_ = false;
+  std::atomic<std::size_t> draining_tunnels_ = 0;
   LoopThread thread_{"gateway"};
   net::HandshakePool pool_{{.threads = 1, .thread_name = "gateway-tls"}};
   federation::MeshGateway gateway_;

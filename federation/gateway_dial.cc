@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "model/peering/site_validation.h"
 #include "net/crypto/crypto.h"
 #include "net/loop/loop.h"
 #include "net/socket/reach.h"
@@ -36,8 +37,13 @@ class GatewayDial::Attempt final : net::StreamObserver {
   }
 
   void on_data(ByteView data) override {
-    if (challenge_.size() == kTunnelChallengeBytes && data.size() == 1)
-      return on_status(static_cast<TunnelStatus>(data.front()));
+    if (challenge_.size() == kTunnelChallengeBytes) {
+      const auto status = static_cast<TunnelStatus>(data.front());
+      if (data.size() == 1) return on_status(status);
+      if (status == TunnelStatus::NoLink)
+        return fail(
+            fmt::format("{} ({})", tunnel_status_text(status), model::printable_peer_text(data.substr(1))));
+    }
     challenge_.append(data);
     if (challenge_.size() < kTunnelChallengeBytes) return;
     if (challenge_.size() > kTunnelChallengeBytes || !challenge_.starts_with(kTunnelMagic))

@@ -46,8 +46,8 @@ class MeshGateway::Impl {
     report();
   }
 
-  void retire(std::function<void()> on_drained) {
-    on_drained_ = std::move(on_drained);
+  void retire(OnDrainProgress on_progress) {
+    on_progress_ = std::move(on_progress);
     listener_.stop_accepting();
     retire_by_ = context_.loop.now() + milliseconds(250);
     drain_timer_.start_after({});
@@ -156,14 +156,16 @@ class MeshGateway::Impl {
     if (!retired_ && listener_.has_pending() && context_.loop.now() < retire_by_) return;
     const bool first = !std::exchange(retired_, true);
     bool idle = true;
+    std::size_t tunnels = 0;
     for (const auto& [id, peer] : peers_) {
       if (peer.links == nullptr) continue;
       if (first) peer.links->retire();
       idle = idle && peer.links->is_idle();
+      tunnels += peer.links->data_tunnels();
     }
-    if (!idle) return;
+    if (!idle) return on_progress_(tunnels);
     drain_timer_.stop();
-    on_drained_();
+    on_progress_(std::nullopt);
   }
 
   GatewayContext context_;
@@ -172,7 +174,7 @@ class MeshGateway::Impl {
   std::list<std::unique_ptr<EstablishRelay>> relays_;
   std::optional<std::vector<std::string>> reported_;
   GatewayListener listener_;
-  std::function<void()> on_drained_;
+  OnDrainProgress on_progress_;
   MonoTime retire_by_ = kNever;
   bool retired_ = false;
   net::Timer drain_timer_;
@@ -190,6 +192,6 @@ void MeshGateway::update(const model::Catalog& catalog, std::shared_ptr<const ne
   impl_->update(catalog, std::move(identity));
 }
 
-void MeshGateway::retire(std::function<void()> on_drained) { impl_->retire(std::move(on_drained)); }
+void MeshGateway::retire(OnDrainProgress on_progress) { impl_->retire(std::move(on_progress)); }
 
 }  // namespace mesh::federation

@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -56,7 +57,9 @@ class MeshGateway {
   // `identity` is the node's certificate; null keeps the previous one.
   void update(const model::Catalog& catalog, std::shared_ptr<const net::TlsIdentity> identity);
   // Closes the port and tells peers to use other links. Open data tunnels continue and still follow update().
-  void retire(std::function<void()> on_drained);
+  // `on_progress` repeatedly gets their number, and finally nullopt.
+  using OnDrainProgress = std::function<void(std::optional<std::size_t>)>;
+  void retire(OnDrainProgress on_progress);
 
  private:
   class Impl;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/telemetry/log.h"
+#include "model/peering/site_validation.h"
 #include "net/loop/loop.h"
 
 namespace mesh::federation {
@@ -106,6 +107,7 @@ void PeerLinks::accept_link(HeaderKind kind, std::unique_ptr<net::TlsStream> str
 }
 
 void PeerLinks::on_link_up(Link& link) {
+  dial_error_.clear();
   schedule_.on_up(link.slot(), context_.loop.now());
   if (link.is_outbound())
     wait_until_ = context_.loop.now() + context_.options.link_wait;  // the others follow
@@ -123,7 +125,11 @@ void PeerLinks::on_link_down(Link& link) {
 void PeerLinks::on_link_closed(Link& link, const Status& why) {
   if (!why.ok() && !retired_ && (link.was_up() || !linked_)) {
     metrics_.link_failures.add();
-    if (const MonoTime now = context_.loop.now(); now >= std::max(next_warning_, wait_until_)) {
+    const MonoTime now = context_.loop.now();
+    const bool warns = now >= std::max(next_warning_, wait_until_);
+    if (!link.was_up() && (warns || dial_error_.empty()))
+      dial_error_ = model::printable_peer_text(why.error().message);
+    if (warns) {
       LOG_WARN("a link to a peer failed", {"peer", alias_}, {"error", why.error()});
       next_warning_ = now + minutes(1);
     }
@@ -160,7 +166,7 @@ void PeerLinks::open_tunnel(std::unique_ptr<net::Stream> socket, std::string nod
     timer_.start_at(std::min(timer_.deadline(), wait_until_));
   } else if (link == nullptr) {
     metrics_.no_link.add();
-    socket->write_owned(encode_tunnel_status(TunnelStatus::NoLink));
+    socket->write_owned(encode_tunnel_status(TunnelStatus::NoLink) + (data ? "" : dial_error_));
   } else if (is_full(data) || !has_free_stream(link->session())) {
     metrics_.overloaded.add();
     socket->write_owned(encode_tunnel_status(TunnelStatus::Overloaded));

@@ -46,6 +46,7 @@ class PeerLinks final : Link::Owner {
 
   [[nodiscard]] const LinkCredentials& credentials() const { return credentials_; }
   [[nodiscard]] bool is_linked() const { return linked_; }
+  [[nodiscard]] std::size_t data_tunnels() const { return data_.size(); }
   // A draining link stays open until the peer has received everything.
   [[nodiscard]] bool is_idle() const { return links_.empty() && data_.size() == 0; }
 
@@ -82,6 +83,7 @@ class PeerLinks final : Link::Owner {
   MonoTime wait_until_;  // a link is expected by then
   MonoTime next_sweep_{};
   MonoTime next_warning_{};
+  std::string dial_error_;  // servers store it in the catalog, so it changes at most once a minute
   bool linked_ = false;
   bool retired_ = false;
   net::Timer timer_;

@@ -48,9 +48,7 @@ std::string probe_error(const ProbeResult& result) {
 Finding connect_failure(const ProbeResult& result) {
   const proxy::ProbeTarget& target = result.target;
   if (const model::ServiceKey key = model::ServiceKey::parse(target.service); !key.is_local())
-    return fault({"network", probed_instance(result)},
-                 fmt::format("cannot reach peer {}: {}", key.peer, probe_error(result)),
-                 "meshctl peer show " + key.peer);
+    return fault({"network", probed_instance(result)}, probe_error(result), "meshctl peer show " + key.peer);
   const std::string firewall = fmt::format("allow TCP port {} from this host to {} in the firewall",
                                            target.endpoint.mesh.port, target.node);
   return fault({"network", probed_instance(result)},

@@ -59,6 +59,7 @@ class Explanation {
     if (!site(destination_) || !address() || !loaded(destination_)) return std::move(out_);
     protocol();
     const std::vector<model::RouteTarget> targets = routes();
+    any_target_serves_ = std::ranges::any_of(targets, [this](const auto& target) { return can_serve(target); });
     for (const model::RouteTarget& target : targets) instances(target);
     std::set<std::string> services;
     for (const model::RouteTarget& target : targets)
@@ -99,7 +100,8 @@ class Explanation {
     if (found == nullptr)
       add(level_if_missing(service), "peer", alias, "is not an established peer", "meshctl peer list");
     else if (!found->reachable)
-      add(FindingLevel::Warning, "peer", alias, "no mesh gateway has a link to it, so it is tried only if it is the last target", "meshctl peer show " + alias);
+      add(service == destination_ || !any_target_serves_ ? FindingLevel::Error : FindingLevel::Warning, "peer", alias,
+          "no mesh gateway has a link to it, so failover skips it", "meshctl peer show " + alias);
     else
       add(FindingLevel::Ok, "peer", alias, found->route != nullptr ? "is reached through the mesh gateways" : "its hosts are dialed directly");
     return found != nullptr;
@@ -381,6 +383,7 @@ class Explanation {
   const std::string& source_;
   const std::string& destination_;
   std::string method_;  // empty: a connection is explained
+  bool any_target_serves_ = false;
   std::set<std::string> first_choices_;  // services that are more than a failover
   std::set<std::string> failed_over_;    // targets whose traffic a peer takes
   std::set<std::string> sites_;          // already reported

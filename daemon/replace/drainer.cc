@@ -46,7 +46,8 @@ void Drainer::poll() {
   }
   if (!poll_pending_) {
     model::RestartMessage request = model::restart_message(model::RestartKind::Poll);
-    request.sender = describe_this_process(options_.proxy.open_connections());
+    const std::size_t tunnels = has_tunnels() ? options_.gateway->draining_tunnels() : 0;
+    request.sender = describe_this_process(options_.proxy.open_connections() + tunnels);
     request.sender.draining_for = loop_.now() - started_;
     request.policy_version = policy_version_;
     request.services = options_.policy.take_used_services();

@@ -37,7 +37,8 @@ class PeerCli:
 
     def steps(self):
         return [self.start, self.bad_input, self.join, self.exports, self.remote_names, self.update,
-                self.sibling_keys, self.apply_to_both, self.mistakes, self.explain_failover, self.delete]
+                self.sibling_keys, self.apply_to_both, self.mistakes, self.explain_failover,
+                self.outage, self.delete]
 
     def exported(self):
         entry = self.east.http.json("/v1/config/exported-services/default")
@@ -168,10 +169,26 @@ class PeerCli:
     def explain_failover(self):
         for name in ("db.east.mesh:5432", "db.service.east.mesh"):
             contains(self.west.ctl("explain", "web", name, check=False), "port: peer/east/db")
+        group = ("{kind: sameness-group, name: prod, include_local: true, default_for_failover: true, "
+                 "members: [{peer: east}]}\n---\n{kind: service-resolver, name: db}")
+        self.west.ctl("apply", "-f", write(self.west, "group.yaml", "---\n" + group))
+        eventually("an empty resolver uses the group", lambda: connects(self.west, "db", 5432, WEB_USER))
+        self.west.http.call("DELETE", "/v1/config/sameness-group/prod")
+        eventually("the group is gone", lambda: not connects(self.west, "db", 5432, WEB_USER))
         resolver = '{kind: service-resolver, name: db, failover: {"*": {targets: [{peer: east}]}}}'
         self.west.ctl("apply", "-f", write(self.west, "resolver.yaml", "---\n" + resolver))
         eventually("web fails over", lambda: connects(self.west, "db", 5432, WEB_USER))
         contains(self.west.ctl("explain", "web", "db"), "has no instances", " 0 errors")
+
+    def outage(self):
+        self.east.kill()
+        cause = f"{self.east.host.address}:8304 is unreachable"
+        eventually("peer show has the cause", lambda: cause in self.west.ctl("peer", "show", "east"))
+        for name in ("peer/east/db", "db"):
+            findings = json.loads(self.west.ctl("explain", "web", name, "--json", check=False))["Findings"]
+            expect([one["Level"] for one in findings if one["Check"] == "peer"] == ["error"], findings)
+        self.east.start_daemon("server")
+        await_active(self.east, self.west)
 
     def delete(self):
         contains(rejected(self.east, "peer", "delete", "west"), "--yes")

@@ -210,17 +210,17 @@ DOCTEST_TEST_CASE_FIXTURE(Sites,
   start();
   Ends inbound(dial(west.route()), east);
   Ends outbound(dial(east.route()), west);
-  bool drained = false;
+  std::optional<std::size_t> draining = 0;
   const auto replaced = std::move(east.hosts[0].gateway);
-  replaced->retire([&] { drained = true; });
+  replaced->retire([&](std::optional<std::size_t> tunnels) { draining = tunnels; });
   east.start(east.hosts[0]);
   Ends later(dial(east.route()), west);
   EXPECT(inbound.exchanges());
   EXPECT(outbound.exchanges());
-  EXPECT_FALSE(drained);
+  EXPECT(wait_for(loop, [&] { return draining == 2U; }));
   EXPECT(inbound.closes_cleanly());
   EXPECT(outbound.closes_cleanly());
-  EXPECT(wait_for(loop, [&] { return drained; }));
+  EXPECT(wait_for(loop, [&] { return !draining; }));
   EXPECT(later.exchanges());
   EXPECT(Ends(dial(west.route()), east).exchanges());
 }
