@@ -47,7 +47,7 @@ class RemoteDatacenter(Prometheus):
         has(self.consul("kv get shop/sale", status=1), "No key exists")
         same(self.consul("kv get -datacenter west -recurse shop/").split(), ["shop/sale:on"])
         has(self.consul("kv put -datacenter west other x", status=1), "Permission denied")
-        has(self.consul("kv get -datacenter north shop/sale", status=1), "No path to datacenter")
+        has(self.consul("kv put -datacenter north shop/sale on", status=1), "No path to datacenter")
         self.consul("kv delete -datacenter west -recurse shop/")
         same(self.api("GET", "/v1/kv/?keys"), None)
         return "put, get and delete in west, within the peering's role"

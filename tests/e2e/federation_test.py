@@ -25,6 +25,7 @@ WEB_USER = 4001
 DB_PORT, SECRET_PORT, GRPC_PORT = 5432, 5433, 9090
 ROUND_TRIP = 0.1
 WEST_WAN = "203.0.113.98"
+WEST_MOVED = "203.0.113.3"
 EXPORTED = ("db", "site", "rpc", "flag")
 GRPC = str(Path(__file__).with_name("grpc_calls.py"))
 P256 = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes")
@@ -225,13 +226,14 @@ class Federation:
         eventually("imports remain and report their age", stale_import)
         status = self.west.app.http.call("GET", "/v1/health/service/db?peer=east&consistent")[0]
         expect(status == 500, f"a consistent read returned {status}")
+        self.wan.move_hidden_site(WEST_MOVED)
         self.wan.set(ROUND_TRIP)
         returned = timed("returned", lambda: self.west.page("front") == "east")
         await_active(self.east.server, self.west.server)
         return f"{left} and {returned}"
 
     def await_links(self):
-        links = ["ss", "-Htn", "state", "established", "dst", "203.0.113.2"]
+        links = ["ss", "-Htn", "state", "established", "dst", WEST_MOVED]
         for gateway in self.east.gateways:
             eventually(f"{gateway.name} has links", lambda: gateway.host.run(links)[1].count("\n") >= 4)
         await_active(self.east.server, self.west.server)

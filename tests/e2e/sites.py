@@ -72,6 +72,11 @@ class Wan:
                   f'add rule ip wan inbound iifname "wan" tcp dport {public} dnat to {host.address}:{port}')
         return f"{PUBLIC[0]}:{public}"
 
+    def move_hidden_site(self, address):
+        """Gives the second site another public address."""
+        self.networks[1].in_bridge("addr", "flush", "dev", "wan")
+        self.networks[1].in_bridge("addr", "add", f"{address}/24", "dev", "wan")
+
     def set(self, round_trip=0.0, loss=0.0):
         """The loss applies in each direction; 1 makes the link a black hole."""
         self.link.process.stdin.write(f"{round_trip} {loss}\n".encode())
