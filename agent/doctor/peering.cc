@@ -62,8 +62,9 @@ model::Finding peering_state_finding(const model::Catalog& catalog, const model:
   if (!catalog.peer_reachable(peering.name))
     return warning(
         place, "no gateway has a link to the peer" + detail,
-        fmt::format("start the gateways of both clusters, and open their port (TCP {} by default) in "
-                    "one direction; 'meshctl peer show {}' lists the addresses",
+        fmt::format("check that the peer has not deleted the peering, that both clusters' gateways run, "
+                    "and that their port (TCP {} by default) is open in one direction; "
+                    "'meshctl peer show {}' lists the addresses",
                     model::kMeshGatewayPort, peering.name));
   if (status.over_quota) return peering_quota_finding(peering);
   if (status.state == PeeringState::Active) return ok(place, "linked, and imports are current");

@@ -100,8 +100,8 @@ class Explanation {
     if (found == nullptr)
       add(level_if_missing(service), "peer", alias, "is not an established peer", "meshctl peer list");
     else if (!found->reachable)
-      add(service == destination_ || !any_target_serves_ ? FindingLevel::Error : FindingLevel::Warning, "peer", alias,
-          "no mesh gateway has a link to it, so failover skips it", "meshctl peer show " + alias);
+      add(found->route != nullptr && !any_target_serves_ ? FindingLevel::Error : FindingLevel::Warning, "peer", alias,
+          "no mesh gateway has a link to it, so it is tried only if it is the last target", "meshctl peer show " + alias);
     else
       add(FindingLevel::Ok, "peer", alias, found->route != nullptr ? "is reached through the mesh gateways" : "its hosts are dialed directly");
     return found != nullptr;

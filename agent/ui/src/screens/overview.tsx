@@ -24,6 +24,7 @@ import { HIGH_ERROR_RATE, TrafficCharts, rateColumns } from "../panels/rates";
 import { Timeline } from "../panels/timeline";
 import { href, useParams } from "../router";
 import { useStore } from "../store";
+import { FailingPeers } from "./peers";
 
 const ITEMS_SHOWN = 6;
 const DAY_SECONDS = 86400;
@@ -156,6 +157,7 @@ export function OverviewScreen() {
       command="meshctl health"
       actions={<Period />}
     >
+      <FailingPeers />
       <div class="tiles">
         <Tile
           title="Healthy services"

@@ -31,6 +31,16 @@ const sharedColumn = (title: "Imported" | "Exported") => {
   };
 };
 
+export function FailingPeers() {
+  const failing = usePeerings().data?.filter((peer) => peer.State === "FAILING") ?? [];
+  if (!failing.length) return null;
+  return (
+    <Notice tone="warn">
+      Failing peers: <a href={href("peers")}>{failing.map((peer) => peer.Name).join(", ")}</a>
+    </Notice>
+  );
+}
+
 export function PeersScreen() {
   const peerings = usePeerings();
   return (
