@@ -166,7 +166,7 @@ def peers(shop, page):
     page.open("graph?service=peer/west/ledger")
     page.wait("the graph has the remote service", call_is_drawn)
     end([west])
-    page.open("", "Failing peers: west")
+    page.open("overview", "Failing peers: west")
     page.open("peers/west", "Failing", "Down")
     shop.server.ctl("peer", "delete", "west", "--yes")
     page.see("Peer not found")
