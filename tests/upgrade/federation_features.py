@@ -3,7 +3,6 @@
 import re
 from concurrent.futures import ThreadPoolExecutor
 
-import dataset
 from echo_clients import connects, eventually
 from federation_test import tls_response
 from harness import expect
@@ -11,7 +10,6 @@ from mesh import MeshHost, end
 from security_features import ECHO_PORT
 from sites import peer
 
-HISTORY = "/v1/mesh/history?kind=intention"
 CALLER_USER = 4001
 CALLER = f'services: [{{name: caller, port: 7100, process: {{user: "{CALLER_USER}"}}}}]\n'
 
@@ -117,9 +115,4 @@ class FederationFeatures:
         self.server.ctl("reload")
         eventually("the peering is gone", lambda: not self.server.ctl_json("peer", "list"))
         end([self.west])
-        # Later comparisons expect the entries that these steps added, and no other change.
-        history = self.server.http.json(HISTORY)
-        others = [row for row in history["Entries"] if row["Name"].split()[-1] not in self.destinations]
-        changes = list(dataset.differences(self.mesh.data[HISTORY]["Entries"], others))
-        expect(not changes, changes)
-        self.mesh.data[HISTORY] = history
+        self.mesh.accept_history_of(self.destinations)

@@ -167,6 +167,15 @@ class RollingUpgrade(Servers):
         eventually("no outdated host", lambda: not self.outdated())
         return "all hosts run the new version"
 
+    def accept_history_of(self, destinations):
+        """Later comparisons expect a step's changes to these services' intentions, and no others."""
+        path = "/v1/mesh/history?kind=intention"
+        history = self.server.http.json(path)
+        others = [row for row in history["Entries"] if row["Name"].split()[-1] not in destinations]
+        changes = list(dataset.differences(self.data[path]["Entries"], others))
+        expect(not changes, changes)
+        self.data[path] = history
+
     def compare_data(self):
         results = [dataset.expect_unchanged(host, self.data, self.secrets) for host in self.servers]
         expect(not connects(self.backends[0], "vault", ECHO_PORT), "the upgrade opened vault")

@@ -116,6 +116,7 @@ class SecurityFeatures:
             expect(send(self.server, "DELETE", f"config/{entry['Kind']}/{entry['Name']}")[0] == 200, entry)
         for host in (self.released, self.server):
             eventually("they are gone", lambda: "peer/" not in send(host, "GET", "connect/intentions")[1])
+        self.mesh.accept_history_of(["exported"])
         return "the release applies no peer's rule to a local caller, and never receives a Peer field"
 
     def new_rules_work(self):
