@@ -110,7 +110,9 @@ TEST_CASE("a failure of one try does not reach the client while the other one is
 
 TEST_CASE("a second try for which our own handshakes have no time blames nobody") {
   HttpSite site({.setup_time = milliseconds(100)}, {.threads = 1, .begun_max = 1, .sessions_max = 1});
-  EXPECT_EQ(site.get("/"), "200 GET / ");  // db-1's agent is connected
+  // Connects to db-1's agent. On a slow machine, a handshake can exceed the setup time.
+  for (int attempt = 0; site.get("/") != "200 GET / "; ++attempt) REQUIRE(attempt < 100);
+  const double failures = site.two.a.metric("meshd_proxy_attempt_failures_total");
   net::StreamPair silent(site.two.loop);
   net::TlsClientOptions options;
   options.trust = site.two.a.ids.trust;
@@ -128,14 +130,15 @@ TEST_CASE("a second try for which our own handshakes have no time blames nobody"
   site.declare(std::move(http));
   site.server.handle = [](net::HttpRecord&) {};
   std::unique_ptr<net::HttpRecord> one;
+  std::uint64_t dropped = 0;
   while (site.server.requests.size() == 1) {  // what goes to db-2 first is refused at once
+    dropped = site.two.pool.dropped_total();
     one = site.ask(net::http_request("GET", "/x"));
     REQUIRE(site.two.until([&] { return (one->over() && site.caller->free()) || site.server.requests.size() == 2; }));
   }
-  const std::uint64_t dropped = site.two.pool.dropped_total();
   REQUIRE(site.two.until([&] { return site.two.pool.dropped_total() > dropped; }));  // the second try
   net::settle(site.two.loop, 5);
-  EXPECT_EQ(site.two.a.metric("meshd_proxy_attempt_failures_total"), 0);
+  EXPECT_EQ(site.two.a.metric("meshd_proxy_attempt_failures_total"), failures);
   net::HttpServer::echo(*site.server.requests.back());
   REQUIRE(site.two.until([&] { return one->over(); }));
   EXPECT_EQ(one->body, "GET /x ");

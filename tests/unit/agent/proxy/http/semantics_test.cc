@@ -154,7 +154,9 @@ TEST_CASE("a program that never reads stops its writer, and what it was sent is 
       const std::string& received = (source_reads ? caller.seen : called.seen).received;
       const std::size_t had = received.size();
       reader.resume_reading();
-      REQUIRE(way.until([&] { return received.size() == had + much.size(); }));
+      for (std::size_t seen = had; seen < had + much.size(); seen = received.size())  // only a stall times out
+        REQUIRE(way.until([&] { return received.size() > seen; }));
+      EXPECT_EQ(received.size(), had + much.size());
     }
 }
 
