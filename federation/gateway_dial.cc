@@ -19,10 +19,12 @@ class GatewayDial::Attempt final : net::StreamObserver {
     if (const auto literal = net::Address::parse(address_); literal.ok()) return connect(*literal);
     const auto url = net::HttpUrl::parse("http://" + address_);
     if (!url.ok()) return fail("is not a valid HOST:PORT");
-    reach_.emplace(dial_.loop_, net::HostPort{url->host, url->port}, dial_.deadline_,
-                   [this](const Result<net::Endpoint>& found) {
-                     found.ok() ? connect(*found) : on_failed(found.error());
-                   });
+    reach_.emplace(
+        dial_.loop_, net::HostPort{url->host, url->port}, dial_.deadline_,
+        [this](const Result<net::Endpoint>& found) {
+          found.ok() ? connect(*found) : on_failed(found.error());
+        },
+        dial_.target_.lookup_group);
   }
 
  private:

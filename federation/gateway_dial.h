@@ -22,7 +22,8 @@ class GatewayDial {
     std::vector<std::string> addresses{};  // HOST:PORT
     std::size_t preferred = 0;             // this many leading addresses are tried from a random start
     TunnelHeader header{};
-    Bytes key{};  // empty: the header is not signed
+    Bytes key{};                 // empty: the header is not signed
+    std::string lookup_group{};  // keeps one peer's slow hostnames from delaying another's
   };
 
   GatewayDial(net::Loop& loop, Target target, MonoTime deadline, OnDone on_done);

@@ -55,7 +55,8 @@ net::TlsServerOptions link_server_options(const LinkCredentials& credentials) {
 void Link::dial(net::Loop& loop, net::HandshakePool& pool, const LinkSlot& to) {
   slot_ = to;
   GatewayDial::Target target{.addresses = {to.address},
-                             .header = {.kind = link_kind(to), .id = credentials_.cluster_id}};
+                             .header = {.kind = link_kind(to), .id = credentials_.cluster_id},
+                             .lookup_group = credentials_.trust->peering_id()};
   dial_ = std::make_unique<GatewayDial>(loop, std::move(target), loop.now() + kLinkSetupTimeout,
                                         [this, &pool](Result<std::unique_ptr<net::Stream>> stream) {
                                           if (!stream.ok()) return on_closed(stream.error());

@@ -47,7 +47,8 @@ TunnelDial::TunnelDial(net::Loop& loop, const Establish& target, MonoTime deadli
           loop,
           GatewayDial::Target{.addresses = target.gateways,
                               .preferred = target.gateways.size(),
-                              .header = {.kind = HeaderKind::Establish, .id = target.peering_id}},
+                              .header = {.kind = HeaderKind::Establish, .id = target.peering_id},
+                              .lookup_group = target.peering_id},
           deadline, std::move(on_done))) {}
 
 TunnelDial::~TunnelDial() = default;

@@ -4,13 +4,14 @@
 
 namespace mesh::net {
 
-Reach::Reach(Loop& loop, const HostPort& where, MonoTime deadline, OnDone on_done)
+Reach::Reach(Loop& loop, const HostPort& where, MonoTime deadline, OnDone on_done, std::string lookup_group)
     : loop_(loop),
       port_(where.port),
       deadline_(deadline),
       on_done_(std::move(on_done)),
       resolve_(loop, where.host, deadline,
-               [this](Result<std::vector<IpAddress>> addresses) { resolved(std::move(addresses)); }) {}
+               [this](Result<std::vector<IpAddress>> addresses) { resolved(std::move(addresses)); },
+               std::move(lookup_group)) {}
 
 void Reach::resolved(Result<std::vector<IpAddress>> addresses) {
   if (!addresses.ok()) return finish(std::move(addresses).error());

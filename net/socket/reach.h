@@ -31,7 +31,7 @@ class Reach {
   using OnDone = UniqueFunction<void(Result<Endpoint>)>;
 
   // A single address is handed out untried: the caller connects anyway. REQUIRES a real deadline.
-  Reach(Loop& loop, const HostPort& where, MonoTime deadline, OnDone on_done);
+  Reach(Loop& loop, const HostPort& where, MonoTime deadline, OnDone on_done, std::string lookup_group = {});
   Reach(const Reach&) = delete;
   Reach& operator=(const Reach&) = delete;
 

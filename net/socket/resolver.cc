@@ -3,7 +3,6 @@
 #include <uv.h>
 
 #include <algorithm>
-#include <array>
 #include <deque>
 #include <map>
 #include <string_view>
@@ -20,9 +19,9 @@ namespace {
 
 constexpr std::size_t kAddressesMax = 64;
 constexpr std::size_t kHostBytesMax = 255;
-constexpr std::size_t kLookupThreads = 6;
-constexpr std::size_t kLoopLookupThreads = 2;
-constexpr std::size_t kLoopLookupsMax = 4096;
+constexpr std::size_t kLookupThreadsMax = 160;  // enough for every peer and every local loop
+constexpr std::size_t kGroupLookupThreads = 2;
+constexpr std::size_t kGroupLookupsMax = 4096;
 
 struct AddressListDelete {
   void operator()(addrinfo* list) const { uv_freeaddrinfo(list); }
@@ -53,70 +52,80 @@ Result<std::vector<IpAddress>> to_addresses(const std::string& host, int status,
 }
 
 // A lookup cannot be interrupted, and a loop cannot close while it has a request in libuv's pool. These
-// threads belong to the process instead. Each loop gets only some of them, so slow names in a peer's list of
-// gateways cannot delay health checks.
+// threads belong to the process instead. They start on demand, and each group can occupy only a few.
 class LookupThreads {
  public:
-  LookupThreads() {
-    for (Thread& thread : threads_) thread = Thread("resolver", [this] { serve(); });
-  }
   ~LookupThreads() {
-    queue_.change([](Queue& queue) { queue.closed = true; });
+    const std::vector<Thread> to_join = queue_.change([](Queue& queue) {
+      queue.closed = true;
+      return std::move(queue.threads);
+    });
   }
 
+  using Group = std::pair<const Loop*, std::string>;  // may outlive the loop
   struct Job {
     std::weak_ptr<void> owner;
     UniqueFunction<void()> run;
   };
 
-  // Returns false if too many lookups of this loop are waiting.
-  [[nodiscard]] bool add(const Loop* loop, Job job) {
+  // Returns false if too many lookups of this group are waiting.
+  [[nodiscard]] bool add(const Group& group, Job job) {
     return queue_.change([&](Queue& queue) {
-      std::deque<Job>& jobs = queue.loops[loop].waiting;
-      if (jobs.size() == kLoopLookupsMax) std::erase_if(jobs, [](const Job& old) { return old.owner.expired(); });
-      if (jobs.size() == kLoopLookupsMax) return false;
+      std::deque<Job>& jobs = queue.groups[group].waiting;
+      if (jobs.size() == kGroupLookupsMax)
+        std::erase_if(jobs, [](const Job& old) { return old.owner.expired(); });
+      if (jobs.size() == kGroupLookupsMax) return false;
       jobs.push_back(std::move(job));
+      if (queue.threads.size() < threads_needed(queue))
+        queue.threads.emplace_back("resolver", [this] { serve(); });
       return true;
     });
   }
 
  private:
-  struct LoopJobs {
+  struct GroupJobs {
     std::deque<Job> waiting;
     std::size_t running = 0;
   };
   struct Queue {
-    std::map<const Loop*, LoopJobs> loops;  // a key may outlive its loop
+    std::map<Group, GroupJobs> groups;
+    std::vector<Thread> threads;
     bool closed = false;
   };
+
+  static std::size_t threads_needed(const Queue& queue) {
+    std::size_t count = 0;
+    for (const auto& [group, jobs] : queue.groups)
+      count += std::min(jobs.running + jobs.waiting.size(), kGroupLookupThreads);
+    return std::min(count, kLookupThreadsMax);
+  }
 
   void serve() {
     for (;;) {
       Job job;
-      const Loop* served = nullptr;
+      std::optional<Group> served;
       queue_.wait([&](Queue& queue, MonoTime) -> std::optional<MonoTime> {
         if (queue.closed) return std::nullopt;
-        for (auto& [loop, jobs] : queue.loops) {
-          if (jobs.waiting.empty() || jobs.running == kLoopLookupThreads) continue;
+        for (auto& [group, jobs] : queue.groups) {
+          if (jobs.waiting.empty() || jobs.running == kGroupLookupThreads) continue;
           job = std::move(jobs.waiting.front());
           jobs.waiting.pop_front();
           ++jobs.running;
-          served = loop;
+          served = group;
           return std::nullopt;
         }
         return kNever;
       });
-      if (served == nullptr) return;
+      if (!served) return;
       if (!job.owner.expired()) job.run();
-      queue_.change([served](Queue& queue) {
-        LoopJobs& jobs = queue.loops[served];
-        if (--jobs.running == 0 && jobs.waiting.empty()) queue.loops.erase(served);
+      queue_.change([&served](Queue& queue) {
+        GroupJobs& jobs = queue.groups[*served];
+        if (--jobs.running == 0 && jobs.waiting.empty()) queue.groups.erase(*served);
       });
     }
   }
 
   Monitor<Queue> queue_;
-  std::array<Thread, kLookupThreads> threads_;
 };
 
 }  // namespace
@@ -142,7 +151,7 @@ struct Resolve::Operation {
           finish(error(Code::Timeout, "while resolving {}: timed out", host));
         }) {}
 
-  static void start(const std::shared_ptr<Operation>& operation, Lookup lookup);
+  static void start(const std::shared_ptr<Operation>& operation, std::string group, Lookup lookup);
   void finish(Result<std::vector<IpAddress>> result) {
     if (!on_done) return;
     timer.stop();
@@ -156,7 +165,7 @@ struct Resolve::Operation {
   Timer timer;
 };
 
-void Resolve::Operation::start(const std::shared_ptr<Operation>& operation, Lookup lookup) {
+void Resolve::Operation::start(const std::shared_ptr<Operation>& operation, std::string group, Lookup lookup) {
   const auto answer_later = [&operation](Result<std::vector<IpAddress>> result) {
     operation->loop.defer([weak = std::weak_ptr(operation), result = std::move(result)]() mutable {
       if (auto alive = weak.lock()) alive->finish(std::move(result));
@@ -175,15 +184,16 @@ void Resolve::Operation::start(const std::shared_ptr<Operation>& operation, Look
       if (auto alive = weak.lock()) alive->finish(std::move(result));
     });
   };
-  if (!threads.add(&operation->loop, {operation, std::move(job)}))
+  if (!threads.add({&operation->loop, std::move(group)}, {operation, std::move(job)}))
     answer_later(error(Code::Unavailable, "while resolving {}: too many lookups are waiting", operation->host));
 }
 
-Resolve::Resolve(Loop& loop, const std::string& host, MonoTime deadline, OnDone on_done, Lookup lookup)
+Resolve::Resolve(Loop& loop, const std::string& host, MonoTime deadline, OnDone on_done, std::string group,
+                 Lookup lookup)
     : operation_(std::make_shared<Operation>(loop, host, std::move(on_done))) {
   CHECK(deadline != kNever, "a lookup needs a deadline");
   operation_->timer.start_at(deadline);
-  Operation::start(operation_, std::move(lookup));
+  Operation::start(operation_, std::move(group), std::move(lookup));
 }
 
 Resolve::~Resolve() = default;

@@ -25,7 +25,8 @@ class Resolve {
  public:
   using OnDone = UniqueFunction<void(Result<std::vector<IpAddress>>)>;
   using Lookup = UniqueFunction<Result<std::vector<IpAddress>>(const std::string&)>;
-  Resolve(Loop& loop, const std::string& host, MonoTime deadline, OnDone on_done,
+  // A slow lookup delays only those with the same loop and `group`.
+  Resolve(Loop& loop, const std::string& host, MonoTime deadline, OnDone on_done, std::string group = {},
           Lookup lookup = &system_lookup);
   ~Resolve();
   Resolve(const Resolve&) = delete;

@@ -126,7 +126,7 @@ TEST_CASE("a pending lookup delays neither other lookups nor the destruction of 
       release->close();
       return Result<std::vector<IpAddress>>(error(Code::Timeout, "no response"));
     };
-    const Resolve slow(loop, "slow.invalid", deadline, [](auto) { FAIL("cancelled"); }, block);
+    const Resolve slow(loop, "slow.invalid", deadline, [](auto) { FAIL("cancelled"); }, "", block);
     std::optional<Result<std::vector<IpAddress>>> found;
     // The system parses this short form without a DNS query.
     const Resolve fast(loop, "127.1", deadline, [&found](auto result) { found = std::move(result); });
@@ -137,7 +137,7 @@ TEST_CASE("a pending lookup delays neither other lookups nor the destruction of 
   release->close();
 }
 
-TEST_CASE("slow lookups of one loop are bounded and do not delay another loop") {
+TEST_CASE("slow lookups are bounded, and delay no other loop or group") {
   Loop busy("busy"), other("other");
   const MonoTime deadline = busy.now() + 2 * kTestPatience;
   const auto released = std::make_shared<Monitor<bool>>(false);
@@ -148,10 +148,15 @@ TEST_CASE("slow lookups of one loop are bounded and do not delay another loop") 
   bool rejected = false, found = false;
   const auto note = [&rejected](auto result) { rejected = result.error().code == Code::Unavailable; };
   std::list<Resolve> slow;
-  for (int count = 0; count < 4200; ++count) slow.emplace_back(busy, "slow.invalid", deadline, note, block);
+  for (int count = 0; count < 4200; ++count) slow.emplace_back(busy, "slow.invalid", deadline, note, "", block);
+  for (int count = 0; count < 32; ++count)
+    slow.emplace_back(busy, "slow.invalid", deadline, note, std::to_string(count % 8), block);
   EXPECT(wait_for(busy, [&] { return rejected; }));
   const Resolve fast(other, "127.1", deadline, [&found](auto result) { found = result.ok(); });
   EXPECT(wait_for(other, [&] { return found; }));
+  found = false;
+  const Resolve grouped(busy, "127.1", deadline, [&found](auto result) { found = result.ok(); }, "west");
+  EXPECT(wait_for(busy, [&] { return found; }));
   slow.clear();
   released->change([](bool& done) { done = true; });
 }
