@@ -136,14 +136,8 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
     linger_->start_after(milliseconds(100));
   }
 
-  // A batched write leaves without on_sent(), so a backlog that small counts as delivered.
-  [[nodiscard]] std::size_t backlog() const {
-    if (socket_ == nullptr) return early_.size();
-    return socket_->queued_bytes() > net::SendBatch::kSendBytesMax ? socket_->queued_bytes() : 0;
-  }
-
   void account() {
-    const std::size_t undelivered = backlog();
+    const std::size_t undelivered = socket_ == nullptr ? early_.size() : socket_->blocked_bytes();
     stream_->grant(window_.take_credit(undelivered, set_.loop_.turn_began()));
     set_.buffered_bytes_ -= buffered_;
     buffered_ = undelivered + (blocked_ ? stream_->queued_bytes() : 0);

@@ -83,7 +83,7 @@ class IntentionRules {
  public:
   // No rules, default deny.
   IntentionRules() = default;
-  // grants: those in force. sites: supplies peerings, exports and sameness groups; null: there are none.
+  // `grants` are the active grants. `sites` supplies peerings, exports and sameness groups, and may be null.
   IntentionRules(const std::vector<const Intention*>& intentions, IntentionAction default_action,
                  const std::vector<const Grant*>& grants = {}, const Catalog* sites = nullptr);
 

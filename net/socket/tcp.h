@@ -62,6 +62,8 @@ class Stream final : public ByteStream {
   void reset() override;
   // Sends batched output now. Whatever is still queued afterwards is followed by on_sent().
   void flush_batch();
+  // The queued output that the kernel had no room for. Unlike batched output, it is followed by on_sent().
+  [[nodiscard]] std::size_t blocked_bytes() const { return queued_bytes_; }
 
   [[nodiscard]] std::size_t queued_bytes() const override { return queued_bytes_ + (batched_ == nullptr ? 0 : batched_->bytes().size()); }
   [[nodiscard]] bool above_high_mark() const override {
