@@ -24,4 +24,9 @@ const RemoteSite* RemoteSites::of_peering(std::string_view peering_id) const {
   return nullptr;
 }
 
+std::shared_ptr<const federation::TunnelRoute> RemoteSites::route_of(std::string_view key) const {
+  const RemoteSite* site = of_key(key);
+  return site == nullptr ? nullptr : site->route;
+}
+
 }  // namespace mesh::proxy

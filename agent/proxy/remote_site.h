@@ -36,6 +36,8 @@ struct RemoteSites {
   [[nodiscard]] const RemoteSite* of_key(std::string_view key) const;
   [[nodiscard]] const RemoteSite* of_cluster(std::string_view cluster_id) const;
   [[nodiscard]] const RemoteSite* of_peering(std::string_view peering_id) const;
+  // Null unless the service is reached through gateways. The pointer changes only when the route does.
+  [[nodiscard]] std::shared_ptr<const federation::TunnelRoute> route_of(std::string_view key) const;
 };
 
 // Identifies a host of another site in connection pools and session caches. Its address cannot: sites may

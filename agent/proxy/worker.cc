@@ -51,6 +51,7 @@ Result<std::uint16_t> Worker::listen_ipv6(std::uint16_t port) {
 void Worker::take(ProxySnapshotPtr snapshot) {
   const ProxySnapshotPtr before = std::exchange(snapshot_, std::move(snapshot));
   tcp_pool().update(*before, *snapshot_);
+  if (before->sites != snapshot_->sites) http().update_routes();
   if (!published_ && phase_ == Phase::Serving) {
     published_ = true;
     outbound_->resume();

@@ -92,6 +92,13 @@ const HttpPools::Agent& HttpPools::agent(const AgentKey& key) {
   const AgentCall call{std::string(key.source), std::string(key.service), key.host, key.version, std::string(key.node_id)};
   Agent& added = agents_[call];
   added.location = " at " + (call.node_id.empty() ? call.host.to_string() : host_name(*worker_.snapshot(), call.service, call.node_id));
+  added.route = worker_.snapshot()->sites->route_of(call.service);
+  added.pool = make_agent_pool(call);
+  stay_active();
+  return added;
+}
+
+std::unique_ptr<net::HttpClientPool> HttpPools::make_agent_pool(const AgentCall& call) {
   net::HttpPoolOptions options;
   options.version = call.version;
   options.http2.header_case = true;
@@ -102,11 +109,9 @@ const HttpPools::Agent& HttpPools::agent(const AgentKey& key) {
   if (model::is_peer_key(call.service) && call.version == net::HttpPoolOptions::Version::Http2)
     options.age_max = kSiteConnectionAgeMax;
   options.http2.idle_time_max = kAgentIdleTimeMax;
-  added.pool = std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, call](net::HttpClientPool::OnConnected done) {
-    return dial_agent(call, std::move(done));
-  });
-  stay_active();
-  return added;
+  return std::make_unique<net::HttpClientPool>(
+      worker_.loop(), options,
+      [this, call](net::HttpClientPool::OnConnected done) { return dial_agent(call, std::move(done)); });
 }
 
 std::shared_ptr<void> HttpPools::dial_agent(const AgentCall& call, net::HttpClientPool::OnConnected done) {
@@ -159,12 +164,23 @@ std::optional<Peer> HttpPools::peer(const AgentKey& key) const {
   return newest;
 }
 
+void HttpPools::update_routes() {
+  for (auto& [call, agent] : agents_) {
+    auto route = worker_.snapshot()->sites->route_of(call.service);
+    if (route == agent.route) continue;
+    agent.route = std::move(route);
+    if (!agent.pool->empty()) agent.draining.push_back(std::exchange(agent.pool, make_agent_pool(call)));
+  }
+}
+
 void HttpPools::recheck_peers(std::span<const Bytes> removed_roots) {
   for (auto& [call, agent] : agents_) {
     const auto untrusted = [&](const Peer& peer) { return worker_.admission().recheck_peer(peer, removed_roots).has_value(); };
     if (std::none_of(agent.peers.begin(), agent.peers.end(), untrusted)) continue;
     agent.peers.clear();
-    agent.pool->close(error(Code::Unauthenticated, "the peer agent's certificate is no longer trusted"));
+    const Error why = error(Code::Unauthenticated, "the peer agent's certificate is no longer trusted");
+    agent.pool->close(why);
+    for (const auto& pool : agent.draining) pool->close(why);
   }
 }
 
@@ -178,7 +194,10 @@ void HttpPools::forget_idle() {
   stop_recycling();  // frees what a burst left behind
   std::erase_if(programs_, [](const auto& entry) { return entry.second.pool->empty(); });
   std::erase_if(former_, [](const auto& pool) { return pool->empty(); });
-  std::erase_if(agents_, [](const auto& entry) { return entry.second.pool->empty(); });
+  for (auto& [call, agent] : agents_)
+    std::erase_if(agent.draining, [](const auto& pool) { return pool->empty(); });
+  std::erase_if(
+      agents_, [](const auto& entry) { return entry.second.pool->empty() && entry.second.draining.empty(); });
   std::erase_if(authorizers_, [](const auto& entry) { return entry.second->empty(); });
   if (!programs_.empty() || !former_.empty() || !agents_.empty() || !authorizers_.empty()) stay_active();
 }

@@ -74,6 +74,9 @@ class HttpPools {
     std::unique_ptr<net::HttpClientPool> pool;
     std::vector<Peer> peers{};  // of its connections, the newest last
     std::string location{};     // " at ADDRESS"
+
+    std::shared_ptr<const federation::TunnelRoute> route{};        // of `pool`
+    std::vector<std::unique_ptr<net::HttpClientPool>> draining{};  // pools on earlier routes
   };
   [[nodiscard]] const Agent& agent(const AgentKey& key);
   // Of a program at this port of the host, which is asked about requests (authorization.h).
@@ -81,6 +84,8 @@ class HttpPools {
   // What the certificate proved with which that agent answered last.
   [[nodiscard]] std::optional<Peer> peer(const AgentKey& key) const;
 
+  // Moves new requests to the current route to each site. Requests in flight keep their connections.
+  void update_routes();
   // Ends connections to agents whose certificate does not count any more (peer.h).
   void recheck_peers(std::span<const Bytes> removed_roots);
   [[nodiscard]] std::string_view date() { return date_.at(wall_now()); }  // for answers without one (RFC 9110 section 6.6.1)
@@ -103,6 +108,7 @@ class HttpPools {
   [[nodiscard]] net::HttpClientPool& program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, std::string_view owner);
   [[nodiscard]] std::shared_ptr<void> dial_program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, net::HttpClientPool::OnConnected done);
   [[nodiscard]] std::shared_ptr<void> dial_agent(const AgentCall& call, net::HttpClientPool::OnConnected done);
+  [[nodiscard]] std::unique_ptr<net::HttpClientPool> make_agent_pool(const AgentCall& call);
   void stay_active();
   void forget_idle();
 

@@ -66,7 +66,9 @@ void RemoteDial::secured(std::variant<SecuredHost, DialFailure> result) {
   stream_ = std::move(host.stream);
   peer_ = std::move(host.peer);
   answer_time_ = host.connect_time;
-  if (host.reusable_until) lease_ = PoolLease{generation_, *host.reusable_until};
+  if (host.reusable_until)
+    lease_ =
+        PoolLease{generation_, *host.reusable_until, target_.site == nullptr ? nullptr : target_.site->route};
   const ByteView early = observer_->early_bytes();
   send_preface(early, early.empty() ? attempt_deadline(target_, loop_.now()) : target_.deadline);
 }

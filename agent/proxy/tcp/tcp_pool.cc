@@ -51,6 +51,10 @@ bool TcpPool::is_valid(const PoolLease& lease) const {
   return lease.generation == generation_ && loop_.now() < lease.expires;
 }
 
+bool TcpPool::is_rerouted(const PooledConnection& connection) const {
+  return connection.lease.route != sites_->route_of(connection.party.service);
+}
+
 // The source waits for the destination even without a valid lease, to avoid TIME_WAIT; see drop().
 void TcpPool::put(Direction direction, PooledConnection connection, bool ready_sent) {
   const bool inbound = direction == Direction::Inbound;
@@ -76,7 +80,7 @@ void TcpPool::on_data(Entry& entry, ByteView data) {
   entry.key = tcp_pool_key(entry.connection.party, pooled_host(entry.connection));
   std::list<Entry*>& ready = ready_[entry.key];
   entry.ready_position = ready.insert(ready.end(), &entry);
-  if (!is_valid(entry.connection.lease)) drop(entry);
+  if (!is_valid(entry.connection.lease) || is_rerouted(entry.connection)) drop(entry);
 }
 
 std::optional<PooledConnection> TcpPool::take(const Party& party, std::string_view host) {
@@ -100,7 +104,8 @@ void TcpPool::discard(std::string_view host) {
 }
 
 void TcpPool::update(const ProxySnapshot& before, const ProxySnapshot& after) {
-  if (before.sites != after.sites || before.rules != after.rules) drop_untrusted(after);
+  sites_ = after.sites;
+  if (before.sites != after.sites || before.rules != after.rules) drop_outdated(after);
   if (same_certificates(*before.identities, *after.identities) && before.removed == after.removed &&
       before.revoked == after.revoked)
     return;
@@ -135,14 +140,15 @@ void TcpPool::drop(Entry& entry) {
 }
 
 // A change in another site does not end the leases of other connections.
-void TcpPool::drop_untrusted(const ProxySnapshot& snapshot) {
+void TcpPool::drop_outdated(const ProxySnapshot& snapshot) {
   for (auto next = entries_.begin(); next != entries_.end();) {
     Entry& entry = *next++;
     const PooledConnection& idle = entry.connection;
     if (idle.peer.peering_id.empty()) continue;
     const bool unexported = entry.direction == Direction::Inbound &&
                             !snapshot.rules->exports_to(idle.party.caller, idle.party.service);
-    if (unexported || !why_site_untrusted(idle.peer, *snapshot.sites).empty()) drop(entry);
+    const bool rerouted = !entry.key.empty() && is_rerouted(idle);  // on_data() checks the others
+    if (unexported || rerouted || !why_site_untrusted(idle.peer, *snapshot.sites).empty()) drop(entry);
   }
 }
 

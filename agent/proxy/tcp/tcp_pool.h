@@ -25,6 +25,7 @@ inline constexpr Duration kPooledConnectionAgeMax = minutes(10);
 struct PoolLease {
   std::uint64_t generation = 0;  // TcpPool::generation() before the handshake
   MonoTime expires{};
+  std::shared_ptr<const federation::TunnelRoute> route{};  // set for an outbound tunnel
 };
 
 // Call before forget_handshake(). The peer must have presented a certificate.
@@ -64,7 +65,8 @@ class TcpPool {
   void discard(std::string_view host);
 
   [[nodiscard]] std::uint64_t generation() const { return generation_; }
-  // Ends every lease if a handshake could have another result now.
+  // Ends every lease if a handshake could have another result now, and the leases on a route that has
+  // changed.
   void update(const ProxySnapshot& before, const ProxySnapshot& after);
   // The agent no longer accepts connections, so nothing is kept from now on.
   void close();
@@ -86,10 +88,11 @@ class TcpPool {
   };
 
   [[nodiscard]] bool is_valid(const PoolLease& lease) const;
+  [[nodiscard]] bool is_rerouted(const PooledConnection& connection) const;
   void on_data(Entry& entry, ByteView data);
   PooledConnection remove(Entry& entry);
   void drop(Entry& entry);
-  void drop_untrusted(const ProxySnapshot& snapshot);
+  void drop_outdated(const ProxySnapshot& snapshot);
   void drop_all();
   void drop_idle();
 
@@ -98,6 +101,7 @@ class TcpPool {
   const ProxyMetrics& metrics_;
   OnStream on_stream_;
   std::uint64_t generation_ = 0;
+  std::shared_ptr<const RemoteSites> sites_ = std::make_shared<RemoteSites>();
   std::list<Entry> entries_;  // oldest first
   std::unordered_map<std::string, std::list<Entry*>> ready_;
   net::Timer timer_{loop_, [this] { drop_idle(); }};

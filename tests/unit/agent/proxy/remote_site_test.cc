@@ -4,6 +4,7 @@
 #include "agent/proxy/handed_connection.h"
 #include "agent/proxy/tcp/preface.h"
 #include "federation/peer_trust.h"
+#include "federation/tunnel_dial.h"
 #include "net/tls/tls_objects.h"
 #include "tests/unit/agent/proxy/http/http_site.h"
 
@@ -53,6 +54,59 @@ void set_peers(Host& host, const std::vector<model::Peering>& peerings,
   host.publish();
 }
 
+// Stands in for both sites' gateways: accepts any tunnel header and relays to host b.
+struct FakeGateway {
+  struct Leg final : net::StreamObserver {
+    void on_data(ByteView data) override {
+      if (std::exchange(awaits_header, false))
+        stream->write(Bytes(1, '\0'));
+      else if (other->open)
+        other->stream->write(data);
+    }
+    void on_end() override { open = false; }
+    void on_failed(const Error&) override { open = false; }
+    void relay_to(Leg& leg) {
+      other = &leg;
+      stream->set_observer(this);
+      stream->resume_reading();
+    }
+
+    std::unique_ptr<net::Stream> stream;
+    Leg* other = nullptr;
+    bool awaits_header = false;
+    bool open = true;
+  };
+  struct Tunnel {
+    Tunnel(TwoHosts& two, std::unique_ptr<net::Stream> accepted)
+        : connect(two.loop, two.b.proxy->inbound_address(), {.deadline = two.loop.now() + net::kTestPatience},
+                  [this](Result<std::unique_ptr<net::Stream>> result) {
+                    host.stream = std::move(result).value();
+                    host.relay_to(caller);
+                    caller.relay_to(host);
+                    caller.stream->write("MGW1" + Bytes(16, 'x'));
+                  }) {
+      caller.stream = std::move(accepted);
+      caller.awaits_header = true;
+    }
+
+    Leg caller, host;
+    net::StreamConnect connect;
+  };
+
+  explicit FakeGateway(TwoHosts& two) {
+    const auto accept = [this, &two](std::unique_ptr<net::Stream> stream) {
+      tunnels.push_back(std::make_unique<Tunnel>(two, std::move(stream)));
+    };
+    listener = net::StreamListener::listen(two.loop, net::any_loopback_port(), {}, accept).value();
+    route = std::make_shared<const federation::TunnelRoute>(
+        federation::TunnelRoute{"west", "peering-west", "key", {listener->local().address()}, 1});
+  }
+
+  std::vector<std::unique_ptr<Tunnel>> tunnels;
+  std::unique_ptr<net::StreamListener> listener;
+  std::shared_ptr<const federation::TunnelRoute> route;
+};
+
 // Moves host a to the cluster east.
 struct Sites {
   explicit Sites(TwoHosts& hosts) : two(hosts) {
@@ -84,6 +138,14 @@ struct Sites {
                                       [&](const auto& result) { accepted = result.ok(); });
     REQUIRE(two.until([&] { return accepted.has_value(); }));
     return *accepted;
+  }
+
+  void set_route(std::shared_ptr<const federation::TunnelRoute> route, bool reachable = true) {
+    RemoteSites changed = *two.a.next.sites;
+    changed.by_alias.at("west").route = std::move(route);
+    changed.by_alias.at("west").reachable = reachable;
+    two.a.next.sites = std::make_shared<const RemoteSites>(std::move(changed));
+    two.a.publish();
   }
 
   void send(CallingProgram& caller, const std::string& text) {
@@ -269,6 +331,68 @@ TEST_CASE("explain names the site that decides, and a missing export") {
   sites.east.settings.mode = model::PeerMode::Partner;
   set_peers(two.b, {sites.east});
   EXPECT_EQ(verdict(two.b, "peer/east/web", "db"), "is not exported to east");
+}
+
+TEST_CASE("a TCP connection is reused only while its route is current") {
+  TwoHosts two;
+  Sites sites(two);
+  FakeGateway first(two), second(two);
+  int calls = 0;
+  // Publishes the route in the middle of a stream, and returns the size of the pool after the stream.
+  const auto call = [&](const std::shared_ptr<const federation::TunnelRoute>& route) {
+    CallingProgram caller(two.loop, two.a.mesh_address());
+    sites.send(caller, "before");
+    sites.set_route(route);
+    sites.send(caller, "after");
+    caller.stream->shutdown_write();
+    REQUIRE(two.until([&] { return two.program.calls.back()->seen.ended; }));
+    two.program.calls.back()->stream->shutdown_write();
+    ++calls;
+    REQUIRE(two.until([&] { return two.a.closed("outbound", "CONNECTED") == calls; }));
+    net::settle(two.loop, 10);
+    return two.a.metric("meshd_proxy_pooled_connections");
+  };
+  EXPECT_EQ(call(first.route), 0);
+  EXPECT_EQ(call(first.route), 1);
+  EXPECT_EQ(call(second.route), 0);
+  EXPECT_EQ(call(second.route), 1);
+  sites.set_route(nullptr);
+  EXPECT_EQ(two.a.metric("meshd_proxy_pooled_connections"), 0);
+  EXPECT_EQ(call(nullptr), 1);
+  EXPECT_EQ(two.a.metric("meshd_proxy_reused_connections_total"), 1);
+  EXPECT_EQ(first.tunnels.size(), 1U);
+  EXPECT_EQ(second.tunnels.size(), 1U);
+}
+
+TEST_CASE("new requests take a changed route, and those in flight finish while the peer is trusted") {
+  for (const bool trusted : {true, false}) {
+    HttpSite http;
+    TwoHosts& two = http.two;
+    Sites sites(two);
+    FakeGateway gateway(two);
+    speak_http(two.a, kRemoteDb);
+    two.a.publish();
+    http.connect(2);
+    http.server.handle = nullptr;
+    const auto slow = http.ask(net::http_request("GET", "/slow"));
+    REQUIRE(two.until([&] { return !http.server.requests.empty() && http.server.requests[0]->ended; }));
+    http.server.handle = net::HttpServer::echo;
+    for (int n = 0; n < 2; ++n) {
+      sites.set_route(gateway.route);
+      EXPECT_EQ(http.get("/"), "200 GET / ");
+      EXPECT_EQ(gateway.tunnels.size(), 1U);
+    }
+    sites.set_route(nullptr);
+    EXPECT_EQ(http.get("/"), "200 GET / ");
+    EXPECT_EQ(two.b.metric("meshd_proxy_accepted_total"), 3);
+    EXPECT_EQ(gateway.tunnels.size(), 1U);
+    if (trusted)
+      net::HttpServer::echo(*http.server.requests[0]);
+    else
+      set_peers(two.a, {});
+    REQUIRE(two.until([&] { return slow->over(); }));
+    EXPECT_EQ(slow->answer.status == 200, trusted);
+  }
 }
 
 TEST_CASE("a peer's server name is never a local one") {
