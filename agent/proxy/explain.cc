@@ -59,7 +59,6 @@ class Explanation {
     if (!site(destination_) || !address() || !loaded(destination_)) return std::move(out_);
     protocol();
     const std::vector<model::RouteTarget> targets = routes();
-    any_target_serves_ = std::ranges::any_of(targets, [this](const auto& target) { return can_serve(target); });
     for (const model::RouteTarget& target : targets) instances(target);
     std::set<std::string> services;
     for (const model::RouteTarget& target : targets)
@@ -99,9 +98,15 @@ class Explanation {
     if (!sites_.insert(alias).second) return found != nullptr;
     if (found == nullptr)
       add(level_if_missing(service), "peer", alias, "is not an established peer", "meshctl peer list");
+    else if (!found->reachable && found->route == nullptr && !before_last_.contains(service))
+      add(FindingLevel::Warning, "peer", alias,
+          "its hosts are dialed directly, but no mesh gateway has a link to it, so its instances may be "
+          "stale",
+          "meshctl peer show " + alias);
     else if (!found->reachable)
-      add(found->route != nullptr && !any_target_serves_ ? FindingLevel::Error : FindingLevel::Warning, "peer", alias,
-          "no mesh gateway has a link to it, so it is tried only if it is the last target", "meshctl peer show " + alias);
+      add(!any_target_serves_ ? FindingLevel::Error : FindingLevel::Warning, "peer", alias,
+          "no mesh gateway has a link to it, so it is tried only if it is the last target",
+          "meshctl peer show " + alias);
     else
       add(FindingLevel::Ok, "peer", alias, found->route != nullptr ? "is reached through the mesh gateways" : "its hosts are dialed directly");
     return found != nullptr;
@@ -193,16 +198,21 @@ class Explanation {
   // The request, as routes and permissions see it.
   [[nodiscard]] model::HttpFacts request() const { return {method_, path_, headers_, query_, nullptr, source_}; }
 
-  [[nodiscard]] bool can_serve(const model::RouteTarget& target) const {
+  // Attempts::next() tries the last target even without a link, and a direct connection needs none.
+  [[nodiscard]] bool can_serve(const model::RouteTarget& target, bool last) const {
     const RemoteSite* remote = snapshot_.sites->of_key(target.key().text());
     const auto known = find_endpoints(snapshot_, target.text());
-    if (known == nullptr || (remote != nullptr && !remote->reachable)) return false;
+    if (known == nullptr) return false;
+    if (remote != nullptr && !remote->reachable && (!last || remote->route != nullptr)) return false;
     return std::ranges::any_of(known->ports, [](const auto& port) { return std::ranges::any_of(port.second, &MeshEndpoint::usable); });
   }
 
   // While a peer takes the traffic, problems of the targets before it do not fail a call.
   void choose_among(const std::vector<model::RouteTarget>& targets) {
-    auto chosen = std::ranges::find_if(targets, [this](const auto& target) { return can_serve(target); });
+    auto chosen = std::ranges::find_if(
+        targets, [&](const auto& target) { return can_serve(target, &target == &targets.back()); });
+    any_target_serves_ = any_target_serves_ || chosen != targets.end();
+    for (std::size_t i = 0; i + 1 < targets.size(); ++i) before_last_.insert(targets[i].key().text());
     if (chosen == targets.end() || !model::is_peer_key(chosen->key().text())) chosen = targets.begin();
     first_choices_.insert(chosen->key().text());
     for (auto skipped = targets.begin(); skipped != chosen; ++skipped) failed_over_.insert(skipped->text());
@@ -386,6 +396,7 @@ class Explanation {
   bool any_target_serves_ = false;
   std::set<std::string> first_choices_;  // services that are more than a failover
   std::set<std::string> failed_over_;    // targets whose traffic a peer takes
+  std::set<std::string> before_last_;    // services that another failover target follows
   std::set<std::string> sites_;          // already reported
   std::string path_;  // in its normal form, and as a route rewrites it
   std::string path_fault_;  // why it has none

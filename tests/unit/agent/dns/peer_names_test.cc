@@ -71,6 +71,17 @@ TEST_CASE("queries and the default sameness group fail over to reachable peers")
   mesh.expect({"shop.service.west.mesh"}, "A 10.9.0.1");
 }
 
+TEST_CASE("a direct peer without a link leaves failover, but its own names resolve") {
+  Peered mesh;
+  mesh.west.settings.network = model::PeerNetwork::Direct;
+  mesh.rows.put(mesh.west);
+  mesh.rows.add_query({0, {"west"}, {}});
+  mesh.rows.add_group("west");
+  mesh.rows.set_reachable({});
+  for (const char* name : {"any.query.mesh", "shop.service.mesh"}) mesh.expect({name}, "NXDOMAIN");
+  mesh.expect({"shop.service.west.mesh"}, "A 10.9.0.1");
+}
+
 TEST_CASE("imports are hidden from a DNS token without permissions") {
   Peered mesh;
   mesh.viewpoint.rights = model::Rights(mesh.catalog, "unknown", {});

@@ -395,6 +395,32 @@ TEST_CASE("new requests take a changed route, and those in flight finish while t
   }
 }
 
+TEST_CASE("explain expects a site without a link to serve only if it is direct and the last target") {
+  TwoHosts two;
+  Sites sites(two);
+  two.a.route_to("db");
+  two.a.endpoints_of("db", {});
+  const auto succeeds = [&](const std::vector<std::string>& peers) {
+    model::ConfigEntry resolver;
+    resolver.kind = model::ConfigKind::ServiceResolver;
+    resolver.name = "db";
+    for (const std::string& peer : peers) resolver.failover["*"].targets.emplace_back().peer = peer;
+    model::Catalog catalog;
+    REQUIRE(catalog.change({model::kTableConfig, model::config_key(resolver.kind, "db"), encode(resolver)}, 1)
+                .ok());
+    two.a.next.chains =
+        std::make_shared<const ChainTable>(ChainTable{{"db", *model::RouteChain::compile(catalog, "db")}});
+    const auto findings = explain(two.a.next, {"web", "db", {}, {}}).findings;
+    return std::ranges::count(findings, model::FindingLevel::Error, &model::Finding::level) == 0;
+  };
+  two.a.allow_all();
+  sites.set_route(nullptr, false);
+  EXPECT(succeeds({"west"}));
+  EXPECT_FALSE(succeeds({"west", "gone"}));
+  sites.set_route(std::make_shared<const federation::TunnelRoute>(), false);
+  EXPECT_FALSE(succeeds({"west"}));
+}
+
 TEST_CASE("a peer's server name is never a local one") {
   const std::string name = model::peer_sni("db", kEast);
   EXPECT_EQ(model::parse_peer_sni(name).value().service, "db");
