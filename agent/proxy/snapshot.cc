@@ -140,7 +140,11 @@ std::string node_name(const ProxySnapshot& snapshot, const std::string& node_id)
 
 std::string host_name(const ProxySnapshot& snapshot, std::string_view service, const std::string& node_id) {
   if (!model::is_peer_key(service)) return node_name(snapshot, node_id);
-  return model::ServiceKey{model::ServiceKey::parse(service).peer, model::node_source(node_id)}.text();
+  const std::string alias = model::ServiceKey::parse(service).peer;
+  const auto& imported = snapshot.node_names->imported;
+  const auto site = imported.find(alias);
+  const model::Node* node = site == imported.end() ? nullptr : site->second.find(node_id);
+  return model::ServiceKey{alias, model::node_source(node == nullptr ? node_id : node->name)}.text();
 }
 
 std::string agent_location(const ProxySnapshot& snapshot, std::string_view service, const MeshEndpoint& endpoint) {

@@ -170,6 +170,7 @@ struct Identities {
 struct NodeNames {
   model::RowTable<model::Node> nodes{};
   model::RowTable<model::NodeName> names{};
+  std::map<std::string, model::RowTable<model::Node>> imported{};  // by peer alias
 };
 
 struct TokenProviders;  // tokens.h
@@ -251,7 +252,7 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 // Its name, or its id where the catalog does not know it (yet).
 [[nodiscard]] std::string node_name(const ProxySnapshot& snapshot, const std::string& node_id);
 
-// As node_name(), for a host of this service. A host in another site is "peer/west/node/ID".
+// As node_name(), for a host of this service. A host in another site is "peer/west/node/NAME".
 [[nodiscard]] std::string host_name(const ProxySnapshot& snapshot, std::string_view service, const std::string& node_id);
 // For messages: the address of the endpoint's agent, or its host_name() if that is in another site.
 [[nodiscard]] std::string agent_location(const ProxySnapshot& snapshot, std::string_view service, const MeshEndpoint& endpoint);

@@ -166,8 +166,16 @@ std::vector<std::pair<net::Address, Route>> mesh_routes(const model::Catalog& ca
 void share_node_names(const model::Catalog& catalog, proxy::ProxySnapshot& next) {
   NodeNames now{.names = catalog.node_name_rows()};
   if (!catalog.is_partial()) now.nodes = catalog.node_rows();
+  for (const model::Peering* peering : catalog.peerings())
+    now.imported.emplace(peering->name, catalog.stored_import(peering->name).node_rows());
+  const auto same_import = [](const auto& a, const auto& b) {
+    return a.first == b.first && a.second.rows().same_version(b.second.rows());
+  };
   const NodeNames& before = *next.node_names;
-  if (now.nodes.rows().same_version(before.nodes.rows()) && now.names.rows().same_version(before.names.rows())) return;
+  if (now.nodes.rows().same_version(before.nodes.rows()) &&
+      now.names.rows().same_version(before.names.rows()) &&
+      std::ranges::equal(now.imported, before.imported, same_import))
+    return;
   next.node_names = std::make_shared<const NodeNames>(std::move(now));
 }
 

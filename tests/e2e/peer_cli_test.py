@@ -106,8 +106,8 @@ class PeerCli:
         for words in (("services", "show", "db", "--dc", "east"), ("services", "show", "peer/east/db"),
                       ("nodes", "--dc", "east"), ("health", "--dc", "east")):
             contains(self.west.ctl(*words), self.east.name)
-        node_id = self.east.http.json("/v1/catalog/nodes")[0]["ID"]
-        contains(self.west.ctl("explain", "web", "peer/east/db"), f"db on peer/east/node/{node_id}: healthy")
+        node = self.east.http.json("/v1/catalog/nodes")[0]["Node"]
+        contains(self.west.ctl("explain", "web", "peer/east/db"), f"db on peer/east/node/{node}: healthy")
         for words in (("intentions", "list"), ("explain", "peer/west/web", "db")):
             contains(self.east.ctl(*words), "peer/west/web", "allow")
         eventually("a flow appears", lambda: "db" in self.east.ctl("flows", "--service", "peer/west/web"))

@@ -148,6 +148,17 @@ TEST_CASE("an imported service is routed while its peer is trusted, and its inst
   EXPECT(snapshot->sites->by_alias.empty());
 }
 
+TEST_CASE("a peer's host has its imported name, even if a local node has the same ID") {
+  World world;
+  const std::string id = model::NodeId(kOwn).text();
+  world.apply({row_of(west_peering())});
+  EXPECT_EQ(proxy::host_name(*world.update(), "peer/west/db", id), "peer/west/node/" + id);
+  world.apply({from_west(row_of(node(kOwn, "far", "10.0.0.1")))});
+  const auto snapshot = world.update();
+  EXPECT_EQ(proxy::host_name(*snapshot, "peer/west/db", id), "peer/west/node/far");
+  EXPECT(world.update()->node_names == snapshot->node_names);
+}
+
 TEST_CASE("an upstream that is redirected to a peer uses the imported service's protocol") {
   World world;
   const std::string key = "peer/west/shop";
