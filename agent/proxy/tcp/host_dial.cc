@@ -37,6 +37,15 @@ void verify_as_remote(const HostTarget& target, net::TlsClientOptions& options) 
   };
 }
 
+// A handshake error names the socket's address, which does not identify a host in another site.
+std::string with_remote_host(std::string message, const HostTarget& target, const std::string& address) {
+  const std::size_t at = message.find(address);
+  if (target.site != nullptr && at != std::string::npos)
+    message.insert(at,
+                   target.host_name + (target.site->route != nullptr ? " through mesh gateway " : " at "));
+  return message;
+}
+
 }  // namespace
 
 ReasonCode handshake_reason(const Error& error) {
@@ -67,6 +76,7 @@ HostTarget target_for(const ProxySnapshot& snapshot, const std::string& source, 
     target.site = std::shared_ptr<const RemoteSite>(snapshot.sites, site);
     target.trust = site->trust->bundle();
     target.node_id = node_id;
+    target.host_name = host_name(snapshot, service, target.node_id);
   }
   target.tls13_only = snapshot.outgoing_tls13;
   return target;
@@ -103,6 +113,7 @@ void HostDial::connected(Result<std::unique_ptr<net::Stream>> result) {
 }
 
 void HostDial::shake_hands(std::unique_ptr<net::Stream> stream) {
+  if (target_.site != nullptr) dialed_address_ = stream->remote().to_string();
   net::TlsClientOptions options;
   if (target_.tls13_only) options.min_version = net::TlsVersion::Tls13;
   options.identity = target_.identity;
@@ -124,7 +135,11 @@ void HostDial::secured(Result<std::unique_ptr<net::TlsStream>> result) {
   const bool begun = handshake_->begun();
   handshake_.reset();
   if (!result.ok())
-    return finish(DialFailure{handshake_reason(result.error()), result.error().message, {}, true, !begun && result.error().code == Code::Overloaded});
+    return finish(DialFailure{handshake_reason(result.error()),
+                              with_remote_host(result.error().message, target_, dialed_address_),
+                              {},
+                              true,
+                              !begun && result.error().code == Code::Overloaded});
   const bool pooled = target_.offer_pooling && (*result)->alpn() == kMeshTcpPooledAlpn;
   if (!pooled && (*result)->alpn() != target_.alpn)
     return finish(DialFailure{ReasonCode::HandshakeFailed, fmt::format("the destination agent does not support {}", target_.alpn), {}, true});

@@ -51,6 +51,7 @@ struct HostTarget {
   bool offer_pooling = false;  // offers mesh-tcp/2 in addition to alpn
   std::shared_ptr<const RemoteSite> site{};  // null: this cluster, or a site that is no longer trusted
   std::string node_id{};                     // identifies the host within `site`
+  std::string host_name{};                   // for error messages; set with `site`
 };
 
 // To the agent at this address, as this source (model/policy/authorize.h) that calls the service; alpn and times are for who asks.
@@ -86,6 +87,7 @@ class HostDial {
   OnDone on_done_;
   MonoTime asked_at_;
   Duration connect_time_{};
+  std::string dialed_address_;  // of the gateway or host, if the target is in another site
   std::unique_ptr<net::StreamConnect> connect_;
   std::unique_ptr<federation::TunnelDial> tunnel_;
   std::unique_ptr<net::Timer> failure_timer_;

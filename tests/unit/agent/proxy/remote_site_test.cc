@@ -421,6 +421,24 @@ TEST_CASE("explain expects a site without a link to serve only if it is direct a
   EXPECT_FALSE(succeeds({"west"}));
 }
 
+TEST_CASE("a handshake error names the remote host and its peer") {
+  HttpSite http;
+  TwoHosts& two = http.two;
+  Sites sites(two);
+  FakeGateway gateway(two);
+  two.b.ids.services["db"] = sites.east_ca.service("db");
+  two.b.publish();
+  speak_http(two.a, kRemoteDb);
+  sites.set_route(gateway.route);
+  http.connect();
+  const std::string response = http.get("/");
+  CAPTURE(response);
+  const std::string expected =
+      fmt::format("TLS handshake with peer/west/node/{} through mesh gateway {}: ", two.b.node_id,
+                  gateway.listener->local().to_string());
+  EXPECT(response.find(expected) != std::string::npos);
+}
+
 TEST_CASE("a peer's server name is never a local one") {
   const std::string name = model::peer_sni("db", kEast);
   EXPECT_EQ(model::parse_peer_sni(name).value().service, "db");
