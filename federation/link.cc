@@ -4,13 +4,11 @@
 
 #include "federation/tunnel_set.h"
 #include "net/loop/loop.h"
-#include "net/socket/tcp_limits.h"
 
 namespace mesh::federation {
 namespace {
 
 constexpr const char* kLinkAlpn = "mesh-link/1";
-constexpr int kLinkUnsentBytes = 256 * 1024;  // a small request waits behind this much bulk data
 
 net::TlsVerify link_verifier(const PeerTrustPtr& trust) {
   return [trust](const net::CertificateInfo& leaf) { return trust->verify_gateway(leaf); };
@@ -23,6 +21,7 @@ HeaderKind link_kind(const LinkSlot& slot) {
 
 net::Http2Options link_session_options(const PeerLinkMetrics& metrics) {
   net::Http2Options options;
+  options.wan = true;
   options.streams_max = kLinkStreamsMax;
   options.stream_window_bytes = kTunnelWindowBytesMin;
   options.connection_window_bytes = 8 * kTunnelWindowBytesMax;
@@ -99,7 +98,7 @@ void Link::start_session(std::unique_ptr<net::TlsStream> stream) {
   if (!credentials_.trust->has_root(root_key_hash_) || !credentials_.trust->verify_gateway(leaf_).ok())
     return close(
         error(Code::Unauthenticated, "the gateway's certificate was withdrawn during the handshake"));
-  net::limit_unsent(stream->descriptor(), kLinkUnsentBytes);
+  stream->set_options({.high_mark_bytes = 0, .low_mark_bytes = 0});  // output waits in its own tunnel
   using Role = net::Http2Session::Role;
   net::Http2SessionObserver& observer = *this;
   session_ =

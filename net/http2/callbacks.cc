@@ -128,7 +128,8 @@ int on_frame_recv(nghttp2_session*, const nghttp2_frame* frame, void* user) {
     case NGHTTP2_GOAWAY: return on_goaway(core, frame->goaway);
     case NGHTTP2_SETTINGS: return (frame->hd.flags & NGHTTP2_FLAG_ACK) == 0 ? on_settings(core) : 0;
     case NGHTTP2_PING:
-      if ((frame->hd.flags & NGHTTP2_FLAG_ACK) != 0) core.drain_further();
+      if ((frame->hd.flags & NGHTTP2_FLAG_ACK) != 0 && frame->ping.opaque_data[0] != Http2Core::kHeartbeatMark)
+        core.drain_further();
       return 0;
     case NGHTTP2_DATA: {
       const bool ended = (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
@@ -176,10 +177,12 @@ ssize_t on_send(nghttp2_session*, const std::uint8_t* data, std::size_t size, in
 
 ssize_t read_body(nghttp2_session* session, std::int32_t id, std::uint8_t*, std::size_t size, std::uint32_t* flags,
                   nghttp2_data_source*, void* user) {
-  const Http2StatePtr state = core_of(user).find(id);
+  Http2Core& core = core_of(user);
+  const Http2StatePtr state = core.find(id);
   if (state == nullptr) return NGHTTP2_ERR_DEFERRED;
-  const std::size_t bytes = std::min(size, state->queue.bytes());
-  state->deferred = state->resetting || (bytes == 0 && !state->ending);
+  const std::size_t bytes = std::min({size, state->queue.bytes(), core.write_bytes});
+  state->deferred =
+      state->resetting || (bytes == 0 && !state->ending) || (core.options.wan && !core.take_turn(state));
   if (state->deferred) return NGHTTP2_ERR_DEFERRED;
   *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
   if (!state->ending || bytes < state->queue.bytes()) return static_cast<ssize_t>(bytes);

@@ -40,6 +40,7 @@ struct Http2StreamState : Recycled {
   bool handle_gone = false;
   bool deferred = false;             // nghttp2 found the queue empty and waits for resume()
   bool wants_writable = false;
+  bool had_turn = false;             // it is in Http2Core::round
 };
 using Http2StatePtr = LocalPtr<Http2StreamState>;
 
@@ -94,6 +95,13 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   void check_silence(MonoTime now);
   void arm_timer();
 
+  // For Http2Options::wan (wan.cc).
+  static constexpr std::uint8_t kHeartbeatMark = 1;  // the first byte of the ping's payload
+  void send_heartbeat(std::size_t received);
+  void resize_writes();
+  [[nodiscard]] bool take_turn(const Http2StatePtr& state);
+  [[nodiscard]] bool start_round();  // true if a stream was waiting for it
+
   Loop& loop;
   std::unique_ptr<ByteStream> stream;  // null: over
   const Http2Session::Role role;
@@ -107,6 +115,10 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   MonoTime heading_since;
 
   WriteBatch batch;
+  std::size_t write_bytes = 128 * 1024;  // gathered before a write
+  std::vector<Http2StatePtr> round;      // the streams that have sent a frame in this round
+  MonoTime next_resize{};
+  MonoTime next_heartbeat{};
   std::size_t queued_bytes = 0;  // of all streams
   std::size_t charged_bytes = 0; // of these, to options.share
   std::size_t held_bytes = 0;    // of all streams

@@ -16,7 +16,6 @@ namespace mesh::net {
 
 namespace {
 
-constexpr std::size_t kBatchBytes = 128 * 1024;         // gathered before a write
 constexpr Duration kLingerMax = seconds(2);             // for the peer's end after ours
 constexpr Duration kLate = milliseconds(500);           // a timer this late: the loop stood still, not the peer
 constexpr double kEmptyFramesBurst = 4096;              // frames that carry nothing
@@ -74,6 +73,7 @@ static void retire(Http2Core& core) {
 }
 
 void Http2Core::on_data(ByteView data) {
+  if (options.wan) last_received = loop.turn_began();  // heartbeats extend the linger
   if (over || linger_deadline != kNever) return;
   const auto keep = shared_from_this();
   last_received = loop.turn_began();
@@ -85,6 +85,7 @@ void Http2Core::on_data(ByteView data) {
   if (!over && stream->at_record_limit()) retire(*this);
   if (over) return;
   if (headers_deadline() != kNever) arm_timer();
+  if (options.wan) send_heartbeat(data.size());
   const bool piles_up = nghttp2_session_get_outbound_queue_size(nghttp2) > kUnsentFramesMax + kFramesPerStream * states.size();
   if (taken >= 0 && !piles_up) return schedule_flush();
   if (piles_up || taken == NGHTTP2_ERR_FLOODED || taken == NGHTTP2_ERR_TOO_MANY_SETTINGS)
@@ -266,15 +267,17 @@ void Http2Core::schedule_flush() {
 }
 
 bool Http2Core::room() {
-  if (batch.bytes() >= kBatchBytes) batch.write_to(*stream);
+  if (batch.bytes() >= write_bytes) batch.write_to(*stream);
   return !stream->above_high_mark();
 }
 
 void Http2Core::flush() {
   if (over || linger_deadline != kNever) return;
   const auto keep = shared_from_this();
+  if (options.wan) resize_writes();
   ++depth;
-  const int result = nghttp2_session_send(nghttp2);
+  int result = nghttp2_session_send(nghttp2);
+  while (result == 0 && !over && start_round()) result = nghttp2_session_send(nghttp2);
   --depth;
   if (over) return;
   batch.write_to(*stream);
@@ -353,6 +356,8 @@ void Http2Core::on_timer() {
 
 // What the kernel has not sent yet is lost, too, when the peer's next frame meets a closed socket.
 bool Http2Core::still_delivers(MonoTime now) const {
+  // The bytes may be waiting in a relay, so only the peer can tell.
+  if (options.wan) return now < last_received + options.keepalive_interval + options.keepalive_time_max;
   int unsent = 0;
   ::ioctl(stream->descriptor(), SIOCOUTQ, &unsent);
   return (stream->queued_bytes() != 0 || unsent > 0) && now < last_received + options.keepalive_interval;

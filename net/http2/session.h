@@ -68,6 +68,7 @@ enum class Http2Error : std::uint32_t {
   StreamClosed = 0x5,
   RefusedStream = 0x7,
   Cancel = 0x8,
+  Connect = 0xa,
   EnhanceYourCalm = 0xb,
   InadequateSecurity = 0xc,
 };
@@ -162,6 +163,7 @@ struct Http2Options {
   std::uint32_t resets_per_second = 100;
   bool extended_connect = false;                           // server: clients may ask for other protocols (RFC 8441)
   bool header_case = false;                                // the peer is an agent: see net/http/header_case.h
+  bool wan = false;                                        // for a slow path with deep buffers; both ends must set it
   Duration keepalive_interval = seconds(2);                // nothing received for so long: a ping
   Duration keepalive_time_max = seconds(3);                // and nothing after it: the peer is dead
   Duration request_silence_max = Duration::zero();         // client: nothing for so long after a request: a ping, and after as long again the peer is dead. Zero: as above

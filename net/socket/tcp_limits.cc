@@ -42,6 +42,13 @@ void clear_tcp_limits(int descriptor) {
 
 void limit_unsent(int descriptor, int bytes) { set_option(descriptor, TCP_NOTSENT_LOWAT, bytes); }
 
+std::uint64_t send_rate(int descriptor) {
+  tcp_info info{};
+  socklen_t size = sizeof info;
+  if (getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, &info, &size) != 0 || info.tcpi_rtt == 0) return 0;
+  return std::uint64_t{info.tcpi_snd_cwnd} * info.tcpi_snd_mss * 1'000'000 / info.tcpi_rtt;
+}
+
 void set_on_close(int descriptor, OnClose what) {
   const linger option{.l_onoff = what == OnClose::Reset ? 1 : 0, .l_linger = 0};
   (void)setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &option, sizeof option);

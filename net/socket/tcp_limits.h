@@ -21,6 +21,8 @@ void limit_tcp(int descriptor, const Endpoint& remote, const TcpLimits& limits);
 void clear_tcp_limits(int descriptor);
 // Limits the bytes that wait in the kernel before being sent (TCP_NOTSENT_LOWAT). Bytes in flight do not count.
 void limit_unsent(int descriptor, int bytes);
+// The rate that congestion control allows, in bytes per second; 0 if unknown.
+[[nodiscard]] std::uint64_t send_rate(int descriptor);
 
 // How the peer learns that the last descriptor of a socket was closed, which the death of the process does too.
 enum class OnClose : std::uint8_t { End, Reset };

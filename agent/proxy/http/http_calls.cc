@@ -38,7 +38,7 @@ HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, std::unique_ptr<net
   if (from_.direction == Direction::Outbound) options.http2.keepalive_interval = kNoPings;
   else options.http2.headers_bytes_max = kAgentHeadersBytesMax;
   options.http2.header_case = from_.direction == Direction::Inbound;
-  if (model::is_peer_key(from_.source)) widen_windows(options.http2);
+  if (model::is_peer_key(from_.source)) configure_for_wan(options.http2);
   session_ = net::serve_http(std::move(client), options, *this, std::move(early));
 }
 

@@ -105,7 +105,7 @@ std::unique_ptr<net::HttpClientPool> HttpPools::make_agent_pool(const AgentCall&
   options.http2.headers_bytes_max = kAgentHeadersBytesMax;
   // Between sites, retransmissions can take this long, so only the slower keepalive applies.
   if (!model::is_peer_key(call.service)) options.http2.request_silence_max = seconds(1);
-  else widen_windows(options.http2);
+  else configure_for_wan(options.http2);
   if (model::is_peer_key(call.service) && call.version == net::HttpPoolOptions::Version::Http2)
     options.age_max = kSiteConnectionAgeMax;
   options.http2.idle_time_max = kAgentIdleTimeMax;

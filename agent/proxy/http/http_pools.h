@@ -35,7 +35,8 @@ inline constexpr Duration kSiteConnectionAgeMax = minutes(5);
 
 // Lets busy streams fill a link between sites, while stalled streams still cannot block the others.
 inline constexpr std::uint32_t kSiteSpareWindowBytes = 16 * 1024 * 1024;
-inline void widen_windows(net::Http2Options& options) {
+inline void configure_for_wan(net::Http2Options& options) {
+  options.wan = true;
   options.spare_window_bytes = options.connection_window_bytes = kSiteSpareWindowBytes;
   options.held_bytes_max += kSiteSpareWindowBytes;
 }

@@ -558,4 +558,50 @@ TEST_CASE("http2: a drain waits for a client that has not come to its ping yet, 
   EXPECT(peer.server.closed->ok());
 }
 
+TEST_CASE("http2: between sites, a new stream does not wait for older bulk streams") {
+  Pair pair({.wan = true}, {.wan = true});
+  std::array<StreamRecord, 3> clients;
+  std::array<StreamRecord*, 3> senders{}, receivers{};
+  for (std::size_t n = 0; n < clients.size(); ++n) {
+    senders[n] = &clients[n];
+    receivers[n] = &pair.ask(clients[n], false);
+    receivers[n]->stream->respond(kOk, false);
+  }
+  SUBCASE("uploads") {}
+  SUBCASE("downloads") { std::swap(senders, receivers); }
+  settle(pair.loop);
+  std::size_t ahead = 0;
+  receivers[2]->on_event = [&] { ahead = receivers[0]->body.size() + receivers[1]->body.size(); };
+  const Bytes bulk(2 * 1024 * 1024, 'x');
+  for (StreamRecord* sender : senders) {
+    sender->stream->send_copy(sender == senders[2] ? "small" : bulk);
+    sender->stream->end();
+  }
+  REQUIRE(wait_for(pair.loop, [&] { return std::ranges::all_of(receivers, &StreamRecord::ended); }));
+  EXPECT_LE(ahead, 2 * Http2Options().frame_bytes_max);
+  EXPECT((receivers[0]->body == bulk && receivers[1]->body == bulk && receivers[2]->body == "small"));
+}
+
+TEST_CASE("http2: between sites, the receiver of a body sends heartbeats at a limited rate") {
+  for (const bool wan : {false, true}) {
+    RawPeer peer({.wan = wan, .keepalive_interval = hours(1)});
+    peer.feed(frame(1, 4, 1, get()));
+    for (int n = 0; n < 3; ++n) peer.feed(frame(0, 0, 1, Bytes(1000, 'x')));
+    EXPECT_EQ(std::ranges::count(http2_frames::frames_in(peer.output), 6, &http2_frames::Frame::type), wan ? 1 : 0);
+  }
+}
+
+TEST_CASE("http2: between sites, a drained session stays open while heartbeats arrive") {
+  RawPeer peer({.wan = true, .keepalive_interval = seconds(1), .keepalive_time_max = milliseconds(900)});
+  peer.server.session->shut_down(kNever);
+  peer.feed(frame(6, 1, 0, Bytes(8, '\0')));
+  const auto closed = [&] { return peer.server.closed.has_value(); };
+  for (int n = 0; n < 22; ++n) {
+    peer.feed(frame(6, 0, 0, Bytes(8, '\1')));
+    REQUIRE_FALSE(peer.loop.run_until(closed, milliseconds(100)));
+  }
+  REQUIRE(wait_for(peer.loop, closed));
+  EXPECT(peer.server.closed->ok());
+}
+
 }  // namespace mesh::net::http2_session_test
