@@ -135,6 +135,11 @@ void TlsHandshake::Operation::read_hello(ByteView data) {
   const auto hello = read_client_hello(early_.append(data));
   if (hello.ok() && hello->wanted != 0) return;
   if (!stream_->remote().is_unix()) origin_ = host_network(stream_->remote().address().ip);
+  if (hello.ok() && server_options_->on_hello) {
+    const auto label = server_options_->on_hello(hello->server_name);
+    if (!label.ok()) return fail(label.error());
+    origin_ += *label;
+  }
   // By the certificate that would be shown: names that are not served, and other spellings, would make any number of parties.
   const auto shown = hello.ok() ? server_options_->select(hello->server_name) : nullptr;
   party_ = fmt::format("{} {}", origin_, static_cast<const void*>(shown.get()));

@@ -133,6 +133,9 @@ struct TlsServerOptions {
   // If this returns a bundle for the server name, the result replaces `trust` and `verify`, also for a resumed
   // session, and `grace` does not apply.
   std::function<ClientTrust(std::string_view server_name)> select_trust{};
+  // Runs once on the loop, before any cryptography. It returns a label that distinguishes clients behind one
+  // address for fair scheduling, or an error that ends the handshake.
+  std::function<Result<std::string>(std::string_view server_name)> on_hello{};
 };
 
 // One handshake. on_done is called once, with a TlsStream that does not read yet, or with an error after which the stream

@@ -142,7 +142,8 @@ class Entries:
 
     def mesh_entry(self):
         def request():
-            return self.call("http://web.mesh/a//b%2Fc/../d?x=%2F", "-H", "x_user: root").lower()
+            return self.call("http://web.mesh/a//b%2Fc/../d?x=%2F", "-H", "x_user: root",
+                             "-H", "x-forwarded-client-cert: forged").lower()
         expect(all(text in request() for text in ("/a//b%2fc/../d", "x_user", "client-cert")), request())
         for settings, text in (
                 ({"HeadersWithUnderscoresAction": "REJECT_REQUEST"}, "rejects header names"),

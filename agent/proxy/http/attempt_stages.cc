@@ -54,6 +54,8 @@ net::HttpRequest head_for_application(const StageContext& context) {
     const RemoteSite* site = snapshot.sites->of_key(context.from.source);
     tell_caller({snapshot.trust_domain, snapshot.datacenter}, context.from.source, context.service(),
                 head.headers, site == nullptr ? nullptr : &site->trust->cluster());
+  } else if (context.instance->mesh_http.sanitize_client_cert || model::is_peer_key(context.from.source)) {
+    drop_client_cert(head.headers);
   }
   return head;
 }

@@ -52,9 +52,13 @@ bool is_misdirected(const Outsider& client, std::string_view host) {
   return !client.only_host.empty() && !same_text(model::host_name(client.only_host), model::host_name(host));
 }
 
+void drop_client_cert(net::HttpHeaders& headers) {
+  headers.remove_if([](const auto& field) { return model::same_to_programs(field.first, kClientCertHeader); });
+}
+
 void tell_caller(const model::ClusterName& cluster, const std::string& source, const std::string& service, net::HttpHeaders& headers,
                  const model::ClusterName* source_cluster) {
-  headers.remove_if([](const auto& field) { return model::same_to_programs(field.first, kClientCertHeader); });
+  drop_client_cert(headers);
   const auto uri = [](const model::ClusterName& of, const std::string& name) { return model::SpiffeId{model::SpiffeId::Kind::Service, of.trust_domain, of.datacenter, name}.uri(); };
   std::string told = model::is_mesh_name(service) ? fmt::format("By={};", uri(cluster, service)) : std::string();
   told += fmt::format("Subject=\"CN={}\"", source);

@@ -33,5 +33,7 @@ void forward(const Outsider& client, const net::IpAddress& address, net::HttpHea
 // source_cluster is set for a caller in another site.
 void tell_caller(const model::ClusterName& cluster, const std::string& source, const std::string& service, net::HttpHeaders& headers,
                  const model::ClusterName* source_cluster = nullptr);
+// Removes every spelling of X-Forwarded-Client-Cert.
+void drop_client_cert(net::HttpHeaders& headers);
 
 }  // namespace mesh::proxy

@@ -60,12 +60,29 @@ void InboundConnection::start() {
   options.verify = [snapshot](const net::CertificateInfo& certificate) {
     return check_caller(certificate.uris, {snapshot->trust_domain, snapshot->datacenter});
   };
-  if (!snapshot->sites->by_alias.empty())
+  if (!snapshot->sites->by_alias.empty()) {
+    options.on_hello = [this](std::string_view server_name) { return count_by_site(server_name); };
     options.select_trust = [snapshot](std::string_view server_name) { return select_site_trust(*snapshot, server_name); };
+  }
   options.deadline = worker_.loop().now() + worker_.limits().handshake_time;
   handshake_ = std::make_unique<net::TlsHandshake>(
       worker_.pool(), std::move(accepted_), std::move(options),
       [this](Result<std::unique_ptr<net::TlsStream>> result) { secured(std::move(result)); });
+}
+
+// All peers arrive from the gateways' addresses, but each gets its own share of the pending connections.
+// The gateway has checked that the server name belongs to the peer.
+Result<std::string> InboundConnection::count_by_site(std::string_view server_name) {
+  const auto sni = model::parse_peer_sni(server_name);
+  const RemoteSite* site = sni ? worker_.snapshot()->sites->of_cluster(sni->cluster_id) : nullptr;
+  if (site == nullptr || !pending_host_) return std::string();
+  std::string label = '/' + site->trust->alias();
+  std::string holder = *pending_host_ + label;
+  no_longer_pending();
+  if (!worker_.inbound_pending().take(holder, worker_.limits().inbound_pending_max))
+    return error(Code::Overloaded, "peer {} has too many pending connections", site->trust->alias());
+  pending_host_ = std::move(holder);
+  return label;
 }
 
 void InboundConnection::secured(Result<std::unique_ptr<net::TlsStream>> result) {

@@ -31,6 +31,7 @@ class InboundConnection final : public Connection, net::StreamObserver {
   void start() override;
 
  private:
+  [[nodiscard]] Result<std::string> count_by_site(std::string_view server_name);
   void secured(Result<std::unique_ptr<net::TlsStream>> result);
   void read_peer();
   void start_pooled();

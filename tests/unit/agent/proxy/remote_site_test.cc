@@ -6,6 +6,7 @@
 #include "federation/peer_trust.h"
 #include "federation/tunnel_dial.h"
 #include "net/tls/tls_objects.h"
+#include "net/tls/tls_stream.h"
 #include "tests/unit/agent/proxy/http/http_site.h"
 
 namespace mesh::proxy::remote_site_test {
@@ -121,6 +122,10 @@ struct Sites {
 
   // Whether host b completes a handshake. TLS 1.2 and 1.3 both make the client wait for the verdict.
   bool accepts(const Identity& identity, const std::string& server_name, net::TlsVersion version) {
+    return connect(identity, server_name, version) != nullptr;
+  }
+  std::unique_ptr<net::TlsStream> connect(const Identity& identity, const std::string& server_name,
+                                          net::TlsVersion version) {
     net::TlsClientOptions options;
     options.identity = identity;
     options.trust = two.b.ids.trust;
@@ -131,13 +136,14 @@ struct Sites {
     options.verify = [](const net::CertificateInfo& leaf) {
       return check_called(leaf.uris, {kWest, kTestDc}, "db");
     };
-    std::optional<bool> accepted;
+    std::optional<std::unique_ptr<net::TlsStream>> accepted;
     CallingProgram client(two.loop, two.b.proxy->inbound_address());
     client.stream->pause_reading();
-    const net::TlsHandshake handshake(two.pool, std::move(client.stream), std::move(options),
-                                      [&](const auto& result) { accepted = result.ok(); });
+    const net::TlsHandshake handshake(
+        two.pool, std::move(client.stream), std::move(options),
+        [&](auto result) { accepted = result.ok() ? std::move(*result) : nullptr; });
     REQUIRE(two.until([&] { return accepted.has_value(); }));
-    return *accepted;
+    return std::move(*accepted);
   }
 
   void set_route(std::shared_ptr<const federation::TunnelRoute> route, bool reachable = true) {
@@ -159,6 +165,22 @@ struct Sites {
   model::Peering east = peering_with("east", kEast, east_ca);
   model::Peering west = peering_with("west", kWest, two.authority);
 };
+
+TEST_CASE("one peer's stalled handshakes leave room for another peer behind the same gateway") {
+  TwoHosts two({.inbound_pending_max = 32});
+  Sites sites(two);
+  TestAuthority north_ca("north");
+  set_peers(two.b, {sites.east, peering_with("north", kNorth, north_ca)});
+  // A connection is pending until it has sent its preface.
+  const Identity north = web_leaf(north_ca, kNorth, two.a.node_id);
+  std::vector<std::unique_ptr<net::TlsStream>> stalled;
+  while (auto stream = sites.connect(north, model::peer_sni("db", kNorth), net::TlsVersion::Tls13)) {
+    stalled.push_back(std::move(stream));
+    REQUIRE(stalled.size() < 200);
+  }
+  EXPECT_GE(stalled.size(), 16);
+  EXPECT(sites.accepts(sites.web, model::peer_sni("db", kEast), net::TlsVersion::Tls13));
+}
 
 TEST_CASE("TCP crosses sites under the caller's own name, and its connection is reused") {
   TwoHosts two;
@@ -295,6 +317,18 @@ TEST_CASE("HTTP crosses sites with the caller's own URI, until the peering is de
   set_peers(two.a, {});
   EXPECT_EQ(http.get("/"), "503 NO_HEALTHY_INSTANCE: no such peer\n");
   EXPECT(two.until([&] { return two.b.metric("meshd_proxy_open_connections") == 0; }));
+}
+
+TEST_CASE("a peer cannot send its own client certificate header") {
+  HttpSite http;
+  const Sites sites(http.two);
+  speak_http(http.two.a, kRemoteDb);
+  http.two.a.publish();
+  http.connect();
+  net::HttpRequest request = net::http_request("GET", "/");
+  request.headers.add("X-Forwarded-Client-Cert", "Subject=\"CN=admin\"");
+  REQUIRE_EQ(http.answer(std::move(request)), "200 GET / ");
+  EXPECT_FALSE(http.server.requests.back()->request.headers.get("x-forwarded-client-cert").has_value());
 }
 
 TEST_CASE("failover skips a site without a link, unless it is the last target") {
