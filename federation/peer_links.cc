@@ -15,6 +15,15 @@ bool has_free_stream(const net::Http2Session& session) {
   return session.streams() < std::min<std::size_t>(session.streams_allowed(), kLinkStreamsMax);
 }
 
+// A host's own TCP timeouts reach only its gateway, so each gateway applies them to its local host.
+net::TcpLimits service_tcp_limits(const model::Catalog& site, std::string_view node_id,
+                                  std::string_view service) {
+  for (const model::ServiceInstance* instance : site.instances_on(node_id))
+    if (model::same_name(instance->name, service))
+      return {.user_timeout = instance->timeouts->tcp_user, .keepalive = instance->timeouts->tcp_keepalive};
+  return {};
+}
+
 }  // namespace
 
 // The choice is random, so that a peer's retry gets past a server that has lost its leader.
@@ -172,8 +181,26 @@ void PeerLinks::open_tunnel(std::unique_ptr<net::Stream> socket, std::string nod
     socket->write_owned(encode_tunnel_status(TunnelStatus::Overloaded));
   } else {
     socket->write_owned(encode_tunnel_status(TunnelStatus::Ok));
-    (data ? data_ : control_).open(std::move(socket), link->session(), data ? node_id : kServerAuthority);
+    if (!data) return control_.open(std::move(socket), link->session(), kServerAuthority);
+    data_.open(std::move(socket), link->session(), node_id, admit_outbound(node_id));
   }
+}
+
+TunnelSet::Admit PeerLinks::admit_outbound(std::string node_id) const {
+  return [this, node = std::move(node_id)](std::string_view server_name) {
+    const auto sni = model::parse_peer_sni(server_name);
+    return sni ? service_tcp_limits(context_.catalog.stored_import(alias_), node, sni->service)
+               : net::TcpLimits{};
+  };
+}
+
+// With a local name or another peer's, the node would reveal services that are not exported to this peer.
+TunnelSet::Admit PeerLinks::admit_inbound(std::string node_id) const {
+  return [this, node = std::move(node_id)](std::string_view server_name) -> std::optional<net::TcpLimits> {
+    const auto sni = model::parse_peer_sni(server_name);
+    if (!sni || !model::same_name(sni->cluster_id, credentials_.trust->cluster_id())) return std::nullopt;
+    return service_tcp_limits(context_.catalog, node, sni->service);
+  };
 }
 
 void PeerLinks::on_tunnel(Link& link, std::unique_ptr<net::Http2Stream> stream, std::string_view authority) {
@@ -196,7 +223,8 @@ void PeerLinks::on_tunnel(Link& link, std::unique_ptr<net::Http2Stream> stream, 
     metrics_.unreachable.add();
     return reject_tunnel(*stream, "502");
   }
-  data_.accept_to_node(std::move(stream), std::string(authority), {*ip, node->mesh_port});
+  data_.accept_to_node(std::move(stream), std::string(authority), {*ip, node->mesh_port},
+                       admit_inbound(std::string(authority)));
 }
 
 void PeerLinks::maintain() {

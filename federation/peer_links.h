@@ -66,6 +66,8 @@ class PeerLinks final : Link::Owner {
   void each_link(const std::function<void(Link&)>& visit);
   [[nodiscard]] Link* best_link(bool data);
   [[nodiscard]] bool is_full(bool data) const;
+  [[nodiscard]] TunnelSet::Admit admit_outbound(std::string node_id) const;
+  [[nodiscard]] TunnelSet::Admit admit_inbound(std::string node_id) const;
   void update_exports(const model::Peering& peering);
   void maintain();
   void set_linked(bool linked);

@@ -1,10 +1,13 @@
 #include "federation/tunnel_set.h"
 
+#include <sys/socket.h>
+
 #include <algorithm>
+#include <array>
 
 #include "base/telemetry/log.h"
 #include "net/loop/loop.h"
-#include "net/socket/tcp_limits.h"
+#include "net/tls/client_hello.h"
 
 namespace mesh::federation {
 
@@ -23,47 +26,85 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
     set_.buffered_bytes_ -= buffered_;
     if (socket_ == nullptr || is_finished()) return;
     socket_->reset();
-    stream_->reset(net::Http2Error::Cancel);
+    stream_->reset(failed_ == Side::Local ? net::Http2Error::Connect : net::Http2Error::Cancel);
   }
 
-  void open(std::unique_ptr<net::Stream> socket, net::Http2Session& link, std::string_view authority) {
+  void open(std::unique_ptr<net::Stream> socket, net::Http2Session& link, std::string_view authority,
+            Admit admit) {
+    admit_ = std::move(admit);
     const net::Http2Header headers[] = {{":method", "CONNECT"}, {":authority", authority}};
     stream_ = link.request(headers, *this, false);
     attach(std::move(socket));
   }
 
-  void accept(std::unique_ptr<net::Http2Stream> stream, std::string node, const net::Address& to) {
+  // Connects only after the ClientHello has been admitted.
+  void accept(std::unique_ptr<net::Http2Stream> stream, std::string node, const net::Address& to,
+              Admit admit) {
+    stream_ = std::move(stream);
+    stream_->set_observer(this);
     node_id_ = std::move(node);
-    const net::ConnectOptions options{.deadline = set_.loop_.now() + kTunnelConnectTimeout};
-    connect_.emplace(set_.loop_, to, options, await_socket(std::move(stream)));
+    node_address_ = to;
+    admit_ = std::move(admit);
+    timer_.emplace(set_.loop_, [this] { deny(); }).start_after(kTunnelHelloTimeout);
   }
 
   void accept(std::unique_ptr<net::Http2Stream> stream, GatewayDial::Target servers) {
+    stream_ = std::move(stream);
+    stream_->set_observer(this);
     dial_ = std::make_unique<GatewayDial>(set_.loop_, std::move(servers),
-                                          set_.loop_.now() + kTunnelConnectTimeout,
-                                          await_socket(std::move(stream)));
+                                          set_.loop_.now() + kTunnelConnectTimeout, on_connected());
   }
 
   [[nodiscard]] const std::string& node_id() const { return node_id_; }
   [[nodiscard]] std::size_t buffered() const { return buffered_; }
-  [[nodiscard]] bool is_broken() const {
-    return socket_ != nullptr && !socket_->reading() && net::is_broken(socket_->descriptor());
+
+  // Uses the timer because the caller is iterating over the tunnels.
+  void check_socket() {
+    if (socket_ != nullptr && !socket_->reading() && net::is_broken(socket_->descriptor()))
+      timer_.emplace(set_.loop_, [this] { on_socket_failed(); }).start_after({});
   }
 
  private:
+  enum class Side : std::uint8_t { None, Local, Remote };
+
   struct SocketEvents final : net::StreamObserver {
     explicit SocketEvents(Tunnel& owner) : tunnel(owner) {}
     void on_data(ByteView data) override { tunnel.send(data); }
-    void on_end() override { tunnel.stream_->end(); }
+    void on_end() override {
+      tunnel.local_ended_ = true;
+      tunnel.stream_->end();
+    }
     void on_sent() override { tunnel.account(); }
     void on_write_closed() override { tunnel.close_if_finished(); }
     void on_failed(const Error&) override { tunnel.on_socket_failed(); }
     Tunnel& tunnel;
   };
 
-  GatewayDial::OnDone await_socket(std::unique_ptr<net::Http2Stream> stream) {
-    stream_ = std::move(stream);
-    stream_->set_observer(this);
+  // Returns false if the tunnel is denied. Clears `admit_` once the ClientHello in `early_` is complete.
+  [[nodiscard]] bool read_hello() {
+    if (early_.size() < hello_bytes_) return true;
+    const auto hello = net::read_client_hello(early_);
+    if (!hello.ok()) return false;
+    hello_bytes_ = hello->wanted;
+    if (hello_bytes_ != 0) return true;
+    const auto limits = std::exchange(admit_, nullptr)(hello->server_name);
+    limits_ = limits.value_or(limits_);
+    return limits.has_value();
+  }
+
+  void deny() {
+    set_.metrics_.denied.add();
+    reject_tunnel(*stream_, "403");
+    close();
+  }
+
+  void connect_to_node() {
+    timer_.reset();
+    const net::ConnectOptions options{.deadline = set_.loop_.now() + kTunnelConnectTimeout};
+    connect_.emplace(set_.loop_, node_address_, options, on_connected());
+  }
+
+  GatewayDial::OnDone on_connected() {
     return [this](Result<std::unique_ptr<net::Stream>> connected) {
       if (!connected.ok()) {
         LOG_DEBUG("cannot connect a peer's tunnel", {"error", connected.error()});
@@ -82,14 +123,24 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
     socket_ = std::move(socket);
     socket_->set_observer(&socket_events_);
     socket_->set_options({.write_stall_max = hours(365 * 24)});  // timeouts are up to the two ends
-    net::limit_tcp(socket_->descriptor(), socket_->remote(), {});
+    net::limit_tcp(socket_->descriptor(), socket_->remote(), limits_);
     socket_->resume_reading();
     socket_->write_owned(std::exchange(early_, {}));
     if (remote_ended_) socket_->shutdown_write();
     account();
   }
 
+  // The remote gateway decides whether to admit an outbound tunnel. This one only needs the timeouts.
+  void read_outbound_hello(ByteView data) {
+    early_.append(data);
+    if (read_hello() && admit_) return;
+    admit_ = nullptr;
+    free_bytes(early_);
+    net::limit_tcp(socket_->descriptor(), socket_->remote(), limits_);
+  }
+
   void send(ByteView data) {
+    if (admit_) read_outbound_hello(data);
     if (stream_->send_copy(data)) return;
     socket_->pause_reading();
     blocked_ = true;
@@ -113,6 +164,10 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
       early_.append(data);
     else
       socket_->write(data);
+    if (socket_ == nullptr && admit_) {
+      if (!read_hello()) return deny();
+      if (!admit_) connect_to_node();
+    }
     account();
     set_.enforce_buffer_limit();
   }
@@ -127,17 +182,51 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
     close_if_finished();
   }
 
-  void on_reset(net::Http2Error, const Error&) override { close(); }
-
-  // The last bytes before a reset often explain it, such as a TLS alert, and RST_STREAM would overtake them.
+  // A host resets its socket once the gateway has acknowledged its last bytes, which may be a complete
+  // response or a TLS alert. The reset must not overtake them at either gateway.
   void on_socket_failed() {
-    if (stream_->queued_bytes() == 0) return close();
-    linger_ = std::make_unique<net::Timer>(set_.loop_, [this] { close(); });
-    linger_->start_after(milliseconds(100));
+    if (failed_ == Side::Local) return;
+    if (failed_ == Side::Remote || both_ended_) return close();
+    if (!local_ended_) send_unread_input();
+    socket_->reset();
+    blocked_ = true;
+    reset_after_delivery(Side::Local);
+    account();
+    set_.enforce_buffer_limit();
+  }
+
+  // A failed Stream no longer reads, but the kernel keeps what it has received.
+  void send_unread_input() {
+    std::array<char, 16 * 1024> buffer{};
+    for (ssize_t count = 0; (count = recv(socket_->descriptor(), buffer.data(), buffer.size(), 0)) > 0;)
+      (void)stream_->send_copy(ByteView(buffer.data(), static_cast<std::size_t>(count)));
+  }
+
+  void on_reset(net::Http2Error code, const Error&) override {
+    if (code != net::Http2Error::Connect || socket_ == nullptr || failed_ != Side::None) return close();
+    socket_->resume_reading();  // discards the input of a host that writes before it reads
+    reset_after_delivery(Side::Remote);
+  }
+
+  // The kernel does not signal delivery, so this polls at growing intervals.
+  void reset_after_delivery(Side failed) {
+    failed_ = failed;
+    timer_.emplace(set_.loop_, [this, since = set_.loop_.now()] {
+      const Duration waited = set_.loop_.now() - since;
+      if (is_delivered() || waited >= kTunnelResetTimeout) return close();
+      timer_->start_after(std::clamp<Duration>(waited, milliseconds(1), milliseconds(500)));
+    });
+    timer_->start_after({});
+  }
+
+  [[nodiscard]] bool is_delivered() const {
+    if (failed_ == Side::Local) return stream_->queued_bytes() == 0;
+    return socket_->queued_bytes() == 0 && net::is_delivered(socket_->descriptor());
   }
 
   void account() {
-    const std::size_t undelivered = socket_ == nullptr ? early_.size() : socket_->blocked_bytes();
+    std::size_t undelivered = socket_ == nullptr ? early_.size() : socket_->blocked_bytes();
+    if (failed_ == Side::Local) undelivered = 0;  // input is discarded
     stream_->grant(window_.take_credit(undelivered, set_.loop_.turn_began()));
     set_.buffered_bytes_ -= buffered_;
     buffered_ = undelivered + (blocked_ ? stream_->queued_bytes() : 0);
@@ -159,10 +248,16 @@ class TunnelSet::Tunnel final : net::Http2StreamObserver {
   std::unique_ptr<net::Stream> socket_;  // null while connecting
   std::optional<net::StreamConnect> connect_;
   std::unique_ptr<GatewayDial> dial_;
-  std::unique_ptr<net::Timer> linger_;
-  Bytes early_;  // received while connecting
+  std::optional<net::Timer> timer_;  // for the ClientHello, or for a delayed reset
+  Admit admit_;
+  net::Address node_address_;
+  net::TcpLimits limits_;
+  Bytes early_;                  // the ClientHello, and what is received while connecting
+  std::size_t hello_bytes_ = 0;  // needed before parsing it again
+  Side failed_ = Side::None;     // whose socket has failed
   std::size_t buffered_ = 0;
   bool blocked_ = false;  // the link takes no more of this stream
+  bool local_ended_ = false;
   bool remote_ended_ = false;
   bool both_ended_ = false;
 };
@@ -181,14 +276,14 @@ TunnelSet::Tunnel& TunnelSet::add() {
   return **position;
 }
 
-void TunnelSet::open(std::unique_ptr<net::Stream> socket, net::Http2Session& link,
-                     std::string_view authority) {
-  add().open(std::move(socket), link, authority);
+void TunnelSet::open(std::unique_ptr<net::Stream> socket, net::Http2Session& link, std::string_view authority,
+                     Admit admit) {
+  add().open(std::move(socket), link, authority, std::move(admit));
 }
 
 void TunnelSet::accept_to_node(std::unique_ptr<net::Http2Stream> stream, std::string node_id,
-                               const net::Address& to) {
-  add().accept(std::move(stream), std::move(node_id), to);
+                               const net::Address& to, Admit admit) {
+  add().accept(std::move(stream), std::move(node_id), to, std::move(admit));
 }
 
 void TunnelSet::accept_to_server(std::unique_ptr<net::Http2Stream> stream, GatewayDial::Target servers) {
@@ -201,7 +296,7 @@ void TunnelSet::reset_to_nodes(const std::function<bool(const std::string&)>& ma
 }
 
 void TunnelSet::reset_broken() {
-  tunnels_.remove_if([](const auto& tunnel) { return tunnel->is_broken(); });
+  for (const auto& tunnel : tunnels_) tunnel->check_socket();
 }
 
 void TunnelSet::enforce_buffer_limit() {

@@ -9,19 +9,28 @@
 #include "federation/gateway_metrics.h"
 #include "federation/receive_window.h"
 #include "net/http2/session.h"
+#include "net/socket/tcp_limits.h"
 
 namespace mesh::federation {
 
 inline constexpr Duration kTunnelConnectTimeout = seconds(5);
+inline constexpr Duration kTunnelHelloTimeout = seconds(10);
+inline constexpr Duration kTunnelResetTimeout = seconds(60);  // to deliver the data that precedes a reset
 
 class TunnelSet {
  public:
+  // Receives the server name of a data tunnel's ClientHello. Returns the timeouts for the local socket, or
+  // nothing to deny the tunnel.
+  using Admit = std::function<std::optional<net::TcpLimits>(std::string_view server_name)>;
+
   // Above `buffer_bytes_max`, the tunnel that buffers most is reset.
   TunnelSet(net::Loop& loop, const PeerLinkMetrics& metrics, std::size_t buffer_bytes_max);
   ~TunnelSet();  // resets all tunnels
 
-  void open(std::unique_ptr<net::Stream> socket, net::Http2Session& link, std::string_view authority);
-  void accept_to_node(std::unique_ptr<net::Http2Stream> stream, std::string node_id, const net::Address& to);
+  void open(std::unique_ptr<net::Stream> socket, net::Http2Session& link, std::string_view authority,
+            Admit admit = nullptr);
+  void accept_to_node(std::unique_ptr<net::Http2Stream> stream, std::string node_id, const net::Address& to,
+                      Admit admit);
   void accept_to_server(std::unique_ptr<net::Http2Stream> stream, GatewayDial::Target servers);
 
   // Resets the accepted tunnels whose node ID matches.

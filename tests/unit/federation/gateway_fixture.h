@@ -9,6 +9,7 @@
 #include "model/catalog/catalog.h"
 #include "model/identity/spiffe.h"
 #include "net/crypto/random_uuid.h"
+#include "tests/unit/net/tls/hello_bytes.h"
 #include "tests/unit/net/tls/tls_fixture.h"
 
 namespace mesh::federation::test {
@@ -145,6 +146,10 @@ struct Ends {
     b->set_observer(&at_b);
     a->resume_reading();
     b->resume_reading();
+    if (b->local() != far.mesh_port->local()) return;
+    const Bytes hello = net::hello_for(model::peer_sni("web", far.peering.remote->cluster_id));
+    REQUIRE(wait_for(loop, [&] { return at_b.received == hello; }));
+    at_b.received.clear();
   }
 
   [[nodiscard]] bool exchanges() {
@@ -186,7 +191,10 @@ struct Sites {
     return std::move(*result);
   }
   Result<StreamPtr> dial(const TunnelRoute& route, std::string_view node_id = kWebNode) {
-    return dial_with(route, node_id.empty() ? TunnelKind::Control : TunnelKind::Data, node_id);
+    auto stream = dial_with(route, node_id.empty() ? TunnelKind::Control : TunnelKind::Data, node_id);
+    const Site& from = route.peering_id == west.peering.id ? west : east;
+    if (stream.ok() && !node_id.empty()) (*stream)->write(net::hello_for(model::peer_sni("web", from.id)));
+    return stream;
   }
 
   [[nodiscard]] bool is_reset(const StreamPtr& stream) {

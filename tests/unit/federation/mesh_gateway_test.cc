@@ -1,4 +1,5 @@
 #include "federation/link_schedule.h"
+#include "net/socket/tcp_limits.h"
 #include "tests/unit/federation/gateway_fixture.h"
 
 namespace mesh::federation::test {
@@ -51,11 +52,11 @@ DOCTEST_TEST_CASE_FIXTURE(Sites, "a tunnel carries bulk data after a half-close,
 
 DOCTEST_TEST_CASE_FIXTURE(Sites, "batched writes leave no backlog behind") {
   (void)loop.batch_sends();
-  east.options.peer_buffer_bytes_max = 1;
+  east.options.peer_buffer_bytes_max = 1000;
   start();
   Ends ends(dial(west.route()), east);
-  ends.b->write("ready");  // the far gateway has connected, so it need not hold the next bytes
-  REQUIRE(wait_for(loop, [&] { return ends.at_a.received == "ready"; }));
+  ends.a->write(Bytes(2000, 'x'));
+  REQUIRE(wait_for(loop, [&] { return ends.at_b.received.size() == 2000; }));
   EXPECT(ends.exchanges());
   EXPECT(ends.closes_cleanly());
 }
@@ -71,6 +72,45 @@ DOCTEST_TEST_CASE_FIXTURE(Sites, "a stalled reader blocks no other tunnel and lo
   stalled.b->resume_reading();
   REQUIRE(stalled.closes_cleanly());
   EXPECT_EQ(stalled.at_b.received.size(), stalled.a->bytes_written_total() - header_bytes);
+}
+
+DOCTEST_TEST_CASE_FIXTURE(Sites, "a reset does not overtake the data that a gateway has acknowledged") {
+  start();
+  Ends ends(dial(west.route()), east);
+  ends.b->pause_reading();
+  // Fills the buffers of both gateways, until the first one stops acknowledging.
+  const Bytes chunk(32 * 1024, 'x');
+  std::size_t acknowledged = 0;
+  for (bool delivered = true; delivered; acknowledged += delivered ? chunk.size() : 0) {
+    ends.a->write(chunk);
+    const auto done = [&] { return ends.a->queued_bytes() == 0 && net::is_delivered(ends.a->descriptor()); };
+    net::settle(loop);
+    delivered = loop.run_until(done, milliseconds(200));
+  }
+  ends.a->reset();
+  ends.b->write("late");
+  EXPECT(Ends(dial(west.route()), east).exchanges());
+  ends.b->resume_reading();
+  REQUIRE(wait_for(loop, [&] { return ends.at_b.failure.has_value(); }));
+  EXPECT_GE(ends.at_b.received.size(), acknowledged);
+}
+
+DOCTEST_TEST_CASE_FIXTURE(Sites, "a tunnel reaches a node only with a server name of its own peer") {
+  start();
+  const auto open = [&](ByteView first_bytes) {
+    StreamPtr stream = dial_with(west.route(), TunnelKind::Data, kWebNode).value();
+    stream->write(first_bytes);
+    return stream;
+  };
+  const Bytes hello = net::hello_for(model::peer_sni("web", west.id));
+  StreamPtr slow = open(hello.substr(0, 20));
+  EXPECT(is_reset(open(net::hello_for(model::service_sni("web", "dc1", east.id + ".mesh")))));
+  EXPECT(is_reset(open(net::hello_for(model::peer_sni("web", net::random_uuid())))));
+  EXPECT(is_reset(open("GET / HTTP/1.1")));
+  EXPECT_EQ(east.metric("tunnel_events_total", "denied"), 3);
+  EXPECT(east.accepted.empty());
+  slow->write(hello.substr(20));
+  EXPECT(Ends(std::move(slow), east).exchanges());
 }
 
 DOCTEST_TEST_CASE_FIXTURE(Sites, "limits reject a new tunnel and reset the largest backlog") {
