@@ -38,8 +38,9 @@ class Sites(NamedTuple):
 
 
 @contextlib.contextmanager
-def two_sites(build: str, emulated: bool) -> Iterator[Sites]:
-    with Network("east", 3) as one, Network("west", 2) as other, Wan(one, other, emulated) as wan:
+def two_sites(build: str, emulated: bool, congestion: str = "cubic") -> Iterator[Sites]:
+    with Network("east", 3) as one, Network("west", 2) as other, \
+            Wan(one, other, emulated, congestion) as wan:
         east, west = ([MeshHost(host, Programs(build)) for host in site.hosts] for site in (one, other))
         east[1].add_service_file("services", SERVICES)
         for host in east + west:
@@ -91,6 +92,7 @@ def federation(build: str) -> None:
         print_table(f"CPU per request of all agents and gateways; medians of {CPU_ROUNDS} alternating rounds",
                     ["service", "inside a site, us", "across sites, us", "ratio (range)"],
                     [cpu_row(build, sites, service) for service in PROTOCOLS])
-    with two_sites(build, emulated=True) as sites:
-        print_table(f"200 Mbit/s with a round trip of {1000 * ROUND_TRIP:.0f} ms",
-                    ["path", "warm request, ms", "one stream, Mbit/s", "ratio"], wan_rows(build, sites))
+    for congestion in ("cubic", "bbr"):
+        with two_sites(build, True, congestion) as sites:
+            print_table(f"200 Mbit/s with a round trip of {1000 * ROUND_TRIP:.0f} ms; {congestion.upper()}",
+                        ["path", "warm request, ms", "one stream, Mbit/s", "ratio"], wan_rows(build, sites))

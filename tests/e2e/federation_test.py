@@ -17,22 +17,24 @@ from pathlib import Path
 from echo_clients import OpenConnection, connects, eventually, rejected
 from harness import PYTHON, expect, run, wait_until
 from hosts import Load, Network, failures_text
+from manager import Adopted, become_subreaper
 from mesh import ECHO, MeshHost, run_steps
 from programs import Nginx
 from sites import Wan, await_active, peer, peering_state
 
 WEB_USER = 4001
-DB_PORT, SECRET_PORT, GRPC_PORT = 5432, 5433, 9090
-ROUND_TRIP = 0.1
+DB_PORT, SECRET_PORT, WATCHED_PORT, GRPC_PORT = 5432, 5433, 5434, 9090
+ROUND_TRIP, LOSS = 0.1, 0.01
 WEST_WAN = "203.0.113.98"
 WEST_MOVED = "203.0.113.3"
-EXPORTED = ("db", "site", "rpc", "flag")
+EXPORTED = ("db", "site", "rpc", "flag", "watched")
 GRPC = str(Path(__file__).with_name("grpc_calls.py"))
 P256 = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes")
 SERVICES = f"""services:
   - {{name: web, port: 7000, process: {{user: "{WEB_USER}"}}}}
   - {{name: db, port: {DB_PORT}}}
   - {{name: secret, port: {SECRET_PORT}}}
+  - {{name: watched, port: {WATCHED_PORT}, timeouts: {{tcp_user: 3s, tcp_keepalive: 1s}}}}
   - {{name: site, port: 8080, protocol: http}}
   - {{name: rpc, ports: [{{name: main, port: {GRPC_PORT}, mesh_port: {GRPC_PORT}, protocol: grpc}}]}}
 """
@@ -40,6 +42,15 @@ SERVICES = f"""services:
 STALLED = f"""
 import socket
 socket.create_connection(("db.east.mesh", {DB_PORT})).sendall(bytes(256 << 20))
+"""
+DOWNLOAD = """
+import sys, urllib.request
+response = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(sys.argv[1], timeout=60)
+size = len(response.read(400_000))
+print("started", flush=True)
+while data := response.read(65536):
+    size += len(data)
+print(size)
 """
 
 
@@ -68,7 +79,7 @@ class Site:
             gateway.add_service_file("gateway", "peering: {gateway: true}\n")
         for host in self.hosts[1:]:
             host.enter(self.server)
-        for port in (DB_PORT, SECRET_PORT):
+        for port in (DB_PORT, SECRET_PORT, WATCHED_PORT):
             self.app.host.start([sys.executable, "-c", ECHO, "127.0.0.1", str(port)], f"echo-{port}")
         self.app.host.start([PYTHON, GRPC, "serve", str(GRPC_PORT)], "grpc")
         self.nginx = Nginx(self.app, self.name).start()
@@ -121,17 +132,19 @@ class Federation:
         self.sites = self.east, self.west = Site(network, programs, "west"), Site(hidden, programs, "east")
         self.hosts = self.east.hosts + self.west.hosts
         self.folder = Path(network.folder)
+        self.replaced = []
 
     def steps(self):
         return [self.two_clusters, self.two_commands, self.exports, self.local_rules_admit_no_partner,
                 self.traffic, self.health_change, self.congestion, self.black_hole, self.gateway_killed,
-                self.rotation_under_load, self.certificates, self.unexport, self.delete]
+                self.rotation_under_load, self.certificates, self.lost_host, self.restart_during_download,
+                self.unexport, self.delete]
 
     def two_clusters(self):
         for site in self.sites:
             site.start()
         self.west.server.use_subscriptions()
-        self.wan.set(ROUND_TRIP)
+        self.wan.set(ROUND_TRIP, LOSS)
 
     def two_commands(self):
         addresses = [self.wan.forward(gateway.host) for gateway in self.east.gateways]
@@ -187,26 +200,59 @@ class Federation:
         self.east.app.http.put("/v1/agent/check/fail/service:flag")
         return timed("remote DNS dropped the instance", lambda: not addresses())
 
+    def download(self, name, size):
+        """Returns once the body has begun to arrive."""
+        with open(Path(self.east.nginx.folder, "www", name), "wb") as file:
+            file.truncate(size)
+        url = f"http://site.east.mesh/{name}"
+        client = self.west.app.host.start([PYTHON, "-c", DOWNLOAD, url], name, user=WEB_USER)
+        expect(client.process.stdout.readline() == b"started\n", f"{name} failed: {client.log_tail()}")
+        return client
+
     def congestion(self):
-        with open(Path(self.east.nginx.folder, "www", "big"), "wb") as file:
-            file.truncate(1 << 30)
         host = self.west.app.host
+        self.wan.set(ROUND_TRIP)  # so that the buffers fill quickly
         stalled = host.start([PYTHON, "-c", STALLED], "stalled", user=WEB_USER)
         time.sleep(5)
-        self.wan.set(ROUND_TRIP, loss=0.01)
-        bulk = host.start(["curl", "-sf", "-m", "90", "-o", "/dev/null", "http://site.east.mesh/big"], "bulk",
-                          user=WEB_USER)
+        self.wan.set(ROUND_TRIP, LOSS)
+        downloads = [self.download(f"bulk-{number}", 1 << 30) for number in range(4)]
         end, calls = time.monotonic() + 15, 0  # longer than the heartbeat timeout
         while time.monotonic() < end:
             for site in self.sites:
                 expect(peering_state(site.server, site.other) == "ACTIVE", f"{site.name} lost heartbeats")
             expect(self.west.reaches_remote_db(), "another connection was blocked")
             calls += 1
-        for program in (stalled, bulk):
+        for program in (stalled, *downloads):
             expect(program.process.poll() is None, f"the load ended early: {program.log_tail()}")
             program.stop(program.stop_signal)
-        self.wan.set(ROUND_TRIP)
         return f"ACTIVE throughout, and {calls} other connections worked"
+
+    def restart_during_download(self):
+        size = 3 << 20
+        client = self.download("restart", size)
+        for host in (self.east.app, *self.east.gateways):
+            pid = json.loads(host.ctl("restart", "--json", timeout=300))["Main"]["PID"]
+            self.replaced.append(host.daemon.process)
+            host.daemon.process = Adopted(pid, host.daemon.process.stdout)
+        received = client.process.stdout.readline()
+        expect(received == b"%d\n" % size, f"received {received!r} bytes: {client.log_tail()}")
+        for site in self.sites:
+            eventually("the new processes connect", site.reaches_remote_db)
+
+    def lost_host(self):
+        """The service's TCP timeouts close the far end of an idle connection, in either direction."""
+        for site in self.sites:
+            OpenConnection(site.app, f"watched.{site.other}", WATCHED_PORT, WEB_USER)
+
+        def open_in_west():
+            return self.west.app.ctl("connections").count("watched")
+        expect(open_in_west() == 2, self.west.app.ctl("connections"))
+        self.wan.networks[0].partition(self.east.app.host, True)
+        closed = timed("closed", lambda: not open_in_west())
+        self.wan.networks[0].partition(self.east.app.host, False)
+        for site in self.sites:
+            eventually("the host is back", site.reaches_remote_db)
+        return closed
 
     def black_hole(self):
         self.west.server.http.put("/v1/config", {
@@ -227,7 +273,7 @@ class Federation:
         status = self.west.app.http.call("GET", "/v1/health/service/db?peer=east&consistent")[0]
         expect(status == 500, f"a consistent read returned {status}")
         self.wan.move_hidden_site(WEST_MOVED)
-        self.wan.set(ROUND_TRIP)
+        self.wan.set(ROUND_TRIP, LOSS)
         returned = timed("returned", lambda: self.west.page("front") == "east")
         await_active(self.east.server, self.west.server)
         return f"{left} and {returned}"
@@ -264,12 +310,20 @@ class Federation:
         leaves = [Path(self.west.app.host.path("data", "certs", f"{name}.pem")) for name in ("web", "site")]
         before = {leaf: leaf.read_text() for leaf in leaves}
         self.west.server.ctl("ca", "rotate", "--certificate", self.root[0], "--key", self.root[1])
-        wait_until("west renews", lambda: all(leaf.read_text() != before[leaf] for leaf in leaves), 180, 0.2)
+        held = []
+
+        def renewed():  # an open connection cannot be reused, so each one needs a handshake
+            held.extend(OpenConnection(site.app, f"db.{site.other}", DB_PORT, WEB_USER)
+                        for site in self.sites)
+            return all(leaf.read_text() != before[leaf] for leaf in leaves)
+        wait_until("west renews", renewed, 180, 0.5)
+        expect(held[0].works() and held[1].works(), "the rotation closed a connection")
         for site in self.sites:
             expect(site.reaches_remote_db(), f"{site.name} cannot connect after the rotation")
         results = [load.stop() for load in loads]
         expect(not any(result["failed"] for result in results), "; ".join(map(failures_text, results)))
-        return f"{sum(result['requests'] for result in results)} requests, none failed"
+        requests = sum(result["requests"] for result in results)
+        return f"{requests} requests and {len(held)} new connections, none failed"
 
     def issue_in_west(self, domain):
         identity = [str(self.folder / f"{domain}.{suffix}") for suffix in ("crt", "key")]
@@ -317,9 +371,11 @@ class Federation:
         eventually("the names are gone", lambda: not self.east.app.dig("db.west.mesh"))
         for host in self.east.hosts:
             eventually("the gateway port closes", lambda: ":8304" not in host.host.run(["ss", "-Htln"])[1])
+        expect(all(process.wait(60) == 0 for process in self.replaced), "a replaced process failed")
         return closed
 
 
 if __name__ == "__main__":
+    become_subreaper()
     with contextlib.ExitStack() as stack:
         run_steps("east", 4, lambda network, programs: Federation(network, programs, stack))

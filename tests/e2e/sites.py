@@ -29,9 +29,13 @@ def on_router(network, *command):
 
 
 class Wan:
-    """Without `emulated`, the link is a veth pair, which has no delay and uses little CPU."""
+    """Without `emulated`, the link is a veth pair, which has no delay and uses little CPU.
 
-    def __init__(self, reachable, hidden, emulated=True):
+    The hosts use `congestion` control between the sites. CUBIC is the usual default, and is slow under loss.
+    """
+
+    def __init__(self, reachable, hidden, emulated=True, congestion="cubic"):
+        self.congestion = congestion
         self.networks = reachable, hidden
         self.emulated = emulated
         self.link = None
@@ -56,7 +60,8 @@ class Wan:
             on_router(network, "sh", "-c", f"test ! -e {BRIDGE_FILTER} || echo 0 >{BRIDGE_FILTER}")
             on_router(network, "nft", NAT)
             for host in network.hosts:
-                network.ip("-n", host.namespace, "route", "add", "203.0.113.0/24", "via", ROUTER)
+                network.ip("-n", host.namespace, "route", "add", "203.0.113.0/24", "via", ROUTER,
+                           "congctl", self.congestion)
         return self
 
     def __exit__(self, *_):
