@@ -17,6 +17,10 @@ std::string import_quota_text(const model::ImportQuota& quota) {
       quota.rows, quota.bytes);
 }
 
+std::size_t expanded_bytes_max(const model::Peering& peering) {
+  return kImportExpansionFactor * model::import_quota(peering.settings).bytes;
+}
+
 // The write failed for a local reason, such as an election.
 bool is_transient_write_error(const Error& why) {
   return why.code == Code::Unavailable || why.code == Code::Timeout || why.code == Code::Cancelled;
@@ -143,7 +147,7 @@ std::optional<model::Command> Importer::next_command(const model::Catalog& catal
                                                      WallTime wall) {
   if (auto command = site_command(catalog, peering, now)) return command;
   if (batches_.empty() && wanted_.probe != 0 && now >= rows_at_)
-    plan_batches(catalog.stored_import(alias_), peering);
+    plan_batches(catalog.stored_import(alias_), peering, now);
 
   const model::PeeringStatus status = status_at(peering.status, now, wall);
   const bool transition =
@@ -184,19 +188,46 @@ std::optional<model::Command> Importer::site_command(const model::Catalog& catal
   return std::nullopt;
 }
 
-void Importer::plan_batches(const model::Catalog& imported, const model::Peering& peering) {
+void Importer::plan_batches(const model::Catalog& imported, const model::Peering& peering, MonoTime now) {
   // These differ after an election or a write with an unknown outcome.
-  if (stored_.rows.hash() != SiteRows::hash_of(imported) && !MESH_MUTANT(PeerStoredRowsIgnored))
+  if (stored_.rows.hash() != SiteRows::hash_of(imported) && !MESH_MUTANT(PeerStoredRowsIgnored)) {
     stored_.rows = SiteRows::of(imported);
+    stored_expansion_ = {};
+    const model::Catalog empty;
+    for (const model::RowChange& row : stored_.rows.changes_since({})) stored_expansion_.apply(empty, row);
+  }
   if (wanted_.rows.hash() == stored_.rows.hash()) {
     stored_ = wanted_;
     order_ = ImportOrder::AdditionsFirst;
     rows_error_.reset();
     return;
   }
+  if (stage(imported, peering, order_)) return;
+  if (order_ == ImportOrder::AdditionsFirst && stage(imported, peering, ImportOrder::RemovalsFirst)) return;
+  rows_error_ =
+      error(Code::Overloaded,
+            "the peer's export expands to more than {} bytes; raise MaxImportedRows, or export fewer "
+            "ports, subsets, tags, checks or node metadata",
+            expanded_bytes_max(peering));
+  rows_at_ = now + kPeerRejectedRetry;
+}
+
+// False if the rows expand too much after any step: agents see each one, and it stays if the next fails.
+bool Importer::stage(const model::Catalog& imported, const model::Peering& peering, ImportOrder order) {
+  const std::size_t limit = expanded_bytes_max(peering);
+  auto steps = import_steps(imported, wanted_.rows.changes_since(stored_.rows), order);
+  ImportExpansion expansion = stored_expansion_;
+  for (const auto& step : steps) {
+    for (const model::RowChange& row : step) expansion.apply(imported, row);
+    // The stored rows may exceed a quota that was lowered.
+    if (expansion.bytes() > std::max(limit, stored_expansion_.bytes())) return false;
+  }
+  if (expansion.bytes() > limit) return false;
   staged_ = wanted_;
-  for (auto& step : import_steps(imported, staged_.rows.changes_since(stored_.rows), order_))
+  staged_expansion_ = std::move(expansion);
+  for (auto& step : steps)
     std::ranges::move(model::import_batches(peering, std::move(step)), std::back_inserter(batches_));
+  return true;
 }
 
 void Importer::finished(const Status& status, MonoTime now) {
@@ -218,6 +249,7 @@ void Importer::finished(const Status& status, MonoTime now) {
     rows_at_ = now + (lasting ? kPeerRejectedRetry : kPeerRetryMin);
   } else if (batches_.empty()) {
     stored_ = std::exchange(staged_, {});
+    stored_expansion_ = std::exchange(staged_expansion_, {});
     order_ = ImportOrder::AdditionsFirst;
     rows_error_.reset();
   }

@@ -6,6 +6,7 @@
 
 #include "model/peering/peer_messages.h"
 #include "model/rpc/command.h"
+#include "server/peering/import_expansion.h"
 #include "server/peering/import_steps.h"
 #include "server/peering/site_rows.h"
 #include "server/peering/throttle.h"
@@ -65,7 +66,8 @@ class Importer {
   void answered(MonoTime now);
   [[nodiscard]] std::optional<model::Command> site_command(const model::Catalog& catalog,
                                                            const model::Peering& peering, MonoTime now);
-  void plan_batches(const model::Catalog& imported, const model::Peering& peering);
+  void plan_batches(const model::Catalog& imported, const model::Peering& peering, MonoTime now);
+  [[nodiscard]] bool stage(const model::Catalog& imported, const model::Peering& peering, ImportOrder order);
   [[nodiscard]] model::PeeringStatus status_at(const model::PeeringStatus& old, MonoTime now,
                                                WallTime wall) const;
 
@@ -88,6 +90,8 @@ class Importer {
   Version wanted_;  // there is none while its probe is 0
   Version staged_;
   Version stored_;
+  ImportExpansion staged_expansion_;
+  ImportExpansion stored_expansion_;
   std::deque<model::PeerImportCommand> batches_;
   ImportOrder order_ = ImportOrder::AdditionsFirst;
   Writing writing_ = Writing::State;

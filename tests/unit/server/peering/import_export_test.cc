@@ -158,6 +158,71 @@ TEST_CASE("peering: a large change is applied in bounded steps, also close to th
   }
 }
 
+model::PeerUpdate update_with(const model::RegisterCommand& body) {
+  model::PeerUpdate update;
+  update.rows.push_back(public_row(body.node));
+  for (const auto& service : body.services) update.rows.push_back(public_row(service));
+  for (const auto& check : body.checks) update.rows.push_back(public_row(check));
+  return update;
+}
+
+model::RowChange resolver_with_most_subsets(const std::string& service) {
+  model::ConfigEntry resolver{.kind = model::ConfigKind::ServiceResolver, .name = service};
+  for (std::size_t i = 0; i < model::kSubsetsMax; ++i)
+    resolver.subsets[fmt::format("v{}", i)].only_passing = true;
+  return public_row(resolver);
+}
+
+TEST_CASE("peering: rows that fit the quota are rejected if they expand too much") {
+  ImportRig rig(1000);
+  model::RegisterCommand body = sim::site_services(9, 10, 450);
+  SUBCASE("a node for each instance") {
+    for (int i = 0; i < 60; ++i) body.node.meta[fmt::format("k{}", i)] = std::string(400, 'v');
+  }
+  SUBCASE("tags for each check") {
+    for (int i = 0; i < 200; ++i) body.services[0].tags.push_back(fmt::format("{:0120}", i));
+    for (auto& check : body.checks) check.service_id = check.service_name = "s10";
+  }
+  SUBCASE("endpoints for each subset") {
+    for (auto& service : body.services) service.name = "s0";
+    body.checks.clear();
+  }
+  REQUIRE(rig.inject({.rows = {resolver_with_most_subsets("s0")}}).ok());
+  model::PeerUpdate update = update_with(body);
+  REQUIRE(rig.inject(update).ok());
+  REQUIRE(rig.importer->statistics().rejected_rows == 0);
+  EXPECT(rig.status().over_quota);
+  EXPECT(rig.status().error.starts_with("the peer's export expands"));
+  EXPECT(rig.imported().import_rows() == 4);
+
+  for (model::RowChange& row : update.rows) row.value.reset();
+  REQUIRE(rig.inject(update).ok());
+  rig.now += kPeerRejectedRetry;
+  rig.sync();
+  EXPECT(rig.status().state == model::PeeringState::Active);
+}
+
+TEST_CASE("peering: no step of a change exceeds the expanded size, also after an election") {
+  ImportRig rig(4000);
+  model::RegisterCommand body = sim::site_services(9, 10, 3500);
+  for (auto& service : body.services) service.name = "wide";
+  body.checks.clear();
+  REQUIRE(rig.inject(update_with(body)).ok());
+  REQUIRE(rig.imported().instance_count("wide") == 3500);
+
+  rig.elect();
+  rig.exporter.confirm(rig.importer->next_probe(rig.now).value().id);
+  rig.transfer();  // without the injected instances
+  const model::PeerUpdate subsets{.rows = {resolver_with_most_subsets("wide")}};
+  REQUIRE(rig.importer->receive(encode(subsets), rig.now).ok());
+  while (const auto command = rig.importer->next_command(rig.east.catalog(), rig.east.peering(rig.west),
+                                                         rig.now, sim::kSiteEpoch)) {
+    rig.importer->finished(rig.east.apply(*command), rig.now);
+    if (rig.imported().has_service("wide")) EXPECT(rig.imported().config_entries().empty());
+  }
+  EXPECT(rig.imported().config_entries().size() == 1);
+}
+
 TEST_CASE("peering: a node check costs more on a node with many instances") {
   const model::RegisterCommand body = sim::site_services(0, 0, 400);
   std::vector<model::RowChange> rows;

@@ -1,0 +1,77 @@
+#include "server/peering/import_expansion.h"
+
+#include "base/schema/message_json.h"
+#include "model/names.h"
+
+namespace mesh::server {
+
+namespace {
+
+constexpr std::int64_t kExpandedEndpointBytes = 192;  // a proxy's endpoint, without the instance ID
+constexpr std::int64_t kExpandedMemberBytes = 64;     // the overhead of a member of a parsed JSON object
+
+}  // namespace
+
+void ImportExpansion::apply(const model::Catalog& before, const model::RowChange& row) {
+  if (const auto old = before.row(row.table_id, row.key)) count(row.table_id, *old, -1);
+  if (row.value) count(row.table_id, *row.value, 1);
+}
+
+void ImportExpansion::count(model::TableId table, ByteView value, std::int64_t sign) {
+  const auto count_decoded = [this, sign](const auto& row) {
+    if (row.ok()) this->count(*row, sign);
+  };
+  if (table == model::kTableNodes) count_decoded(decode<model::Node>(value));
+  if (table == model::kTableInstances) count_decoded(decode<model::ServiceInstance>(value));
+  if (table == model::kTableChecks) count_decoded(decode<model::Check>(value));
+  if (table == model::kTableConfig) count_decoded(decode<model::ConfigEntry>(value));
+}
+
+void ImportExpansion::count(const model::Node& node, std::int64_t sign) {
+  const std::int64_t members = std::ssize(node.meta) + std::ssize(node.tagged_addresses);
+  const std::int64_t size = std::ssize(to_json(node)) + members * kExpandedMemberBytes;
+  adjust(Join::Node, node.id.text(), {.bytes = sign * size});
+}
+
+void ImportExpansion::count(const model::ServiceInstance& instance, std::int64_t sign) {
+  std::string tags;
+  JsonWriter out(tags);
+  out.begin_list();
+  for (const std::string& tag : instance.tags) out.string(tag);
+  out.end_list();
+  // The main port is listed twice.
+  std::int64_t endpoints =
+      (std::ssize(instance.ports) + 1) * (kExpandedEndpointBytes + std::ssize(instance.id));
+  for (const model::ServicePort& port : instance.ports) endpoints += std::ssize(port.name);
+  bytes_ += sign * endpoints;
+  adjust(Join::Node, instance.node_id.text(), {.copies = sign});
+  adjust(Join::Tags, model::key_on_node(instance.node_id, instance.id), {.bytes = sign * std::ssize(tags)});
+  adjust(Join::Endpoints, model::fold_name(instance.name), {.bytes = sign * endpoints});
+}
+
+void ImportExpansion::count(const model::Check& check, std::int64_t sign) {
+  if (!check.service_id.empty())
+    return adjust(Join::Tags, model::key_on_node(check.node_id, check.service_id), {.copies = sign});
+  model::Check passing = check;
+  passing.status = model::CheckStatus::Passing;  // a health change must never exceed the budget
+  adjust(Join::Node, check.node_id.text(), {.bytes = sign * std::ssize(to_json(passing))});
+}
+
+void ImportExpansion::count(const model::ConfigEntry& entry, std::int64_t sign) {
+  adjust(Join::Endpoints, model::fold_name(entry.name), {.copies = sign * std::ssize(entry.subsets)});
+}
+
+void ImportExpansion::adjust(Join join, Bytes name, Repeated change) {
+  std::pair key(join, std::move(name));
+  const Repeated* found = joins_.find(key);
+  const Repeated old = found == nullptr ? Repeated{} : *found;
+  const Repeated next{old.copies + change.copies, old.bytes + change.bytes};
+  bytes_ += next.copies * next.bytes - old.copies * old.bytes;
+  if (next.copies == 0 && next.bytes == 0) {
+    joins_.erase(key);
+  } else {
+    joins_.set(std::move(key), next);
+  }
+}
+
+}  // namespace mesh::server
