@@ -102,6 +102,13 @@ bool Reading::defer(std::size_t rows) {
   return need_ == ReadNeed::Thread;
 }
 
+bool Reading::defer_instances(std::string_view name) {
+  std::size_t rows = catalog().instance_count(name);
+  if (may_defer_ && rows <= kInlineRowsMax && site().peering != nullptr)
+    for (const model::InstanceView& instance : catalog().instances_of(name)) rows += instance.checks.size();
+  return defer(rows);
+}
+
 std::string Reading::take_response_body() {
   if (target_.flag("pretty")) body_ += '\n';
   return take_body();

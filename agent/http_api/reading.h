@@ -69,6 +69,8 @@ class Reading {
   void require_server() { need_ = ReadNeed::Server; }
   // True if the handler should return, to be called again on another thread.
   [[nodiscard]] bool defer(std::size_t rows);
+  // The same for a service's instances. A peer's checks count too, because it may attach thousands to one.
+  [[nodiscard]] bool defer_instances(std::string_view name);
   void allow_deferring() { may_defer_ = true; }
   // Makes this a trial run, which only determines need().
   void probe() { probing_ = true; }

@@ -2,6 +2,7 @@
 
 #include "base/schema/message_json.h"
 #include "model/peering/forwarding.h"
+#include "model/rpc/txn.h"
 
 namespace mesh::agent {
 namespace {
@@ -10,9 +11,28 @@ Error invalid_sibling_response() {
   return error(Code::Corrupt, "the other datacenter sent a response that is invalid or too large");
 }
 
+// Only a KV operation returns several rows. Each check is rendered with the tags of a service row.
+bool is_bounded_txn(const model::TxnOutcome& outcome) {
+  std::size_t catalog_rows = 0;
+  std::size_t checks = 0;
+  std::size_t largest_service = 0;
+  for (const model::TxnRow& row : outcome.rows) {
+    if ((!row.kv || row.service || row.check) && ++catalog_rows > model::kTxnOpsMax) return false;
+    if (row.check) ++checks;
+    if (row.service) largest_service = std::max(largest_service, to_json(*row.service).size());
+  }
+  return checks * largest_service <= kSiblingRepeatedBytesMax;
+}
+
+bool is_bounded_txn(const std::optional<model::TxnOutcome>& outcome) {
+  return !outcome || is_bounded_txn(*outcome);
+}
+
 template <class Response>
 Status check_decodes(ByteView encoded) {
-  const bool valid = decode<Response>(encoded, {.memory_max = kSiblingResponseMemoryMax}).ok();
+  const auto response = decode<Response>(encoded, {.memory_max = kSiblingResponseMemoryMax});
+  bool valid = response.ok();
+  if constexpr (requires { response->txn; }) valid = valid && is_bounded_txn(response->txn);
   return valid ? Status() : invalid_sibling_response();
 }
 

@@ -102,7 +102,7 @@ std::uint64_t any_instance_index(const model::Catalog& catalog) { return std::ma
 // Those of the service that is asked for. index: of what `write` shows of them.
 Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonWriter&, const model::InstanceView&, const ImportLabel&), InstancesOf find = model::listed_instances_of) {
   if (!reading.newer(std::max(index, builtin_service_index(reading.catalog(), reading.argument(0))))) return {};
-  if (reading.defer(reading.catalog().instance_count(reading.service()))) return {};
+  if (reading.defer_instances(reading.service())) return {};
   MESH_TRY(selection, Selection::of(reading));
   JsonWriter& out = reading.json();
   out.begin_list();

@@ -130,7 +130,7 @@ Status handlers::query_execute(Reading& reading) {
   const std::size_t failovers =
       reading.fail_over(sites, service, own.value_or(reading.rights()), [&] { return !select().empty(); });
   if (!query.selection.connect) reading.use_near(query.selection.near);
-  if (!reading.newer(query_index(catalog, query)) || reading.defer(reading.catalog().instance_count(service))) return {};
+  if (!reading.newer(query_index(catalog, query)) || reading.defer_instances(service)) return {};
   std::vector<model::InstanceView> views = select();
   reading.vary();
   Rng(read_be32(net::random_bytes(4))).shuffle(std::span(views));

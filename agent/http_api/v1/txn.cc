@@ -81,7 +81,7 @@ std::string why_too_large(const model::TxnCommand& txn) {
 // As the transaction has it, or else this agent.
 const model::ServiceInstance* instance_checked(const model::Catalog& catalog, const model::TxnOutcome& outcome, const model::Check& check) {
   for (const model::TxnRow& row : outcome.rows)
-    if (row.service && row.service->key() == model::InstanceKey{check.node_id, check.service_id}) return &*row.service;
+    if (row.service && row.service->node_id == check.node_id && row.service->id == check.service_id) return &*row.service;
   return catalog.instance(check.node_id, check.service_id);
 }
 

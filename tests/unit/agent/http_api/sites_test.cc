@@ -1,5 +1,7 @@
 #include "agent/http_api/sites.h"
 
+#include "agent/http_api/reading.h"
+#include "agent/http_api/remote/sibling_responses.h"
 #include "tests/unit/agent/http_api/api_fixture.h"
 #include "tests/unit/agent/peer_rows.h"
 
@@ -175,6 +177,43 @@ TEST_CASE("large responses of siblings are processed off the loop, within a quot
   EXPECT(outcomes[1].starts_with("too many large responses"));
   EXPECT_EQ(outcomes[2], "west");
   EXPECT_EQ(outcomes[3], "north");
+}
+
+TEST_CASE("an imported instance with many checks is rendered off the API loop") {
+  Peered mesh;
+  const auto read =
+      mesh.at.start(fmt::format("/v1/health/service/shop?dc=west&stale&index={}", mesh.at.catalog.index()));
+  REQUIRE(mesh.at.wait([&] { return mesh.at.waiting() == 1; }));
+  model::Check check;
+  check.node_id = model::NodeId(PeerRows::kNodeId);
+  check.service_id = check.service_name = "shop";
+  for (std::size_t i = 0; i < kInlineRowsMax; ++i) {
+    check.check_id = std::to_string(i);
+    mesh.rows.put(model::kTableImportedChecks,
+                  model::import_prefix("west") + model::key_on_node(check.node_id, check.check_id),
+                  encode(check));
+  }
+  mesh.at.publish();
+  EXPECT_EQ(mesh.at.waiting(), 1U);
+  REQUIRE(mesh.at.wait([&] { return read->done; }));
+  EXPECT_EQ(read->response->status, 200);
+}
+
+TEST_CASE("a sibling's transaction results cannot multiply a service's tags") {
+  const auto accepted = [](std::size_t tag_bytes, std::size_t checks) {
+    model::KvReadResponse read;
+    read.txn.rows.emplace_back().service.emplace().tags = {std::string(tag_bytes, 't')};
+    for (std::size_t i = 0; i < checks; ++i) read.txn.rows.emplace_back().check.emplace().check_id = "c";
+    for (int i = 0; i < 500; ++i) read.txn.rows.emplace_back().kv.emplace().key = "k";
+    model::CommandResult written;
+    written.txn = read.txn;
+    const bool valid = check_sibling_response(model::kKvReadPath, encode(read)).ok();
+    EXPECT_EQ(check_sibling_response(model::kApplyPath, encode(written)).ok(), valid);
+    return valid;
+  };
+  EXPECT(accepted(60'000, model::kTxnOpsMax - 1));
+  EXPECT(!accepted(1, model::kTxnOpsMax));
+  EXPECT(!accepted(100'000, 100));
 }
 
 }  // namespace mesh::agent::sites_test
