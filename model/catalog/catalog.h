@@ -262,7 +262,6 @@ class Catalog {
   [[nodiscard]] std::vector<const Name*> imported_names() const;
   [[nodiscard]] const RowTable<Name>& imported_name_rows() const { return imported_names_; }
   [[nodiscard]] std::uint64_t peerings_index() const { return floor(peerings_index_); }  // peerings and gateways
-  [[nodiscard]] std::uint64_t imported_config_index() const { return floor(imported_config_index_); }
 
   // --- indexes for blocking queries
   [[nodiscard]] std::uint64_t nodes_index() const { return floor(nodes_index_); }
@@ -452,7 +451,6 @@ class Catalog {
   std::uint64_t instances_index_ = 0;
   std::uint64_t peerings_index_ = 0;
   std::uint64_t trust_index_ = 0;  // when a peer last gained or lost trust
-  std::uint64_t imported_config_index_ = 0;
 };
 
 // "127.128.0.5" as a number in host byte order; none if it is no IPv4 address in decimal.

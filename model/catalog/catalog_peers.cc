@@ -147,7 +147,6 @@ Status Catalog::change_import(const RowChange& row, std::uint64_t index) {
   Status status = site.change({source, key.name, row.value}, index);
   const std::uint64_t added = site.table_hash(source) - before;
   hashes_.at(row.table_id.value()) += added * import_hash_factor(key.peer);
-  if (source == kTableConfig && added != 0) imported_config_index_ = index;
   drop_import_if_unused(key.peer);
   return status;
 }
@@ -159,7 +158,7 @@ void Catalog::on_change(const RowTable<Peering>::Change& change, std::uint64_t i
   };
   const std::string& alias = (change.after ? change.after : change.before)->name;
   if (trusted_id(change.before) != trusted_id(change.after)) {
-    trust_index_ = names_index_ = imported_config_index_ = index;
+    trust_index_ = names_index_ = index;
     open_import(alias, index).raise_index_floor(index);
   }
   drop_import_if_unused(alias);

@@ -143,7 +143,6 @@ TEST_CASE("an import is visible under its key and changes no local table") {
   EXPECT_EQ(after.instances_of("peer/west/web").at(0).node->name, "far");
   EXPECT_EQ(after.instances_of("web").size(), 1);
   EXPECT_EQ(after.service_health_index("peer/west/web"), at.index);
-  EXPECT_EQ(after.imported_config_index(), at.index);
   EXPECT(after.imported("west")->config_entry(model::ConfigKind::ServiceResolver, "web") != nullptr);
   EXPECT(after.service_presence("peer/east/web") == model::Presence::Absent);
   EXPECT_EQ(after.mesh_names().size(), 1);
