@@ -38,11 +38,12 @@ model::Finding peering_quota_finding(const model::Peering& peering) {
       peering.settings.rows_max != 0 ? peering.settings.rows_max : model::kImportRowsDefault;
   std::string fix = "export fewer services from the peer";
   if (quota < model::kImportRowsMax)
-    fix += fmt::format(", or run 'meshctl peer update {} --max-rows {}'", peering.name,
+    fix += fmt::format("; if the limit is the quota, you can also run 'meshctl peer update {} --max-rows {}'",
+                       peering.name,
                        std::clamp<std::size_t>(2 * quota, model::kImportRowsDefault, model::kImportRowsMax));
-  return warning({"peering", peering.name},
-                 fmt::format("its exports exceed the quota of {} rows, so imports are not updated", quota),
-                 fix);
+  std::string what = "its exports exceed an import limit, so imports are not updated";
+  if (!peering.status.error.empty()) what += ": " + peering.status.error;
+  return warning({"peering", peering.name}, what, fix);
 }
 
 // Never an error: local traffic does not depend on a peer, and deployment scripts stop on errors.
@@ -68,6 +69,9 @@ model::Finding peering_state_finding(const model::Catalog& catalog, const model:
                     model::kMeshGatewayPort, peering.name));
   if (status.over_quota) return peering_quota_finding(peering);
   if (status.state == PeeringState::Active) return ok(place, "linked, and imports are current");
+  if (status.state == PeeringState::Establishing)
+    return warning(place, "linked, but the first import is incomplete",
+                   "wait for it; if this persists, check that both clusters have a leader");
   if (status.stale_since && now - *status.stale_since < kLinkReportDelay)
     return warning(place, "the peer is not responding" + detail,
                    "check the network between the clusters, and run 'meshctl doctor' in the other one");
@@ -111,6 +115,18 @@ Findings unusable_export_findings(const model::Catalog& catalog, const model::Pe
                               peering.name, shell_word(closed.front())))};
 }
 
+Findings open_sibling_findings(const model::Catalog& catalog, const model::Peering& peering) {
+  if (!peering.is_sibling() || !peering.is_trusted() || catalog.acl_mode() == model::AclMode::Deny) return {};
+  return {warning(
+      {"forwarding", peering.name},
+      fmt::format("the ACL mode is {}, so this sibling's callers can write here without a token, "
+                  "regardless of the peering's role",
+                  enum_text(catalog.acl_mode())),
+      fmt::format(
+          "close the API with 'meshctl acl mode deny', or run 'meshctl peer update {} --mode partner'",
+          peering.name))};
+}
+
 }  // namespace
 
 Findings peering_findings(const model::Catalog& catalog, WallTime now) {
@@ -118,6 +134,7 @@ Findings peering_findings(const model::Catalog& catalog, WallTime now) {
   for (const model::Peering* peering : catalog.peerings()) {
     out.push_back(peering_state_finding(catalog, *peering, now));
     append(out, unusable_export_findings(catalog, *peering, now));
+    append(out, open_sibling_findings(catalog, *peering));
   }
   return out;
 }

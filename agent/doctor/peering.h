@@ -6,7 +6,7 @@
 
 namespace mesh::agent::doctor {
 
-// The state of each peering, and its exports that no caller may use. `now` is on the servers' clock.
+// Each peering's state, unusable exports and anonymous write access. `now` is on the servers' clock.
 [[nodiscard]] Findings peering_findings(const model::Catalog& catalog, WallTime now);
 
 // For the members of a peered cluster that run an older release.

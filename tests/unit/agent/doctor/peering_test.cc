@@ -55,6 +55,26 @@ TEST_CASE("a failing peering is reported with its cause") {
   EXPECT(cluster.warns("'meshctl peer delete west'"));
 }
 
+TEST_CASE("a first import and an exceeded limit are reported as such") {
+  Cluster cluster;
+  cluster.west.status = {.state = PeeringState::Establishing, .stale_since = kNow};
+  EXPECT(cluster.warns("the first import is incomplete"));
+  cluster.west.status = {.state = PeeringState::Failing, .error = "too many checks", .over_quota = true};
+  EXPECT(cluster.warns("imports are not updated: too many checks"));
+}
+
+TEST_CASE("a sibling is a problem while the API is open") {
+  for (const auto mode : {model::AclMode::Deny, model::AclMode::Allow, model::AclMode::Migrating}) {
+    Cluster cluster;
+    model::Cluster row;
+    row.acl_mode = mode;
+    cluster.put(model::kTableCluster, {}, encode(row));
+    EXPECT_EQ(cluster.warnings(), "");
+    cluster.west.settings.mode = model::PeerMode::Sibling;
+    EXPECT_EQ(cluster.warns("without a token"), mode != model::AclMode::Deny);
+  }
+}
+
 TEST_CASE("a pending peering is a problem only after its token expires") {
   Cluster cluster;
   cluster.west = {.name = "west", .id = "1", .token_expires_at = kNow + seconds(1)};
