@@ -4,6 +4,7 @@
 #include <list>
 
 #include "agent/proxy_config/site_feed.h"
+#include "model/peering/exports.h"
 #include "model/routing/subset_instances.h"
 #include "model/routing/terminating_gateway.h"
 
@@ -53,16 +54,23 @@ bool is_worth_a_try(const model::InstanceView& view) {
   });
 }
 
+bool has_failover(const model::Catalog& catalog, const model::ConfigEntry& resolver,
+                  const std::string& subset) {
+  if (resolver.failover.contains(subset) || resolver.failover.contains(std::string(model::kAnyService)))
+    return true;
+  const model::ConfigEntry* group = model::default_failover_group(catalog);
+  return group != nullptr &&
+         std::ranges::any_of(group->members, [](const auto& member) { return !member.peer.empty(); });
+}
+
 // So few are healthy that they could not carry the load of all, or that the checks may be what is wrong: all
 // that are worth a try are used. While none is healthy a failover is better, if there is one.
-bool is_panic(const std::vector<model::InstanceView>& instances, const model::ConfigEntry* resolver,
-              const std::string& subset) {
+bool is_panic(const model::Catalog& catalog, const std::vector<model::InstanceView>& instances,
+              const model::ConfigEntry* resolver, const std::string& subset) {
   if (resolver == nullptr || resolver->panic_threshold == 0) return false;
   const auto healthy = std::count_if(instances.begin(), instances.end(),
                                      [](const model::InstanceView& view) { return weight_of(view) != 0; });
-  if (healthy == 0 &&
-      (resolver->failover.contains(subset) || resolver->failover.contains(std::string(model::kAnyService))))
-    return false;
+  if (healthy == 0 && has_failover(catalog, *resolver, subset)) return false;
   return healthy * 100 < std::count_if(instances.begin(), instances.end(), is_worth_a_try) *
                              std::int64_t{resolver->panic_threshold};
 }
@@ -242,7 +250,8 @@ std::set<std::string> EndpointFeed::affected_services(const model::Catalog& cata
 
   const bool affects_all = catalog.is_partial() != previous_.is_partial() || own.id != own_.id ||
                            model::zone_of(own) != model::zone_of(own_) ||
-                           !changed_entries(catalog, previous_, ConfigKind::ProxyDefaults).empty();
+                           !changed_entries(catalog, previous_, ConfigKind::ProxyDefaults).empty() ||
+                           !changed_entries(catalog, previous_, ConfigKind::SamenessGroup).empty();
   if (!affects_all) return services;
   for (const auto& names : {catalog.mesh_names(), catalog.imported_names()})
     for (const model::Name* name : names) services.insert(model::fold_name(name->service));
@@ -285,9 +294,9 @@ void EndpointFeed::rebuild(const model::Catalog& catalog, const std::string& ser
     const auto routed =
         gateways.empty() ? std::vector<model::InstanceView>() : through_gateways(selected, gateways, storage);
     const auto& targets = gateways.empty() ? selected : routed;
-    endpoints_.set(
-        model::RouteTarget{key.name, subset, key.peer}.text(),
-        endpoints_of(service, targets, http, protocol, held && is_panic(targets, resolver, subset), own_));
+    endpoints_.set(model::RouteTarget{key.name, subset, key.peer}.text(),
+                   endpoints_of(service, targets, http, protocol,
+                                held && is_panic(catalog, targets, resolver, subset), own_));
   };
   add(instances.all(), {});
   if (resolver == nullptr) return;

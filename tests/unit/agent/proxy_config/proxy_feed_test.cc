@@ -415,6 +415,13 @@ TEST_CASE("with fewer healthy instances than the panic threshold all are used, b
   check.node_id = kOwn;
   world.apply({row_of(gone), row_of(check)});
   EXPECT_EQ(usable(), "2 in panic");
+  model::ConfigEntry group{.kind = model::ConfigKind::SamenessGroup, .name = "all"};
+  group.members.emplace_back().peer = "west";
+  for (const bool is_default : {true, false}) {
+    group.default_for_failover = is_default;
+    world.apply({{model::config_table(group.kind), model::config_key(group.kind, group.name), encode(group)}});
+    EXPECT_EQ(usable(), is_default ? "0" : "2 in panic");
+  }
   resolver.failover["*"].service = "backup";  // who is well is better than who may be
   ++resolver.modify_index;
   world.apply({row_of(resolver)});
