@@ -35,4 +35,15 @@ std::vector<PeerImportCommand> import_batches(const Peering& peering, std::vecto
   return out;
 }
 
+Result<PeeringTokenUse> check_peering_token(const Peering& peering, const PeeringEstablishCommand& body,
+                                            WallTime now) {
+  const bool open = !body.token_hash.empty() && peering.token_expires_at && now < *peering.token_expires_at;
+  if (open && body.token_hash == peering.used_token_hash && peering.is_trusted() &&
+      peering.remote->cluster_id == body.remote.site.cluster_id && peering.root_keys == body.remote.root_keys)
+    return PeeringTokenUse::Repeated;
+  if (!open || body.token_hash != peering.token_hash)
+    return error(Code::Denied, "the peering token is invalid, expired or already used; generate a new one");
+  return PeeringTokenUse::First;
+}
+
 }  // namespace mesh::model

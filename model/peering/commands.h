@@ -116,4 +116,9 @@ struct MeshGatewayPutCommand {
   MESH_MESSAGE(MeshGatewayPutCommand, MESH_MESH_GATEWAY_PUT_FIELDS)
 };
 
+enum class PeeringTokenUse : std::uint8_t { First, Repeated };
+// Fails with Denied if the token is unknown or expired, or if another cluster has used it.
+[[nodiscard]] Result<PeeringTokenUse> check_peering_token(const Peering& peering,
+                                                          const PeeringEstablishCommand& body, WallTime now);
+
 }  // namespace mesh::model

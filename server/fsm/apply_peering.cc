@@ -141,13 +141,8 @@ Result<Applied> apply(Transaction& tx, const model::PeeringPutCommand& body) {
 Result<Applied> apply(Transaction& tx, const model::PeeringEstablishCommand& body) {
   MESH_TRY(existing, peering_to_change(tx, body.name, body.id));
   model::Peering peering = *existing;
-  const bool open =
-      !body.token_hash.empty() && peering.token_expires_at && tx.time() < *peering.token_expires_at;
-  if (open && body.token_hash == peering.used_token_hash && peering.is_trusted() &&
-      peering.remote->cluster_id == body.remote.site.cluster_id && peering.root_keys == body.remote.root_keys)
-    return Applied{true, peering.id};
-  if (!open || body.token_hash != peering.token_hash)
-    return error(Code::Denied, "the peering token is invalid, expired or already used; generate a new one");
+  MESH_TRY(use, model::check_peering_token(peering, body, tx.time()));
+  if (use == model::PeeringTokenUse::Repeated) return Applied{true, peering.id};
   MESH_TRY_STATUS(set_remote_site(tx.catalog(), peering, body.remote));
   set_peering_state(peering, PeeringState::Establishing, tx.time());
   peering.used_token_hash = std::exchange(peering.token_hash, {});

@@ -131,8 +131,12 @@ void PeeringService::establish(const net::RpcRequest& request, net::RpcReply rep
   if (peering == nullptr) return reply.finish(error(Code::Denied, "the token's peering was deleted"));
   auto body = establish_command(catalog(), *peering, request.body);
   if (!body.ok()) return reply.finish(body.error());
-  commit(model::make_command(std::move(*body)), std::move(reply),
-         encode(local_site(catalog(), peering->settings)));
+  // A spent or expired token must not cause a write.
+  const auto use = model::check_peering_token(*peering, *body, wall_now());
+  if (!use.ok()) return reply.finish(use.error());
+  Bytes site = encode(local_site(catalog(), peering->settings));
+  if (*use == model::PeeringTokenUse::Repeated) return reply.finish(std::move(site));
+  commit(model::make_command(std::move(*body)), std::move(reply), std::move(site));
 }
 
 void PeeringService::goodbye(const net::RpcRequest& request, net::RpcReply reply) {

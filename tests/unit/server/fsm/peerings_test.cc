@@ -78,6 +78,10 @@ TEST_CASE("a peering token works once, for one cluster, until it expires") {
     REQUIRE(establish(hash, 2).applied);
     const std::uint64_t established = at.catalog().hash();
     EXPECT(establish(hash, 2).applied);
+    const model::Peering east = *at.catalog().peering("east");
+    const model::PeeringEstablishCommand again{"east", id, hash, numbered_site(2)};
+    EXPECT(check_peering_token(east, again, at.time).value() == model::PeeringTokenUse::Repeated);
+    EXPECT(!check_peering_token(east, again, at.time + hours(2)).ok());
     EXPECT(failed_with(establish(hash, 3), Code::Denied));
     EXPECT(failed_with(establish("", 2), Code::Denied));
     EXPECT_EQ(at.catalog().hash(), established);
