@@ -51,9 +51,4 @@ bool PeerTrust::has_root(const Bytes& key_hash) const {
   return std::ranges::count(bundle_->roots(), key_hash, &net::CertificateInfo::key_hash) != 0;
 }
 
-bool PeerTrust::root_expires_by(const Bytes& key_hash, WallTime time) const {
-  const auto found = site_.root_expiries.find(to_hex(key_hash));
-  return found != site_.root_expiries.end() && found->second <= time;
-}
-
 }  // namespace mesh::federation

@@ -44,8 +44,6 @@ class PeerTrust {
   [[nodiscard]] bool is_removed(const std::string& node_id) const { return removed_.contains(node_id); }
   [[nodiscard]] bool is_revoked(const std::string& serial) const { return revoked_.contains(serial); }
   [[nodiscard]] bool has_revocations() const { return !revoked_.empty(); }
-  // Whether the peer has announced that this root, which it has replaced, expires by `time`.
-  [[nodiscard]] bool root_expires_by(const Bytes& key_hash, WallTime time) const;
 
  private:
   PeerTrust() = default;

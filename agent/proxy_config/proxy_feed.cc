@@ -218,7 +218,7 @@ proxy::ProxySnapshotPtr ProxyFeed::update(const ProxyFeedInput& input) {
   share_node_names(input.catalog, next);
   take_removed(input, next);
   take_revoked(input, next);
-  if (changed(input, {model::kTablePeerings, model::kTableMeshGateways})) next.sites = remote_sites(input.catalog, next.sites, input.time);
+  if (changed(input, {model::kTablePeerings, model::kTableMeshGateways})) next.sites = remote_sites(input.catalog, next.sites);
   take_local(input, next);
   if (input.processes != nullptr) next.processes = input.processes;
   if (input.identities != nullptr) next.identities = input.identities;

@@ -2,25 +2,20 @@
 
 #include <algorithm>
 
+#include "base/ascii.h"
 #include "federation/peer_trust.h"
 #include "federation/tunnel_dial.h"
 
 namespace mesh::agent {
 namespace {
 
-constexpr Duration kSiteClockSkew = minutes(10);
 constexpr Duration kSiteRoundTripMax = seconds(1);  // as far as it extends timeouts
-constexpr std::size_t kExpiredSiteRootsMax = 16;
 
-// A root that disappears before its announced expiry was revoked.
-std::vector<Bytes> expired_site_roots(const proxy::RemoteSite& before, const federation::PeerTrust& trust,
-                                      WallTime now) {
-  std::vector<Bytes> expired = before.expired_roots;
-  for (const net::CertificateInfo& root : before.trust->bundle()->roots())
-    if (before.trust->root_expires_by(root.key_hash, now + kSiteClockSkew)) expired.push_back(root.key_hash);
-  std::erase_if(expired, [&trust](const Bytes& key_hash) { return trust.has_root(key_hash); });
-  while (expired.size() > kExpiredSiteRootsMax) expired.erase(expired.begin());
-  return expired;
+Bytes root_key_bytes(std::string_view hex) {
+  Bytes bytes;
+  for (std::size_t i = 0; i + 1 < hex.size(); i += 2)
+    bytes.push_back(static_cast<char>(16 * hex_value(hex[i]) + hex_value(hex[i + 1])));
+  return bytes;
 }
 
 std::shared_ptr<const federation::TunnelRoute> site_route(const model::Catalog& catalog,
@@ -34,7 +29,7 @@ std::shared_ptr<const federation::TunnelRoute> site_route(const model::Catalog& 
 }  // namespace
 
 std::shared_ptr<const proxy::RemoteSites> remote_sites(
-    const model::Catalog& catalog, const std::shared_ptr<const proxy::RemoteSites>& before, WallTime now) {
+    const model::Catalog& catalog, const std::shared_ptr<const proxy::RemoteSites>& before) {
   proxy::RemoteSites sites;
   for (const model::Peering* peering : catalog.peerings()) {
     const proxy::RemoteSite* old = before->of_peering(peering->id);
@@ -43,7 +38,8 @@ std::shared_ptr<const proxy::RemoteSites> remote_sites(
     proxy::RemoteSite& site = sites.by_alias[peering->name];
     site.trust = std::move(*trust);
     site.route = site_route(catalog, *peering, old);
-    if (old != nullptr) site.expired_roots = expired_site_roots(*old, *site.trust, now);
+    for (const std::string& key : peering->expired_root_keys)
+      site.expired_roots.push_back(root_key_bytes(key));
     site.reachable = catalog.peer_reachable(peering->name);
     site.round_trip = std::min<Duration>(milliseconds(peering->status.rtt_ms), kSiteRoundTripMax);
   }

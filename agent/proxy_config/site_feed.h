@@ -12,7 +12,7 @@ namespace mesh::agent {
 // Returns `before` if nothing has changed. A peer whose roots cannot be parsed is omitted, and so not
 // trusted.
 [[nodiscard]] std::shared_ptr<const proxy::RemoteSites> remote_sites(
-    const model::Catalog& catalog, const std::shared_ptr<const proxy::RemoteSites>& before, WallTime now);
+    const model::Catalog& catalog, const std::shared_ptr<const proxy::RemoteSites>& before);
 
 // The keys of the local and imported services whose mesh_name() may differ between the catalogs.
 [[nodiscard]] std::set<std::string> changed_mesh_names(const model::Catalog& catalog,

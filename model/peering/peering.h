@@ -92,6 +92,8 @@ struct PeeringStatus {
   F(8, std::optional<WallTime>, token_expires_at, "TokenExpiresAt", "")                                 \
   F(9, ListOf<std::string>, root_keys, "RootKeys", "digests of the keys of the peer's roots", kHidden)  \
   F(10, Bytes, used_token_hash, "UsedTokenHash", "recognizes a repeated join", kBytes | kHidden)        \
+  F(11, ListOf<std::string>, expired_root_keys, "ExpiredRootKeys",                                      \
+    "former RootKeys that were not revoked, oldest first", kHidden)                                     \
   MESH_ROW_FIELDS(F)
 struct Peering {
   MESH_MESSAGE(Peering, MESH_PEERING_FIELDS)

@@ -10,6 +10,8 @@ namespace {
 using model::PeeringState;
 
 constexpr Duration kLongestTokenLife = hours(365 * 24);  // keeps the expiry from overflowing
+constexpr Duration kSiteClockSkew = minutes(10);
+constexpr std::size_t kExpiredSiteRootsMax = 16;
 
 Status check_new_peering(const model::Catalog& catalog, const std::string& name) {
   if (catalog.cluster() == nullptr) return error(Code::Precondition, "the cluster is not initialized");
@@ -64,12 +66,23 @@ Status check_distinct_site(const model::Catalog& catalog, const model::Peering& 
   return error(Code::Conflict, "a root key of cluster {} belongs to another trust domain", site.cluster_id);
 }
 
-Status set_remote_site(const model::Catalog& catalog, model::Peering& peering,
-                       const model::KeyedPeerSite& remote) {
-  MESH_TRY_STATUS(check_distinct_site(catalog, peering, remote));
+// A root that disappears before its announced expiry was revoked.
+void record_expired_roots(model::Peering& peering, const std::vector<std::string>& new_keys, WallTime now) {
+  if (!peering.remote) return;
+  std::vector<std::string>& expired = peering.expired_root_keys;
+  for (const auto& [key, expiry] : peering.remote->root_expiries)
+    if (expiry <= now + kSiteClockSkew && std::ranges::count(peering.root_keys, key) != 0)
+      expired.push_back(key);
+  std::erase_if(expired, [&](const std::string& key) { return std::ranges::count(new_keys, key) != 0; });
+  while (expired.size() > kExpiredSiteRootsMax) expired.erase(expired.begin());
+}
+
+Status set_remote_site(const Transaction& tx, model::Peering& peering, const model::KeyedPeerSite& remote) {
+  MESH_TRY_STATUS(check_distinct_site(tx.catalog(), peering, remote));
   if (peering.remote && peering.remote->trust_domain != remote.site.trust_domain)
     return error(Code::Conflict, "peering {} belongs to cluster {}; delete it first or choose another name",
                  peering.name, peering.remote->cluster_id);
+  record_expired_roots(peering, remote.root_keys, tx.time());
   peering.remote = remote.site;
   peering.root_keys = remote.root_keys;
   return {};
@@ -127,7 +140,7 @@ Result<Applied> apply(Transaction& tx, const model::PeeringPutCommand& body) {
     return error(Code::Conflict, "peering {} is being deleted; retry later", body.name);
   peering.settings = model::merge_peering_settings(peering.settings, body.settings, body.kept_settings);
   if (body.remote) {
-    MESH_TRY_STATUS(set_remote_site(tx.catalog(), peering, *body.remote));
+    MESH_TRY_STATUS(set_remote_site(tx, peering, *body.remote));
     set_peering_state(peering, PeeringState::Establishing, tx.time());
   }
   if (!body.token_hash.empty()) {
@@ -143,7 +156,7 @@ Result<Applied> apply(Transaction& tx, const model::PeeringEstablishCommand& bod
   model::Peering peering = *existing;
   MESH_TRY(use, model::check_peering_token(peering, body, tx.time()));
   if (use == model::PeeringTokenUse::Repeated) return Applied{true, peering.id};
-  MESH_TRY_STATUS(set_remote_site(tx.catalog(), peering, body.remote));
+  MESH_TRY_STATUS(set_remote_site(tx, peering, body.remote));
   set_peering_state(peering, PeeringState::Establishing, tx.time());
   peering.used_token_hash = std::exchange(peering.token_hash, {});
   return store_peering(tx, peering);
@@ -153,7 +166,7 @@ Result<Applied> apply(Transaction& tx, const model::PeeringUpdateCommand& body) 
   MESH_TRY(existing, peering_to_change(tx, body.name, body.id));
   model::Peering peering = *existing;
   if (!peering.is_trusted()) return error(Code::Precondition, "peering {} is not established", body.name);
-  if (body.remote) MESH_TRY_STATUS(set_remote_site(tx.catalog(), peering, *body.remote));
+  if (body.remote) MESH_TRY_STATUS(set_remote_site(tx, peering, *body.remote));
   if (body.status) peering.status = *body.status;
   if (peering.status.state == PeeringState::Pending || peering.status.state == PeeringState::Deleting)
     return error(Code::Invalid, "an update cannot set the state {}", enum_text(peering.status.state));

@@ -178,18 +178,13 @@ TEST_CASE("an upstream that is redirected to a peer uses the imported service's 
   }
 }
 
-TEST_CASE("a peer's root counts as expired only if it disappears on schedule") {
-  for (const bool on_schedule : {true, false}) {
-    World world;
-    model::Peering west = west_peering();
-    const Bytes old_root = net::read_certificates(west.remote->roots.front()).value().front().key_hash;
-    west.remote->root_expiries[to_hex(old_root)] = WallTime() + minutes(on_schedule ? 1 : 60);
-    world.apply({row_of(west)});
-    EXPECT(world.update()->sites->by_alias.at("west").expired_roots.empty());
-    west.remote = west_peering().remote;
-    world.apply({row_of(west)});
-    EXPECT_EQ(world.update()->sites->by_alias.at("west").expired_roots == std::vector{old_root}, on_schedule);
-  }
+TEST_CASE("the first snapshot has a peer's expired roots") {
+  World world;
+  model::Peering west = west_peering();
+  const Bytes old_root = net::read_certificates(new_root()).value().front().key_hash;
+  west.expired_root_keys = {to_hex(old_root)};
+  world.apply({row_of(west)});
+  EXPECT(world.update()->sites->by_alias.at("west").expired_roots == std::vector{old_root});
 }
 
 TEST_CASE("local instances say where they are dialled") {

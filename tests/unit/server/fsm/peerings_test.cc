@@ -135,6 +135,21 @@ TEST_CASE("aliases, clusters and root keys are unique") {
   EXPECT(failed_with(at.run(join_site("extra", 65)), Code::Overloaded));
 }
 
+TEST_CASE("a peer's root counts as expired only if it disappears on schedule") {
+  Peered at;
+  const auto replace_root = [&](const std::string& key, Duration life) {
+    model::PeeringUpdateCommand update{"west", at.id, numbered_site(1), {}};
+    update.remote->root_keys = {key};
+    update.remote->site.root_expiries[key] = at.time + life;
+    REQUIRE(at.run(update).applied);
+    return at.catalog().peering("west")->expired_root_keys;
+  };
+  EXPECT(replace_root("revoked", hours(1)).empty());
+  for (int i = 0; i < 2; ++i) EXPECT(replace_root("expired", minutes(1)).empty());
+  EXPECT(replace_root("next", minutes(1)) == std::vector<std::string>{"expired"});
+  for (int i = 0; i < 20; ++i) EXPECT(replace_root(std::to_string(i), minutes(1)).size() <= 16);
+}
+
 TEST_CASE("an import is visible under its key and changes no local table") {
   Peered at;
   at.run(registration("near", "web"));
