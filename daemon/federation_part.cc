@@ -14,7 +14,7 @@ constexpr Duration kGatewayWritePause = milliseconds(250);
 
 bool same_gateway_report(const model::MeshGateway& a, const model::MeshGateway& b) {
   return a.address == b.address && a.external_addresses == b.external_addresses &&
-         a.dedicated == b.dedicated &&
+         a.dedicated == b.dedicated && a.incarnation == b.incarnation &&
          std::is_permutation(a.linked_peers.begin(), a.linked_peers.end(), b.linked_peers.begin(),
                              b.linked_peers.end());
 }
@@ -105,6 +105,7 @@ void FederationPart::publish_row() {
   put.remove = gateway_ == nullptr;
   if (!put.remove) {
     put.gateway.address = address_;
+    put.gateway.incarnation = incarnation_;
     put.gateway.external_addresses = config_.peering_advertise;
     put.gateway.dedicated = config_.peering_gateway;
     put.gateway.linked_peers = *linked_;

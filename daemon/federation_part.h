@@ -30,6 +30,8 @@ class FederationPart {
   const model::Config& config_;
   federation::InboundControlHandler on_control_;
   Rng rng_;
+  // A replaced process leaves the agent loop before its successor starts, so only one writes the row.
+  std::uint64_t incarnation_ = rng_.next();
   agent::ServerClient servers_;
   agent::AgentViewPtr view_;  // null while the cluster has no peering
   std::shared_ptr<const net::TlsIdentity> identity_;

@@ -20,6 +20,7 @@ TunnelRoute route_to(const model::Catalog& catalog, const model::Peering& peerin
   for (const Rank rank : {Linked, Live, Failed}) {
     for (const model::MeshGateway* gateway : catalog.mesh_gateways()) {
       if (rank_of(gateway) != rank) continue;
+      route.incarnations += gateway->incarnation;
       if (const auto address = net::Address::parse(gateway->address); address.ok())
         route.gateways.push_back(*address);
     }

@@ -28,7 +28,8 @@ struct TunnelRoute {
   std::string peering_id{};
   Bytes key{};
   std::vector<net::Address> gateways{};
-  std::size_t linked = 0;  // the first `linked` gateways are live and report a link
+  std::size_t linked = 0;          // the first `linked` gateways are live and report a link
+  std::uint64_t incarnations = 0;  // their sum over all gateways, so that a restart changes the route
 
   friend bool operator==(const TunnelRoute&, const TunnelRoute&) = default;
 };

@@ -106,13 +106,14 @@ struct Peering {
 };
 
 // Written by each server and dedicated gateway while the cluster has a peering.
-#define MESH_MESH_GATEWAY_FIELDS(F)                                                         \
-  F(1, NodeId, node_id, "NodeID", "the key of the row")                                     \
-  F(2, std::string, address, "Address", "IP:PORT for hosts of this cluster")                \
-  F(3, ListOf<std::string>, external_addresses, "ExternalAddresses", "HOST:PORT for peers") \
-  F(4, bool, dedicated, "Dedicated", "if any gateway is, the others carry no links")        \
-  F(5, ListOf<std::string>, linked_peers, "LinkedPeers", "peerings with a working link")    \
-  F(6, bool, failed, "Failed", "the node's serfHealth check is critical", kOutput)          \
+#define MESH_MESH_GATEWAY_FIELDS(F)                                                            \
+  F(1, NodeId, node_id, "NodeID", "the key of the row")                                        \
+  F(2, std::string, address, "Address", "IP:PORT for hosts of this cluster")                   \
+  F(3, ListOf<std::string>, external_addresses, "ExternalAddresses", "HOST:PORT for peers")    \
+  F(4, bool, dedicated, "Dedicated", "if any gateway is, the others carry no links")           \
+  F(5, ListOf<std::string>, linked_peers, "LinkedPeers", "peerings with a working link")       \
+  F(6, bool, failed, "Failed", "the node's serfHealth check is critical", kOutput)             \
+  F(7, std::uint64_t, incarnation, "Incarnation", "random; differs for each process", kHidden) \
   MESH_ROW_FIELDS(F)
 struct MeshGateway {
   MESH_MESSAGE(MeshGateway, MESH_MESH_GATEWAY_FIELDS)

@@ -187,6 +187,21 @@ TEST_CASE("the first snapshot has a peer's expired roots") {
   EXPECT(world.update()->sites->by_alias.at("west").expired_roots == std::vector{old_root});
 }
 
+TEST_CASE("the route to a peer changes when a local gateway restarts") {
+  World world;
+  world.apply({row_of(west_peering())});
+  model::MeshGateway gateway{.node_id = kOther, .address = "10.0.0.2:8304", .linked_peers = {"west"}};
+  const auto route_with = [&](std::uint64_t incarnation) {
+    gateway.incarnation = incarnation;
+    ++gateway.modify_index;
+    world.apply({{model::kTableMeshGateways, Bytes(kOther.text()), encode(gateway)}});
+    return world.update()->sites->by_alias.at("west").route;
+  };
+  const auto first = route_with(1);
+  EXPECT(route_with(1) == first);
+  EXPECT(route_with(2) != first);
+}
+
 TEST_CASE("local instances say where they are dialled") {
   World world;
   auto elsewhere = definition("cache", 6379);
