@@ -1,7 +1,10 @@
 // Estimates the size of a peer's rows after agents have joined them. A node and its checks are repeated for
 // each instance, an instance's tags for each of its checks, and its endpoints for each port and subset.
+// The bytes that subset filters scan count too.
 // Copies are cheap, and a change costs logarithmic time. No I/O.
 #pragma once
+
+#include <array>
 
 #include "base/persistent_map.h"
 #include "model/catalog/catalog.h"
@@ -14,10 +17,10 @@ class ImportExpansion {
  public:
   // `before` has the row's previous value, if there is one.
   void apply(const model::Catalog& before, const model::RowChange& row);
-  [[nodiscard]] std::size_t bytes() const { return static_cast<std::size_t>(bytes_); }
+  [[nodiscard]] std::size_t bytes() const;
 
  private:
-  enum class Join : std::uint8_t { Node, Tags, Endpoints };
+  enum class Join : std::uint8_t { Node, Tags, Endpoints, Filters, JoinedFilters };
   struct Repeated {
     std::int64_t copies = 0;
     std::int64_t bytes = 0;
@@ -33,6 +36,9 @@ class ImportExpansion {
 
   PersistentMap<std::pair<Join, Bytes>, Repeated> joins_;
   std::int64_t bytes_ = 0;
+  // A filter on nodes or checks is charged for the largest node or list of checks, for each instance.
+  std::int64_t joined_scans_ = 0;
+  std::array<std::int32_t, 64> joined_sizes_{};  // a histogram, by bit width
 };
 
 }  // namespace mesh::server

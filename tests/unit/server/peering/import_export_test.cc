@@ -202,6 +202,31 @@ TEST_CASE("peering: rows that fit the quota are rejected if they expand too much
   EXPECT(rig.status().state == model::PeeringState::Active);
 }
 
+TEST_CASE("peering: subset filters are charged for the data that they scan") {
+  const auto is_over_quota = [](const std::string& term, int terms) {
+    ImportRig rig(1000);
+    model::RegisterCommand body = sim::site_services(9, 10, 100);
+    for (int i = 0; i < 60; ++i) body.node.meta[fmt::format("k{}", i)] = std::string(400, 'v');
+    for (auto& service : body.services) {
+      service.name = "s0";
+      service.tags.assign(4, std::string(100, 't'));
+    }
+    body.checks.clear();
+    std::string filter = term;
+    for (int i = 1; i < terms; ++i) filter += " or " + term;
+    model::ConfigEntry resolver{.kind = model::ConfigKind::ServiceResolver, .name = "s0"};
+    for (int i = 0; i < 16; ++i) resolver.subsets[fmt::format("v{}", i)].filter = filter;
+    model::PeerUpdate update = update_with(body);
+    update.rows.push_back(public_row(resolver));
+    REQUIRE(rig.inject(update).ok());
+    REQUIRE(rig.importer->statistics().rejected_rows == 0);
+    return rig.status().over_quota;
+  };
+  EXPECT_FALSE(is_over_quota("a in Service.Tags", 1));
+  EXPECT(is_over_quota("a in Service.Tags", 20));
+  EXPECT(is_over_quota("a in Node.Meta", 1));
+}
+
 TEST_CASE("peering: no step of a change exceeds the expanded size, also after an election") {
   ImportRig rig(4000);
   model::RegisterCommand body = sim::site_services(9, 10, 3500);
