@@ -6,6 +6,8 @@
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "federation/peer_trust.h"
+#include "federation/tunnel_dial.h"
+#include "net/ip_network.h"
 #include "net/tls/tls_stream.h"
 
 namespace mesh::proxy {
@@ -75,7 +77,9 @@ void InboundConnection::start() {
 Result<std::string> InboundConnection::count_by_site(std::string_view server_name) {
   const auto sni = model::parse_peer_sni(server_name);
   const RemoteSite* site = sni ? worker_.snapshot()->sites->of_cluster(sni->cluster_id) : nullptr;
-  if (site == nullptr || !pending_host_) return std::string();
+  const auto is_source = [this](const net::Address& gateway) { return net::host_network(gateway.ip) == pending_host_; };
+  if (site == nullptr || site->route == nullptr || std::ranges::none_of(site->route->gateways, is_source))
+    return std::string();
   std::string label = '/' + site->trust->alias();
   std::string holder = *pending_host_ + label;
   no_longer_pending();

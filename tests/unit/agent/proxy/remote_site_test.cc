@@ -167,10 +167,20 @@ struct Sites {
 };
 
 TEST_CASE("one peer's stalled handshakes leave room for another peer behind the same gateway") {
-  TwoHosts two({.inbound_pending_max = 32});
+  TwoHosts two({.inbound_pending_max = 32, .preface_time = hours(1)});
   Sites sites(two);
   TestAuthority north_ca("north");
   set_peers(two.b, {sites.east, peering_with("north", kNorth, north_ca)});
+  bool from_gateway = true;
+  SUBCASE("from a gateway") {}
+  SUBCASE("any other address has only one share") { from_gateway = false; }
+  const auto gateway = net::Address::parse(from_gateway ? "127.0.0.1:8304" : "127.0.0.2:8304").value();
+  RemoteSites routed = *two.b.next.sites;
+  for (auto& [alias, site] : routed.by_alias)
+    site.route =
+        std::make_shared<const federation::TunnelRoute>(federation::TunnelRoute{.gateways = {gateway}});
+  two.b.next.sites = std::make_shared<const RemoteSites>(std::move(routed));
+  two.b.publish();
   // A connection is pending until it has sent its preface.
   const Identity north = web_leaf(north_ca, kNorth, two.a.node_id);
   std::vector<std::unique_ptr<net::TlsStream>> stalled;
@@ -179,7 +189,7 @@ TEST_CASE("one peer's stalled handshakes leave room for another peer behind the 
     REQUIRE(stalled.size() < 200);
   }
   EXPECT_GE(stalled.size(), 16);
-  EXPECT(sites.accepts(sites.web, model::peer_sni("db", kEast), net::TlsVersion::Tls13));
+  EXPECT_EQ(sites.accepts(sites.web, model::peer_sni("db", kEast), net::TlsVersion::Tls13), from_gateway);
 }
 
 TEST_CASE("TCP crosses sites under the caller's own name, and its connection is reused") {
