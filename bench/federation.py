@@ -50,6 +50,8 @@ def two_sites(build: str, emulated: bool, congestion: str = "cubic") -> Iterator
             for agent in agents:
                 agent.enter(server)
         Nginx(east[1].host, 8080, {"small": 1024, "big": 96 << 20})
+        if emulated:  # before the links open, because TCP remembers their shortest round trip
+            wan.set(ROUND_TRIP)
         peer(east[0], west[0], [wan.forward(east[0].host)], "--mode", "sibling", "--network", "overlapping")
         east[0].ctl("intentions", "allow", "peer/west/node/*", "*")
         yield Sites(wan, [east[0], west[0]], east[1], east[2], west[1])
@@ -74,7 +76,6 @@ def wan_rows(build: str, sites: Sites) -> list[list[str]]:
     cases = [Case("plain TCP", address, int(port)), *(sites.case(name, True) for name in PROTOCOLS)]
     client = sites.remote_client
     megabits: dict[str, list[float]] = {case.name: [] for case in cases}
-    sites.wan.set(ROUND_TRIP)
     for _ in range(WAN_ROUNDS):
         for case in cases:
             case.measure(loader(build, client.host), "one", get("/small"), "--connections", 1, "--seconds", 2)
