@@ -197,7 +197,8 @@ class ClientSession final : public HttpClientSession, Http2SessionObserver {
   [[nodiscard]] bool free() const override { return session_.accepting() && session_.streams() < session_.streams_allowed(); }
   [[nodiscard]] bool knows_upgrades() const override { return session_.has_settings(); }
   [[nodiscard]] std::size_t streams() const override { return session_.streams(); }
-  [[nodiscard]] bool carries_bulk() const override { return bulk_->streams != 0; }
+  [[nodiscard]] bool carries_bulk() const override { return bulk_->streams != 0 || is_backlogged(); }
+  [[nodiscard]] bool is_backlogged() const override { return session_.is_backlogged(); }
   void close(Error why) override { session_.close(std::move(why)); }
 
  private:

@@ -114,6 +114,7 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   std::list<std::pair<std::uint64_t, std::shared_ptr<void>>> connecting;
   std::uint64_t next_id = 0;
   MonoTime spill_at{};  // not before
+  MonoTime use_backlogged_until{};  // after a failed dial
 };
 
 HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade) const {
@@ -126,6 +127,7 @@ HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade) con
       continue;
     }
     if (!one->session->carries_bulk()) return one.get();
+    if (one->session->is_backlogged() && loop.now() >= use_backlogged_until && may_spill()) continue;
     if (with_bulk == nullptr) with_bulk = one.get();
   }
   return with_bulk != nullptr ? with_bulk : aged;
@@ -187,8 +189,11 @@ void HttpClientPool::Core::connected(std::uint64_t id, Result<std::unique_ptr<By
   const auto found = std::find_if(connecting.begin(), connecting.end(), [id](const auto& one) { return one.first == id; });
   loop.defer([gone = std::move(found->second)] {});  // it is calling
   connecting.erase(found);
-  if (!result.ok()) spill_at = loop.now() + kSpillPause;
-  if (!result.ok()) return fail_waiting(result.error());
+  if (!result.ok()) {
+    spill_at = use_backlogged_until = loop.now() + kSpillPause;
+    serve_waiting();
+    return fail_waiting(result.error());
+  }
   sessions.push_front(std::make_unique<Kept>(*this, std::move(*result)));
   sessions.front()->place = sessions.begin();
   freed(*sessions.front());

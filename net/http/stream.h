@@ -161,6 +161,8 @@ class HttpClientSession {
   [[nodiscard]] virtual std::size_t streams() const = 0;
   // An open stream has moved over kHttpBulkBytes: what is asked now may have to wait behind a window of its bytes.
   [[nodiscard]] virtual bool carries_bulk() const { return false; }
+  // A new request would wait for seconds, so opening another connection is faster.
+  [[nodiscard]] virtual bool is_backlogged() const { return false; }
   // Streams are reset with this reason, then on_closed, both from the loop's next turn.
   virtual void close(Error why) = 0;
 };

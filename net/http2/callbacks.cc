@@ -128,8 +128,9 @@ int on_frame_recv(nghttp2_session*, const nghttp2_frame* frame, void* user) {
     case NGHTTP2_GOAWAY: return on_goaway(core, frame->goaway);
     case NGHTTP2_SETTINGS: return (frame->hd.flags & NGHTTP2_FLAG_ACK) == 0 ? on_settings(core) : 0;
     case NGHTTP2_PING:
-      if ((frame->hd.flags & NGHTTP2_FLAG_ACK) != 0 && frame->ping.opaque_data[0] != Http2Core::kHeartbeatMark)
-        core.drain_further();
+      if ((frame->hd.flags & NGHTTP2_FLAG_ACK) == 0) return 0;
+      if (frame->ping.opaque_data[0] != Http2Core::kHeartbeatMark) core.drain_further();
+      else if (core.unanswered_heartbeats != 0) --core.unanswered_heartbeats;
       return 0;
     case NGHTTP2_DATA: {
       const bool ended = (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
@@ -150,8 +151,10 @@ int on_data_chunk(nghttp2_session* session, std::uint8_t flags, std::int32_t id,
   }
   state->held += size;
   core.held_bytes += size;
-  if (core.held_bytes <= core.options.held_bytes_max) nghttp2_session_consume_connection(session, size);
-  else core.owed_bytes += size;
+  if (core.options.adaptive_window_bytes_max == 0) {
+    if (core.held_bytes <= core.options.held_bytes_max) nghttp2_session_consume_connection(session, size);
+    else core.owed_bytes += size;
+  }
   state->last_frame = (flags & NGHTTP2_FLAG_END_STREAM) != 0;
   if (state->observer == nullptr) core.consume(*state, size);
   else state->observer->on_data(view(data, size));

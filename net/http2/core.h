@@ -44,6 +44,18 @@ struct Http2StreamState : Recycled {
 };
 using Http2StatePtr = LocalPtr<Http2StreamState>;
 
+// Counts the bytes of the last quarter to half second.
+class RecentBytes {
+ public:
+  void add(std::size_t bytes, MonoTime now);
+  [[nodiscard]] std::size_t total() const { return current_ + previous_; }
+
+ private:
+  MonoTime period_end_{};
+  std::size_t current_ = 0;
+  std::size_t previous_ = 0;
+};
+
 struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core> {
   Http2Core(std::unique_ptr<ByteStream> over_stream, Http2Session::Role as, const Http2Options& with,
             Http2SessionObserver& to);
@@ -99,6 +111,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   static constexpr std::uint8_t kHeartbeatMark = 1;  // the first byte of the ping's payload
   void send_heartbeat(std::size_t received);
   void resize_writes();
+  void refill_connection_window();
   [[nodiscard]] bool take_turn(const Http2StatePtr& state);
   [[nodiscard]] bool start_round();  // true if a stream was waiting for it
 
@@ -119,6 +132,9 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   std::vector<Http2StatePtr> round;      // the streams that have sent a frame in this round
   MonoTime next_resize{};
   MonoTime next_heartbeat{};
+  std::size_t unanswered_heartbeats = 0;
+  bool sent_since_heartbeat = false;
+  RecentBytes recent_input;
   std::size_t queued_bytes = 0;  // of all streams
   std::size_t charged_bytes = 0; // of these, to options.share
   std::size_t held_bytes = 0;    // of all streams

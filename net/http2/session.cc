@@ -79,6 +79,7 @@ void Http2Core::on_data(ByteView data) {
   last_received = loop.turn_began();
   ping_deadline = asked_at = kNever;
   options.received_bytes.add(data.size());
+  if (options.adaptive_window_bytes_max != 0) recent_input.add(data.size(), last_received);
   ++depth;
   const auto taken = nghttp2_session_mem_recv(nghttp2, reinterpret_cast<const std::uint8_t*>(data.data()), data.size());
   --depth;
@@ -275,6 +276,7 @@ void Http2Core::flush() {
   if (over || linger_deadline != kNever) return;
   const auto keep = shared_from_this();
   if (options.wan) resize_writes();
+  if (options.adaptive_window_bytes_max != 0) refill_connection_window();
   ++depth;
   int result = nghttp2_session_send(nghttp2);
   while (result == 0 && !over && start_round()) result = nghttp2_session_send(nghttp2);
@@ -568,6 +570,7 @@ bool Http2Session::takes_extended_connect() const {
 
 void Http2Session::shut_down(MonoTime deadline) { core_->shut_down(deadline); }
 void Http2Session::close(Error why) { core_->close_later(std::move(why)); }
+bool Http2Session::is_backlogged() const { return core_->unanswered_heartbeats > 2; }
 MonoTime Http2Session::last_received() const { return core_->last_received; }
 std::size_t Http2Session::streams() const { return core_->states.size(); }
 std::size_t Http2Session::incomplete_header_bytes() const { return core_->heading == nullptr ? 0 : core_->heading->incoming_bytes; }

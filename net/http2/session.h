@@ -172,6 +172,8 @@ struct Http2Options {
   // For long round trips. A stream that has consumed half of its window borrows half of what is left of this,
   // until it closes.
   std::uint32_t spare_window_bytes = 0;
+  // If not 0, the connection window follows the rate of input, from connection_window_bytes up to this.
+  std::uint32_t adaptive_window_bytes_max = 0;
   Duration headers_time_max = Duration::zero();            // from the start of a header block to its end. Zero: no limit
   std::shared_ptr<StreamShare> share{};                    // counts what waits in streams; while it is full, those that wait with much are reset
   Counter received_bytes{};                                // of connections, framing included; default: not counted
@@ -208,6 +210,8 @@ class Http2Session {
   // Now: every stream is reset with this reason, then on_closed, both from the loop's next turn.
   void close(Error why);
 
+  // With Http2Options::wan: seconds of earlier data are queued on the path.
+  [[nodiscard]] bool is_backlogged() const;
   [[nodiscard]] MonoTime last_received() const;
   [[nodiscard]] std::size_t streams() const;
   [[nodiscard]] std::size_t queued_bytes() const;  // output of all streams

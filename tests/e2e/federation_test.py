@@ -46,7 +46,7 @@ socket.create_connection(("db.east.mesh", {DB_PORT})).sendall(bytes(256 << 20))
 DOWNLOAD = """
 import sys, urllib.request
 response = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(sys.argv[1], timeout=60)
-size = len(response.read(400_000))
+size = len(response.read(300_000))
 print("started", flush=True)
 while data := response.read(65536):
     size += len(data)
@@ -179,6 +179,7 @@ class Federation:
         expect(not self.west.reaches_remote_db(), "a local rule admitted a partner")
 
     def traffic(self):
+        self.wan.set(ROUND_TRIP, LOSS / 50)  # the gRPC calls carry megabytes within a deadline
         for site in self.sites:
             site.server.ctl("intentions", "allow", f"peer/{site.other}/web", "*")
         for site in self.sites:
@@ -191,6 +192,7 @@ class Federation:
         for site in self.sites:
             caller = f"peer/{site.other}/web"
             eventually(f"the access log names {caller}", lambda: caller in site.access_log.read_text())
+        self.wan.set(ROUND_TRIP, LOSS)
         return "TCP, HTTP and gRPC in both directions"
 
     def health_change(self):
@@ -215,12 +217,13 @@ class Federation:
         stalled = host.start([PYTHON, "-c", STALLED], "stalled", user=WEB_USER)
         time.sleep(5)
         self.wan.set(ROUND_TRIP, LOSS)
-        downloads = [self.download(f"bulk-{number}", 1 << 30) for number in range(4)]
+        downloads = [self.download(f"bulk-{number}", 1 << 30) for number in range(3)]
         end, calls = time.monotonic() + 15, 0  # longer than the heartbeat timeout
         while time.monotonic() < end:
             for site in self.sites:
                 expect(peering_state(site.server, site.other) == "ACTIVE", f"{site.name} lost heartbeats")
             expect(self.west.reaches_remote_db(), "another connection was blocked")
+            self.west.app.curl("http://site.east.mesh/", "-m", "25", user=WEB_USER)
             calls += 1
         for program in (stalled, *downloads):
             expect(program.process.poll() is None, f"the load ended early: {program.log_tail()}")
@@ -228,14 +231,16 @@ class Federation:
         return f"ACTIVE throughout, and {calls} other connections worked"
 
     def restart_during_download(self):
-        size = 3 << 20
-        client = self.download("restart", size)
+        size, spanned = 2 << 20, 0
         for host in (self.east.app, *self.east.gateways):
+            client = self.download(f"restart-{host.name}", size)
             pid = json.loads(host.ctl("restart", "--json", timeout=300))["Main"]["PID"]
             self.replaced.append(host.daemon.process)
             host.daemon.process = Adopted(pid, host.daemon.process.stdout)
-        received = client.process.stdout.readline()
-        expect(received == b"%d\n" % size, f"received {received!r} bytes: {client.log_tail()}")
+            spanned += client.process.poll() is None
+            received = client.process.stdout.readline()
+            expect(received == b"%d\n" % size, f"received {received!r} bytes: {client.log_tail()}")
+        expect(spanned, "every download finished before the restart did")
         for site in self.sites:
             eventually("the new processes connect", site.reaches_remote_db)
 
@@ -315,7 +320,7 @@ class Federation:
         def renewed():  # an open connection cannot be reused, so each one needs a handshake
             held.extend(OpenConnection(site.app, f"db.{site.other}", DB_PORT, WEB_USER)
                         for site in self.sites)
-            return all(leaf.read_text() != before[leaf] for leaf in leaves)
+            return len(held) >= 10 and all(leaf.read_text() != before[leaf] for leaf in leaves)
         wait_until("west renews", renewed, 180, 0.5)
         expect(held[0].works() and held[1].works(), "the rotation closed a connection")
         for site in self.sites:

@@ -35,9 +35,11 @@ inline constexpr Duration kSiteConnectionAgeMax = minutes(5);
 
 // Lets busy streams fill a link between sites, while stalled streams still cannot block the others.
 inline constexpr std::uint32_t kSiteSpareWindowBytes = 16 * 1024 * 1024;
+inline constexpr std::uint32_t kSiteWindowBytesMin = 128 * 1024;
 inline void configure_for_wan(net::Http2Options& options) {
   options.wan = true;
-  options.spare_window_bytes = options.connection_window_bytes = kSiteSpareWindowBytes;
+  options.spare_window_bytes = options.adaptive_window_bytes_max = kSiteSpareWindowBytes;
+  options.connection_window_bytes = kSiteWindowBytesMin;
   options.held_bytes_max += kSiteSpareWindowBytes;
 }
 

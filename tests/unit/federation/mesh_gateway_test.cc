@@ -1,4 +1,5 @@
 #include "federation/link_schedule.h"
+#include "federation/receive_window.h"
 #include "net/socket/tcp_limits.h"
 #include "tests/unit/federation/gateway_fixture.h"
 
@@ -85,7 +86,8 @@ DOCTEST_TEST_CASE_FIXTURE(Sites, "a reset does not overtake the data that a gate
     ends.a->write(chunk);
     const auto done = [&] { return ends.a->queued_bytes() == 0 && net::is_delivered(ends.a->descriptor()); };
     net::settle(loop);
-    delivered = loop.run_until(done, milliseconds(200));
+    delivered =
+        loop.run_until(done, acknowledged < kTunnelWindowBytesMin ? net::kTestPatience : milliseconds(200));
   }
   ends.a->reset();
   ends.b->write("late");

@@ -10,6 +10,7 @@
 #include "net/rpc/rpc_grpc.h"
 #include "tests/unit/net/http2/http2_frames.h"
 #include "tests/unit/net/http/http_fixture.h"
+#include "tests/unit/net/memory_stream.h"
 
 namespace mesh::net::http_stream_test {
 
@@ -598,6 +599,35 @@ TEST_CASE("an old connection is replaced without delaying or failing a request")
   }
   EXPECT_EQ(new_server.requests.size(), 3U);
   for (const auto& one : all) EXPECT(!one->reset);
+}
+
+TEST_CASE("a request avoids a backlogged connection, unless no other can be opened") {
+  Loop loop("test");
+  Bytes output;
+  HttpClientPool::OnConnected dial;
+  HttpPoolOptions options{.version = HttpPoolOptions::Version::Http2};
+  options.http2 = {.wan = true, .keepalive_interval = milliseconds(2), .keepalive_time_max = hours(1)};
+  HttpClientPool pool(loop, options, [&dial](HttpClientPool::OnConnected done) {
+    dial = std::move(done);
+    return std::shared_ptr<void>();
+  });
+  HttpRecord upload, small;
+  upload.stream = pool.request(http_request("POST", "/"), false, upload);
+  upload.stream->send("body");
+  auto connection = std::make_unique<MemoryStream>(loop, output);
+  MemoryStream& server = *connection;
+  std::exchange(dial, nullptr)(std::unique_ptr<ByteStream>(std::move(connection)));
+  server.feed(http2_frames::frame(4, 0, 0, ""));
+  for (int n = 0; n < 5; ++n) {  // the server sends heartbeats, but has not read ours yet
+    (void)loop.run_until([] { return false; }, milliseconds(2));
+    settle(loop);
+    server.feed(http2_frames::frame(6, 0, 0, Bytes(8, '\1')));
+  }
+  small.stream = pool.request(http_request("GET", "/"), true, small);
+  REQUIRE(small.stream->waits());
+  std::exchange(dial, nullptr)(error(Code::Unavailable, "no route"));
+  EXPECT_FALSE(small.stream->waits());
+  EXPECT(!small.reset);
 }
 
 TEST_CASE("a request does not wait for ever while all connections are taken") {

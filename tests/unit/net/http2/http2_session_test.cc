@@ -559,7 +559,8 @@ TEST_CASE("http2: a drain waits for a client that has not come to its ping yet, 
 }
 
 TEST_CASE("http2: between sites, a new stream does not wait for older bulk streams") {
-  Pair pair({.wan = true}, {.wan = true});
+  const Http2Options options{.connection_window_bytes = 65'535, .wan = true, .adaptive_window_bytes_max = 65'535};
+  Pair pair(options, options);
   std::array<StreamRecord, 3> clients;
   std::array<StreamRecord*, 3> senders{}, receivers{};
   for (std::size_t n = 0; n < clients.size(); ++n) {
@@ -589,6 +590,38 @@ TEST_CASE("http2: between sites, the receiver of a body sends heartbeats at a li
     for (int n = 0; n < 3; ++n) peer.feed(frame(0, 0, 1, Bytes(1000, 'x')));
     EXPECT_EQ(std::ranges::count(http2_frames::frames_in(peer.output), 6, &http2_frames::Frame::type), wan ? 1 : 0);
   }
+}
+
+TEST_CASE("http2: an adaptive window grows with the input and is not refilled once that slows down") {
+  RawPeer peer({.connection_window_bytes = 65'535, .adaptive_window_bytes_max = 100'000});
+  peer.feed(frame(1, 4, 1, get()));
+  const auto credit_after = [&](int frames) {
+    Bytes input;
+    for (int n = 0; n < frames; ++n) input += frame(0, 0, 1, Bytes(15'000, 'x'));
+    peer.output.clear();
+    peer.feed(input);
+    std::size_t credit = 0;
+    for (const auto& sent : http2_frames::frames_in(peer.output))
+      if (sent.type == 8 && sent.stream == 0) credit += read_be32(sent.payload);
+    return credit;
+  };
+  EXPECT_EQ(credit_after(4), 100'000 - 5'535);
+  (void)peer.loop.run_until([] { return false; }, milliseconds(510));
+  settle(peer.loop);
+  EXPECT_EQ(credit_after(2), 0);
+}
+
+TEST_CASE("http2: between sites, unanswered heartbeats mark a session as backlogged") {
+  RawPeer peer({.wan = true, .keepalive_interval = milliseconds(2), .keepalive_time_max = hours(1)});
+  peer.feed(frame(1, 4, 1, get()));
+  for (int n = 0; n < 5 && !peer.server.session->is_backlogged(); ++n) {
+    (void)peer.loop.run_until([] { return false; }, milliseconds(2));
+    settle(peer.loop);
+    peer.feed(frame(0, 0, 1, Bytes(1000, 'x')));
+  }
+  EXPECT(peer.server.session->is_backlogged());
+  peer.feed(frame(6, 1, 0, '\1' + Bytes(7, '\0')));
+  EXPECT_FALSE(peer.server.session->is_backlogged());
 }
 
 TEST_CASE("http2: between sites, a drained session stays open while heartbeats arrive") {
