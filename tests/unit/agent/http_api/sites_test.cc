@@ -2,6 +2,7 @@
 
 #include "agent/http_api/reading.h"
 #include "agent/http_api/remote/sibling_responses.h"
+#include "model/rpc/txn.h"
 #include "tests/unit/agent/http_api/api_fixture.h"
 #include "tests/unit/agent/peer_rows.h"
 
