@@ -16,19 +16,19 @@ tests:
               summary: "The cluster has no leader, so writes fail"
               action: "Service traffic is not affected. Run `meshctl cluster status` on a server to find the missing servers. Restore a majority, or see `meshctl cluster recover --help`."
   - interval: 1m
-    input_series:  # of a life of 7 days, renewed daily; one is not
-      - {series: 'meshd_certificate_expires_seconds{job="meshd",instance="a",service="web"}', values: "604800x2880 777600x2880"}
-      - {series: 'meshd_certificate_expires_seconds{job="meshd",instance="b",service=""}', values: "604800x10080"}
+    input_series:  # both expire in 4 days and 5 minutes; one is renewed
+      - {series: 'meshd_certificate_expires_seconds{job="meshd",instance="a",service="web"}', values: "345900x3 604800x7"}
+      - {series: 'meshd_certificate_expires_seconds{job="meshd",instance="b",service=""}', values: "345900x10"}
     alert_rule_test:
-      - {eval_time: 2d, alertname: MeshCertificateEnds}
-      - eval_time: 4d
+      - {eval_time: 4m, alertname: MeshCertificateEnds}
+      - eval_time: 10m
         alertname: MeshCertificateEnds
         exp_alerts:
           - exp_labels: {severity: warning, job: meshd, instance: b}
             exp_annotations:
-              summary: "b: the certificate of the node expires in 3.0 days and is not being renewed"
+              summary: "b: the certificate of the node expires in 4.0 days and is not being renewed"
               action: "Daily renewal requires a reachable server. Run `meshctl doctor` on the host to find the cause."
-      - {eval_time: 4d, alertname: MeshCertificateEndsSoon}
+      - {eval_time: 10m, alertname: MeshCertificateEndsSoon}
   - interval: 1m
     input_series:  # it ends in 30 days and 5 minutes
       - {series: 'meshd_ca_expires_seconds{job="meshd",instance="a"}', values: "2592300x10"}
