@@ -165,7 +165,8 @@ int on_stream_close(nghttp2_session*, std::int32_t id, std::uint32_t code, void*
   Http2Core& core = core_of(user);
   if (const Http2StatePtr state = core.find(id); state != nullptr) core.remove(state, static_cast<Http2Error>(code));
   if (!core.over && core.observer != nullptr) core.observer->on_stream_closed();
-  return go_on(core);
+  // abandon() cancels unsent requests, and nghttp2 before 1.55.1 leaks their headers if this fails.
+  return core.stream != nullptr ? 0 : go_on(core);
 }
 
 // ---- writing ----
