@@ -79,12 +79,21 @@ struct Proxy final : HttpServerObserver {
   std::vector<std::unique_ptr<Passed>> all;
 };
 
+// Inputs of odd length use the settings of a connection between sites.
+Http2Options vary_options(Http2Options options, ByteView data) {
+  if (data.size() % 2 == 0) return options;
+  options.wan = true;
+  options.connection_window_bytes = 65'535;
+  options.adaptive_window_bytes_max = 1 << 20;
+  return options;
+}
+
 void hostile_client(Loop& loop, ByteView data, std::size_t step) {
   Proxy proxy(loop);
   Bytes output;
   auto stream = std::make_unique<MemoryStream>(loop, output);
   MemoryStream& peer = *stream;
-  const auto session = serve_http(std::move(stream), {}, proxy);
+  const auto session = serve_http(std::move(stream), {.http2 = vary_options(http2_options_for_passing_on(), data)}, proxy);
   feed(loop, peer, data, step);
   for (const auto& one : proxy.all) {
     if (!one->complete) continue;
@@ -137,7 +146,7 @@ void hostile_server(Loop& loop, ByteView data, std::size_t step, bool http2) {
   auto server = std::make_unique<MemoryStream>(loop, to_server);
   MemoryStream& peer = *server;
   NoClient nobody;
-  const auto session = http2 ? ask_by_http2(std::move(server), {}, nobody) : ask_by_http1(std::move(server), {}, nobody);
+  const auto session = http2 ? ask_by_http2(std::move(server), vary_options({}, data), nobody) : ask_by_http1(std::move(server), {}, nobody);
   HttpRequest request;
   request.headers.add("host", "a");
   answered.from = session->request(std::move(request), true, answered);

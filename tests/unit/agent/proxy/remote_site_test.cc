@@ -174,7 +174,7 @@ TEST_CASE("one peer's stalled handshakes leave room for another peer behind the 
   bool from_gateway = true;
   SUBCASE("from a gateway") {}
   SUBCASE("any other address has only one share") { from_gateway = false; }
-  const auto gateway = net::Address::parse(from_gateway ? "127.0.0.1:8304" : "127.0.0.2:8304").value();
+  const auto gateway = net::Address::parse(from_gateway ? "127.0.0.1:8304" : "192.0.2.1:8304").value();
   RemoteSites routed = *two.b.next.sites;
   for (auto& [alias, site] : routed.by_alias)
     site.route =
