@@ -107,6 +107,9 @@ class Explanation {
       add(!any_target_serves_ ? FindingLevel::Error : FindingLevel::Warning, "peer", alias,
           "no mesh gateway has a link to it, so it is tried only if it is the last target",
           "meshctl peer show " + alias);
+    else if (!found->import_error.empty())
+      add(FindingLevel::Warning, "peer", alias, "its imports may be stale or missing: " + found->import_error,
+          "meshctl peer show " + alias);
     else
       add(FindingLevel::Ok, "peer", alias, found->route != nullptr ? "is reached through the mesh gateways" : "its hosts are dialed directly");
     return found != nullptr;

@@ -25,6 +25,7 @@ struct RemoteSite {
   std::vector<Bytes> expired_roots{};  // key hashes; unlike a revoked root, these keep their connections
   bool reachable = true;               // a local gateway has a link to it
   Duration round_trip{};
+  std::string import_error{};  // why the peering is FAILING, if it is
 
   friend bool operator==(const RemoteSite&, const RemoteSite&) = default;
 };

@@ -41,6 +41,7 @@ std::shared_ptr<const proxy::RemoteSites> remote_sites(
     for (const std::string& key : peering->expired_root_keys)
       site.expired_roots.push_back(root_key_bytes(key));
     site.reachable = catalog.peer_reachable(peering->name);
+    if (peering->status.state == model::PeeringState::Failing) site.import_error = peering->status.error;
     site.round_trip = std::min<Duration>(milliseconds(peering->status.rtt_ms), kSiteRoundTripMax);
   }
   if (sites.by_alias == before->by_alias) return before;

@@ -160,7 +160,8 @@ std::string Rights::explain(const Need& need) const {
   if (named) text += fmt::format(" on \"{}\"{}", need.name, prefix ? " and all names with that prefix" : "");
   if (own->kind == AclKind::Role) return text;
   if (own->kind == AclKind::Policy) return text + "; it needs a rule that applies to the target datacenter";
-  if (remote_caller_ != nullptr) return text + "; send a token, and give the peering a role in the target cluster";
+  if (remote_caller_ != nullptr)
+    return text + "; send a token or run as root on a server, and set 'meshctl peer update --role' in the target";
   if (anonymous) text += "; send a token (X-Consul-Token, meshctl --secret-file), or run as root or a member of group mesh on a server";
   if (anonymous && need.by_rule) return text;  // to grant it to everybody is never the way
   const std::string_view who = anonymous ? kAnonymousSecret : std::string_view(own->id);

@@ -13,7 +13,7 @@ constexpr std::size_t kRoundTripSamples = 16;
 
 std::string import_quota_text(const model::ImportQuota& quota) {
   return fmt::format(
-      "the peer's export exceeds the quota of {} rows or {} bytes; raise MaxImportedRows or export less",
+      "the peer's export exceeds the quota of {} rows or {} bytes; raise --max-rows or export less",
       quota.rows, quota.bytes);
 }
 
@@ -204,11 +204,10 @@ void Importer::plan_batches(const model::Catalog& imported, const model::Peering
   }
   if (stage(imported, peering, order_)) return;
   if (order_ == ImportOrder::AdditionsFirst && stage(imported, peering, ImportOrder::RemovalsFirst)) return;
-  rows_error_ =
-      error(Code::Overloaded,
-            "the peer's export expands to more than {} bytes; raise MaxImportedRows, or export fewer "
-            "ports, subsets, tags, checks or node metadata",
-            expanded_bytes_max(peering));
+  rows_error_ = error(Code::Overloaded,
+                      "the peer's export expands to more than {} bytes; raise --max-rows, or export fewer "
+                      "ports, subsets, tags, checks or node metadata",
+                      expanded_bytes_max(peering));
   rows_at_ = now + kPeerRejectedRetry;
 }
 

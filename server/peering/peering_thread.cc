@@ -178,7 +178,12 @@ Result<PeerClient*> PeeringThread::Worker::client_for(std::string_view alias, bo
 void PeeringThread::Worker::call(net::RpcRequest request, net::RpcReply reply) {
   auto inner = decode<model::ForwardRequest>(request.body);
   if (!inner.ok()) return reply.finish(inner.error());
-  const auto client = client_for(inner->caller_id, inner->path == model::kPeerGoodbyePath);
+  refresh();
+  // Forwarded requests do not use the import.
+  const model::Peering* peering = catalog().peering(inner->caller_id);
+  const bool only_over_quota =
+      peering != nullptr && peering->status.over_quota && catalog().peer_reachable(peering->name);
+  const auto client = client_for(inner->caller_id, only_over_quota || inner->path == model::kPeerGoodbyePath);
   if (!client.ok()) return reply.finish(client.error());
   request.body = std::move(inner->body);
   (*client)->call(*paths_.insert(inner->path).first, std::move(request), std::move(reply));

@@ -146,6 +146,17 @@ def policy(pair):
     ]
 
 
+def over_quota(pair):
+    return [
+        put("", "peering/west", {"MaxImportedRows": 1}),
+        soon(get("the import exceeds its quota", "peering/west", {"State": "FAILING"}), CONVERGENCE_SECONDS),
+        put("writes are still forwarded", "kv/quota?dc=west", "x", True),
+        get("the import is not current", "catalog/nodes?dc=west&consistent", status=500),
+        put("", "peering/west", {"MaxImportedRows": 1000}),
+        pair.active(),
+    ]
+
+
 def outage(pair):
     return [
         does("west stops", pair.west_server.stop),
@@ -161,4 +172,4 @@ with Suite() as suite:
     agent = clusters.add_partial_agent().holding("@east")
     suite.run(clusters.east, enabling(clusters))
     suite.run(agent, [*keys(clusters), *TOKENS, *SESSIONS, *writes(clusters), *policy(clusters)])
-    suite.run(agent, outage(clusters))
+    suite.run(agent, [*over_quota(clusters), *outage(clusters)])

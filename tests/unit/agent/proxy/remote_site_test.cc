@@ -377,6 +377,18 @@ TEST_CASE("explain names the site that decides, and a missing export") {
   EXPECT_EQ(verdict(two.b, "peer/east/web", "db"), "is not exported to east");
 }
 
+TEST_CASE("explain warns while a linked peer's imports are not updated") {
+  TwoHosts two;
+  const Sites sites(two);
+  RemoteSites changed = *two.a.next.sites;
+  changed.by_alias.at("west").import_error = "over quota";
+  two.a.next.sites = std::make_shared<const RemoteSites>(std::move(changed));
+  const auto findings = explain(two.a.next, {"web", kRemoteDb, {}, {}}).findings;
+  EXPECT_EQ(
+      std::ranges::count(findings, "its imports may be stale or missing: over quota", &model::Finding::what),
+      1);
+}
+
 TEST_CASE("a TCP connection is reused only while its route is current") {
   TwoHosts two;
   Sites sites(two);
