@@ -90,7 +90,8 @@ class Wan:
 
 
 def peering_state(host, name):
-    return host.http.json(f"/v1/peering/{name}", stale="")["State"]
+    """None if the host lacks the peering, as the cached catalog may just after a crash."""
+    return {row["Name"]: row["State"] for row in host.http.json("/v1/peerings", stale="")}.get(name)
 
 
 def await_active(east, west):

@@ -138,6 +138,7 @@ struct Sites {
     };
     std::optional<std::unique_ptr<net::TlsStream>> accepted;
     CallingProgram client(two.loop, two.b.proxy->inbound_address());
+    if (client.seen.failure || client.seen.ended) return nullptr;  // rejected before the handshake
     client.stream->pause_reading();
     const net::TlsHandshake handshake(
         two.pool, std::move(client.stream), std::move(options),
