@@ -98,13 +98,13 @@ std::string_view Reading::near(std::string_view otherwise) const {
 }
 
 bool Reading::defer(std::size_t rows) {
-  if (may_defer_ && rows > kInlineRowsMax) need_ = ReadNeed::Thread;
+  if (may_defer_ && rows > (site_.peering == nullptr ? kInlineRowsMax : kInlineImportedRowsMax)) need_ = ReadNeed::Thread;
   return need_ == ReadNeed::Thread;
 }
 
 bool Reading::defer_instances(std::string_view name) {
   std::size_t rows = catalog().instance_count(name);
-  if (may_defer_ && rows <= kInlineRowsMax && site().peering != nullptr)
+  if (may_defer_ && rows <= kInlineImportedRowsMax && site().peering != nullptr)
     for (const model::InstanceView& instance : catalog().instances_of(name)) rows += instance.checks.size();
   return defer(rows);
 }

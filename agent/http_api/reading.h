@@ -21,6 +21,7 @@
 namespace mesh::agent {
 
 inline constexpr std::size_t kInlineRowsMax = 512;  // longer lists are rendered off the API loop
+inline constexpr std::size_t kInlineImportedRowsMax = 32;  // lower, because a peer controls the size of each row
 // Beyond this, reads go to a server instead, so that a scan cannot displace the topics of DNS and the proxy.
 inline constexpr std::size_t kApiTopicsMax = kUsedTopicsMax * 3 / 4;
 

@@ -188,7 +188,7 @@ TEST_CASE("an imported instance with many checks is rendered off the API loop") 
   model::Check check;
   check.node_id = model::NodeId(PeerRows::kNodeId);
   check.service_id = check.service_name = "shop";
-  for (std::size_t i = 0; i < kInlineRowsMax; ++i) {
+  for (std::size_t i = 0; i < kInlineImportedRowsMax; ++i) {
     check.check_id = std::to_string(i);
     mesh.rows.put(model::kTableImportedChecks,
                   model::import_prefix("west") + model::key_on_node(check.node_id, check.check_id),
