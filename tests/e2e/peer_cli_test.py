@@ -158,6 +158,7 @@ class PeerCli:
         contains(stderr("peer", "update", "late", "--mode", "sibling", "--role", "typo"), "'typo' does not")
         contains(stderr("peer", "token", "late"), "remains a sibling")
         contains(stderr("intentions", "allow", "peer/wset/web", "db"), "no peer 'wset'")
+        eventually("doctor reports the unknown peer", lambda: "no peer 'wset'" in warnings(self.east))
         contains(stderr("intentions", "allow", "db", "peer/west/web"), "write the intention there")
         output = self.east.ctl("peer", "token", "late", "--json")
         contains(stderr("peer", "join", "me", "--token-file", write(self.east, "json", output)), "itself")

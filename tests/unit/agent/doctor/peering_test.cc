@@ -1,5 +1,6 @@
 #include "agent/doctor/peering.h"
 
+#include "agent/doctor/peer_references.h"
 #include "model/plan/config_entries.h"
 #include "tests/test.h"
 
@@ -98,6 +99,32 @@ TEST_CASE("an export needs an intention that allows the peer or its group") {
     cluster.add_rule(source, model::IntentionAction::Allow);
     EXPECT_EQ(cluster.warnings(), "");
   }
+}
+
+TEST_CASE("policy that names an unknown peer or group is reported once per name") {
+  model::ConfigEntry resolver{.kind = model::ConfigKind::ServiceResolver, .name = "db"};
+  resolver.failover["*"].targets = {{.datacenter = "dc1"}, {.peer = "West"}, {.peer = "wset"}};
+  model::ConfigEntry group{.kind = model::ConfigKind::SamenessGroup, .name = "prod"};
+  group.members = {{.peer = "west"}, {.peer = "north"}};
+  model::PreparedQuery query;
+  query.id = "q";
+  query.selection.failover.datacenters = {"dc1", "${match(1)}", "south"};
+  Cluster cluster;
+  cluster.catalog = model::catalog_of({resolver, group}, "dc1");
+  cluster.put(model::kTableQueries, query.id, encode(query));
+  for (const char* source : {"web", "peer/wset/web", "sameness-group/prod/web", "sameness-group/prd/web"})
+    cluster.add_rule(source, model::IntentionAction::Deny);
+  EXPECT(peer_reference_findings(cluster.catalog).empty());
+
+  cluster.put(model::kTablePeerings, cluster.west.name, encode(cluster.west));
+  std::string text;
+  for (const model::Finding& finding : peer_reference_findings(cluster.catalog))
+    text += finding.where + ": " + finding.what + '\n';
+  EXPECT_EQ(text,
+            "service-resolver/db: there is no peer 'wset'\n"
+            "sameness-group/prod: there is no peer 'north'\n"
+            "intentions: there is no sameness group 'prd'\n"
+            "prepared queries: there is no peer 'south'\n");
 }
 
 TEST_CASE("a long list of outdated hosts is abbreviated") {
