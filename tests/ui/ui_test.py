@@ -11,6 +11,7 @@ import json
 import os
 import re
 import shlex
+import signal
 import sys
 
 from browser import ActionChains, Browser, Keys
@@ -209,7 +210,8 @@ def allow_from_an_edge_and_undo(shop, page):
     page.click("reports → orders: denied")
     preview_and_allow(shop, page)
     page.click("Undo…")
-    page.fill("Reason", "a mistake" + Keys.ENTER)
+    page.fill("Reason", "a mistake")
+    page.click("Undo change")
     page.wait("denying the call again", lambda: not reports_is_allowed(shop))
 
 
@@ -510,6 +512,22 @@ def see_disabled(page, reason):
     expect(not page.count("dialog"), "a disabled button works")
 
 
+def submit_while_the_server_stalls(shop, page):
+    page.open("kv")
+    page.click("New key")
+    page.fill("Key", "after-the-stall")
+    shop.server.daemon.process.send_signal(signal.SIGSTOP)
+    try:
+        page.wait("disabling the button", lambda: page.count("dialog [aria-disabled=true]"))
+        page.press(Keys.ENTER)
+        page.see("cannot reach a cluster leader")
+    finally:
+        shop.server.daemon.process.send_signal(signal.SIGCONT)
+    save(page)
+    expect(shop.api.json("/v1/kv/after-the-stall"), "the key was not saved")
+    page.check_console(404, 500)
+
+
 def servers_down(shop, page):
     page.open("services", "payments")
     shop.server.kill()
@@ -555,7 +573,8 @@ GROUPS = {
                  live_updates_show_markup_as_text, allow_the_denied_call],
     "views": [every_view_and_its_command, every_view_behind_nginx, graph_stays_still,
               allow_from_an_edge_and_undo, long_lists_scroll_and_sort, routes_and_canary, ten_windows,
-              many_taps, peers, unused_files_take_no_heap, empty_graph_names_the_setting, servers_down],
+              many_taps, peers, unused_files_take_no_heap, empty_graph_names_the_setting,
+              submit_while_the_server_stalls, servers_down],
     "editing": [switch_to_the_keyboard, values_flags_and_locks_survive, create_search_and_delete_a_key,
                 entry_errors_and_conflict, allow_from_an_edge_and_undo, intention_conflict,
                 clear_a_description, simultaneous_acl_edits_and_undo, suggestions_and_http_rules,

@@ -46,6 +46,11 @@ export function WriteButton({ needs, kind, disabled, onClick, children }: WriteB
   const blocker = useWriteBlocker(needs);
   const id = useId();
   const blocked = !!blocker || disabled;
+  function reject(event: Event & { currentTarget: HTMLButtonElement }) {
+    event.preventDefault();
+    // Pressing Enter in a field also clicks this button. The reason is visible only while it has the focus.
+    if (blocker) event.currentTarget.focus();
+  }
   return (
     <span class="guarded">
       <button
@@ -53,7 +58,7 @@ export function WriteButton({ needs, kind, disabled, onClick, children }: WriteB
         class={`button ${kind ?? ""}`}
         aria-disabled={blocked}
         aria-describedby={blocker ? id : undefined}
-        onClick={blocked ? (event) => event.preventDefault() : onClick}
+        onClick={blocked ? reject : onClick}
       >
         {children}
       </button>
