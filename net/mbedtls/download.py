@@ -14,6 +14,9 @@ import tempfile
 import time
 from pathlib import Path
 
+from prepare import OLDEST_PATCH_LEVEL
+
+OLDEST_VERSION = f"3.6.{OLDEST_PATCH_LEVEL}"
 SUITES = {"debian13": ["trixie", "trixie-security"], "newest": ["trixie", "trixie-security", "testing"]}
 KEYRING = Path("/usr/share/keyrings/debian-archive-keyring.gpg")
 CACHE_SECONDS = 7 * 24 * 3600
@@ -67,7 +70,16 @@ def is_newer(version: str, other: str) -> bool:
     return subprocess.run(["dpkg", "--compare-versions", version, "gt", other]).returncode == 0
 
 
-def download(suites: list[str], work: Path, cached_version: str) -> Path:
+def newest_acceptable(versions: list[str]) -> str | None:
+    newest = None
+    for version in versions:
+        if not is_newer(newest or OLDEST_VERSION, version):
+            newest = version
+    return newest
+
+
+def download(suites: list[str], work: Path, cached_version: str | None) -> str:
+    """Returns the version to use. If the cache lacks it, its package is now in work/package."""
     if not shutil.which("apt-get") or not KEYRING.exists():
         raise DownloadError("apt-get and the package debian-archive-keyring are required")
     config = write_apt_config(work, suites)
@@ -84,43 +96,52 @@ def download(suites: list[str], work: Path, cached_version: str) -> Path:
     versions = re.findall(
         r"^Version: (3\.6\.\S+)$", apt("apt-cache", "showsrc", "--only-source", "mbedtls").stdout, re.M
     )
-    if not versions:
-        raise DownloadError(f"found no version 3.6 in {', '.join(suites)}\n{update.stderr}")
-    newest = versions[0]
-    for version in versions[1:]:
-        if is_newer(version, newest):
-            newest = version
-    if update.returncode != 0:
-        problem = f"mbedTLS {newest} may lack security fixes, because apt skipped a suite:\n{update.stderr}"
-        if is_newer(cached_version, newest):
-            raise DownloadError(problem)
-        print(problem, file=sys.stderr)
+    newest = newest_acceptable(versions)
+    offered = f"found {', '.join(sorted(set(versions))) or 'no version 3.6'} in {', '.join(suites)}"
+    skipped = f", but apt skipped a suite:\n{update.stderr}" if update.returncode != 0 else ""
+    if cached_version and (not newest or is_newer(cached_version, newest)):
+        if skipped:
+            raise DownloadError(offered + skipped)
+        print(f"keeping mbedTLS {cached_version}, which Debian no longer updates: {offered}", file=sys.stderr)
+        return cached_version
+    if not newest:
+        raise DownloadError(f"{OLDEST_VERSION} or a later 3.6 release is required; {offered}{skipped}")
+    if skipped:
+        print(f"mbedTLS {newest} may lack security fixes: {offered}{skipped}", file=sys.stderr)
     source = apt("apt-get", "source", "--download-only", "--only-source", f"mbedtls={newest}")
     if source.returncode != 0:
         raise DownloadError(source.stderr)
-    return package.rename(work / newest)
+    return newest
 
 
 def cached(choice: str, refresh: bool) -> Path:
-    """The cache has one folder per version, which never changes, and one link per choice."""
+    """The cache has one folder per version, which never changes, and one link per choice.
+
+    The link's age is the time since the last check for updates.
+    """
     cache = cache_folder()
     link = cache / choice
     with open(cache / "lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if link.exists() and not refresh and time.time() - link.lstat().st_mtime < CACHE_SECONDS:
-            return link.resolve()
+        linked = link.resolve().name if link.exists() else None
+        # Another checkout's script may have moved the link to an older version.
+        folders = cache.glob("3.6.*") if choice == "newest" else [cache / linked] if linked else []
+        version = newest_acceptable([folder.name for folder in folders])
+        is_recent = linked and time.time() - link.lstat().st_mtime < CACHE_SECONDS
+        if version and is_recent and not refresh:
+            return cache / version
         try:
             with tempfile.TemporaryDirectory(dir=cache) as work:
-                package = download(SUITES[choice], Path(work), link.resolve().name if link.exists() else "0")
-                if not (cache / package.name).exists():
-                    package.rename(cache / package.name)
+                version = download(SUITES[choice], Path(work), version)
+                if not (cache / version).exists():
+                    Path(work, "package").rename(cache / version)
             link.unlink(missing_ok=True)
-            link.symlink_to(package.name)
+            link.symlink_to(version)
         except DownloadError as error:
-            if refresh or not link.exists():
+            if refresh or not version:
                 raise
             print(f"using the cached mbedTLS, because checking for updates failed: {error}", file=sys.stderr)
-        return link.resolve()
+        return cache / version
 
 
 def main() -> None:
@@ -135,7 +156,8 @@ def main() -> None:
     except (DownloadError, OSError) as error:
         sys.exit(
             f"cannot download mbedTLS: {error}\n"
-            "To build offline, set MBEDTLS_SOURCE or -Dmbedtls to the absolute path of a 3.6 tarball."
+            "To use another source, set MBEDTLS_SOURCE or -Dmbedtls to the absolute path of a tarball of "
+            f"mbedTLS {OLDEST_VERSION} or a later 3.6 release."
         )
 
 

@@ -7,14 +7,14 @@ endif
 if mbedtls_source == 'system'
   mbedtls_libraries = []
   foreach name : ['mbedtls', 'mbedx509', 'mbedcrypto']
-    mbedtls_libraries += dependency(name, version: ['>=3.6.6', '<4'], include_type: 'system')
+    mbedtls_libraries += dependency(name, version: ['>=3.6.7', '<4'], include_type: 'system')
   endforeach
   mbedtls = declare_dependency(dependencies: mbedtls_libraries)
   subdir_done()
 endif
 
 if mbedtls_source in ['newest', 'debian13']
-  mbedtls_step = run_command('python3', files('download.py'), mbedtls_source, check: false)
+  mbedtls_step = run_command('python3', '-B', files('download.py'), mbedtls_source, check: false)
   if mbedtls_step.returncode() != 0
     error(mbedtls_step.stderr())
   elif mbedtls_step.stderr() != ''

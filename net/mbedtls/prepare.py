@@ -10,7 +10,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-OLDEST_PATCH_LEVEL = 6
+OLDEST_PATCH_LEVEL = 7  # earlier releases lack security fixes; meson.build repeats it for -Dmbedtls=system
 KEY = "attributes, key_buffer, key_buffer_size"
 STATE = "&operation->ctx.nettle"
 
@@ -83,17 +83,6 @@ def add_driver(tree: Path) -> None:
     insert_after(contexts, r"mbedtls_psa_hash_operation_t mbedtls_ctx;", "struct sha256_ctx nettle;")
 
 
-def accept_rsa_pss(tree: Path) -> None:
-    """3.6.6 offers RSA-PSS but rejects it from a TLS 1.2 server. 3.6.7 makes the same exception as this."""
-    client = tree / "library/ssl_tls12_client.c"
-    insert_after(
-        client,
-        r"if \(!mbedtls_ssl_sig_alg_is_supported\(ssl, sig_alg\)",
-        "&& (sig_alg < MBEDTLS_TLS1_3_SIG_RSA_PSS_RSAE_SHA256 "
-        "|| sig_alg > MBEDTLS_TLS1_3_SIG_RSA_PSS_RSAE_SHA512)",
-    )
-
-
 def allow_long_rsa_keys(tree: Path) -> None:
     """meshd accepts RSA keys of up to 8,192 bits. PSA's limit of 4,096 is not a configuration option."""
     limit = "PSA_VENDOR_RSA_MAX_KEY_BITS"
@@ -122,7 +111,8 @@ def checked_version(tree: Path) -> str:
         r'MBEDTLS_VERSION_STRING\s+"(3\.6\.(\d+)[^"]*)"', header.read_text() if header.exists() else ""
     )
     if not found or int(found[2]) < OLDEST_PATCH_LEVEL:
-        sys.exit(f"the tarball must contain mbedTLS 3.6.{OLDEST_PATCH_LEVEL} or a later 3.6 release")
+        problem = f"mbedTLS {found[1]} lacks security fixes" if found else "the tarball is not mbedTLS 3.6"
+        sys.exit(f"{problem}; use 3.6.{OLDEST_PATCH_LEVEL} or a later 3.6 release")
     return found[1]
 
 
@@ -157,8 +147,6 @@ def prepare(source: Path, output: Path) -> None:
     add_driver(tree)
     allow_long_rsa_keys(tree)
     (tree / "include/mbedtls/build_info.h").touch()  # makes ninja recompile every source
-    if facts["version"] == "3.6.6":
-        accept_rsa_pss(tree)
     manifest.write_text(json.dumps(facts, indent=2) + "\n")
 
 

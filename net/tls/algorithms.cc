@@ -28,7 +28,7 @@ constexpr std::array kOutsideSuites{MBEDTLS_TLS1_3_AES_128_GCM_SHA256,
 constexpr auto kOutsideGroups = std::to_array<std::uint16_t>(
     {MBEDTLS_SSL_IANA_TLS_GROUP_X25519, MBEDTLS_SSL_IANA_TLS_GROUP_SECP256R1,
      MBEDTLS_SSL_IANA_TLS_GROUP_SECP384R1, MBEDTLS_SSL_IANA_TLS_GROUP_SECP521R1, 0});
-// PKCS #1 precedes PSS because an unpatched mbedTLS 3.6.6 rejects PSS in TLS 1.2. TLS 1.3 always uses PSS.
+// PKCS #1 precedes PSS only for TLS 1.2 peers. TLS 1.3 always uses PSS.
 constexpr auto kOutsideSignatures = std::to_array<std::uint16_t>(
     {MBEDTLS_TLS1_3_SIG_ECDSA_SECP256R1_SHA256, MBEDTLS_TLS1_3_SIG_ECDSA_SECP384R1_SHA384,
      MBEDTLS_TLS1_3_SIG_ECDSA_SECP521R1_SHA512, MBEDTLS_TLS1_3_SIG_RSA_PKCS1_SHA256,

@@ -2,7 +2,6 @@
 
 #include <mbedtls/oid.h>
 #include <mbedtls/ssl.h>
-#include <mbedtls/version.h>
 
 #include <array>
 #include <vector>
@@ -456,9 +455,6 @@ Error HandshakeSession::Machine::explain(int code) const {
     case MBEDTLS_ERR_SSL_BAD_PROTOCOL_VERSION:
       return error(Code::Unsupported, "{}: it does not support TLS {}", rejected,
                    oldest() == TlsVersion::Tls13 ? "1.3, the configured minimum" : "1.2 or 1.3");
-    case MBEDTLS_ERR_SSL_ILLEGAL_PARAMETER:
-      if (state() != MBEDTLS_SSL_SERVER_KEY_EXCHANGE || mbedtls_version_get_number() != 0x03060600) break;
-      return error(Code::Unsupported, "{}: invalid key exchange; an unpatched mbedTLS 3.6.6 rejects RSA-PSS in TLS 1.2, which 3.6.7 fixes", rejected);
     case MBEDTLS_ERR_SSL_ALLOC_FAILED: return mbedtls_error(Code::Internal, "TLS handshake", code);
     default: break;
   }

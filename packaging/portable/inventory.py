@@ -11,7 +11,6 @@ from pathlib import Path
 from urllib.parse import quote
 
 ROOT = Path(__file__).resolve().parents[2]
-MBEDTLS_MIN = (3, 6, 7)
 SOURCE_FIELDS = "${Package} ${source:Package} ${source:Version}"
 # By Debian source package: the license under which we use the library. A new one must be reviewed and added.
 LICENSES = {
@@ -70,9 +69,6 @@ def standard_library(folder: Path) -> Component:
 
 def mbedtls(build: Path) -> Component:
     source = json.loads((build / "net/mbedtls/source.json").read_text())
-    if tuple(map(int, source["version"].split("."))) < MBEDTLS_MIN:
-        sys.exit(f"mbedTLS {source['version']} lacks security fixes; set MBEDTLS_SOURCE to a tarball of "
-                 f"{'.'.join(map(str, MBEDTLS_MIN))} or later")
     component = from_debian("mbedtls", source.get("debian_version") or source["version"],
                             Path(source["license_file"]), source["sha256"])
     if not source.get("debian_version"):

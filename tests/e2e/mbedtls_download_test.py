@@ -1,48 +1,104 @@
 #!/usr/bin/env python3
-"""The version that net/mbedtls/download.py selects when apt skips a suite. apt's results are scripted."""
+"""The mbedTLS version that net/mbedtls selects or rejects. apt's results are scripted."""
 import os
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
-from harness import expect
+from harness import Steps, expect, run
 
-SCRIPT = Path(__file__).resolve().parents[2] / "net/mbedtls/download.py"
+SCRIPTS = Path(__file__).resolve().parents[2] / "net/mbedtls"
 APT = """#!/bin/sh
 case $3 in
   update) exit "$UPDATE_STATUS" ;;
-  showsrc) echo "Version: $OFFERED" ;;
+  showsrc) printf 'Version: %s\\n' $OFFERED ;;
 esac
 """
 
 
-def download(folder, offered, skipped):
-    environment = {
-        "PATH": f"{folder}:{os.environ['PATH']}",
-        "MESHD_CACHE_DIR": folder,
-        "OFFERED": offered,
-        "UPDATE_STATUS": "100" if skipped else "0",
-    }
-    result = subprocess.run(
-        [sys.executable, SCRIPT, "newest"], env=environment, capture_output=True, text=True, check=True
-    )
-    os.utime(f"{folder}/mbedtls/newest", (0, 0), follow_symlinks=False)  # the next call checks for updates
-    return Path(result.stdout.strip()).name, "skipped a suite" in result.stderr
+class Cache:
+    def __init__(self, parent):
+        self.folder = Path(tempfile.mkdtemp(dir=parent))
+        for name in ("apt-get", "apt-cache"):
+            (self.folder / name).write_text(APT)
+            (self.folder / name).chmod(0o755)
+
+    def store(self, *versions, age_days=8):
+        """The link points to the last version."""
+        for version in versions:
+            (self.folder / "mbedtls" / version).mkdir(parents=True)
+        link = self.folder / "mbedtls/newest"
+        link.symlink_to(versions[-1])
+        checked = link.lstat().st_mtime - age_days * 24 * 3600
+        os.utime(link, (checked, checked), follow_symlinks=False)
+        return self
+
+    def expect(self, offered, selected, message="", skipped=False, arguments=("newest",)):
+        """`selected` is None if the download must fail. Without `message`, it must be silent."""
+        environment = {
+            "PATH": f"{self.folder}:{os.environ['PATH']}",
+            "MESHD_CACHE_DIR": str(self.folder),
+            "OFFERED": offered,
+            "UPDATE_STATUS": "100" if skipped else "0",
+        }
+        command = [sys.executable, "-B", SCRIPTS / "download.py", *arguments]
+        result = subprocess.run(command, env=environment, capture_output=True, text=True)
+        folder = Path(result.stdout.strip())
+        expect((folder.name if result.returncode == 0 else None) == selected, result)
+        expect(not selected or folder.is_dir(), result)
+        expect(message in result.stderr if message else not result.stderr, result)
+
+
+def selects_the_newest_version(folder):
+    Cache(folder).expect("3.6.6-1 3.6.10-1 3.6.7-1 4.1.1-1", "3.6.10-1")
+    Cache(folder).store("3.6.7-1").expect("3.6.6-1 3.6.8-1", "3.6.8-1")
+    Cache(folder).store("3.6.7-1", age_days=1).expect("3.6.8-1", "3.6.7-1")
+
+
+def warns_about_a_skipped_suite(folder):
+    Cache(folder).expect("3.6.7-1", "3.6.7-1", "skipped a suite", skipped=True)
+    cache = Cache(folder).store("3.6.8-1")
+    cache.expect("3.6.7-1", "3.6.8-1", "skipped a suite", skipped=True)
+    cache.expect("3.6.7-1", None, "skipped a suite", skipped=True, arguments=("newest", "--refresh"))
+
+
+def never_downgrades(folder):
+    """The suites are reachable, but Debian testing has moved to mbedTLS 4."""
+    for cached, offered in (("3.6.7-3", "3.6.6-1 4.1.1-1"), ("3.6.8-1", "3.6.7-1"), ("3.6.7-3", "4.1.1-1")):
+        for arguments in (("newest",), ("newest", "--refresh")):
+            Cache(folder).store(cached).expect(offered, cached, "no longer updates", arguments=arguments)
+    Cache(folder).store("3.6.8-1", "3.6.7-1", age_days=1).expect("3.6.7-1", "3.6.8-1")
+
+
+def rejects_an_old_package(folder):
+    required = "3.6.7 or a later 3.6 release is required; found 3.6.6-1"
+    for choice in ("newest", "debian13"):
+        Cache(folder).expect("3.6.6-1", None, required, arguments=(choice,))
+    Cache(folder).expect("3.6.6-1", None, "skipped a suite", skipped=True)
+    cache = Cache(folder).store("3.6.6-1", age_days=1)
+    cache.expect("3.6.6-1", None, required)
+    cache.expect("3.6.6-1 3.6.7-1", "3.6.7-1")
+
+
+def rejects_an_old_tarball(folder):
+    header = Path(folder, "mbedtls/include/mbedtls/build_info.h")
+    header.parent.mkdir(parents=True)
+    for version, message in (("3.6.6", "3.6.6 lacks security fixes"), ("4.1.0", "is not mbedTLS 3.6")):
+        header.write_text(f'#define MBEDTLS_VERSION_STRING "{version}"\n')
+        run(["tar", "-cf", f"{folder}/source.tar", "-C", folder, "mbedtls"])
+        options = [f"--source={folder}/source.tar", f"--output={folder}/build"]
+        status, _, error = run([sys.executable, SCRIPTS / "prepare.py", *options], check=False)
+        expect(status == 1 and message in error and "use 3.6.7" in error, error)
 
 
 def main():
+    steps = Steps()
     with tempfile.TemporaryDirectory() as folder:
-        for name in ("apt-get", "apt-cache"):
-            Path(folder, name).write_text(APT)
-            Path(folder, name).chmod(0o755)
-        for offered, skipped, selected in (
-            ("3.6.6-1", True, "3.6.6-1"),
-            ("3.6.7-1", False, "3.6.7-1"),
-            ("3.6.6-1", True, "3.6.7-1"),
-        ):
-            result = download(folder, offered, skipped)
-            expect(result == (selected, skipped), f"{offered}, skipped={skipped}: {result}")
+        for step in (selects_the_newest_version, warns_about_a_skipped_suite, never_downgrades,
+                     rejects_an_old_package, rejects_an_old_tarball):
+            steps.step(step.__name__.replace("_", " "), lambda: step(folder))
+    steps.finish()
 
 
 if __name__ == "__main__":
