@@ -88,7 +88,7 @@ void fields_of_other_kinds(const ConfigEntry& entry, Faults& faults) {
       {"Hostnames", ConfigKind::HttpRoute, !entry.hostnames.empty()},
       {"Rules", ConfigKind::HttpRoute, !entry.rules.empty()},
       {"Services", entry.kind == ConfigKind::TerminatingGateway || entry.kind == ConfigKind::ExportedServices ? entry.kind : ConfigKind::TcpRoute, !entry.services.empty()},
-      {"TransparentProxy", ConfigKind::Mesh, entry.transparent_proxy != TransparentProxy{}},
+      {"TransparentProxy", ConfigKind::Mesh, entry.transparent_proxy.mesh_destinations_only},
       {"HTTP", ConfigKind::Mesh, entry.http != MeshHttp{}},
       {"AllowEnablingPermissiveMutualTLS", ConfigKind::Mesh, entry.allow_permissive},
       {"ValidateClusters", ConfigKind::Mesh, entry.validate_clusters},

@@ -327,7 +327,7 @@ struct ProxyConfig {
   F(96, ProxyConfig, config, "Config", "of proxy-defaults", kOmitEmpty)                                      \
   F(99, bool, imported, "Imported", "copied from Consul by a migration", kHidden) \
   MESH_ROW_FIELDS(F) \
-  F(120, TransparentProxy, transparent_proxy, "TransparentProxy", "mesh entry only", kOmitEmpty)             \
+  F(120, TransparentProxy, transparent_proxy, "TransparentProxy", "mesh entry and defaults", kOmitEmpty)     \
   F(121, MeshHttp, http, "HTTP", "mesh entry only", kOmitEmpty)                                              \
   F(122, bool, allow_permissive, "AllowEnablingPermissiveMutualTLS", "no effect", kOmitEmpty)                \
   F(123, bool, validate_clusters, "ValidateClusters", "no effect", kOmitEmpty)                               \

@@ -63,6 +63,7 @@ std::shared_ptr<const RouteWay> changed_first(const std::shared_ptr<const RouteW
   auto out = std::make_shared<RouteWay>(*way);
   out->request_headers.insert(out->request_headers.begin(), request.begin(), request.end());
   out->response_headers.insert(out->response_headers.begin(), response.begin(), response.end());
+  out->has_templates = way->has_templates || has_templates(request) || has_templates(response);
   return out;
 }
 
@@ -84,7 +85,7 @@ class Ports {
     for (const GatewayListener& listener : gateway_->listeners) by_port[listener.port].push_back(&listener);
     std::vector<GatewayPort> out;
     for (const auto& [number, listeners] : by_port) {
-      GatewayPort port{.port = number, .certificates = certificates_of(listeners)};
+      GatewayPort port{.port = number, .certificates = certificates_of(listeners), .tls = tls_parameters(*gateway_, *listeners.front())};
       if (listeners.front()->protocol != Protocol::Tcp) port.chain = chain_of(listeners);
       port.leads_to = port.chain ? fmt::format("{}:{}", name_, number) : service_of(*listeners.front());
       if (!port.leads_to.empty()) out.push_back(std::move(port));

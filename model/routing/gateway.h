@@ -24,7 +24,8 @@ struct GatewayPort {
   std::uint16_t port = 0;
   std::string leads_to{};                     // a service, folded; with a chain "GATEWAY:PORT", which stands for that
   std::shared_ptr<const RouteChain> chain{};  // null: connections are passed on as they are
-  std::vector<Certificate> certificates{};    // the first that fits; none: no TLS
+  std::vector<Certificate> certificates{};    // most exact host first; none: no TLS
+  DirectionalTls tls{};                       // allowed versions and cipher suites
 };
 
 // Without those that lead nowhere and speak no HTTP. None: there is no such gateway.

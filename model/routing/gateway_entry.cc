@@ -204,6 +204,11 @@ bool enables_tls(const ConfigEntry& gateway, const GatewayListener& listener) { 
 
 bool enables_tls(const ConfigEntry& gateway) { return std::ranges::any_of(gateway.listeners, [&](const GatewayListener& one) { return enables_tls(gateway, one); }); }
 
+DirectionalTls tls_parameters(const ConfigEntry& gateway, const GatewayListener& listener) {
+  const auto inherited = [&]<class T>(T GatewayTls::*field) { return listener.tls.*field != T{} ? listener.tls.*field : gateway.tls.*field; };
+  return {inherited(&GatewayTls::min_version), inherited(&GatewayTls::max_version), inherited(&GatewayTls::cipher_suites)};
+}
+
 ListOf<std::string> hosts_of(const IngressService& service) { return service.hosts.empty() ? ListOf<std::string>{service.name + ".ingress.*"} : service.hosts; }
 
 std::vector<std::string> tls_hosts_of(const ConfigEntry& gateway) {

@@ -30,7 +30,10 @@ struct EntryReference {
 
 #define MESH_GATEWAY_TLS_FIELDS(F)                                                                           \
   F(1, bool, enabled, "Enabled", "of an ingress-gateway: by the host's files, else by a certificate of the mesh's authority", kOmitEmpty) \
-  F(2, ListOf<EntryReference>, certificates, "Certificates", "of an api-gateway: one, whose files the host names", kOmitEmpty) \
+  F(2, ListOf<EntryReference>, certificates, "Certificates", "of an api-gateway: the server name selects among them", kOmitEmpty) \
+  F(3, EntryTlsVersion, min_version, "TLSMinVersion|MinVersion", "", kOmitEmpty)                             \
+  F(4, EntryTlsVersion, max_version, "TLSMaxVersion|MaxVersion", "", kOmitEmpty)                             \
+  F(5, ListOf<std::string>, cipher_suites, "CipherSuites", "allowed with TLS 1.2", kOmitEmpty)               \
   F(20, DirectionalTls, incoming, "Incoming", "mesh entry only", kOmitEmpty)                                 \
   F(21, DirectionalTls, outgoing, "Outgoing", "mesh entry only", kOmitEmpty)
 struct GatewayTls {
@@ -144,6 +147,8 @@ inline constexpr std::size_t kGatewayListenersMax = 64;
 inline constexpr std::size_t kGatewayServicesMax = 64;  // of a listener, or of a rule
 inline constexpr std::size_t kLinkedServicesMax = 1024;  // per terminating gateway
 inline constexpr std::size_t kCertificateNameMax = 128;  // gateways use it as a file name
+inline constexpr std::size_t kListenerCertificatesMax = 64;
+inline constexpr std::size_t kCipherSuitesMax = 64;
 inline constexpr std::size_t kGatewayParentsMax = 16;
 inline constexpr std::size_t kGatewayMatchesMax = 16;   // of a rule
 inline constexpr std::size_t kGatewayFiltersMax = 16;   // of headers, each way
@@ -159,6 +164,8 @@ void gateway_entry_faults(const ConfigEntry& entry, Faults& faults);
 // Of an ingress-gateway: whether this listener ends TLS; whether one does.
 [[nodiscard]] bool enables_tls(const ConfigEntry& gateway, const GatewayListener& listener);
 [[nodiscard]] bool enables_tls(const ConfigEntry& gateway);
+// The TLS versions and cipher suites of a listener: its own, or else those of the gateway.
+[[nodiscard]] DirectionalTls tls_parameters(const ConfigEntry& gateway, const GatewayListener& listener);
 // Its Hosts, or the one that it has without.
 [[nodiscard]] ListOf<std::string> hosts_of(const IngressService& service);
 // The names of an ingress-gateway's listeners with TLS that a certificate can have, folded and sorted.

@@ -9,6 +9,47 @@ namespace mesh::model {
 
 MESH_MESSAGE_TABLE(HeaderChanges, MESH_HEADER_CHANGES_FIELDS)
 
+namespace {
+
+constexpr std::string_view kAddressVariable = "%DOWNSTREAM_REMOTE_ADDRESS%";
+constexpr std::string_view kIpVariable = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%";
+constexpr std::string_view kPercentEscape = "%%";
+
+// The variable or escape at the start of `text`, or else its first character.
+std::string_view first_token(std::string_view text) {
+  for (const std::string_view token : {kPercentEscape, kAddressVariable, kIpVariable})
+    if (text.starts_with(token)) return token;
+  return text.substr(0, 1);
+}
+
+}  // namespace
+
+bool is_header_template(std::string_view value) {
+  for (std::size_t at = value.find('%'); at != value.npos; at = value.find('%', at + 1))
+    if (first_token(value.substr(at)).size() > 1) return true;
+  return false;
+}
+
+std::string expand_header_value(std::string_view value, const HeaderVariables& variables) {
+  const std::string& ip = variables.client_ip;
+  std::string out;
+  for (std::size_t at = value.find('%'); at != value.npos; at = value.find('%')) {
+    const std::string_view token = first_token(value.substr(at));
+    out += value.substr(0, at);
+    if (token == kIpVariable) out += ip;
+    else if (token != kAddressVariable) out += '%';
+    else if (ip.find(':') == ip.npos) out += fmt::format("{}:{}", ip, variables.client_port);
+    else out += fmt::format("[{}]:{}", ip, variables.client_port);
+    value.remove_prefix(at + token.size());
+  }
+  return out.append(value);
+}
+
+bool has_templates(const HeaderChanges& changes) {
+  const auto is_template = [](const auto& header) { return is_header_template(header.second); };
+  return std::ranges::any_of(changes.set, is_template) || std::ranges::any_of(changes.add, is_template);
+}
+
 bool is_header_name(std::string_view name) {
   constexpr std::string_view kMarks = "!#$%&'*+-.^_`|~";  // RFC 9110 section 5.6.2
   const auto good = [&](char c) { return is_letter(c) || is_digit(c) || kMarks.find(c) != kMarks.npos; };

@@ -1,6 +1,7 @@
 // What routes, splits and gateways do to headers, and what they may not. Plain values; any thread.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -20,6 +21,18 @@ struct HeaderChanges {
 };
 
 inline constexpr std::size_t kHeaderChangesMax = 64;  // of a route or split, each way
+inline constexpr std::size_t kHeaderValueBytesMax = 16 * 1024;
+
+// The values of the variables for one request.
+struct HeaderVariables {
+  std::string client_ip;
+  std::uint16_t client_port = 0;  // 0 if a proxy reported the client without one
+};
+
+// Whether the value has a variable or a %% escape. Any other percent sign stands for itself.
+[[nodiscard]] bool is_header_template(std::string_view value);
+[[nodiscard]] std::string expand_header_value(std::string_view value, const HeaderVariables& variables);
+[[nodiscard]] bool has_templates(const HeaderChanges& changes);
 
 void header_faults(std::string_view field, const HeaderChanges& changes, Faults& faults);
 

@@ -1,6 +1,7 @@
 // The settings of the `mesh` configuration entry, which apply to every service. Plain values; any thread.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -13,8 +14,11 @@ class Faults;
 
 inline constexpr std::string_view kMeshEntryName = "mesh";
 
-#define MESH_TRANSPARENT_PROXY_FIELDS(F) \
-  F(1, bool, mesh_destinations_only, "MeshDestinationsOnly", "captured applications cannot leave the mesh")
+#define MESH_TRANSPARENT_PROXY_FIELDS(F)                                                                    \
+  F(1, bool, mesh_destinations_only, "MeshDestinationsOnly", "captured applications cannot leave the mesh", \
+    kOmitEmpty)                                                                                             \
+  F(2, std::optional<bool>, dialed_directly, "DialedDirectly", "service-defaults and proxy-defaults only",  \
+    kOmitEmpty)
 struct TransparentProxy {
   MESH_MESSAGE(TransparentProxy, MESH_TRANSPARENT_PROXY_FIELDS)
 };

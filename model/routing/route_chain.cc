@@ -218,6 +218,7 @@ std::vector<RouteChain::Share> shares_of(const Walk& walk, const std::string& se
     };
     way.request_headers = changes(to.request_headers, std::move(part.request_headers));
     way.response_headers = changes(to.response_headers, std::move(part.response_headers));
+    way.has_templates = has_templates(way.request_headers) || has_templates(way.response_headers);
     way.prefix_rewrite = to.prefix_rewrite.empty() ? to.request_redirect.prefix_rewrite : to.prefix_rewrite;
     if (!way.prefix_rewrite.empty()) way.prefix = route->match.http.path_prefix + route->match.http.path_exact;
     way.http = http;
@@ -289,13 +290,17 @@ Result<std::string> RouteWay::rewritten(std::string_view path) const {
   return error(Code::Invalid, "appending {} to {} gives an invalid path", path.substr(prefix.size()), prefix_rewrite);
 }
 
-void change(std::vector<std::pair<std::string, std::string>>& headers, const HeaderChangeList& changes) {
+bool has_templates(const HeaderChangeList& changes) {
+  return std::ranges::any_of(changes, [](const auto& one) { return has_templates(*one); });
+}
+
+void change(std::vector<std::pair<std::string, std::string>>& headers, const HeaderChangeList& changes, const HeaderVariables* variables) {
   struct Editor {
     void remove_if(const std::function<bool(HeaderSpan::View)>& predicate) { std::erase_if(list, predicate); }
     void add(std::string_view name, std::string_view value) { list.emplace_back(name, value); }
     std::vector<HeaderSpan::Owned>& list;
   } editor{headers};
-  change(editor, changes);
+  change(editor, changes, variables);
 }
 
 void RouteChain::collect_services(std::set<std::string>& services) const {
@@ -460,6 +465,14 @@ Protocol default_protocol(const Catalog& catalog, std::string_view service) {
   if (own != nullptr && own->protocol) return *own->protocol;
   const ConfigEntry* all = catalog.config_entry(ConfigKind::ProxyDefaults, kProxyDefaultsName);
   return all == nullptr ? Protocol::Tcp : all->config.protocol.value_or(Protocol::Tcp);
+}
+
+bool is_dialed_directly(const Catalog& catalog, std::string_view service) {
+  if (is_peer_key(service)) return false;
+  const ConfigEntry* own = catalog.config_entry(ConfigKind::ServiceDefaults, service);
+  if (own != nullptr && own->transparent_proxy.dialed_directly) return *own->transparent_proxy.dialed_directly;
+  const ConfigEntry* all = catalog.config_entry(ConfigKind::ProxyDefaults, kProxyDefaultsName);
+  return all != nullptr && all->transparent_proxy.dialed_directly.value_or(false);
 }
 
 }  // namespace mesh::model

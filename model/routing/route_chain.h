@@ -41,6 +41,7 @@ struct RouteTarget {
 
 // Shared with the entries in which they stand.
 using HeaderChangeList = std::vector<std::shared_ptr<const HeaderChanges>>;
+[[nodiscard]] bool has_templates(const HeaderChangeList& changes);
 
 // Of a splitter with a canary that runs.
 struct CanaryPart {
@@ -62,25 +63,30 @@ struct RouteWay {
   std::vector<HashPolicy> sticky_by{};            // of its first target: what decides which instance it is; empty: load does
   std::vector<CanaryPart> canaries{};             // whose figures its requests belong to; mostly empty
   Priority priority = Priority::Normal;
+  bool has_templates = false;  // change() needs HeaderVariables for its request or response headers
 
   // REQUIRES a normal path (http_match.h) that the route has matched. Normal, too. Error Invalid: it would leave prefix_rewrite.
   [[nodiscard]] Result<std::string> rewritten(std::string_view path) const;
 };
 
-// What routes do to headers, in order.
+// What routes do to headers, in order. Without `variables`, values are added as written.
 template <class Headers>
-void change(Headers& headers, const HeaderChangeList& changes) {
+void change(Headers& headers, const HeaderChangeList& changes, const HeaderVariables* variables = nullptr) {
+  const auto add = [&](std::string_view name, std::string_view value) {
+    if (variables == nullptr) headers.add(name, value);
+    else headers.add(name, expand_header_value(value, *variables));
+  };
   const auto remove = [&](std::string_view name) {
     headers.remove_if([name](HeaderSpan::View field) { return same_to_programs(field.first, name); });
   };
   for (const auto& one : changes) {
     for (const std::string& name : one->remove) remove(name);
     for (const auto& [name, value] : one->set) remove(name);
-    for (const auto& [name, value] : one->set) headers.add(name, value);
-    for (const auto& [name, value] : one->add) headers.add(name, value);
+    for (const auto& [name, value] : one->set) add(name, value);
+    for (const auto& [name, value] : one->add) add(name, value);
   }
 }
-void change(std::vector<std::pair<std::string, std::string>>& headers, const HeaderChangeList& changes);
+void change(std::vector<std::pair<std::string, std::string>>& headers, const HeaderChangeList& changes, const HeaderVariables* variables = nullptr);
 
 class RouteChain {
  public:
@@ -150,5 +156,9 @@ class RouteChain {
 
 // What a service speaks where its definition does not say: by its service-defaults, else by proxy-defaults, else Tcp.
 [[nodiscard]] Protocol default_protocol(const Catalog& catalog, std::string_view service);
+
+// Whether a captured connection to an instance's own address goes to that instance: TransparentProxy.DialedDirectly
+// of its service-defaults, else of proxy-defaults. False for an imported service.
+[[nodiscard]] bool is_dialed_directly(const Catalog& catalog, std::string_view service);
 
 }  // namespace mesh::model

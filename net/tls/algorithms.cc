@@ -1,6 +1,8 @@
 #include "net/tls/algorithms.h"
 
+#include <algorithm>
 #include <array>
+#include <iterator>
 
 #include "net/crypto/crypto.h"
 #include "net/tls/tls_objects.h"
@@ -89,6 +91,19 @@ void offer_algorithms(mbedtls_ssl_config& config, TlsWorld world) {
   // Only the mesh resumes sessions, and always with a new key exchange.
   mbedtls_ssl_conf_tls13_key_exchange_modes(&config, mesh ? MBEDTLS_SSL_TLS1_3_KEY_EXCHANGE_MODE_EPHEMERAL_ALL
                                                           : MBEDTLS_SSL_TLS1_3_KEY_EXCHANGE_MODE_EPHEMERAL);
+}
+
+std::vector<int> outside_suites_among(const std::vector<std::string>& allowed) {
+  const auto is_allowed = [&allowed](int suite) {
+    const auto format = record_format_of(suite);
+    if (!format || layout_of(*format).version == TlsVersion::Tls13) return true;
+    std::string name = mbedtls_ssl_get_ciphersuite_name(suite);
+    std::ranges::replace(name, '-', '_');
+    return std::ranges::find(allowed, name) != allowed.end();
+  };
+  std::vector<int> suites;
+  std::ranges::copy_if(kOutsideSuites, std::back_inserter(suites), is_allowed);
+  return suites;
 }
 
 ExportedSecrets::~ExportedSecrets() {

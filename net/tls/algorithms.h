@@ -7,6 +7,8 @@
 #include <mbedtls/ssl.h>
 
 #include <optional>
+#include <string>
+#include <vector>
 
 #include "net/tls/certificate.h"
 #include "net/tls/key_schedule.h"
@@ -14,6 +16,9 @@
 namespace mesh::net {
 
 void offer_algorithms(mbedtls_ssl_config& config, TlsWorld world);
+
+// The zero-terminated list of outside suites, without the TLS 1.2 suites whose IANA names `allowed` lacks.
+[[nodiscard]] std::vector<int> outside_suites_among(const std::vector<std::string>& allowed);
 
 // Collects the secrets that mbedTLS exports during a handshake, and wipes them when destroyed.
 class ExportedSecrets {

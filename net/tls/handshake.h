@@ -130,6 +130,7 @@ struct TlsServerOptions {
   Grace grace{};                    // for the client's leaf
   TlsVersion min_version = TlsVersion::Tls12;  // minimum_tls_version() applies too
   TlsVersion max_version = TlsVersion::Tls13;
+  std::vector<std::string> cipher_suites{};  // IANA names of the TLS 1.2 suites that outside clients may use; empty: all
   // If this returns a bundle for the server name, the result replaces `trust` and `verify`, also for a resumed
   // session, and `grace` does not apply.
   std::function<ClientTrust(std::string_view server_name)> select_trust{};

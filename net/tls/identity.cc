@@ -1,5 +1,9 @@
 #include "net/tls/identity.h"
 
+#include <mbedtls/oid.h>
+
+#include "base/ascii.h"
+#include "net/crypto/der.h"
 #include "net/tls/tls_objects.h"
 
 namespace mesh::net {
@@ -22,6 +26,19 @@ Result<std::shared_ptr<const TlsIdentity>> TlsIdentity::from_pem(ByteView chain_
   std::shared_ptr<TlsIdentity> identity(new TlsIdentity(std::move(parts)));
   identity->leaf_ = std::move(leaf);
   return std::shared_ptr<const TlsIdentity>(std::move(identity));
+}
+
+bool TlsIdentity::has_name(std::string_view name) const {
+  constexpr int kDnsNameTag = MBEDTLS_ASN1_CONTEXT_SPECIFIC | MBEDTLS_X509_SAN_DNS_NAME;
+  const mbedtls_x509_crt& leaf = *parts_->chain.get();
+  if (mbedtls_x509_crt_has_ext_type(&leaf, MBEDTLS_X509_EXT_SUBJECT_ALT_NAME) == 0) {
+    for (const mbedtls_x509_name* part = &leaf.subject; part != nullptr; part = part->next)
+      if (der_view(part->oid) == MBEDTLS_OID_AT_CN && same_text(der_view(part->val), name)) return true;
+    return false;
+  }
+  for (const mbedtls_x509_sequence* one = &leaf.subject_alt_names; one != nullptr; one = one->next)
+    if (one->buf.tag == kDnsNameTag && same_text(der_view(one->buf), name)) return true;
+  return false;
 }
 
 // ---- TrustBundle ----

@@ -6,6 +6,7 @@
 
 #include <memory>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/bytes.h"
@@ -26,6 +27,8 @@ class TlsIdentity {
   TlsIdentity& operator=(const TlsIdentity&) = delete;
 
   [[nodiscard]] const CertificateInfo& leaf() const { return leaf_; }  // of Outside: without names
+  // Whether a DNS name of the leaf equals `name`, ignoring case. Wildcards are compared as text.
+  [[nodiscard]] bool has_name(std::string_view name) const;
 
   struct Parts;  // for net/tls: tls_objects.h
   [[nodiscard]] const Parts& parts() const { return *parts_; }

@@ -148,6 +148,7 @@ class HandshakeSession::Machine {
   TlsServerOptions server_;
   std::shared_ptr<const TlsIdentity> shown_;  // ours; mbedTLS points into it
   std::vector<const char*> alpn_;
+  std::vector<int> suites_;  // mbedTLS borrows the list
   X509List no_roots_;
   mbedtls_ssl_context ssl_;
   mbedtls_ssl_config config_;
@@ -238,6 +239,10 @@ void HandshakeSession::Machine::configure_server() {
   mbedtls_ssl_conf_sni(&config_, on_server_name, this);
   mbedtls_ssl_conf_cert_cb(&config_, on_client_hello);
   if (outside()) show(server_.select({}));
+  if (outside() && !server_.cipher_suites.empty()) {
+    suites_ = outside_suites_among(server_.cipher_suites);
+    mbedtls_ssl_conf_ciphersuites(&config_, suites_.data());
+  }
   if (outside() && server_.trust == nullptr) return mbedtls_ssl_conf_authmode(&config_, MBEDTLS_SSL_VERIFY_NONE);
   const bool required = server_.client_certificate == ClientCertificate::Required;
   mbedtls_ssl_conf_authmode(&config_, required ? MBEDTLS_SSL_VERIFY_REQUIRED : MBEDTLS_SSL_VERIFY_OPTIONAL);
