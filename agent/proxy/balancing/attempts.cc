@@ -20,7 +20,9 @@ bool Attempts::next(EndpointSelector& selector, const Asked& asked, MonoTime now
       // The last target is tried even without a link, because the catalog may be out of date.
       if (unknown_site_ || (!site->reachable && more_ && !reached_)) continue;
     }
-    if (candidates_ != nullptr) chosen_ = candidates_->choose(std::span(tried_).subspan(tried_before_), now, selector.rng(), asked.sticky);
+    for (const Affinity& earlier : asked.affinities)
+      if (earlier.among == candidates_ && tried_.empty() && !has_chosen()) chosen_ = candidates_->choose_again(earlier.id);
+    if (candidates_ != nullptr && !has_chosen()) chosen_ = candidates_->choose(std::span(tried_).subspan(tried_before_), now, selector.rng(), asked.sticky);
     if (has_chosen()) return true;
     needs_load_ = !is_loaded(selector.snapshot(), service(asked.service));
     if (reached_ || needs_load_) return false;

@@ -16,6 +16,12 @@ namespace mesh::proxy {
 
 class EndpointSelector;
 
+// An earlier choice that the first attempt repeats if it selects among the same candidates.
+struct Affinity {
+  const Candidates* among = nullptr;
+  std::uint32_t id = 0;
+};
+
 // What was asked for. The targets outlive the attempts; none: the service itself.
 struct Asked {
   const std::string& service;  // to which the connection is admitted
@@ -24,6 +30,7 @@ struct Asked {
   std::optional<std::uint64_t> sticky{};  // see Candidates::choose
   const std::string* caller = nullptr;    // with upstream
   const model::UpstreamSettings* upstream = nullptr;  // what it says of the service; null: nothing
+  std::span<const Affinity> affinities{};
 };
 
 class Attempts {

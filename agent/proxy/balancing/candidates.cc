@@ -222,6 +222,12 @@ Candidate Candidates::choose(std::span<const std::uint32_t> tried, MonoTime now,
   return next == kNone ? Candidate{} : give(static_cast<std::uint32_t>(next));
 }
 
+Candidate Candidates::choose_again(std::uint32_t id) {
+  for (std::uint32_t at = 0; at < states_.size(); ++at)
+    if (states_[at]->id == id && states_[at]->usable) return give(at);
+  return {};
+}
+
 // One connection tries it; unless that tells how it went, the next one follows after the same time.
 std::size_t Candidates::due_for_a_try(MonoTime now) {
   for (std::size_t at = 0; at < states_.size(); ++at) {

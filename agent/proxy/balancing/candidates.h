@@ -86,6 +86,8 @@ class Candidates {
   // tried: ids of the instances that this connection has tried, which are not chosen again. sticky: of equal numbers comes the same
   // instance, on every host, and a change of the list moves no more of them than it must.
   [[nodiscard]] Candidate choose(std::span<const std::uint32_t> tried, MonoTime now, Rng& rng, std::optional<std::uint64_t> sticky = std::nullopt);
+  // The instance with this id, if it is still healthy.
+  [[nodiscard]] Candidate choose_again(std::uint32_t id);
 
   // How an attempt went, and how long the instance took for it. True: it is ejected for that; it comes back from an ejection.
   bool failed(const InstanceUse& use, Duration took, MonoTime now);
