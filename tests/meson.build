@@ -59,6 +59,9 @@ e2e_tests = {
   'peer_cli': {'full': true},
   'tls': {'needs': []},
   'dev': {'args': [meshd, meshctl], 'needs': []},
+  'differential': {'needs': needs_bpf + ['[test]']},
+  'differential_long': {'script': 'differential', 'args': [build_root, '--seed', '2', '--cases', '3000', '--peer'],
+    'needs': needs_bpf + ['[test]'], 'full': true, 'timeout': 900, 'priority': 1},
   'dns': {},
   'enforcement': {},
   'exposure': {},
@@ -97,6 +100,7 @@ e2e_tests = {
   'steer': {'args': [meshd_steer, steer_agent]},
   'successor': {},
   'traces': {'needs': needs_bpf + ['[monitoring]', 'npm']},
+  'transparency': {'needs': needs_bpf + ['[test]']},
   'upstream_socket': {},
   'watch_lock': {},
 }

@@ -272,9 +272,9 @@ def end(hosts):
     return f"{len(running)} daemons end with status 0"
 
 
-def run_steps(name, count, make):
+def run_steps(name, count, make, independent=False):
     """The main program of a test: makes `count` hosts, then test = make(network, programs), and runs test.steps() and end() until
-    one fails, which shows the logs of test.hosts. Ends the process.
+    one fails, which shows the logs of test.hosts. Ends the process. With `independent`, only a failure of the first step stops the rest.
     """
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # nothing stays behind
     steps = Steps()
@@ -283,7 +283,7 @@ def run_steps(name, count, make):
             test = make(network, Programs(sys.argv[1]))
             for step in test.steps():
                 steps.daemons = [host.daemon for host in test.hosts if host.daemon]
-                if not steps.step(step.__name__.replace("_", " "), step):
+                if not steps.step(step.__name__.replace("_", " "), step) and not (independent and steps.passed):
                     break
             else:
                 steps.step("end", lambda: end(test.hosts))
