@@ -90,6 +90,7 @@ class GrpcWebStream final : public HttpStream, HttpStreamObserver {
     given_ -= std::min(bytes, given_);
     if (given_ == 0) client_->consume(std::exchange(taken_, 0));
   }
+  void fail_upload() override { client_->fail_upload(); }
 
  private:
   // Each call of the observer may destroy this.
@@ -109,6 +110,9 @@ class GrpcWebStream final : public HttpStream, HttpStreamObserver {
   }
   void on_writable() override {
     if (observer_ != nullptr) observer_->on_writable();
+  }
+  void on_half_close(Duration silence) override {
+    if (observer_ != nullptr) observer_->on_half_close(silence);
   }
   void on_reset(HttpReset reset) override {
     if (observer_ != nullptr) observer_->on_reset(std::move(reset));

@@ -1,5 +1,6 @@
-// Carries the capitalization of HTTP/1.1 header names across HTTP/2 between agents, in one extra field at the
-// end of the headers (docs/internals/formats/http.md). Any thread.
+// Carries what HTTP/2 cannot express of an HTTP/1.1 message between agents, in one extra field at the end of
+// the headers (docs/internals/formats/http.md): the capitalization of header names and, for a response, its
+// reason phrase and `Connection: close`. Any thread.
 #pragma once
 
 #include <cstddef>
@@ -15,13 +16,15 @@ inline constexpr std::string_view kRequestCaseHeader = "x-meshd-reason";
 inline constexpr std::string_view kResponseCaseHeader = "x-meshd-case";
 
 // Names beyond these limits arrive in lower case.
-inline constexpr std::size_t kHeaderCaseNamesMax = 128;
-inline constexpr std::size_t kHeaderCaseBytesMax = 2048;
+inline constexpr std::size_t kHeaderCaseNamesMax = 256;
+inline constexpr std::size_t kHeaderCaseBytesMax = 8192;
 
-// Appends `field`, which lists the names that contain capitals.
-void record_header_case(HttpHeaders& headers, std::string_view field);
+// These append the field.
+void record_header_case(HttpRequest& request);
+void record_response_form(HttpResponse& response);
 
-// Removes the last `field` and applies it. It can change only the case of names. False if there is none.
-bool restore_header_case(HttpHeaders& headers, std::string_view field);
+// These remove the last such field and apply it. It can change only the case of header names.
+bool restore_header_case(HttpRequest& request);  // false if there is none
+void restore_response_form(HttpResponse& response);
 
 }  // namespace mesh::net

@@ -8,10 +8,13 @@
 #include "net/http1/parser.h"
 #include "net/http1/writer.h"
 #include "net/loop/loop.h"
+#include "net/loop/timer.h"
 
 namespace mesh::net {
 
 namespace {
+
+constexpr Duration kFlushPollMax = milliseconds(250);
 
 struct ClientCore final : Http1Core {
   ClientCore(std::unique_ptr<ByteStream> over, const Http1ClientOptions& with, HttpClientObserver& to)
@@ -25,6 +28,7 @@ struct ClientCore final : Http1Core {
   bool send(ByteView data) override;
   void end(const HttpHeaders& trailers) override;
   void consume(std::size_t bytes) override;
+  bool half_close() override;
   void abandoned() override;
 
   void on_data(ByteView data) override;
@@ -38,6 +42,7 @@ struct ClientCore final : Http1Core {
   void body_arrived();
   void answer_complete();
   void maybe_free();
+  void await_flush();
   void broken(Error why);
   void finish(Status why);
   void tell_closed(Status why);
@@ -53,6 +58,9 @@ struct ClientCore final : Http1Core {
   bool answered = false;    // a byte of the answer has come
   bool answer_ended = false;
   bool idempotent = false;
+  bool reusable = true;
+  Duration flush_poll{};
+  std::optional<Timer> flush_timer;
   bool upgrading = false;                // asked for another protocol
   std::optional<HttpResponse> accepted;  // it
   bool upgraded = false;                 // it is spoken here
@@ -65,6 +73,7 @@ struct ClientCore final : Http1Core {
 std::unique_ptr<HttpStream> ClientCore::request(const HttpRequest& asked, bool ends, HttpStreamObserver& to) {
   CHECK(stream != nullptr && !busy, "a request on a connection that is not free");
   busy = true;
+  flush_poll = {};
   request_ended = head_seen = answered = answer_ended = false;
   idempotent = is_idempotent(asked.method);
   parser.expect_no_body(asked.method == HttpMethod::Head);
@@ -110,6 +119,13 @@ void ClientCore::end(const HttpHeaders& trailers) {
   maybe_free();
 }
 
+bool ClientCore::half_close() {
+  if (stream == nullptr || !request_ended || upgrading) return false;
+  reusable = false;
+  stream->shutdown_write();
+  return true;
+}
+
 // ---- the answer ----
 
 void ClientCore::on_data(ByteView data) {
@@ -122,8 +138,10 @@ void ClientCore::on_data(ByteView data) {
   const std::uint64_t before = complete;
   while (busy && !answer_ended && complete == before && step(data)) {
   }
+  if (stream == nullptr || data.empty()) return;
   // It belongs to no request, and must not be taken for the answer to the next one.
-  if (stream != nullptr && !data.empty()) broken(error(Code::Corrupt, "the server sent extra data after its response"));
+  reusable = false;
+  if (!busy || complete != before) broken(error(Code::Corrupt, "the server sent extra data after its response"));
 }
 
 // False: the input is used up.
@@ -177,6 +195,10 @@ void ClientCore::consume(std::size_t bytes) {
 
 void ClientCore::answer_complete() {
   answer_ended = true;
+  if (!request_ended) {
+    reusable = reusable && options.reuse_after_early_response;
+    stream->resume_reading();  // to notice if the server closes
+  }
   HttpHeaders trailers = parser.take_trailers();
   drop_from_trailers(trailers, dropped);
   if (user != nullptr) user->on_end(std::move(trailers));
@@ -185,13 +207,21 @@ void ClientCore::answer_complete() {
 
 void ClientCore::maybe_free() {
   if (stream == nullptr || !busy || !request_ended || !answer_ended) return;
+  let_go();
+  if (stream->queued_bytes() != 0) return await_flush();
   busy = false;
   ++complete;
-  let_go();
-  if (!parser.keep_alive() || stream->at_record_limit()) return finish({});
+  if (!reusable || !options.keep_alive || !parser.keep_alive() || stream->at_record_limit()) return finish({});
   parser.start_next();
   stream->resume_reading();
   if (observer != nullptr) observer->on_free();
+}
+
+// The end of the body is still queued, and closing the connection would lose it. Batched output leaves without an event.
+void ClientCore::await_flush() {
+  if (!flush_timer) flush_timer.emplace(loop, [this] { LocalPtr(this)->maybe_free(); });
+  flush_poll = std::min<Duration>(2 * flush_poll + milliseconds(1), kFlushPollMax);
+  flush_timer->start_after(flush_poll);
 }
 
 // ---- another protocol ----
@@ -209,11 +239,12 @@ void ClientCore::upgrade_accepted(ByteView rest) {
 
 // The connection goes with the second half.
 void ClientCore::on_write_closed() {
-  if (answer_ended) finish({});
+  if (upgraded && answer_ended) finish({});
 }
 
 std::optional<HttpConnection> ClientCore::take_upgraded() {
   if (stream == nullptr || !upgrading || head_seen || upgraded) return std::nullopt;
+  flush_head();
   HttpConnection taken{std::move(stream), std::exchange(early, {}), false};
   busy = false;
   let_go();
@@ -224,8 +255,8 @@ std::optional<HttpConnection> ClientCore::take_upgraded() {
 // ---- the end ----
 
 void ClientCore::abandoned() {
+  if (request_ended && answer_ended) return;  // the connection is about to be free, or closes once its output is sent
   if (upgraded && answer_ended) return finish({});
-  if (request_ended && answer_ended) return;  // from on_end: the connection is about to be free
   if (stream != nullptr) finish(error(Code::Cancelled, "the request was cancelled"));
 }
 
@@ -240,10 +271,10 @@ void ClientCore::on_end() {
   }
   if (head_seen && !answer_ended && parser.until_close()) {
     parser.finish();
-    request_ended = true;
-    answer_complete();
-    return finish({});
+    return answer_complete();
   }
+  // A server that announced the close may still be reading. If it is not, the next write fails.
+  if (answer_ended && !parser.keep_alive()) return;
   broken(error(Code::Unavailable, "{} closed the connection before its response was complete", stream->remote().to_string()));
 }
 
@@ -273,6 +304,7 @@ void ClientCore::finish(Status why) {
   const auto keep = LocalPtr(this);
   busy = false;
   let_go();
+  if (flush_timer) flush_timer->stop();
   if (!why.ok()) stream->reset();
   stream.reset();
   tell_closed(std::move(why));

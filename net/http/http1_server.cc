@@ -4,6 +4,8 @@
 // States of the request: Waiting (no byte of it yet) -> Head -> Body -> Received; then, once the answer is complete, too, Waiting
 // again. From anywhere: Lingering (the last answer is sent, input is thrown away until the client has ended) -> Over. Received ->
 // Upgraded (another protocol is spoken) -> Lingering, unless somebody takes the connection.
+#include <poll.h>
+
 #include <algorithm>
 #include <limits>
 
@@ -22,7 +24,8 @@ namespace {
 constexpr std::size_t kPipelinedBytesMax = 64 * 1024;
 constexpr std::size_t kOwnedBodyBytes = 64 * 1024;      // from here a body is kept instead of copied
 constexpr int kRequestsPerTurn = 64;                    // of one connection, then others have their turn
-constexpr Duration kHalfClosedTimeMax = seconds(10);    // for the next byte of an answer to who has ended its own half
+// A client that half-closes after its request gets a quick response without the server noticing.
+constexpr Duration kHalfCloseInterval = milliseconds(700);
 
 struct ServerCore final : Http1Core {
   enum class State : std::uint8_t { Waiting, Head, Body, Received, Upgraded, Lingering, Over };
@@ -57,15 +60,17 @@ struct ServerCore final : Http1Core {
   void answer_complete();
   void next_request();
   void upgrade_connection(const HttpResponse& said);
-  std::optional<HttpConnection> take_upgraded() override { return state == State::Upgraded ? std::optional(take_connection()) : std::nullopt; }
+  std::optional<HttpConnection> take_upgraded() override { return state == State::Upgraded && !parser.within_chunk() ? std::optional(take_connection()) : std::nullopt; }
   HttpConnection take_connection();
   void begin_upgraded();
   void upgraded_end();
   void refuse(int status, std::string_view why);
+  void fail_upload() override;
   void abandoned() override;
 
   void enter(State next);
   void timed_out();
+  void check_half_closed();
   void ended_early();
   void linger();
   void shut_down(MonoTime deadline);
@@ -77,6 +82,8 @@ struct ServerCore final : Http1Core {
   Http1RequestParser parser;
   Timer timer;
   MonoTime drain_deadline = kNever;
+  MonoTime discard_deadline = kNever;  // set once the rest of the request has no reader
+  Duration silence{};                  // since a half-closed client was last sent anything
   Bytes backlog;                       // input that waits for the answer in progress, or for its reader
   std::uint64_t written = 0;           // bytes of answers
   std::uint64_t written_before = 0;    // at the last look at a client that has ended its half
@@ -87,6 +94,8 @@ struct ServerCore final : Http1Core {
   bool answer_begun = false;
   bool answer_ended = false;
   bool keep_alive = true;
+  bool reports_end = true;        // false for an upgrade without a body
+  bool ends_with_answer = false;  // the connection is half-closed as soon as the response is complete
   bool peer_ended = false;
   bool taking = false;
   bool stalled = false;  // the parser could go on without more input
@@ -165,8 +174,9 @@ void ServerCore::head_arrived() {
   const bool ends = !parser.has_body();
   if (!options.origin_server) {
     if (!use_absolute_target(request)) return refuse(400, "malformed request target");
-    if (!http10 && ends && request.headers.has_token("connection", "upgrade")) request.upgrade = request.headers.get("upgrade").value_or("");
+    if (!http10 && request.headers.has_token("connection", "upgrade")) request.upgrade = request.headers.get("upgrade").value_or("");
     upgrade = request.upgrade;
+    reports_end = upgrade.empty() || !ends;
     dropped = drop_connection_headers(request.headers);
   }
   enter(State::Body);
@@ -178,7 +188,7 @@ void ServerCore::request_complete() {
   HttpHeaders trailers = parser.take_trailers();
   drop_from_trailers(trailers, dropped);
   enter(State::Received);
-  if (user != nullptr && upgrade.empty()) user->on_end(std::move(trailers));
+  if (user != nullptr && reports_end) user->on_end(std::move(trailers));
   if (state == State::Received && answer_ended) next_request();
 }
 
@@ -232,8 +242,9 @@ void ServerCore::answer(const HttpResponse& said, bool ends) {
     written_framing.chunked = !http10;
     if (http10) keep_alive = false;
   }
-  // Were the rest of the request read as the next one, somebody could put one in.
-  if (state != State::Received && !(state == State::Body && !parser.has_body())) keep_alive = false;
+  const bool early = state != State::Received && !(state == State::Body && !parser.has_body());
+  if (said.closes || (early && options.origin_server)) keep_alive = false;
+  ends_with_answer = said.closes || framing == Framing::UntilClose;
   using Say = Http1Framing::Connection;
   written_framing.connection = !keep_alive ? Say::Close : http10 ? Say::KeepAlive : Say::Unsaid;
   held_head = write_response_head(said, written_framing, date());
@@ -270,8 +281,9 @@ void ServerCore::answer_complete() {
   answer_ended = true;
   if (state == State::Upgraded) return peer_ended ? linger() : stream->shutdown_write();
   if (state == State::Received) return next_request();
-  // What is still to come of the request is read by nobody.
-  if (parser.has_body()) linger();
+  if (!parser.has_body()) return;
+  if (options.origin_server) return linger();  // nobody reads the rest of the request
+  if (ends_with_answer) stream->shutdown_write();
 }
 
 // Both halves are complete: the user's handle may live on, but has nothing to do any more.
@@ -280,6 +292,7 @@ void ServerCore::next_request() {
   if (!keep_alive || drain_deadline != kNever) return linger();
   parser.start_next();
   answer_begun = answer_ended = false;
+  discard_deadline = kNever;
   enter(State::Waiting);
   if (holding && !peer_ended) return stream->pause_reading();
   if (taking) return;
@@ -294,7 +307,7 @@ void ServerCore::upgrade_connection(const HttpResponse& said) {
   answer_begun = true;
   framing = Framing::UntilClose;
   left = std::numeric_limits<std::uint64_t>::max();
-  HttpResponse accepted{101, said.headers, {}};
+  HttpResponse accepted{101, said.headers, {}, said.reason};
   const std::string protocol(accepted.headers.get("upgrade").value_or(upgrade));
   accepted.headers.remove("upgrade");
   stream->write(write_response_head(accepted, {.upgrade = protocol}, {}));
@@ -324,11 +337,24 @@ HttpConnection ServerCore::take_connection() {
   return {std::move(stream), std::exchange(backlog, {}), peer_ended};
 }
 
+// The client can still read the response. Its upload stalls, and is reset when the connection closes.
+void ServerCore::fail_upload() {
+  if (state != State::Body || !answer_ended) return;
+  linger();
+  stream->pause_reading();
+}
+
 // Too early, unless the rest of the request is all that is missing.
 void ServerCore::abandoned() {
   if (state >= State::Lingering) return;
-  if (answer_ended) return state == State::Upgraded ? linger() : wake();
-  finish(error(Code::Cancelled, "the request was cancelled"));
+  if (!answer_ended) return finish(error(Code::Cancelled, "the request was cancelled"));
+  if (state == State::Upgraded) return linger();
+  if (state == State::Body) {  // many clients read no response until they have sent everything
+    if (!keep_alive) stream->shutdown_write();
+    discard_deadline = loop.now() + options.discard_time_max;
+    enter(state);
+  }
+  wake();
 }
 
 // By us; who was asked already is told that the request broke.
@@ -336,11 +362,9 @@ void ServerCore::refuse(int status, std::string_view why) {
   if (state >= State::Lingering) return;
   const auto keep = LocalPtr(this);
   if (observer != nullptr) observer->on_rejected();
-  if (handle != nullptr) {
-    const Error broken = error(Code::Corrupt, "invalid HTTP/1.1 request: {}", why);
-    break_stream(broken);
-    if (answer_begun) return finish(broken);
-  }
+  const Error broken = error(Code::Corrupt, "invalid HTTP/1.1 request: {}", why);
+  break_stream(broken);
+  if (answer_begun) return answer_ended ? linger() : finish(broken);
   keep_alive = false;
   const HttpResponse response = text_response(status, why);
   stream->write(write_response_head(response, {.content_length = response.body.size(), .connection = Http1Framing::Connection::Close}, date()).append(response.body));
@@ -354,8 +378,8 @@ void ServerCore::enter(State next) {
   switch (next) {
     case State::Waiting: return timer.start_at(std::min(drain_deadline, loop.now() + options.idle_time_max));
     case State::Head: return timer.start_at(std::min(drain_deadline, loop.now() + options.head_time_max));
-    case State::Body:
-    case State::Received: return timer.start_at(peer_ended && !options.origin_server ? std::min(drain_deadline, loop.now() + kHalfClosedTimeMax) : drain_deadline);
+    case State::Body: return timer.start_at(std::min(drain_deadline, discard_deadline));
+    case State::Received: return timer.start_at(peer_ended && !options.origin_server ? std::min(drain_deadline, loop.now() + kHalfCloseInterval) : drain_deadline);
     case State::Upgraded: return timer.start_at(drain_deadline);
     case State::Lingering: return timer.start_after(options.linger_time_max);
     case State::Over: return timer.stop();
@@ -370,18 +394,25 @@ void ServerCore::timed_out() {
     return finish({});
   }
   if (loop.now() >= drain_deadline) return finish(error(Code::Unavailable, "the drain timeout expired"));
-  if (state == State::Waiting) return linger();
+  if (state == State::Waiting || state == State::Body) return linger();
   if (state == State::Head) return parser.untouched() ? linger() : refuse(408, "timed out reading the request headers");
-  if (std::exchange(written_before, written) != written || stream->queued_bytes() != 0) return timer.start_after(kHalfClosedTimeMax);
-  const Error gone = error(Code::Cancelled, "the client has closed the connection");
-  break_stream(gone);
-  finish(gone);
+  check_half_closed();
+}
+
+// The socket is no longer watched, so poll it for a reset, which follows a write or a keepalive probe if the client has left.
+void ServerCore::check_half_closed() {
+  if (pollfd socket{stream->descriptor(), 0, 0}; ::poll(&socket, 1, 0) > 0) return on_failed(error(Code::Cancelled, "the client has closed the connection"));
+  const bool moved = std::exchange(written_before, written) != written || stream->queued_bytes() != 0;
+  silence = moved ? Duration{} : silence + kHalfCloseInterval;
+  enter(state);
+  if (!moved && backlog.empty() && user != nullptr) user->on_half_close(silence);
 }
 
 // A client that has ended its half may wait for the answer, or be gone: it takes the next bytes to know.
 void ServerCore::on_end() {
   const auto keep = LocalPtr(this);
   peer_ended = true;
+  written_before = written;
   switch (state) {
     case State::Lingering:
       if (stream->queued_bytes() == 0) finish({});
@@ -403,7 +434,7 @@ void ServerCore::ended_early() {
   if (state == State::Waiting) return linger();
   const Error cut = error(Code::Cancelled, "the client closed the connection before its request was complete");
   break_stream(cut);
-  finish(cut);
+  answer_ended ? linger() : finish(cut);
 }
 
 void ServerCore::on_writable() {

@@ -42,6 +42,10 @@ class Http1Stream final : public HttpStream {
   void consume(std::size_t bytes) override {
     if (const auto core = core_) core->consume(bytes);
   }
+  bool half_close() override { return core_ != nullptr && core_->half_close(); }
+  void fail_upload() override {
+    if (const auto core = core_) core->fail_upload();
+  }
   bool has_own_connection() const override { return core_ != nullptr; }
   std::optional<HttpConnection> take_connection() override {
     const auto core = core_;

@@ -26,6 +26,8 @@ struct Http1Core : StreamObserver {
   virtual bool send_owned(Bytes&& data) { return send(data); }
   virtual void end(const HttpHeaders& trailers) = 0;
   virtual void consume(std::size_t bytes) = 0;
+  virtual bool half_close() { return false; }
+  virtual void fail_upload() {}
   virtual void abandoned() = 0;
   virtual std::optional<HttpConnection> take_upgraded() = 0;
 

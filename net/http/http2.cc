@@ -20,7 +20,7 @@ void answer_whole(HttpStream& stream, HttpResponse answer, bool bodiless) {
 
 Http2Options http2_options_for_passing_on() {
   Http2Options options;
-  options.headers_bytes_max = 64 * 1024;
+  options.headers_bytes_max = kHttpHeadersBytesMax + 32 * kHttpHeadersMax;
   options.extended_connect = true;
   options.stream_window_bytes = static_cast<std::uint32_t>(options.held_bytes_max / options.streams_max);
   return options;
@@ -44,7 +44,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
   }
   // Client.
   Stream(Http2Session& session, HttpRequest& head, bool ends, HttpStreamObserver& observer, const BulkMark& bulk, bool header_case)
-      : observer_(&observer), session_mark_(bulk), may_repeat_(is_idempotent(head.method)), header_case_(header_case), upgrade_(upgrade_in(session, head)),
+      : observer_(&observer), session_mark_(bulk), may_repeat_(is_idempotent(head.method)), header_case_(header_case), upgrade_(upgrade_in(session, head, ends)),
         stream_(session.request(http2_request_head(head), *this, ends && upgrade_ == nullptr)) {}
   ~Stream() override {
     if (is_bulk()) --session_mark_->streams;
@@ -54,7 +54,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
 
   void answer(HttpResponse head, bool ends) override {
     if (upgrade_) answer_connect(head);
-    if (header_case_) record_header_case(head.headers, kResponseCaseHeader);
+    if (header_case_) record_response_form(head);
     const std::string status = std::to_string(head.status);
     const auto fields = http2_answer_head(head, status);
     if (head.status < 200) stream_->inform(fields);
@@ -70,6 +70,11 @@ class Stream final : public HttpStream, public Http2StreamObserver {
   }
   void end(HttpHeaders trailers) override { stream_->end_with(std::move(trailers)); }
   void consume(std::size_t bytes) override { stream_->consume(bytes); }
+  bool half_close() override { return stream_->half_close(); }
+  // Other clients might discard the response if the stream ended with an error.
+  void fail_upload() override {
+    if (header_case_) stream_->set_decline_code(Http2Error::Cancel);
+  }
 
  private:
   // An extended CONNECT (RFC 8441).
@@ -79,9 +84,9 @@ class Stream final : public HttpStream, public Http2StreamObserver {
     bool refused = false;  // server: answered like any request, the rest of the client's half is of no use
   };
   // Null: the request is none, or has to be one like any other.
-  static std::unique_ptr<Upgrade> upgrade_in(const Http2Session& session, HttpRequest& head) {
+  static std::unique_ptr<Upgrade> upgrade_in(const Http2Session& session, HttpRequest& head, bool ends) {
     if (head.upgrade.empty()) return nullptr;
-    const bool possible = session.takes_extended_connect() && head.method == HttpMethod::Get && valid_header_name(head.upgrade);
+    const bool possible = ends && session.takes_extended_connect() && head.method == HttpMethod::Get && valid_header_name(head.upgrade);
     auto made = possible ? std::make_unique<Upgrade>(Upgrade{websocket_accept(head), true}) : nullptr;
     if (made == nullptr) head.upgrade.clear();
     else head.headers.remove("content-length");
@@ -108,7 +113,7 @@ class Stream final : public HttpStream, public Http2StreamObserver {
       const bool ends = headers.ends;
       HttpResponse answer = answer_from(std::move(headers));
       if (answer.status < 100) return break_off(error(Code::Corrupt, "invalid status code {}", answer.status));
-      if (header_case_) restore_header_case(answer.headers, kResponseCaseHeader);
+      if (header_case_) restore_response_form(answer);
       if (upgrade_) connect_answered(answer);
       if (observer_ != nullptr) observer_->on_answer(std::move(answer), ends);
       return;
@@ -142,8 +147,12 @@ class Stream final : public HttpStream, public Http2StreamObserver {
   void on_writable() override {
     if (observer_ != nullptr) observer_->on_writable();
   }
+  void on_half_close() override {
+    if (observer_ != nullptr) observer_->on_half_close({});
+  }
   void on_reset(Http2Error code, const Error& why) override {
-    if (observer_ != nullptr) observer_->on_reset({why, code == Http2Error::RefusedStream || may_repeat_ ? HttpReset::Again::Here : HttpReset::Again::No});
+    const auto again = code == Http2Error::RefusedStream || may_repeat_ ? HttpReset::Again::Here : HttpReset::Again::No;
+    if (observer_ != nullptr) observer_->on_reset({why, again, code == Http2Error::NoError});
   }
 
   HttpStreamObserver* observer_ = nullptr;
@@ -170,7 +179,7 @@ class ServerSession final : public HttpServerSession, Http2SessionObserver {
     const bool bodiless = head.get(":method") == "HEAD";
     auto request = request_from(std::move(head));
     const bool upgrade = request.ok() && !request->upgrade.empty();
-    const bool header_case = header_case_ && request.ok() && restore_header_case(request->headers, kRequestCaseHeader);
+    const bool header_case = header_case_ && request.ok() && restore_header_case(*request);
     auto made = std::make_unique<Stream>(std::move(stream), upgrade, header_case);
     if (upgrade) add_websocket_key(*request);
     if (request.ok()) return observer_.on_request(std::move(made), std::move(*request), ended || upgrade);
@@ -189,7 +198,7 @@ class ClientSession final : public HttpClientSession, Http2SessionObserver {
   ClientSession(std::unique_ptr<ByteStream> stream, const Http2Options& options, HttpClientObserver& observer)
       : observer_(observer), header_case_(options.header_case), session_(std::move(stream), Http2Session::Role::Client, options, *this) {}
   std::unique_ptr<HttpStream> request(HttpRequest&& head, bool ends, HttpStreamObserver& observer) override {
-    if (header_case_) record_header_case(head.headers, kRequestCaseHeader);
+    if (header_case_) record_header_case(head);
     auto stream = std::make_unique<Stream>(session_, head, ends, observer, bulk_, header_case_);
     recycle_string(head.target);
     return stream;

@@ -54,6 +54,7 @@ class WaitingStream final : public HttpStream {
   void consume(std::size_t bytes) override {
     if (request_->real) request_->real->consume(bytes);
   }
+  bool half_close() override { return request_->real && request_->real->half_close(); }
   bool waits() const override { return request_->real == nullptr; }
   bool has_own_connection() const override { return request_->real && request_->real->has_own_connection(); }
   std::optional<HttpConnection> take_connection() override { return request_->real ? request_->real->take_connection() : std::nullopt; }
@@ -107,6 +108,8 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   Loop& loop;
   const HttpPoolOptions options;
   Connect connect;
+  UniqueFunction<void()> on_closed;
+  bool retired = false;
   Timer timer;
   Timer wait_timer;
   Sessions sessions;  // the last that became free first, those that can take no request behind them
@@ -241,6 +244,7 @@ void HttpClientPool::Core::serve_waiting() {
 }
 
 void HttpClientPool::Core::freed(Kept& one) {
+  if (retired) timer.start_after({});  // not from inside the session's call
   const auto keep = waiting.empty() ? nullptr : shared_from_this();
   sessions.splice(sessions.begin(), sessions, one.place);
   if (options.version == HttpPoolOptions::Version::Http1) one.idle_since = loop.now();
@@ -255,6 +259,7 @@ void HttpClientPool::Core::closed(Kept& one) {
   if (!one.aged) spill_at = loop.now() + kSpillPause;
   loop.destroy_later(std::move(*one.place));
   sessions.erase(one.place);
+  if (on_closed && !retired) on_closed();
   if (unheard) return fail_waiting(error(Code::Unavailable, "the server closed the connection before sending its HTTP/2 settings"));
   connect_more();
 }
@@ -264,6 +269,7 @@ void HttpClientPool::Core::drop_idle() {
   std::size_t idle = 0;
   MonoTime next = kNever;
   std::erase_if(sessions, [&](const auto& one) {
+    if (retired) return one->session->streams() == 0;
     if (!one->session->free()) return false;
     if (++idle > options.idle_max || now >= one->idle_since + options.idle_time_max) return true;
     next = std::min(next, one->idle_since + options.idle_time_max);
@@ -274,8 +280,10 @@ void HttpClientPool::Core::drop_idle() {
 
 // ---- the pool's handle ----
 
-HttpClientPool::HttpClientPool(Loop& loop, const HttpPoolOptions& options, Connect connect)
-    : core_(std::make_shared<Core>(loop, options, std::move(connect))) {}
+HttpClientPool::HttpClientPool(Loop& loop, const HttpPoolOptions& options, Connect connect, UniqueFunction<void()> on_closed)
+    : core_(std::make_shared<Core>(loop, options, std::move(connect))) {
+  core_->on_closed = std::move(on_closed);
+}
 
 HttpClientPool::~HttpClientPool() {
   const auto core = core_;
@@ -297,6 +305,13 @@ void HttpClientPool::close(const Error& why) {
     one->session->close(why);
   }
   for (const auto& one : std::exchange(core->waiting, {})) Core::give_up(*one, why);
+}
+
+void HttpClientPool::retire() {
+  core_->retired = true;
+  std::erase_if(core_->waiting, [](const auto& one) { return one->observer == nullptr; });
+  if (core_->waiting.empty()) core_->connecting.clear();
+  core_->drop_idle();
 }
 
 bool HttpClientPool::ready() const { return core_->waiting.empty() && core_->free_one() != nullptr; }

@@ -37,7 +37,8 @@ class HttpClientPool {
   // Starts to connect; the answer comes once and later. Destroying what it returns gives it up.
   using Connect = UniqueFunction<std::shared_ptr<void>(OnConnected)>;
 
-  HttpClientPool(Loop& loop, const HttpPoolOptions& options, Connect connect);
+  // on_closed: the server has closed a connection, or it has failed.
+  HttpClientPool(Loop& loop, const HttpPoolOptions& options, Connect connect, UniqueFunction<void()> on_closed = nullptr);
   ~HttpClientPool();  // closes every connection; nobody is called any more
   HttpClientPool(const HttpClientPool&) = delete;
   HttpClientPool& operator=(const HttpClientPool&) = delete;
@@ -51,6 +52,8 @@ class HttpClientPool {
   [[nodiscard]] bool full() const;
   // Every connection that there is now; requests on them, and those that wait, are reset with this reason.
   void close(const Error& why);
+  // No request follows. Closes each connection as soon as it is idle, and no longer calls on_closed.
+  void retire();
   // No connection, none on its way, no request.
   [[nodiscard]] bool empty() const;
   [[nodiscard]] std::size_t connections() const;

@@ -1,10 +1,12 @@
 // One request and its answer, whichever version of HTTP carries them (RFC 9110), for who passes them on: a proxy has one stream on
 // which it was asked and one on which it asks. Sessions are the connections they travel on.
 //
-// An upgrade is a request with `upgrade` set (RFC 9110 section 7.8; by HTTP/2 the extended CONNECT of RFC 8441). It has no body, and
-// on_end does not follow its head. An answer with status 101 accepts it; what both sides send from there on is the other protocol's, until
+// An upgrade is a request with `upgrade` set (RFC 9110 section 7.8; by HTTP/2 the extended CONNECT of RFC 8441). If it has no body,
+// on_end does not follow its head. Only HTTP/1.1 carries an upgrade with a body. An answer with status 101 accepts it; what both sides send from there on is the other protocol's, until
 // each has ended its half. Where the connection is the stream's own it can be taken out of HTTP instead: take_connection(). Any other
 // answer is one as always. Both heads look as HTTP/1.1 has them.
+//
+// The two halves are independent: a request body continues after an early response for as long as the stream lives.
 //
 // Heads and trailers hold what concerns the message. What is said about one connection alone (RFC 9110 section 7.6.1) and how a body
 // is framed is dropped on reading and written anew, so it never passes. A Content-Length stays in the head: it is exact, or the
@@ -33,6 +35,7 @@ struct HttpReset {
   // Whether the request may be sent again, since no server has begun with it or it does no harm (RFC 9110 section 9.2.2).
   // Here: the connection was at its end, the same server may be asked. Elsewhere: this server cannot be reached.
   enum class Again : std::uint8_t { No, Here, Elsewhere } again = Again::No;
+  bool orderly = false;  // the server has responded and declines the rest of the request (RFC 9113 section 8.1)
 };
 
 class HttpStreamObserver {
@@ -49,6 +52,9 @@ class HttpStreamObserver {
   virtual void on_connection() {}
   // After send() had said false: more may be sent.
   virtual void on_writable() {}
+  // After its request, the client has closed its side of the connection: it has left, or has half-closed and waits. Repeats
+  // while nothing is sent to it. `silence` is how long that has been so, if it is known.
+  virtual void on_half_close(Duration /*silence*/) {}
   // Broken before both halves were complete. Nothing follows.
   virtual void on_reset(HttpReset reset) = 0;
 };
@@ -60,7 +66,8 @@ struct HttpConnection {
   bool ended = false;  // the other side's end was read, too
 };
 
-// Destroying one whose halves are not both complete breaks it for the other side.
+// Destroying one whose halves are not both complete breaks it for the other side. If the response is complete, the rest of the
+// request is declined or discarded instead.
 class HttpStream : public Recycled {
  public:
   HttpStream() = default;
@@ -79,6 +86,10 @@ class HttpStream : public Recycled {
   virtual void end(HttpHeaders trailers) = 0;
   // So many bytes of on_data are dealt with: the other side may send as many more.
   virtual void consume(std::size_t bytes) = 0;
+  // Client: passes on_half_close() on to the server, and may be repeated. False: this connection cannot express it.
+  virtual bool half_close() { return false; }
+  // Server: the response is complete, but the rest of the request is lost. Destroying the stream then makes the upload fail.
+  virtual void fail_upload() {}
   // There is no connection yet: nobody has seen the request.
   [[nodiscard]] virtual bool waits() const { return false; }
   // No other stream travels on its connection (HTTP/1.1).
@@ -168,7 +179,7 @@ class HttpClientSession {
 };
 
 // Of one head, so that it passes by either version: HTTP/2 counts 32 bytes more for each.
-inline constexpr std::size_t kHttpHeadersBytesMax = 48 * 1024;
+inline constexpr std::size_t kHttpHeadersBytesMax = 96 * 1024;
 inline constexpr std::size_t kHttpHeadersMax = 256;
 // For heads of that size, and so that slow readers of as many streams as there may be leave room for others.
 [[nodiscard]] Http2Options http2_options_for_passing_on();
@@ -181,8 +192,9 @@ struct Http1ServerOptions {
   Duration head_time_max = seconds(60);       // from the first byte of a head to its last
   Duration idle_time_max = hours(1);          // between requests
   Duration linger_time_max = seconds(2);      // reading on after the last answer, so that a reset does not destroy it
+  Duration discard_time_max = seconds(30);    // for the rest of a request whose stream was destroyed after the response
   // Requests are served here, not forwarded: targets and headers arrive unchanged, upgrades are ignored,
-  // responses get a Date, and the user decides how long to serve a half-closed client.
+  // responses get a Date, an early one closes the connection, and on_half_close() is not called.
   bool origin_server = false;
 };
 
@@ -192,6 +204,8 @@ struct Http1ClientOptions {
   std::size_t window_bytes = 128 * 1024;
   bool keep_alive = true;  // false: requests carry Connection: close
   bool lenient = false;    // Http1ResponseParser::set_lenient
+  // A server that responds early may take the body for the next request, so by default such a connection is closed.
+  bool reuse_after_early_response = false;
 };
 
 inline constexpr std::string_view kHttp2Begins = "PRI ";  // no method of HTTP/1.1

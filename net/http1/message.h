@@ -45,6 +45,8 @@ struct HttpResponse {
   int status = 200;
   HttpHeaders headers;  // Transfer-Encoding and Connection are dropped if given; Content-Length, too, but by net/http/stream.h
   Bytes body;
+  std::optional<std::string> reason{};  // the reason phrase, if it differs from reason_phrase(status)
+  bool closes = false;                  // the sender closes its HTTP/1.1 connection after this response
 };
 
 // "Not Found"; "Unknown" for numbers without a registered phrase.

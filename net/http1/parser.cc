@@ -26,7 +26,13 @@ constexpr std::size_t kEmptyLinesMax = 1;  // before a message; RFC 9112 section
 // Chunk sizes and extensions may cost this much, and so many bytes per byte of body.
 constexpr std::uint64_t kChunkFramingBytes = 16 * 1024;
 constexpr std::uint64_t kChunkFramingPerByte = 16;
+constexpr std::size_t kFoldedBytesMax = 8 * 1024;  // each continuation line copies the value
 constexpr std::uint64_t kLengthMax = std::numeric_limits<std::int64_t>::max();  // what HTTP/2 and most programs can count
+
+// llhttp gets this in place of the first line, because each of its versions has a fixed list of methods.
+constexpr std::string_view kEngineRequestLine = "PUT / HTTP/1.1\r\n";
+// Of a response, llhttp reads only the chunks.
+constexpr std::string_view kEngineChunkedHead = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
 
 constexpr auto is_control = [](char c) {  // as a function it is called for each byte
   const auto byte = static_cast<unsigned char>(c);
@@ -77,7 +83,7 @@ bool has_target_form(std::string_view target) {
 }
 
 // The position in a chunk's size line. From Start on, it is in an extension (RFC 9112 section 7.1.1).
-enum class SizeLine : std::uint8_t { Size, AfterCr, Start, Name, Value, Quoted, Escaped, Closed, Invalid };
+enum class SizeLine : std::uint8_t { Size, AfterCr, Padding, Start, Name, Value, Quoted, Escaped, Closed, Invalid };
 
 SizeLine next_in_size_line(SizeLine state, char c) {
   using enum SizeLine;
@@ -89,6 +95,8 @@ SizeLine next_in_size_line(SizeLine state, char c) {
   }
   if (c == ';') return Start;
   if (c == '\r') return state == Start ? Invalid : AfterCr;
+  if ((state == Size || state == Padding) && (c == ' ' || c == '\t')) return Padding;
+  if (state == Padding) return Invalid;
   if (state == Size) return hex_value(c) >= 0 ? Size : Invalid;
   if (state == Closed) return Invalid;
   if (c == '=') return state == Value ? Invalid : Value;
@@ -112,7 +120,7 @@ struct Http1Parser::Engine {
     settings.on_message_complete = [](llhttp_t* p) { return of(p).message_complete(); };
     return settings;
   }
-  explicit Engine(Kind kind) : start_line(kind == Kind::Request ? "PUT / HTTP/1.1\r\n" : "HTTP/1.1 200 OK\r\n") {
+  explicit Engine(Kind kind) {
     static const llhttp_settings_t settings = make_settings();
     llhttp_init(&parser, kind == Kind::Request ? HTTP_REQUEST : HTTP_RESPONSE, &settings);
     parser.data = this;
@@ -137,9 +145,10 @@ struct Http1Parser::Engine {
   int headers_complete() {
     head_complete = true;
     parser.upgrade = 0;  // no other protocol is spoken here; a request that offers one is served as it is
-    return skip_body ? 1 : 0;
+    return 0;
   }
   int chunk_header() {
+    in_size_line = false;
     chunk_left = std::min(parser.content_length, kLengthMax) + 2;
     last_chunk = parser.content_length == 0;
     return last_chunk ? HPE_PAUSED : HPE_OK;
@@ -160,11 +169,8 @@ struct Http1Parser::Engine {
     complete = false;
     last_chunk = false;
     chunk_left = 0;
-    skip_body = false;
   }
 
-  // llhttp gets this in place of the first line, because each of its versions has a fixed list of methods.
-  const std::string_view start_line;
   llhttp_t parser;
   HttpHeaders* headers = nullptr;
   HttpHeaders* trailers = nullptr;
@@ -176,11 +182,11 @@ struct Http1Parser::Engine {
   bool head_complete = false;
   bool complete = false;
   bool last_chunk = false;  // trailers follow
-  bool skip_body = false;
+  bool in_size_line = false;
 };
 
 Http1Parser::Http1Parser(Kind kind, const Http1HeadLimits& limits)
-    : limits_(limits), engine_(std::make_unique<Engine>(kind)) {
+    : limits_(limits), kind_(kind), engine_(std::make_unique<Engine>(kind)) {
   engine_->headers = &headers_;
   engine_->trailers = &trailers_;
   engine_->pieces = &pieces_;
@@ -234,6 +240,10 @@ Http1Parser::Advance Http1Parser::finish() {
   return failed(0);
 }
 
+bool Http1Parser::within_chunk() const {
+  return phase_ == Phase::Trailers || (chunked() && (engine_->chunk_left != 0 || engine_->in_size_line));
+}
+
 bool Http1Parser::refuse(int status, std::string reason) {
   failure_ = Http1Failure{status, std::move(reason)};
   return false;
@@ -249,13 +259,14 @@ Http1Parser::Advance Http1Parser::failed(std::size_t consumed) {
 Http1Parser::Advance Http1Parser::advance_head(ByteView input) {
   prefetch(engine_.get(), sizeof(Engine));
   std::size_t used = 0;
-  if (!(lenient_ ? scan_lenient(input, used) : scan(input, used))) return failed(used);
+  if (!scan(input, used)) return failed(used);
   if (!head_over_) return {Step::NeedMore, used};
-  if (!engine_->head_complete) {
+  if (kind_ == Kind::Request && !engine_->head_complete) {
     refuse(400, "malformed head");
     return failed(used);
   }
   if (!accept_head()) return failed(used);
+  if (kind_ == Kind::Response && framing_ == Framing::Chunked && !feed_engine(kEngineChunkedHead)) return failed(used);
   if (framing_ == Framing::Chunked && (engine_->parser.flags & F_CHUNKED) == 0) {  // as with a tab after "chunked"
     refuse(400, "ambiguous Transfer-Encoding");
     return failed(used);
@@ -265,9 +276,13 @@ Http1Parser::Advance Http1Parser::advance_head(ByteView input) {
   return {Step::Head, used};
 }
 
+bool Http1Parser::scan(ByteView input, std::size_t& used) {
+  return kind_ == Kind::Request ? scan_request(input, used) : scan_response(input, used);
+}
+
 // Consumes up to the end of the head; llhttp gets the same bytes, from the second line on. Where both
 // refuse, the earlier byte decides, so that the answer does not depend on how the input is cut.
-bool Http1Parser::scan(ByteView input, std::size_t& used) {
+bool Http1Parser::scan_request(ByteView input, std::size_t& used) {
   std::size_t first = 0;
   while (used < input.size() && !head_over_) {
     used += scan_plain(input.substr(used));
@@ -285,23 +300,49 @@ bool Http1Parser::scan(ByteView input, std::size_t& used) {
   return lines_ == 0 || feed_engine(input.substr(first, used - first));
 }
 
-// Rewrites the input for scan(). The end of a header line is held back until the next byte shows whether the
-// line is folded.
-bool Http1Parser::scan_lenient(ByteView input, std::size_t& used) {
-  for (; used < input.size() && !head_over_; ++used) {
-    const char c = input[used];
-    if (std::exchange(held_cr_, c == '\r') && c != '\n') return refuse(400, "a bare CR in the headers");
-    if (c == '\r') continue;
-    const bool line_ended = std::exchange(held_line_end_, false);
-    std::string strict = line_ended && c != ' ' && c != '\t' ? "\r\n" : "";
-    if (c != '\n')
-      strict += c;
-    else if (line_ended || lines_ == 0 || line_bytes_ == 0)
-      strict += "\r\n";
-    else
-      held_line_end_ = true;
-    if (std::size_t scanned = 0; !scan(strict, scanned)) return false;
+bool Http1Parser::scan_response(ByteView input, std::size_t& used) {
+  std::size_t line_begins = 0;
+  while (used < input.size() && !head_over_) {
+    used += scan_plain(input.substr(used));
+    if (used == input.size()) break;
+    const bool in_first_line = lines_ == 0;
+    const char c = input[used++];
+    if (!scan_byte(c)) return false;
+    if (c != '\n') continue;
+    ByteView line = input.substr(line_begins, used - 1 - line_begins);
+    if (!partial_line_.empty()) line = partial_line_.append(line);
+    if (!in_first_line && !head_over_ && !add_response_field(line)) return false;
+    if (!partial_line_.empty()) free_bytes(partial_line_);
+    line_begins = used;
   }
+  if (lines_ != 0 && line_begins != used) partial_line_.append(input.substr(line_begins, used - line_begins));
+  return true;
+}
+
+// REQUIRES a line that is not empty and has no control characters, apart from a final CR.
+bool Http1Parser::add_response_field(std::string_view line) {
+  HttpHeaders& fields = phase_ == Phase::Head ? headers_ : trailers_;
+  if (line.ends_with('\r')) line.remove_suffix(1);
+  if (line.front() == ' ' || line.front() == '\t') return continue_field(fields, line);
+  const std::size_t colon = line.find(':');
+  std::string_view name = line.substr(0, colon);
+  if (colon == line.npos || !valid_header_name(name)) {
+    untidy_ = true;
+    name = trim_spaces(name);  // RFC 9112 section 5.1
+    if (colon == line.npos || !valid_header_name(name)) return refuse(400, "malformed header name");
+  }
+  fields.add(name, trim_spaces(line.substr(colon + 1)));
+  return true;
+}
+
+// Replaces an obs-fold with a space (RFC 9112 section 5.2).
+bool Http1Parser::continue_field(HttpHeaders& fields, std::string_view line) {
+  untidy_ = true;
+  const auto [name, value] = fields.fields().back();
+  const std::string joined = fmt::format("{} {}", value, trim_spaces(line));
+  if (joined.size() > kFoldedBytesMax) return refuse(431, "a folded header is too long");
+  fields.erase(fields.fields().size() - 1);
+  fields.add(name, trim_spaces(joined));
   return true;
 }
 
@@ -327,14 +368,17 @@ bool Http1Parser::scan_byte(char c) {
     after_cr_ = true;
     return true;
   }
-  if (c == '\n') return refuse(400, "a bare LF in the headers");
+  if (c == '\n') {
+    untidy_ = true;
+    return kind_ == Kind::Response ? end_line() : refuse(400, "a bare LF in the headers");
+  }
   if (is_control(c)) return refuse(400, "a control character in the headers");
   if (lines_ == 0) {
     first_line_.push_back(c);
     if (++line_bytes_ > limits_.first_line_bytes_max) return refuse(414, "the request line is too long");
     return true;
   }
-  if (line_bytes_ == 0 && (c == ' ' || c == '\t')) return refuse(400, "a folded header line");
+  if (line_bytes_ == 0 && (c == ' ' || c == '\t') && (kind_ == Kind::Request || lines_ == 1)) return refuse(400, "a folded header line");
   if (line_bytes_ == 0 && c == ':') return refuse(400, "a header without a name");
   if (line_bytes_++ == 0 && lines_ > limits_.headers_count_max) return refuse(431, "too many headers");
   if (head_bytes_ - first_line_.size() > limits_.headers_bytes_max) return refuse(431, "the headers are too long");
@@ -346,7 +390,8 @@ bool Http1Parser::end_line() {
     head_bytes_ = 0;
     return ++empty_lines_ <= kEmptyLinesMax || refuse(400, "empty lines before the message");
   }
-  if (lines_ == 0 && !(accept_first_line() && feed_engine(engine_->start_line))) return false;
+  if (lines_ == 0 && !(accept_first_line() && (kind_ == Kind::Response || feed_engine(kEngineRequestLine)))) return false;
+  if (line_bytes_ > kHttpFieldBytesMax) return refuse(431, "a header is too long");
   if (line_bytes_ == 0)
     head_over_ = true;
   else
@@ -410,12 +455,14 @@ bool Http1Parser::feed_chunks(ByteView input, std::size_t& used) {
     } else {
       std::size_t size = 0;
       bool withheld = false;
+      engine_->in_size_line = true;
       while (size < piece.size() && !withheld && (size == 0 || piece[size - 1] != '\n')) {
         engine_->line = next_in_size_line(engine_->line, piece[size]);
         withheld = engine_->line > SizeLine::AfterCr;
         ++(withheld ? used : size);
       }
-      if (engine_->line == SizeLine::Invalid) return refuse(400, "malformed chunk size line");
+      untidy_ = untidy_ || engine_->line == SizeLine::Padding;
+      if (engine_->line == SizeLine::Invalid || (untidy_ && kind_ == Kind::Request)) return refuse(400, "malformed chunk size line");
       piece = piece.substr(0, size);
     }
     if (!feed_engine(piece)) return false;
@@ -460,9 +507,9 @@ void Http1Parser::start_trailers() {
 
 Http1Parser::Advance Http1Parser::advance_trailers(ByteView input) {
   std::size_t used = 0;
-  if (!(lenient_ ? scan_lenient(input, used) : scan(input, used))) return failed(used);
+  if (!scan(input, used)) return failed(used);
   if (!head_over_) return {Step::NeedMore, used};
-  if (!engine_->complete) {
+  if (kind_ == Kind::Request && !engine_->complete) {
     refuse(400, "malformed trailers");
     return failed(used);
   }
@@ -528,17 +575,42 @@ bool Http1ResponseParser::accept_first_line() {
     return refuse(400, "malformed status line");
   const auto [stop, error] = std::from_chars(line.data() + 9, line.data() + 12, response_.status);
   if (error != std::errc{} || stop != line.data() + 12 || response_.status < 100) return refuse(400, "malformed status");
+  const std::string_view reason = line.substr(std::min<std::size_t>(line.size(), 13));
+  response_.reason.reset();
+  if (reason != reason_phrase(response_.status)) response_.reason = reason;
   return true;
+}
+
+// RFC 9110 section 8.6. Lengths that differ stay as they are, for accept_framing() to reject.
+void Http1ResponseParser::merge_equal_lengths() {
+  std::optional<std::string_view> length;
+  for (const auto& [name, value] : headers_.fields()) {
+    if (!equals_ignore_case(name, "content-length")) continue;
+    std::string_view list = value;
+    do {
+      const std::string_view member = take_member(list);
+      if (length && *length != member) return;
+      length = member;
+    } while (!list.empty());
+  }
+  if (length) headers_.set("Content-Length", *length);
 }
 
 // Body length by RFC 9112 section 6.3.
 bool Http1ResponseParser::accept_head() {
   const int minor = first_line_[7] - '0';
-  if (!accept_framing(minor, Framing::UntilClose)) return false;
+  if (!accept_framing(minor, Framing::UntilClose)) {
+    untidy_ = true;
+    merge_equal_lengths();
+    const bool repaired = accept_framing(minor, Framing::UntilClose);
+    if (!repaired && !lenient_) return false;
+    if (!repaired) framing_ = Framing::UntilClose;
+  }
   const bool bodiless = no_body_ || response_.status < 200 || response_.status == 204 || response_.status == 304;
   if (bodiless) framing_ = Framing::None;
   keep_alive_ = framing_ != Framing::UntilClose && (minor == 1 ? !headers_.has_token("connection", "close")
                                                                : headers_.has_token("connection", "keep-alive"));
+  response_.closes = !keep_alive_;
   response_.headers = std::move(headers_);
   headers_.clear();
   return true;

@@ -1,11 +1,14 @@
 // Incremental HTTP/1.x message parsers: a core without I/O. llhttp (strict mode) does grammar and chunk framing; what it
 // lets through is refused here. One thread per instance; views into the input live until the next call.
 //
-// Header lines are read twice, by llhttp and by a scanner of ours that knows only lines; where the two disagree about its
-// end the message is refused; trailers likewise. Refused in both: bare CR or LF, NUL and other control bytes, obs-fold (RFC 9112 section
+// A request's header lines are read twice, by llhttp and by a scanner of ours that knows only lines; where the two disagree about its
+// end the message is refused; trailers likewise. Refused in requests: bare CR or LF, NUL and other control bytes, obs-fold (RFC 9112 section
 // 5.2), empty header names, more than one empty line before a message, anything but single spaces in the request line,
 // Transfer-Encoding together with Content-Length or on HTTP/1.0 or other than "chunked", repeated Content-Length, a
 // missing, repeated or malformed Host, methods that are not uppercase tokens, protocols other than HTTP/1.0 and 1.1.
+//
+// Responses follow the same rules, except for untidy forms that clients accept and that have one meaning: bare LF, obs-fold, spaces
+// before a colon or after a chunk size, and equal repeated lengths. These are repaired, and the connection is not reused.
 //
 // Use: call advance() with the input until it says NeedMore (everything is consumed); after End call start_next().
 #pragma once
@@ -21,6 +24,9 @@
 #include "net/http1/message.h"
 
 namespace mesh::net {
+
+// The longest header line. nghttp2 closes the whole connection if it receives a longer value.
+inline constexpr std::size_t kHttpFieldBytesMax = 64 * 1024;
 
 struct Http1HeadLimits {
   std::size_t first_line_bytes_max = 16 * 1024;
@@ -66,6 +72,7 @@ class Http1Parser {
   // From Head on.
   [[nodiscard]] bool chunked() const { return framing_ == Framing::Chunked; }
   [[nodiscard]] bool has_body() const { return framing_ != Framing::None; }
+  [[nodiscard]] bool within_chunk() const;  // a chunk or its size line is incomplete
   [[nodiscard]] bool until_close() const { return framing_ == Framing::UntilClose; }
   [[nodiscard]] std::optional<std::uint64_t> content_length() const {
     return framing_ == Framing::Length ? std::optional(length_) : std::nullopt;
@@ -91,7 +98,7 @@ class Http1Parser {
   Framing framing_ = Framing::None;
   std::uint64_t length_ = 0;
   Http1HeadLimits limits_;
-  bool lenient_ = false;
+  bool untidy_ = false;  // a response was repaired
 
  private:
   struct Engine;  // llhttp
@@ -104,14 +111,19 @@ class Http1Parser {
   void start_trailers();
   Advance advance_trailers(ByteView input);
   bool scan(ByteView input, std::size_t& used);
-  bool scan_lenient(ByteView input, std::size_t& used);
+  bool scan_request(ByteView input, std::size_t& used);
+  bool scan_response(ByteView input, std::size_t& used);
+  bool add_response_field(std::string_view line);
+  bool continue_field(HttpHeaders& fields, std::string_view line);
   std::size_t scan_plain(ByteView input);
   bool scan_byte(char c);
   bool end_line();
   bool feed_engine(ByteView input);
   Advance failed(std::size_t consumed);
 
+  const Kind kind_;
   std::unique_ptr<Engine> engine_;
+  std::string partial_line_;  // of a response, if it spans two reads
   std::vector<ByteView> pieces_;
   Http1Failure failure_;
   Phase phase_ = Phase::Head;
@@ -124,8 +136,6 @@ class Http1Parser {
   std::size_t empty_lines_ = 0;
   bool after_cr_ = false;
   bool head_over_ = false;
-  bool held_cr_ = false;  // by scan_lenient()
-  bool held_line_end_ = false;
 };
 
 class Http1RequestParser final : public Http1Parser {
@@ -154,16 +164,18 @@ class Http1ResponseParser final : public Http1Parser {
 
   // Whether the next answer belongs to a HEAD request and so has no body.
   void expect_no_body(bool no_body) { no_body_ = no_body; }
-  // Accepts bare LF and folded lines in headers and trailers. Never for a response that is forwarded.
+  // Reads a body with invalid framing headers until the connection closes. Never for a response that is forwarded.
   void set_lenient(bool lenient) { lenient_ = lenient; }
   [[nodiscard]] HttpResponse take_head();
-  [[nodiscard]] bool keep_alive() const { return keep_alive_; }
+  [[nodiscard]] bool keep_alive() const { return keep_alive_ && !untidy_; }
 
  private:
   bool accept_first_line() override;
   bool accept_head() override;
+  void merge_equal_lengths();
 
   HttpResponse response_;
+  bool lenient_ = false;
   bool no_body_ = false;
   bool keep_alive_ = true;
 };

@@ -91,7 +91,8 @@ RecycledBytes write_response_head(const HttpResponse& response, const Http1Frami
   HeadBuffer out;
   out.append("HTTP/1.1 ");
   out.append_number(response.status);
-  out.append(" ", reason_phrase(response.status), "\r\n");
+  const bool has_reason = response.reason && valid_header_value(*response.reason);
+  out.append(" ", has_reason ? *response.reason : reason_phrase(response.status), "\r\n");
   if (!date.empty()) out.append("Date: ", date, "\r\n");
   append_headers(out, response.headers, date.empty() ? std::string_view() : "Date");
   append_framing(out, framing);

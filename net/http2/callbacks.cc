@@ -15,7 +15,7 @@ namespace mesh::net {
 namespace {
 
 constexpr std::size_t kHeaderCostBytes = 32;  // as SETTINGS_MAX_HEADER_LIST_SIZE counts
-constexpr std::size_t kSentHeadBytesMax = 96 * 1024;
+constexpr std::size_t kSentHeadBytesMax = 140 * 1024;  // fits in the CONTINUATION frames that agents accept
 constexpr std::size_t kReasonBytesMax = 128;  // of a GOAWAY, for errors
 constexpr double kBytesPerFrame = 2048;       // sent or received bytes that pay for one frame without
 constexpr double kFramesPerHead = 3;          // that we send: peers have a WINDOW_UPDATE, PING or RST_STREAM (NO_ERROR) for each exchange
@@ -115,8 +115,16 @@ int on_goaway(Http2Core& core, const nghttp2_goaway& frame) {
   return go_on(core);
 }
 
-int on_settings(Http2Core& core) {
+int on_half_close(Http2Core& core, std::int32_t id) {
+  const Http2StatePtr state = core.find(id);
+  if (state != nullptr && state->remote_ended && state->observer != nullptr) state->observer->on_half_close();
+  return go_on(core);
+}
+
+int on_settings(Http2Core& core, const nghttp2_settings& settings) {
   core.has_settings = true;
+  for (const nghttp2_settings_entry& entry : std::span(settings.iv, settings.niv))
+    if (entry.settings_id == kHalfCloseSetting) core.peer_takes_half_close = core.options.half_close && entry.value == 1;
   if (core.observer != nullptr) core.observer->on_settings();
   return go_on(core);
 }
@@ -126,7 +134,8 @@ int on_frame_recv(nghttp2_session*, const nghttp2_frame* frame, void* user) {
   switch (frame->hd.type) {
     case NGHTTP2_HEADERS: return on_headers(core, *frame);
     case NGHTTP2_GOAWAY: return on_goaway(core, frame->goaway);
-    case NGHTTP2_SETTINGS: return (frame->hd.flags & NGHTTP2_FLAG_ACK) == 0 ? on_settings(core) : 0;
+    case NGHTTP2_SETTINGS: return (frame->hd.flags & NGHTTP2_FLAG_ACK) == 0 ? on_settings(core, frame->settings) : 0;
+    case kHalfCloseFrame: return on_half_close(core, frame->hd.stream_id);
     case NGHTTP2_PING:
       if ((frame->hd.flags & NGHTTP2_FLAG_ACK) == 0) return 0;
       if (frame->ping.opaque_data[0] != Http2Core::kHeartbeatMark) core.drain_further();
@@ -232,7 +241,7 @@ int on_frame_send(nghttp2_session* session, const nghttp2_frame* frame, void* us
   if (state == nullptr) return 0;
   state->local_ended = true;
   if (state->handle_gone && !state->remote_ended && !std::exchange(state->resetting, true))
-    nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, state->id, NGHTTP2_NO_ERROR);
+    nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, state->id, static_cast<std::uint32_t>(state->decline_code));
   return 0;
 }
 
@@ -271,6 +280,9 @@ std::unique_ptr<nghttp2_session_callbacks, Freed> make_callbacks() {
   nghttp2_session_callbacks_set_on_frame_send_callback(c, on_frame_send);
   nghttp2_session_callbacks_set_on_frame_not_send_callback(c, on_frame_not_send);
   nghttp2_session_callbacks_set_data_source_read_length_callback(c, body_frame_bytes);
+  // The one extension frame has no payload.
+  nghttp2_session_callbacks_set_pack_extension_callback(c, [](nghttp2_session*, std::uint8_t*, std::size_t, const nghttp2_frame*, void*) { return ssize_t{0}; });
+  nghttp2_session_callbacks_set_unpack_extension_callback(c, [](nghttp2_session*, void**, const nghttp2_frame_hd*, void*) { return 0; });
   return std::unique_ptr<nghttp2_session_callbacks, Freed>(c);
 }
 
@@ -285,6 +297,7 @@ void submit_settings(nghttp2_session* session, const Http2Core& core) {
   if (client) entries.push_back({NGHTTP2_SETTINGS_ENABLE_PUSH, 0});
   else entries.push_back({NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, core.options.streams_max});
   if (!client && core.options.extended_connect) entries.push_back({NGHTTP2_SETTINGS_ENABLE_CONNECT_PROTOCOL, 1});
+  if (!client && core.options.half_close) entries.push_back({kHalfCloseSetting, 1});
   nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, entries.data(), entries.size());
   nghttp2_session_set_local_window_size(session, NGHTTP2_FLAG_NONE, 0,
                                         static_cast<std::int32_t>(core.options.connection_window_bytes));
@@ -309,6 +322,7 @@ nghttp2_session* make_nghttp2(Http2Core& core) {
   // This is nghttp2's default. The call keeps the program from running with a library that has no such limit.
   constexpr std::size_t kContinuationFrames = 8;
   nghttp2_option_set_max_continuations(raw, kContinuationFrames);
+  if (core.options.half_close && core.role == Http2Session::Role::Server) nghttp2_option_set_user_recv_extension_type(raw, kHalfCloseFrame);
   const auto callbacks = make_callbacks();
   nghttp2_mem memory{nullptr, [](std::size_t bytes, void*) { return allocate_block(bytes); },
                      [](void* block, void*) { free_block(block); },

@@ -16,6 +16,10 @@ struct nghttp2_session;
 
 namespace mesh::net {
 
+// The extension between agents for Http2Options::half_close (docs/internals/formats/http.md).
+inline constexpr std::uint8_t kHalfCloseFrame = 0xf6;
+inline constexpr std::int32_t kHalfCloseSetting = 0xf6d0;
+
 // One stream. Shared by the core (until the stream is closed) and the user's handle.
 struct Http2StreamState : Recycled {
   std::size_t references = 0;
@@ -30,6 +34,7 @@ struct Http2StreamState : Recycled {
   std::uint32_t borrowed_window = 0;
   HttpHeaders trailers;
   std::optional<Error> failure;      // why we reset it, if the observer shall hear
+  Http2Error decline_code = Http2Error::NoError;  // for the rest of a request, after its response
   bool head_received = false;        // further headers are trailers
   bool head_sent = false;
   bool ending = false;               // our half ends behind the queue
@@ -156,6 +161,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   bool draining = false;             // by us
   bool going_away = false;           // the peer
   bool has_settings = false;         // of the peer
+  bool peer_takes_half_close = false;
   std::optional<Error> failure;      // why nghttp2 is ending the session
   std::string peer_reason;           // of its GOAWAY
   double tokens;                     // for frames that carry nothing

@@ -414,13 +414,13 @@ Http2Stream::~Http2Stream() {
   state_->handle_gone = true;
   Http2Core* core = state_->core;
   if (core == nullptr || (state_->local_ended && state_->remote_ended)) return;
-  const bool server_finished = core->role == Http2Session::Role::Server && state_->ending;
-  if (!server_finished) {
+  const bool finished = state_->ending && (core->role == Http2Session::Role::Server || state_->remote_ended);
+  if (!finished) {
     core->submit_reset(*state_, Http2Error::Cancel);
     return;
   }
   core->consume(*state_, state_->held);
-  if (state_->local_ended && !state_->remote_ended) core->submit_reset(*state_, Http2Error::NoError);
+  if (state_->local_ended && !state_->remote_ended) core->submit_reset(*state_, state_->decline_code);
 }
 
 void Http2Stream::set_observer(Http2StreamObserver* observer) {
@@ -500,6 +500,17 @@ void Http2Stream::reset(Http2Error code) {
   // Freed now, because the reset is not sent while the peer is not reading.
   core->queued_bytes -= state_->queue.bytes();
   state_->queue.clear();
+}
+
+void Http2Stream::set_decline_code(Http2Error code) { state_->decline_code = code; }
+
+bool Http2Stream::half_close() {
+  Http2Core* core = state_->core;
+  if (core == nullptr || !core->peer_takes_half_close) return false;
+  if (!state_->local_ended) return true;  // it must not overtake the body; the caller repeats it
+  nghttp2_submit_extension(core->nghttp2, kHalfCloseFrame, NGHTTP2_FLAG_NONE, state_->id, nullptr);
+  core->schedule_flush();
+  return true;
 }
 
 void Http2Stream::consume(std::size_t bytes) {

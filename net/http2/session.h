@@ -87,14 +87,16 @@ class Http2StreamObserver {
   virtual void on_both_ended() {}
   // The queue has fallen to the low mark after send() had said false.
   virtual void on_writable() {}
+  // With Http2Options::half_close: the client has called half_close().
+  virtual void on_half_close() {}
   // The stream broke before both halves were complete: reset by the peer with this code, refused, or the connection is
   // gone (code Cancel). Nothing follows.
   virtual void on_reset(Http2Error code, const Error& why) = 0;
 };
 
 // The handle of one stream. Owned by whoever answers or asks. It may outlive the session; calls then do nothing.
-// Destroying it: what a server has finished with end() is still sent, and the rest of the request ignored; a stream that
-// is not complete is otherwise reset with Cancel.
+// Destroying it: what a server has finished with end() is still sent, and the rest of the request ignored. So is the finished request
+// of a client that has the whole response. A stream that is not complete is otherwise reset with Cancel.
 class Http2Stream : public Recycled {
  public:
   explicit Http2Stream(LocalPtr<Http2StreamState> state);
@@ -119,6 +121,10 @@ class Http2Stream : public Recycled {
   void end_with(HttpHeaders trailers);
   // Breaks both halves; what is queued is dropped. No callback follows.
   void reset(Http2Error code);
+  // Server: declines the rest of the request with this code instead of NoError, once the handle is destroyed.
+  void set_decline_code(Http2Error code);
+  // Client: reports that the request's sender has closed its side of its connection. False: the peer cannot be told.
+  bool half_close();
   // So many bytes of on_data are dealt with: the peer may send as many more.
   void consume(std::size_t bytes);
   // Instead of consume(), for a receiver that sizes its own window: sends exactly this much credit.
@@ -163,6 +169,7 @@ struct Http2Options {
   std::uint32_t resets_per_second = 100;
   bool extended_connect = false;                           // server: clients may ask for other protocols (RFC 8441)
   bool header_case = false;                                // the peer is an agent: see net/http/header_case.h
+  bool half_close = false;                                 // the peer is an agent: see Http2Stream::half_close()
   bool wan = false;                                        // for a slow path with deep buffers; both ends must set it
   Duration keepalive_interval = seconds(2);                // nothing received for so long: a ping
   Duration keepalive_time_max = seconds(3);                // and nothing after it: the peer is dead

@@ -12,7 +12,8 @@ namespace {
 std::string print_head(Http1ResponseParser& parser) {
   const HttpResponse response = parser.take_head();
   CHECK(response.status >= 100 && response.status <= 999);
-  std::string text = std::to_string(response.status);
+  std::string text = fmt::format("{} {}", response.status, response.reason.value_or("-"));
+  CHECK(valid_header_value(text));
   for (const auto& [name, value] : response.headers.fields()) {
     CHECK(valid_header_name(name) && valid_header_value(value), "{}: {}", name, value);
     text += fmt::format("\n{}:{}", name, value);

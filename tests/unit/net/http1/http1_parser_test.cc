@@ -193,20 +193,34 @@ TEST_CASE("chunks are read alike with every version of llhttp") {
   for (const std::string line : {"1;a", R"(1;a="b\";c";d=e)"}) EXPECT_EQ(status(line + "\r\n;\r\n0\r\n\r\n"), 0);
   for (const std::string line : {"1;", "1 ", ";a", "1;a\n", "1\r;a", "1;a=\"b", "1;a=\"\r\n\"", "1;a=\"b\"c"}) EXPECT_EQ(status(line + "\r\nx\r\n0\r\n\r\n"), 400);
   EXPECT_EQ(status("0\r\nContent-Length: 1\r\n\r\n"), 0);
-  EXPECT(Http1ResponseParser().advance("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\t\r\n\r\n").step == Http1Parser::Step::Failed);
+  EXPECT(Http1ResponseParser().advance("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\t\r\n\r\n").step == Http1Parser::Step::Head);
 }
 
-TEST_CASE("only a lenient parser accepts bare LF and folded lines") {
+TEST_CASE("an untidy response is repaired, and its connection is not reused") {
   using enum Http1Parser::Step;
-  for (const std::string_view text : {"HTTP/1.1 200 OK\nX: a b\n\n", "HTTP/1.1 200 OK\r\nX: a\r\n b\r\n\r\n", "\nHTTP/1.0 200\r\nX:\n\ta\n b\nY: c\n\r\n"}) {
-    EXPECT(Http1ResponseParser().advance(text).step == Failed);
+  for (const std::string_view text : {"HTTP/1.1 204 OK\nX: a b\n\n", "HTTP/1.1 204 OK\r\nX: a\r\n b\r\n\r\n", "\nHTTP/1.0 200\r\nX:\n\ta\n b\nY: c\n\r\n",
+                                      "HTTP/1.1 204 OK\r\nX \t: a b\r\n\r\n", "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nX: a b\r\ncontent-length: 5, 5\r\n\r\n"}) {
     for (std::size_t split = 0; split < text.size(); ++split) {
       Http1ResponseParser parser;
-      parser.set_lenient(true);
       REQUIRE(parser.advance(text.substr(0, split)).step == NeedMore);
       REQUIRE_EQ(parser.advance(std::string(text.substr(split)) + " body").consumed, text.size() - split);
-      EXPECT(parser.take_head().headers.get("x") == "a b");
+      const HttpResponse head = parser.take_head();
+      EXPECT(head.headers.get("x") == "a b");
+      EXPECT(head.headers.count("content-length") <= 1);
+      EXPECT_FALSE(parser.keep_alive());
     }
+  }
+}
+
+TEST_CASE("a response with contradictory framing is rejected, unless the parser is lenient") {
+  for (const std::string headers : {"Content-Length: 1\r\nContent-Length: 2", "Content-Length: 1, 2", "Content-Length : 1\r\nContent-Length: 2",
+                                    "Transfer-Encoding: chunked\r\nContent-Length: 1", "Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked"}) {
+    const std::string text = "HTTP/1.1 200 OK\r\n" + headers + "\r\n\r\n";
+    EXPECT(Http1ResponseParser().advance(text).step == Http1Parser::Step::Failed);
+    Http1ResponseParser lenient;
+    lenient.set_lenient(true);
+    EXPECT(lenient.advance(text).step == Http1Parser::Step::Head);
+    EXPECT(lenient.until_close());
   }
 }
 
