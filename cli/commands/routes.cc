@@ -8,6 +8,7 @@
 #include "cli/output.h"
 #include "model/routing/gateway.h"
 #include "model/routing/route_text.h"
+#include "model/routing/routed_path.h"
 
 namespace mesh::cli {
 namespace {
@@ -82,14 +83,14 @@ Result<Headers> headers_given(const Invocation& run) {
 }
 
 // A row for each share: who gets it, and as what.
-void show_shares(Invocation& run, const RouteChain::Rule& rule, const model::HttpFacts& request) {
+void show_shares(Invocation& run, const RouteChain& chain, const RouteChain::Rule& rule, const model::HttpFacts& request) {
   Table table({"SHARE", "TO", "AS", "HEADERS", "BY"});
   JsonList list;
   for (std::size_t i = 0; i < rule.shares.size(); ++i) {
     const model::RouteWay& way = *rule.shares[i].way;
     const double percent = rule.percent(i);
-    const auto path = way.rewritten(request.path);
-    const std::string sent = path.ok() ? fmt::format("{} {}{}{}", request.method, *path, request.query.empty() ? "" : "?", request.query) : "404: " + path.error().message;
+    const auto path = model::routed_path(chain, way, request);
+    const std::string sent = path.ok() ? fmt::format("{} {}{}{}", request.method, path->value_or(std::string(request.sent_path())), request.query.empty() ? "" : "?", request.query) : "404: " + path.error().message;
     Headers headers;
     for (const auto [name, value] : request.headers) headers.emplace_back(name, value);
     change(headers, way.request_headers);
@@ -106,14 +107,18 @@ Status test_route(Invocation& run) {
   const std::string to = run.flag("to");
   if (to.empty()) return error(Code::Invalid, "'routes test' needs --to SERVICE, or --to GATEWAY:PORT");
   const std::string_view target = run.argument(1);
-  MESH_TRY(path, model::normal_path(model::target_path(target)));
+  const std::string_view sent = model::target_path(target);
+  const auto normal = model::normal_path(sent);
+  if (!sent.starts_with('/')) return normal.error();
   MESH_TRY(headers, headers_given(run));
   MESH_TRY(catalog, catalog_to_try(run));
   MESH_TRY(chain, chain_to(catalog, to));
   const std::string from = run.flag("from", to.find(':') == std::string::npos ? std::string() : to.substr(0, to.find(':')));
-  const model::HttpFacts request{run.argument(0), path, headers, model::target_query(target), nullptr, from};
-  const RouteChain::Rule& rule = chain->site_for(request).rule_for(request);
-  if (!answers_itself(rule.route->destination)) show_shares(run, rule, request);
+  const model::HttpFacts request{run.argument(0), normal.ok() ? *normal : sent, headers, model::target_query(target), nullptr, from, {}, sent};
+  const RouteChain& site = chain->site_for(request);
+  const RouteChain::Rule& rule = site.rule_for(request);
+  if (const auto path = model::routed_path(site, *rule.shares.front().way, request); !path.ok() && path.error().code == Code::Invalid) return path.error();
+  if (!answers_itself(rule.route->destination)) show_shares(run, site, rule, request);
   else run.show(JsonValue(JsonMembers{{"Answer", JsonValue(describe_ways(rule))}}), fmt::format("it {}\n", printable(describe_ways(rule))));
   if (!run.json()) run.print(unknown_line(run, to));
   return {};

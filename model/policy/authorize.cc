@@ -9,6 +9,7 @@
 #include "model/names.h"
 #include "model/policy/matching_rules.h"
 #include "model/policy/rule_source.h"
+#include "model/routing/path_readings.h"
 
 namespace mesh::model {
 
@@ -98,7 +99,8 @@ IntentionRules::SharedRule IntentionRules::compile(const Intention& intention) {
     out.push_back({permission.action, permission.jwt, matcher.ok() ? std::optional(std::move(*matcher)) : std::nullopt});
   }
   const IntentionAction action = intention.audit ? IntentionAction::Audit : intention.action;
-  return std::make_shared<const Rule>(Rule{intention.id, action, std::move(out), intention.jwt});
+  const bool by_path = std::ranges::any_of(intention.permissions, [](const Permission& one) { return tests_path(one.http); });
+  return std::make_shared<const Rule>(Rule{intention.id, action, std::move(out), intention.jwt, by_path});
 }
 
 const IntentionRules::Rule* IntentionRules::match(const Table& table, std::string_view source, std::string_view destination) {
@@ -148,12 +150,29 @@ Decision IntentionRules::by_rule(const Rule& rule, const HttpFacts* request, Int
   if (rule.permissions.empty()) return {true, ReasonCode::Connected, rule.id};
   if (request == nullptr) return {false, ReasonCode::DeniedByIntention, rule.id, false, true};
   Decision decision = by_permissions(rule, *request, fallback);
-  if (!decision.allowed || request->path.find(';') == std::string_view::npos) return decision;
-  // Some programs read the path with its parameters, some without: both must be allowed.
-  const std::string path = without_parameters(request->path);
-  HttpFacts plain = *request;
-  plain.path = path;
-  return by_permissions(rule, plain, fallback);
+  const std::string_view sent = request->sent_path();
+  if (!decision.allowed || (!rule.by_path && sent != "*") || is_plain_path(sent)) return decision;
+  auto denial = deny_reading(rule, *request, sent, fallback);
+  if (denial && sent != request->path) {
+    decision.path = Decision::Path::Normalize;
+    denial = deny_reading(rule, *request, request->path, fallback);
+  }
+  return denial ? std::move(*denial) : decision;
+}
+
+// Returns nothing if every reading of the path is allowed.
+std::optional<Decision> IntentionRules::deny_reading(const Rule& rule, HttpFacts request, std::string_view path, IntentionAction fallback) {
+  Decision denial{false, ReasonCode::DeniedByDefault, rule.id, false, true};
+  const auto is_allowed = [&](std::string_view reading) {
+    request.path = reading;
+    Decision decision = by_permissions(rule, request, fallback);
+    if (decision.allowed) return true;
+    denial = std::move(decision);
+    return false;
+  };
+  if (every_reading(path, is_allowed)) return std::nullopt;
+  denial.path = Decision::Path::Ambiguous;
+  return denial;
 }
 
 Decision IntentionRules::by_permissions(const Rule& rule, const HttpFacts& request, IntentionAction fallback) {

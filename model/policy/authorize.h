@@ -8,6 +8,8 @@
 // Of an intention with HTTP permissions the first that matches a request decides, and the default where none does (as Consul has
 // it). Where the connection is opaque TCP it denies: what it permits cannot be seen there.
 //
+// If a permission tests the path, every reading of the path that the application gets must be allowed (model/routing/path_readings.h).
+//
 // Where an intention or permission asks for a token (`JWT`), it allows requests with such a one only; opaque connections have none. The
 // token is no part of what a permission matches: the first that matches denies who has none, whatever stands behind it.
 //
@@ -75,6 +77,8 @@ struct Decision {
   bool granted = false;     // a grant did
   bool by_request = false;  // an intention with permissions or tokens did, which looks at each request
   std::optional<TokenFault> token{};  // of a denial for want of one
+  // Normalize: allowed only if the normal path is forwarded. Ambiguous: denied because of another reading of the path.
+  enum class Path : std::uint8_t { AsSent, Normalize, Ambiguous } path = Path::AsSent;
 
   [[nodiscard]] bool audited() const { return allowed && reason != ReasonCode::Connected; }
 };
@@ -109,6 +113,7 @@ class IntentionRules {
     IntentionAction action = IntentionAction::Allow;  // Audit, too
     std::vector<CompiledPermission> permissions{};
     std::optional<JwtRequirement> jwt{};
+    bool by_path = false;
   };
   using SharedRule = std::shared_ptr<const Rule>;  // the members of a sameness group share one
   using Table = std::unordered_map<std::string, SharedRule>;  // by folded source, NUL, folded destination
@@ -117,6 +122,7 @@ class IntentionRules {
   [[nodiscard]] static SharedRule compile(const Intention& intention);
   [[nodiscard]] static Decision by_rule(const Rule& rule, const HttpFacts* request, IntentionAction fallback);
   [[nodiscard]] static Decision by_permissions(const Rule& rule, const HttpFacts& request, IntentionAction fallback);
+  [[nodiscard]] static std::optional<Decision> deny_reading(const Rule& rule, HttpFacts request, std::string_view path, IntentionAction fallback);
   [[nodiscard]] Decision decide_remote(std::string_view source, std::string_view destination,
                                        const HttpFacts* request) const;
   void add_sites(const Catalog& sites, std::vector<const Intention*> group_rules);

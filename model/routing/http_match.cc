@@ -18,32 +18,23 @@ bool may_stand(char c) {
   return is_letter(c) || is_digit(c) || kMarks.find(c) != kMarks.npos;
 }
 
-Result<std::string> decode_what_may_stand(std::string_view path) {
-  constexpr std::string_view kDigits = "0123456789ABCDEF";
-  std::string out;
-  out.reserve(path.size());
-  const auto append = [&](char c) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (may_stand(c)) out += c;
-    else out.append({'%', kDigits[byte >> 4], kDigits[byte & 15]});
-  };
+// The byte that the escape at this position stands for.
+std::optional<char> escape_at(std::string_view path, std::size_t at) {
+  const int high = path[at] == '%' && at + 2 < path.size() ? hex_value(path[at + 1]) : -1;
+  const int low = high >= 0 ? hex_value(path[at + 2]) : -1;
+  return low < 0 ? std::nullopt : std::optional(static_cast<char>(high * 16 + low));
+}
+
+Status check_escapes(std::string_view path) {
   for (std::size_t at = 0; at < path.size(); ++at) {
     if (path[at] == '\\' || path[at] == '#') return error(Code::Invalid, "'{}' in the path", path[at]);
     if (path[at] == '\0') return error(Code::Invalid, "a NUL in the path");
-    if (path[at] != '%') {
-      if (path[at] == '/' || path[at] == ';') out += path[at];
-      else append(path[at]);
-      continue;
-    }
-    const int high = at + 2 < path.size() ? hex_value(path[at + 1]) : -1;
-    const int low = high >= 0 ? hex_value(path[at + 2]) : -1;
-    if (low < 0) return error(Code::Invalid, "invalid percent-encoding in the path");
-    const auto c = static_cast<char>(high * 16 + low);
-    if (c == '\0' || c == '/' || c == '\\') return error(Code::Invalid, "an encoded slash, backslash or NUL in the path");
-    append(c);
-    at += 2;
+    if (path[at] != '%') continue;
+    const auto c = escape_at(path, at);
+    if (!c) return error(Code::Invalid, "invalid percent-encoding in the path");
+    if (*c == '\0' || *c == '/' || *c == '\\') return error(Code::Invalid, "an encoded slash, backslash or NUL in the path");
   }
-  return out;
+  return {};
 }
 
 constexpr char as_read(char c) { return is_letter(c) || is_digit(c) ? to_lower(c) : '-'; }
@@ -127,9 +118,25 @@ bool is_plain_path(std::string_view path) {
   return path.starts_with('/');
 }
 
+std::string normalize_escapes(std::string_view path) {
+  constexpr std::string_view kDigits = "0123456789ABCDEF";
+  std::string out;
+  out.reserve(path.size());
+  for (std::size_t at = 0; at < path.size(); ++at) {
+    const auto escaped = escape_at(path, at);
+    const char c = escaped.value_or(path[at]);
+    const auto byte = static_cast<unsigned char>(c);
+    if (may_stand(c) || (!escaped && (c == '/' || c == ';'))) out += c;
+    else out.append({'%', kDigits[byte >> 4], kDigits[byte & 15]});
+    if (escaped) at += 2;
+  }
+  return out;
+}
+
 Result<std::string> normal_path(std::string_view path) {
   if (!path.starts_with('/')) return error(Code::Invalid, "the path does not begin with a slash");
-  MESH_TRY(decoded, decode_what_may_stand(path));
+  MESH_TRY_STATUS(check_escapes(path));
+  const std::string decoded = normalize_escapes(path);
   std::vector<std::string_view> segments;
   bool folder = false;  // it ends with a slash
   for (std::size_t at = 1; at <= decoded.size();) {

@@ -1,7 +1,6 @@
 // What permissions and routes ask of an HTTP request. Pure, immutable; any thread.
 //
-// A path is compared in one form, and in this form it is passed on, so that a program cannot understand another path than the one
-// that was allowed. Names in headers are compared without case.
+// A path is compared in its normal form. path_readings.h decides whether it must also be forwarded in that form. Names in headers are compared without case.
 #pragma once
 
 #include <optional>
@@ -23,12 +22,15 @@ class TokenFacts;  // authorize.h
 // Borrowed for the call.
 struct HttpFacts {
   std::string_view method;
-  std::string_view path;  // as normal_path() gives it, without the query
+  std::string_view path;  // as normal_path() gives it, or as sent if it has no normal form; without the query
   HeaderSpan headers;
   std::string_view query = {};  // without the '?'
   TokenFacts* tokens = nullptr;  // null: nobody can look at them here
   std::string_view source = {};  // for routes: the caller's proven name
   std::string_view upgrade = {};  // what its header Upgrade said, which concerns one connection and so is not among the others
+  std::string_view original_path = {};  // before it was normalized; empty: `path` is what the application gets
+
+  [[nodiscard]] std::string_view sent_path() const { return original_path.empty() ? path : original_path; }
 };
 
 // Empty: they name none.
@@ -54,7 +56,9 @@ struct HttpFacts {
 // encoding; and what programs understand in different ways: an encoded NUL, slash or backslash, a backslash, '#', a dot segment
 // with a parameter ("..;").
 [[nodiscard]] Result<std::string> normal_path(std::string_view path);
-// A fast test for the usual case. If true, normal_path() would return the path unchanged.
+// The part of normal_path() that concerns escapes. It accepts any path, and takes a '%' that begins no escape for a literal one.
+[[nodiscard]] std::string normalize_escapes(std::string_view path);
+// A fast test for the usual case. If true, the path is normal and has no other reading.
 [[nodiscard]] bool is_plain_path(std::string_view path);
 
 // Of a path whose only fault is encoded slashes: as those programs read it that take them for slashes. Nothing: it has another one.

@@ -222,7 +222,6 @@ std::vector<RouteChain::Share> shares_of(const Walk& walk, const std::string& se
     way.prefix_rewrite = to.prefix_rewrite.empty() ? to.request_redirect.prefix_rewrite : to.prefix_rewrite;
     if (!way.prefix_rewrite.empty()) way.prefix = route->match.http.path_prefix + route->match.http.path_exact;
     way.http = http;
-    way.by_path = route->match.http != HttpMatch{} || walk.entry(ConfigKind::ServiceRouter, service) != nullptr;
     way.acts = acts_of(route);
     way.mirror = mirror;
     way.priority = to.priority;
@@ -400,19 +399,6 @@ const RouteChain& RouteChain::site_for(const HttpFacts& request) const {
 
 const RouteChain::Rule& RouteChain::rule_for(const HttpFacts& request) const {
   return *std::find_if(rules_.begin(), rules_.end(), [&](const Rule& rule) { return rule.matches(request); });
-}
-
-bool RouteChain::has_one_way(HttpFacts request) const {
-  const auto by_path = [](const Rule& rule) {
-    const HttpMatch& match = rule.route->match.http;
-    return !match.path_exact.empty() || !match.path_regex.empty() || match.path_prefix.size() > 1;
-  };
-  const Rule& rule = rule_for(request);
-  if (!rule.route->destination.prefix_rewrite.empty()) return false;
-  if (std::none_of(rules_.begin(), rules_.end(), by_path)) return true;
-  const auto plain = with_plain_slashes(request.path);
-  if (plain) request.path = *plain;
-  return plain && &rule == &rule_for(request);
 }
 
 std::shared_ptr<const RouteWay> RouteChain::way(const HttpFacts& request, std::uint32_t draw) const {

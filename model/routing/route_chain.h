@@ -57,7 +57,6 @@ struct RouteWay {
   HeaderChangeList request_headers{};   // in order
   HeaderChangeList response_headers{};  // likewise
   std::shared_ptr<const ServiceHttp> http{};      // what is set counts instead of what the service declares; null: nothing is
-  bool by_path = false;                           // paths were compared: the request goes on with its plain one
   std::shared_ptr<const RouteDestination> acts{};  // has more to do than to send the request on; null: nothing
   std::shared_ptr<const RouteWay> mirror{};        // by which a share of the requests goes as well; null: none does
   std::vector<HashPolicy> sticky_by{};            // of its first target: what decides which instance it is; empty: load does
@@ -129,8 +128,6 @@ class RouteChain {
   [[nodiscard]] std::shared_ptr<const RouteWay> way(const HttpFacts& request, std::uint32_t draw) const;
   // The first that matches.
   [[nodiscard]] const Rule& rule_for(const HttpFacts& request) const;
-  // Of a request whose path has no normal form, and is given as it came: however programs read it, it goes by one rule, and unchanged.
-  [[nodiscard]] bool has_one_way(HttpFacts request) const;
   // What decides on the draw, if the service is to treat a client alike; empty: chance does.
   [[nodiscard]] const std::vector<HashPolicy>& sticky_by() const { return sticky_by_; }
   // Of connections that are no HTTP: at least one; none for a gateway.

@@ -166,7 +166,7 @@ FlowFate fate_of(const Flow& flow, const IntentionRules& rules) {
   for (const std::string& path : paths) {
     const HttpFacts request{flow.method, path, {}};
     const Decision decision = rules.decide(flow.source, flow.destination, flow.method.empty() ? nullptr : &request);
-    const bool pathless = decision.by_request && path.empty();  // the data plane does not let it through
+    const bool pathless = decision.by_request && path.empty();  // its path was not recorded, so assume that it is denied
     allowed += decision.allowed && !decision.audited() && !pathless ? 1 : 0;
   }
   if (got_through(flow)) return allowed == paths.size() ? FlowFate::Same : allowed == 0 ? FlowFate::Denied : FlowFate::PartDenied;

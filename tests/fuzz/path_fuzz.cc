@@ -6,6 +6,7 @@
 #include "base/ascii.h"
 #include "base/check.h"
 #include "model/routing/http_match.h"
+#include "model/routing/path_readings.h"
 #include "model/telemetry/path_template.h"
 
 using namespace mesh;
@@ -28,6 +29,11 @@ std::string decoded(std::string_view path) {
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const auto path = model::normal_path({reinterpret_cast<const char*>(data), size});
+  if (const auto readings = model::path_readings({reinterpret_cast<const char*>(data), size}); readings && data[0] == '/') {
+    for (const std::string& reading : *readings) CHECK(reading.starts_with('/'), "{}", reading);
+    CHECK(!path.ok() || std::count(readings->begin(), readings->end(), *path) == 1, "the normal form {} is not a reading", *path);
+    CHECK(readings->size() == 1 || !model::is_plain_path(readings->front()));
+  }
   if (!path.ok()) {
     const auto plain = model::with_plain_slashes({reinterpret_cast<const char*>(data), size});
     CHECK(!plain || *model::normal_path(*plain) == *plain);

@@ -100,7 +100,6 @@ TEST_CASE("of the rules of an api-gateway the most exact one counts, then that o
   EXPECT_EQ(sent(all[0], "h", "/a", "GET", Headers{}, "q=1"), "to query");
   EXPECT_EQ(sent(all[0], "h", "/a", "GET", Headers{{"X", ""}}, "q=1"), "to header");
   EXPECT_EQ(sent(all[0], "h", "/a", "POST", Headers{{"X", ""}}), "to method");
-  EXPECT(rule(all[0], "h", "/").shares.front().way->by_path);
 }
 
 TEST_CASE("listeners share a port by their hosts, and a route is for the hosts that it has in common with its listener") {
