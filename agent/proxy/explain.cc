@@ -9,6 +9,7 @@
 
 #include "base/text/time_text.h"
 #include "model/routing/route_text.h"
+#include "model/routing/routed_path.h"
 
 namespace mesh::proxy {
 
@@ -44,9 +45,7 @@ class Explanation {
     out_.node = snapshot.node_name;
     headers_ = question.headers;
     if (question.method.empty()) return;
-    auto path = model::normal_path(model::target_path(question.path));
-    path_fault_ = path.ok() ? std::string() : path.error().message;
-    path_ = path.ok() ? std::move(*path) : std::string();
+    set_path(std::string(model::target_path(question.path)));
     query_ = model::target_query(question.path);
   }
 
@@ -199,7 +198,13 @@ class Explanation {
   }
 
   // The request, as routes and permissions see it.
-  [[nodiscard]] model::HttpFacts request() const { return {method_, path_, headers_, query_, nullptr, source_}; }
+  [[nodiscard]] model::HttpFacts request() const { return {method_, path_, headers_, query_, nullptr, source_, {}, sent_path_}; }
+  void set_path(std::string sent) {
+    auto normal = model::normal_path(sent);
+    path_fault_ = normal.ok() ? std::string() : normal.error().message;
+    path_ = normal.ok() ? std::move(*normal) : sent;
+    sent_path_ = std::move(sent);
+  }
 
   // Attempts::next() tries the last target even without a link, and a direct connection needs none.
   [[nodiscard]] bool can_serve(const model::RouteTarget& target, bool last) const {
@@ -239,26 +244,19 @@ class Explanation {
       if (out.size() > 1 || out.front() != model::RouteTarget{destination_}) add(FindingLevel::Ok, "routes", destination_, "goes to " + describe(out));
       return out;
     }
-    model::HttpFacts facts = request();
-    if (!path_fault_.empty()) facts.path = model::target_path(question_.path);
-    if (!method_.empty() && !path_fault_.empty() && !chain->has_one_way(facts)) {
-      add(FindingLevel::Error, "routes", destination_, fmt::format("{} is rejected (NO_ROUTE): {}", question_.path, path_fault_));
+    const model::HttpFacts facts = request();
+    const auto* one = method_.empty() ? nullptr : &chain->rule_for(facts);
+    const auto path = one == nullptr ? std::optional<std::string>() : model::routed_path(*chain, *one->shares.front().way, facts);
+    if (!path.ok()) {
+      add(FindingLevel::Error, "routes", destination_, fmt::format("{} is rejected (NO_ROUTE): {}", question_.path, path.error().message));
       return out;
     }
-    const auto* one = method_.empty() ? nullptr : &chain->rule_for(facts);
     for (const model::RouteChain::Rule& rule : chain->rules())
       if (one == nullptr ? rule.is_for(source_) : one == &rule) rule_targets(rule, out);
-    if (one != nullptr) change_request(*one->shares.front().way);
+    // From here on it is the request that the selected service gets.
+    if (one != nullptr) change(headers_, one->shares.front().way->request_headers);
+    if (*path) set_path(**path);
     return out;
-  }
-
-  // As the service that is reached gets it.
-  void change_request(const model::RouteWay& way) {
-    change(headers_, way.request_headers);
-    if (!way.by_path || !path_fault_.empty()) return;
-    auto sent_on = way.rewritten(path_);
-    if (sent_on.ok()) path_ = std::move(*sent_on);
-    else add(FindingLevel::Error, "routes", destination_, fmt::format("{} is rejected (NO_ROUTE): {}", question_.path, sent_on.error().message));
   }
 
   void rule_targets(const model::RouteChain::Rule& rule, std::vector<model::RouteTarget>& out) {
@@ -315,7 +313,7 @@ class Explanation {
       const auto limits = (*table)->find(service);
       if (limits == (*table)->end()) continue;
       if (!speaks_http) return add(FindingLevel::Warning, "requests", service, "its rate limits are not enforced because not every instance declares HTTP", "set protocol: http in its definition, or in service-defaults");
-      const auto* one = method_.empty() || !path_fault_.empty() ? nullptr : limits->second.find(path_);
+      const auto* one = method_.empty() ? nullptr : limits->second.find(path_);
       for (const RequestLimits::Limit* limit : limits->second.all())
         if (one == limit || method_.empty()) add(FindingLevel::Ok, "requests", service, fmt::format("{} {}; excess requests get 429 (RATE_LIMITED)", who, describe(*limit)));
     }
@@ -371,9 +369,11 @@ class Explanation {
     const bool by_request = !method_.empty();
     const model::HttpFacts facts = request();
     const model::Decision decision = authorize(snapshot_, source_, service, by_request ? &facts : nullptr);
-    if (by_request && !path_fault_.empty() && (decision.by_request || snapshot_.authorizers->contains(service)))
+    if (by_request && !path_fault_.empty() && snapshot_.authorizers->contains(service))
       return add(FindingLevel::Error, "policy", pair, fmt::format("{} is rejected: {}", question_.path, path_fault_));
-    if (by_request) pair += fmt::format(" {} {}", method_, path_fault_.empty() ? path_ : question_.path);
+    if (by_request) pair += fmt::format(" {} {}", method_, path_);
+    if (decision.path == model::Decision::Path::Ambiguous && !decision.token)
+      return add(FindingLevel::Error, "policy", pair, fmt::format("{} is rejected: an application could read it as a path that intention {} does not allow", question_.path, decision.rule));
     const auto known = find_endpoints(snapshot_, service);
     if (decision.by_request && !by_request && known != nullptr && !known->http_ports.empty())
       return add(FindingLevel::Ok, "policy", pair, fmt::format("intention {} is evaluated for each request", decision.rule),
@@ -401,7 +401,8 @@ class Explanation {
   std::set<std::string> failed_over_;    // targets whose traffic a peer takes
   std::set<std::string> before_last_;    // services that another failover target follows
   std::set<std::string> sites_;          // already reported
-  std::string path_;  // in its normal form, and as a route rewrites it
+  std::string sent_path_;  // as a route rewrites it
+  std::string path_;  // its normal form; without one, the same
   std::string path_fault_;  // why it has none
   std::string_view query_;
   std::vector<std::pair<std::string, std::string>> headers_;

@@ -88,7 +88,8 @@ void Authorization::ask_port(net::HttpRequest question) {
   const auto port = model::authorizer_port(http().target.uri);
   if (!port.ok()) return fail(port.error().message);
   question_ = question;
-  stream_ = worker_.http().authorizer(*port).request(std::move(question), true, *this);
+  const bool single_use = carries_connection_login(question.headers);
+  stream_ = worker_.http().authorizer(*port, single_use).request(std::move(question), true, *this);
 }
 
 // A kept connection may have been closed just then, and a question does no harm when it is asked twice.

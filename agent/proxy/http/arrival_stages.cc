@@ -2,7 +2,9 @@
 #include "agent/proxy/http/forwarded.h"
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/worker_context.h"
+#include "model/routing/routed_path.h"
 #include "net/http/grpc_web.h"
+#include "net/http1/parser.h"
 
 namespace mesh::proxy {
 
@@ -18,6 +20,21 @@ Step check_ingress(StageContext& context) {
   if (!is_misdirected(*client, headers.get("host").value_or(""))) return Step::Continue;
   std::string text = fmt::format("this connection is for {}; open a new connection", client->only_host);
   return context.respond(answered_with({.status = 421}, ReasonCode::NoRoute, std::move(text)));
+}
+
+// Joining cookies or forwarding headers can exceed the limit that the parser enforces.
+Step check_header_sizes(StageContext& context) {
+  const auto too_long = [](const auto& field) { return field.second.size() > net::kHttpFieldBytesMax; };
+  if (std::ranges::none_of(context.request.head.headers.fields(), too_long)) return Step::Continue;
+  return context.respond(answered_with({.status = 431}, ReasonCode::NoRoute, "a header is too long"));
+}
+
+// A caller's agent of release 0.2.0 or earlier shares its connections among clients, and sends no mark.
+void bind_login(StageContext& context) {
+  const net::HttpHeaders& headers = context.request.head.headers;
+  if (!carries_connection_login(headers)) return;
+  if (context.from.direction == Direction::Outbound || headers.get(kReasonHeader) == kDedicatedMark)
+    context.connection.bind_login(context.call.has_own_connection());
 }
 
 Sticky hash_request(StageContext& context, const std::vector<model::HashPolicy>& policies,
@@ -79,21 +96,21 @@ Step RouteStage::operator()(StageContext& context) {
   ProxiedRequest& request = context.request;
   const model::HttpFacts facts = request.facts(context.from.source);
   const model::RouteChain& chain = found->site_for(facts);
-  if (request.has_odd_path() && !chain.has_one_way(facts)) return context.reject_path("routes");
   sticky_ = hash_request(context, chain.sticky_by(), facts);
   constexpr auto kDraws = model::RouteChain::kDraws;
-  const auto draw = sticky_.number ? (*sticky_.number >> 32) % kDraws : context.worker.rng().below(kDraws);
-  way_ = chain.way(facts, static_cast<std::uint32_t>(draw));
+  auto draw = sticky_.number ? (*sticky_.number >> 32) % kDraws : context.worker.rng().below(kDraws);
+  if (BoundLogin* login = context.connection.login()) draw = login->keep_draw(draw);
+  auto way = chain.way(facts, static_cast<std::uint32_t>(draw));
+  const auto path = model::routed_path(chain, *way, facts);
+  if (!path.ok() && path.error().code == Code::Invalid) return context.reject_path("routes");
+  way_ = std::move(way);
   if (way_->sticky_by != chain.sticky_by()) {  // the target service has its own hash policies
     Sticky target = hash_request(context, way_->sticky_by, facts);
     if (target.set_cookie.empty()) target.set_cookie = std::move(sticky_.set_cookie);
     sticky_ = std::move(target);
   }
   change(request.head.headers, way_->request_headers);
-  if (!way_->by_path || request.path.empty()) return Step::Continue;
-  auto path = way_->rewritten(request.path);
-  if (path.ok()) request.path = std::move(*path);
-  request.use_normal_path();
+  if (path.ok() && *path) request.set_path(**path);
   return path.ok() ? Step::Continue : context.respond({ReasonCode::NoRoute, path.error().message, {}});
 }
 
@@ -146,6 +163,7 @@ std::optional<std::string> HttpStages::on_arrival(StageContext& context) {
   const bool outbound = context.from.direction == Direction::Outbound;
   if (outbound) check_ingress(context);
   trace(context);
+  bind_login(context);
   if (!outbound) return std::nullopt;
   route(context);
   return context.response ? std::nullopt : unloaded_first_target(context, route.way());
@@ -154,7 +172,7 @@ std::optional<std::string> HttpStages::on_arrival(StageContext& context) {
 void HttpStages::on_routed(StageContext& context) {
   settings(context);
   if (context.from.direction == Direction::Outbound && !context.response)
-    run_stages(context, actions, breaker, credit_retry_budget);
+    run_stages(context, check_header_sizes, actions, breaker, credit_retry_budget);
 }
 
 }  // namespace mesh::proxy

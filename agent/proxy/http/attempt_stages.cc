@@ -8,6 +8,7 @@
 #include "agent/proxy/worker_context.h"
 #include "base/telemetry/log.h"
 #include "federation/peer_trust.h"
+#include "model/routing/path_readings.h"
 #include "net/http/headers.h"
 
 namespace mesh::proxy {
@@ -92,6 +93,7 @@ Step select_instance(StageContext& context) {
   const RouteStage& route = context.call.stages().route;
   Asked asked{from.destination, from.port, {}, route.hash(), &from.source, context.connection.upstream()};
   if (route.way() != nullptr) asked.targets = route.way()->targets;
+  if (const BoundLogin* login = context.connection.login()) asked.affinities = login->affinities();
   if (!context.instances.next(context.worker.selector(), asked, context.attempt.began))
     return context.respond(context.instances.nobody());
   const MeshEndpoint& endpoint = context.instances.endpoint();
@@ -122,6 +124,18 @@ const std::string& share_holder(const HttpOrigin& from) {
   return model::is_peer_key(from.source) ? from.caller : from.source;
 }
 
+// Whether every reading of the path counts against the same limits.
+bool has_one_limit(const ProxySnapshot& snapshot, const std::string& service, const ProxiedRequest& request) {
+  const auto agrees = [&](const RequestLimitTable& limits) {
+    return !has_limits_by_path(limits, service) ||
+           model::every_reading(request.head.path(), [&](std::string_view reading) {
+             return reading == request.best_path() ||
+                    find_limit(limits, service, reading) == find_limit(limits, service, request.best_path());
+           });
+  };
+  return agrees(*snapshot.request_limits) && agrees(*snapshot.cluster_limits);
+}
+
 Step limit_rate(StageContext& context) {
   if (!context.instance->has_request_limits || context.call.repeats()) return Step::Continue;
   WorkerContext& worker = context.worker;
@@ -129,13 +143,12 @@ Step limit_rate(StageContext& context) {
   const ProxySnapshot& snapshot = *worker.snapshot();
   const std::string& service = context.service();
   std::optional<std::string> plain;
-  if (has_limits_by_path(*snapshot.request_limits, service) ||
-      has_limits_by_path(*snapshot.cluster_limits, service)) {
+  if (!has_one_limit(snapshot, service, request)) {
     request.use_normal_path();
     if (request.has_odd_path()) plain = model::with_plain_slashes(request.head.path());
     if (request.has_odd_path() && !plain) return context.reject_path("rate limits");
   }
-  const std::string& path = plain ? *plain : request.path;
+  const std::string_view path = plain ? *plain : request.best_path();
   const TokenUse* tokens = context.call.stages().policy.token_use();
   const std::string& caller =
       tokens != nullptr && !tokens->consumer.empty() ? tokens->consumer : share_holder(context.from);
@@ -169,6 +182,13 @@ Bytes proxy_protocol_header(const StageContext& context) {
   return caller_header(context.instance->proxy_protocol, client, *context.address, from.source);
 }
 
+Step open_dedicated(StageContext& context, BoundLogin& login, const HttpPools::Agent& connections,
+                    net::HttpRequest&& head) {
+  if (context.instances.has_chosen()) login.keep_instance(context.instances);
+  context.attempt.dedicated = &connections;
+  return open_upstream(context, *connections.pool, std::move(head));
+}
+
 Step forward_to_application(StageContext& context) {
   const LocalInstance& instance = *context.instance;
   const HttpOrigin& from = context.from;
@@ -179,8 +199,14 @@ Step forward_to_application(StageContext& context) {
   if (const HttpTrace* trace = context.call.trace()) trace->tell(SpanKind::Server, head.headers);
   const Bytes greeting = proxy_protocol_header(context);
   const std::string_view port = context.port.empty() ? std::string_view(instance.main_port) : context.port;
-  return open_upstream(context, context.worker.http().program(instance, port, greeting, share_holder(from)),
-                       std::move(head));
+  HttpPools& pools = context.worker.http();
+  const bool logs_in = carries_connection_login(head.headers);
+  BoundLogin* login = context.connection.login();
+  if (login == nullptr && logs_in) login = &context.call.single_use_login();
+  if (login != nullptr)
+    if (const auto* dedicated = login->application(pools, instance, port, greeting, logs_in))
+      return open_dedicated(context, *login, *dedicated, std::move(head));
+  return open_upstream(context, pools.program(instance, port, greeting, share_holder(from)), std::move(head));
 }
 
 Step forward_to_agent(StageContext& context) {
@@ -197,10 +223,17 @@ Step forward_to_agent(StageContext& context) {
   if (const HttpTrace* trace = context.call.trace()) trace->tell(SpanKind::Client, head.headers);
   const auto version =
       head.upgrade.empty() ? net::HttpPoolOptions::Version::Http2 : net::HttpPoolOptions::Version::Http1;
-  const auto& agent =
-      context.worker.http().agent(HttpPools::AgentKey::of(from.source, context.service(), endpoint, version));
+  const auto key = HttpPools::AgentKey::of(from.source, context.service(), endpoint, version);
+  HttpPools& pools = context.worker.http();
+  BoundLogin* const login = context.connection.login();
+  const HttpPools::Agent* const dedicated =
+      login == nullptr ? nullptr
+                       : login->agent(pools, key, context.instances, carries_connection_login(head.headers));
+  const HttpPools::Agent& agent = dedicated != nullptr ? *dedicated : pools.agent(key);
   assign_recycled(context.attempt.endpoint, endpoint.instance_id, agent.location);
-  return open_upstream(context, *agent.pool, std::move(head));
+  if (dedicated == nullptr) return open_upstream(context, *agent.pool, std::move(head));
+  head.headers.add(kReasonHeader, kDedicatedMark);
+  return open_dedicated(context, *login, agent, std::move(head));
 }
 
 // Applies the mesh entry's RequestNormalization. Runs before intentions, which must see the final request.
@@ -225,9 +258,7 @@ Step normalize_request(StageContext& context) {
   const bool unescaped = path != head.path();
   if (unescaped && settings.escaped_slashes == model::EscapedSlashes::Reject)
     return reject("escaped slashes in the path");
-  head.target.replace(0, head.path().size(), model::normalize_segments(path, settings));
-  auto normal = model::normal_path(head.path());
-  context.request.path = normal.ok() ? std::move(*normal) : std::string();
+  context.request.set_path(model::normalize_segments(path, settings));
   if (!unescaped || settings.escaped_slashes != model::EscapedSlashes::Redirect) return Step::Continue;
   if (head.target.starts_with("//") || head.target.starts_with("/\\"))
     return reject("a redirect to another host");
@@ -244,7 +275,7 @@ Step deliver_locally(StageContext& context) {
 }  // namespace
 
 Step PolicyStage::operator()(StageContext& context) {
-  const model::Decision decision = decide(context);
+  const model::Decision decision = decide(context, false);
   if (context.may_await_keys && refreshing_ != nullptr) return Step::AwaitKeys;
   context.instance = context.call.local_instance();
   const net::HttpRequest& head = context.request.head;
@@ -262,25 +293,20 @@ bool PolicyStage::awaits_keys(WorkerContext& worker) const {
   return current != providers.end() && current->second == refreshing_;
 }
 
-model::Decision PolicyStage::decide(StageContext& context) {
+model::Decision PolicyStage::decide(StageContext& context, bool recheck) {
   ProxiedRequest& request = context.request;
   const std::string& source = context.from.source;
   const std::string& service = context.service();
   const bool admitted = admitted_to_ == service;
   model::HttpFacts facts = request.facts(source);
+  if (recheck) facts.path = facts.original_path;
   RequestTokens tokens(context.worker.snapshot()->tokens, context.worker.tokens(), facts,
                        {.has_begun = admitted});
   facts.tokens = &tokens;
   model::Decision decision = context.worker.admission().authorize(source, service, &facts);
   if (state_.update(decision)) report_audit(context, decision.reason, decision.rule);
-  if (decision.allowed && decision.by_request && request.path.empty()) {
-    decision.allowed = false;
-    decision.reason = ReasonCode::DeniedByDefault;
-    context.respond({decision.reason,
-                     fmt::format("invalid path for HTTP permissions: {}", request.path_fault()),
-                     decision.rule});
-  } else if (decision.allowed) {
-    if (decision.by_request) request.use_normal_path();
+  if (decision.allowed) {
+    if (decision.path == model::Decision::Path::Normalize) request.use_normal_path();
     if (!admitted && (tokens.were_asked_for() || !admitted_to_.empty())) {
       admitted_to_ = service;
       token_use_ = tokens.take_use();
@@ -291,6 +317,8 @@ model::Decision PolicyStage::decide(StageContext& context) {
     context.respond({decision.reason, decision.token->text, decision.rule, {}, std::move(challenge)});
   } else {
     auto text = fmt::format("{} may not {} {} on {}", source, facts.method, request.shown_path(), service);
+    if (decision.path == model::Decision::Path::Ambiguous)
+      text += ", because an application could read this path as one that is not allowed";
     context.respond({decision.reason, std::move(text), decision.rule});
   }
   return decision;

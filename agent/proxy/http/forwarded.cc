@@ -15,12 +15,13 @@ namespace {
 
 constexpr std::string_view kClientCertHeader = "x-forwarded-client-cert";
 
+bool is_legacy_header(std::string_view name) { return net::equals_ignore_case(name.substr(0, 11), "x-forwarded") || net::equals_ignore_case(name, "x-real-ip"); }
+
 bool may_not_say(const Outsider& client, std::string_view header) {
   if (!header.starts_with('x') && !header.starts_with('X')) return !client.is_proxy && net::equals_ignore_case(header, "forwarded");
   const std::string name = model::as_programs_read(header);
   if (name.starts_with("x-meshd-") || name == kClientCertHeader) return true;
-  const bool of_addresses = name.starts_with("x-forwarded") || name == "x-real-ip";
-  return of_addresses && (!client.is_proxy || !net::equals_ignore_case(header, name));
+  return is_legacy_header(name) && (!client.is_proxy || !net::equals_ignore_case(header, name));
 }
 
 // In one field: many programs read the first alone.
@@ -42,10 +43,14 @@ void forward(const Outsider& client, const net::IpAddress& address, net::HttpHea
   const std::string ip = address.to_string();
   const std::string host(headers.get("host").value_or(""));  // no quote is valid in it
   const std::string scheme = client.tls ? "https" : "http";
-  append_member(headers, "x-forwarded-for", ip);
-  append_member(headers, "forwarded", fmt::format("for={};proto={};host=\"{}\"", address.is_v6() ? fmt::format("\"[{}]\"", ip) : ip, scheme, host));
-  if (!headers.get("x-forwarded-proto")) headers.add("x-forwarded-proto", scheme);
-  if (!headers.get("x-forwarded-host")) headers.add("x-forwarded-host", host);
+  // A trusted proxy may use only one of the two conventions. Starting the other here would contradict it.
+  const bool has_standard = client.is_proxy && headers.get("forwarded");
+  const bool has_legacy = client.is_proxy && std::ranges::any_of(headers.fields(), [](const auto& field) { return is_legacy_header(field.first); });
+  const bool add_legacy = has_legacy || !has_standard;
+  if (add_legacy) append_member(headers, "x-forwarded-for", ip);
+  if (has_standard || !has_legacy) append_member(headers, "forwarded", fmt::format("for={};proto={};host=\"{}\"", address.is_v6() ? fmt::format("\"[{}]\"", ip) : ip, scheme, host));
+  if (add_legacy && !headers.get("x-forwarded-proto")) headers.add("x-forwarded-proto", scheme);
+  if (add_legacy && !headers.get("x-forwarded-host")) headers.add("x-forwarded-host", host);
 }
 
 bool is_misdirected(const Outsider& client, std::string_view host) {

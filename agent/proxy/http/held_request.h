@@ -41,6 +41,7 @@ class HeldRequest final : public net::HttpStream, net::HttpStreamObserver {
   bool send(ByteView data) override { return client_->send(data); }
   void end(net::HttpHeaders trailers) override { client_->end(std::move(trailers)); }
   void consume(std::size_t bytes) override { client_->consume(bytes); }
+  void fail_upload() override { client_->fail_upload(); }
   [[nodiscard]] bool has_own_connection() const override { return client_->has_own_connection(); }
   [[nodiscard]] std::optional<net::HttpConnection> take_connection() override {
     return client_->take_connection();
@@ -62,6 +63,9 @@ class HeldRequest final : public net::HttpStream, net::HttpStreamObserver {
   }
   void on_writable() override {
     if (observer_ != nullptr) observer_->on_writable();
+  }
+  void on_half_close(Duration silence) override {
+    if (observer_ != nullptr) observer_->on_half_close(silence);
   }
   void on_reset(net::HttpReset reset) override {
     if (observer_ != nullptr) observer_->on_reset(std::move(reset));

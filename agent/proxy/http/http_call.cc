@@ -1,7 +1,6 @@
 #include "agent/proxy/http/http_call.h"
 
 #include <algorithm>
-#include <charconv>
 
 #include "agent/proxy/tcp/host_dial.h"
 #include "agent/proxy/http/held_request.h"
@@ -9,9 +8,7 @@
 #include "agent/proxy/http/http_hedge.h"
 #include "agent/proxy/tcp/program_dial.h"
 #include "agent/proxy/worker_context.h"
-#include "base/clock.h"
 #include "base/prefetch.h"
-#include "base/telemetry/log.h"
 #include "base/text/time_text.h"
 #include "net/http/grpc_web.h"
 #include "net/http/headers.h"
@@ -52,10 +49,11 @@ int status_of(ReasonCode reason) {
 // Before everybody is asked again; the first one, doubled by each that follows.
 constexpr Duration kPause = milliseconds(25);
 constexpr Duration kPauseMax = seconds(1);
-constexpr Duration kRestMax = seconds(60);  // after a Retry-After
 constexpr std::size_t kGrpcMessageBytesMax = 1024;
-constexpr int kSwitchingStatus = 101;  // from here on another protocol is spoken
-constexpr unsigned kInformationalMax = 32;  // before an answer: nothing holds back who sends them
+// Flow control does not apply to informational responses. After this many, one per second is forwarded.
+constexpr unsigned kInformationalBurst = 32;
+// How long a half-closed client is served in silence if its half-close cannot be forwarded.
+constexpr Duration kHalfClosedTimeMax = seconds(10);
 
 // What another agent says of a request that it has refused. Nothing: the answer is a program's.
 std::optional<ReasonCode> refusal_in(const net::HttpResponse& answer) {
@@ -129,6 +127,12 @@ std::string ProxiedRequest::path_fault() const {
   return normal.ok() ? std::string() : normal.error().message;
 }
 
+void ProxiedRequest::set_path(std::string_view sent) {
+  auto normal = model::normal_path(sent);
+  head.target.replace(0, head.path().size(), sent);
+  path = normal.ok() ? std::move(*normal) : std::string();
+}
+
 void ProxiedRequest::use_normal_path() {
   if (!path.empty()) head.target.replace(0, head.path().size(), path);
 }
@@ -156,6 +160,13 @@ void HttpCall::speak_grpc() {
   client_->set_observer(&client_side_);
 }
 
+BoundLogin& HttpCall::single_use_login() {
+  if (!single_use_login_) single_use_login_ = std::make_unique<BoundLogin>(false, [] {});
+  return *single_use_login_;
+}
+
+bool HttpCall::is_login() const { return calls_.login() != nullptr || carries_connection_login(request_.head.headers); }
+
 const std::string& HttpCall::service() const { return instances_.service(calls_.from_.destination); }
 
 const LocalInstance* HttpCall::local_instance() const { return find_instance(*calls_.worker_.snapshot(), current_.instance, service()); }
@@ -164,7 +175,7 @@ StageContext HttpCall::stage_context() { return {calls_.worker_, calls_, calls_.
 
 model::Decision HttpCall::reauthorize() {
   StageContext context = stage_context();
-  return stages_.policy.decide(context);
+  return stages_.policy.decide(context, server_ != nullptr);
 }
 
 void HttpCall::recheck() {
@@ -420,12 +431,33 @@ void HttpCall::request_ended(net::HttpHeaders trailers) {
   drop_forwarding({}, trailers);
   if (authorization()) authorization()->clean(trailers);
   if (MirrorFeed* mirror = stages_.actions.mirror()) mirror->end(trailers);
-  if (ends_ && status_ != kSwitchingStatus) return;
+  if (finished_ || (ends_ && status_ != kSwitchingStatus)) return;
   received_at_ = calls_.worker_.loop().turn_began();
   trailers_ = trailers;
   if (server_ == nullptr) return;
   server_->end(std::move(trailers));
   if (status_ == 0) await_answer();
+  else if (answer_complete_) finish({ReasonCode::Connected, {}, {}});
+}
+
+// Only the application knows whether it wants to serve such a client, so it gets the half-close too.
+void HttpCall::client_half_closed(Duration silence) {
+  if (finished_) return;
+  const bool forwarded = server_ && !server_->waits() && request_.head.upgrade.empty();
+  if (forwarded && server_->half_close()) {
+    half_closed_ = true;
+    replayable_ = false;
+    hedge_.reset();
+    return;
+  }
+  const bool to_http2_application = forwarded && !current_.instance.empty();  // it can only be cancelled
+  if (to_http2_application || silence >= kHalfClosedTimeMax) client_left("the client has closed the connection");
+}
+
+void HttpCall::client_left(std::string why) {
+  if (answer_complete_ && status_ != kSwitchingStatus) return cut({ReasonCode::Connected, {}, {}});  // it need not finish its upload
+  if (status_ == 0 && instance_has_all()) given_up();
+  cut({ReasonCode::ResetBySource, std::move(why), {}});
 }
 
 void HttpCall::ClientSide::on_writable() {
@@ -433,11 +465,7 @@ void HttpCall::ClientSide::on_writable() {
   if (call.server_) call.server_->consume(std::exchange(call.owed_to_server_, 0));
 }
 
-void HttpCall::ClientSide::on_reset(net::HttpReset reset) {
-  if (call.status_ == 0 && call.instance_has_all()) call.given_up();
-  call.client_.reset();
-  call.finish({ReasonCode::ResetBySource, std::move(reset.why.message), {}});
-}
+void HttpCall::ClientSide::on_reset(net::HttpReset reset) { call.client_left(std::move(reset.why.message)); }
 
 void HttpCall::ServerSide::on_connection() {
   call.current_.waits.release();
@@ -446,13 +474,18 @@ void HttpCall::ServerSide::on_connection() {
 
 // ---- the answer ----
 
+void HttpCall::inform(net::HttpResponse&& answer) {
+  if (informed_ >= kInformationalBurst + took() / seconds(1)) return;
+  ++informed_;
+  client_->answer(std::move(answer), false);
+}
+
 void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
   prefetch(this, sizeof *this);
   __builtin_prefetch(client_.get());
   moved();
   if (answer.status == kSwitchingStatus) return switch_protocol(std::move(answer));
-  if (answer.status < 200 && ++informed_ > kInformationalMax) return refuse({ReasonCode::ProtocolError, "too many informational (1xx) responses", {}, current_.endpoint});
-  if (answer.status < 200) return client_->answer(std::move(answer), false);
+  if (answer.status < 200) return inform(std::move(answer));
   if (!current_.instance.empty()) {  // no program speaks for an agent
     answer.headers.remove(kReasonHeader);
     answer.headers.remove(net::kTimesHeader);
@@ -485,6 +518,8 @@ void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
   if (grpc_only) count_grpc(*grpc_only);
   pass_on(answer.headers);
   stages_.route.on_response(answer.headers);
+  // The application's connection is not the client's, so its closing matters only to an upload or a login.
+  if (answer.closes) answer.closes = !has_whole_request() || (current_.dedicated != nullptr && !single_use_login_);
   client_->answer(std::move(answer), ends);
 }
 
@@ -567,10 +602,13 @@ void HttpCall::end_with_grpc_status(int grpc, const EndReport& report) {
   finish(report);
 }
 
-void HttpCall::ServerSide::on_end(net::HttpHeaders trailers) {
-  if (const auto grpc = grpc_status_in(trailers)) call.count_grpc(*grpc);
-  if (!call.answer_ended_) call.client_->end(std::move(trailers));
-  call.finish({ReasonCode::Connected, {}, {}});
+// After an early response, the rest of the request is forwarded for as long as the application reads it.
+void HttpCall::answer_complete(net::HttpHeaders trailers) {
+  if (const auto grpc = grpc_status_in(trailers)) count_grpc(*grpc);
+  answer_complete_ = true;
+  going_away_.reset();
+  if (!std::exchange(answer_ended_, true)) client_->end(std::move(trailers));
+  if (has_whole_request()) finish({ReasonCode::Connected, {}, {}});
 }
 
 void HttpCall::ServerSide::on_writable() {
@@ -579,6 +617,11 @@ void HttpCall::ServerSide::on_writable() {
 }
 
 void HttpCall::server_reset(net::HttpReset reset) {
+  if (answer_complete_) {
+    if (!reset.orderly && status_ < 300) client_->fail_upload();  // the client believes that it is succeeding
+    return finish({ReasonCode::Connected, {}, {}});
+  }
+  if (half_closed_) return client_left("the client has closed the connection");
   if (status_ != 0) return response_lost({ReasonCode::ResetByDestination, std::move(reset.why.message), {}, current_.endpoint});
   if (reset.again == net::HttpReset::Again::Here && replayable_ && !std::exchange(asked_again_, true)) {
     server_.reset();
@@ -590,89 +633,6 @@ void HttpCall::server_reset(net::HttpReset reset) {
   if (reached) return failed_here(report);
   if (!ours) return try_elsewhere(std::move(report));
   if (!hedge_ || !hedge_->take_over()) refuse(report);
-}
-
-// ---- feedback for load balancing and telemetry ----
-
-// An instance that stalls or dies fails all its requests together, often more than the budget holds. Once it is
-// ejected it gets no first attempts but probes, so moving those requests cannot multiply the service's load.
-bool HttpCall::grant_retry() {
-  const bool stranded = tries_ == 1 && instances_.chosen().use.ejected();
-  const bool granted = stranded || calls_.worker_.selector().retries(calls_.from_.destination).take(calls_.worker_.loop().now());
-  calls_.worker_.metrics().families().http_retries.with({calls_.from_.destination, granted ? "yes" : "no"}).add();
-  return granted;
-}
-
-void HttpCall::failed(const EndReport& report) {
-  if (calls_.from_.direction == Direction::Inbound) return;
-  calls_.worker_.metrics().attempt_failed(calls_.from_.destination, report.reason);
-  if (!instances_.has_chosen() || (calls_.is_mirror() && was_reached(report.reason))) return;  // its time is not that of the clients
-  Candidates& candidates = instances_.candidates();
-  const InstanceUse& use = instances_.chosen().use;
-  const MonoTime now = calls_.worker_.loop().now();
-  const bool reached = was_reached(report.reason);
-  if (report.reason == ReasonCode::AnswerTimeout) calls_.learn(now - current_.asked, now);
-  const bool ejected = reached ? candidates.failed_request(use, now - current_.asked, now) : candidates.failed(use, now - current_.began, now);
-  leave_out(candidates, now);
-  if (ejected) calls_.worker_.report_ejection(calls_.from_.destination, current_.endpoint, reached ? "failures" : "unreachable", report);
-}
-
-void HttpCall::succeeded() {
-  const MonoTime now = current_.answered = calls_.worker_.loop().now();
-  if (!instances_.has_chosen()) return;
-  Candidates& candidates = instances_.candidates();
-  (void)candidates.answered(instances_.chosen().use, now - current_.asked, now);
-  calls_.learn(now - current_.asked, now);
-  leave_out(candidates, now);
-}
-
-void HttpCall::pass_on(net::HttpHeaders& answer) {
-  std::optional<TimeShares> there;
-  if (current_.instance.empty()) {  // another agent answers
-    there = parse_times(answer.get(net::kTimesHeader).value_or(""));
-    answer.remove(net::kTimesHeader);
-  }
-  if (calls_.worker_.taps().any_for_headers()) answer_headers_ = std::make_unique<net::HttpHeaders>(answer);
-  if (!went_at_once() || calls_.is_mirror() || (!there && current_.instance.empty())) return;
-  const TimeShares shares = split_time({received_at_, current_.asked, calls_.worker_.loop().turn_began(), current_.answered}, there);
-  if (calls_.from_.direction == Direction::Inbound) return answer.add(net::kTimesHeader, times_text(shares));
-  calls_.metrics_->observe(shares);
-}
-
-void HttpCall::given_up() {
-  if (!instances_.has_chosen() || calls_.is_mirror()) return;
-  const MonoTime now = calls_.worker_.loop().now();
-  Candidates::waited(instances_.chosen().use, now - current_.asked, now);
-  calls_.learn(now - current_.asked, now);
-}
-
-void HttpCall::leave_out(Candidates& candidates, MonoTime now) {
-  for (const Candidates::Ejected& one : candidates.compare(now)) {
-    calls_.worker_.metrics().ejected(calls_.from_.destination, "outlier");
-    LOG_INFO("outlier instance temporarily ejected", {"destination", calls_.from_.destination}, {"endpoint", one.instance_id}, {"text", one.why});
-  }
-}
-
-// In seconds; a date is ignored (RFC 9110 section 10.2.3).
-void HttpCall::heed_retry_after(const net::HttpHeaders& headers) {
-  const auto text = headers.get("retry-after");
-  std::uint32_t after = 0;
-  if (!text || !instances_.has_chosen() || std::from_chars(text->data(), text->data() + text->size(), after).ec != std::errc()) return;
-  Candidates::rest(instances_.chosen().use, calls_.worker_.loop().now() + std::min<Duration>(seconds(after), kRestMax));
-}
-
-void HttpCall::count_grpc(int status) {
-  calls_.metrics_->count_grpc(status);
-  grpc_status_ = status;
-}
-
-// The other host's agent has its own span of a try there.
-void HttpCall::try_ended(const EndReport& why) {
-  const auto& tracing = calls_.worker_.snapshot()->tracing;
-  const MonoTime now = calls_.worker_.loop().now();
-  if (trace() && tracing && !current_.instance.empty())
-    trace()->end_try({*this, calls_.from_.source, service(), calls_.from_.address, why, 0, wall_now(), now - arrived_at_, now - current_.began}, *tracing->spans, calls_.worker_.rng());
-  current_.instance.clear();
 }
 
 // ---- the end ----
@@ -709,6 +669,7 @@ void HttpCall::answer_with(net::HttpResponse answer, std::string_view text) {
   answer.headers.add("date", calls_.worker_.http().date());
   if (!text.empty()) answer.headers.add("content-length", std::to_string(text.size()));
   answer.body = text;
+  answer.closes = !has_whole_request();
   net::answer_whole(*client_, std::move(answer), request_.head.method == net::HttpMethod::Head);
 }
 
@@ -727,9 +688,11 @@ void HttpCall::let_go() {
   timer_.reset();
   hedge_.reset();
   server_.reset();
+  single_use_login_.reset();
 }
 
 void HttpCall::cut(const EndReport& report) {
+  if (client_ && answer_complete_ && status_ < 300) client_->fail_upload();
   client_.reset();
   finish(report);
 }

@@ -32,6 +32,7 @@ class HttpHedge;
 class ServiceWait;
 
 inline constexpr std::size_t kReplayBytesMax = 64 * 1024;
+inline constexpr int kSwitchingStatus = 101;  // from here on another protocol is spoken
 inline constexpr std::string_view kReasonHeader = "x-meshd-reason";
 
 // What becomes of a request beside the reason's own status and text.
@@ -80,6 +81,10 @@ class HttpCall : public Recycled {
   void speak_grpc();  // translates gRPC-Web
   void limit_messages(std::uint32_t bytes_max) { request_messages_.emplace(bytes_max); }
   void resume(std::string_view port);
+  // For credentials from a client that cannot be told from others. It ends with the request.
+  [[nodiscard]] BoundLogin& single_use_login();
+  [[nodiscard]] bool is_login() const;  // it may use or create a login that belongs to a connection
+  [[nodiscard]] bool has_own_connection() const { return client_->has_own_connection(); }
   [[nodiscard]] net::HttpStreamObserver& observer() { return server_side_; }
 
   [[nodiscard]] const ProxiedRequest& request() const { return request_; }
@@ -111,6 +116,7 @@ class HttpCall : public Recycled {
     void on_data(ByteView data) override { call.request_data(data); }
     void on_end(net::HttpHeaders trailers) override { call.request_ended(std::move(trailers)); }
     void on_writable() override;
+    void on_half_close(Duration silence) override { call.client_half_closed(silence); }
     void on_reset(net::HttpReset reset) override;
     HttpCall& call;
   };
@@ -118,7 +124,7 @@ class HttpCall : public Recycled {
     explicit ServerSide(HttpCall& owner) : call(owner) {}
     void on_answer(net::HttpResponse answer, bool ends) override { call.answered(std::move(answer), ends); }
     void on_data(ByteView data) override { call.answer_data(data); }
-    void on_end(net::HttpHeaders trailers) override;
+    void on_end(net::HttpHeaders trailers) override { call.answer_complete(std::move(trailers)); }
     void on_writable() override;
     void on_connection() override;
     void on_reset(net::HttpReset reset) override { call.server_reset(std::move(reset)); }
@@ -143,6 +149,7 @@ class HttpCall : public Recycled {
   [[nodiscard]] EndReport last_failure() const { return last_failure_ ? *last_failure_ : instances_.nobody(); }
   [[nodiscard]] bool declares_failure(std::uint32_t status) const;
   [[nodiscard]] bool instance_has_all() const { return server_ && !server_->waits() && (ends_ || request_ended_); }
+  [[nodiscard]] bool has_whole_request() const { return request_ended_ || (ends_ && status_ != kSwitchingStatus); }
   void await_answer();
   void wake_at(MonoTime step);
   void time_passed();
@@ -152,10 +159,14 @@ class HttpCall : public Recycled {
   void request_data(ByteView data);
   void keep_for_replay(ByteView data);
   void request_ended(net::HttpHeaders trailers);
+  void client_half_closed(Duration silence);
+  void client_left(std::string why);
+  void inform(net::HttpResponse&& answer);
   void answered(net::HttpResponse&& answer, bool ends);
   void switch_protocol(net::HttpResponse answer);
   void stay_for_upgrade();
   void answer_data(ByteView data);
+  void answer_complete(net::HttpHeaders trailers);
   void too_large(const MessageLimit& limit);
   void break_off(EndReport report, Code for_grpc);
   void response_lost(const EndReport& report);
@@ -197,6 +208,7 @@ class HttpCall : public Recycled {
   std::unique_ptr<net::HttpStream> server_;
   std::unique_ptr<HttpHedge> hedge_;  // null: there is no second try, nor will there be
   std::unique_ptr<ServiceWait> loading_;
+  std::unique_ptr<BoundLogin> single_use_login_;
   const bool ends_;
   RecycledBytes replay_;
   net::HttpHeaders trailers_;        // of the request, for a replay
@@ -221,6 +233,8 @@ class HttpCall : public Recycled {
   std::unique_ptr<EndReport> last_failure_;  // of an instance that was tried
   bool request_ended_ = false;
   bool answer_ended_ = false;
+  bool answer_complete_ = false;     // the application's half has ended; only the upload may continue
+  bool half_closed_ = false;         // the application was told that the client has closed its side
   bool grpc_web_ = false;
   bool finished_ = false;
 };

@@ -37,7 +37,7 @@ HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, std::unique_ptr<net
   options.http2.idle_time_max = options.http1.idle_time_max;
   if (from_.direction == Direction::Outbound) options.http2.keepalive_interval = kNoPings;
   else options.http2.headers_bytes_max = kAgentHeadersBytesMax;
-  options.http2.header_case = from_.direction == Direction::Inbound;
+  options.http2.header_case = options.http2.half_close = from_.direction == Direction::Inbound;
   if (model::is_peer_key(from_.source)) configure_for_wan(options.http2);
   session_ = net::serve_http(std::move(client), options, *this, std::move(early));
 }
@@ -63,7 +63,15 @@ void HttpCalls::go_away() {
 
 void HttpCalls::hold(MonoTime deadline) {
   if (deadline != kNever) go_away();  // a graceful replacement lets WebSockets drain
-  session_->hold(deadline);
+  login_ ? session_->shut_down(deadline) : session_->hold(deadline);  // a login cannot move to another process
+}
+
+// An HTTP/1.1 client learns that its login has ended as it would without the proxy: its connection closes.
+void HttpCalls::bind_login(bool http1) {
+  if (login_) return;
+  login_ = std::make_unique<BoundLogin>(http1, [this, http1] {
+    if (http1 && session_) session_->shut_down(kNever);
+  });
 }
 
 void HttpCalls::shut_down(MonoTime deadline) {
@@ -115,6 +123,7 @@ void HttpCalls::stop(const EndReport& why) {
     call->drop();
     worker_.loop().destroy_later(std::move(call));
   }
+  login_.reset();
 }
 
 void HttpCalls::recheck() {
@@ -125,10 +134,11 @@ void HttpCalls::recheck() {
 
 void HttpCalls::switched(const HttpCall& call, net::HttpConnection client, net::HttpConnection server, InstanceUse use, BreakerPlace place) {
   record(call, {});
-  Switched out{std::move(client), std::move(server), call.service(), call.current().instance, {call.request().head.method_text, call.request().path, {}, std::string(call.request().head.query())}, {}, {}, std::move(use), std::move(place)};
+  Switched out{std::move(client), std::move(server), call.service(), call.current().instance, {call.request().head.method_text, std::string(call.request().head.path()), {}, std::string(call.request().head.query())}, {}, {}, std::move(use), std::move(place)};
   out.websocket = net::is_websocket(call.request().head);
-  if (from_.direction == Direction::Outbound && out.instance.empty())
-    out.peer = worker_.http().peer(HttpPools::AgentKey::of(from_.source, out.service, call.instances().endpoint(), net::HttpPoolOptions::Version::Http1));
+  if (call.current().dedicated != nullptr) out.peer = call.current().dedicated->peer();
+  else if (from_.direction == Direction::Outbound && out.instance.empty())
+    out.peer = worker_.http().agent(HttpPools::AgentKey::of(from_.source, out.service, call.instances().endpoint(), net::HttpPoolOptions::Version::Http1)).peer();
   for (const auto& [name, value] : call.request().head.headers.fields()) out.request.headers.insert(out.request.headers.end(), {std::string(name), std::string(value)});
   out.request.headers.insert(out.request.headers.end(), {"upgrade", call.request().head.upgrade});
   if (const LocalInstance* instance = find_instance(*worker_.snapshot(), call.current().instance)) out.timeouts = instance->timeouts;

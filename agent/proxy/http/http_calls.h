@@ -67,10 +67,10 @@ class HttpCalls final : net::HttpServerObserver {
   void stop(const EndReport& why);
   // As net::HttpServerSession has them. Clients of WebSockets that are streams of this connection are asked to close them.
   void hold(MonoTime deadline);
-  [[nodiscard]] bool releasable() const { return session_->releasable(); }
-  [[nodiscard]] std::optional<net::HttpConnection> release() { return session_->release(); }
+  [[nodiscard]] bool releasable() const { return !login_ && session_->releasable(); }
+  [[nodiscard]] std::optional<net::HttpConnection> release() { return login_ ? std::nullopt : session_->release(); }
   void shut_down(MonoTime deadline);
-  [[nodiscard]] bool silent() const { return calls_.empty() && session_->silent(); }
+  [[nodiscard]] bool silent() const { return calls_.empty() && !login_ && session_->silent(); }
   [[nodiscard]] const Totals& totals() const { return totals_; }
   [[nodiscard]] Kept kept() const { return {totals_, breaker_}; }
   void go_on_from(const Kept& before) { std::tie(totals_, breaker_) = std::tie(before.totals, before.breaker); }
@@ -81,6 +81,9 @@ class HttpCalls final : net::HttpServerObserver {
   // What the caller's service-defaults say of the service now; null: nothing.
   [[nodiscard]] const model::UpstreamSettings* upstream();
   [[nodiscard]] const std::shared_ptr<Breaker>& breaker() const { return breaker_; }  // set if upstream() has limits
+  // Called for a request with NTLM or Negotiate credentials. http1: the client speaks HTTP/1.1.
+  void bind_login(bool http1);
+  [[nodiscard]] BoundLogin* login() const { return login_.get(); }  // null before that
 
  private:
   friend class HttpCall;
@@ -116,6 +119,7 @@ class HttpCalls final : net::HttpServerObserver {
   std::shared_ptr<const UpstreamTable> upstreams_;  // from which upstream_ is
   std::shared_ptr<const model::UpstreamSettings> upstream_;
   std::shared_ptr<Breaker> breaker_;  // with limits of upstream_
+  std::unique_ptr<BoundLogin> login_;
   std::unique_ptr<net::HttpServerSession> session_;
 };
 

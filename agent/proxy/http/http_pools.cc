@@ -41,6 +41,41 @@ void remember_peer(std::vector<Peer>& peers, Peer peer) {
   peers.push_back(std::move(peer));
 }
 
+HttpPools::AgentCall call_of(const HttpPools::AgentKey& key) {
+  return {std::string(key.source), std::string(key.service), key.host, key.version, std::string(key.node_id)};
+}
+
+net::HttpPoolOptions program_options(const LocalInstance& instance, std::string_view port) {
+  net::HttpPoolOptions options;
+  if (protocol_of(instance, port) != model::Protocol::Http) options.version = net::HttpPoolOptions::Version::Http2;
+  options.http2.idle_time_max = kAgentIdleTimeMax;
+  options.http2.keepalive_interval = kNoPings;
+  return options;
+}
+
+net::HttpPoolOptions agent_options(const HttpPools::AgentCall& call) {
+  net::HttpPoolOptions options;
+  options.version = call.version;
+  options.http2.header_case = options.http2.half_close = true;
+  options.http2.headers_bytes_max = kAgentHeadersBytesMax;
+  // Between sites, retransmissions can take this long, so only the slower keepalive applies.
+  if (!model::is_peer_key(call.service)) options.http2.request_silence_max = seconds(1);
+  else configure_for_wan(options.http2);
+  if (model::is_peer_key(call.service) && call.version == net::HttpPoolOptions::Version::Http2)
+    options.age_max = kSiteConnectionAgeMax;
+  options.http2.idle_time_max = kAgentIdleTimeMax;
+  return options;
+}
+
+// Such connections last as long as their client's.
+net::HttpPoolOptions dedicate(net::HttpPoolOptions options, bool sequential) {
+  options.idle_time_max = options.http2.idle_time_max = net::Http1ServerOptions().idle_time_max;
+  options.age_max = {};
+  options.connections_max = sequential ? 1 : kCallersOwnConnectionsMax;
+  options.http1.reuse_after_early_response = true;  // a challenge precedes the end of an upload
+  return options;
+}
+
 }  // namespace
 
 HttpPools::HttpPools(WorkerContext& worker) : worker_(worker), timer_(worker.loop(), [this] { forget_idle(); }) {}
@@ -66,16 +101,17 @@ net::HttpClientPool& HttpPools::program_pool(const LocalInstance& instance, std:
     former_.push_back(std::move(program.pool));
     programs_.erase(known);
   }
-  net::HttpPoolOptions options;
-  if (protocol_of(instance, port) != model::Protocol::Http) options.version = net::HttpPoolOptions::Version::Http2;
-  options.http2.idle_time_max = kAgentIdleTimeMax;
-  options.http2.keepalive_interval = kNoPings;
+  net::HttpPoolOptions options = program_options(instance, port);
   if (!owner.empty()) options.connections_max = kCallersOwnConnectionsMax;
-  auto pool = std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, instance, name = std::string(port), greeting](net::HttpClientPool::OnConnected done) {
-    return dial_program(instance, name, greeting, std::move(done));
-  });
+  auto pool = make_program_pool(instance, port, greeting, options);
   stay_active();
   return *programs_.emplace(std::tuple(instance.id, std::string(port), greeting, std::string(owner)), Program{instance, instances, std::move(pool)}).first->second.pool;
+}
+
+std::unique_ptr<net::HttpClientPool> HttpPools::make_program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const net::HttpPoolOptions& options, UniqueFunction<void()> on_closed) {
+  return std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, instance, name = std::string(port), greeting](net::HttpClientPool::OnConnected done) {
+    return dial_program(instance, name, greeting, std::move(done));
+  }, std::move(on_closed));
 }
 
 std::shared_ptr<void> HttpPools::dial_program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, net::HttpClientPool::OnConnected done) {
@@ -89,32 +125,42 @@ std::shared_ptr<void> HttpPools::dial_program(const LocalInstance& instance, con
 
 const HttpPools::Agent& HttpPools::agent(const AgentKey& key) {
   if (const auto known = agents_.find(key); known != agents_.end()) return known->second;
-  const AgentCall call{std::string(key.source), std::string(key.service), key.host, key.version, std::string(key.node_id)};
+  const AgentCall call = call_of(key);
   Agent& added = agents_[call];
-  added.location = " at " + (call.node_id.empty() ? call.host.to_string() : host_name(*worker_.snapshot(), call.service, call.node_id));
+  added.location = location_of(call);
   added.route = worker_.snapshot()->sites->route_of(call.service);
-  added.pool = make_agent_pool(call);
+  added.pool = make_agent_pool(call, added, agent_options(call));
   stay_active();
   return added;
 }
 
-std::unique_ptr<net::HttpClientPool> HttpPools::make_agent_pool(const AgentCall& call) {
-  net::HttpPoolOptions options;
-  options.version = call.version;
-  options.http2.header_case = true;
-  options.http2.headers_bytes_max = kAgentHeadersBytesMax;
-  // Between sites, retransmissions can take this long, so only the slower keepalive applies.
-  if (!model::is_peer_key(call.service)) options.http2.request_silence_max = seconds(1);
-  else configure_for_wan(options.http2);
-  if (model::is_peer_key(call.service) && call.version == net::HttpPoolOptions::Version::Http2)
-    options.age_max = kSiteConnectionAgeMax;
-  options.http2.idle_time_max = kAgentIdleTimeMax;
-  return std::make_unique<net::HttpClientPool>(
-      worker_.loop(), options,
-      [this, call](net::HttpClientPool::OnConnected done) { return dial_agent(call, std::move(done)); });
+std::string HttpPools::location_of(const AgentCall& call) const {
+  return " at " + (call.node_id.empty() ? call.host.to_string() : host_name(*worker_.snapshot(), call.service, call.node_id));
 }
 
-std::shared_ptr<void> HttpPools::dial_agent(const AgentCall& call, net::HttpClientPool::OnConnected done) {
+std::shared_ptr<HttpPools::Agent> HttpPools::dedicated_program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, bool sequential, const std::function<void()>& on_closed) {
+  const auto added = dedicated_.emplace_back(std::make_shared<Agent>());
+  added->pool = make_program_pool(instance, port, greeting, dedicate(program_options(instance, port), sequential), on_closed);
+  stay_active();
+  return added;
+}
+
+std::shared_ptr<HttpPools::Agent> HttpPools::dedicated_agent(const AgentKey& key, const std::function<void()>& on_closed) {
+  const AgentCall call = call_of(key);
+  const auto added = dedicated_.emplace_back(std::make_shared<Agent>());
+  added->location = location_of(call);
+  added->pool = make_agent_pool(call, *added, dedicate(agent_options(call), key.version == net::HttpPoolOptions::Version::Http1), on_closed);
+  stay_active();
+  return added;
+}
+
+std::unique_ptr<net::HttpClientPool> HttpPools::make_agent_pool(const AgentCall& call, Agent& agent, const net::HttpPoolOptions& options, UniqueFunction<void()> on_closed) {
+  return std::make_unique<net::HttpClientPool>(
+      worker_.loop(), options,
+      [this, call, &agent](net::HttpClientPool::OnConnected done) { return dial_agent(call, agent, std::move(done)); }, std::move(on_closed));
+}
+
+std::shared_ptr<void> HttpPools::dial_agent(const AgentCall& call, Agent& agent, net::HttpClientPool::OnConnected done) {
   struct Dial {
     HostTarget target;
     std::unique_ptr<HostDial> dial{};
@@ -125,7 +171,7 @@ std::shared_ptr<void> HttpPools::dial_agent(const AgentCall& call, net::HttpClie
   target.deadline = worker_.loop().now() + worker_.limits().setup_time;
   target.attempt_time = worker_.limits().attempt_time;
   target.party = Party{call.source, call.service}.name();
-  dial->dial = std::make_unique<HostDial>(worker_.loop(), worker_.pool(), target, [this, call, trust = target.trust, done = std::move(done)](std::variant<SecuredHost, DialFailure> result) mutable {
+  dial->dial = std::make_unique<HostDial>(worker_.loop(), worker_.pool(), target, [this, &agent, trust = target.trust, done = std::move(done)](std::variant<SecuredHost, DialFailure> result) mutable {
     if (const auto* failure = std::get_if<DialFailure>(&result)) {
       if (failure->in_handshake) worker_.metrics().handshake_failed(Direction::Outbound, failure->reason);
       return done(error_of(*failure));
@@ -134,16 +180,16 @@ std::shared_ptr<void> HttpPools::dial_agent(const AgentCall& call, net::HttpClie
     const auto& now = *worker_.snapshot();
     const auto removed = removed_roots(trust.get(), now.identities->trust.get());
     if (const auto rejection = worker_.admission().recheck_peer(secured.peer, removed)) return done(Error(Code::Unauthenticated, rejection->text));
-    remember_peer(agents_[call].peers, std::move(secured.peer));
+    remember_peer(agent.peers, std::move(secured.peer));
     done(std::unique_ptr<net::ByteStream>(std::move(secured.stream)));
   });
   return dial;
 }
 
-net::HttpClientPool& HttpPools::authorizer(std::uint16_t port) {
-  auto& found = authorizers_[port];
+net::HttpClientPool& HttpPools::authorizer(std::uint16_t port, bool single_use) {
+  auto& found = authorizers_[{port, single_use}];
   if (found) return *found;
-  const net::HttpPoolOptions options{.connections_max = kAuthorizerConnectionsMax};
+  const net::HttpPoolOptions options{.http1 = {.keep_alive = !single_use}, .connections_max = kAuthorizerConnectionsMax};
   found = std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, port](net::HttpClientPool::OnConnected done) -> std::shared_ptr<void> {
     const net::ConnectOptions connect{.deadline = worker_.loop().now() + worker_.limits().attempt_time};
     return std::make_shared<net::StreamConnect>(worker_.loop(), net::Endpoint(net::IpAddress::loopback(), port), connect,
@@ -156,11 +202,10 @@ net::HttpClientPool& HttpPools::authorizer(std::uint16_t port) {
   return *found;
 }
 
-std::optional<Peer> HttpPools::peer(const AgentKey& key) const {
-  const auto found = agents_.find(key);
-  if (found == agents_.end() || found->second.peers.empty()) return std::nullopt;
-  Peer newest = found->second.peers.back();
-  if (found->second.peers.size() > 1) newest.serial.clear();  // the connection may use any of them
+std::optional<Peer> HttpPools::Agent::peer() const {
+  if (peers.empty()) return std::nullopt;
+  Peer newest = peers.back();
+  if (peers.size() > 1) newest.serial.clear();  // the connection may use any of them
   return newest;
 }
 
@@ -169,19 +214,23 @@ void HttpPools::update_routes() {
     auto route = worker_.snapshot()->sites->route_of(call.service);
     if (route == agent.route) continue;
     agent.route = std::move(route);
-    if (!agent.pool->empty()) agent.draining.push_back(std::exchange(agent.pool, make_agent_pool(call)));
+    if (!agent.pool->empty()) agent.draining.push_back(std::exchange(agent.pool, make_agent_pool(call, agent, agent_options(call))));
   }
 }
 
 void HttpPools::recheck_peers(std::span<const Bytes> removed_roots) {
-  for (auto& [call, agent] : agents_) {
-    const auto untrusted = [&](const Peer& peer) { return worker_.admission().recheck_peer(peer, removed_roots).has_value(); };
-    if (std::none_of(agent.peers.begin(), agent.peers.end(), untrusted)) continue;
-    agent.peers.clear();
-    const Error why = error(Code::Unauthenticated, "the peer agent's certificate is no longer trusted");
-    agent.pool->close(why);
-    for (const auto& pool : agent.draining) pool->close(why);
-  }
+  for (auto& [call, agent] : agents_) recheck_peers(agent, removed_roots);
+  for (const auto& agent : std::vector(dedicated_))  // a request that fails may add one
+    if (agent->pool) recheck_peers(*agent, removed_roots);
+}
+
+void HttpPools::recheck_peers(Agent& agent, std::span<const Bytes> removed_roots) {
+  const auto untrusted = [&](const Peer& peer) { return worker_.admission().recheck_peer(peer, removed_roots).has_value(); };
+  if (std::none_of(agent.peers.begin(), agent.peers.end(), untrusted)) return;
+  agent.peers.clear();
+  const Error why = error(Code::Unauthenticated, "the peer agent's certificate is no longer trusted");
+  agent.pool->close(why);
+  for (const auto& pool : agent.draining) pool->close(why);
 }
 
 // A worker recycles memory only while it has pools.
@@ -198,8 +247,9 @@ void HttpPools::forget_idle() {
     std::erase_if(agent.draining, [](const auto& pool) { return pool->empty(); });
   std::erase_if(
       agents_, [](const auto& entry) { return entry.second.pool->empty() && entry.second.draining.empty(); });
+  std::erase_if(dedicated_, [](const auto& agent) { return agent.use_count() == 1 && (!agent->pool || agent->pool->empty()); });
   std::erase_if(authorizers_, [](const auto& entry) { return entry.second->empty(); });
-  if (!programs_.empty() || !former_.empty() || !agents_.empty() || !authorizers_.empty()) stay_active();
+  if (!programs_.empty() || !former_.empty() || !agents_.empty() || !dedicated_.empty() || !authorizers_.empty()) stay_active();
 }
 
 }  // namespace mesh::proxy

@@ -2,6 +2,7 @@
 // service and host. Worker loop only.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <span>
@@ -23,7 +24,7 @@ class WorkerContext;
 inline constexpr std::string_view kMeshHttpAlpn = "h2";
 inline constexpr std::string_view kMeshUpgradeAlpn = "http/1.1";  // for a request after which another protocol is spoken
 inline constexpr Duration kAgentIdleTimeMax = seconds(60);
-inline constexpr std::size_t kAgentHeadersBytesMax = 96 * 1024;  // the longest head of a client, as HTTP/2 counts it, and what agents add
+inline constexpr std::size_t kAgentHeadersBytesMax = 136 * 1024;  // the longest head of a client, as HTTP/2 counts it, and what agents add
 inline constexpr std::size_t kCallersOwnConnectionsMax = 64;
 // Of programs by HTTP/2: servers of gRPC close a connection whose client asks often whether they are there.
 inline constexpr Duration kNoPings = hours(24 * 365);
@@ -80,12 +81,16 @@ class HttpPools {
 
     std::shared_ptr<const federation::TunnelRoute> route{};        // of `pool`
     std::vector<std::unique_ptr<net::HttpClientPool>> draining{};  // pools on earlier routes
+
+    // What the certificate proved with which it answered last.
+    [[nodiscard]] std::optional<Peer> peer() const;
   };
   [[nodiscard]] const Agent& agent(const AgentKey& key);
-  // Of a program at this port of the host, which is asked about requests (authorization.h).
-  [[nodiscard]] net::HttpClientPool& authorizer(std::uint16_t port);
-  // What the certificate proved with which that agent answered last.
-  [[nodiscard]] std::optional<Peer> peer(const AgentKey& key) const;
+  // Of a program at this port of the host, which is asked about requests (authorization.h). single_use: each connection carries one request.
+  [[nodiscard]] net::HttpClientPool& authorizer(std::uint16_t port, bool single_use);
+  // Connections for one client alone (bound_login.h), which stay open until it retires the pool. It may then reset an empty one.
+  [[nodiscard]] std::shared_ptr<Agent> dedicated_program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, bool sequential, const std::function<void()>& on_closed);
+  [[nodiscard]] std::shared_ptr<Agent> dedicated_agent(const AgentKey& key, const std::function<void()>& on_closed);
 
   // Moves new requests to the current route to each site. Requests in flight keep their connections.
   void update_routes();
@@ -110,8 +115,11 @@ class HttpPools {
   };
   [[nodiscard]] net::HttpClientPool& program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, std::string_view owner);
   [[nodiscard]] std::shared_ptr<void> dial_program(const LocalInstance& instance, const std::string& port, const Bytes& greeting, net::HttpClientPool::OnConnected done);
-  [[nodiscard]] std::shared_ptr<void> dial_agent(const AgentCall& call, net::HttpClientPool::OnConnected done);
-  [[nodiscard]] std::unique_ptr<net::HttpClientPool> make_agent_pool(const AgentCall& call);
+  [[nodiscard]] std::shared_ptr<void> dial_agent(const AgentCall& call, Agent& agent, net::HttpClientPool::OnConnected done);
+  [[nodiscard]] std::unique_ptr<net::HttpClientPool> make_program_pool(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const net::HttpPoolOptions& options, UniqueFunction<void()> on_closed = nullptr);
+  [[nodiscard]] std::unique_ptr<net::HttpClientPool> make_agent_pool(const AgentCall& call, Agent& agent, const net::HttpPoolOptions& options, UniqueFunction<void()> on_closed = nullptr);
+  [[nodiscard]] std::string location_of(const AgentCall& call) const;
+  void recheck_peers(Agent& agent, std::span<const Bytes> removed_roots);
   void stay_active();
   void forget_idle();
 
@@ -119,7 +127,8 @@ class HttpPools {
   std::map<std::tuple<std::string, std::string, Bytes, std::string>, Program, ProgramOrder> programs_;  // as in ProgramKey
   std::vector<std::unique_ptr<net::HttpClientPool>> former_;  // to programs as they were reached before: until their requests end
   std::map<AgentCall, Agent, AgentOrder> agents_;
-  std::map<std::uint16_t, std::unique_ptr<net::HttpClientPool>> authorizers_;  // by port
+  std::vector<std::shared_ptr<Agent>> dedicated_;
+  std::map<std::pair<std::uint16_t, bool>, std::unique_ptr<net::HttpClientPool>> authorizers_;  // by port and single use
   net::Timer timer_;
   net::HttpDate date_;
 };

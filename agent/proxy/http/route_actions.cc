@@ -25,7 +25,8 @@ std::string location(const model::RequestRedirect& to, const net::HttpRequest& r
   const std::string_view host = !to.host.empty() ? std::string_view(to.host) : to.scheme.empty() ? std::string_view() : model::without_port(asked);
   std::string out;
   if (!host.empty()) out = fmt::format("{}{}//{}", to.scheme, to.scheme.empty() ? "" : ":", host);
-  if (to.path.empty()) return out + request.target;
+  // Without a host, a second slash or a backslash would name one.
+  if (to.path.empty()) return out.empty() ? '/' + request.target.substr(std::min(request.target.find_first_not_of("/\\"), request.target.size())) : out + request.target;
   out += to.path;
   return request.query().empty() ? out : fmt::format("{}?{}", out, request.query());
 }
@@ -34,7 +35,7 @@ EndReport own_answer(const model::RouteDestination& to, const ProxiedRequest& re
   constexpr std::uint32_t kRedirectStatus = 302;
   OwnAnswer answer{.status = static_cast<int>(to.direct_response.status), .body = to.direct_response.body};
   if (to.request_redirect != model::RequestRedirect{}) {
-    if (request.path.empty()) return {ReasonCode::NoRoute, request.path_fault(), {}};
+    if (request.head.target == "*") return {ReasonCode::NoRoute, request.path_fault(), {}};
     if (!to.request_redirect.scheme.empty() && to.request_redirect.host.empty() && model::without_port(request.head.headers.get("host").value_or("")).empty())
       return {ReasonCode::NoRoute, "cannot redirect a request without a Host header", {}};
     answer.status = static_cast<int>(to.request_redirect.status_code == 0 ? kRedirectStatus : to.request_redirect.status_code);
@@ -78,7 +79,7 @@ Step ActionStage::operator()(StageContext& context) {
   inject(to.fault, context);
   if (context.response) return Step::Respond;
   // What a mirrored program asks for is not mirrored to it again.
-  const bool mirrored = way->mirror && context.request.head.upgrade.empty() && way->mirror->targets.front().key().text() != context.from.source;
+  const bool mirrored = way->mirror && context.request.head.upgrade.empty() && !context.call.is_login() && way->mirror->targets.front().key().text() != context.from.source;
   if (mirrored && concerned(to.request_mirror.percentage, context.worker.rng())) mirror_ = context.worker.mirrors().begin(context.from, context.call);
   return Step::Continue;
 }

@@ -39,7 +39,11 @@ void SlowAnswer::wait() {
 // Each call of the observer may destroy this.
 void SlowAnswer::pass_on() {
   if (observer_ == nullptr) return;
-  if (next_ == 0) return observer_->on_end(std::move(*trailers_));
+  if (next_ == 0) {
+    if (std::exchange(delivered_, true)) return observer_->on_reset(std::move(*reset_));
+    if (reset_) timer_.start_after({});
+    return observer_->on_end(std::move(*trailers_));
+  }
   const Bytes piece = waiting_.substr(0, next_);
   waiting_.erase(0, next_);
   if (!waiting_.empty() || trailers_) wait();
@@ -55,7 +59,7 @@ void SlowAnswer::on_writable() {
 }
 
 void SlowAnswer::on_reset(net::HttpReset reset) {
-  if (trailers_) return;  // the answer is complete, and only waits here
+  if (trailers_ && !delivered_) return void(reset_ = std::move(reset));  // the answer is complete, and only waits here
   timer_.stop();
   if (observer_ != nullptr) observer_->on_reset(std::move(reset));
 }

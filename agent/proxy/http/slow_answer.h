@@ -25,6 +25,7 @@ class SlowAnswer final : public net::HttpStream, public net::HttpStreamObserver 
   bool send(ByteView data) override { return server_->send(data); }
   void end(net::HttpHeaders trailers) override { server_->end(std::move(trailers)); }
   void consume(std::size_t bytes) override { server_->consume(bytes); }
+  bool half_close() override { return trailers_.has_value() || server_->half_close(); }
   [[nodiscard]] bool waits() const override { return server_->waits(); }
 
  private:
@@ -42,6 +43,8 @@ class SlowAnswer final : public net::HttpStream, public net::HttpStreamObserver 
   Bytes waiting_;
   std::size_t next_ = 0;                      // bytes of it that pass next; 0: the end
   std::optional<net::HttpHeaders> trailers_;  // of an answer that has ended
+  std::optional<net::HttpReset> reset_;       // of the upload, after that answer
+  bool delivered_ = false;                    // the answer's end
   net::Timer timer_;                          // until the next bytes may pass
   std::unique_ptr<net::HttpStream> server_;
 };

@@ -12,6 +12,7 @@
 #include "agent/proxy/auth/tokens.h"
 #include "agent/proxy/balancing/attempts.h"
 #include "agent/proxy/balancing/sticky.h"
+#include "agent/proxy/http/bound_login.h"
 #include "agent/proxy/http/forwarded.h"
 #include "agent/proxy/http/http_trace.h"
 #include "agent/proxy/http/mirrors.h"
@@ -43,9 +44,10 @@ struct ProxiedRequest {
   [[nodiscard]] std::string shown_path() const { return model::without_parameters(best_path()); }
   [[nodiscard]] model::HttpFacts facts(std::string_view source) const {
     return {head.method_text, best_path(), head.headers.fields(), head.query(),
-            nullptr,          source,      head.upgrade};
+            nullptr,          source,      head.upgrade,          head.path()};
   }
-  // A stage that decides by path calls this, so that the application sees the same path.
+  void set_path(std::string_view sent);
+  // For a stage whose decision depends on how the application reads the path.
   void use_normal_path();
 };
 
@@ -57,6 +59,8 @@ struct HttpAttempt {
   MonoTime answered{};   // when successful response headers were handled
   BreakerPlace waits{};  // held while waiting for a connection
   bool beside = false;   // a hedged attempt, which must not pause
+  // Set if the request travels on a connection that serves only its client. Valid while the request is open.
+  const HttpPools::Agent* dedicated = nullptr;
 
   [[nodiscard]] EndReport failure(net::HttpReset reset) const;
 };
@@ -168,8 +172,8 @@ class BreakerStage {
 class PolicyStage {
  public:
   Step operator()(StageContext& context);
-  // Also used for rechecks. Sets the response if the request is denied.
-  [[nodiscard]] model::Decision decide(StageContext& context);
+  // Sets the response if the request is denied. A recheck cannot change the path that was forwarded.
+  [[nodiscard]] model::Decision decide(StageContext& context, bool recheck);
   // Whether the provider that rejected the token may still get new keys.
   [[nodiscard]] bool awaits_keys(WorkerContext& worker) const;
   [[nodiscard]] AdmissionState state() const { return state_; }

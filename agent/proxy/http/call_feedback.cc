@@ -1,0 +1,119 @@
+// What an HttpCall reports about its attempts to load balancing, the retry budget and telemetry.
+#include <algorithm>
+#include <charconv>
+
+#include "agent/proxy/http/http_calls.h"
+#include "agent/proxy/worker_context.h"
+#include "base/clock.h"
+#include "base/telemetry/log.h"
+#include "net/http2/time_headers.h"
+
+namespace mesh::proxy {
+
+using model::ReasonCode;
+
+namespace {
+
+constexpr Duration kRestMax = seconds(60);  // after a Retry-After
+
+}  // namespace
+
+// An instance that stalls or dies fails all its requests together, often more than the budget holds. Once it
+// is ejected it gets no first attempts but probes, so moving those requests cannot multiply the service's
+// load.
+bool HttpCall::grant_retry() {
+  const bool stranded = tries_ == 1 && instances_.chosen().use.ejected();
+  const bool granted =
+      stranded ||
+      calls_.worker_.selector().retries(calls_.from_.destination).take(calls_.worker_.loop().now());
+  calls_.worker_.metrics()
+      .families()
+      .http_retries.with({calls_.from_.destination, granted ? "yes" : "no"})
+      .add();
+  return granted;
+}
+
+void HttpCall::failed(const EndReport& report) {
+  if (calls_.from_.direction == Direction::Inbound) return;
+  calls_.worker_.metrics().attempt_failed(calls_.from_.destination, report.reason);
+  if (!instances_.has_chosen() || (calls_.is_mirror() && was_reached(report.reason)))
+    return;  // its time is not that of the clients
+  Candidates& candidates = instances_.candidates();
+  const InstanceUse& use = instances_.chosen().use;
+  const MonoTime now = calls_.worker_.loop().now();
+  const bool reached = was_reached(report.reason);
+  if (report.reason == ReasonCode::AnswerTimeout) calls_.learn(now - current_.asked, now);
+  const bool ejected = reached ? candidates.failed_request(use, now - current_.asked, now)
+                               : candidates.failed(use, now - current_.began, now);
+  leave_out(candidates, now);
+  if (ejected)
+    calls_.worker_.report_ejection(calls_.from_.destination, current_.endpoint,
+                                   reached ? "failures" : "unreachable", report);
+}
+
+void HttpCall::succeeded() {
+  const MonoTime now = current_.answered = calls_.worker_.loop().now();
+  if (!instances_.has_chosen()) return;
+  Candidates& candidates = instances_.candidates();
+  (void)candidates.answered(instances_.chosen().use, now - current_.asked, now);
+  calls_.learn(now - current_.asked, now);
+  leave_out(candidates, now);
+}
+
+void HttpCall::pass_on(net::HttpHeaders& answer) {
+  std::optional<TimeShares> there;
+  if (current_.instance.empty()) {  // another agent answers
+    there = parse_times(answer.get(net::kTimesHeader).value_or(""));
+    answer.remove(net::kTimesHeader);
+  }
+  if (calls_.worker_.taps().any_for_headers()) answer_headers_ = std::make_unique<net::HttpHeaders>(answer);
+  if (!went_at_once() || calls_.is_mirror() || (!there && current_.instance.empty())) return;
+  const TimeShares shares = split_time(
+      {received_at_, current_.asked, calls_.worker_.loop().turn_began(), current_.answered}, there);
+  if (calls_.from_.direction == Direction::Inbound) return answer.add(net::kTimesHeader, times_text(shares));
+  calls_.metrics_->observe(shares);
+}
+
+void HttpCall::given_up() {
+  if (!instances_.has_chosen() || calls_.is_mirror()) return;
+  const MonoTime now = calls_.worker_.loop().now();
+  Candidates::waited(instances_.chosen().use, now - current_.asked, now);
+  calls_.learn(now - current_.asked, now);
+}
+
+void HttpCall::leave_out(Candidates& candidates, MonoTime now) {
+  for (const Candidates::Ejected& one : candidates.compare(now)) {
+    calls_.worker_.metrics().ejected(calls_.from_.destination, "outlier");
+    LOG_INFO("outlier instance temporarily ejected", {"destination", calls_.from_.destination},
+             {"endpoint", one.instance_id}, {"text", one.why});
+  }
+}
+
+// In seconds; a date is ignored (RFC 9110 section 10.2.3).
+void HttpCall::heed_retry_after(const net::HttpHeaders& headers) {
+  const auto text = headers.get("retry-after");
+  std::uint32_t after = 0;
+  if (!text || !instances_.has_chosen() ||
+      std::from_chars(text->data(), text->data() + text->size(), after).ec != std::errc())
+    return;
+  Candidates::rest(instances_.chosen().use,
+                   calls_.worker_.loop().now() + std::min<Duration>(seconds(after), kRestMax));
+}
+
+void HttpCall::count_grpc(int status) {
+  calls_.metrics_->count_grpc(status);
+  grpc_status_ = status;
+}
+
+// The other host's agent has its own span of a try there.
+void HttpCall::try_ended(const EndReport& why) {
+  const auto& tracing = calls_.worker_.snapshot()->tracing;
+  const MonoTime now = calls_.worker_.loop().now();
+  if (trace() && tracing && !current_.instance.empty())
+    trace()->end_try({*this, calls_.from_.source, service(), calls_.from_.address, why, 0, wall_now(),
+                      now - arrived_at_, now - current_.began},
+                     *tracing->spans, calls_.worker_.rng());
+  current_.instance.clear();
+}
+
+}  // namespace mesh::proxy
