@@ -1,6 +1,8 @@
 agent_proxy_lib = static_library('agent_proxy',
   'balancing/attempts.cc', 'auth/authorization.cc', 'limits/budgets.cc', 'auth/caller.cc', 'tcp/caller_header.cc', 'telemetry/canary_tally.cc', 'balancing/candidates.cc', 'connection.cc', 'container_listeners.cc', 'explain.cc',
   'handed_connection.cc', 'tcp/host_dial.cc', 'http/bound_login.cc', 'http/call_feedback.cc', 'http/http_call.cc', 'http/http_calls.cc', 'http/http_pools.cc', 'http/http_trace.cc', 'tcp/inbound.cc', 'tcp/ingress.cc',
+  'http/client_address.cc',
+  'handed_connection.cc', 'tcp/host_dial.cc', 'http/http_call.cc', 'http/http_calls.cc', 'http/http_pools.cc', 'http/http_trace.cc', 'tcp/inbound.cc', 'tcp/ingress.cc',
   'telemetry/mesh_tax.cc', 'telemetry/metrics.cc', 'http/mirrors.cc', 'telemetry/otlp.cc', 'tcp/outbound.cc', 'balancing/outliers.cc', 'auth/peer.cc', 'tcp/preface.cc', 'auth/process_rules.cc', 'tcp/program_dial.cc',
   'auth/admission.cc', 'balancing/selector.cc', 'http/arrival_stages.cc', 'http/attempt_stages.cc', 'worker_context.cc',
   'probe/application_check.cc', 'probe/path_probe.cc', 'probe/responder.cc', 'telemetry/recent_failures.cc',

@@ -1,4 +1,5 @@
 // The stages that run once, when a request arrives. ActionStage is in route_actions.cc.
+#include "agent/proxy/http/client_address.h"
 #include "agent/proxy/http/forwarded.h"
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/worker_context.h"
@@ -109,13 +110,16 @@ Step RouteStage::operator()(StageContext& context) {
     if (target.set_cookie.empty()) target.set_cookie = std::move(sticky_.set_cookie);
     sticky_ = std::move(target);
   }
-  change(request.head.headers, way_->request_headers);
+  if (way_->has_templates)
+    variables_ = std::make_unique<const model::HeaderVariables>(
+        header_variables(*context.worker.snapshot(), context.from, request.head.headers));
+  change(request.head.headers, way_->request_headers, variables());
   if (path.ok() && *path) request.set_path(**path);
   return path.ok() ? Step::Continue : context.respond({ReasonCode::NoRoute, path.error().message, {}});
 }
 
 void RouteStage::on_response(net::HttpHeaders& headers) {
-  if (way_) change(headers, way_->response_headers);
+  if (way_) change(headers, way_->response_headers, variables());
   if (!sticky_.set_cookie.empty()) headers.add("set-cookie", sticky_.set_cookie);
 }
 

@@ -659,7 +659,7 @@ void HttpCall::answer_by_route(const EndReport& report) {
   net::HttpResponse answer;
   answer.status = report.answer->status;
   answer.headers = report.answer->headers;
-  change(answer.headers, way()->response_headers);
+  change(answer.headers, way()->response_headers, stages_.route.variables());
   answer_with(std::move(answer), *report.answer->body);
   finish(report);
 }

@@ -118,10 +118,12 @@ class RouteStage {
   void preset(std::shared_ptr<const model::RouteWay> route) { way_ = std::move(route); }
   void on_response(net::HttpHeaders& headers);
   [[nodiscard]] const model::RouteWay* way() const { return way_.get(); }  // null without routes
+  [[nodiscard]] const model::HeaderVariables* variables() const { return variables_.get(); }  // null if unused
   [[nodiscard]] std::optional<std::uint64_t> hash() const { return sticky_.number; }
 
  private:
   std::shared_ptr<const model::RouteWay> way_;
+  std::unique_ptr<const model::HeaderVariables> variables_;
   Sticky sticky_;
 };
 
