@@ -8,7 +8,7 @@ import contextlib
 import sys
 
 from differential.cases import SERVICES, generate
-from differential.compare import compare_runs
+from differential.compare import compare_sessions
 from differential.lab import Lab
 from differential.play import Stage
 from harness import expect
@@ -55,8 +55,7 @@ class Differential:
         has_retries = case.policy == "retried"
         direct = self.stage.play(case, self.lab.addresses["direct", case.service], client_retries=has_retries)
         meshed = self.stage.play(case, self.lab.addresses[case.entrance, case.service], client_retries=False)
-        return case, [(index, *difference) for index, runs in enumerate(zip(direct, meshed))
-                      for difference in compare_runs(case, *runs)]
+        return case, list(compare_sessions(case, direct, meshed))
 
     def report(self, case, differences):
         self.differences.update({kind for _, kind, _ in differences})

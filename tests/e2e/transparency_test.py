@@ -67,7 +67,7 @@ def expect_body(got, body, what):
 
 def take(events, what, seconds=PATIENCE):
     try:
-        return requests, ends.get(timeout=seconds)
+        return events.get(timeout=seconds)
     except queue.Empty:
         raise Failed(f"{what} did not happen within {seconds} s") from None
 

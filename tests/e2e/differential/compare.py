@@ -51,6 +51,15 @@ def failures(run):
     return "; ".join(f"the {name} failed at {one.failure}" for name, one in parties.items() if one.failure)
 
 
+def compare_sessions(case, direct, meshed):
+    """Yields the index of an exchange with each difference."""
+    for index, runs in enumerate(zip(direct, meshed)):
+        for difference in compare_runs(case, *runs):
+            yield index, *difference
+    if len(meshed) < len(direct) and not failures(meshed[-1]):
+        yield len(meshed) - 1, "end of the connection", "the later pipelined requests were not served"
+
+
 def compare_runs(case, direct, meshed):
     if failures(direct):
         yield "fault of the test, in the direct run", failures(direct)

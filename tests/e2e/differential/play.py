@@ -10,6 +10,7 @@ from .message import Broken, Message
 from .timings import READ, SEND, TIMINGS
 
 CASE_HEADER = "X-Case"
+UNAVAILABLE = Message(status=RETRY_STATUS, headers=[("Content-Length", "0")])
 
 
 class Party:
@@ -80,8 +81,8 @@ class Party:
 
     def read_head(self):
         self.seen = read_final_head(self.stream, self.interim)
-        if self.seen.values("x-meshd-reason"):
-            raise Broken(f"status {self.seen.status}, {read_body(self.stream).body.decode().strip()}")
+        if self.seen.status != self.expected.status or self.seen.values("x-meshd-reason"):
+            raise Broken(f"got status {self.seen.status} and {read_body(self.stream).body[:200]}")
 
     def read_part(self):
         while len(self.seen.body) < len(self.expected.body) // 2:
@@ -133,7 +134,7 @@ class Run:
         self.attempts.append(stream.received)
         if len(self.attempts) == 1 and self.exchange.fails_first:
             read_body(stream)
-            send_message(stream, Message(status=RETRY_STATUS, headers=[("Content-Length", "0")]))
+            send_message(stream, UNAVAILABLE)
         elif self.application.stream:
             stream.abort()  # a repetition, which shows in `attempts`
         else:
@@ -164,7 +165,7 @@ class Stage:
         stream.abort()
 
     def play(self, case, address, client_retries):
-        """Returns a finished Run for each exchange."""
+        """Returns a finished Run for each exchange that was played."""
         keys = [f"{case.number}.{index}" for index in range(len(case.exchanges))]
         runs = [Run(exchange, key, address.patience) for exchange, key in zip(case.exchanges, keys)]
         self.runs.update(zip(keys, runs))
@@ -174,7 +175,7 @@ class Stage:
             if case.mode != "parallel":
                 runs = play_in_sequence(runs, connect, client_retries)
             else:
-                (play_multiplexed if case.client_version == "2" else play_pipelined)(runs, connect())
+                runs = (play_multiplexed if case.client_version == "2" else play_pipelined)(runs, connect())
         for key in keys:
             del self.runs[key]
         return runs
@@ -185,7 +186,7 @@ def play_in_sequence(runs, connect, client_retries):
     connection = connect()
     for count, run in enumerate(runs, 1):
         if run.exchange.fails_first and client_retries:
-            first = Party(run, run.client.message, None)
+            first = Party(run, run.client.message, UNAVAILABLE)
             first.stream = connection.open()
             first.play(f"{SEND} {READ}")
         run.client.stream = connection.open()
@@ -204,10 +205,14 @@ def play_pipelined(runs, connection):
         run.client.stream = connection.open()
         run.client.stream.method = run.exchange.request.method
     sender = in_background(lambda: [run.client.play(SEND) for run in runs])
-    for run in runs:
+    for count, run in enumerate(runs, 1):
         run.client.play(READ)
         run.await_application()
+        if run.client.failure or not run.client.stream.is_reusable():
+            break
+    connection.close()
     sender.result()
+    return runs[:count]
 
 
 def play_multiplexed(runs, connection):
@@ -216,3 +221,4 @@ def play_multiplexed(runs, connection):
     for run, client in [(run, in_background(run.client.play, run.timing.client)) for run in runs]:
         client.result()
         run.await_application()
+    return runs
