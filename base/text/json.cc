@@ -148,6 +148,40 @@ Error at(std::string_view text, std::size_t offset, std::string_view what) {
   return error(Code::Invalid, "JSON line {} column {}: {}", line, before.size() - line_start + 1, what);
 }
 
+// RapidJSON reports most mistakes as "Invalid value". The text itself is not quoted, as it may be a secret.
+std::string_view likely_cause(std::string_view text, std::size_t offset) {
+  constexpr std::string_view kSpace = " \t\r\n";
+  constexpr std::pair<std::string_view, std::string_view> kCauses[] = {
+      {"//", "JSON has no comments; remove them."},
+      {"/*", "JSON has no comments; remove them."},
+      {"#", "JSON has no comments; remove them."},
+      {"'", "JSON needs double quotes, not single quotes."},
+      {"\u201c", "JSON needs straight double quotes, not typographic ones."},
+      {"\u201d", "JSON needs straight double quotes, not typographic ones."},
+      {"\u201e", "JSON needs straight double quotes, not typographic ones."},
+      {"\u00a0", "This is a no-break space; replace it with an ordinary space."},
+      {"\ufeff", "This is a byte order mark; remove it."},
+      {"True", "JSON writes true, false and null in lower case."},
+      {"False", "JSON writes true, false and null in lower case."},
+      {"None", "JSON writes null instead of None."},
+      {"NaN", "JSON has no NaN or Infinity."},
+      {"Infinity", "JSON has no NaN or Infinity."},
+      {"<", "This looks like HTML or XML, not JSON."},
+      {"```", "Remove the Markdown code fence."},
+      {"\x1f\x8b", "The input is compressed with gzip; decompress it first."},
+      {"PK\x03\x04", "The input is a zip archive; extract it first."}};
+  const std::string_view before = text.substr(0, std::min(offset, text.size()));
+  const std::string_view rest = text.substr(before.size());
+  for (const auto& [start, cause] : kCauses)
+    if (rest.starts_with(start)) return cause;
+  const std::string_view previous = before.substr(0, before.find_last_not_of(kSpace) + 1);
+  if (previous.empty()) return {};
+  if (rest.empty()) return "The input ends too early; it may be truncated.";
+  if (previous.ends_with(',') && (rest.starts_with(']') || rest.starts_with('}')))
+    return "Remove the comma before the closing bracket.";
+  return {};
+}
+
 template <class Int>
 void append_number(std::string& out, Int value) {
   std::array<char, 32> buffer;
@@ -281,7 +315,11 @@ Result<JsonValue> parse_json(std::string_view text, const JsonLimits& limits) {
   TreeBuilder builder(limits);
   const rapidjson::ParseResult parsed = reader.Parse<kFlags>(stream, builder);
   if (!builder.fault().empty()) return at(text, parsed.Offset(), builder.fault());
-  if (parsed.IsError()) return at(text, parsed.Offset(), rapidjson::GetParseError_En(parsed.Code()));
+  if (parsed.IsError()) {
+    const std::string_view cause = likely_cause(text, parsed.Offset());
+    return at(text, parsed.Offset(),
+              fmt::format("{}{}{}", rapidjson::GetParseError_En(parsed.Code()), cause.empty() ? "" : " ", cause));
+  }
   // The stream shows its end as a zero byte, so a real one ends the parse too early.
   if (stream.Tell() != text.size()) return at(text, stream.Tell(), "NUL byte");
   return builder.take();

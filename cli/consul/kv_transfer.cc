@@ -82,11 +82,26 @@ Result<ExportedKey> read_exported_key(const JsonValue& item, const std::string& 
   return entry;
 }
 
+// For YAML, CSV, the output of `kv get`, and log lines that were redirected together with an export.
+Error with_export_hint(Error failure, std::string_view text) {
+  text.remove_prefix(std::min(text.find_first_not_of(" \t\r\n"), text.size()));
+  if (text.starts_with('[')) return failure;
+  failure.message += " The file must contain only the JSON list that 'kv export' prints, starting with '['.";
+  return failure;
+}
+
 Result<std::vector<ExportedKey>> read_export(const std::string& path, std::string prefix) {
   if (!prefix.empty() && !prefix.ends_with('/')) prefix += '/';
   MESH_TRY(text, read_input_file(path == "-" ? "/dev/stdin" : path, ByteCount{kKvExportBytesMax}));
+  if (text.starts_with("\x1f\x8b"))
+    return error(Code::Invalid,
+                 "{} is compressed with gzip; decompress it first, or use 'meshctl migrate' if it is a Consul "
+                 "snapshot",
+                 path);
   text = decode_text(text);
-  MESH_TRY(json, parse_json(text, kKvExportLimits).context("{}", path));
+  const auto parsed = parse_json(text, kKvExportLimits).context("{}", path);
+  if (!parsed.ok()) return with_export_hint(parsed.error(), text);
+  const JsonValue& json = *parsed;
   if (!json.is_list()) return error(Code::Invalid, "{}: expected the list that 'kv export' prints", path);
   std::vector<ExportedKey> entries;
   for (const JsonValue& item : json.items()) {

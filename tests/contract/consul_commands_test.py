@@ -25,6 +25,12 @@ def keys():
         ctl("an empty export", "kv export", "[]\n"),
         *[ctl(f"import rejects: {text}", f"kv import {file(f'bad{i}', [*ENTRIES[4:], entry])}",
               Text("entry 301", text), 2) for i, (text, entry) in enumerate(INVALID.items())],
+        *[ctl(f"import names the cause: {cause}", "kv import " + write(suite.path(f"odd{i}"), text),
+              Text(cause), 2)
+          for i, (text, cause) in enumerate([('[{"key": "a"},]', "Remove the comma"),
+                                             ("[{'key': 'a'}]", "double quotes"),
+                                             ('[{"key": "a"', "truncated"),
+                                             ("app/color:blue", "only the JSON list")])],
         get("a rejected file writes nothing", "kv/?keys", status=404),
         ctl("import", f"kv import {file('all', ENTRIES)}", "imported 304 keys\n"),
         ctl("export returns the same entries", "kv export app/ --json", ENTRIES),

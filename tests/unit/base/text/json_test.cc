@@ -66,6 +66,13 @@ TEST_CASE("faults are refused with their place") {
   EXPECT_NE(fault_of(std::string_view("\"\0\"", 3)), "accepted");
 }
 
+TEST_CASE("a common mistake is named in the error") {
+  const std::pair<std::string_view, std::string_view> cases[] = {
+      {"[1, ]", "Remove the comma"}, {"{\"a\":1,}", "Remove the comma"}, {"['a']", "double quotes"}, {"[\u201ca\u201d]", "typographic"},
+      {"// c\n1", "no comments"},    {"[None]", "null instead"},         {"[1,", "truncated"},       {"<html>", "HTML"}};
+  for (const auto& [text, cause] : cases) EXPECT(fault_of(text).find(cause) != std::string::npos);
+}
+
 TEST_CASE("text over the size or depth limit is refused and deep text does not use the stack") {
   EXPECT_EQ(fault_of("[1,2]", {.size_max = 4}), "JSON input of 5 bytes exceeds the limit of 4");
   EXPECT_EQ(fault_of("[[[]]]", {.depth_max = 3}), "accepted");
