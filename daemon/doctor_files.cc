@@ -4,13 +4,13 @@
 
 #include <algorithm>
 #include <array>
-#include <set>
 
 #include "agent/identity/node_files.h"
 #include "agent/proxy_config/tls_files.h"
 #include "agent/state/local_config.h"
 #include "base/clock.h"
 #include "base/text/time_text.h"
+#include "cli/configured_tls.h"
 #include "daemon/https_files.h"
 #include "model/config/config_reload.h"
 #include "net/host/own_address.h"
@@ -105,7 +105,9 @@ model::Finding config_finding(const FileCheck& check) {
   return doctor::ok(config_place(), "valid");
 }
 
-model::Finding tls_file_finding(const agent::TlsFileNames& names) {
+model::Finding tls_file_finding(const cli::TlsPaths& paths) {
+  const agent::TlsFileNames names{
+      paths.certificate.empty() ? std::string(agent::kSystemRoots) : paths.certificate, paths.key};
   const doctor::Place place{"certificates", names.certificate};
   const auto content = agent::TlsFiles::read(names);
   if (!content.ok())
@@ -121,26 +123,6 @@ model::Finding tls_file_finding(const agent::TlsFileNames& names) {
   const Duration margin =
       std::min(agent::kTlsFileExpiryWarning, (expiry - content->identity->leaf().not_before) / 4);
   return left < margin ? doctor::warning(place, what, fix) : doctor::ok(place, what);
-}
-
-std::set<agent::TlsFileNames> configured_tls_files(const model::Config& config) {
-  std::set<agent::TlsFileNames> files;
-  const auto add = [&files](const auto& tls) {
-    if (const auto names = agent::files_of(tls)) files.insert(*names);
-  };
-  if (config.ports.https != model::kPortOff) files.insert({config.https.certificate, config.https.key});
-  for (const model::ClientTlsFiles& client : {config.check_tls.files, config.traces.tls}) {
-    if (!client.ca.empty()) files.insert({client.ca, {}});
-    if (!client.key.empty()) files.insert({client.certificate, client.key});
-  }
-  for (const model::ServiceDefinition& service : config.services) {
-    add(service.tls);
-    for (const model::Ingress& ingress : service.ingress) {
-      add(ingress.tls);
-      for (const auto& [name, tls] : ingress.certificates) add(tls);
-    }
-  }
-  return files;
 }
 
 doctor::Findings identity_findings(const model::Config& config) {
@@ -173,8 +155,8 @@ doctor::Findings identity_findings(const model::Config& config) {
 doctor::Findings check_files(const FileCheck& check) {
   doctor::Findings out{config_finding(check)};
   doctor::append(out, identity_findings(check.running));
-  for (const agent::TlsFileNames& names : configured_tls_files(check.running))
-    out.push_back(tls_file_finding(names));
+  for (const cli::TlsPaths& paths : cli::configured_tls_paths(check.running))
+    out.push_back(tls_file_finding(paths));
   return out;
 }
 

@@ -9,6 +9,7 @@
 #include "base/telemetry/log.h"
 #include "base/text/utf8.h"
 #include "base/version.h"
+#include "cli/configured_tls.h"
 #include "cli/output.h"
 #include "daemon/host_config.h"
 #include "daemon/process/process_metrics.h"
@@ -249,6 +250,7 @@ agent::ReloadResult NodeProcess::reload() {
 
 agent::ReloadResult NodeProcess::apply_config_files() {
   MESH_TRY(next, read_config_());
+  MESH_TRY_STATUS(cli::check_tls_formats(next));
   MESH_TRY(prepared, agent_.prepare_reload(next));
   MESH_TRY_STATUS(set_log(next));  // the last step that can fail; it changes nothing if it does
   agent_.commit_reload(std::move(prepared));

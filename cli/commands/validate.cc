@@ -1,5 +1,6 @@
 #include "cli/commands/commands.h"
 #include "cli/config_files.h"
+#include "cli/configured_tls.h"
 #include "cli/invocation.h"
 #include "model/config/config.h"
 
@@ -10,7 +11,7 @@ Status validate(Invocation& run) {
   const std::string& path = run.argument(0);
   MESH_TRY(config, load_config({.file = path, .directory = run.flag("conf-dir"), .environment = {}, .flags = {}, .may_be_pipe = true}));
   const std::size_t services = config.services.size();
-  const std::vector<std::string> warnings = model::config_warnings(config);
+  MESH_TRY(warnings, validation_warnings(config));
   if (run.json()) {
     run.print_json(JsonValue(JsonMembers{{"Valid", JsonValue(true)},
                                          {"Services", JsonValue(static_cast<std::int64_t>(services))},

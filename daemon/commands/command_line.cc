@@ -9,6 +9,7 @@
 #include "base/os/file.h"
 #include "base/version.h"
 #include "cli/config_files.h"
+#include "cli/configured_tls.h"
 #include "cli/help.h"
 #include "cli/program.h"
 #include "daemon/commands/commit.h"
@@ -150,7 +151,9 @@ int validate(const cli::Parsed& parsed) {
                                           .flags = {},
                                           .may_be_pipe = true});
   if (!config.ok()) return fail(config.error());
-  for (const std::string& warning : model::config_warnings(*config)) print(stdout, fmt::format("warning: {}\n", warning));
+  const auto warnings = cli::validation_warnings(*config);
+  if (!warnings.ok()) return fail(warnings.error());
+  for (const std::string& warning : *warnings) print(stdout, fmt::format("warning: {}\n", warning));
   print(stdout, fmt::format("{} is valid; services: {}\n", parsed.arguments.front(), config->services.size()));
   return 0;
 }

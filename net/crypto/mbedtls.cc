@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "net/crypto/crypto.h"
+#include "net/crypto/file_formats.h"
 #include "net/crypto/mbedtls_compat.h"
 #include "net/crypto/pem.h"
 
@@ -74,8 +75,9 @@ Result<std::unique_ptr<PkKey>> parse_any_private_key(ByteView pem) {
   Bytes text = normalize_pem(pem);  // mbedTLS wants the zero behind it to be counted
   const int code = compat::with_rng(mbedtls_pk_parse_key, key->get(), mbedtls_bytes(text), text.size() + 1, nullptr, std::size_t{0});
   wipe(text);
-  if (code != 0) return mbedtls_error(Code::Invalid, "read a private key", code);
-  return key;
+  if (code == 0) return key;
+  if (const std::string_view cause = key_format_error(pem); !cause.empty()) return error(Code::Invalid, "{}", cause);
+  return mbedtls_error(Code::Invalid, "read a private key, which must be an RSA or ECDSA key in PEM", code);
 }
 
 Result<std::unique_ptr<PkKey>> parse_private_key(ByteView pem) {

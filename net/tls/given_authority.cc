@@ -6,6 +6,7 @@
 #include <array>
 
 #include "net/crypto/der.h"
+#include "net/crypto/file_formats.h"
 #include "net/crypto/pem.h"
 
 namespace mesh::net {
@@ -55,6 +56,8 @@ Result<Bytes> first_certificate(ByteView pem) {
   const unsigned char* content = mbedtls_pem_get_buffer(&block, &size);
   Bytes der = code == 0 ? Bytes(reinterpret_cast<const char*>(content), size) : Bytes();
   mbedtls_pem_free(&block);
+  if (const std::string_view cause = certificate_format_error(pem); code != 0 && !cause.empty())
+    return error(Code::Invalid, "found no certificate in PEM: {}", cause);
   if (code != 0) return error(Code::Invalid, "found no certificate in PEM: 'openssl x509 -inform DER' converts one from DER");
   return der;
 }

@@ -10,6 +10,7 @@
 #include "base/text/time_text.h"
 #include "net/crypto/crypto.h"
 #include "net/crypto/der.h"
+#include "net/crypto/file_formats.h"
 #include "net/crypto/mbedtls_compat.h"
 #include "net/crypto/pem.h"
 
@@ -86,7 +87,10 @@ Status parse_certificates(ByteView pem, X509List& into, TlsWorld world) {
   if (pem.size() > bytes_max) return error(Code::Invalid, "certificates of {} bytes exceed the limit of {}", pem.size(), bytes_max);
   const Bytes text = normalize_pem(pem);  // mbedTLS wants the zero behind it to be counted
   const int code = mbedtls_x509_crt_parse(into.get(), mbedtls_bytes(text), text.size() + 1);
-  if (code < 0) return mbedtls_error(Code::Invalid, "read certificates in PEM", code);
+  if (code < 0) {
+    const std::string_view cause = certificate_format_error(pem);
+    return cause.empty() ? mbedtls_error(Code::Invalid, "read certificates in PEM", code) : error(Code::Invalid, "{}", cause);
+  }
   if (code > 0 && mesh) return error(Code::Invalid, "cannot parse {} of the PEM certificates", code);
   std::size_t count = 0;
   for (const mbedtls_x509_crt* one = into.get(); one != nullptr; one = one->next) {

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "net/crypto/crypto.h"
+#include "net/crypto/file_formats.h"
 #include "net/tls/certificate.h"
 
 namespace {
@@ -32,6 +33,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (data[0] == 0) {
     if (auto read = read_certificate(input); read.ok()) check(*read);
   } else if (data[0] == 1) {
+    check_text(key_format_error(input));
     auto read = read_certificates(input);
     if (!read.ok()) return 0;
     CHECK(!read->empty() && read->size() <= kCertificateChainMax);
