@@ -69,6 +69,7 @@ e2e_tests = {
   'federation': {'needs': needs_bpf + ['[http]'], 'priority': 1, 'full': true},
   'gateway': {'needs': needs_bpf + ['[http]']},
   'gateway_entries': {},
+  'gateway_settings': {},
   'consul_entries': {},
   'http': {'needs': needs_bpf + ['[http]']},
   'http_clients': {'needs': needs_bpf + ['[http]', 'npm'], 'full': true},

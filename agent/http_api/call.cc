@@ -6,6 +6,7 @@
 #include "agent/http_api/read_headers.h"
 #include "base/text/time_text.h"
 #include "model/acl/permit.h"
+#include "model/rpc/entry_level.h"
 #include "model/rpc/protocol.h"
 #include "net/loop/loop.h"
 
@@ -198,6 +199,12 @@ void apply_then(std::unique_ptr<Call> call, model::Command command, Then then) {
   ServerClient& servers = call->servers();
   const MonoTime deadline = call->deadline(kWriteTime);
   std::string token = call->caller().token;
+  // An older leader rejects a level that it does not know, but can skip optional settings.
+  if (command.level == model::kEntrySettingsLevel) {
+    model::Command essential = command;
+    model::drop_optional_settings(essential);
+    command.level = essential.level;
+  }
   const std::uint32_t level = command.level;
   servers.apply(std::move(command), std::move(token), deadline,
                 [call = std::move(call), level, then = std::move(then)](const Result<model::CommandResult>& result) mutable {

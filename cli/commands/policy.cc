@@ -93,6 +93,7 @@ Result<model::Catalog> present_sites(Client& client, const std::vector<model::In
 Status write_entry(Client& client, const model::ConfigEntry& entry) {
   const std::string name = model::config_name(entry.kind, entry.name);
   MESH_TRY(answer, client.call(net::HttpMethod::Put, fmt::format("/v1/config?cas={}", entry.modify_index), to_json(entry)).context("while writing {}", name));
+  if (const auto warning = answer.headers.get("X-Mesh-Warning")) print_warnings({fmt::format("{}: {}", name, *warning)});
   if (answer.body.starts_with("true")) return {};
   return error(Code::Conflict, "{} was modified concurrently; review it again with --diff", name);
 }

@@ -11,6 +11,7 @@
 #include "cli/output.h"
 #include "model/acl/login.h"
 #include "model/config/unsupported_fields.h"
+#include "model/routing/normalize_entry.h"
 #include "model/names.h"
 #include "model/policy/authorize.h"
 #include "model/policy/intention_check.h"
@@ -234,6 +235,7 @@ void add_config_entry(const JsonValue& json, Converted& out) {
                                               .allow_idle = true,
                                               .may_ignore = model::is_inert_entry_field,
                                               .ignored = &ignored});
+  if (entry.ok()) std::ranges::move(model::normalize_entry(*entry), std::back_inserter(ignored));
   for (const std::string& field : ignored)
     out.report(MigrationSeverity::Note, name, field + " has no effect");
   if (kind == enum_text(model::ConfigKind::ExportedServices))

@@ -7,6 +7,7 @@
 #include "base/text/document.h"
 #include "model/plan/short_form.h"
 #include "model/config/unsupported_fields.h"
+#include "model/routing/normalize_entry.h"
 #include "model/names.h"
 #include "model/policy/service_intentions.h"
 
@@ -46,6 +47,8 @@ class PolicyReader {
     } else if (const auto known = model::config_kind(kind->value.scalar); !known.ok()) {
       add(kind->value.mark, known.error().message);
     } else if (auto made = message<model::ConfigEntry>(node, {.allow_idle = true, .may_ignore = model::is_inert_entry_field, .ignored = &out_.warnings})) {
+      for (const std::string& field : model::normalize_entry(*made))
+        out_.warnings.push_back(YamlFinding{file_, node.mark, field + " has no effect", {}}.to_string());
       take(node.mark, std::move(*made), out_.entries);
     }
   }

@@ -89,6 +89,7 @@ void fields_of_other_kinds(const ConfigEntry& entry, Faults& faults) {
       {"Rules", ConfigKind::HttpRoute, !entry.rules.empty()},
       {"Services", entry.kind == ConfigKind::TerminatingGateway || entry.kind == ConfigKind::ExportedServices ? entry.kind : ConfigKind::TcpRoute, !entry.services.empty()},
       {"TransparentProxy", ConfigKind::Mesh, entry.transparent_proxy.mesh_destinations_only},
+      {"DialedDirectly", entry.kind == ConfigKind::ProxyDefaults ? entry.kind : ConfigKind::ServiceDefaults, entry.transparent_proxy.dialed_directly.has_value()},
       {"HTTP", ConfigKind::Mesh, entry.http != MeshHttp{}},
       {"AllowEnablingPermissiveMutualTLS", ConfigKind::Mesh, entry.allow_permissive},
       {"ValidateClusters", ConfigKind::Mesh, entry.validate_clusters},

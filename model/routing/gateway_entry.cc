@@ -49,7 +49,7 @@ void api_listener_faults(const std::string& at, const GatewayListener& listener,
   if (!listener.hostname.empty() && listener.protocol == Protocol::Tcp) faults.add("{}.Hostname requires Protocol http", at);
   if (!listener.services.empty()) faults.add("{}: attach services to an api-gateway with an http-route or tcp-route", at);
   if (listener.tls.enabled) faults.add("{}.TLS: an api-gateway listener enables TLS through Certificates", at);
-  if (listener.tls.certificates.size() > 1) faults.add("{}.TLS accepts one certificate; for more, add listeners with the same port and a different Hostname", at);
+  faults.at_most(at + ".TLS.Certificates", listener.tls.certificates.size(), kListenerCertificatesMax);
   for (const EntryReference& certificate : listener.tls.certificates) faults.name(at + ".TLS.Certificates.Name", certificate.name);
 }
 
@@ -64,12 +64,32 @@ void ingress_listener_faults(const std::string& at, const GatewayListener& liste
     if (service.name == kAnyService) faults.add("{}: list each service that external clients may reach; {} is not allowed", field, kAnyService);
     else faults.name(field + ".Name", service.name);
     if (listener.protocol == Protocol::Tcp && service != IngressService{.name = service.name}) faults.add("{}: Hosts and headers require Protocol http", field);
-    if (service.hosts != ListOf<std::string>{"*"}) host_faults(field + ".Hosts", service.hosts, faults);
+    ListOf<std::string> named = service.hosts;
+    std::erase(named, "*");
+    host_faults(field + ".Hosts", named, faults);
     for (const std::string& host : hosts_of(service))
       if (!taken.insert(fold_name(host)).second) faults.add("{}: the host {} is given twice", field, host.substr(0, 64));
     header_faults(field + ".RequestHeaders", service.request_headers, faults);
     header_faults(field + ".ResponseHeaders", service.response_headers, faults);
   }
+}
+
+bool is_supported_suite(std::string_view name) {
+  for (const std::string_view key : {"ECDSA", "RSA"})
+    for (const std::string_view cipher : {"AES_128_GCM_SHA256", "AES_256_GCM_SHA384", "CHACHA20_POLY1305_SHA256"})
+      if (name == fmt::format("TLS_ECDHE_{}_WITH_{}", key, cipher)) return true;
+  return false;
+}
+
+void tls_parameter_faults(const std::string& at, const DirectionalTls& tls, Faults& faults) {
+  if (tls.max_version == EntryTlsVersion::V10 || tls.max_version == EntryTlsVersion::V11)
+    faults.add("{}: the maximum version {} is not supported; use TLSv1_2 or TLSv1_3", at, enum_text(tls.max_version));
+  else if (tls.max_version != EntryTlsVersion::Auto && tls.min_version > tls.max_version)
+    faults.add("{}: the minimum version {} is above the maximum {}", at, enum_text(tls.min_version), enum_text(tls.max_version));
+  const ListOf<std::string>& suites = tls.cipher_suites;
+  if (suites.size() > kCipherSuitesMax) return faults.at_most(at + ".CipherSuites", suites.size(), kCipherSuitesMax);
+  if (!suites.empty() && std::ranges::none_of(suites, is_supported_suite))
+    faults.add("{}.CipherSuites has no supported suite; add one with ECDHE and AES-GCM or ChaCha20, such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", at);
 }
 
 bool may_share_a_port(const GatewayListener& a, const GatewayListener& b) {
@@ -83,7 +103,11 @@ void listener_faults(const ConfigEntry& entry, Faults& faults) {
     const std::string at = fmt::format("Listeners[{}]", i);
     if (all[i].port == 0) faults.add("{}.Port is missing", at);
     entry.kind == ConfigKind::ApiGateway ? api_listener_faults(at, all[i], faults) : ingress_listener_faults(at, all[i], faults);
+    const DirectionalTls tls = tls_parameters(entry, all[i]);
+    tls_parameter_faults(at + ".TLS", tls, faults);
     for (std::size_t before = 0; before < i; ++before) {
+      if (all[i].port == all[before].port && tls != tls_parameters(entry, all[before]))
+        faults.add("{} shares its Port with Listeners[{}], so they need the same TLS versions and cipher suites", at, before);
       if (!all[i].name.empty() && same_name(all[i].name, all[before].name)) faults.add("{} has the same Name as Listeners[{}]", at, before);
       if (all[i].port == all[before].port && !may_share_a_port(all[i], all[before]))
         faults.add("{} has the same Port as Listeners[{}]; to share a port, listeners must use http, differ in Hostname, and either all or none use TLS", at, before);

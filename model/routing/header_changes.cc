@@ -14,12 +14,29 @@ namespace {
 constexpr std::string_view kAddressVariable = "%DOWNSTREAM_REMOTE_ADDRESS%";
 constexpr std::string_view kIpVariable = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%";
 constexpr std::string_view kPercentEscape = "%%";
+constexpr std::size_t kHeaderValuesBytesMax = 32 * 1024;  // of one HeaderChanges
 
 // The variable or escape at the start of `text`, or else its first character.
 std::string_view first_token(std::string_view text) {
   for (const std::string_view token : {kPercentEscape, kAddressVariable, kIpVariable})
     if (text.starts_with(token)) return token;
   return text.substr(0, 1);
+}
+
+// The first thing that looks like another of Envoy's variables, such as %HOSTNAME% or %REQ(name)%.
+std::string_view unknown_variable(std::string_view value) {
+  for (std::size_t at = value.find('%'); at != value.npos; at = value.find('%')) {
+    value.remove_prefix(at);
+    const std::size_t known = first_token(value).size();
+    const std::size_t name_end = value.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789", 1);
+    const std::size_t end = value.find('%', 1);
+    if (known == 1 && end != value.npos && is_letter(value[1]) && name_end > 3 && std::string_view("%(:").find(value[name_end]) != value.npos) {
+      const bool url_encoded = hex_value(value[1]) >= 0 && hex_value(value[2]) >= 0;
+      if (!url_encoded || value.starts_with("%CEL(") || value.starts_with("%ACCESS_LOG_TYPE%")) return value.substr(0, end + 1);
+    }
+    value.remove_prefix(known);
+  }
+  return {};
 }
 
 }  // namespace
@@ -77,14 +94,19 @@ void header_faults(std::string_view field, const HeaderChanges& changes, Faults&
   const auto is_host = [](const std::string& header) { return same_name(header, "host"); };
   if (std::any_of(changes.remove.begin(), changes.remove.end(), is_host) || std::any_of(changes.add.begin(), changes.add.end(), [&](const auto& one) { return is_host(one.first); }))
     faults.add("{}: a request has exactly one Host header; use Set to replace it", field);
+  std::size_t bytes = 0;
   for (const MapOf<std::string>* values : {&changes.set, &changes.add}) {
     for (const auto& [header, value] : *values) {
       name(header);
-      if (const std::string fault = text_fault(value, kServiceMetaValueMax); !fault.empty()) faults.add("{}: the value of {} {}", field, header, fault);
+      if (const std::string fault = text_fault(value, kHeaderValueBytesMax); !fault.empty()) faults.add("{}: the value of {} {}", field, header, fault);
       if (is_host(header) && (value.empty() || !is_authority(value))) faults.add("{}: Host {} is not a valid host name or address", field, value.substr(0, 64));
-      if (value.find('%') != value.rfind('%')) faults.add("{}: {} contains an Envoy variable, which is not supported", field, header);
+      if (const std::string_view variable = unknown_variable(value); !variable.empty())
+        faults.add("{}: {} contains the Envoy variable {}, which is not supported; use {} or {}, or %% for a percent sign", field, header,
+                   variable.substr(0, 64), kAddressVariable, kIpVariable);
+      bytes += value.size();
     }
   }
+  if (bytes > kHeaderValuesBytesMax) faults.add("{}: the values have {} bytes together; the limit is {}", field, bytes, kHeaderValuesBytesMax);
 }
 
 }  // namespace mesh::model

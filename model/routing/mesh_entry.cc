@@ -55,7 +55,7 @@ void mesh_entry_faults(const ConfigEntry& entry, Faults& faults) {
   }
   if (!entry.name.empty() && entry.name != kMeshEntryName)
     faults.add("Name of the mesh entry must be {} or omitted", kMeshEntryName);
-  if (entry.tls.enabled || !entry.tls.certificates.empty())
+  if (entry.tls != GatewayTls{.incoming = entry.tls.incoming, .outgoing = entry.tls.outgoing})
     faults.add("TLS of the mesh entry accepts only Incoming and Outgoing");
   directional_tls_faults("TLS.Incoming", entry.tls.incoming, faults);
   directional_tls_faults("TLS.Outgoing", entry.tls.outgoing, faults);

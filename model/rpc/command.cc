@@ -1,6 +1,7 @@
 #include "model/rpc/command.h"
 
 #include "model/policy/rule_source.h"
+#include "model/rpc/entry_level.h"
 
 #include <algorithm>
 #include <utility>
@@ -99,6 +100,7 @@ Status status_of(const CommandResult& result) {
 // A raise of the level is of none: a refused one stays in the log, which a server of the older release may get that joined
 // in the same moment.
 std::uint32_t level_of(const Command& command) {
+  if (has_level_4_entry(command)) return kEntrySettingsLevel;
   if (has_level_3_policy(command)) return 3;
   switch (command.kind) {
     case CommandKind::SessionCreate:

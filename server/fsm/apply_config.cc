@@ -24,6 +24,7 @@ Result<Applied> apply(Transaction& tx, const model::ConfigPutCommand& body) {
   if (existing == nullptr && before.config_entries().size() >= model::kConfigEntriesMax)
     return error(Code::Overloaded, "there are {} configuration entries: delete some", model::kConfigEntriesMax);
   if (model::has_jwks_cluster(next)) MESH_TRY_STATUS(check_agents_enforce(tx.state(), kJwksClusterLevel, "JWKSCluster or UseSNI"));
+  if (!by_canary) MESH_TRY_STATUS(check_entry_rule(tx.state(), next));
   std::size_t bytes = encode(next).size();
   for (const model::ConfigEntry* entry : before.config_entries()) bytes += entry == existing ? 0 : encode(*entry).size();
   if (bytes > model::kConfigBytesMax && !by_canary) return error(Code::Overloaded, "the configuration entries have over {} MiB together: delete some", model::kConfigBytesMax >> 20);

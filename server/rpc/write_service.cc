@@ -83,6 +83,14 @@ void trim_for_older_members(const State& state, model::Command& command) {
   }
 }
 
+// The message of a successful result is otherwise empty. The warning is not replicated.
+void add_warning(Bytes& encoded, std::string warning) {
+  auto result = decode<model::CommandResult>(encoded);
+  if (!result.ok() || result->code != 0) return;
+  result->message = std::move(warning);
+  encoded = encode(*result);
+}
+
 }  // namespace
 
 void ServiceParts::propose(model::Command command, RaftHost::OnResult on_result) const {
@@ -128,6 +136,7 @@ Status WriteService::prepare(model::ApplyRequest& message) const {
 }
 
 void WriteService::apply(Request<model::ApplyRequest>& request, net::RpcReply reply) {
+  std::string warning = drop_settings_for_older_hosts(parts_.state(), request.message.command);
   if (const Status ready = prepare(request.message); !ready.ok()) return reply.finish(ready.error());
   model::Command& command = request.message.command;
   if (command.kind == model::CommandKind::MemberRevoke)
@@ -138,8 +147,10 @@ void WriteService::apply(Request<model::ApplyRequest>& request, net::RpcReply re
   // An agent waits for the index of its write; one that changed nothing brings no delta.
   const bool watched = command.kind != model::CommandKind::Kv;
   parts_.propose(std::move(command),
-                 [this, watched, policy, reply = std::move(reply)](Result<Bytes> result) mutable {
+                 [this, watched, policy, warning = std::move(warning),
+                  reply = std::move(reply)](Result<Bytes> result) mutable {
                    if (policy) log_policy_change(*policy, result);
+                   if (result.ok() && !warning.empty()) add_warning(*result, std::move(warning));
                    reply.finish(std::move(result));
                    if (watched) watches_.announce(parts_.state().catalog().index());
                  });

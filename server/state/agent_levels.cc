@@ -7,6 +7,7 @@
 
 #include "model/peering/exports.h"
 #include "model/policy/rule_source.h"
+#include "model/rpc/entry_level.h"
 #include "server/state/levels.h"
 
 namespace mesh::server {
@@ -26,6 +27,19 @@ std::string first_peer_rule(const model::Catalog& catalog) {
     found = found || has_peer_fields(query);
   });
   return found ? "Peer, SamenessGroup or Targets in a prepared query" : "";
+}
+
+std::string entry_rule(const model::ConfigEntry& entry) {
+  const std::string_view setting = model::setting_needing_new_agents(entry);
+  return setting.empty() ? "" : fmt::format("{} in {}", setting, config_name(entry.kind, entry.name));
+}
+
+// Empty below level 4, whose results must match those of older servers.
+std::string first_entry_rule(const State& state) {
+  if (level_in_force(state) < model::kEntrySettingsLevel) return {};
+  for (const model::ConfigEntry* entry : state.catalog().config_entries())
+    if (std::string rule = entry_rule(*entry); !rule.empty()) return rule;
+  return {};
 }
 
 }  // namespace
@@ -54,7 +68,9 @@ std::string rule_beyond(const State& state, std::uint32_t level, WallTime now) {
   if (level < kRevocationLevel && catalog.revocations().size() != 0) return "certificate revocations";
   if (level < kExtendedCatalogLevel && !catalog.config_entries(model::ConfigKind::Mesh).empty())
     return "the mesh entry";
-  return level < kPeerFieldsLevel ? first_peer_rule(catalog) : std::string();
+  if (level < kPeerFieldsLevel)
+    if (std::string rule = first_peer_rule(catalog); !rule.empty()) return rule;
+  return level < model::kEntrySettingsLevel ? first_entry_rule(state) : std::string();
 }
 
 Status check_agents_enforce(const State& state, std::uint32_t level, std::string_view rule) {
@@ -79,8 +95,32 @@ Status check_peer_rules(const State& state) {
   return rule.empty() ? Status() : check_agents_enforce(state, kPeerFieldsLevel, rule);
 }
 
+Status check_entry_rule(const State& state, const model::ConfigEntry& entry) {
+  const std::string rule = entry_rule(entry);
+  return rule.empty() ? Status() : check_agents_enforce(state, model::kEntrySettingsLevel, rule);
+}
+
+std::string drop_settings_for_older_hosts(const State& state, model::Command& command) {
+  if (command.restore || !model::has_level_4_entry(command)) return {};
+  std::string warning(model::kDirectDialingTooEarly);
+  if (level_in_force(state) >= model::kEntrySettingsLevel) {
+    const Status agents = check_agents_enforce(state, model::kEntrySettingsLevel, "it");
+    // If an older host joined after such a setting was stored, dropping more of them would not help it.
+    const auto in_use = [](const model::ConfigEntry* entry) { return model::has_optional_settings(*entry); };
+    if (agents.ok() || std::ranges::any_of(state.catalog().config_entries(), in_use)) return {};
+    warning = fmt::format("DialedDirectly has no effect yet and was not stored, because {}, then write the "
+                          "entry again",
+                          agents.error().message);
+  }
+  if (!model::enables_direct_dialing(command)) warning.clear();
+  model::drop_optional_settings(command);
+  return warning;
+}
+
 Status check_restored_rules(const State& state) {
   if (level_in_force(state) < kAgentLevelsSince) return {};
+  if (const std::string rule = first_entry_rule(state); !rule.empty())
+    MESH_TRY_STATUS(check_agents_enforce(state, model::kEntrySettingsLevel, "the snapshot's " + rule));
   MESH_TRY_STATUS(check_peer_rules(state));
   if (!state.catalog().config_entries(model::ConfigKind::Mesh).empty())
     MESH_TRY_STATUS(check_agents_enforce(state, kExtendedCatalogLevel, "the snapshot's mesh entry"));

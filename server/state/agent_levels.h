@@ -18,6 +18,7 @@
 #include <string_view>
 
 #include "base/result.h"
+#include "model/rpc/command.h"
 #include "server/state/state.h"
 
 namespace mesh::server {
@@ -43,7 +44,14 @@ inline constexpr std::uint32_t kExtendedCatalogLevel = 3;
 // intentions for remote callers are exempt, because that release accepts no remote caller.
 [[nodiscard]] Status check_peer_rules(const State& state);
 
-// The same check for the rules of a state that has just been restored.
+// The same check for the level 4 settings of an entry (model/rpc/entry_level.h).
+[[nodiscard]] Status check_entry_rule(const State& state, const model::ConfigEntry& entry);
+
+// For the leader: removes the optional settings of the command's entries while a server or agent is too old
+// for them. Returns a warning for the client if that changes the effect.
+[[nodiscard]] std::string drop_settings_for_older_hosts(const State& state, model::Command& command);
+
+// check_agents_enforce for the rules of a state that has just been restored.
 [[nodiscard]] Status check_restored_rules(const State& state);
 
 // Unsupported if a host of this level could not enforce a rule that is in effect.

@@ -73,8 +73,8 @@ def commands(suite):
         apply("e.json", json.dumps(entry), Text(r"e.json:1:\d+: MeshGateway has no effect")),
         soon(get("", "config/service-defaults/e", {"Protocol": "http"})),
         put("the API accepts that entry too", "config", entry),
-        put("but not a limit that it would lose", "config", {**entry, "MaxInboundConnections": 1},
-            Text("MaxInboundConnections"), 400),
+        put("but not a route that it would lose", "config", {**entry, "ExternalSNI": "e.example.com"},
+            Text("ExternalSNI"), 400),
         apply("global.hcl", 'Kind = "proxy-defaults"\nName = "global"\nConfig { envoy_stats_tags = ["a"] }',
               Text("envoy_stats_tags has no effect")),
         apply("subsets.hcl", 'kind = "service-resolver"\nname = "e"\nsubsets "v1" { only_passing = true }\n'

@@ -27,7 +27,8 @@ void ask(const RouteChain& chain, std::string_view target) {
     const auto way = chain.site_for(request).way(request, draw);
     CHECK(!way->targets.empty() && (way->mirror == nullptr || !way->mirror->targets.empty()));
     if (const auto sent = way->rewritten(*path); sent.ok()) CHECK(*normal_path(*sent) == *sent, "{}", *sent);
-    change(headers, way->request_headers);
+    const HeaderVariables variables{"fd00::1", 1};
+    change(headers, way->request_headers, way->has_templates ? &variables : nullptr);
     for (const auto& [name, value] : headers) CHECK(is_header_name(name) && !is_framing_header(name), "{}", name);
   }
 }

@@ -10,6 +10,8 @@
 #include "model/acl/attribution.h"
 #include "model/config/unsupported_fields.h"
 #include "model/routing/config_entry.h"
+#include "model/routing/normalize_entry.h"
+#include "model/rpc/entry_level.h"
 #include "model/acl/permit.h"
 #include "model/policy/service_intentions.h"
 
@@ -30,6 +32,7 @@ Result<model::ConfigPutCommand> put_command(const Call& call, const std::string&
   MESH_TRY(json, call.json_body());
   std::vector<std::string> ignored;
   MESH_TRY(entry, from_json<model::ConfigEntry>(json, {.refuse_unknown = true, .allow_idle = true, .may_ignore = model::is_inert_entry_field, .ignored = &ignored}));
+  std::ranges::move(model::normalize_entry(entry), std::back_inserter(ignored));
   if (!ignored.empty()) LOG_WARN("fields of a config entry have no effect", {"kind", kind}, {"name", entry.name}, {"fields", field_list(ignored)});
   model::ConfigPutCommand command;
   command.entry = std::move(entry);
@@ -53,6 +56,18 @@ Result<model::ConfigDeleteCommand> delete_entry_command(const Call& call) {
 
 // Who goes through all of Consul's kinds finds no entry of those that are not here.
 Result<model::ConfigKind> kind_to_read(std::string_view text) { return model::is_foreign_kind(text) ? model::ConfigKind::None : model::config_kind(text); }
+
+void answer_written(Call& call, const model::CommandResult& result, std::string_view warning) {
+  net::HttpResponse response = json_response(result.applied ? "true" : "false", call.target());
+  if (result.applied && !warning.empty()) {
+    constexpr std::size_t kWarningBytesMax = 2048;
+    std::string text(warning.substr(0, kWarningBytesMax));
+    std::ranges::replace_if(text, [](char c) { return c < ' ' || c > '~'; }, '?');  // it may come from a sibling
+    LOG_WARN("a config entry was stored without one of its settings", {"entry", result.id}, {"why", text});
+    response.headers.set("X-Mesh-Warning", text);
+  }
+  call.reply(std::move(response));
+}
 
 // Without a compare-and-set Consul answers an empty object.
 void answer_deleted(Call& call, const model::CommandResult&) { call.reply_json("{}"); }
@@ -89,7 +104,13 @@ void handlers::config_put(std::unique_ptr<Call> call) {
   if (*kind == model::kServiceIntentions) return put_service_intentions(std::move(call));
   auto command = put_command(*call, *kind);
   if (!command.ok()) return call->fail(command.error());
-  apply(std::move(call), model::make_command(std::move(command).value()));
+  model::Command put = model::make_command(std::move(command).value());
+  // An older leader skips the field without a warning.
+  const model::Cluster* cluster = call->is_forwarded() ? nullptr : call->view().catalog.cluster();
+  const bool too_early = cluster != nullptr && cluster->level < model::kEntrySettingsLevel && enables_direct_dialing(put);
+  apply_then(std::move(call), std::move(put), [too_early](std::unique_ptr<Call> done, const model::CommandResult& result) {
+    answer_written(*done, result, result.message.empty() && too_early ? model::kDirectDialingTooEarly : result.message);
+  });
 }
 
 void handlers::config_delete(std::unique_ptr<Call> call) {

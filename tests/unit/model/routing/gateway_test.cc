@@ -193,7 +193,7 @@ TEST_CASE("what is wrong with an entry of a gateway is named") {
       {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1, protocol: http}, {name: b, port: 1, protocol: http}]}", "has the same Port as Listeners[0]"},
       {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1, protocol: http}, {name: b, port: 1, protocol: http, hostname: b, tls: {certificates: [c]}}]}", "has the same Port"},
       {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1, protocol: http, hostname: 'a:1'}]}", "a:1 is not a valid host name"},
-      {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1, tls: {certificates: [b, c]}}]}", "accepts one certificate"},
+      {"{kind: api-gateway, name: e, listeners: [{name: a, port: 1, protocol: http, tls: {min_version: TLSv1_3}}, {name: b, port: 1, protocol: http, hostname: b}]}", "the same TLS versions"},
       {"{kind: api-gateway, name: e, tls: {enabled: true}}", "TLS belongs to a ingress-gateway"},
       {"{kind: ingress-gateway, name: e, listeners: [{port: 1, services: [a, b]}]}", "Services: 2 entries exceed the limit of 1"},
       {"{kind: ingress-gateway, name: e, listeners: [{port: 1, services: [{name: a, hosts: [h]}]}]}", "require Protocol http"},

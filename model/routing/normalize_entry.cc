@@ -1,0 +1,43 @@
+#include "model/routing/normalize_entry.h"
+
+#include <algorithm>
+#include <charconv>
+#include <cstdint>
+#include <utility>
+
+#include "model/names.h"
+
+namespace mesh::model {
+namespace {
+
+// An invalid port stays, so that validation reports the host.
+std::string_view strip_host_port(std::string_view host) {
+  const std::size_t colon = host.find(':');
+  if (colon == std::string_view::npos) return host;
+  const std::string_view digits = host.substr(colon + 1);
+  std::uint16_t port = 0;
+  const auto [end, failure] = std::from_chars(digits.begin(), digits.end(), port);
+  return failure == std::errc() && end == digits.end() && port != 0 ? host.substr(0, colon) : host;
+}
+
+void strip_host_ports(IngressService& service) {
+  constexpr std::size_t kHostsWithPortsMax = 16 * kRouteHostsMax;  // a longer list fails validation
+  if (service.hosts.size() > kHostsWithPortsMax) return;
+  for (const std::string& written : std::exchange(service.hosts, {})) {
+    const std::string_view host = strip_host_port(written);
+    const auto is_same = [host](const std::string& other) { return same_name(other, host); };
+    if (std::ranges::none_of(service.hosts, is_same)) service.hosts.emplace_back(host);
+  }
+}
+
+}  // namespace
+
+std::vector<std::string> normalize_entry(ConfigEntry& entry) {
+  for (GatewayListener& listener : entry.listeners)
+    std::ranges::for_each(listener.services, strip_host_ports);
+  if (entry.kind == ConfigKind::ServiceDefaults || entry.kind == ConfigKind::ProxyDefaults) return {};
+  if (!std::exchange(entry.transparent_proxy.dialed_directly, std::nullopt).value_or(false)) return {};
+  return {"TransparentProxy.DialedDirectly"};
+}
+
+}  // namespace mesh::model

@@ -1,0 +1,15 @@
+// Brings a configuration entry, as users write it for Consul, into the form that is stored. Pure; any thread.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "model/routing/config_entry.h"
+
+namespace mesh::model {
+
+// Removes the ports of an ingress-gateway's hosts, which match any port here. Also removes fields that mean
+// nothing in this kind of entry, and returns their paths for a warning.
+[[nodiscard]] std::vector<std::string> normalize_entry(ConfigEntry& entry);
+
+}  // namespace mesh::model
