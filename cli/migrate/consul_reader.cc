@@ -61,7 +61,12 @@ Status ConsulReader::read_keys() {
 
 // Lists omit secrets, rules and configuration, so each object is read separately.
 Status ConsulReader::read_acl(model::AclKind kind, std::string_view list_path, std::string_view id_field) {
-  MESH_TRY(list, consul_.get(list_path));
+  auto listed = consul_.get(list_path);
+  // A secondary datacenter without token replication cannot have auth methods or binding rules.
+  if (!listed.ok() && (kind == model::AclKind::AuthMethod || kind == model::AclKind::BindingRule) &&
+      listed.error().message.find("Token replication is required") != std::string::npos)
+    listed = ConsulResponse();
+  MESH_TRY(list, std::move(listed));
   std::map<std::string, const JsonValue*> known;
   for (const JsonValue& object : data_.acl[kind]) known[string_at(object, id_field)] = &object;
   JsonList objects;

@@ -89,8 +89,21 @@ std::pair<int, int> write_order(const MigrationItem& item) {
   return item.remove ? std::pair(8, precedence) : std::pair(7, -precedence);
 }
 
+bool uses_acls(const ConsulData& data) { return data.policy ? data.policy->acls_enabled : !data.acl.empty(); }
+
+// A secondary datacenter stores policies and roles, but tokens only if it replicates them.
+void check_tokens_present(const ConsulData& data, Converted& out) {
+  const auto tokens = data.acl.find(model::AclKind::Token);
+  if (!uses_acls(data) || (tokens != data.acl.end() && !tokens->second.empty())) return;
+  out.report(MigrationSeverity::Blocker, "tokens",
+             data.policy ? "Consul has ACLs enabled but lists no tokens; wait for token replication to finish"
+                         : "the snapshot has ACL records but no tokens, as in a secondary datacenter without "
+                           "token replication; migrate from the running cluster with --consul, or set "
+                           "acl.enable_token_replication and save a new snapshot");
+}
+
 void check_default_policies(const ConsulData& data, const model::Catalog& mesh, Converted& out) {
-  const bool has_acls = data.acl.contains(model::AclKind::Token);
+  const bool has_acls = uses_acls(data);
   const ConsulPolicy policy = data.policy.value_or(ConsulPolicy{has_acls, has_acls, has_acls, false});
   const std::string denies = data.policy ? "Consul denies by default" : "Consul may have denied by default";
   const bool open_api = mesh.acl_mode() != model::AclMode::Deny;
@@ -100,6 +113,10 @@ void check_default_policies(const ConsulData& data, const model::Catalog& mesh, 
   if (open_traffic && policy.traffic_denies)
     out.report(MigrationSeverity::Blocker, "default intention",
                denies + "; run 'meshctl intentions default deny'");
+  if (!data.policy && !has_acls)
+    out.report(MigrationSeverity::Note, "ACL mode",
+               "the snapshot has no ACL records, so ACLs are assumed to be off; a secondary datacenter that "
+               "never replicated them has none either, so check acl.enabled on its servers");
   if (!open_api && !policy.api_denies)
     out.report(MigrationSeverity::Note, "ACL mode",
                "Consul allows requests without a token, but the mesh denies most");
@@ -244,6 +261,7 @@ MigrationPlan plan_migration(const ConsulData& data, const model::Catalog& mesh,
   Converted& wanted = plan.wanted;
   convert_rules(data, now, wanted);
   convert_nodes(data, mesh, wanted);
+  check_tokens_present(data, wanted);
   check_default_policies(data, mesh, wanted);
   check_acl_case(data, mesh, wanted);
   PresentItems present = present_items(mesh);

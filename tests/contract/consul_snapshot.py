@@ -6,8 +6,8 @@ import io
 import struct
 import tarfile
 
-NODE, KEY, SESSION, QUERY, INTENTION, INDEX, TOKEN, POLICY, ENTRY, RULE, METHOD = (
-    0, 2, 3, 7, 12, 16, 17, 19, 22, 25, 27)
+NODE, KEY, SESSION, QUERY, INTENTION, INDEX, TOKEN, POLICY, ENTRY, ROLE, RULE, METHOD = (
+    0, 2, 3, 7, 12, 16, 17, 19, 22, 23, 25, 27)
 
 
 def pack(value):

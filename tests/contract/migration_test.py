@@ -7,8 +7,8 @@ import pathlib
 import re
 
 from cases import Suite, b64, blocks, ctl, delete, does, get, on, post, put, story
-from consul_snapshot import (INTENTION, METHOD, NODE, POLICY, QUERY, RULE, SESSION, TOKEN, entry, go_time,
-                             key, snapshot)
+from consul_snapshot import (INTENTION, METHOD, NODE, POLICY, QUERY, ROLE, RULE, SESSION, TOKEN, entry,
+                             go_time, key, snapshot)
 from loopback_site import Host
 from patterns import ABSENT, All, Has, Keep, Text
 from targets import certificate, serve
@@ -55,6 +55,9 @@ DATA = [
         "Proxy": {"DestinationServiceName": "web", "Upstreams": [{"DestinationName": "api"}]}}}),
     (SESSION, {"ID": uuid(108)}), (99, ["a future record"]),
 ]
+WITHOUT_TOKENS = [(POLICY, {"ID": uuid(1), "Name": "global-management"}),
+                  (ROLE, {"ID": uuid(109), "Name": "ops"}),
+                  *[record for record in DATA if record[0] in (POLICY, METHOD, RULE)]]
 DELETED_LATER = [key("app/gone", "x", 5), token(110, "revoked"), sources("db", allow("batch"))]
 PEERED = [
     sources("db", allow("shop", Peer="partner"), allow("shop", SamenessGroup="prod")),
@@ -119,6 +122,33 @@ class MovingConsul(http.server.BaseHTTPRequestHandler):
         pass
 
 
+class SecondaryConsul(http.server.BaseHTTPRequestHandler):
+    """Responds as a secondary datacenter of Consul 1.7.3 without token replication does."""
+
+    tokens = [token(101, "master", policy=1)[1]]
+
+    def do_GET(self):
+        path = self.path.removeprefix("/v1/").split("?")[0]
+        status, body = 200, json.dumps({
+            "agent/self": {"Config": {"Server": True},
+                           "DebugConfig": {"RaftProtocol": 3, "ACLsEnabled": True}},
+            "acl/token/self": {"Policies": [{"ID": uuid(1)}]}, "acl/tokens": self.tokens,
+            **{f"acl/token/{one['AccessorID']}": one for one in self.tokens}}.get(path, []))
+        if path in ("acl/binding-rules", "acl/auth-methods"):
+            status, body = 500, "Token replication is required for auth methods to function"
+        self.send_response(status)
+        self.send_header("X-Consul-Index", "1")
+        self.end_headers()
+        self.wfile.write(body.encode())
+
+    def log_message(self, *_):
+        pass
+
+
+class TokenlessConsul(SecondaryConsul):
+    tokens = []
+
+
 def inline_certificate(name, **more):
     chain, private_key = (pathlib.Path(path).read_text() for path in certificate(suite, name))
     return entry({"Kind": "inline-certificate", "Name": name, "Certificate": chain, "PrivateKey": private_key,
@@ -165,9 +195,18 @@ with Suite() as suite:
         migrate("an open mesh would widen access", "plan", snapshot(DATA), status=1),
         migrate("so would deny * alone", "import", snapshot([sources("db", {"Name": "*", "Action": "deny"})]),
                 Text(r"node/\*"), 1),
+        *[migrate("any ACL record means that ACLs were on", words, snapshot([record]), Text(want), 1)
+          for record in WITHOUT_TOKENS
+          for words, want in (("plan", "blocker: ACL mode"), ("import --skip-unsupported", "no tokens"))],
+        migrate("no ACL record", "plan", snapshot([]), Text("assumed to be off", "Ready")),
         connects("node/new", True),
         *[ctl(line, line.removeprefix("meshctl ")) for line in 2 * CLOSE.splitlines()],
         on(new.tcp, put("anonymous writes are denied", "kv/test", status=403)),
+        migrate("a closed mesh needs the tokens too", "plan", snapshot(WITHOUT_TOKENS),
+                Text("blocker: tokens", r"(?s)\A(?!.*Consul allows)"), 1),
+        ctl("a running secondary lists them", f"migrate plan --json --consul {serve(SecondaryConsul)}",
+            {"Counts": {"token": 1}}),
+        ctl("unless it lags", f"migrate plan --consul {serve(TokenlessConsul)}", Text("lists no tokens"), 1),
         put("", "kv/own", "x"), migrate("own keys block", "import", snapshot(DATA), Text("has keys"), 1),
         delete("", "kv/own"), ctl("a rule of the mesh", "intentions deny web vault"),
         post("", "query", {"Name": "own", "Service": {"Service": "web"}}),
