@@ -235,9 +235,15 @@ void ApiLoop::follow_resolv_conf() {
   follow_again_->start_after(kFollowEvery);
   const auto text = read_file(net::kResolvConf, net::kResolvConfBytesMax);
   auto recursors = text.ok() ? net::recursors_of(*text) : std::vector<net::Address>();
-  if (recursors == forwarder_.recursors) return;
+  std::vector<net::Address> host_resolvers;
+  if (containers_enabled_ && recursors.empty()) host_resolvers = net::host_resolvers_of(text.ok() ? *text : "");
+  std::erase_if(host_resolvers, [this](const net::Address& one) { return !dns::Server::check_recursors({.recursors = {one}}, dns_addresses_).ok(); });
+  const bool same_recursors = recursors == forwarder_.recursors;
+  if (same_recursors && host_resolvers == forwarder_.host_resolvers) return;
   forwarder_.recursors = std::move(recursors);
+  forwarder_.host_resolvers = std::move(host_resolvers);
   const Status status = dns_->configure(dns_settings_, forwarder_);
+  if (same_recursors) return;
   if (!status.ok()) LOG_WARN("cannot forward DNS queries to the servers in /etc/resolv.conf", {"why", status.error()});
   else if (forwarder_.recursors.empty()) LOG_INFO("stopped forwarding DNS queries");
   else LOG_INFO("forwarding DNS queries to the other servers in /etc/resolv.conf", {"servers", forwarder_.recursors.size()});
@@ -283,6 +289,13 @@ void ApiLoop::answer_steered_through(UniqueFd raw) {
 
 void ApiLoop::set_container_sockets(dns::Server::ContainerSockets sockets) {
   loop().post([this, sockets = std::move(sockets)] { dns_->set_container_sockets(sockets); });
+}
+
+void ApiLoop::set_containers_enabled(bool enabled) {
+  loop().post([this, enabled] {
+    containers_enabled_ = enabled;
+    if (follow_again_ != nullptr) follow_resolv_conf();
+  });
 }
 
 void ApiLoop::stop() {

@@ -76,6 +76,8 @@ class ApiLoop {
   [[nodiscard]] Result<dns::Server::SteeredSockets> listen_steered() { return dns_->listen_steered(); }
   void answer_steered_through(UniqueFd raw);
   void set_container_sockets(dns::Server::ContainerSockets sockets);
+  // While this is on, containers may use the host's name servers through the agent.
+  void set_containers_enabled(bool enabled);
 
   // After open().
   [[nodiscard]] std::vector<net::Endpoint> http_endpoints() const { return http_->endpoints(); }
@@ -111,6 +113,7 @@ class ApiLoop {
   dns::Settings dns_settings_;
   dns::ForwarderOptions forwarder_;  // its recursors are the configured ones, or those of the host's resolv.conf
   std::unique_ptr<net::Timer> follow_again_;
+  bool containers_enabled_ = false;
 };
 
 }  // namespace mesh::daemon

@@ -5,10 +5,23 @@
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "daemon/process/memory_file.h"
+#include "net/host/resolv_conf.h"
 
 namespace mesh::daemon {
 
 using agent::containers::Container;
+
+namespace {
+
+dns::ContainerNetwork dns_network_of(const Container& container) {
+  dns::ContainerNetwork network{.isolated = !container.host_resolvers};
+  for (const std::string& text : container.network_resolvers)
+    if (const auto ip = net::IpAddress::parse(text); ip.ok())
+      network.resolvers.push_back({*ip, net::kDnsPort});
+  return network;
+}
+
+}  // namespace
 
 ContainerPart::ContainerPart(net::Loop& loop, agent::Agent& agent, ApiLoop& api, const model::Config& config,
                              UniqueFunction<void(Listeners)> on_listeners)
@@ -32,6 +45,8 @@ void ContainerPart::reload(const model::Config& config) {
   for (const model::ServiceDefinition& service : config.services)
     if (!service.netns.empty()) declared_.push_back(agent::containers::declared_container(service));
   enabled_ = !declared_.empty() || !config.container_engines.empty();
+  api_.set_containers_enabled(enabled_);
+  has_engines_ = !config.container_engines.empty();
   if (helper_ == nullptr) return connect();
   if (const Status sent = helper_->send({}); !sent.ok()) disconnect(sent.error());
 }
@@ -54,7 +69,7 @@ void ContainerPart::disconnect(const Error& reason) {
   received_.clear();
   reported_.engines.clear();
   reconnect_timer_.start_after(milliseconds(250));
-  if (!reported_.containers.empty() && expiry_timer_.deadline() == kNever)
+  if ((!reported_.containers.empty() || !in_use_.empty()) && expiry_timer_.deadline() == kNever)
     expiry_timer_.start_after(kNetnsHelperAbsenceMax);
 }
 
@@ -90,14 +105,26 @@ void ContainerPart::apply(agent::containers::State next) {
   const auto previous = std::exchange(rejections_, agent_.set_containers(services));
   for (const auto& [id, reason] : rejections_)
     if (!previous.contains(id)) LOG_ERROR("container not registered", {"service", id}, {"why", reason});
-  publish_sockets();
+  publish_sockets(received_);
 }
 
-void ContainerPart::publish_sockets() {
+// The sockets stay open, so that names still resolve and mesh calls are rejected instead of reaching the
+// container's own loopback.
+void ContainerPart::on_helper_absent() {
+  if (!enabled_) return apply({});
+  rejections_ = agent_.set_containers({});
+  for (Container& container : reported_.containers) {
+    rejections_[container.service.id] = "meshd-netns is unavailable";
+    container.sockets.queue = 0;
+  }
+  publish_sockets(Descriptors(in_use_));
+}
+
+void ContainerPart::publish_sockets(const Descriptors& available) {
   in_use_.clear();
-  const auto use = [this](std::uint64_t id) {
-    const auto found = received_.find(id);
-    return found == received_.end() ? nullptr : in_use_.insert(*found).first->second;
+  const auto use = [&](std::uint64_t id) {
+    const auto found = available.find(id);
+    return found == available.end() ? nullptr : in_use_.insert(*found).first->second;
   };
   std::vector<proxy::ServiceBind> binds;
   dns::Server::ContainerSockets resolvers;
@@ -120,9 +147,11 @@ void ContainerPart::publish_sockets() {
       listen(sockets.upstreams[i], {upstream.key(agent_.view()->datacenter).text(), upstream.port_name});
     }
     use(sockets.link);  // steering continues while the helper restarts
-    if (auto udp = use(sockets.dns_udp), tcp = use(sockets.dns_tcp); udp && tcp) resolvers.emplace(udp, tcp);
+    if (auto udp = use(sockets.dns_udp), tcp = use(sockets.dns_tcp); udp && tcp)
+      resolvers[udp] = {tcp, dns_network_of(container)};
     if (auto queue = use(sockets.queue)) queues.emplace(net::namespace_alias(container.service.id), queue);
   }
+  for (const std::uint64_t link : reported_.guards) use(link);
   net::set_namespace_queues(std::move(queues));
   api_.set_container_sockets(std::move(resolvers));
   listeners_ = std::make_shared<const std::vector<proxy::ServiceBind>>(std::move(binds));
@@ -152,6 +181,7 @@ agent::doctor::Findings ContainerPart::findings() const {
     out.push_back(agent::doctor::fault({"containers", "meshd-netns"}, "is unavailable: " + helper_failure_,
                                        "run 'systemctl enable --now meshd-netns'"));
   agent::doctor::append(out, agent::containers::container_findings(state()));
+  if (!has_engines_) agent::doctor::append(out, agent::containers::unknown_engine_findings());
   agent::doctor::append(out, agent::containers::unguarded_address_findings(agent_.view()->local));
   return out;
 }

@@ -44,7 +44,8 @@ class ContainerPart {
   // Returns whether the packet completed a state.
   Result<bool> on_packet(net::Packet packet);
   void apply(agent::containers::State next);
-  void publish_sockets();
+  void on_helper_absent();
+  void publish_sockets(const Descriptors& available);
 
   net::Loop& loop_;
   agent::Agent& agent_;
@@ -52,6 +53,7 @@ class ContainerPart {
   std::string socket_path_;
   UniqueFunction<void(Listeners)> on_listeners_;
   bool enabled_ = false;
+  bool has_engines_ = false;
   std::vector<agent::containers::Container> declared_;
   std::unique_ptr<net::PacketSocket> helper_;
   std::string helper_failure_;
@@ -61,7 +63,7 @@ class ContainerPart {
   agent::containers::Rejections rejections_;
   Listeners listeners_;
   net::Timer reconnect_timer_{loop_, [this] { connect(); }};
-  net::Timer expiry_timer_{loop_, [this] { apply({}); }};
+  net::Timer expiry_timer_{loop_, [this] { on_helper_absent(); }};
 };
 
 }  // namespace mesh::daemon

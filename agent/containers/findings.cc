@@ -1,5 +1,7 @@
 #include "agent/containers/findings.h"
 
+#include <net/if.h>
+
 #include <algorithm>
 
 #include "net/host/own_address.h"
@@ -54,7 +56,21 @@ doctor::Findings container_findings(const State& state) {
                                   : doctor::fault({"containers", path}, "cannot list containers: " + failure,
                                                   "start the engine's socket, or correct container_engines"));
   for (const Container& container : state.containers) out.push_back(container_finding(container));
+  for (const auto& [name, failure] : state.unguarded)
+    out.push_back(doctor::warning({"containers", name},
+                                  "reaches its own loopback if it calls a mesh name: " + failure,
+                                  std::string(kGuide)));
   return out;
+}
+
+doctor::Findings unknown_engine_findings() {
+  for (const char* bridge : {"docker0", "podman0", "podman1", "cni-podman0"})
+    if (if_nametoindex(bridge) != 0)
+      return {doctor::warning(
+          {"containers", bridge},
+          "a container that calls a mesh name reaches its own loopback, because container_engines is not set",
+          std::string(kGuide))};
+  return {};
 }
 
 // Not an error: the guard does cover a floating address, or a public one that NAT maps to this host.

@@ -9,6 +9,9 @@ namespace mesh::agent::containers {
 
 [[nodiscard]] doctor::Findings container_findings(const State& state);
 
+// Warns if this host has a container engine's bridge. For hosts without container_engines.
+[[nodiscard]] doctor::Findings unknown_engine_findings();
+
 // Warns of services with `exposure` at an address that the host does not have, such as a container's.
 [[nodiscard]] doctor::Findings unguarded_address_findings(const LocalState& local);
 

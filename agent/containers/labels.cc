@@ -17,7 +17,7 @@ constexpr std::size_t kShortIdLength = 12;
 constexpr std::size_t kContainerLabelBytesMax = 4096;
 constexpr auto kKnownLabels = std::to_array<std::string_view>(
     {kServiceLabel, "mesh.port", "mesh.protocol", "mesh.tags", "mesh.upstreams", "mesh.check",
-     "mesh.check.interval", "mesh.network", "mesh.loopback"});
+     "mesh.check.interval", "mesh.network", "mesh.loopback", kGuardLabel});
 
 // Trims spaces and omits empty items.
 std::vector<std::string> split_items(std::string_view text, char separator) {
@@ -38,9 +38,7 @@ class LabelReader {
 
   Status read(const JsonValue& image, std::string_view cgroups) {
     MESH_TRY_STATUS(read_name(image));
-    MESH_TRY_STATUS(check_labels());
-    MESH_TRY_STATUS(read_port());
-    MESH_TRY_STATUS(read_upstreams());
+    MESH_TRY_STATUS(read_listeners());
     const bool host_network = text_at(details_, {"HostConfig", "NetworkMode"}) == "host";
     MESH_TRY_STATUS(host_network ? read_cgroup(cgroups) : read_network());
     MESH_TRY_STATUS(read_check());
@@ -48,6 +46,12 @@ class LabelReader {
     const auto faults = model::service_definition_faults(service_);
     if (!faults.empty()) return error(Code::Invalid, "{}", fmt::join(faults, "; "));
     return {};
+  }
+
+  Status read_listeners() {
+    MESH_TRY_STATUS(check_labels());
+    MESH_TRY_STATUS(read_port());
+    return read_upstreams();
   }
 
  private:
@@ -248,6 +252,52 @@ Container labelled_container(const JsonValue& details, const JsonValue& image, s
   const JsonList resolvers = json_at(details, {"HostConfig", "Dns"}).items();
   container.other_resolver = resolvers.empty() || resolvers[0].string() != net::kMeshDnsAddress.to_string();
   return container;
+}
+
+model::ServiceDefinition announced_service(const JsonValue& labels) {
+  const JsonValue details(JsonMembers{{"Config", JsonValue(JsonMembers{{"Labels", labels}})}});
+  model::ServiceDefinition service;
+  (void)LabelReader(details, service).read_listeners();  // the inspection reports any error
+  return service;
+}
+
+JsonValue image_summary(const JsonValue& image) {
+  JsonMembers labels;
+  for (const std::string_view key : {kServiceLabel, std::string_view("mesh.tags")})
+    labels.emplace_back(key, JsonValue(text_at(image, {"Config", "Labels", key})));
+  return JsonValue(JsonMembers{{"Config", JsonValue(JsonMembers{{"Labels", JsonValue(std::move(labels))}})}});
+}
+
+// A TTL check that never expires: the agent does not run it, and the helper redefines it at each change.
+std::optional<model::CheckDefinition> engine_check(const JsonValue& details) {
+  const bool paused = json_at(details, {"State", "Paused"}).boolean().value_or(false);
+  std::string health = text_at(details, {"State", "Health", "Status"});
+  if (health.empty()) health = text_at(details, {"State", "Healthcheck", "Status"});  // before Podman 4.3
+  if (!paused && health != "starting" && health != "healthy" && health != "unhealthy") return std::nullopt;
+  model::CheckDefinition check;
+  check.name = "Container health";
+  check.ttl = hours(24 * 365 * 20);
+  check.status = !paused && health == "healthy" ? model::CheckStatus::Passing : model::CheckStatus::Critical;
+  check.notes = paused ? "the container is paused" : "the container's HEALTHCHECK reports: " + health;
+  return check;
+}
+
+void add_engine_check(model::ServiceDefinition& service, model::CheckDefinition check) {
+  if (service.check) service.check->check_id = model::checks_of(service).front().check_id;
+  check.check_id = std::string(kEngineCheckPrefix) + service.id;
+  service.checks.push_back(std::move(check));
+}
+
+std::vector<std::string> network_resolvers(const JsonValue& details, const JsonValue& networks) {
+  std::vector<std::string> resolvers;
+  for (const JsonValue& network : networks.items()) {
+    if (!json_at(network, {"dns_enabled"}).boolean().value_or(false)) continue;
+    const JsonValue& joined = json_at(details, {"NetworkSettings", "Networks", text_at(network, {"name"})});
+    std::string gateway = text_at(joined, {"Gateway"});
+    if (gateway.empty()) gateway = text_at(joined, {"IPv6Gateway"});
+    if (!gateway.empty()) resolvers.push_back(std::move(gateway));
+  }
+  return resolvers;
 }
 
 Result<bool> redirect_loopback(model::ServiceDefinition& service) {

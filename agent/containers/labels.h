@@ -1,6 +1,7 @@
 // Turns what Docker and Podman report about a container into a service definition. No I/O; any thread.
 #pragma once
 
+#include <optional>
 #include <string_view>
 
 #include "agent/containers/state.h"
@@ -9,6 +10,7 @@
 namespace mesh::agent::containers {
 
 inline constexpr std::string_view kServiceLabel = "mesh.service";
+inline constexpr std::string_view kGuardLabel = "mesh.guard";
 
 // The value at a path of member names, or null.
 [[nodiscard]] const JsonValue& json_at(const JsonValue& root, std::initializer_list<std::string_view> path);
@@ -19,6 +21,21 @@ inline constexpr std::string_view kServiceLabel = "mesh.service";
 // content of /proc/PID/cgroup. An invalid container has `failure` set.
 [[nodiscard]] Container labelled_container(const JsonValue& details, const JsonValue& image,
                                            std::string_view cgroups);
+
+// What the labels alone determine, before the container starts: the port and the upstreams.
+[[nodiscard]] model::ServiceDefinition announced_service(const JsonValue& labels);
+
+// The part of an image's description that labelled_container() reads.
+[[nodiscard]] JsonValue image_summary(const JsonValue& image);
+
+// A check with the engine's verdict, if the container is paused or has a HEALTHCHECK.
+[[nodiscard]] std::optional<model::CheckDefinition> engine_check(const JsonValue& details);
+// Adds that check to a labelled container's service. Its own check keeps its ID.
+void add_engine_check(model::ServiceDefinition& service, model::CheckDefinition check);
+
+// The addresses of Podman's resolvers on the container's networks. `networks` is the response to
+// GET /libpod/networks/json.
+[[nodiscard]] std::vector<std::string> network_resolvers(const JsonValue& details, const JsonValue& networks);
 
 // In the definition of a service with `netns`, loopback means the namespace's own. Replaces it with the
 // namespace's alias in the address and the checks, and returns whether the alias is used.

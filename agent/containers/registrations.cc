@@ -1,6 +1,18 @@
 #include "agent/containers/registrations.h"
 
+#include "agent/containers/state.h"
+
 namespace mesh::agent::containers {
+namespace {
+
+// Shows the reason as the check's output, and overrules a status that was set through the API.
+void report_engine_check(const model::ServiceDefinition& service, LocalState& local) {
+  for (const model::CheckDefinition& check : service.checks)
+    if (check.check_id == std::string(kEngineCheckPrefix) + service.id && check.status)
+      (void)local.report_check(check.check_id, *check.status, check.notes);
+}
+
+}  // namespace
 
 Rejections Registrations::apply(const std::vector<model::ServiceDefinition>& services, WallTime now,
                                 LocalState& local, const Authorize& authorize) {
@@ -9,6 +21,7 @@ Rejections Registrations::apply(const std::vector<model::ServiceDefinition>& ser
   for (const model::ServiceDefinition& service : services) {
     Status status = authorize(service);
     if (status.ok()) status = add(service, now, local);
+    if (status.ok()) report_engine_check(service, local);
     if (status.ok())
       next.emplace(service.id, service);
     else

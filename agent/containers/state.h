@@ -9,6 +9,8 @@
 namespace mesh::agent::containers {
 
 inline constexpr std::size_t kContainersMax = 1024;
+// The ID of the check that mirrors the engine's view of a container is this, followed by the instance ID.
+inline constexpr std::string_view kEngineCheckPrefix = "container:";
 
 // Descriptors are sent separately and referred to by ID. 0 means none.
 #define MESH_CONTAINER_SOCKETS_FIELDS(F)                                              \
@@ -28,7 +30,9 @@ struct Sockets {
   F(3, std::string, failure, "Failure", "why it is not in the mesh")                         \
   F(4, std::string, steering_failure, "SteeringFailure", "why it cannot use mesh addresses") \
   F(5, bool, other_resolver, "OtherResolver", "it was started without --dns 127.128.0.53")   \
-  F(6, Sockets, sockets, "Sockets", "")
+  F(6, Sockets, sockets, "Sockets", "")                                                      \
+  F(7, ListOf<std::string>, network_resolvers, "NetworkResolvers", "resolve its siblings")   \
+  F(8, bool, host_resolvers, "HostResolvers", "it may use the host's name servers")
 struct Container {
   MESH_MESSAGE(Container, MESH_CONTAINER_FIELDS)
 };
@@ -36,7 +40,9 @@ struct Container {
 #define MESH_CONTAINER_STATE_FIELDS(F)                                                         \
   F(1, ListOf<Container>, containers, "Containers", "")                                        \
   F(2, MapOf<std::string>, engines, "Engines", "the last error by socket path; empty if none") \
-  F(3, std::string, config_failure, "ConfigFailure", "")
+  F(3, std::string, config_failure, "ConfigFailure", "")                                       \
+  F(4, ListOf<std::uint64_t>, guards, "Guards", "BPF links of containers outside the mesh")    \
+  F(5, MapOf<std::string>, unguarded, "Unguarded", "the error by name, for those without one")
 struct State {
   MESH_MESSAGE(State, MESH_CONTAINER_STATE_FIELDS)
 };

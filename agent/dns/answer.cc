@@ -34,7 +34,7 @@ class Answering {
       : query_(query),
         settings_(settings),
         reply_(reply),
-        recursion_(settings.recursion == Recursion::Everybody || (settings.recursion == Recursion::ThisHost && client.loopback)),
+        recursion_(client.recursion || settings.recursion == Recursion::Everybody || (settings.recursion == Recursion::ThisHost && client.loopback)),
         writer_(reply, size_limit(query, client, settings), query.edns.has_value()) {
     writer_.question(query.question);
   }

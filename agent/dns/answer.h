@@ -48,6 +48,7 @@ enum class Note : std::uint8_t {
 struct Client {
   bool tcp = false;
   bool loopback = false;  // of this host: it can take larger datagrams
+  bool recursion = false;  // it may use recursion whatever the settings say
 };
 
 struct Outcome {

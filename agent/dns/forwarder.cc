@@ -86,7 +86,7 @@ void Forwarder::start(const std::string& key, ByteView query, bool over_tcp) {
 }
 
 void Forwarder::relay(const std::string& key, std::vector<net::Address> recursors, ByteView query, bool over_tcp) {
-  relays_[key].relays.push_back(std::make_unique<Relay>(loop_, std::move(recursors), options_.attempt_time, query, over_tcp, silent_,
+  relays_[key].relays.push_back(std::make_unique<Relay>(loop_, std::move(recursors), options_, query, over_tcp, silent_,
                                                         [this, key](Result<Bytes> reply) { finished(key, std::move(reply)); }));
 }
 
@@ -117,7 +117,7 @@ void Forwarder::finished(const std::string& key, Result<Bytes> reply) {
     }
   }
   if (answered) {
-    cache_.put(loop_.now(), node.key(), *reply);
+    if (options_.cache) cache_.put(loop_.now(), node.key(), *reply);
   } else if (auto kept = cache_.stale(loop_.now(), node.key())) {
     cached_.with({"stale"}).add();
     reply = std::move(*kept);

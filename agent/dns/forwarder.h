@@ -53,6 +53,11 @@ struct ForwarderOptions {
   Duration attempt_time{seconds(2)};
   bool only_this_host = false;          // the server refuses questions of others
   model::RecursorStrategy strategy = model::RecursorStrategy::Sequential;
+  std::size_t partial_recursors = 0;    // so many of the first know only some names; their NXDOMAIN is passed over
+  bool cache = true;
+  std::vector<net::Address> host_resolvers{};  // for containers, if there are no recursors (container_recursion.h)
+
+  friend bool operator==(const ForwarderOptions&, const ForwarderOptions&) = default;
 };
 
 class Relay;
@@ -70,6 +75,7 @@ class Forwarder {
   // REQUIRES `query` was parsed without fault. `over_tcp`: how the client asked.
   void ask(ByteView query, bool over_tcp, OnReply on_reply);
 
+  [[nodiscard]] const ForwarderOptions& options() const { return options_; }
   [[nodiscard]] std::size_t in_flight() const { return relays_.size(); }
 
  private:

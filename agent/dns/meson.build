@@ -1,4 +1,5 @@
 agent_dns_lib = static_library('agent_dns',
+  'container_recursion.cc',
   'reverse_index.cc',
   'alias.cc', 'answer.cc', 'catalog_zone.cc', 'catalog_zone_peers.cc', 'forwarder.cc', 'locate.cc', 'message.cc', 'name.cc', 'relay.cc', 'reply_cache.cc', 'resolve.cc',
   'resolve_service.cc', 'server.cc', 'server_lookups.cc', 'settings.cc', 'tcp_session.cc', 'writer.cc',

@@ -1,6 +1,8 @@
 #include "agent/dns/relay.h"
 
-#include "agent/dns/forwarder.h"
+#include <algorithm>
+#include <span>
+
 #include "net/crypto/crypto.h"
 #include "net/loop/loop.h"
 
@@ -11,11 +13,11 @@ bool is_refusal(ByteView reply) {
   return rcode == Rcode::ServFail || rcode == Rcode::Refused;
 }
 
-Relay::Relay(net::Loop& loop, std::vector<net::Address> recursors, Duration attempt_time,
+Relay::Relay(net::Loop& loop, std::vector<net::Address> recursors, const ForwarderOptions& options,
              ByteView query, bool over_tcp, std::set<net::Address>& silent, OnDone on_done)
     : loop_(loop),
       recursors_(std::move(recursors)),
-      attempt_time_(attempt_time),
+      options_(options),
       query_(query),
       over_tcp_(over_tcp),
       silent_(silent),
@@ -33,7 +35,7 @@ Relay::~Relay() = default;
 void Relay::attempt() {
   id_ = static_cast<std::uint16_t>(read_be32(net::random_bytes(4)));  // unpredictable: RFC 5452, 9.2
   store_be16(query_.data(), id_);
-  timer_.start_after(attempt_time_);
+  timer_.start_after(options_.attempt_time);
   const net::Address& to = recursors_[at_];
   const net::IpAddress any = to.ip.is_v4() ? net::IpAddress() : net::IpAddress::v6({});
   auto socket = net::UdpSocket::bind(loop_, {any, 0}, {},
@@ -77,7 +79,7 @@ void Relay::on_datagram(const net::Address& from, ByteView data) {
 
 void Relay::ask_over_tcp() {
   udp_.reset();
-  timer_.start_after(attempt_time_);
+  timer_.start_after(options_.attempt_time);
   connect_ = std::make_unique<net::StreamConnect>(
       loop_, recursors_[at_], net::ConnectOptions{.deadline = timer_.deadline(), .source = {}},
       [this](Result<std::unique_ptr<net::Stream>> stream) { on_connected(std::move(stream)); });
@@ -117,7 +119,9 @@ void Relay::on_end() {
 void Relay::on_failed(const Error& error) { next_or_finish(error); }
 
 void Relay::on_reply(ByteView reply) {
-  if (is_refusal(reply) && at_ + 1 < recursors_.size()) {
+  const auto partial = std::span(options_.recursors).first(std::min(options_.partial_recursors, options_.recursors.size()));
+  const bool may_exist = static_cast<Rcode>(reply[3] & 0xf) == Rcode::NxDomain && std::ranges::count(partial, recursors_[at_]) != 0;
+  if ((is_refusal(reply) || may_exist) && at_ + 1 < recursors_.size()) {
     refusal_ = reply;
     next_or_finish(error(Code::Unavailable, "refused"));
     return;

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "agent/dns/forwarder.h"
 #include "agent/dns/message.h"
 #include "base/bytes.h"
 #include "base/function.h"
@@ -28,8 +29,8 @@ class Relay final : private net::StreamObserver {
   using OnDone = UniqueFunction<void(Result<Bytes>)>;
 
   // `recursors` is not empty. `query` is a well-formed query packet. A recursor is added to `silent` when it times
-  // out and removed when it responds; the set outlives the relay.
-  Relay(net::Loop& loop, std::vector<net::Address> recursors, Duration attempt_time, ByteView query,
+  // out and removed when it responds; the set and the options outlive the relay.
+  Relay(net::Loop& loop, std::vector<net::Address> recursors, const ForwarderOptions& options, ByteView query,
         bool over_tcp, std::set<net::Address>& silent, OnDone on_done);
   ~Relay() override;
 
@@ -49,7 +50,7 @@ class Relay final : private net::StreamObserver {
 
   net::Loop& loop_;
   const std::vector<net::Address> recursors_;
-  Duration attempt_time_;
+  const ForwarderOptions& options_;
   Bytes query_;          // with the id of the running attempt
   Question question_;
   bool over_tcp_;

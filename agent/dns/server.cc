@@ -36,7 +36,8 @@ Recursion recursion_of(const ForwarderOptions& forwarder) {
 }  // namespace
 
 Server::Server(net::Loop& loop, const Settings& settings, const ServerOptions& options)
-    : loop_(loop), settings_(with_recursion(settings, Recursion::Nobody)), rng_(options.seed), metrics_(options.metrics) {
+    : loop_(loop), settings_(with_recursion(settings, Recursion::Nobody)), rng_(options.seed), metrics_(options.metrics),
+      container_recursion_(loop, ~options.seed, options.metrics) {
   if (metrics_ == nullptr) return;
   const CounterFamily queries = metrics_->counters(
       {.name = "meshd_dns_queries_total", .help = "DNS packets received.", .labels = {"transport"}});
@@ -75,11 +76,11 @@ Status Server::listen_once(const net::Address& where) {
   const std::size_t index = listeners_.size();
   MESH_TRY(udp, net::UdpSocket::bind(loop_, where, {.receive_buffer_bytes = kUdpReceiveBytes, .dropped = counters_.udp_dropped},
                                      [this, index](const net::Address& from, ByteView packet) {
-                                       on_datagram(listeners_[index].udp, from, packet);
+                                       on_datagram(listeners_[index].udp, {.address = from, .steered = index == steered_}, packet);
                                      }));
   MESH_TRY(tcp, net::StreamListener::listen(
                     loop_, udp->local(), {},
-                    [this](std::unique_ptr<net::Stream> stream) { on_accept(std::move(stream)); }));
+                    [this, index](std::unique_ptr<net::Stream> stream) { on_accept(std::move(stream), {.steered = index == steered_}); }));
   listeners_.push_back({std::move(udp), std::move(tcp)});
   return {};
 }
@@ -101,9 +102,15 @@ void Server::answer_steered_through(UniqueFd raw) {
 
 void Server::set_container_sockets(const ContainerSockets& sockets) {
   std::erase_if(containers_, [&](const auto& entry) { return !sockets.contains(entry.first); });
-  for (const auto& [udp, tcp] : sockets) {
-    const Status opened = containers_.contains(udp) ? Status() : listen_in_container(udp, tcp);
-    if (!opened.ok()) LOG_WARN("cannot serve DNS in a container", {"error", opened.error()});
+  for (const auto& [udp, container] : sockets) {
+    const Status opened = containers_.contains(udp) ? Status() : listen_in_container(udp, container.tcp);
+    if (!opened.ok()) {
+      LOG_WARN("cannot serve DNS in a container", {"error", opened.error()});
+      continue;
+    }
+    Listener& listener = containers_.at(udp);
+    listener.network = container.network;
+    listener.forwarder = container_recursion_.for_namespace(listener.network);
   }
 }
 
@@ -111,11 +118,13 @@ Status Server::listen_in_container(const net::SharedFd& udp_socket, const net::S
   UniqueFd duplicate(fcntl(udp_socket->get(), F_DUPFD_CLOEXEC, 0));
   if (!duplicate) return io_error("dup", errno);
   const auto receive = [this, udp_socket](const net::Address& from, ByteView packet) {
-    on_datagram(containers_.at(udp_socket).udp, from, packet);
+    const Listener& listener = containers_.at(udp_socket);
+    on_datagram(listener.udp, {.address = from, .forwarder = listener.forwarder}, packet);
   };
   const auto client = std::to_string(tcp_socket->get());
-  const auto accept = [this, client](std::unique_ptr<net::Stream> stream) {
-    if (auto slot = container_quota_.acquire(client)) return on_accept(std::move(stream), std::move(slot));
+  const auto accept = [this, client, udp_socket](std::unique_ptr<net::Stream> stream) {
+    if (auto slot = container_quota_.acquire(client))
+      return on_accept(std::move(stream), {.forwarder = containers_.at(udp_socket).forwarder}, std::move(slot));
     counters_.notes.with({"too many connections from a container"}).add();
   };
   MESH_TRY(udp, net::UdpSocket::adopt(loop_, std::move(duplicate), {.dropped = counters_.udp_dropped}, receive));
@@ -139,6 +148,8 @@ Status Server::configure(const Settings& settings, const ForwarderOptions& forwa
   if (settings_->recursion != Recursion::Nobody) {
     forwarder_ = std::make_unique<Forwarder>(loop_, forwarder, rng_.next(), metrics_);
   }
+  container_recursion_.configure(forwarder);
+  for (auto& [socket, listener] : containers_) listener.forwarder = container_recursion_.for_namespace(listener.network);
   return {};
 }
 
@@ -158,23 +169,25 @@ void Server::stop_listening() {
   containers_.clear();
 }
 
-void Server::on_datagram(const std::shared_ptr<net::UdpSocket>& socket, const net::Address& from, ByteView packet) {
+void Server::on_datagram(const std::shared_ptr<net::UdpSocket>& socket, Origin origin, ByteView packet) {
   counters_.udp_queries.add();
-  const Client client{.tcp = false, .loopback = from.ip.is_loopback()};
-  const Step step = answer_packet(packet, client);
+  const net::Address from = origin.address;
+  const Step step = answer_packet(packet, origin);
   switch (step) {
     case Step::Reply: (void)socket->send(from, reply_); return;
     case Step::Silence: return;
     case Step::Wait:
     case Step::Forward: break;
   }
-  answer_later(step, packet, client, [weak = std::weak_ptr(socket), from](Bytes reply) {
+  answer_later(step, packet, origin, [weak = std::weak_ptr(socket), from](Bytes reply) {
     if (const auto open = weak.lock()) (void)open->send(from, reply);
   });
 }
 
-void Server::on_accept(std::unique_ptr<net::Stream> stream, FairQuota::Slot slot) {
-  auto session = std::make_unique<TcpSession>(loop_, *this, std::move(stream), std::move(slot));
+void Server::on_accept(std::unique_ptr<net::Stream> stream, Origin origin, FairQuota::Slot slot) {
+  origin.tcp = true;
+  if (!stream->remote().is_unix()) origin.address = stream->remote().address();
+  auto session = std::make_unique<TcpSession>(loop_, *this, std::move(stream), std::move(origin), std::move(slot));
   TcpSession* key = session.get();
   sessions_.emplace(key, std::move(session));
   counters_.connections.set(static_cast<double>(sessions_.size()));
@@ -192,13 +205,21 @@ void Server::remove(TcpSession* session) {
   for (auto& [socket, open] : containers_) open.tcp->resume();
 }
 
-Step Server::answer_packet(ByteView packet, Client client) {
-  if (client.tcp) counters_.tcp_queries.add();
-  return resolve_packet(packet, client, waiting_.size() < kWaitingQueriesMax);
+Step Server::answer_packet(ByteView packet, Origin& origin) {
+  if (origin.tcp) counters_.tcp_queries.add();
+  return resolve_packet(packet, origin, waiting_.size() < kWaitingQueriesMax);
 }
 
-Step Server::resolve_packet(ByteView packet, Client client, bool may_wait) {
-  Outcome outcome = answer(packet, client, zone_.get(), *settings_, rng_, reply_);
+Step Server::resolve_packet(ByteView packet, Origin& origin, bool may_wait) {
+  const auto respond = [&] {
+    const Client client{.tcp = origin.tcp, .loopback = origin.address.ip.is_loopback(), .recursion = origin.forwarder != nullptr};
+    return answer(packet, client, zone_.get(), *settings_, rng_, reply_);
+  };
+  Outcome outcome = respond();
+  if (outcome.note == Note::OutsideDomain && origin.steered && origin.address.ip.is_loopback() && origin.forwarder == nullptr) {
+    origin.forwarder = container_recursion_.for_host_client(origin.address, origin.tcp);
+    if (origin.forwarder != nullptr) outcome = respond();
+  }
   if (outcome.step == Step::Wait && may_wait) return Step::Wait;
   if (outcome.step == Step::Wait) outcome.step = Step::Reply;
   not_loaded_ = outcome.note == Note::NotLoaded;
@@ -206,9 +227,9 @@ Step Server::resolve_packet(ByteView packet, Client client, bool may_wait) {
   return outcome.step == Step::Reply && outside_alias(reply_, *settings_) ? Step::Forward : outcome.step;
 }
 
-void Server::answer_later(Step step, ByteView packet, Client client, UniqueFunction<void(Bytes)> on_reply) {
-  if (step == Step::Forward) return forward(packet, client.tcp, std::move(on_reply));
-  waiting_.push_back({Bytes(packet), client, loop_.now() + agent::kTopicLoadTimeout, std::move(on_reply)});
+void Server::answer_later(Step step, ByteView packet, const Origin& origin, UniqueFunction<void(Bytes)> on_reply) {
+  if (step == Step::Forward) return forward(packet, origin, std::move(on_reply));
+  waiting_.push_back({Bytes(packet), origin, loop_.now() + agent::kTopicLoadTimeout, std::move(on_reply)});
   retry_.start_at(std::min(retry_.deadline(), waiting_.back().deadline));
 }
 
@@ -217,22 +238,23 @@ void Server::answer_waiting() {
   // Expires queries in batches, so that a flood of them does not cause a pass every millisecond.
   const MonoTime expired = loop_.now() + milliseconds(50);
   for (auto query = waiting_.begin(); query != waiting_.end();) {
-    const Step step = resolve_packet(query->packet, query->client, query->deadline > expired);
-    if (step == Step::Forward) forward(query->packet, query->client.tcp, std::move(query->on_reply));
+    const Step step = resolve_packet(query->packet, query->origin, query->deadline > expired);
+    if (step == Step::Forward) forward(query->packet, query->origin, std::move(query->on_reply));
     if (step == Step::Reply) query->on_reply(reply_);
     query = step == Step::Wait ? std::next(query) : waiting_.erase(query);
   }
   retry_.start_at(waiting_.empty() ? kNever : waiting_.front().deadline);
 }
 
-void Server::forward(ByteView packet, bool over_tcp, UniqueFunction<void(Bytes)> on_reply) {
+void Server::forward(ByteView packet, const Origin& origin, UniqueFunction<void(Bytes)> on_reply) {
+  Forwarder& forwarder = origin.forwarder != nullptr ? *origin.forwarder : *forwarder_;
   if (const auto alias = outside_alias(reply_, *settings_)) {
-    return forwarder_->ask(query_of(alias->question), false, [alias, reply = reply_, on_reply = std::move(on_reply)](const Result<Bytes>& answered) mutable {
+    return forwarder.ask(query_of(alias->question), false, [alias, reply = reply_, on_reply = std::move(on_reply)](const Result<Bytes>& answered) mutable {
       if (answered.ok()) add_alias_addresses(reply, *alias, *answered);
       on_reply(std::move(reply));
     });
   }
-  forwarder_->ask(packet, over_tcp, [query = Bytes(packet), unsure = not_loaded_, on_reply = std::move(on_reply)](Result<Bytes> reply) mutable {
+  forwarder.ask(packet, origin.tcp, [query = Bytes(packet), unsure = not_loaded_, on_reply = std::move(on_reply)](Result<Bytes> reply) mutable {
     // The name may be in the catalog, so only a positive response is passed on.
     if (!reply.ok() || (unsure && Reader(*reply).header().value_or(Header{}).answer_count == 0)) {
       Bytes failure;

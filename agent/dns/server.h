@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "agent/dns/answer.h"
+#include "agent/dns/container_recursion.h"
 #include "agent/dns/forwarder.h"
 #include "agent/dns/settings.h"
 #include "agent/dns/zone.h"
@@ -49,6 +50,14 @@ inline constexpr std::size_t kWaitingQueriesMax = 1024;      // for rows of a pa
 
 class TcpSession;
 
+// Where a query came from.
+struct Origin {
+  net::Address address{};
+  bool tcp = false;
+  bool steered = false;                    // it was sent to the host's 127.128.0.53
+  std::shared_ptr<Forwarder> forwarder{};  // a container's; null: the host's, if any
+};
+
 struct ServerOptions {
   std::uint64_t seed = 0;            // unpredictable to others (order of answers, ids of forwarded questions)
   MetricRegistry* metrics = nullptr; // outlives the server
@@ -78,8 +87,12 @@ class Server {
   Result<SteeredSockets> listen_steered();
   void answer_steered_through(UniqueFd raw);
 
-  // Replaces the listeners in containers: each bound UDP socket, with its listening TCP socket.
-  using ContainerSockets = std::map<net::SharedFd, net::SharedFd>;
+  // Replaces the listeners in containers.
+  struct Container {
+    net::SharedFd tcp;  // listening
+    ContainerNetwork network{};
+  };
+  using ContainerSockets = std::map<net::SharedFd, Container>;  // by bound UDP socket
   void set_container_sockets(const ContainerSockets& sockets);
 
   void set_zone(std::shared_ptr<const Zone> zone) {
@@ -106,10 +119,12 @@ class Server {
   struct Listener {
     std::shared_ptr<net::UdpSocket> udp;
     std::unique_ptr<net::StreamListener> tcp;
+    ContainerNetwork network{};              // only in a container
+    std::shared_ptr<Forwarder> forwarder{};  // likewise
   };
   struct WaitingQuery {
     Bytes packet;
-    Client client;
+    Origin origin;
     MonoTime deadline;
     UniqueFunction<void(Bytes)> on_reply;
   };
@@ -126,18 +141,19 @@ class Server {
 
   Status listen_once(const net::Address& where);
   Status listen_in_container(const net::SharedFd& udp_socket, const net::SharedFd& tcp_socket);
-  void on_datagram(const std::shared_ptr<net::UdpSocket>& socket, const net::Address& from, ByteView packet);
-  void on_accept(std::unique_ptr<net::Stream> stream, FairQuota::Slot slot = nullptr);
+  void on_datagram(const std::shared_ptr<net::UdpSocket>& socket, Origin origin, ByteView packet);
+  void on_accept(std::unique_ptr<net::Stream> stream, Origin origin, FairQuota::Slot slot = nullptr);
   void remove(TcpSession* session);
   // The answer in reply_ (Step::Reply), or the step to take.
-  Step answer_packet(ByteView packet, Client client);
-  Step resolve_packet(ByteView packet, Client client, bool may_wait);
+  // May choose the origin's forwarder.
+  Step answer_packet(ByteView packet, Origin& origin);
+  Step resolve_packet(ByteView packet, Origin& origin, bool may_wait);
   // REQUIRES that answer_packet() has just returned `step`, which is Forward or Wait.
-  void answer_later(Step step, ByteView packet, Client client, UniqueFunction<void(Bytes)> on_reply);
+  void answer_later(Step step, ByteView packet, const Origin& origin, UniqueFunction<void(Bytes)> on_reply);
   void answer_waiting();
   // on_reply gets bytes in any case: a failure to ask becomes SERVFAIL.
   // REQUIRES that answer_packet() has just said Step::Forward of it.
-  void forward(ByteView packet, bool over_tcp, UniqueFunction<void(Bytes)> on_reply);
+  void forward(ByteView packet, const Origin& origin, UniqueFunction<void(Bytes)> on_reply);
   void count(const Outcome& outcome);
 
   net::Loop& loop_;
@@ -146,6 +162,7 @@ class Server {
   Rng rng_;
   MetricRegistry* metrics_;
   Counters counters_;
+  ContainerRecursion container_recursion_;
   Bytes reply_;
   bool not_loaded_ = false;  // the note of reply_
   std::vector<Listener> listeners_;

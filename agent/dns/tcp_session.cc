@@ -1,6 +1,5 @@
 #include "agent/dns/tcp_session.h"
 
-#include "agent/dns/server.h"
 #include "net/loop/loop.h"
 
 namespace mesh::dns {
@@ -8,14 +7,13 @@ namespace {
 
 constexpr std::size_t kLengthSize = 2;
 
-bool is_loopback(const net::Endpoint& endpoint) { return !endpoint.is_unix() && endpoint.address().ip.is_loopback(); }
-
 }  // namespace
 
 TcpSession::TcpSession(net::Loop& loop, Server& server, std::unique_ptr<net::Stream> stream,
-                       FairQuota::Slot slot)
+                       Origin origin, FairQuota::Slot slot)
     : server_(server),
       stream_(std::move(stream)),
+      origin_(std::move(origin)),
       slot_(std::move(slot)),
       idle_(loop, [this] { on_idle(); }),
       self_(std::make_shared<TcpSession*>(this)) {
@@ -51,8 +49,7 @@ bool TcpSession::take_queries() {
 }
 
 void TcpSession::answer(ByteView packet) {
-  const Client client{.tcp = true, .loopback = is_loopback(stream_->remote())};
-  const Step step = server_.answer_packet(packet, client);
+  const Step step = server_.answer_packet(packet, origin_);
   switch (step) {
     case Step::Reply: return send(server_.reply_);
     case Step::Silence: return;
@@ -60,7 +57,7 @@ void TcpSession::answer(ByteView packet) {
     case Step::Forward: break;
   }
   ++forwards_;
-  server_.answer_later(step, packet, client, [self = self_](Bytes reply) {
+  server_.answer_later(step, packet, origin_, [self = self_](Bytes reply) {
     if (*self != nullptr) (*self)->forwarded(reply);
   });
 }

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <memory>
 
+#include "agent/dns/server.h"
 #include "base/bytes.h"
 #include "base/fair_quota.h"
 #include "net/socket/tcp.h"
@@ -11,12 +12,10 @@
 
 namespace mesh::dns {
 
-class Server;
-
 // Owned by the server, on its loop. Ends itself through Server::remove.
 class TcpSession final : private net::StreamObserver {
  public:
-  TcpSession(net::Loop& loop, Server& server, std::unique_ptr<net::Stream> stream, FairQuota::Slot slot);
+  TcpSession(net::Loop& loop, Server& server, std::unique_ptr<net::Stream> stream, Origin origin, FairQuota::Slot slot);
   ~TcpSession() override;
 
  private:
@@ -36,6 +35,7 @@ class TcpSession final : private net::StreamObserver {
 
   Server& server_;
   std::unique_ptr<net::Stream> stream_;
+  Origin origin_;
   FairQuota::Slot slot_;  // null unless the client is a container
   net::Timer idle_;
   Bytes input_;

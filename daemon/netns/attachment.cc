@@ -16,6 +16,7 @@
 #include "base/os/descriptor_channel.h"
 #include "base/telemetry/log.h"
 #include "daemon/steer/bpf/namespace_steering.h"
+#include "net/host/own_address.h"
 #include "net/host/resolv_conf.h"
 #include "net/mesh_range.h"
 #include "net/socket/sockets.h"
@@ -53,30 +54,56 @@ Result<Namespace> Namespace::open(const std::string& path) {
   return Namespace{std::move(file), status.st_ino};
 }
 
+Status Attachment::Context::run_in(const Namespace& target, const std::function<void()>& action) const {
+  if (setns(target.fd.get(), CLONE_NEWNET) != 0) return io_error("entering the namespace", errno);
+  action();
+  const int returned = setns(host.fd.get(), CLONE_NEWNET);
+  CHECK(returned == 0, "cannot return to the host's network namespace");
+  return {};
+}
+
 Attachment::Attachment(Context& context, Namespace target, agent::containers::Container container)
     : context_(context),
       target_(std::move(target)),
       requested_(std::move(container)),
       attached_(requested_) {}
 
-Status Attachment::open() {
-  if (target_.inode == context_.host.inode)
-    return error(Code::Invalid, "{} is the host's own network namespace", requested_.service.netns);
+Status Attachment::open(std::unique_ptr<Attachment> early) {
   MESH_TRY(uses_loopback, agent::containers::redirect_loopback(attached_.service));
-  MESH_TRY(probe, create_socket(AF_INET, SOCK_DGRAM));
-  if (!loopback_is_up(probe))
-    return error(Code::Precondition, "its loopback interface is down; run 'ip link set lo up' in it");
-  MESH_TRY_STATUS(open_listeners());
+  early_ = early.get();
+  const Status listening = open_listeners();
+  early_ = nullptr;
+  MESH_TRY_STATUS(listening);
   if (uses_loopback) MESH_TRY_STATUS(open_queue());
+  open_steering();
+  return {};
+}
+
+Status Attachment::open_early() {
+  MESH_TRY_STATUS(open_listeners());
+  open_steering();
+  return {};
+}
+
+bool Attachment::has_default_route() const {
+  bool found = false;
+  return context_.run_in(target_, [&] { found = net::own_address().ok(); }).ok() && found;
+}
+
+void Attachment::open_steering() {
   auto link = steer::steer_namespace(target_.fd, descriptors_.at(attached_.sockets.listener).get());
   if (link.ok())
     attached_.sockets.link = add(std::move(*link));
   else
     attached_.steering_failure = link.error().message;
-  return {};
 }
 
 Status Attachment::open_listeners() {
+  if (target_.inode == context_.host.inode)
+    return error(Code::Invalid, "{} is the host's own network namespace", requested_.service.netns);
+  MESH_TRY(probe, create_socket(AF_INET, SOCK_DGRAM));
+  if (!loopback_is_up(probe))
+    return error(Code::Precondition, "its loopback interface is down; run 'ip link set lo up' in it");
   agent::containers::Sockets& sockets = attached_.sockets;
   const model::ServiceInstance instance = model::instance_of(attached_.service, model::NodeId());
   const auto serves = [&](std::uint16_t port) {
@@ -101,11 +128,12 @@ Status Attachment::open_listeners() {
 
 // A socket belongs for life to the namespace in which it was created.
 Result<UniqueFd> Attachment::create_socket(int family, int type) const {
-  if (setns(target_.fd.get(), CLONE_NEWNET) != 0) return io_error("entering the namespace", errno);
-  UniqueFd socket(::socket(family, type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-  const int failure = errno;
-  const int returned = setns(context_.host.fd.get(), CLONE_NEWNET);
-  CHECK(returned == 0, "cannot return to the host's network namespace");
+  UniqueFd socket;
+  int failure = 0;
+  MESH_TRY_STATUS(context_.run_in(target_, [&] {
+    socket = UniqueFd(::socket(family, type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+    failure = errno;
+  }));
   if (!socket) return io_error("socket", failure);
   return socket;
 }
@@ -113,6 +141,12 @@ Result<UniqueFd> Attachment::create_socket(int family, int type) const {
 // Binding to lo keeps neighbors on the bridge out even with route_localnet, and marks the socket for
 // net/socket/kept_sockets.cc. SO_REUSEPORT lets a new helper bind while the agent holds the old sockets.
 Status Attachment::listen(const net::Address& address, int type, std::uint64_t& id) {
+  if (early_ != nullptr) {
+    if (const auto opened = early_->listeners_.extract({address, type})) {
+      id = add(std::move(early_->descriptors_.at(opened.mapped())));
+      return {};
+    }
+  }
   constexpr int kLoopbackIndex = 1;
   MESH_TRY(socket, create_socket(address.ip.is_v4() ? AF_INET : AF_INET6, type));
   const net::SocketName name = net::to_socket_name(address);
@@ -124,6 +158,7 @@ Status Attachment::listen(const net::Address& address, int type, std::uint64_t& 
     return io_error("listening on " + address.to_string(), failure);
   }
   id = add(std::move(socket));
+  listeners_[{address, type}] = id;
   return {};
 }
 

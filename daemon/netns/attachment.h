@@ -4,6 +4,7 @@
 
 #include <sys/types.h>
 
+#include <functional>
 #include <map>
 #include <memory>
 
@@ -30,10 +31,16 @@ class Attachment {
     net::Loop& loop;
     Namespace host;
     std::uint64_t last_id = 0;  // of descriptors
+
+    [[nodiscard]] Status run_in(const Namespace& target, const std::function<void()>& action) const;
   };
 
   Attachment(Context& context, Namespace target, agent::containers::Container container);
-  [[nodiscard]] Status open();
+  // Takes over the listeners of `early`, which may be null, with whatever waits in them.
+  [[nodiscard]] Status open(std::unique_ptr<Attachment> early);
+  // Opens only the listeners and the steering, for a later open() of another attachment.
+  [[nodiscard]] Status open_early();
+  [[nodiscard]] bool has_default_route() const;
 
   [[nodiscard]] bool matches(const agent::containers::Container& other) const { return other == requested_; }
   // True once the agent has shut down the socket queue. The attachment must then be replaced.
@@ -45,6 +52,7 @@ class Attachment {
   [[nodiscard]] Result<UniqueFd> create_socket(int family, int type) const;
   Status listen(const net::Address& address, int type, std::uint64_t& id);
   Status open_listeners();
+  void open_steering();
   Status open_queue();
   void refill_queue();
   std::uint64_t add(UniqueFd descriptor);
@@ -54,7 +62,9 @@ class Attachment {
   agent::containers::Container requested_;
   agent::containers::Container attached_;
   std::map<std::uint64_t, UniqueFd> descriptors_;
-  UniqueFd queue_;  // the sending end
+  std::map<std::pair<net::Address, int>, std::uint64_t> listeners_;  // by address and socket type
+  Attachment* early_ = nullptr;                                      // during open()
+  UniqueFd queue_;                                                   // the sending end
   std::unique_ptr<net::Readable> refill_requests_;
 };
 

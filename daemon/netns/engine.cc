@@ -8,7 +8,6 @@
 #include "base/telemetry/log.h"
 #include "base/text/time_text.h"
 #include "net/loop/loop.h"
-#include "net/url.h"
 
 namespace mesh::netns {
 namespace {
@@ -18,21 +17,19 @@ using agent::containers::text_at;
 
 constexpr Duration kScanInterval = seconds(5);  // covers lost events
 constexpr Duration kResubscribeInterval = minutes(5);
-constexpr std::size_t kContainerIdLength = 64;
+constexpr std::size_t kEventBytesMax = std::size_t{1} << 20;
 constexpr std::string_view kEventFilter =
-    R"({"event":["start","restart","die","died","rename","connect","disconnect"]})";
-
-std::string escaped(std::string_view text) { return net::percent_encode(text, net::Slash::Escape); }
-
-Result<JsonValue> parse_engine_response(const net::HttpResponse& response) {
-  if (response.status == 200) return parse_json(response.body, {.size_max = kEngineResponseBytesMax});
-  return error(Code::Unavailable, "the engine returned status {}", response.status);
-}
+    R"({"event":["create","start","restart","die","died","rename","connect","disconnect",)"
+    R"("pause","unpause","health_status"]})";
 
 }  // namespace
 
-Engine::Engine(net::Loop& loop, std::string socket_path, UniqueFunction<void()> on_change)
-    : loop_(loop), socket_path_(std::move(socket_path)), on_change_(std::move(on_change)) {
+Engine::Engine(net::Loop& loop, std::string socket_path, std::string state_dir,
+               UniqueFunction<void()> on_change)
+    : loop_(loop),
+      socket_path_(std::move(socket_path)),
+      on_change_(std::move(on_change)),
+      images_(std::move(state_dir), socket_path_) {
   subscribe_timer_.start_after({});
 }
 
@@ -52,7 +49,9 @@ void Engine::subscribe() {
                     .keep_alive = false,
                     .on_body = [this](ByteView data) { on_events(data); }},
                    [this](const Result<net::HttpResponse>&) { subscribe_timer_.start_after(seconds(1)); });
+  event_tail_.clear();
   current_.clear();
+  unlabelled_.forget_all();
   scan();
 }
 
@@ -60,13 +59,42 @@ void Engine::subscribe() {
 void Engine::on_events(ByteView data) {
   event_tail_.append(data);
   std::erase_if(current_, [&](const std::string& id) { return event_tail_.find(id) != std::string::npos; });
-  event_tail_.erase(0, event_tail_.size() - std::min(event_tail_.size(), kContainerIdLength));
+  unlabelled_.forget_mentioned(event_tail_);
+  std::string_view rest = event_tail_;
+  for (auto end = rest.find('\n'); end != rest.npos; end = rest.find('\n')) {
+    on_event(rest.substr(0, end));
+    rest.remove_prefix(end + 1);
+  }
+  event_tail_.erase(0,
+                    event_tail_.size() - (rest.size() > kEventBytesMax ? kContainerIdLength : rest.size()));
   scan();
 }
 
+// Podman delays even the list of containers while one starts, so only the event has its labels in time.
+void Engine::on_event(std::string_view line) {
+  const auto event = parse_json(line, {.size_max = kEventBytesMax});
+  if (event.ok() && text_at(*event, {"Action"}) == "create")
+    announce(text_at(*event, {"Actor", "ID"}), json_at(*event, {"Actor", "Attributes"}));
+}
+
+void Engine::announce(const std::string& id, const JsonValue& labels) {
+  if (!is_container_id(id) || labels.find(agent::containers::kServiceLabel) == nullptr) return;
+  const auto [entry, added] = announced_.try_emplace(id);
+  if (added) entry->second.service = agent::containers::announced_service(labels);
+  entry->second.scan = scans_;
+}
+
+const model::ServiceDefinition* Engine::find_announced(std::string_view text) const {
+  for (; text.size() >= kContainerIdLength; text.remove_prefix(1))
+    if (const auto found = announced_.find(text.substr(0, kContainerIdLength)); found != announced_.end())
+      return &found->second.service;
+  return nullptr;
+}
+
 void Engine::scan() {
-  scan_again_ = request_ != nullptr;
+  scan_again_ = requests_.busy();
   if (scan_again_) return;
+  ++scans_;
   inspecting_.clear();
   const std::string filter = fmt::format(R"({{"label":["{}"]}})", agent::containers::kServiceLabel);
   // Podman omits paused containers unless all are requested.
@@ -75,23 +103,32 @@ void Engine::scan() {
 
 void Engine::on_list(const JsonValue& list) {
   if (!list.is_list()) return fail(error(Code::Corrupt, "the response is not a list of containers"));
-  std::set<std::string> running;
+  std::set<std::string> listed;
+  std::map<std::string, std::string> running;
   for (const JsonValue& item : list.items()) {
+    const std::string id = text_at(item, {"Id"});
     const std::string state = text_at(item, {"State"});
-    if (state == "running" || state == "paused" || state == "stopping") running.insert(text_at(item, {"Id"}));
+    listed.insert(id);
+    announce(id, json_at(item, {"Labels"}));
+    if (state == "running" || state == "paused" || state == "stopping") running[id] = state;
   }
-  std::erase_if(current_, [&](const std::string& id) { return !running.contains(id); });
+  images_.keep_only(listed);
+  std::erase_if(announced_, [this](const auto& entry) { return entry.second.scan != scans_; });
+  std::erase_if(current_,
+                [&](const std::string& id) { return !running.contains(id) || running[id] != states_[id]; });
+  states_ = running;
   if (std::erase_if(containers_, [&](const auto& entry) { return !running.contains(entry.first); }) != 0)
     on_change_();
   to_inspect_.clear();
-  for (const std::string& id : running)
+  for (const auto& [id, state] : running)
     if (!current_.contains(id)) to_inspect_.push_back(id);
   inspect_next();
 }
 
 void Engine::inspect_next() {
   if (to_inspect_.empty()) {
-    request_.reset();
+    requests_.cancel();
+    unlabelled_.scan();
     settled_ = true;
     failure_.clear();
     scan_timer_.start_after(scan_again_ ? Duration{} : kScanInterval);
@@ -106,11 +143,34 @@ void Engine::inspect_next() {
 void Engine::on_details(const JsonValue& details) {
   details_ = details;
   const std::string image = text_at(details, {"Image"});
-  if (image.empty() || image == "sha256:") return on_image({});  // podman run --rootfs
-  get(fmt::format("/images/{}/json", escaped(image)), &Engine::on_image);
+  if (image.empty() || image == "sha256:") return on_image({JsonValue(), true});  // podman run --rootfs
+  requests_.get(fmt::format("/images/{}/json", escaped(image)),
+                [this](const auto& response) { on_image(response); });
 }
 
-void Engine::on_image(const JsonValue& image) {
+void Engine::on_image(const EngineClient::Response& response) {
+  if (!response.responded) return fail(response.document.error());
+  if (response.document.ok()) {
+    images_.put(inspecting_, *response.document);
+    return on_image_known(*response.document);
+  }
+  if (const auto recorded = images_.find(inspecting_)) return on_image_known(*recorded);
+  if (response.document.error().code != Code::NotFound) return on_inspect_failed(response.document.error());
+  // An image must not choose the identity, and these labels may be the image's.
+  Entry entry{.created = {},
+              .container = agent::containers::labelled_container(details_, {}, ""),
+              .outsider = Outsider::of(details_)};
+  entry.container.failure = fmt::format(
+      "its image is gone, so the origin of its labels is unknown; if you set mesh.service={:?} and "
+      "mesh.tags={:?} on the container, run 'meshd-netns admit {}'",
+      text_at(details_, {"Config", "Labels", agent::containers::kServiceLabel}),
+      text_at(details_, {"Config", "Labels", "mesh.tags"}), inspecting_);
+  containers_[inspecting_] = std::move(entry);
+  current_.erase(inspecting_);
+  inspect_next();
+}
+
+void Engine::on_image_known(const JsonValue& image) {
   const std::int64_t pid = json_at(details_, {"State", "Pid"}).integer().value_or(0);
   if (pid == 0) {  // it has exited since it was listed
     containers_.erase(inspecting_);
@@ -118,9 +178,20 @@ void Engine::on_image(const JsonValue& image) {
     return inspect_next();
   }
   const auto cgroups = read_file(fmt::format("/proc/{}/cgroup", pid), ByteCount(kEngineResponseBytesMax));
-  containers_[inspecting_] = {
-      parse_time(text_at(details_, {"Created"})).value_or(WallTime{}),
-      agent::containers::labelled_container(details_, image, cgroups.ok() ? *cgroups : "")};
+  inspected_ = {parse_time(text_at(details_, {"Created"})).value_or(WallTime{}),
+                agent::containers::labelled_container(details_, image, cgroups.ok() ? *cgroups : ""),
+                agent::containers::engine_check(details_), Outsider::of(details_)};
+  // Docker resolves the names of siblings before it forwards a query.
+  if (!requests_.is_podman()) return on_networks({JsonValue(), true});
+  requests_.get("/v4.0.0/libpod/networks/json", [this](const auto& response) { on_networks(response); });
+}
+
+void Engine::on_networks(const EngineClient::Response& response) {
+  if (!response.responded) return fail(response.document.error());
+  if (response.document.ok())
+    inspected_.container.network_resolvers =
+        agent::containers::network_resolvers(details_, *response.document);
+  containers_[inspecting_] = std::move(inspected_);
   inspect_next();
 }
 
@@ -136,19 +207,11 @@ void Engine::on_inspect_failed(const Error& reason) {
 }
 
 void Engine::get(std::string target, void (Engine::*on_response)(const JsonValue&)) {
-  net::HttpRequest request;
-  request.target = std::move(target);
-  auto on_done = [this, on_response](const Result<net::HttpResponse>& response) {
-    if (!response.ok()) return fail(response.error());
-    const auto json = parse_engine_response(*response);
-    if (json.ok()) return (this->*on_response)(*json);
-    inspecting_.empty() ? fail(json.error()) : on_inspect_failed(json.error());
-  };
-  request_ = client_.send(std::move(request),
-                          {.to = net::UnixPath{socket_path_},
-                           .deadline = loop_.now() + kEngineRequestTimeMax,
-                           .body_bytes_max = kEngineResponseBytesMax},
-                          on_done);
+  requests_.get(std::move(target), [this, on_response](const EngineClient::Response& response) {
+    if (response.document.ok()) return (this->*on_response)(*response.document);
+    if (response.responded && !inspecting_.empty()) return on_inspect_failed(response.document.error());
+    fail(response.document.error());
+  });
 }
 
 void Engine::fail(const Error& reason) {
@@ -157,7 +220,7 @@ void Engine::fail(const Error& reason) {
   failure_ = reason.message;
   settled_ = true;
   events_.reset();
-  request_.reset();
+  requests_.cancel();
   scan_timer_.stop();
   subscribe_timer_.start_after(seconds(1));
   on_change_();

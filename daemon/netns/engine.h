@@ -3,42 +3,57 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "agent/containers/state.h"
 #include "base/text/json.h"
-#include "net/http/client.h"
+#include "daemon/netns/engine_client.h"
+#include "daemon/netns/image_records.h"
+#include "daemon/netns/unlabelled.h"
 #include "net/loop/timer.h"
 
 namespace mesh::netns {
-
-inline constexpr Duration kEngineRequestTimeMax = seconds(10);
-inline constexpr std::size_t kEngineResponseBytesMax = std::size_t{16} << 20;
 
 class Engine {
  public:
   struct Entry {
     WallTime created;
     agent::containers::Container container;
+    std::optional<model::CheckDefinition> health{};
+    Outsider outsider{};  // what it is if it cannot join the mesh
   };
 
-  Engine(net::Loop& loop, std::string socket_path, UniqueFunction<void()> on_change);
+  Engine(net::Loop& loop, std::string socket_path, std::string state_dir, UniqueFunction<void()> on_change);
 
   // Whether the first scan has completed or failed.
   [[nodiscard]] bool settled() const { return settled_; }
   [[nodiscard]] const std::string& failure() const { return failure_; }
   [[nodiscard]] const std::map<std::string, Entry>& containers() const { return containers_; }
+  [[nodiscard]] const std::map<std::string, Outsider>& unlabelled() const { return unlabelled_.containers(); }
+  [[nodiscard]] bool known_empty() const { return images_.known_empty(); }
+  // The labelled container, running or not, whose ID is in this text. Null if there is none.
+  [[nodiscard]] const model::ServiceDefinition* find_announced(std::string_view text) const;
 
  private:
+  struct Announced {
+    model::ServiceDefinition service;
+    std::uint64_t scan = 0;  // the last one that had begun when the engine mentioned it
+  };
+
   void subscribe();
   void on_events(ByteView data);
+  void on_event(std::string_view line);
+  void announce(const std::string& id, const JsonValue& labels);
   void scan();
   void on_list(const JsonValue& list);
   void inspect_next();
   void on_details(const JsonValue& details);
-  void on_image(const JsonValue& image);
+  void on_image(const EngineClient::Response& response);
+  void on_image_known(const JsonValue& image);
+  void on_networks(const EngineClient::Response& response);
   void on_inspect_failed(const Error& reason);
   void get(std::string target, void (Engine::*on_response)(const JsonValue&));
   void fail(const Error& reason);
@@ -46,15 +61,21 @@ class Engine {
   net::Loop& loop_;
   std::string socket_path_;
   UniqueFunction<void()> on_change_;
+  ImageRecords images_;
+  UnlabelledContainers unlabelled_{loop_, socket_path_, [this] { on_change_(); }};
+  EngineClient requests_{loop_, socket_path_};  // busy during a scan
   net::Http1Client client_{loop_};
   std::unique_ptr<net::Http1Call> events_;
-  std::unique_ptr<net::Http1Call> request_;  // set during a scan
-  std::string event_tail_;
-  std::map<std::string, Entry> containers_;  // by ID
-  std::set<std::string> current_;            // IDs that no event has mentioned since their inspection began
+  std::string event_tail_;                   // an incomplete line
+  std::map<std::string, Entry> containers_;  // by ID, like the following
+  std::map<std::string, Announced, std::less<>> announced_;
+  std::map<std::string, std::string> states_;  // of the running ones, as last listed
+  std::set<std::string> current_;              // IDs that no event has mentioned since their inspection began
   std::vector<std::string> to_inspect_;
   std::string inspecting_;
   JsonValue details_;
+  Entry inspected_;
+  std::uint64_t scans_ = 0;
   bool scan_again_ = false;
   bool settled_ = false;
   std::string failure_;

@@ -17,34 +17,49 @@
 namespace mesh::netns {
 namespace {
 
+constexpr const char* kStateDir = "/var/lib/meshd-netns";
+
 const cli::Program& program() {
+  const cli::Flag state_dir{.name = "state-dir",
+                            .value = "DIR",
+                            .help = "the directory for image records (default: /var/lib/meshd-netns)"};
   static const cli::Program kProgram = {
       .name = "meshd-netns",
       .summary = "connect containers and network namespaces to the mesh",
       .exit_status = "0 ok, 1 error, 2 usage or configuration error",
       .common = {{.name = "help", .help = "show this command's help"}},
-      .commands = {{.path = "serve",
-                    .summary = "Attach namespaces and pass their sockets to the agent",
-                    .details = "Follows the engines in container_engines and the services that set netns.\n"
-                               "Rereads the configuration when the agent starts or reloads, and on SIGHUP.\n"
-                               "Requires root with CAP_SYS_ADMIN, CAP_NET_ADMIN and CAP_NET_BIND_SERVICE.",
-                    .flags = {{.name = "config",
-                               .value = "FILE",
-                               .help = "the agent's configuration file (default: /etc/meshd/meshd.yaml)"},
-                              {.name = "conf-dir",
-                               .value = "DIR",
-                               .help = "the agent's drop-in directory (default: /etc/meshd/conf.d)"},
-                              {.name = "user",
-                               .value = "USER",
-                               .help = "name or ID of the agent's user (default: meshd)"}},
-                    .examples = {{"meshd-netns serve", "the command that meshd-netns.service runs"}}},
-                   {.path = "version",
-                    .summary = "Print the version",
-                    .examples = {{"meshd-netns version", "print the version number"}}},
-                   {.path = "completion",
-                    .summary = "Generate bash completion, the man page or a reference",
-                    .flags = {cli::completion_format()},
-                    .examples = {{"meshd-netns completion --format man", "print the man page"}}}},
+      .commands =
+          {{.path = "serve",
+            .summary = "Attach namespaces and pass their sockets to the agent",
+            .details = "Follows the engines in container_engines and the services that set netns.\n"
+                       "Rereads the configuration when the agent starts or reloads, and on SIGHUP.\n"
+                       "Requires root with CAP_SYS_ADMIN, CAP_NET_ADMIN and CAP_NET_BIND_SERVICE.",
+            .flags =
+                {{.name = "config",
+                  .value = "FILE",
+                  .help = "the agent's configuration file (default: /etc/meshd/meshd.yaml)"},
+                 {.name = "conf-dir",
+                  .value = "DIR",
+                  .help = "the agent's drop-in directory (default: /etc/meshd/conf.d)"},
+                 {.name = "user", .value = "USER", .help = "name or ID of the agent's user (default: meshd)"},
+                 state_dir},
+            .examples = {{"meshd-netns serve", "the command that meshd-netns.service runs"}}},
+           {.path = "admit",
+            .summary = "Trust the labels of a container whose image is gone",
+            .details = "An image must not set mesh.service or mesh.tags. If the image was removed before\n"
+                       "meshd-netns saw it, confirm that these labels were set on the container.\n"
+                       "The container joins the mesh within 5 seconds. Requires root.",
+            .arguments = {{.name = "ID", .help = "the full container ID, as 'meshctl doctor' shows it"}},
+            .flags = {state_dir},
+            .examples = {{"meshd-netns admit $(docker inspect -f '{{.Id}}' web)",
+                          "admit the container web"}}},
+           {.path = "version",
+            .summary = "Print the version",
+            .examples = {{"meshd-netns version", "print the version number"}}},
+           {.path = "completion",
+            .summary = "Generate bash completion, the man page or a reference",
+            .flags = {cli::completion_format()},
+            .examples = {{"meshd-netns completion --format man", "print the man page"}}}},
       .manual_section = 8};
   return kProgram;
 }
@@ -66,7 +81,7 @@ Status serve(const cli::Parsed& parsed) {
 
   (void)std::signal(SIGPIPE, SIG_IGN);
   net::Loop loop("netns");
-  Helper helper(loop, std::move(host), std::move(sources), user);
+  Helper helper(loop, std::move(host), std::move(sources), user, flag_or(parsed, "state-dir", kStateDir));
   const net::SignalWatcher terminate(loop, SIGTERM, [&] { loop.stop(); });
   const net::SignalWatcher interrupt(loop, SIGINT, [&] { loop.stop(); });
   const net::SignalWatcher hangup(loop, SIGHUP, [&] { helper.reload(); });
@@ -86,6 +101,8 @@ Status run(const std::vector<std::string>& arguments) {
     text = fmt::format("meshd-netns {}\n", version());
   else if (parsed.command->path == "completion")
     text = cli::completion_text(program(), flag_or(parsed, "format", "bash"));
+  else if (parsed.command->path == "admit")
+    return ImageRecords::admit(flag_or(parsed, "state-dir", kStateDir), parsed.arguments.at(0));
   else
     return serve(parsed);
   (void)std::fputs(text.c_str(), stdout);

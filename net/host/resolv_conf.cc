@@ -33,4 +33,14 @@ std::vector<Address> recursors_of(std::string_view resolv_conf) {
   return is_there ? others : std::vector<Address>();
 }
 
+std::vector<Address> host_resolvers_of(std::string_view resolv_conf) {
+  const std::vector<std::string> servers = nameservers_of(resolv_conf);
+  if (servers.empty()) return {{IpAddress::loopback(), kDnsPort}};  // the default of resolv.conf(5)
+  std::vector<Address> resolvers;
+  for (const std::string& server : servers)
+    if (const auto ip = IpAddress::parse(server); ip.ok() && !is_mesh_address(*ip))
+      resolvers.push_back({ip->is_any() ? IpAddress::loopback() : *ip, kDnsPort});
+  return resolvers;
+}
+
 }  // namespace mesh::net

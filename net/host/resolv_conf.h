@@ -22,4 +22,7 @@ inline constexpr std::uint16_t kDnsPort = 53;  // the only one that such a file 
 // does not stand there. Servers on loopback are left out: a resolver of this host may well ask the agent itself.
 [[nodiscard]] std::vector<Address> recursors_of(std::string_view resolv_conf);
 
+// The servers that a program on the host would query, including those on loopback, except the agent's 127.128.0.53.
+[[nodiscard]] std::vector<Address> host_resolvers_of(std::string_view resolv_conf);
+
 }  // namespace mesh::net

@@ -91,6 +91,7 @@ struct SocketOwner::Question {
   Address near;       // the socket looked for
   Address far;        // its peer; for a listener 0.0.0.0:0
   bool listening = false;
+  bool udp = false;
 
   [[nodiscard]] std::string what() const {
     return listening ? fmt::format("a listener at {}", near.to_string())
@@ -108,6 +109,11 @@ struct SocketOwner::Question {
     out.body.id.idiag_dport = htons(far.port);
     put_ip(out.body.id.idiag_src, near.ip);
     put_ip(out.body.id.idiag_dst, far.ip);
+    if (udp) {  // this lookup takes the ends of an incoming datagram
+      out.body.sdiag_protocol = IPPROTO_UDP;
+      std::swap(out.body.id.idiag_sport, out.body.id.idiag_dport);
+      std::swap(out.body.id.idiag_src, out.body.id.idiag_dst);
+    }
     out.body.id.idiag_cookie[0] = INET_DIAG_NOCOOKIE;
     out.body.id.idiag_cookie[1] = INET_DIAG_NOCOOKIE;
     return out;
@@ -115,6 +121,7 @@ struct SocketOwner::Question {
   // The kernel falls back to a listener when the connection is gone, and shows TIME-WAIT sockets as owned by root.
   [[nodiscard]] bool answered_by(const inet_diag_msg& found) const {
     if (ntohs(found.id.idiag_sport) != near.port) return false;
+    if (udp) return true;
     if (listening) return found.idiag_state == TCP_LISTEN;
     return holds_a_process(found.idiag_state) && ntohs(found.id.idiag_dport) == far.port &&
            ip_of(found.idiag_family, found.id.idiag_src) == near.ip &&
@@ -133,6 +140,10 @@ Result<SocketOwner> SocketOwner::open() {
 
 Result<SocketFacts> SocketOwner::client_of(const Ends& ends) {
   return ask({.near = ends.client, .far = ends.dialled});
+}
+
+Result<SocketFacts> SocketOwner::sender_of(const Ends& ends) {
+  return ask({.near = ends.client, .far = ends.dialled, .udp = true});
 }
 
 Result<SocketFacts> SocketOwner::listener_at(const Address& where) {

@@ -54,6 +54,8 @@ class SocketOwner {
   };
   // The client's socket. NotFound: gone, in TIME-WAIT, or not of this host; Io otherwise.
   [[nodiscard]] Result<SocketFacts> client_of(const Ends& ends);
+  // The UDP socket that would receive the reply to a datagram between these ends.
+  [[nodiscard]] Result<SocketFacts> sender_of(const Ends& ends);
 
   // The socket that would accept a connection from this host to `where`, a wildcard listener included. Of several that
   // share the port by SO_REUSEPORT, one. NotFound: nobody listens.

@@ -11,8 +11,12 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const auto details = parse_json(std::string_view(reinterpret_cast<const char*>(data), size));
   if (!details.ok()) return 0;
   auto container = agent::containers::labelled_container(*details, {}, "0::/a/0123456789abcdef/b\n");
+  (void)agent::containers::announced_service(agent::containers::json_at(*details, {"Config", "Labels"}));
+  (void)agent::containers::network_resolvers(*details, *details);
   if (!container.failure.empty()) return 0;
   model::ServiceDefinition& service = container.service;
+  if (auto check = agent::containers::engine_check(*details))
+    agent::containers::add_engine_check(service, std::move(*check));
   CHECK(model::service_definition_faults(service).empty() && service.ingress.empty());
   CHECK(service.netns.empty() != service.process.cgroup.empty());
   for (const model::CheckDefinition& check : model::checks_of(service)) CHECK(check.args.empty());

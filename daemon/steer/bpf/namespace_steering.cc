@@ -15,8 +15,8 @@ Result<UniqueFd> steer_namespace(const UniqueFd& network_namespace, int listener
     return Error{Code::Unsupported, failed.message};
   const std::uint32_t key = 0;
   const auto value = static_cast<std::uint64_t>(listener);
-  if (bpf_map_update_elem(bpf_object__find_map_fd_by_name(object.get(), "listener"), &key, &value, BPF_ANY) !=
-      0)
+  const int map = bpf_object__find_map_fd_by_name(object.get(), "listener");
+  if (listener >= 0 && bpf_map_update_elem(map, &key, &value, BPF_ANY) != 0)
     return io_error("updating the socket map", errno);
   const int program = bpf_program__fd(bpf_object__next_program(object.get(), nullptr));
   const int link = bpf_link_create(program, network_namespace.get(), BPF_SK_LOOKUP, nullptr);

@@ -55,6 +55,27 @@ TEST_CASE("an image cannot choose a container's tags") {
   EXPECT_EQ(tagged("").failure, "");
 }
 
+TEST_CASE("an image's summary gives the same verdict as the image") {
+  for (const char* labels : {R"({"mesh.service":"web"})", R"({"mesh.tags":"a"})", R"({"a":"b"})", "null"}) {
+    const auto image = *parse_json(fmt::format(R"({{"Config":{{"Labels":{}}}}})", labels));
+    EXPECT_EQ(labelled(R"("mesh.tags":"a")", "bridge", "", image_summary(image)).failure,
+              labelled(R"("mesh.tags":"a")", "bridge", "", image).failure);
+  }
+}
+
+TEST_CASE("a paused, starting or unhealthy container is critical") {
+  const auto status = [](const std::string& state) {
+    const auto check = engine_check(*parse_json(R"({"State":)" + state + "}"));
+    return check ? std::string(enum_text(check->status.value())) : "no check";
+  };
+  EXPECT_EQ(status(R"({"Health":{"Status":"healthy"}})"), "passing");
+  EXPECT_EQ(status(R"({"Health":{"Status":"healthy"},"Paused":true})"), "critical");
+  EXPECT_EQ(status(R"({"Paused":true})"), "critical");
+  EXPECT_EQ(status(R"({"Health":{"Status":"starting"}})"), "critical");
+  EXPECT_EQ(status(R"({"Healthcheck":{"Status":"unhealthy"}})"), "critical");
+  EXPECT_EQ(status(R"({"Health":{"Status":""},"Paused":false})"), "no check");
+}
+
 TEST_CASE("a container that requests an exposure is rejected") {
   EXPECT(labelled(R"("mesh.exposure":"mesh")").failure.starts_with("label mesh.exposure cannot be enforced"));
 }

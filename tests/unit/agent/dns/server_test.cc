@@ -181,7 +181,7 @@ TEST_CASE("a container cannot take the TCP connections of the host or of another
     REQUIRE(::bind(tcp->get(), reinterpret_cast<sockaddr*>(&address), size) == 0);
     REQUIRE(::listen(tcp->get(), SOMAXCONN) == 0);
     REQUIRE(::getsockname(tcp->get(), reinterpret_cast<sockaddr*>(&address), &size) == 0);
-    sockets.emplace(std::make_shared<const UniqueFd>(dup(udp.socket->descriptor())), tcp);
+    sockets.emplace(std::make_shared<const UniqueFd>(dup(udp.socket->descriptor())), Server::Container{tcp});
     return net::Address{net::IpAddress::loopback(), ntohs(address.sin_port)};
   };
   const net::Address busy = attach();

@@ -18,4 +18,12 @@ TEST_CASE("an agent that stands in resolv.conf may ask the others there, but nob
   EXPECT(recursors_of("nameserver 10.0.0.2\n").empty());
 }
 
+TEST_CASE("the host's resolvers include those on loopback, but never the agent") {
+  const auto resolvers = host_resolvers_of("nameserver 127.128.0.53\nnameserver 127.0.0.53\nnameserver 10.0.0.2\n");
+  REQUIRE_EQ(resolvers.size(), 2u);
+  EXPECT_EQ(resolvers[0].to_string(), "127.0.0.53:53");
+  EXPECT(host_resolvers_of("nameserver 127.128.0.53\n").empty());
+  EXPECT_EQ(host_resolvers_of("search a\n").at(0).to_string(), "127.0.0.1:53");
+}
+
 }  // namespace mesh::net::resolv_conf_test
